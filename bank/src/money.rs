@@ -71,6 +71,19 @@ impl fmt::Display for Pence {
     }
 }
 
+/// An amount for people: `£1,234.50`, `-£0.01`.
+pub fn pounds(pence: i128) -> String {
+    let whole = (pence.unsigned_abs() / 100).to_string();
+    let mut grouped = String::new();
+    for (index, digit) in whole.chars().enumerate() {
+        if index > 0 && (whole.len() - index).is_multiple_of(3) {
+            grouped.push(',');
+        }
+        grouped.push(digit);
+    }
+    format!("{}£{grouped}.{:02}", if pence < 0 { "-" } else { "" }, pence.unsigned_abs() % 100)
+}
+
 /// Takes whole JSON numbers only: a text or a fraction is a mistake of the sender that must not be guessed right.
 impl<'de> Deserialize<'de> for Pence {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -124,6 +137,15 @@ mod tests {
         assert!(refusal("1000000000000001").starts_with("1000000000000001 pence are more than the limit"));
         assert!(refusal("99999999999999999999999").contains("is not a whole number of pence"));
         assert!(refusal("null").contains("a whole number of pence such as 100"));
+    }
+
+    #[test]
+    fn pounds_have_their_groups_and_both_places() {
+        for (pence, text) in
+            [(0, "£0.00"), (5, "£0.05"), (-1, "-£0.01"), (99_999, "£999.99"), (123_456_789, "£1,234,567.89")]
+        {
+            assert_eq!(pounds(pence), text);
+        }
     }
 
     #[test]

@@ -58,6 +58,31 @@ for (const button of all("[data-copy]")) {
   button.addEventListener("click", () => copy(button.dataset.copy, button.dataset.what ?? "Text"));
 }
 
+// Times are written in UTC; whoever wants them by the clock on the wall says so.
+const isLocal = () => memory.get("zone") === "local";
+function zoned(from = document) {
+  const pad = (number, length = 2) => String(number).padStart(length, "0");
+  for (const element of all("time[datetime]", from)) {
+    const date = new Date(element.dateTime);
+    if (Number.isNaN(date.getTime())) continue;
+    const [day, clock] = isLocal()
+      ? [[date.getFullYear(), pad(date.getMonth() + 1), pad(date.getDate())].join("-"),
+        `${[date.getHours(), date.getMinutes(), date.getSeconds()].map((part) => pad(part)).join(":")}.${pad(date.getMilliseconds(), 3)}`]
+      : element.dateTime.replace("Z", "").split("T");
+    const before = document.createElement("span");
+    before.className = "day";
+    before.textContent = `${day} `;
+    element.replaceChildren(before, clock);
+  }
+  for (const button of all("[data-do='zone']")) button.textContent = isLocal() ? "local time" : "UTC";
+}
+function zone() {
+  memory.set("zone", isLocal() ? "utc" : "local");
+  zoned();
+  say(isLocal() ? "Times by your clock" : "Times in UTC");
+}
+if (isLocal()) zoned();
+
 // Rows and nodes: one of them is on.
 const rows = () => all("tr[data-p], .node[data-p]").filter((row) => row.getClientRects().length);
 let on = null;
@@ -119,8 +144,35 @@ document.addEventListener("click", (event) => {
   event.preventDefault();
   turnOn(node, false);
   light(node, ["causes", "effects"]);
+  beside(node);
 });
 for (const node of all(".node.selected")) { turnOn(node, false); centre(node); }
+// On a narrow screen, a picture begins where its story does.
+for (const picture of all(".picture[data-zoom]")) {
+  const root = !one(".node.selected", picture) && one(".node", picture);
+  if (root && picture.scrollWidth > picture.clientWidth) centre(root);
+}
+
+// What an event says, beside the picture.
+async function beside(node) {
+  const link = node.href?.baseVal ?? node.getAttribute("href");
+  const panel = one("#beside") ?? document.body.appendChild(Object.assign(document.createElement("aside"), { id: "beside" }));
+  if (!link) return panel.remove();
+  let payload = one("td:last-child", link.startsWith("#") ? document.getElementById(link.slice(1)) ?? panel : panel)?.textContent;
+  if (!payload) {
+    const answer = await fetch(link).catch(() => null);
+    const page = new DOMParser().parseFromString(await answer?.text() ?? "", "text/html");
+    payload = one("pre.payload", page)?.textContent;
+  }
+  if (payload === undefined || on !== node) return;
+  const [title, text, open, close] = ["h2", "pre", "a", "button"].map((name) => document.createElement(name));
+  title.textContent = one(".name", node)?.textContent ?? "Event";
+  text.textContent = payload;
+  Object.assign(open, { href: link, textContent: "Open" });
+  Object.assign(close, { type: "button", textContent: "Close" });
+  close.addEventListener("click", () => panel.remove());
+  panel.replaceChildren(title, text, open, " ", close);
+}
 function centre(node) {
   const picture = node.closest(".picture");
   if (!picture) return;
@@ -159,7 +211,7 @@ function problems(by) {
 }
 
 const doing = {
-  theme, help,
+  theme, help, zone,
   link: () => copy(location.href, "Link"),
 };
 
@@ -170,6 +222,7 @@ document.addEventListener("keydown", (event) => {
     if (typing) typing.blur();
     unlight();
     turnOn(null);
+    one("#beside")?.remove();
     return;
   }
   if (typing || one("dialog[open]")) return;
@@ -212,6 +265,43 @@ for (const sign of all("[data-live]")) {
       body.prepend(row);
     }
     while (body.rows.length > Math.max(many, 14)) body.lastElementChild.remove();
+    if (isLocal()) zoned(body);
+  });
+}
+
+// A search that has not filled its page goes on until it has, or until the log has ended.
+async function search(told) {
+  const { end, rows } = told.dataset;
+  let [looked, next, beyond] = [Number(told.dataset.looked), told.dataset.next, told.dataset.next];
+  const body = one("#rows");
+  while (next && body && body.rows.length < Number(rows)) {
+    told.textContent = `Searching: ${looked.toLocaleString("en-GB")} of ${Number(end).toLocaleString("en-GB")} events so far.`;
+    const answer = await fetch(next).catch(() => null);
+    if (!answer?.ok) break;
+    const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+    const more = one("#searched", page);
+    for (const row of all("#rows tr", page)) body.append(document.adoptNode(row));
+    looked += Number(more.dataset.looked);
+    next = more.dataset.next;
+    beyond = one("nav.pages a[rel='next']", page)?.getAttribute("href");
+  }
+  const number = body?.rows.length ?? 0;
+  told.textContent = `${number} ${number === 1 ? "event" : "events"} on this page; ${looked.toLocaleString("en-GB")} of ${Number(end).toLocaleString("en-GB")} were searched.`;
+  const older = one("nav.pages a[rel='next']");
+  if (older && beyond) older.href = beyond; else older?.remove();
+  if (isLocal()) zoned(body);
+}
+for (const told of all("#searched[data-next]")) search(told);
+
+// Suggestions for the last word of a filter.
+const [q, terms] = [one("#q"), one("#terms")];
+if (q && terms) {
+  const known = all("option", terms).map((option) => option.value);
+  q.addEventListener("input", () => {
+    const at = q.value.lastIndexOf(" ") + 1;
+    const word = q.value.slice(at).toLowerCase();
+    const fitting = known.filter((term) => term.toLowerCase().includes(word)).slice(0, 12);
+    terms.replaceChildren(...fitting.map((term) => new Option("", q.value.slice(0, at) + term)));
   });
 }
 

@@ -3,11 +3,13 @@
 use dacapo_core::{Event, Key};
 use serde::{Deserialize, Serialize};
 
+use crate::words::grouped;
+
 /// Which events move money and change balances.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Declared {
-    /// What amounts are counted in: `pence`.
+    /// What one of an amount is: `pence`, or `£0.01`, with which 3050 are written as `£30.50`.
     pub unit: String,
     /// How an account's key begins: `acc-`. The account's name is the rest.
     pub account_key: String,
@@ -63,7 +65,59 @@ pub struct Flow {
     pub amount: u64,
 }
 
+fn is_zeros(text: &str) -> bool {
+    text.len() < 9 && text.bytes().all(|digit| digit == b'0')
+}
+
+/// The field in which events name the customer's request that they came of.
+const REQUEST: &str = "request";
+
 impl Declared {
+    /// An amount for people: `£30.50`, or `3,050 pence`.
+    pub fn shown(&self, amount: i128) -> String {
+        let sign = if amount < 0 { "−" } else { "" };
+        let amount = amount.unsigned_abs();
+        // `£0.01` is a symbol and a hundredth.
+        let fraction = self.unit.split_once("0.").filter(|(_, zeros)| zeros.strip_suffix('1').is_some_and(is_zeros));
+        let Some((symbol, places)) = fraction.map(|(symbol, zeros)| (symbol, zeros.len())) else {
+            return format!("{sign}{} {}", grouped(u64::try_from(amount).unwrap_or(u64::MAX)), self.unit);
+        };
+        let one = 10_u128.pow(places as u32);
+        let whole = grouped(u64::try_from(amount / one).unwrap_or(u64::MAX));
+        format!("{sign}{symbol}{whole}.{:0places$}", amount % one)
+    }
+
+    /// An event that tells of money, in words: `£30.50 from ada to ben, lunch`.
+    pub fn title(&self, event: &Event) -> Option<String> {
+        let payload = payload(event);
+        let text = |field: &str| payload.get(field)?.as_str();
+        // An order has the same fields as the transfer that it leads to.
+        let transfer = self.transfers.iter().find_map(|transfer| {
+            let shown = self.shown(amount(&payload, &transfer.amount)?.into());
+            Some(format!("{shown} from {} to {}", text(&transfer.from)?, text(&transfer.to)?))
+        });
+        if let Some(title) = transfer {
+            let note = text("reference").or_else(|| text("note")).filter(|note| !note.is_empty());
+            return Some(note.map_or_else(|| title.clone(), |note| format!("{title}, {note}")));
+        }
+        let (change, account) = (self.change(event)?, self.account(&event.key)?);
+        let way = if change < 0 { "out of" } else { "into" };
+        Some(format!("{} {way} {account}", self.shown(change.abs())))
+    }
+
+    /// Whether an event says of which request it came.
+    pub fn is_requested(event: &Event) -> bool {
+        payload(event).get(REQUEST).is_some_and(|request| !request.is_null())
+    }
+
+    /// The amount of money that an event tells of.
+    pub fn amount(&self, event: &Event) -> Option<String> {
+        let payload = payload(event);
+        let fields = self.transfers.iter().map(|transfer| &transfer.amount);
+        let fields = fields.chain(self.credits.iter().chain(&self.debits).map(|change| &change.amount));
+        fields.into_iter().find_map(|field| amount(&payload, field)).map(|amount| self.shown(amount.into()))
+    }
+
     /// The account of a key.
     pub fn account<'a>(&self, key: &'a Key) -> Option<&'a str> {
         key.as_str().strip_prefix(self.account_key.as_str()).filter(|name| !name.is_empty())
@@ -113,4 +167,46 @@ fn payload(event: &Event) -> serde_json::Value {
 
 fn amount(payload: &serde_json::Value, field: &str) -> Option<u64> {
     payload.get(field)?.as_u64()
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_core::{EventId, EventType, NewEvent, Position, Source, Version, WallTime};
+    use serde_json::json;
+
+    use super::*;
+
+    fn declared() -> Declared {
+        serde_json::from_value(json!({
+            "unit": "£0.01", "account_key": "acc-",
+            "transfers": [{ "type": "Paid", "amount": "pence", "from": "from", "to": "to" }],
+            "debits": [{ "type": "TakenOut", "amount": "pence", "why": "why", "outside": "withdrawal" }]
+        }))
+        .expect("is one")
+    }
+
+    fn event(event_type: &str, key: &str, data: &serde_json::Value) -> Event {
+        let event = NewEvent::new(EventId::of("e"), EventType::of(event_type), Key::of(key), data);
+        event.with_source(Source::of("test")).accepted(Position(1), Version(1), WallTime::default())
+    }
+
+    #[test]
+    fn amounts_are_written_as_people_write_money() {
+        assert_eq!([305, -1, 123_456_789].map(|pence| declared().shown(pence)), ["£3.05", "−£0.01", "£1,234,567.89"]);
+        let plain = Declared { unit: "pence".to_owned(), ..declared() };
+        assert_eq!(plain.shown(3_050), "3,050 pence");
+    }
+
+    #[test]
+    fn an_event_about_money_has_a_title() {
+        let order = json!({ "from": "ada", "to": "ben", "pence": 3050, "reference": "lunch" });
+        assert_eq!(
+            declared().title(&event("Ordered", "t-1", &order)).as_deref(),
+            Some("£30.50 from ada to ben, lunch")
+        );
+        let taken = event("TakenOut", "acc-ada", &json!({ "pence": 5, "why": "withdrawal" }));
+        assert_eq!(declared().title(&taken).as_deref(), Some("£0.05 out of ada"));
+        assert_eq!(declared().amount(&taken).as_deref(), Some("£0.05"));
+        assert_eq!(declared().title(&event("Opened", "acc-ada", &json!({ "name": "everyday" }))), None);
+    }
 }

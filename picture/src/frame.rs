@@ -56,6 +56,7 @@ pub fn buttons() -> Markup {
                 circle.ring cx="10" cy="10" r="7" {} path.half d="M10 3a7 7 0 0 1 0 14z" {}
             }
         }
+        button.icon type="button" data-do="zone" title="Times in UTC or by your clock" hidden { "UTC" }
         button.icon type="button" data-do="help" title="Keys (?)" aria-label="Show the keys" hidden { "?" }
     }
 }

@@ -26,6 +26,7 @@ pub fn head(run: &Run, base: Option<&str>) -> Markup {
                 div.card.bad.verdict {
                     p.sentence { (violation.sentence) }
                     p { (violation.message) }
+                    @if !manifest.story.is_empty() { ol.told { @for sentence in &manifest.story { li { (sentence) } } } }
                     @if !run.has_bus() { p.faint { "What leads to it is marked below." } }
                     @else if violation.steps.len() > 1 { p.faint { "See steps " (listed(&violation.steps)) "." } }
                     @if let Some(blamed) = &manifest.blamed { p.blame { "Decided " (blamed.text) "." } }
@@ -202,10 +203,10 @@ pub fn plan(run: &Run) -> Markup {
                 div {
                     h2 { "Properties" }
                     details {
-                        summary { (count(manifest.properties.len() as u64, "property", "properties")) " checked" }
+                        summary { (manifest.properties.iter().filter(|(_, checks)| *checks > 0).count()) " of " (count(manifest.properties.len() as u64, "property", "properties")) " checked" }
                         table.totals { tbody { @for (name, checks) in &manifest.properties { tr {
                             th scope="row" { (name) }
-                            td { @if manifest.violation.as_ref().is_some_and(|violation| violation.property == *name) { span.chip.bad { "violated" } } @else { span.chip.good { "held" } } }
+                            td { @if manifest.violation.as_ref().is_some_and(|violation| violation.property == *name) { span.chip.bad { "violated" } } @else if *checks == 0 { span.chip.quiet { "not checked" } } @else { span.chip.good { "held" } } }
                             td.number.mono { (grouped(*checks)) }
                         } } } }
                     }

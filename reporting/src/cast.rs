@@ -1,10 +1,11 @@
 //! The symbols of services in drawings: each has its own colour, shape and letters.
 //!
-//! The colours are those of Okabe and Ito, which can be distinguished with any kind of colour vision. They are assigned
-//! by name; with more services than colours, they repeat with other shapes.
+//! The colours are those of Okabe and Ito, which can be distinguished with any kind of colour vision. They follow from the
+//! names; with more services than colours, they repeat with other shapes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use dacapo_core::digest::digest_of;
 use maud::{Markup, html};
 
 /// Colours in the stylesheet: `.c0` to `.c7`.
@@ -28,17 +29,19 @@ pub struct Look {
 pub struct Cast(BTreeMap<String, Look>);
 
 impl Cast {
-    /// These, by name.
+    /// These, by name. What a service looks like follows from its own name; only one that would look like another gives
+    /// way, so that a new service changes none that is known.
     pub fn of<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
-        let mut cast: BTreeMap<String, Look> = BTreeMap::new();
+        let names: BTreeSet<&str> = names.into_iter().collect();
+        let (mut cast, mut taken) = (BTreeMap::new(), BTreeSet::new());
         for name in names {
-            cast.entry(name.to_owned()).or_insert_with(|| Look { colour: 0, shape: 0, letters: String::new() });
-        }
-        let all: Vec<String> = cast.keys().cloned().collect();
-        for (index, (name, look)) in cast.iter_mut().enumerate() {
-            look.colour = index % COLOURS;
-            look.shape = (index % COLOURS + index / COLOURS) % SHAPES;
-            look.letters = letters(name, &all);
+            let own = digest_of(0, name) as usize;
+            // Another colour tells more than another shape.
+            let looks = (0..SHAPES).flat_map(|shape| (0..COLOURS).map(move |colour| (colour, shape)));
+            let mut looks = looks.map(|(colour, shape)| ((own + colour) % COLOURS, (own + colour + shape) % SHAPES));
+            let free = looks.find(|look| !taken.contains(look)).unwrap_or((own % COLOURS, own % SHAPES));
+            taken.insert(free);
+            cast.insert(name.to_owned(), Look { colour: free.0, shape: free.1, letters: letters(name) });
         }
         Self(cast)
     }
@@ -55,13 +58,9 @@ impl Cast {
     }
 }
 
-/// The first letter, or two where others begin with it too.
-fn letters(name: &str, all: &[String]) -> String {
-    let plain = |name: &str| name.trim_start_matches('$').to_uppercase();
-    let own = plain(name);
-    let first = own.chars().next();
-    let shared = all.iter().filter(|other| plain(other).chars().next() == first).count() > 1;
-    own.chars().take(if shared { 2 } else { 1 }).collect()
+/// The first two letters.
+fn letters(name: &str) -> String {
+    name.trim_start_matches('$').to_uppercase().chars().take(2).collect()
 }
 
 /// The shape with the letters in it, about a point of a picture.
@@ -95,10 +94,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_begin_alike_have_two_letters() {
-        let cast = Cast::of(["accounts", "users", "audit", "$bus"]);
-        let letters: Vec<&str> = cast.iter().map(|(_, look)| look.letters.as_str()).collect();
-        assert_eq!(letters, ["B", "AC", "AU", "U"]);
+    fn a_new_service_changes_no_other() {
+        let (before, after) =
+            (Cast::of(["accounts", "users", "$bus"]), Cast::of(["accounts", "audit", "users", "$bus"]));
+        assert_eq!(before.look("accounts").letters, "AC");
+        for name in ["accounts", "users", "$bus"] {
+            assert_eq!(before.look(name), after.look(name), "{name}");
+        }
     }
 
     #[test]

@@ -52,6 +52,8 @@ pub struct Move {
     pub flow: Flow,
     /// At most so much of it is the money in question; none if that is not known.
     pub traced: Option<u64>,
+    /// Whether a customer's request stands behind it; none if payloads do not say.
+    pub is_ordered: Option<bool>,
 }
 
 /// Where money went, or came from.
@@ -61,6 +63,10 @@ pub struct Trail {
     pub moves: Vec<Move>,
     /// Not everything was looked at.
     pub gave_up: bool,
+    /// Where the traced money is in the end, by account, the most first. Only forwards.
+    pub rests: Vec<(String, u64)>,
+    /// How much of it has left the bank. Only forwards.
+    pub left: u64,
 }
 
 /// Follows it.
@@ -82,10 +88,31 @@ pub fn follow(log: &mut Log, declared: &Declared, start: &Start, way: Way) -> Re
     while let Some(((_, account), event)) = search.open.pop_first() {
         search.visit(&account, &event, start.amount.is_some())?;
     }
-    let mut trail = search.trail;
+    let Search { mut trail, traced, .. } = search;
     trail.moves.sort_by_key(|one| one.event.position);
     trail.moves.dedup_by_key(|one| one.event.position);
+    if trail.moves.iter().all(|one| one.is_ordered == Some(false)) {
+        // Events of this log name no requests at all.
+        trail.moves.iter_mut().for_each(|one| one.is_ordered = None);
+    }
+    let rests = if start.amount.is_some() { traced } else { rests(&trail.moves, &start.account) };
+    trail.rests = rests.into_iter().filter(|(_, amount)| *amount > 0 && way == Way::Forwards).collect();
+    trail.rests.sort_by_key(|(account, amount)| (std::cmp::Reverse(*amount), account.clone()));
     Ok(trail)
+}
+
+/// Of all that left an account, what others have kept: what came to them, less what they passed on.
+fn rests(moves: &[Move], start: &str) -> BTreeMap<String, u64> {
+    let mut rests: BTreeMap<String, u64> = BTreeMap::new();
+    for Flow { from, to, amount } in moves.iter().map(|one| &one.flow) {
+        if let Some(kept) = from.as_ref().and_then(|from| rests.get_mut(from)) {
+            *kept = kept.saturating_sub(*amount);
+        }
+        if let Some(to) = to.as_ref().filter(|to| *to != start) {
+            *rests.entry(to.clone()).or_default() += amount;
+        }
+    }
+    rests
 }
 
 struct Search<'a> {
@@ -136,6 +163,9 @@ impl Search<'_> {
             return Ok(());
         }
         let next = if leaves { flow.to.clone() } else { flow.from.clone() };
+        if next.is_none() && leaves {
+            self.trail.left += traced.unwrap_or(flow.amount);
+        }
         if let Some(next) = next {
             if let Some(traced) = traced {
                 *self.traced.entry(next.clone()).or_default() += traced;
@@ -146,8 +176,15 @@ impl Search<'_> {
                 self.trail.gave_up |= !self.reached.contains(&next);
             }
         }
-        self.trail.moves.push(Move { event: moved, flow, traced });
+        let is_ordered = self.is_ordered(&moved)?;
+        self.trail.moves.push(Move { event: moved, flow, traced, is_ordered });
         Ok(())
+    }
+
+    /// Whether the event, or the one that caused it, came of a customer's request.
+    fn is_ordered(&mut self, event: &Event) -> Result<Option<bool>, StoreError> {
+        let cause = event.causation.as_ref().map(|cause| self.log.event(cause)).transpose()?.flatten();
+        Ok(Some(Declared::is_requested(event) || cause.is_some_and(|cause| Declared::is_requested(&cause))))
     }
 
     /// The event that moved what changed an account: this one, or one that came of the same cause.

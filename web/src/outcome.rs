@@ -3,10 +3,9 @@
 use dacapo_bank::{
     events::Reason,
     ids::{AccountId, TransactionId},
-    money::Pence,
+    money::{self, Pence},
 };
 use dacapo_core::Position;
-use dacapo_reporting::words;
 use serde::Serialize;
 
 pub use crate::amount::amount;
@@ -81,7 +80,7 @@ pub fn sentence(reason: Reason, from: &AccountId, to: &AccountId) -> String {
 
 /// `£1,234.50`. The page's script has the same, and a test in the browser compares them.
 pub fn pounds(pence: Pence) -> String {
-    format!("£{}.{:02}", words::grouped(pence.get() / 100), pence.get() % 100)
+    money::pounds(pence.get().into())
 }
 
 #[cfg(test)]
@@ -99,13 +98,6 @@ mod tests {
             assert!(amount(text).is_err(), "{text}");
         }
         assert!(amount("10000000000000.01").is_err_and(|sentence| sentence.contains("too large")));
-    }
-
-    #[test]
-    fn pounds_have_their_groups_and_both_places() {
-        for (pence, text) in [(0, "£0.00"), (5, "£0.05"), (99_999, "£999.99"), (123_456_789, "£1,234,567.89")] {
-            assert_eq!(pounds(Pence::new(pence).unwrap()), text);
-        }
     }
 
     #[test]

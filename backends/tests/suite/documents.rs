@@ -373,12 +373,14 @@ async fn other_origins_are_refused_unless_they_are_named() {
 }
 
 #[tokio::test]
-async fn the_page_to_try_the_routes_runs_nothing_but_its_own_script() {
+async fn the_pages_run_nothing_but_their_own_scripts() {
     let server = Server::start().await;
     let (status, head, page) = exchange(&server, "GET", "/try", "", "").await;
     assert_eq!(status, 200);
     assert!(head.contains("script-src 'self'") && head.contains("default-src 'none'"), "{head}");
     assert!(page.contains("src=\"/try.js\"") && !page.contains("style=") && !page.contains("onclick"), "{page}");
+    let (status, head, page) = exchange(&server, "GET", "/parked", "", "").await;
+    assert!(status == 200 && head.contains("script-src 'self'") && page.contains("src=\"/parked.js\""), "{head}{page}");
     let (status, head, _) = exchange(&server, "GET", "/try.js", "", "").await;
     assert!(status == 200 && head.contains("content-type: text/javascript"), "{head}");
     server.shut_down().await;

@@ -34,7 +34,7 @@ use crate::{
 pub(crate) const HELP: &str = "\
 The file of --money, here for the demonstration bank. The name of an account is
 its key without `account_key`:
-  {\"unit\": \"pence\", \"account_key\": \"acc-\",
+  {\"unit\": \"£0.01\", \"account_key\": \"acc-\",
    \"transfers\": [{\"type\": \"AcceptedTransaction\", \"amount\": \"pence\",
                   \"from\": \"from\", \"to\": \"to\"}],
    \"credits\": [{\"type\": \"ConfirmedCredit\", \"amount\": \"pence\",

@@ -11,7 +11,7 @@ pub(crate) fn bank() -> Declared {
         outside: outside.to_owned(),
     };
     Declared {
-        unit: "pence".to_owned(),
+        unit: "£0.01".to_owned(),
         account_key: "acc-".to_owned(),
         transfers: vec![Transfer {
             event_type: "AcceptedTransaction".to_owned(),

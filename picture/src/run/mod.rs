@@ -75,6 +75,9 @@ pub struct Manifest {
     /// The property that broke; none if all held.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub violation: Option<Violation>,
+    /// What led to it, in sentences.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub story: Vec<String>,
     /// Where it was lost; none if nobody asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blamed: Option<Blamed>,

@@ -9,6 +9,7 @@ use maud::{Markup, html};
 use super::{curve, text_width};
 use crate::{
     cast::{Cast, glyph},
+    declared::Declared,
     fared::{Fares, State},
     graph::{Drawn, FoldKind, Folded, Graph, Node},
     layout::{self, Layout, Place},
@@ -48,8 +49,14 @@ struct Badge {
 
 /// Draws it.
 pub fn draw(picture: &Picture<'_>) -> Markup {
+    draw_with(picture, None)
+}
+
+/// The same. If it is said what payloads mean, amounts of money stand on their cards.
+pub fn draw_with(picture: &Picture<'_>, declared: Option<&Declared>) -> Markup {
     let Picture { graph, folded, .. } = picture;
-    let sizes: Vec<(u32, u32)> = folded.drawn.iter().map(|drawn| (width(picture, drawn), NODE_HEIGHT)).collect();
+    let sizes: Vec<(u32, u32)> =
+        folded.drawn.iter().map(|drawn| (width(picture, declared, drawn), NODE_HEIGHT)).collect();
     let layout = layout::layers(&sizes, &folded.edges);
     let (width, height) = (layout.width + 2 * MARGIN, layout.height + 2 * MARGIN);
     let events = graph.nodes().len() as u64;
@@ -68,7 +75,7 @@ pub fn draw(picture: &Picture<'_>) -> Markup {
             }
             @for (place, drawn) in folded.drawn.iter().enumerate() {
                 @match drawn {
-                    Drawn::Event(index) => (event(picture, &graph.nodes()[*index], layout.places[place], sizes[place].0)),
+                    Drawn::Event(index) => (event(picture, declared, &graph.nodes()[*index], layout.places[place], sizes[place].0)),
                     Drawn::Fold { kind, members, at } =>
                         (fold(picture, *kind, members, *at, layout.places[place], sizes[place].0)),
                 }
@@ -137,6 +144,15 @@ fn key_edges(picture: &Picture<'_>, layout: &Layout, sizes: &[(u32, u32)]) -> Ma
     }
 }
 
+/// The type, and the amount of money that the event is about.
+fn name(declared: Option<&Declared>, node: &Node) -> String {
+    let name = clipped(node.event.event_type.as_str(), NAME_CHARS_MAX);
+    match declared.and_then(|declared| declared.amount(&node.event)) {
+        Some(amount) => format!("{name} {amount}"),
+        None => name,
+    }
+}
+
 fn subtitle(node: &Node) -> String {
     format!("{}@{}", node.event.key, node.event.version)
 }
@@ -165,11 +181,11 @@ fn badge_width(badges: &[Badge]) -> u32 {
     badges.iter().map(|badge| text_width(&badge.text) + 16).sum()
 }
 
-fn width(picture: &Picture<'_>, drawn: &Drawn) -> u32 {
+fn width(picture: &Picture<'_>, declared: Option<&Declared>, drawn: &Drawn) -> u32 {
     match drawn {
         Drawn::Event(index) => {
             let node = &picture.graph.nodes()[*index];
-            let name = text_width(&clipped(node.event.event_type.as_str(), NAME_CHARS_MAX)) + 8;
+            let name = text_width(&name(declared, node)) + 8;
             let since = node.since_cause_us.map_or(0, |since| text_width(&signed(since)) + 12);
             let below = text_width(&shortened(&subtitle(node), NAME_CHARS_MAX)) + since;
             (44 + name.max(below)).max(badge_width(&badges(picture, node)) + 16).max(NODE_WIDTH_MIN)
@@ -178,7 +194,7 @@ fn width(picture: &Picture<'_>, drawn: &Drawn) -> u32 {
     }
 }
 
-fn event(picture: &Picture<'_>, node: &Node, place: Place, width: u32) -> Markup {
+fn event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, place: Place, width: u32) -> Markup {
     let event = &node.event;
     let look = picture.cast.look(event.source.as_str());
     let Place { x, y } = place;
@@ -209,7 +225,7 @@ fn event(picture: &Picture<'_>, node: &Node, place: Place, width: u32) -> Markup
             title { (event.event_type) " " (subtitle(node)) }
             rect.box x=(x) y=(y) width=(width) height=(NODE_HEIGHT) rx="8" {}
             (glyph(&look, x + 20, y + 24))
-            text.name x=(x + 40) y=(y + 20) { (clipped(event.event_type.as_str(), NAME_CHARS_MAX)) }
+            text.name x=(x + 40) y=(y + 20) { (name(declared, node)) }
             text.sub x=(x + 40) y=(y + 37) { (shortened(&subtitle(node), NAME_CHARS_MAX)) }
             @if let Some(since) = &since { text.since x=(right - 8) y=(y + 37) { (since) } }
             @for (left, width, badge) in &badges {

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use maud::{Markup, html};
 
-use super::{curve, text_width};
+use super::{Rectangle, around, text_width};
 use crate::{
     cast::{Cast, glyph},
     layout,
-    words::{count, grouped},
+    words::count,
 };
 
 const HEIGHT: u32 = 52;
@@ -17,8 +17,13 @@ const MARGIN: i32 = 20;
 /// From whom, to whom, and how many events of each type.
 pub type Flows = BTreeMap<(String, String), BTreeMap<String, u64>>;
 
-/// Draws it. `link` is the address of a service's page.
-pub fn draw(flows: &Flows, cast: &Cast, link: &dyn Fn(&str) -> Option<String>) -> Markup {
+/// Draws it. `link` is the address of a service's page, and `shown` writes a number that stands on an edge.
+pub fn draw(
+    flows: &Flows,
+    cast: &Cast,
+    link: &dyn Fn(&str) -> Option<String>,
+    shown: &dyn Fn(u64) -> String,
+) -> Markup {
     let mut names: Vec<&String> = flows.keys().flat_map(|(from, to)| [from, to]).collect();
     names.sort_unstable();
     names.dedup();
@@ -38,6 +43,13 @@ pub fn draw(flows: &Flows, cast: &Cast, link: &dyn Fn(&str) -> Option<String>) -
         let place = layout.places[place_of(name)];
         (place.x + 30, place.y + 35, sizes[place_of(name)].0 as i32)
     };
+    let boxes: Vec<Rectangle> = names
+        .iter()
+        .map(|name| {
+            let (x, y, w) = corner(name);
+            (x, y, x + w, y + HEIGHT as i32)
+        })
+        .collect();
     html! {
         svg.map xmlns="http://www.w3.org/2000/svg" width=(width) height=(height)
             viewBox={ (-MARGIN) " " (-MARGIN) " " (width) " " (height) } role="group"
@@ -55,20 +67,20 @@ pub fn draw(flows: &Flows, cast: &Cast, link: &dyn Fn(&str) -> Option<String>) -
                     let x = x1 + w1;
                     (format!("M{x} {}C{} {} {} {} {x} {}", y1 + 14, x + 44, y1 - 6, x + 44, y1 + h + 6, y1 + h - 14), x + 46, y1 + h / 2)
                 } else if y2 > y1 {
-                    let (a, b) = ((x1 + w1 / 2 - 12, y1 + h), (x2 + w2 / 2 - 12, y2 - 1));
-                    (curve(a, b), i32::midpoint(a.0, b.0) - 8, i32::midpoint(a.1, b.1))
+                    let (d, (x, y)) = around((x1 + w1 / 2 - 12, y1 + h), (x2 + w2 / 2 - 12, y2 - 1), &boxes);
+                    (d, x - 8, y)
                 } else if y2 < y1 {
-                    let (a, b) = ((x1 + w1 / 2 + 14, y1), (x2 + w2 / 2 + 14, y2 + h + 1));
-                    (format!("M{} {}C{} {} {} {} {} {}", a.0, a.1, a.0, a.1 - 40, b.0, b.1 + 40, b.0, b.1), i32::midpoint(a.0, b.0) + 22, i32::midpoint(a.1, b.1) + 6)
+                    let (d, (x, y)) = around((x1 + w1 / 2 + 14, y1), (x2 + w2 / 2 + 14, y2 + h + 1), &boxes);
+                    (d, x + 22, y + 6)
                 } else {
                     let (a, b) = if x2 > x1 { (x1 + w1, x2 - 1) } else { (x1, x2 + w2 + 1) };
                     let y = y1 + if x2 > x1 { 18 } else { 34 };
                     (format!("M{a} {y}L{b} {y}"), i32::midpoint(a, b), y - 6)
                 };
                 path.edge d=(d) marker-end="url(#arrow)" {
-                    title { @for (name, number) in types { (number) " × " (name) "\n" } }
+                    title { @for (name, number) in types { (shown(*number)) " " (name) "\n" } }
                 }
-                text.count x=(lx) y=(ly) { (grouped(total)) }
+                text.count x=(lx) y=(ly) { (shown(total)) }
             }
             @for name in &names {
                 @let (x, y, w) = corner(name);

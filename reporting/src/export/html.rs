@@ -25,7 +25,7 @@ const GRAPHS_MAX: usize = 3;
 
 /// Makes the page.
 pub fn run(run: &Run, declared: Option<&Declared>) -> Result<String, StoreError> {
-    Ok(file::page(run, declared, &graphs(run)?))
+    Ok(file::page(run, declared, &graphs(run, declared)?))
 }
 
 /// A selection of events as a single HTML page: graph, text, table.
@@ -70,7 +70,7 @@ pub fn events(graph: &Graph, cast: &Cast, fares: &Fares, title: &str) -> String 
 }
 
 /// The correlations of the events that the violation is about, with the first of them that is the newest.
-fn graphs(run: &Run) -> Result<Vec<Markup>, StoreError> {
+fn graphs(run: &Run, declared: Option<&Declared>) -> Result<Vec<Markup>, StoreError> {
     let Some(violation) = &run.manifest.violation else { return Ok(Vec::new()) };
     let mut log = Log::of_run(run)?;
     let standing = log.standing()?;
@@ -107,7 +107,7 @@ fn graphs(run: &Run) -> Result<Vec<Markup>, StoreError> {
         };
         drawn.push(html! {
             h3.mono { (correlation) }
-            div.picture { (draw::graph::draw(&picture)) }
+            div.picture { (draw::graph::draw_with(&picture, declared)) }
             details.twin { summary { "As text" } pre { @for line in tree::lines(&graph) { (line) "\n" } } }
         });
     }

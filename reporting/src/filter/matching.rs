@@ -36,7 +36,9 @@ impl What {
             Self::After(Bound::Time(time)) => event.time >= *time,
             Self::Before(Bound::Time(time)) => event.time < *time,
             // Resolved before any event is looked at.
-            Self::After(Bound::Since(_)) | Self::Before(Bound::Since(_)) => false,
+            Self::Clock(..)
+            | Self::After(Bound::Since(_) | Bound::Clock(_))
+            | Self::Before(Bound::Since(_) | Bound::Clock(_)) => false,
             Self::Payload { path, comparison, value } => {
                 let text = json::readable(event.data.as_str());
                 let Some(payload) = json::Value::of(&text) else { return false };
@@ -44,13 +46,24 @@ impl What {
                     .try_fold(&payload, |at, name| at.get(name))
                     .is_some_and(|at| compares(at, *comparison, value))
             }
+            Self::During(from, until) => *from <= event.time && event.time < *until,
             // Many programs write `\u00e9` for `é`, which nobody types.
             Self::Text(text) => {
                 let data = event.data.as_str();
-                data.contains(text.as_str()) || json::unescaped(data).contains(text.as_str())
+                let texts = [event.event_type.as_str(), event.key.as_str(), data];
+                texts.into_iter().any(|found| contains(found, text)) || contains(&json::unescaped(data), text)
             }
         }
     }
+}
+
+/// Whether the text is in there, in whatever case.
+fn contains(found: &str, text: &str) -> bool {
+    if found.is_ascii() && text.is_ascii() {
+        let (found, text) = (found.as_bytes(), text.as_bytes());
+        return text.is_empty() || found.windows(text.len()).any(|part| part.eq_ignore_ascii_case(text));
+    }
+    found.to_lowercase().contains(&text.to_lowercase())
 }
 
 /// A field that is not of the value's kind compares with it in no way but being different. Numbers are compared to the

@@ -83,6 +83,9 @@ fn term(word: &[Letter]) -> Result<Term, NoFilter> {
 
 fn what(word: &[Letter], body: &[Letter]) -> Result<What, NoFilter> {
     let empty = || NoFilter::Empty(plain(word));
+    if let Some((from, until)) = body.iter().all(|(_, quoted)| !quoted).then(|| clock(&plain(body))).flatten() {
+        return Ok(What::Clock(from, until));
+    }
     if let Some(found) = payload(body)? {
         return Ok(found);
     }
@@ -166,7 +169,22 @@ fn status(text: &str) -> Result<Status, NoFilter> {
 fn bound(text: &str) -> Result<Bound, NoFilter> {
     let position = || text.parse().ok().map(|position| Bound::Position(Position(position)));
     let time = || calendar::parse(text).map(Bound::Time);
-    position().or_else(|| since(text).map(Bound::Since)).or_else(time).ok_or_else(|| NoFilter::Bound(text.to_owned()))
+    let clock = || clock(text).map(|(from, _)| Bound::Clock(from));
+    position()
+        .or_else(|| since(text).map(Bound::Since))
+        .or_else(clock)
+        .or_else(time)
+        .ok_or_else(|| NoFilter::Bound(text.to_owned()))
+}
+
+/// `18:04` or `18:04:30` in seconds since midnight, with the end of that minute or second.
+fn clock(text: &str) -> Option<(u32, u32)> {
+    let mut parts = text.split(':').map(|part| part.parse::<u32>().ok().filter(|_| part.len() <= 2));
+    let (hour, minute) = (parts.next()??, parts.next()??);
+    let second = parts.next();
+    let from = hour * 3_600 + minute * 60 + second.unwrap_or(Some(0))?;
+    let is_time = hour < 24 && minute < 60 && second.flatten().unwrap_or(0) < 60 && parts.next().is_none();
+    is_time.then_some((from, from + if second.is_some() { 1 } else { 60 }))
 }
 
 /// `12.5s` in microseconds, to the last digit.

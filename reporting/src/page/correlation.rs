@@ -87,10 +87,15 @@ pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Markup
         events: all.events.clone(),
     };
     let first = all.events[0].event_type.clone();
-    let title = format!("{first} and its effects");
+    // What it was about, if the log is one of money.
+    let about = context.declared.and_then(|declared| all.events.iter().find_map(|event| declared.title(event)));
+    let title = about.clone().unwrap_or_else(|| format!("{first} and its effects"));
     let above = html! {
-        h1 { (first) " " span.faint { "and its effects" } }
-        p.faint.mono { (correlation) }
+        @match &about {
+            Some(about) => h1 { (about) },
+            None => h1 { (first) " " span.faint { "and its effects" } },
+        }
+        p.faint { @if about.is_some() { (first) " and its effects, " } span.mono { (correlation) } }
         @if all.more {
             p.alert { "This correlation has more than " (grouped(all.events.len() as u64)) " events; the first ones are shown. "
                 a href=(context.table(&format!("corr:\"{correlation}\""))) { "Show all in the table" } "." }
@@ -272,7 +277,7 @@ pub fn picture(
     let folding = Folding { open: opened.iter().copied().map(Position).collect(), ..Folding::default() };
     let folded = graph.fold(&folding);
     let so_far = opened.iter().fold(String::new(), |so_far, at| so_far + "&open=" + &at.to_string());
-    draw::graph::draw(&draw::graph::Picture {
+    let picture = draw::graph::Picture {
         graph,
         folded: &folded,
         cast: &context.cast,
@@ -280,7 +285,8 @@ pub fn picture(
         event: &|node| Some(context.event(&node.event)),
         open: &|at| Some(address(&format!("{so_far}&open={at}"))),
         selected: ask.get("on").and_then(|text| text.parse().ok()).map(Position),
-    })
+    };
+    draw::graph::draw_with(&picture, context.declared)
 }
 
 fn legend(context: &PageContext<'_>, graph: &Graph) -> Markup {

@@ -42,9 +42,9 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageErro
     let is_live = context.live && anchor == Anchor::Newest;
     let body = html! {
         h1 { "Events" @if is_live { " " span.live data-live data-after=(found.end) data-q=(text) hidden { "live" } } }
-        (said(&found, text))
-        @if found.events.is_empty() {
-            p.empty { @if text.is_empty() { "The log is empty." } @else if found.gave_up { "No matching event was found so far." } @else { "No event matches the filter." } }
+        (said(&found, text, &link))
+        @if found.events.is_empty() && !found.gave_up {
+            p.empty { @if text.is_empty() { "The log is empty." } @else { "No event matches the filter." } }
         } @else { (parts::rows(context, &found.events, &found.fares, None)) }
         (pages)
     };
@@ -69,9 +69,11 @@ fn anchor(ask: &Ask) -> Result<Anchor, PageError> {
     })
 }
 
-fn said(found: &Found, text: &str) -> Markup {
+fn said(found: &Found, text: &str, link: &dyn Fn(&str) -> String) -> Markup {
+    // The script goes on from here until the page is full.
+    let next = found.older.filter(|_| found.gave_up).map(|older| link(&format!("&before={older}")));
     html! {
-        p.faint {
+        p.faint #searched data-looked=(found.looked_at) data-end=(found.end) data-rows=(ROWS) data-next=[next] {
             @if text.is_empty() { (count(found.end.0, "event", "events")) " in the log." }
             @else {
                 (count(found.events.len() as u64, "event", "events")) " on this page; "

@@ -5,6 +5,7 @@ use dacapo_picture::frame::{buttons, meta, notice};
 use maud::{DOCTYPE, Markup, html};
 
 use super::PageContext;
+use crate::filter::Status;
 
 /// The current item of the navigation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,7 +69,8 @@ pub fn page(context: &PageContext<'_>, head: &Head<'_>, body: &Markup) -> Markup
                     form.filter action=(context.link(&["events"])) method="get" role="search" {
                         label.hidden for="q" { "Filter" }
                         input #q name="q" type="search" value=(head.filter) autocomplete="off" spellcheck="false"
-                            placeholder="type:Transfer* key:acc-7 pence>1000";
+                            placeholder=(context.example) list="terms";
+                        (terms(context))
                         kbd aria-hidden="true" { "/" }
                     }
                     (buttons())
@@ -83,6 +85,19 @@ pub fn page(context: &PageContext<'_>, head: &Head<'_>, body: &Markup) -> Markup
             }
         }
     }
+}
+
+/// Types, services and states that a filter may name: the most of them.
+const TERMS_MAX: usize = 200;
+
+/// What a filter may say, for a browser to suggest.
+fn terms(context: &PageContext<'_>) -> Markup {
+    let types = context.standing.types.iter().map(|name| format!("type:{name}"));
+    let services = context.standing.services.iter().map(|service| format!("service:{}", service.name));
+    let states = Status::ALL.into_iter().filter(|state| *state != Status::Conflict || context.run.is_some());
+    let others = ["key:", "corr:", "source:", "after:", "before:"].map(str::to_owned);
+    let all = types.chain(services).chain(states.map(|state| format!("status:{}", state.name()))).chain(others);
+    html! { datalist #terms { @for term in all.take(TERMS_MAX) { option value=(term) {} } } }
 }
 
 /// A page without links into a log.

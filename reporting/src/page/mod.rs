@@ -57,6 +57,8 @@ pub struct PageContext<'a> {
     pub live: bool,
     /// The run that the log is of, if it is a recorded one's.
     pub run: Option<Arc<Run>>,
+    /// A filter that finds something in this log.
+    pub example: String,
 }
 
 impl<'a> PageContext<'a> {
@@ -65,6 +67,8 @@ impl<'a> PageContext<'a> {
         let standing = log.standing()?;
         let services = standing.services.iter().map(|service| service.name.as_str());
         let cast = Cast::of(services.chain(["$bus"]));
+        let newest = log.newest(1)?;
+        let example = newest.first().map(|event| format!("type:{} key:{}", event.event_type, event.key));
         Ok(Self {
             log,
             standing,
@@ -75,6 +79,7 @@ impl<'a> PageContext<'a> {
             has_runs: false,
             live: base.is_empty(),
             run: None,
+            example: example.unwrap_or_default(),
         })
     }
 

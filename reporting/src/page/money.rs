@@ -76,6 +76,28 @@ fn form(account: Option<&str>, way: Way) -> Markup {
     }
 }
 
+/// Accounts that are named in the answer; the table has all.
+const RESTS_MAX: usize = 4;
+
+/// The answer: where the money is now.
+fn rests(declared: &Declared, trail: &Trail) -> Markup {
+    let amount = |amount: u64| declared.shown(amount.into());
+    let mut parts: Vec<String> = trail
+        .rests
+        .iter()
+        .take(RESTS_MAX)
+        .map(|(account, rest)| format!("{} is with {account}", amount(*rest)))
+        .collect();
+    let others: u64 = trail.rests.iter().skip(RESTS_MAX).map(|(_, rest)| rest).sum();
+    if others > 0 {
+        parts.push(format!("{} is with {} other accounts", amount(others), trail.rests.len() - RESTS_MAX));
+    }
+    if trail.left > 0 {
+        parts.push(format!("{} left the bank", amount(trail.left)));
+    }
+    html! { @if !parts.is_empty() { p.answer { strong { (parts.join(", ")) "." } } } }
+}
+
 fn found(context: &PageContext<'_>, declared: &Declared, start: &Start, way: Way, trail: &Trail) -> Markup {
     let unit = declared.unit.as_str();
     let mut flows: draw::map::Flows = BTreeMap::new();
@@ -84,6 +106,7 @@ fn found(context: &PageContext<'_>, declared: &Declared, start: &Start, way: Way
         *flows.entry((end(&one.flow.from), end(&one.flow.to))).or_default().entry(unit.to_owned()).or_default() +=
             one.flow.amount;
     }
+    let amount = |amount: u64| declared.shown(amount.into());
     let cast = Cast::of(flows.keys().flat_map(|(from, to)| [from.as_str(), to.as_str()]));
     let key = |account: &str| declared.key(account).map(|key| context.link(&["key", key.as_str()]));
     let link = |account: &str| if account == OUTSIDE { None } else { key(account) };
@@ -96,18 +119,21 @@ fn found(context: &PageContext<'_>, declared: &Declared, start: &Start, way: Way
     html! {
         h1 { @if way == Way::Forwards { "Where the money went" } @else { "Where the money came from" } " " span.faint.mono { (start.account) } }
         (form(Some(&start.account), way))
+        (rests(declared, trail))
         p {
-            @if let Some(amount) = start.amount { (grouped(amount)) " " (unit) ", from position " (start.at) ". " }
+            @if let Some(traced) = start.amount { (amount(traced)) ", from position " (start.at) ". " }
             (count(trail.moves.len() as u64, "transfer", "transfers")) " between " (count(flows.len() as u64, "pair of accounts", "pairs of accounts")) ". "
             @if has_traced { span.faint { "For each transfer, the table shows how much of it is the traced money at most, assuming that this money leaves each account first." } }
         }
+        @let unordered = trail.moves.iter().filter(|one| one.is_ordered == Some(false)).count() as u64;
+        @if unordered > 0 { p.alert { (count(unordered, "transfer was", "transfers were")) " ordered by nobody: no request of a customer stands behind " @if unordered == 1 { "it." } @else { "them." } } }
         @if trail.gave_up { p.alert { "There may be more: the search stopped after " (grouped(money::EVENTS_MAX as u64)) " events. Start again at a later account or position." } }
         @if trail.moves.is_empty() { p.empty { "No money " @if way == Way::Forwards { "left this account after that." } @else { "reached this account before that." } } }
         @else {
-            div.picture data-zoom tabindex="0" aria-label="Accounts and the money moved between them" { (draw::map::draw(&flows, &cast, &link)) }
+            div.picture data-zoom tabindex="0" aria-label="Accounts and the money moved between them" { (draw::map::draw(&flows, &cast, &link, &amount)) }
             div.scroll { table {
                 thead { tr {
-                    th scope="col" .number { "Position" } th scope="col" { "Time" } th scope="col" { "From" } th scope="col" { "To" } th scope="col" .number { (unit) }
+                    th scope="col" .number { "Position" } th scope="col" { "Time" } th scope="col" { "From" } th scope="col" { "To" } th scope="col" .number { "Amount" }
                     @if has_traced { th scope="col" .number { "traced, at most" } } th scope="col" { "Event" }
                 } }
                 tbody { @for one in &trail.moves { tr data-p=(one.event.position) {
@@ -115,9 +141,10 @@ fn found(context: &PageContext<'_>, declared: &Declared, start: &Start, way: Way
                     td.mono.nowrap { (parts::time(one.event.time)) }
                     td { (account(&one.flow.from)) }
                     td { (account(&one.flow.to)) }
-                    td.number.mono { (grouped(one.flow.amount)) }
-                    @if has_traced { td.number.mono { @if let Some(traced) = one.traced { (grouped(traced)) } } }
-                    td { a.event href=(context.event(&one.event)) { (one.event.event_type) } " "
+                    td.number.mono { (amount(one.flow.amount)) }
+                    @if has_traced { td.number.mono { @if let Some(traced) = one.traced { (amount(traced)) } } }
+                    td { @if one.is_ordered == Some(false) { span.chip.bad title="No request of a customer led to this" { "nobody's request" } " " }
+                        a.event href=(context.event(&one.event)) { (one.event.event_type) } " "
                         a.small href=(format!("{}?event={}", context.link(&["trace-money"]), encoded(one.event.id.as_str()))) { "trace from here" } }
                 } } }
             } }

@@ -3,10 +3,12 @@
 use dacapo_core::{CorrelationId, Event, Key, Position, WallTime};
 pub use dacapo_picture::frame::figure;
 use maud::{Markup, html};
+use serde_json::Value;
 
 use super::PageContext;
 use crate::{
     cast,
+    declared::Declared,
     fared::{Fares, Handling, State},
     words::{clipped, day_and_clock, shortened, span},
 };
@@ -90,8 +92,8 @@ pub fn rows(
                     tr {
                         th scope="col" .number { "Position" } th scope="col" { "Time" }
                         @if since.is_some() { th scope="col" .number { "After" } }
-                        th scope="col" { "Type" } th scope="col" { "Key" } th scope="col" { "Source" }
-                        th scope="col" { "Correlation" } th scope="col" { "Services" } th scope="col" { "Payload" }
+                        th scope="col" { "What happened" } th scope="col" { "Key" } th scope="col" { "Source" }
+                        th scope="col" { "Services" } th scope="col" { "Correlation" }
                     }
                 }
                 tbody #rows { @for event in events { (row(context, event, fares, since)) } }
@@ -109,14 +111,35 @@ pub fn row(context: &PageContext<'_>, event: &Event, fares: &Fares, since: Optio
             @if let Some(since) = since {
                 td.number.mono.nowrap { (span(event.time.0.saturating_sub(since.0))) }
             }
-            td.nowrap { a.event href=(context.event(event)) { (event.event_type) } }
+            td.what { a.event href=(context.event(event)) { (event.event_type) } " " span.data { (summary(context.declared, event)) } }
             td.nowrap { (key(context, &event.key)) span.faint.mono { "@" (event.version) } }
             td.nowrap { (service(context, event.source.as_str())) }
-            td { (correlation(context, &event.correlation)) }
             td.chips { (conflicts(fares.conflicts(event.position))) (fared(fares.of(event.position))) }
-            td.data.mono { (clipped(event.data.as_str(), DATA_CHARS_MAX)) }
+            td { (correlation(context, &event.correlation)) }
         }
     }
+}
+
+/// Fields in which programs write for people what happened.
+const SENTENCES: [&str; 4] = ["message", "reason", "error", "text"];
+
+/// What an event says, in a line: its money, a sentence of its payload, or the payload's fields.
+pub fn summary(declared: Option<&Declared>, event: &Event) -> String {
+    if let Some(title) = declared.and_then(|declared| declared.title(event)) {
+        return clipped(&title, DATA_CHARS_MAX);
+    }
+    let payload: Value = event.data.to().unwrap_or_default();
+    let sentence = SENTENCES.iter().find_map(|field| payload.get(field)?.as_str().filter(|text| text.contains(' ')));
+    let shown = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let text = match (sentence, &payload) {
+        (Some(sentence), _) => sentence.to_owned(),
+        (None, Value::Object(fields)) => {
+            fields.iter().map(|(name, value)| format!("{name} {}", shown(value))).collect::<Vec<_>>().join(" · ")
+        }
+        (None, Value::Null) => String::new(),
+        (None, other) => shown(other),
+    };
+    clipped(&text, DATA_CHARS_MAX)
 }
 
 /// A bar whose length is a share of the largest.

@@ -36,7 +36,7 @@ pub fn show(context: &mut PageContext<'_>, name: &str) -> Result<Markup, PageErr
             (parts::figure("95 %", &quantile(&sum, 950)))
             (parts::figure("Redelivered", &grouped(sum.redelivered)))
             (parts::figure("Pending", &grouped(sum.pending)))
-            (parts::figure("Parked", &grouped(sum.parked)))
+            (parts::figure("Parked keys", &grouped(lanes.iter().filter(|lane| lane.parked.is_some()).count() as u64)))
             (parts::figure("Frontier", &format!("{} of {}", grouped(service.frontier.0), grouped(standing.end.0))))
         }
         @if !survey.is_whole() { p.faint { "For the newest " (grouped(survey.looked_at)) " events." } }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::{
     Json,
     extract::{Path, Query, State},
-    http::{StatusCode, header},
+    http::{HeaderMap, StatusCode, header},
     response::{IntoResponse as _, Response},
 };
 use dacapo_bank::ids::{AccountId, UserId};
@@ -141,10 +141,15 @@ pub(super) async fn init(State(site): State<Arc<Site>>, visitor: Visitor) -> Res
     ([(header::CACHE_CONTROL, "no-store")], Json(init)).into_response()
 }
 
-/// Whether everything adds up, read from the log.
-pub(super) async fn audit(State(site): State<Arc<Site>>) -> Response {
+/// Whether everything adds up, read from the log: a page for browsers, JSON for programs.
+pub(super) async fn audit(State(site): State<Arc<Site>>, headers: HeaderMap) -> Response {
     let Some(weather) = &site.config.weather else { return nowhere().await };
+    let accepted = headers.get(header::ACCEPT).and_then(|accepted| accepted.to_str().ok()).unwrap_or_default();
     match weather.audit().await {
+        Some(report) if accepted.contains("text/html") => {
+            let title = if report.sound { "Everything adds up" } else { "Something does not add up" };
+            responses::plain(StatusCode::OK, title, &report.audit)
+        }
         Some(report) => Json(report).into_response(),
         None => responses::error(StatusCode::SERVICE_UNAVAILABLE, "The demo is ending."),
     }

@@ -67,6 +67,8 @@ const ROUTES: &[&str] = &[
     "GET /try",
     "GET /try.css",
     "GET /try.js",
+    "GET /parked",
+    "GET /parked.js",
     "GET /v1/bus (WebSocket)",
     "GET /v1/cloudevents (WebSocket)",
     "POST /v1/events",
@@ -123,6 +125,8 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .route("/try", get(documents::page))
         .route("/try.css", get(documents::style))
         .route("/try.js", get(documents::script))
+        .route("/parked", get(documents::parked_page))
+        .route("/parked.js", get(documents::parked_script))
         // A sender asks before it has anything to show.
         .route("/v1/events", options(cloudevents::webhook::consent))
         .merge(told)

@@ -1,6 +1,7 @@
-//! What describes the bus to programs: OpenAPI for the routes, AsyncAPI for the frames, and a page to try the routes.
+//! What describes the bus to programs: OpenAPI for the routes, AsyncAPI for the frames. And two pages for people: one to
+//! try the routes, and one to look after parked keys.
 //!
-//! All three are written by hand and compiled in. `backends/tests/suite/documents.rs` holds them against the router,
+//! All are written by hand and compiled in. `backends/tests/suite/documents.rs` holds them against the router,
 //! against real answers and against the frames that the wire encodes.
 
 use axum::{
@@ -13,8 +14,10 @@ const ASYNCAPI: &str = include_str!("asyncapi.json");
 const PAGE: &str = include_str!("try.html");
 const STYLE: &str = include_str!("try.css");
 const SCRIPT: &str = include_str!("try.js");
+const PARKED_PAGE: &str = include_str!("parked.html");
+const PARKED_SCRIPT: &str = include_str!("parked.js");
 
-/// What the page may do: run its own script, wear its own style, ask this bus.
+/// What a page may do: run its own script, wear its own style, ask this bus.
 const PAGE_MAY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; base-uri 'none'; \
                         form-action 'none'; frame-ancestors 'none'";
 
@@ -27,12 +30,20 @@ pub(super) async fn asyncapi() -> Response {
 }
 
 pub(super) async fn page() -> Response {
+    page_of(PAGE)
+}
+
+pub(super) async fn parked_page() -> Response {
+    page_of(PARKED_PAGE)
+}
+
+fn page_of(text: &'static str) -> Response {
     let headers = [
         (header::CONTENT_TYPE, "text/html; charset=utf-8"),
         (header::CONTENT_SECURITY_POLICY, PAGE_MAY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
     ];
-    (headers, PAGE).into_response()
+    (headers, text).into_response()
 }
 
 pub(super) async fn style() -> Response {
@@ -41,4 +52,8 @@ pub(super) async fn style() -> Response {
 
 pub(super) async fn script() -> Response {
     ([(header::CONTENT_TYPE, "text/javascript; charset=utf-8")], SCRIPT).into_response()
+}
+
+pub(super) async fn parked_script() -> Response {
+    ([(header::CONTENT_TYPE, "text/javascript; charset=utf-8")], PARKED_SCRIPT).into_response()
 }
