@@ -27,6 +27,7 @@ pub mod properties;
 pub mod scenario;
 pub mod transactions;
 pub mod users;
+mod words;
 mod workload;
 
 pub use scenario::{Bank, bank};

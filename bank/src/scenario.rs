@@ -2,12 +2,12 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use dacapo_core::{EventType, ServiceName};
+use dacapo_core::{Event, EventType, Key, ServiceName};
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
 use dacapo_service::{Instance, InstanceConfig, Machine, Method, Service};
 use serde_json::Value;
 
-use crate::{accounts, properties, transactions, users, workload};
+use crate::{accounts, properties, transactions, users, words, workload};
 
 /// The bank: users, accounts and transactions, and customers that move money about.
 #[derive(Debug, Clone, Copy, Default)]
@@ -81,6 +81,14 @@ impl Scenario for Bank {
 
     fn leads_everywhere(&self) -> bool {
         true
+    }
+
+    fn tell(&self, event: &Event, together: &[&Event]) -> Option<String> {
+        words::event(event, together)
+    }
+
+    fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
+        words::state(key, events)
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {

@@ -18,6 +18,7 @@ use crate::{
     restore::RestoreArguments,
     seed::Seed,
     settings::SettingArguments,
+    sim_command::ShapeArguments,
     token::TokenArguments,
     verify::VerifyArguments,
 };
@@ -161,9 +162,10 @@ pub(crate) struct SimArguments {
     #[arg(long)]
     pub(crate) keep_going: bool,
     /// Print all counters: faults by kind, checks by property, coverage marks
-    #[arg(short, long)]
+    #[arg(short, long = "stats", alias = "verbose")]
     pub(crate) verbose: bool,
-    /// Write all counters, and the plan, recording and picture of each failure, into this directory
+    /// Write all counters into this directory, and of each failure its plans, its recording, its picture and all files
+    /// that are needed to run it elsewhere
     #[arg(long, value_name = "DIR")]
     pub(crate) report: Option<PathBuf>,
     /// Run every plan twice, and fail if the two runs differ
@@ -181,6 +183,9 @@ pub(crate) struct SimArguments {
     /// Plant this bug and see it found; needs a build with `--features planted-bugs`
     #[arg(long, value_name = "NAME", conflicts_with = "program")]
     pub(crate) bug: Option<String>,
+    /// What differs from the profile
+    #[command(flatten)]
+    pub(crate) shape: ShapeArguments,
     /// Programs instead of services
     #[command(flatten)]
     pub(crate) programs: ProgramArguments,

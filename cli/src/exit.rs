@@ -31,7 +31,7 @@ Exit codes:
     0  passed
     1  a property is violated
     2  usage error: a wrong argument, or a file that cannot be used
-    3  inconclusive: a coverage mark was never reached, or time ran out
+    3  inconclusive: something was never tested, or time ran out
     4  not deterministic: two runs of one plan differ
     5  the two runs compared by `diff` differ
    70  Dacapo itself failed: a port, a disk, a bug in the simulator

@@ -26,6 +26,7 @@ mod production;
 mod programs;
 mod provenance;
 mod restore;
+mod scenario_files;
 mod scenarios;
 mod search;
 mod seed;

@@ -5,6 +5,7 @@
 //! a pipe), so no information depends on them.
 
 mod progress;
+mod width;
 
 use std::{
     fmt::Display,
@@ -15,6 +16,7 @@ use std::{
 
 use anstyle::{AnsiColor, Style};
 use dacapo_core::{duration, json};
+use dacapo_reporting::words::clipped;
 pub(crate) use progress::{Progress, ProgressState};
 use serde::Serialize;
 
@@ -75,9 +77,31 @@ impl Terminal {
         }
     }
 
+    /// A sentence for people, in lines that fit the terminal.
+    pub(crate) fn sentence(&self, text: impl Display) {
+        self.line(width::wrapped(&text.to_string(), 0, width::columns()));
+    }
+
+    /// The same, set in.
+    pub(crate) fn told(&self, text: impl Display) {
+        self.line(format_args!("  {}", width::wrapped(&text.to_string(), 2, width::columns())));
+    }
+
     /// The same, after a label in a column of its own. An empty label continues the line above.
     pub(crate) fn status(&self, name: &str, text: impl Display) {
+        let text = width::wrapped(&text.to_string(), STATUS_WIDTH + 1, width::columns());
         self.line(format_args!("{} {text}", label(name, STATUS_WIDTH)));
+    }
+
+    /// A command after such a label, in one line, so that it can be copied.
+    pub(crate) fn command(&self, name: &str, command: impl Display) {
+        self.line(format_args!("{} {command}", label(name, STATUS_WIDTH)));
+    }
+
+    /// A record, as much of it as fits into a line of the terminal.
+    pub(crate) fn record(&self, line: impl Display) {
+        let line = line.to_string();
+        self.line(width::columns().map_or_else(|| line.clone(), |columns| clipped(&line, columns)));
     }
 
     /// An object for programs, on stdout.

@@ -38,6 +38,7 @@
 //! | [`calendar`], [`duration`] | times and durations as people write them |
 //! | [`glob`] | patterns of names |
 //! | [`system`] | the clock and the entropy of the operating system |
+//! | [`underway`] | what a simulated run is doing |
 //! | [`uri`] | texts as parts of an address |
 //! | [`hashed`] | values that records share and hash once |
 //! | [`hooks`] | clock, entropy, and where a simulator injects faults |
@@ -70,6 +71,7 @@ mod text;
 pub mod text_file;
 pub mod time;
 pub mod trace;
+pub mod underway;
 pub mod uri;
 pub mod why;
 pub mod wire;

@@ -1,9 +1,9 @@
 //! The saved failures ("bugs"), in a directory of JSON files.
 //!
 //! Each file contains the violated property, the original plan, the smallest plan that fails the same way, and where
-//! they come from. Two failures are the same bug if they violate the same property with the same plan, original or
-//! smallest; the second one is only counted. Bugs are never deleted automatically: a fixed one is promoted to a
-//! regression.
+//! they come from. Two failures are the same bug if they violate the same property in the same way, and the smallest plan
+//! of the first still fails; then the second one is only counted. Bugs are never deleted automatically: a fixed one is
+//! promoted to a regression.
 
 use std::{
     fs, io,
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     engine::Engine,
     plan::{Plan, PlanError},
-    shrink::Minimality,
+    shrink::{Failing, Kinds, Minimality},
 };
 
 /// The version of a bug's JSON form. In version 1 the engine `stack` was called `turmoil`.
@@ -96,6 +96,9 @@ pub struct KnownBug {
     pub last_seen: String,
     /// Where the first finding comes from.
     pub provenance: Provenance,
+    /// A digest of the scripts or programs that were run, if the commit does not say what they were.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<String>,
     /// The smallest plan that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub small: Option<Small>,
@@ -109,10 +112,15 @@ impl KnownBug {
         self.small.as_ref().map_or(&self.plan, |small| &small.plan)
     }
 
+    /// What it breaks, and how.
+    pub fn failing(&self) -> Failing {
+        Kinds::in_plan(&self.plan).of(&self.property, &self.message)
+    }
+
     fn is(&self, finding: &Finding) -> bool {
         let own = [Some(&self.plan), self.small.as_ref().map(|small| &small.plan)];
         let found = [Some(&finding.plan), finding.small.as_ref().map(|small| &small.plan)];
-        self.property == finding.property
+        self.failing() == Kinds::in_plan(&finding.plan).of(&finding.property, &finding.message)
             && self.engine == finding.engine
             && own.iter().flatten().any(|own| found.iter().flatten().any(|found| own.is_like(found)))
     }
@@ -277,19 +285,47 @@ impl BugBase {
         Ok(self.contents()?.bugs.iter().any(is))
     }
 
-    /// Adds a finding, or counts it if it is known. What a second finding knows better (a smaller plan) is kept.
+    /// The bugs of this plan's scenario that broke the same property in the same way, the last found first. Whether a
+    /// new failure is one of them, only running its smallest plan tells: the mistake may have been mended since.
+    pub fn alike(&self, plan: &Plan, property: &str, message: &str) -> Result<Vec<KnownBug>, BugBaseError> {
+        let failing = Kinds::in_plan(plan).of(property, message);
+        let mut bugs = self.contents()?.bugs;
+        bugs.retain(|bug| bug.scenario == plan.scenario && bug.plan.bug == plan.bug && bug.failing() == failing);
+        bugs.sort_by(|one, other| other.last_seen.cmp(&one.last_seen));
+        Ok(bugs)
+    }
+
+    /// Adds a finding, or counts it if its plan is known to fail like this. What a second finding knows better (a
+    /// smaller plan) is kept.
     pub fn add(&self, finding: Finding) -> Result<Added, BugBaseError> {
-        let known = self.contents()?.bugs.into_iter().find(|bug| bug.is(&finding));
-        let is_new = known.is_none();
-        let bug = match known {
-            Some(mut bug) => {
-                bug.count += 1;
-                bug.last_seen = finding.date;
-                bug.small = smaller(bug.small, finding.small);
-                bug
-            }
-            None => of(finding),
-        };
+        match self.contents()?.bugs.into_iter().find(|bug| bug.is(&finding)) {
+            Some(bug) => self.count(bug, finding.date, finding.small),
+            None => self.add_new(finding, None),
+        }
+    }
+
+    /// Counts one more finding of a known bug; perhaps it has a smaller plan.
+    pub fn count(&self, mut bug: KnownBug, date: String, small: Option<Small>) -> Result<Added, BugBaseError> {
+        bug.count += 1;
+        bug.last_seen = date;
+        bug.small = smaller(bug.small, small);
+        self.save(bug, false)
+    }
+
+    /// Adds a finding as a bug of its own, whatever is known; `files` is kept as [`KnownBug::files`].
+    pub fn add_new(&self, finding: Finding, files: Option<String>) -> Result<Added, BugBaseError> {
+        let mut bug = KnownBug { files, ..of(finding) };
+        let taken = self.contents()?.bugs;
+        let mut hash = 0;
+        while taken.iter().any(|other| other.id == bug.id) {
+            // The same plan has failed before, through a mistake that was mended since.
+            hash = digest_of(hash, &bug.id);
+            bug.id = id(hash);
+        }
+        self.save(bug, true)
+    }
+
+    fn save(&self, bug: KnownBug, is_new: bool) -> Result<Added, BugBaseError> {
         let path = self.path(&bug);
         self.write(&path, &bug)?;
         Ok(Added { bug, path, is_new })
@@ -330,7 +366,7 @@ fn of(finding: Finding) -> KnownBug {
     let hash = digest_of(digest_of(0, &finding.property), &smallest.to_json());
     KnownBug {
         version: VERSION,
-        id: format!("{ID_PREFIX}{:08x}", hash >> 32),
+        id: id(hash),
         scenario: finding.plan.scenario.clone(),
         seed: finding.plan.seed,
         property: finding.property,
@@ -341,9 +377,14 @@ fn of(finding: Finding) -> KnownBug {
         first_seen: finding.date.clone(),
         last_seen: finding.date,
         provenance: finding.provenance,
+        files: None,
         small: finding.small,
         plan: finding.plan,
     }
+}
+
+fn id(hash: u64) -> String {
+    format!("{ID_PREFIX}{:08x}", hash >> 32)
 }
 
 /// Reads a bug's file.

@@ -19,7 +19,7 @@ use dacapo_core::{planted::Bug, trace::Fingerprint};
 use crate::{
     engines::Engines,
     fault::Family,
-    marks::{Mark, Reach, Reached},
+    marks::{Chances, Mark, Reach, Reached},
     plan::{Plan, PlanError},
     profile::Profile,
     run::{End, Outcome, RunOptions, Runner},
@@ -97,6 +97,8 @@ pub struct Report {
     pub reached: Reached,
     /// Marks that could have been reached and were not.
     pub missed: Vec<Mark>,
+    /// How many runs could have reached them.
+    pub chances: Chances,
     /// It was stopped before all seeds were done.
     pub interrupted: bool,
 }
@@ -107,9 +109,9 @@ impl Report {
         self.failed.is_empty() && self.differing.is_empty()
     }
 
-    /// Whether enough seeds ran for a missed mark to mean something, and one was missed.
+    /// Whether a mark was missed that was to be expected of so many seeds.
     pub fn is_inconclusive(&self) -> bool {
-        self.seeds.len() >= SEEDS_CONCLUSIVE && !self.missed.is_empty()
+        self.missed.iter().any(|mark| self.chances.expect(mark))
     }
 
     fn add(&mut self, outcome: Outcome, difference: Option<Box<Difference>>) {
@@ -122,7 +124,9 @@ impl Report {
         self.operations.0 += outcome.operations_succeeded;
         self.operations.1 += outcome.operations_refused;
         self.operations.2 += outcome.operations_skipped;
-        for (family, (begun, never)) in outcome.faults_by_family() {
+        let faults = outcome.faults_by_family();
+        self.chances.add(faults.iter().filter(|(_, (begun, _))| *begun > 0).map(|(family, _)| family.name()));
+        for (family, (begun, never)) in faults {
             let count = self.faults.entry(family).or_default();
             count.0 += begun;
             count.1 += never;

@@ -16,12 +16,17 @@
 //! | [`draw`] | random numbers |
 //! | [`fault`] | the faults |
 //! | [`plan`] | a plan and its settings, as data |
+//! | [`neighbours`](mod@neighbours) | the same plan with other timings |
 //! | [`profile`] | the ranges from which plans are generated |
 //! | [`swarm`] | generating faults |
 //! | [`recorder`] | numbering records, fingerprint, properties |
 //! | [`recording`] | what a recorded run says of itself |
+//! | [`told`](mod@told) | what led to a violation, in sentences |
 //! | [`marks`] | coverage marks |
+//! | [`logs`] | what handlers log in a run |
+//! | [`hangs`] | telling a run that does not go on |
 //! | [`shapes`] | whether a campaign still sees something new |
+//! | [`tested`] | whether a campaign has tested anything |
 //! | [`liveness`] | when a run without further faults must be complete |
 //! | [`campaign`] | many seeds |
 //! | [`verify`](mod@verify) | running a plan twice and comparing |
@@ -42,10 +47,13 @@ pub mod draw;
 pub mod engine;
 pub mod engines;
 pub mod fault;
+pub mod hangs;
 pub mod liveness;
+pub mod logs;
 #[cfg(feature = "lua")]
 pub mod lua;
 pub mod marks;
+pub mod neighbours;
 pub mod plan;
 pub mod profile;
 pub mod recorder;
@@ -56,6 +64,8 @@ pub mod shapes;
 pub mod shrink;
 pub mod simulation;
 pub mod swarm;
+pub mod tested;
+pub mod told;
 pub mod verify;
 
 pub use blame::{Blame, BlameError, BlameOptions, Share, blame};
@@ -66,8 +76,11 @@ pub use deadline::Budget;
 pub use engine::{Branch, Carried, Engine};
 pub use engines::Engines;
 pub use fault::{Family, Fault, Harm, Trigger};
+pub use neighbours::neighbours;
 pub use plan::{Plan, PlanError, Settings};
 pub use profile::Profile;
 pub use run::{End, Outcome, RunOptions, Runner};
 pub use shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, shrink};
+pub use tested::{Routes, Tested};
+pub use told::told;
 pub use verify::{Difference, verify};

@@ -18,6 +18,7 @@ use crate::{
     draw::Stream,
     fault::{Family, Fault, Harm, Trigger},
     profile::{Profile, Sizes},
+    simulation::{Planned, planned},
     swarm,
 };
 
@@ -356,7 +357,9 @@ impl Plan {
         settings.guarded |= mask.contains_key(&Family::HostileClient)
             && Stream::new(seed, "guarded for a stranger").chance(GUARDED_FOR_STRANGER_PERMILLE);
         let faults = swarm::faults(seed, &mask, &Cast::of(scenario, profile.customers), &settings);
-        Self {
+        let planned: Vec<Planned> =
+            scenario.planned().iter().filter_map(|planned| planned::read(planned).ok()).collect();
+        let mut plan = Self {
             version: VERSION,
             seed,
             scenario: scenario.name().to_owned(),
@@ -366,7 +369,9 @@ impl Plan {
             operations,
             faults,
             bug: None,
-        }
+        };
+        planned::add(&mut plan, &planned);
+        plan
     }
 
     /// What must come of it.

@@ -8,12 +8,13 @@ use std::{
 };
 
 use dacapo_core::{
-    NodeName, Timestamp,
+    EventType, NodeName, ServiceName, Timestamp,
     trace::{Fingerprint, Record, What},
+    underway,
 };
 use dacapo_properties::{Judge, Judged, Violation};
 
-use crate::{marks::Reached, shapes::Shapes};
+use crate::{marks::Reached, shapes::Shapes, tested::Handled};
 
 /// Records between two checkpoints of the fingerprint.
 pub const CHECKPOINT_RECORDS: u64 = 256;
@@ -55,6 +56,7 @@ pub struct Recorder {
     violation: Option<Box<Violation>>,
     reached: Reached,
     faults_begun: BTreeMap<u32, u64>,
+    handled: Handled,
     shapes: Shapes,
     tamper: Option<Tamper>,
     tap: Option<Tap>,
@@ -75,6 +77,7 @@ impl Recorder {
             violation: None,
             reached: Reached::default(),
             faults_begun: BTreeMap::new(),
+            handled: Handled::default(),
             shapes: Shapes::default(),
             tamper,
             tap: None,
@@ -97,6 +100,7 @@ impl Recorder {
             tamper(&mut what);
         }
         self.step += 1;
+        underway::reach(self.step, at);
         let record = Record { step: self.step, at, node: node.clone(), what };
         self.fingerprint = self.fingerprint.then(&record);
         if self.step.is_multiple_of(CHECKPOINT_RECORDS) {
@@ -104,6 +108,7 @@ impl Recorder {
         }
         self.reached.observe(&record);
         self.shapes.observe(&record);
+        self.handled.observe(&record);
         if let Some(tap) = &self.tap {
             tap(&record);
         }
@@ -192,6 +197,7 @@ impl Recorder {
             reached: self.reached,
             shapes: self.shapes,
             faults_begun: self.faults_begun,
+            handled: self.handled.into_counts(),
             judged,
         }
     }
@@ -216,6 +222,8 @@ pub struct Recorded {
     pub shapes: Shapes,
     /// Each fault that began, and how often.
     pub faults_begun: BTreeMap<u32, u64>,
+    /// The types of events that each service takes, and how often it has handled them.
+    pub handled: BTreeMap<ServiceName, BTreeMap<EventType, u64>>,
     /// What the judge says of each property.
     pub judged: Vec<Judged>,
 }

@@ -142,6 +142,7 @@ async fn attempt(all: &Customers, customer: u32, operation: &Operation) {
     let deadline = Duration::from_micros(settings.attempt_deadline_us);
     let error = match timeout(deadline, ask(&all.work, customer, &to, operation)).await {
         Ok(Ok((status, body))) if asking::is_known(status) => {
+            all.book.borrow_mut().heard(operation.id, &body);
             all.book.borrow_mut().answered(operation.id, status);
             record(customer, &What::OperationAnswered { operation: operation.id, attempt, status, body });
             all.changed.notify_waiters();

@@ -73,8 +73,8 @@ pub use dacapo_harness::{
     self,
     fault::Family,
     simulation::{
-        Always, Answer, CheckError, Checked, Eventually, Failure, Faults, SetupError, Shape, Sometimes, Which, plan,
-        seed, seeds,
+        Always, Answer, CheckError, Checked, Eventually, Failure, Faults, Planned, SetupError, Shape, Sometimes, Which,
+        at, plan, seed, seeds,
     },
 };
 pub use dacapo_properties::{self, Operation, scenario::Draw};
@@ -90,7 +90,7 @@ pub use self::{
 /// Everything that a test of programs needs.
 pub mod prelude {
     pub use crate::{
-        Draw, Family, Faults, Operation, Program, Seen, Shape, Simulation, executable, plan, program, promise, seed,
-        seeds,
+        Draw, Family, Faults, Operation, Program, Seen, Shape, Simulation, at, executable, plan, program, promise,
+        seed, seeds,
     };
 }

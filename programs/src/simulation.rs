@@ -9,8 +9,8 @@ use dacapo_harness::{
     fault::Family,
     profile::Strength,
     simulation::{
-        Always, Check, CheckError, Checked, Demands, Environment, Eventually, Faults, INSPECTIONS_FROM, SetupError,
-        Shape, Sometimes, Which,
+        Always, Check, CheckError, Checked, Demands, Environment, Eventually, Faults, INSPECTIONS_FROM, Planned,
+        SetupError, Shape, Sometimes, Which, planned,
     },
 };
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
@@ -45,6 +45,7 @@ pub struct Simulation {
     inspections: Option<Inspections>,
     demands: Demands,
     profile: Profile,
+    planned: Vec<Planned>,
     settle: Duration,
     client: Option<usize>,
     shrink_within: Duration,
@@ -63,6 +64,7 @@ impl Simulation {
             inspections: None,
             demands: Demands::default(),
             profile: Profile::swarm(),
+            planned: Vec::new(),
             settle: SETTLE,
             client: None,
             shrink_within: SHRINK_WITHIN,
@@ -135,6 +137,12 @@ impl Simulation {
     /// that is full or fails.
     pub fn faults(mut self, faults: Faults) -> Self {
         faults.apply(&mut self.profile);
+        self
+    }
+
+    /// Faults at times that the test chooses, besides those that are drawn: `at(…).crash("shop-0")`.
+    pub fn planned(mut self, faults: impl IntoIterator<Item = Planned>) -> Self {
+        self.planned.extend(faults);
         self
     }
 
@@ -225,7 +233,10 @@ impl Simulation {
         let check = Check {
             runner: &engine,
             profile: &self.profile,
-            change: &|plan: &mut Plan| swarm::redraw(plan, &cast),
+            change: &|plan: &mut Plan| {
+                swarm::redraw(plan, &cast);
+                planned::add(plan, &self.planned);
+            },
             engine_of: &|_| dacapo_harness::Engine::default(),
             demands: &self.demands,
             shrink_within: self.shrink_within,

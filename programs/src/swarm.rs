@@ -5,6 +5,7 @@ use dacapo_harness::{
     Family, Fault, Harm, Plan, Settings, Trigger,
     cast::{self, Cast},
     draw::Stream,
+    simulation::planned,
 };
 
 const MS: u64 = 1_000;
@@ -40,7 +41,7 @@ pub(crate) const FAMILIES: &[Family] = &[
 /// Replaces the faults of a plan that was drawn for a bus.
 pub(crate) fn redraw(plan: &mut Plan, cast: &Cast) {
     plan.mask.retain(|family, _| FAMILIES.contains(family));
-    plan.faults.clear();
+    plan.faults.retain(planned::is_planned);
     for (family, count) in &plan.mask {
         let stream = Stream::new(plan.seed, &format!("faults of programs {family}"));
         let mut drawing = Drawing { stream, cast, settings: &plan.settings };

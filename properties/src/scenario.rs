@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dacapo_core::{Data, ServiceName};
+use dacapo_core::{Data, Event, Key, ServiceName};
 use dacapo_service::{Instance, InstanceConfig, Machine, Method, Service};
 use serde::{Deserialize, Serialize};
 
@@ -171,6 +171,32 @@ pub trait Scenario: Send + Sync {
     /// scenario leads everywhere.
     fn leads_everywhere(&self) -> bool {
         false
+    }
+    /// Situations that a campaign must meet, as the scenario's own properties count them
+    /// ([`Property::sometimes`](crate::Property::sometimes)).
+    fn situations(&self) -> Vec<&'static str> {
+        Vec::new()
+    }
+    /// Faults that every plan has besides those that are drawn, as `dacapo_harness::simulation::planned::read` reads them.
+    fn planned(&self) -> Vec<serde_json::Value> {
+        Vec::new()
+    }
+    /// Whether each handler and route of a service is there for its own sake, so that one which no run has called was not
+    /// tested.
+    fn demands_every_handler(&self, service: &ServiceName) -> bool {
+        let _ = service;
+        false
+    }
+    /// An event in the words of the domain, such as `ada paid ben 30.50`, for the story of a failure. `together` are the
+    /// events that were decided with it.
+    fn tell(&self, event: &Event, together: &[&Event]) -> Option<String> {
+        let _ = (event, together);
+        None
+    }
+    /// What these events make of their key, such as `ada had 17.00`. They are all events of it, oldest first.
+    fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
+        let _ = (key, events);
+        None
     }
     /// The scenario's own properties, besides those of the bus.
     fn properties(&self) -> Vec<Box<dyn Property>>;

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use dacapo_harness::{
     blame::{Blame, BlameError, BlameOptions},
     campaign::{Campaign, Progress, Report},
+    hangs, logs,
     run::{Outcome, RunOptions, Runner},
     shrink::{ShrinkError, ShrinkOptions, Shrunk},
     verify::Verified,
@@ -33,6 +34,8 @@ impl Runner for Simulator<'_> {
 /// Carries a plan out and judges it.
 pub fn run(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
     plan.check(scenario)?;
+    hangs::watch();
+    let _noted = logs::begin(plan.seed);
     let began = options.clock.as_ref().map(|clock| clock.now().monotonic);
     let carried = match options.engine {
         Engine::Stack => stack::carry_out(scenario, plan, options),

@@ -2,6 +2,7 @@
 //! what other verbs find.
 
 mod list;
+pub(crate) mod mended;
 pub(crate) mod planted;
 mod promote;
 mod rerun;

@@ -13,7 +13,7 @@ use dacapo_sim::{
 };
 use serde::Serialize;
 
-use super::{PromoteArguments, named};
+use super::{PromoteArguments, mended, named};
 use crate::{
     exit::{Exit, Usage},
     scenarios,
@@ -52,6 +52,14 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
     let outcome = runner.run(plan, &options).map_err(|error| Usage::error(format!("{}: {error}", bug.id)))?;
     if let Some(violation) = &outcome.violation {
         terminal.note(format_args!("{} still breaks {}: {}", bug.id, violation.property, violation.message));
+        terminal.note("only a fixed bug can be promoted: fix it first");
+        return Ok(Exit::Violated);
+    }
+    if let Some((_, violation)) = mended::nearby(&*runner, &bug, plan).failing {
+        terminal.note(format_args!(
+            "{} passes, but with other timings its plan still breaks {}: {}",
+            bug.id, violation.property, violation.message
+        ));
         terminal.note("only a fixed bug can be promoted: fix it first");
         return Ok(Exit::Violated);
     }

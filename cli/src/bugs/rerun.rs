@@ -1,9 +1,10 @@
 //! `dacapo bugs rerun`: whether saved bugs still fail.
 
+use dacapo_harness::Runner;
 use dacapo_sim::{BugBase, Plan, RunOptions, bugbase::KnownBug};
 use serde::Serialize;
 
-use super::{RerunArguments, all, named};
+use super::{RerunArguments, all, mended, named};
 use crate::{
     exit::{Exit, Usage},
     scenarios,
@@ -26,6 +27,11 @@ enum RerunResult {
         /// What the property says.
         message: String,
     },
+    /// It violates nothing, but the same plan with other timings violates the same property.
+    FailsNearby {
+        /// What the property says.
+        message: String,
+    },
     /// It violates nothing.
     PassesNow,
 }
@@ -35,6 +41,9 @@ impl RerunResult {
         match self {
             Self::StillFails { message } => format!("{}: {message}", bad("still fails")),
             Self::FailsOtherwise { property, message } => format!("{} {property}: {message}", bad("now violates")),
+            Self::FailsNearby { message } => {
+                format!("passes now, but {} with other timings: {message}", bad("still fails"))
+            }
             Self::PassesNow => good("passes now"),
         }
     }
@@ -47,6 +56,7 @@ struct RerunLine<'a> {
     property: &'a str,
     found: RerunResult,
     small: Option<RerunResult>,
+    changes: String,
 }
 
 /// Runs bugs again.
@@ -58,16 +68,29 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &RerunArgument
     };
     let mut failing = 0;
     for bug in &bugs {
-        let found = rerun(bug, &bug.plan)?;
-        let small = bug.small.as_ref().map(|small| rerun(bug, &small.plan)).transpose()?;
-        let results: Vec<&RerunResult> = [Some(&found), small.as_ref()].into_iter().flatten().collect();
-        failing += u64::from(results.iter().any(|result| **result != RerunResult::PassesNow));
+        let runner = scenarios::runner(&bug.scenario)?;
+        let mut found = rerun(&*runner, bug, &bug.plan)?;
+        let mut small = bug.small.as_ref().map(|small| rerun(&*runner, bug, &small.plan)).transpose()?;
+        let mut tried = 0;
+        if found == RerunResult::PassesNow && small.as_ref().is_none_or(|small| *small == RerunResult::PassesNow) {
+            let nearby = mended::nearby(&*runner, bug, bug.smallest());
+            tried = nearby.tried;
+            if let Some((_, violation)) = nearby.failing {
+                *small.as_mut().unwrap_or(&mut found) = RerunResult::FailsNearby { message: violation.message };
+            }
+        }
+        let passes = found == RerunResult::PassesNow && small.as_ref().is_none_or(|it| *it == RerunResult::PassesNow);
+        failing += u64::from(!passes);
         terminal.line(format_args!("{}  {}", strong(&bug.id), bug.property));
         terminal.line(format_args!("  original plan  {}", found.words()));
         if let Some(small) = &small {
             terminal.line(format_args!("  smallest plan  {}", small.words()));
         }
-        terminal.object("rerun", &RerunLine { id: &bug.id, property: &bug.property, found, small });
+        let changes = mended::changes(bug);
+        if passes {
+            terminal.line(format_args!("  also passes    with {tried} other timings; {changes}"));
+        }
+        terminal.object("rerun", &RerunLine { id: &bug.id, property: &bug.property, found, small, changes });
     }
     let bugs = count(bugs.len() as u64, "bug", "bugs");
     if failing == 0 {
@@ -82,8 +105,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &RerunArgument
     Ok(Exit::Violated)
 }
 
-fn rerun(bug: &KnownBug, plan: &Plan) -> anyhow::Result<RerunResult> {
-    let runner = scenarios::runner(&bug.scenario)?;
+fn rerun(runner: &dyn Runner, bug: &KnownBug, plan: &Plan) -> anyhow::Result<RerunResult> {
     let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
     let outcome = runner.run(plan, &options).map_err(|error| Usage::error(format!("{}: {error}", bug.id)))?;
     Ok(match outcome.violation {

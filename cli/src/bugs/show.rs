@@ -2,23 +2,29 @@
 
 use dacapo_sim::BugBase;
 
-use super::{ShowArguments, list::BugLine, named};
+use super::{ShowArguments, list::BugLine, mended::changes, named};
 use crate::{
     diagnose::plan_text,
     exit::Exit,
-    sim_command::program,
-    terminal::{Terminal, bad, count, strong},
+    sim_command::{program, tell, violated_by},
+    terminal::{Terminal, bad, count, good, strong},
 };
 
 /// Prints everything that is known about a bug. The flag is that of its base, for commands.
 pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments, flag: &str) -> anyhow::Result<Exit> {
     let bug = named(base, &arguments.id)?;
-    terminal.line(format_args!("{} {}: {}", bad("VIOLATED"), strong(&bug.property), bug.sentence));
-    terminal.line(&bug.message);
-    terminal.line("");
+    // What is stored may be out of date.
+    if let Some(violated) = violated_by(&bug)? {
+        tell(terminal, &violated, false);
+    } else {
+        terminal.sentence(format_args!("{} {}: {}", bad("VIOLATED"), strong(&bug.property), bug.sentence));
+        terminal.sentence(&bug.message);
+        terminal.sentence(format_args!("{}; {}", good("its plan passes now"), changes(&bug)));
+        terminal.line("");
+    }
     let plan = bug.smallest();
     for line in plan_text::lines(plan) {
-        terminal.line(format_args!("  {line}"));
+        terminal.record(format_args!("  {line}"));
     }
     terminal.line("");
     if let Some(small) = &bug.small {
@@ -33,8 +39,8 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments
             ),
         );
     } else {
-        let shrink = format!("{} shrink {}{flag}", program(), bug.id);
-        terminal.status("plan", format_args!("{}; to shrink it: {shrink}", plan_text::size(plan)));
+        terminal.status("plan", plan_text::size(plan));
+        terminal.command("shrink", format_args!("{} shrink {}{flag}", program(), bug.id));
     }
     terminal.status(
         "found",

@@ -19,9 +19,9 @@ use crate::{
     exit::{Exit, Usage},
     interrupt::SearchTime,
     scenarios,
-    sim_command::record_line,
+    sim_command::{record_line, tell, violated_in},
     stopwatch::Stopwatch,
-    terminal::{Terminal, bad, count, good, span, strong},
+    terminal::{Terminal, count, good, span, strong},
 };
 
 /// A share of failing continuations, for `--json`.
@@ -93,6 +93,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Re
         Err(error) => return Err(Usage::error(error.to_string())),
     };
     let wall_s = watch.elapsed().as_secs_f64();
+    if let Some(violated) = violated_in(&*runner, plan, engine).map_err(|error| Usage::error(error.to_string()))? {
+        tell(terminal, &violated, false);
+    }
     report(terminal, &blame, wall_s);
     let record = record_of(&blame);
     terminal.object(
@@ -153,13 +156,9 @@ fn record_of(blame: &Blame) -> Option<&Record> {
 }
 
 fn report(terminal: &Terminal, blame: &Blame, wall_s: f64) {
-    let violation = &blame.violation;
-    terminal.line(format_args!("{} {}: {}", bad("VIOLATED"), strong(violation.property), violation.sentence));
-    terminal.line(&violation.message);
-    terminal.line("");
     for record in &blame.around {
         let mark = if record.step == blame.step { ">" } else { " " };
-        terminal.line(format_args!("{mark}{}", record_line(record)));
+        terminal.record(format_args!("{mark}{}", record_line(record)));
     }
     terminal.line("");
     terminal

@@ -20,9 +20,9 @@ use crate::{
     exit::{Exit, Usage},
     interrupt::SearchTime,
     scenarios,
-    sim_command::{engine_flag, program, word},
+    sim_command::{engine_flag, program, tell, violated_in, word},
     stopwatch::Stopwatch,
-    terminal::{Terminal, bad, count, good, span, strong},
+    terminal::{Terminal, count, good, span, strong},
 };
 
 /// The result, for `--json`.
@@ -76,6 +76,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
     let wall_s = watch.elapsed().as_secs_f64();
     let known = subject.known.as_ref().filter(|bug| bug.engine == engine && bug.plan == *whole);
     let file = save(arguments, known, &shrunk)?;
+    if let Some(violated) = violated_in(&*runner, &shrunk.plan, engine).map_err(|no| Usage::error(no.to_string()))? {
+        tell(terminal, &violated, false);
+    }
     report(terminal, whole, &shrunk, wall_s);
     let again = match (&file, known) {
         (Some(file), _) => {
@@ -85,7 +88,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
         (None, Some(bug)) => format!("{}{}", bug.id, bugs::flag(&arguments.subject.bugs)),
         (None, None) => unreachable!("without a saved bug, the plan is written to a file"),
     };
-    terminal.status("repeat", format_args!("{} replay {again}", program()));
+    terminal.command("repeat", format_args!("{} replay {again}", program()));
     terminal.object(
         "shrunk",
         &ShrinkLine {
@@ -129,12 +132,9 @@ fn save(arguments: &ShrinkArguments, known: Option<&KnownBug>, shrunk: &Shrunk) 
 
 /// Prints what is left of the plan, and what was removed.
 fn report(terminal: &Terminal, whole: &Plan, shrunk: &Shrunk, wall_s: f64) {
-    let Shrunk { plan, violation, .. } = shrunk;
-    terminal.line(format_args!("{} {}: {}", bad("VIOLATED"), strong(violation.property), violation.sentence));
-    terminal.line(&violation.message);
-    terminal.line("");
+    let plan = &shrunk.plan;
     for line in plan_text::lines(plan) {
-        terminal.line(format_args!("  {line}"));
+        terminal.record(format_args!("  {line}"));
     }
     terminal.line("");
     for (index, line) in plan_text::taken_out(whole, plan).iter().enumerate() {
@@ -143,4 +143,11 @@ fn report(terminal: &Terminal, whole: &Plan, shrunk: &Shrunk, wall_s: f64) {
     terminal.status("effort", format_args!("{}, {}", count(shrunk.runs, "run", "runs"), span(wall_s)));
     terminal
         .status("smallest", format_args!("{}; {}", plan_text::size(plan), plan_text::minimality(shrunk.minimality)));
+    if let Some(other) = &shrunk.otherwise {
+        let size = plan_text::size(&other.plan);
+        terminal.status(
+            "also",
+            format_args!("{size} violate the same property in another way: {}", other.violation.message),
+        );
+    }
 }

@@ -92,6 +92,13 @@ pub(crate) fn scenario_flag(scenario: &str) -> String {
     flags(scenario).map_or_else(|| format!(" --scenario {}", word(scenario)), |flags| format!(" {flags}"))
 }
 
+/// The workload of this scenario, and the files that its commands name: programs, scripts, settings.
+pub(crate) fn files(scenario: &str) -> Vec<PathBuf> {
+    let Ok((arguments, workload)) = read(scenario) else { return Vec::new() };
+    let commands = arguments.program.iter().filter_map(|flag| shlex::split(flag.split_once('=')?.1));
+    commands.flatten().map(PathBuf::from).filter(|path| path.is_file()).chain([workload]).collect()
+}
+
 /// What a name says.
 fn read(scenario: &str) -> anyhow::Result<(ProgramArguments, PathBuf)> {
     #[derive(Parser)]

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use dacapo_harness::marks::Mark;
 use dacapo_sim::shapes::Shapes;
 use serde::Serialize;
 
@@ -56,9 +57,9 @@ pub(crate) struct Coverage {
 }
 
 impl Coverage {
-    /// Adds a seed's result. Returns the first place at which everything was covered: all of `reachable` reached, and
+    /// Adds a seed's result. Returns the first place at which everything was covered: all of `expected` reached, and
     /// nothing new in `quiet` seeds.
-    pub(crate) fn take(&mut self, place: u64, result: &SeedResult, reachable: &[String], quiet: u64) -> Option<u64> {
+    pub(crate) fn take(&mut self, place: u64, result: &SeedResult, expected: &[Mark], quiet: u64) -> Option<u64> {
         let marks = result.marks.iter().filter(|(_, count)| **count > 0).map(|(name, _)| name.clone()).collect();
         self.early.insert(place, (marks, result.shapes.clone()));
         while let Some((marks, shapes)) = self.early.remove(&self.turn) {
@@ -74,7 +75,7 @@ impl Coverage {
             }
             let place = self.turn;
             self.turn += 1;
-            let all = reachable.iter().all(|mark| self.reached.contains(mark));
+            let all = expected.iter().all(|mark| self.reached.iter().any(|reached| reached == mark.name));
             if all && place - self.last_new >= quiet {
                 return Some(place);
             }
@@ -90,10 +91,13 @@ impl Coverage {
 
 #[cfg(test)]
 mod tests {
+    use dacapo_harness::marks::Needs;
     use dacapo_sim::Engine;
 
     use super::*;
     use crate::seed::Seed;
+
+    const PARKED: Mark = Mark { name: "parked", risk: "", needs: Needs::Nothing };
 
     fn result(marks: &[(&str, u64)]) -> SeedResult {
         let marks = marks.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect();
@@ -102,23 +106,23 @@ mod tests {
 
     #[test]
     fn a_campaign_is_covered_when_all_is_reached_and_nothing_new_comes() {
-        let reachable = ["parked".to_owned()];
+        let expected = [PARKED];
         let mut coverage = Coverage::default();
-        assert_eq!(coverage.take(0, &result(&[("fenced", 1)]), &reachable, 2), None);
-        assert_eq!(coverage.take(1, &result(&[]), &reachable, 2), None);
-        assert_eq!(coverage.take(2, &result(&[]), &reachable, 2), None, "parked was never reached");
-        assert_eq!(coverage.take(3, &result(&[("parked", 1)]), &reachable, 2), None);
-        assert_eq!(coverage.take(4, &result(&[("parked", 0)]), &reachable, 2), None);
-        assert_eq!(coverage.take(5, &result(&[("fenced", 7)]), &reachable, 2), Some(5));
+        assert_eq!(coverage.take(0, &result(&[("fenced", 1)]), &expected, 2), None);
+        assert_eq!(coverage.take(1, &result(&[]), &expected, 2), None);
+        assert_eq!(coverage.take(2, &result(&[]), &expected, 2), None, "parked was never reached");
+        assert_eq!(coverage.take(3, &result(&[("parked", 1)]), &expected, 2), None);
+        assert_eq!(coverage.take(4, &result(&[("parked", 0)]), &expected, 2), None);
+        assert_eq!(coverage.take(5, &result(&[("fenced", 7)]), &expected, 2), Some(5));
     }
 
     #[test]
     fn the_order_in_which_results_come_changes_nothing() {
-        let reachable = ["parked".to_owned()];
+        let expected = [PARKED];
         let results = [result(&[("parked", 1)]), result(&[]), result(&[]), result(&[("late", 1)])];
         let covered = |order: [usize; 4]| {
             let mut coverage = Coverage::default();
-            order.into_iter().find_map(|place| coverage.take(place as u64, &results[place], &reachable, 2))
+            order.into_iter().find_map(|place| coverage.take(place as u64, &results[place], &expected, 2))
         };
         assert_eq!(covered([0, 1, 2, 3]), Some(2));
         assert_eq!(covered([3, 2, 1, 0]), Some(2));

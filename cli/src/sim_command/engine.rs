@@ -4,11 +4,12 @@ use dacapo_core::{
     planted::{BUILT_IN, Bug},
     trace::{Record, What},
 };
-use dacapo_harness::{Runner, verify};
+use dacapo_harness::{Routes, Runner, Tested, told, verify};
 use dacapo_properties::{Scenario, Violation};
 use dacapo_sim::{
-    Difference, End, Engine, Engines, Outcome, Plan, PlanError, Profile, RunOptions,
-    marks::{Reach, Reached},
+    Difference, End, Engine, Engines, Outcome, Plan, PlanError, RunOptions,
+    bugbase::KnownBug,
+    marks::{Mark, Needs, Reach, Reached},
     narrate,
     recorder::Keep,
 };
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     failure::story_line,
+    profile,
     result::{Failure, FaultLine, SeedResult, StoryLine, Violated},
 };
 use crate::{exit::Usage, programs, scenarios, seed::Seed};
@@ -55,7 +57,7 @@ impl CampaignConfig {
     /// Checks the names, so that a wrong one is an error before the first seed runs.
     pub(crate) fn new(scenario: &str, profile: &str, bug: Option<&str>, verify: bool) -> anyhow::Result<Self> {
         let named = scenarios::named(scenario)?;
-        let drawn_from = profile_named(profile)?;
+        let drawn_from = profile::named(profile)?;
         if programs::flags(scenario).is_some() {
             // Not every profile has faults that programs can meet.
             scenarios::draw(&*named, 1, &drawn_from)?;
@@ -71,36 +73,31 @@ impl CampaignConfig {
         })
     }
 
-    /// The marks that a campaign of this kind and length should reach; without a length, all.
-    pub(crate) fn reachable_marks(&self, seeds: Option<u64>) -> anyhow::Result<Vec<String>> {
-        if !scenarios::named(&self.scenario)?.leads_everywhere() {
-            return Ok(Vec::new());
+    /// The marks that a campaign of this kind can reach, and should if it is long enough.
+    pub(crate) fn expected_marks(&self) -> anyhow::Result<Vec<Mark>> {
+        let scenario = scenarios::named(&self.scenario)?;
+        let own = scenario.situations().into_iter().map(|name| Mark { name, risk: "", needs: Needs::Nothing });
+        if !scenario.leads_everywhere() {
+            return Ok(own.collect());
         }
-        let families = profile_named(&self.profile)?.families.into_keys();
+        let families = profile::named(&self.profile)?.families.into_keys();
         let reach = Reach {
             families: families.filter(|family| self.engines.can_do(*family)).collect(),
             engines: self.engines,
             scenario: self.scenario.clone(),
-            seeds,
+            seeds: None,
         };
-        Ok(Reached::default().missed(&reach).into_iter().map(|mark| mark.name.to_owned()).collect())
+        Ok(own.chain(Reached::default().missed(&reach)).collect())
     }
 
     /// The plan of a seed; the scenario is the one that was named.
     pub(crate) fn plan(&self, scenario: &dyn Scenario, seed: Seed) -> anyhow::Result<Plan> {
-        let plan = scenarios::draw(scenario, seed.0, &profile_named(&self.profile)?)?;
+        let plan = scenarios::draw(scenario, seed.0, &profile::named(&self.profile)?)?;
         Ok(match self.bug {
             Some(bug) => plan.with_bug(bug),
             None => plan,
         })
     }
-}
-
-fn profile_named(name: &str) -> anyhow::Result<Profile> {
-    Profile::named(name).ok_or_else(|| {
-        let known: Vec<String> = Profile::all().into_iter().map(|profile| profile.name).collect();
-        Usage::error(format!("there is no profile {name:?}; use one of: {}", known.join(", ")))
-    })
 }
 
 /// A planted bug by name. In a build without planted bugs, the error says how to build one that has them.
@@ -116,23 +113,30 @@ pub(crate) fn planted(name: &str) -> anyhow::Result<Bug> {
     }
 }
 
-/// Runs one seed; the runner is that of the scenario.
-pub(crate) fn run_seed(config: &CampaignConfig, runner: &dyn Runner, seed: Seed) -> SeedResult {
+/// Runs one seed; the runner is that of the scenario, and the routes are its services'.
+pub(crate) fn run_seed(config: &CampaignConfig, runner: &dyn Runner, routes: &Routes, seed: Seed) -> SeedResult {
     let result = config.plan(runner.scenario(), seed).and_then(|plan| {
         let options = RunOptions { engine: config.engines.of(seed.0), ..RunOptions::default() };
-        Ok(run_plan(runner, &plan, config.verify, config.telling, &options)?.result)
+        let finished = run_plan(runner, &plan, config.verify, config.telling, &options)?;
+        let tested = Tested::of(routes, &plan.operations, &finished.outcome);
+        Ok(SeedResult { tested, ..finished.result })
     });
     result.unwrap_or_else(|error| SeedResult::harness(seed, config.engines.of(seed.0), format!("{error:#}")))
 }
 
 /// A finished run, with the records that were asked for.
 pub(crate) struct FinishedRun {
-    /// Its result.
+    /// Its result. Whether it has tested anything is for campaigns to say.
     pub(crate) result: SeedResult,
-    /// Oldest first.
-    pub(crate) records: Vec<Record>,
+    /// What the engine says of it.
+    pub(crate) outcome: Outcome,
+}
+
+impl FinishedRun {
     /// Whether it was stopped at the step of `--until`.
-    pub(crate) stopped: bool,
+    pub(crate) fn stopped(&self) -> bool {
+        self.outcome.end == End::Stopped
+    }
 }
 
 /// Runs one plan; twice, to compare the runs, if asked for.
@@ -160,10 +164,21 @@ pub(crate) fn run_plan(
         }
         (None, None) => None,
     };
-    Ok(FinishedRun {
-        result: result_of(plan, options.engine, &outcome, failure),
-        stopped: outcome.end == End::Stopped,
-        records: outcome.records,
+    Ok(FinishedRun { result: result_of(plan, options.engine, &outcome, failure), outcome })
+}
+
+/// What the smallest plan of a bug violates now, and what leads to it; none if it passes.
+pub(crate) fn violated_by(bug: &KnownBug) -> anyhow::Result<Option<Violated>> {
+    Ok(violated_in(&*scenarios::runner(&bug.scenario)?, bug.smallest(), bug.engine)?)
+}
+
+/// What a plan violates, and what leads to it; none if it passes.
+pub(crate) fn violated_in(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<Option<Violated>, PlanError> {
+    let options = RunOptions { engine, ..RunOptions::default() };
+    let finished = run_plan(runner, plan, false, Telling::Story, &options)?;
+    Ok(match finished.result.failure {
+        Some(Failure::Violated(violated)) => Some(violated),
+        _ => None,
     })
 }
 
@@ -180,6 +195,7 @@ fn result_of(plan: &Plan, engine: Engine, outcome: &Outcome, failure: Option<Fai
         faults_planned: plan.faults.len() as u64,
         faults: faults.into_iter().map(|(family, (begun, _))| (family.to_string(), begun)).collect(),
         checks: outcome.judged.iter().map(|judged| (judged.name.to_owned(), judged.checks)).collect(),
+        tested: Tested::default(),
         shapes: outcome.shapes.clone(),
         marks: outcome.reached.counts().map(|(name, count)| (name.to_owned(), count)).collect(),
         failure,
@@ -204,6 +220,7 @@ fn explain(
     let mut steps = violation.steps.clone();
     steps.extend(Some(violation.step).filter(|step| *step > 0));
     let at = |step: u64| records.get(usize::try_from(step.checked_sub(1)?).ok()?);
+    let told = if records.is_empty() { Vec::new() } else { told(runner.scenario(), plan, &records, violation) };
     let mut story: Vec<StoryLine> = steps.iter().filter_map(|step| at(*step)).map(narrate::line).collect();
     story.drain(..story.len().saturating_sub(STORY_LINES_MAX));
     let end_us = u64::try_from(outcome.simulated.as_micros()).unwrap_or(u64::MAX);
@@ -213,6 +230,7 @@ fn explain(
         step: violation.step,
         at_us: at(violation.step).map_or(end_us, |record| record.at.0),
         message: violation.message.clone(),
+        told,
         story,
         faults: fault_lines(plan, &records, violation.step),
         without_faults: None,
@@ -292,6 +310,9 @@ fn difference_words(difference: &Difference) -> String {
     };
     for line in ["one run:", &side(&difference.one), "the other:", &side(&difference.other)] {
         say(line);
+    }
+    if let Some(field) = difference.field() {
+        say(&format!("they differ in {}: {} in one, {} in the other", field.name, field.one, field.other));
     }
     for context in &difference.led {
         say(&format!("earlier records of {}:", context.about));

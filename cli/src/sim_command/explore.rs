@@ -7,8 +7,10 @@ use std::{collections::BTreeMap, fs, path::Path, thread};
 
 use anyhow::Context as _;
 use dacapo_core::planted::Bug;
+use dacapo_harness::marks::Mark;
 use dacapo_sim::{
-    Engine, Engines,
+    Engine, Engines, Plan,
+    bugbase::KnownBug,
     engines::{FULL_STACK_EVERY, TURMOIL_EVERY},
     lua,
 };
@@ -17,6 +19,7 @@ use serde::Serialize;
 use super::{
     CampaignConfig, Telling,
     campaign_end::{CampaignEnd, Coverage},
+    engine::violated_by,
     failure::{self, SavedFailure},
     picture,
     pool::Pool,
@@ -29,13 +32,13 @@ use crate::{
     arguments::SimArguments,
     bugs::{
         self,
-        save::{FailureSaver, Shrinking},
+        save::{FailureSaver, Kept, Shrinking},
     },
     diagnose::blame,
     exit::{Exit, Usage},
     interrupt::Interrupt,
     provenance::Provenance,
-    scenarios,
+    scenario_files, scenarios,
     seed::Seed,
     stopwatch::Stopwatch,
     terminal::{Progress, ProgressState, Terminal, bad, count, strong},
@@ -121,7 +124,12 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         // With many failures, finding out the needed faults of each would take too long.
         telling: if arguments.keep_going { Telling::Story } else { Telling::Attributed },
         engines: if arguments.programs.program.is_empty() { arguments.engine.engines() } else { Engines::Event },
-        ..CampaignConfig::new(&scenario_of(arguments)?, &arguments.profile, arguments.bug.as_deref(), arguments.verify)?
+        ..CampaignConfig::new(
+            &scenario_of(arguments)?,
+            &arguments.shape.name(&arguments.profile),
+            arguments.bug.as_deref(),
+            arguments.verify,
+        )?
     };
     let provenance = Provenance::here();
     // Otherwise a long campaign might end without its report.
@@ -139,9 +147,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         // `--seed 42` alone means that seed only.
         (None, None) => Some(if arguments.seed.is_some() { 1 } else { SEEDS }),
     };
-    // A campaign that time or coverage ends may be of any length; one by time is judged as a short one.
-    let length = if arguments.until_covered.is_some() { None } else { Some(seeds.unwrap_or(SEEDS)) };
-    let reachable = config.reachable_marks(length)?;
+    let expected = config.expected_marks()?;
     let first = arguments.seed.unwrap_or(FIRST_SEED);
     let mut campaign = Campaign {
         terminal,
@@ -155,7 +161,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         running: Tally::default(),
     };
     campaign.announce(&config);
-    let ended = campaign.explore(&config, &reachable, &mut directory, &provenance, &interrupt, &watch)?;
+    let ended = campaign.explore(&config, &expected, &mut directory, &provenance, &interrupt, &watch)?;
 
     let cut = campaign.cut();
     let shapes = campaign.coverage.shapes() as u64;
@@ -172,12 +178,12 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         engines: config.engines,
         ended,
         bug: arguments.bug.as_deref(),
-        reachable: &reachable,
+        expected: &expected,
         as_drawn: true,
         verbose: arguments.verbose,
         wall_s: watch.elapsed().as_secs_f64(),
         provenance: &provenance,
-        exit: tally.exit(&reachable, ended),
+        exit: tally.exit(&expected, ended),
     };
     tally.shapes = shapes;
     // Who interrupts a campaign wants its results now, and can shrink and blame later.
@@ -231,7 +237,7 @@ impl Campaign<'_> {
     fn explore(
         &mut self,
         config: &CampaignConfig,
-        reachable: &[String],
+        expected: &[Mark],
         directory: &mut WorkDirectory,
         provenance: &Provenance,
         interrupt: &Interrupt,
@@ -270,9 +276,9 @@ impl Campaign<'_> {
                 break false;
             }
             if let Some(result) = pool.next()? {
-                self.take(result, reachable, &progress);
+                self.take(result, expected, &progress);
             }
-            progress.show(self.terminal, &self.standing(reachable));
+            progress.show(self.terminal, &self.standing(expected));
         };
         progress.finish();
         let in_flight = pool.in_flight();
@@ -305,7 +311,7 @@ impl Campaign<'_> {
         self.cut().is_some_and(|cut| in_flight.iter().all(|seed| self.place(*seed) > cut))
     }
 
-    fn take(&mut self, result: SeedResult, reachable: &[String], progress: &Progress) {
+    fn take(&mut self, result: SeedResult, expected: &[Mark], progress: &Progress) {
         let place = self.place(result.seed);
         if let Some(property) = result.failed() {
             self.first_failure = Some(self.first_failure.map_or(place, |first| first.min(place)));
@@ -314,18 +320,18 @@ impl Campaign<'_> {
             });
         }
         let quiet = self.arguments.until_covered.unwrap_or(u64::MAX);
-        self.covered = self.covered.or(self.coverage.take(place, &result, reachable, quiet));
+        self.covered = self.covered.or(self.coverage.take(place, &result, expected, quiet));
         self.running.add(result.clone());
         self.results.insert(place, result);
     }
 
-    fn standing(&self, reachable: &[String]) -> ProgressState {
+    fn standing(&self, expected: &[Mark]) -> ProgressState {
         ProgressState {
             done: self.running.seeds,
             of: self.seeds,
             failed: self.running.failed.len() as u64,
             simulated_s: self.running.simulated_us as f64 / 1e6,
-            missing: self.running.missing(reachable).into_iter().map(str::to_owned).collect(),
+            missing: self.running.missing(expected).into_iter().map(str::to_owned).collect(),
         }
     }
 }
@@ -351,6 +357,7 @@ pub(crate) fn report(
 ) -> anyhow::Result<()> {
     summary_text::write_counts(terminal, tally, info);
     let mut undrawn = true;
+    let mut saved: Vec<(Seed, KnownBug)> = Vec::new();
     for result in &tally.failed {
         let kept = match &result.failure {
             Some(Failure::Violated(violated)) => {
@@ -364,13 +371,16 @@ pub(crate) fn report(
         };
         terminal.line("");
         failure::write(terminal, result, kept.as_ref(), info);
+        saved.extend(kept.map(|kept| (result.seed, kept.added.bug)));
     }
+    let small: Vec<(Seed, &Plan)> =
+        saved.iter().filter_map(|(seed, bug)| Some((*seed, &bug.small.as_ref()?.plan))).collect();
     if !tally.failed.is_empty() {
         terminal.line("");
     }
     summary_text::write_verdict(terminal, tally, info);
     if let Some(directory) = directory {
-        write_report(directory, tally, info)
+        write_report(directory, tally, &small, info)
             .with_context(|| format!("cannot write the report to {}", directory.display()))?;
     }
     summary::write(terminal, tally, info);
@@ -388,21 +398,29 @@ fn keep(
     info: &CampaignInfo<'_>,
 ) -> Option<SavedFailure> {
     let told = |error: &anyhow::Error| terminal.error(error);
-    let added = saver.keep(terminal, violated, result.engine, info.provenance).inspect_err(told).ok()?;
+    let Kept { added, otherwise } =
+        saver.keep(terminal, violated, result.engine, info.provenance).inspect_err(told).ok()?;
     let bugs = bugs::flag(saver.directory());
-    let (mut picture, mut blamed) = (None, None);
+    let (mut small, mut picture, mut blamed) = (None, None, None);
     if is_first {
+        small = added.bug.small.as_ref().and_then(|_| violated_by(&added.bug).inspect_err(told).ok().flatten());
         if info.ended != CampaignEnd::Interrupted {
             blamed = blame::briefly(&added.bug).inspect_err(told).ok().flatten();
         }
         let drawn = picture::of_bug(terminal, violated, &added.bug, blamed.clone(), &bugs, info);
         picture = drawn.inspect_err(told).ok();
     }
-    Some(SavedFailure { added, bugs, picture, blamed })
+    Some(SavedFailure { added, small, otherwise, bugs, picture, blamed })
 }
 
-/// `failures.jsonl`, and for each violation the plan, the recorded run and its picture.
-fn write_report(directory: &Path, tally: &Tally, info: &CampaignInfo<'_>) -> anyhow::Result<()> {
+/// `failures.jsonl`, and for each violation its plans, the recorded run and its picture; with the files that the plans
+/// need.
+fn write_report(
+    directory: &Path,
+    tally: &Tally,
+    small: &[(Seed, &Plan)],
+    info: &CampaignInfo<'_>,
+) -> anyhow::Result<()> {
     fs::create_dir_all(directory)?;
     let mut failures = String::new();
     for result in &tally.failed {
@@ -414,6 +432,24 @@ fn write_report(directory: &Path, tally: &Tally, info: &CampaignInfo<'_>) -> any
         }
     }
     fs::write(directory.join("failures.jsonl"), failures)?;
+    for (seed, plan) in small {
+        fs::write(directory.join(format!("small-plan-{seed}.json")), plan.to_json())?;
+    }
+    if !tally.failed.is_empty() {
+        let (copied, elsewhere) = scenario_files::copy(info.scenario, directory)?;
+        let mut how = format!(
+            "To repeat a failure, change into this directory and run\n\n    dacapo replay plan-SEED.json\n\nwith the code of {}.\n\
+             small-plan-SEED.json is the smallest plan that fails in the same way.\n",
+            info.provenance
+        );
+        for (what, files) in [("Copied beside them:", copied), ("Also needed, at the same place:", elsewhere)] {
+            if !files.is_empty() {
+                let names: Vec<String> = files.iter().map(|file| format!("    {}\n", file.display())).collect();
+                how.extend(["\n", what, "\n", &names.concat()]);
+            }
+        }
+        fs::write(directory.join("how-to-repeat.txt"), how)?;
+    }
     let sums = serde_json::json!({
         "seeds": tally.seeds, "fingerprint": tally.fingerprint, "events": tally.events, "records": tally.records,
         "operations": tally.operations, "faults": tally.faults, "checks": tally.checks, "marks": tally.marks,

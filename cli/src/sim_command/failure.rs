@@ -24,6 +24,10 @@ const FAULTS_SHOWN_MAX: usize = 6;
 pub(crate) struct SavedFailure {
     /// The bug.
     pub(crate) added: Added,
+    /// What its smallest plan breaks.
+    pub(crate) small: Option<Violated>,
+    /// A smaller plan breaks the same property in another way.
+    pub(crate) otherwise: Option<Added>,
     /// The flag `--bugs` for commands, with a space before it; empty for the default directory.
     pub(crate) bugs: String,
     /// The HTML page of the run, and the directory of its recording.
@@ -50,6 +54,27 @@ pub(crate) fn write(terminal: &Terminal, result: &SeedResult, kept: Option<&Save
     }
 }
 
+/// What is violated and what led to it, the same wherever a failure is shown. Its records are told if there is nothing
+/// else to say, or if the user wants everything.
+pub(crate) fn tell(terminal: &Terminal, violated: &Violated, with_records: bool) {
+    terminal.sentence(format_args!("{} {}: {}", bad("VIOLATED"), strong(&violated.property), violated.sentence));
+    terminal.line("");
+    for sentence in &violated.told {
+        terminal.told(sentence);
+    }
+    let place = match violated.step {
+        0 => "at the end of the run".to_owned(),
+        step => format!("at step {step}, {}", Timestamp(violated.at_us)),
+    };
+    terminal.told(format_args!("{} ({place})", violated.message));
+    if with_records || violated.told.is_empty() {
+        for line in &violated.story {
+            terminal.record(story_line(line));
+        }
+    }
+    terminal.line("");
+}
+
 fn violation(
     terminal: &Terminal,
     result: &SeedResult,
@@ -57,20 +82,14 @@ fn violation(
     kept: Option<&SavedFailure>,
     info: &CampaignInfo<'_>,
 ) {
-    terminal.line(format_args!("{} {}: {}", bad("VIOLATED"), strong(&violated.property), violated.sentence));
-    terminal.line("");
-    let place = match violated.step {
-        0 => "at the end of the run".to_owned(),
-        step => format!("at step {step}, {}", Timestamp(violated.at_us)),
-    };
-    terminal.line(format_args!("{} ({place})", violated.message));
-    for line in &violated.story {
-        terminal.line(story_line(line));
+    // The smallest plan is the easiest to understand, and the one that is examined further.
+    let small = kept.and_then(|kept| kept.small.as_ref());
+    tell(terminal, small.unwrap_or(violated), info.verbose);
+    if small.is_none() || info.verbose {
+        faults(terminal, violated);
     }
-    terminal.line("");
-    faults(terminal, violated);
     terminal.status("plan", format_args!("{} operations, {} faults", result.operations, result.faults_planned));
-    if let Some(SavedFailure { added, blamed, .. }) = kept {
+    if let Some(SavedFailure { added, otherwise, blamed, .. }) = kept {
         if let Some(small) = &added.bug.small {
             let size = plan_text::size(&small.plan);
             terminal.status("smallest", format_args!("{size}; {}", plan_text::minimality(small.minimality)));
@@ -80,6 +99,11 @@ fn violation(
         }
         let times = if added.is_new { "new".to_owned() } else { format!("found {} times", added.bug.count) };
         terminal.status("saved", format_args!("{} ({times}) in {}", strong(&added.bug.id), added.path.display()));
+        if let Some(Added { bug, .. }) = otherwise {
+            let size = plan_text::size(bug.smallest());
+            terminal.status("also", format_args!("{}, another failure of this property: {size}", strong(&bug.id)));
+            terminal.status("", &bug.message);
+        }
     }
     if let Some((page, _)) = kept.and_then(|kept| kept.picture.as_ref()) {
         terminal.status("picture", strong(page.display()));
@@ -88,7 +112,7 @@ fn violation(
     if info.as_drawn || kept.is_some() {
         terminal.line("");
     }
-    let say = |name: &str, command: String| terminal.status(name, format_args!("{} {command}", program()));
+    let say = |name: &str, command: String| terminal.command(name, format_args!("{} {command}", program()));
     if info.as_drawn {
         say("repeat", replay_of_seed(result, info));
     }

@@ -11,6 +11,7 @@ pub(crate) mod explore;
 mod failure;
 mod picture;
 mod pool;
+mod profile;
 pub(crate) mod replay;
 mod result;
 mod summary;
@@ -21,9 +22,10 @@ pub(crate) mod worker;
 use dacapo_core::trace::Record;
 use dacapo_sim::narrate;
 
-pub(crate) use engine::{CampaignConfig, Telling, planted, run_seed};
-pub(crate) use failure::{engine_flag, program, word};
+pub(crate) use engine::{CampaignConfig, Telling, planted, run_seed, violated_by, violated_in};
+pub(crate) use failure::{engine_flag, program, tell, word};
 pub(crate) use pool::Pool;
+pub(crate) use profile::ShapeArguments;
 pub(crate) use result::{Failure, SeedResult, Violated};
 
 /// A trace record as a line for people.

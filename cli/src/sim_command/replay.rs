@@ -8,7 +8,8 @@ use dacapo_core::{
     planted::Bug,
     trace::{self, Record},
 };
-use dacapo_sim::{Engine, Plan, RunOptions, narrate, recorder::Keep};
+use dacapo_harness::logs::logged;
+use dacapo_sim::{Engine, Plan, RunOptions, bugbase::KnownBug, narrate, recorder::Keep};
 
 use super::{
     campaign_end::CampaignEnd,
@@ -16,14 +17,14 @@ use super::{
     explore::{Begun, report},
     failure::{program, story_line, word},
     picture,
-    result::Failure,
+    result::{Failure, StoryLine},
     summary::CampaignInfo,
     tally::Tally,
 };
 use crate::{
     arguments::ReplayArguments,
     bugs::{
-        self,
+        self, mended,
         save::{FailureSaver, Shrinking},
     },
     diagnose::plan_argument::{self, PlanArgument},
@@ -75,16 +76,18 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     let watch = Stopwatch::start();
     let options = RunOptions { engine, keep, until: arguments.until, ..RunOptions::default() };
     let telling = if arguments.until.is_none() { Telling::Attributed } else { Telling::Story };
-    let ran = run_plan(&*runner, &plan, arguments.verify, telling, &options)?;
+    let (ran, logs) = logged(|| run_plan(&*runner, &plan, arguments.verify, telling, &options));
+    let ran = ran?;
     let wall_s = watch.elapsed().as_secs_f64();
-    show_records(terminal, arguments, &ran.records)?;
-    if let (Some(until), false) = (arguments.until, ran.stopped) {
+    show_records(terminal, arguments, &ran.outcome.records, logs)?;
+    let ran_partly = ran.stopped();
+    if let (Some(until), false) = (arguments.until, ran_partly) {
         terminal.note(format_args!("the run ended at step {}, before step {until}", ran.result.records));
     }
     if arguments.verify && !matches!(ran.result.failure, Some(Failure::Differs(_) | Failure::Harness(_))) {
         terminal.note("the plan ran twice, and both runs are equal");
     }
-    let ended = if ran.stopped { CampaignEnd::StepReached } else { CampaignEnd::SeedsDone };
+    let ended = if ran_partly { CampaignEnd::StepReached } else { CampaignEnd::SeedsDone };
     let mut tally = Tally::default();
     tally.add(ran.result);
     let whole = arguments.without_fault.is_empty() && arguments.without_operation.is_empty();
@@ -95,7 +98,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         engines: engine.into(),
         ended,
         bug,
-        reachable: &[],
+        expected: &[],
         as_drawn,
         verbose: arguments.verbose,
         wall_s,
@@ -104,7 +107,19 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     };
     // A plan from which something was left out is an experiment, and a saved bug is known: neither is saved again.
     let mut saver = FailureSaver::new(&arguments.bugs, Shrinking::None);
-    report(terminal, (whole && !known).then_some(&mut saver), &tally, &info, None)?;
+    report(terminal, (whole && known.is_none()).then_some(&mut saver), &tally, &info, None)?;
+    if let Some(bug) = known.filter(|_| whole && info.exit == Exit::Passed && !ran_partly) {
+        let nearby = mended::nearby(&*runner, &bug, &plan);
+        terminal.line(match &nearby.failing {
+            None => format!("It passes with {} other timings, too; {}.", nearby.tried, mended::changes(&bug)),
+            Some((_, violation)) => format!(
+                "{}: with other timings, the same plan still violates {}: {}",
+                strong("not mended"),
+                violation.property,
+                violation.message
+            ),
+        });
+    }
     if arguments.view {
         let path = Path::new(record::DIRECTORY).join(format!("replay-{}", plan.seed));
         let again = format!("{} {}", program(), typed(arguments));
@@ -145,8 +160,8 @@ fn typed(arguments: &ReplayArguments) -> String {
     command
 }
 
-/// The plan without what is to be left out; its engine; whether it belongs to a saved bug.
-fn plan_of(arguments: &ReplayArguments) -> anyhow::Result<(Plan, Engine, bool)> {
+/// The plan without what is to be left out; its engine; the saved bug that it belongs to.
+fn plan_of(arguments: &ReplayArguments) -> anyhow::Result<(Plan, Engine, Option<KnownBug>)> {
     let subject = plan_argument::find(&PlanArgument {
         what: &arguments.what,
         scenario: &arguments.scenario,
@@ -157,7 +172,7 @@ fn plan_of(arguments: &ReplayArguments) -> anyhow::Result<(Plan, Engine, bool)> 
     })?;
     let engine = arguments.engine.map_or_else(|| subject.engine(), |name| name.of(subject.plan.seed));
     let engine = scenarios::engine(&subject.plan.scenario, engine);
-    let known = subject.known.is_some();
+    let known = subject.known.clone();
     let mut plan = if arguments.as_found { subject.plan } else { subject.smallest() };
     for id in &arguments.without_fault {
         let ids: Vec<u32> = plan.faults.iter().map(|fault| fault.id).collect();
@@ -180,16 +195,33 @@ fn is_in_plan<T: PartialEq + ToString>(what: &str, id: &T, ids: &[T]) -> anyhow:
     Err(Usage::error(format!("the plan has no {what} {}; it has: {}", id.to_string(), ids.join(", "))))
 }
 
-/// Prints the records, or writes them into the file of `--trace`.
-fn show_records(terminal: &Terminal, arguments: &ReplayArguments, records: &[Record]) -> anyhow::Result<()> {
-    match arguments.trace.as_deref() {
-        None if arguments.until.is_none() => {}
-        None | Some("-") => {
-            for record in records {
-                terminal.line(story_line(&narrate::line(record)));
-                terminal.object("record", record);
-            }
+/// Prints what handlers have logged, among the records, or writes these into the file of `--trace`.
+fn show_records(
+    terminal: &Terminal,
+    arguments: &ReplayArguments,
+    records: &[Record],
+    logs: Vec<StoryLine>,
+) -> anyhow::Result<()> {
+    let mut logs = logs.into_iter().peekable();
+    let log = |line: StoryLine| {
+        terminal.line(story_line(&line));
+        terminal.object("log", &line);
+    };
+    let shown = match arguments.trace.as_deref() {
+        None if arguments.until.is_none() => &[],
+        None | Some("-") => records,
+        Some(_) => &[],
+    };
+    for record in shown {
+        while let Some(line) = logs.next_if(|line| line.step < record.step) {
+            log(line);
         }
+        terminal.line(story_line(&narrate::line(record)));
+        terminal.object("record", record);
+    }
+    logs.for_each(log);
+    match arguments.trace.as_deref() {
+        None | Some("-") => {}
         Some(path) => {
             let mut lines = String::new();
             for record in records {

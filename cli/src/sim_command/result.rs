@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use dacapo_harness::Tested;
 pub(crate) use dacapo_sim::narrate::StoryLine;
 use dacapo_sim::{Engine, shapes::Shapes};
 use serde::{Deserialize, Serialize};
@@ -33,6 +34,8 @@ pub(crate) struct SeedResult {
     pub(crate) checks: BTreeMap<String, u64>,
     /// How often each mark was reached.
     pub(crate) marks: BTreeMap<String, u64>,
+    /// Whether it tested anything.
+    pub(crate) tested: Tested,
     /// The shapes of its state.
     pub(crate) shapes: Shapes,
     /// What went wrong; none if the run passed.
@@ -64,6 +67,8 @@ pub(crate) struct Violated {
     pub(crate) at_us: u64,
     /// Who did what.
     pub(crate) message: String,
+    /// What led to it, in sentences.
+    pub(crate) told: Vec<String>,
     /// The records that belong to it, oldest first.
     pub(crate) story: Vec<StoryLine>,
     /// The faults that had begun by then, oldest first.
@@ -106,6 +111,7 @@ impl SeedResult {
             faults: BTreeMap::new(),
             checks: BTreeMap::new(),
             marks: BTreeMap::new(),
+            tested: Tested::default(),
             shapes: Shapes::default(),
             failure: Some(Failure::Harness(reason)),
         }

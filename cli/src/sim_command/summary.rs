@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use dacapo_harness::marks::Mark;
 use dacapo_sim::Engines;
 use serde::Serialize;
 
@@ -21,7 +22,7 @@ pub(crate) struct CampaignInfo<'a> {
     /// The planted bug, if any.
     pub(crate) bug: Option<&'a str>,
     /// The marks that could have been reached.
-    pub(crate) reachable: &'a [String],
+    pub(crate) expected: &'a [Mark],
     /// Whether the plan is the one generated from the seed, so that the seed repeats it.
     pub(crate) as_drawn: bool,
     /// Whether to print every counter.
@@ -53,6 +54,7 @@ struct Summary<'a> {
     events: u64,
     records: u64,
     marks_missing: Vec<&'a str>,
+    untested: Vec<String>,
     provenance: &'a Provenance,
 }
 
@@ -86,7 +88,8 @@ pub(crate) fn write(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>)
         bug: info.bug,
         events: tally.events,
         records: tally.records,
-        marks_missing: tally.missing(info.reachable),
+        marks_missing: tally.missing(info.expected),
+        untested: tally.untested(info.expected),
         provenance: info.provenance,
     };
     terminal.object("summary", &summary);

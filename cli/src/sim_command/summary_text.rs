@@ -22,23 +22,28 @@ pub(crate) fn write_counts(terminal: &Terminal, tally: &Tally, info: &CampaignIn
         _ => format!("{} passed, {} failed", grouped(tally.seeds - failed), grouped(failed)),
     };
     terminal.status("seeds", format_args!("{} in {}, {outcome}", grouped(tally.seeds), span(info.wall_s)));
+    if info.verbose {
+        simulated(terminal, tally, info);
+    }
+    // After a failure, coverage does not matter.
+    if failed == 0 {
+        tested(terminal, tally, info);
+    }
+}
+
+fn simulated(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
     let simulated_s = tally.simulated_us as f64 / 1e6;
     // Programs have no log.
     let events = Some(count(tally.events, "event", "events")).filter(|_| programs::flags(info.scenario).is_none());
     terminal.status(
         "simulated",
         format_args!(
-            "{} ({}x real time): {}{}",
+            "{} ({}x real time){}",
             span(simulated_s),
             grouped((simulated_s / info.wall_s.max(0.001)).round() as u64),
-            count(tally.operations, "operation", "operations"),
-            events.map_or_else(String::new, |events| format!(", {events}")),
+            events.map_or_else(String::new, |events| format!(": {events}")),
         ),
     );
-    // After a failure, coverage does not matter.
-    if failed == 0 {
-        coverage(terminal, tally, info);
-    }
 }
 
 /// Prints the last line: whether it passed.
@@ -59,40 +64,47 @@ pub(crate) fn write_verdict(terminal: &Terminal, tally: &Tally, info: &CampaignI
         Exit::Inconclusive if tally.seeds == 0 => {
             format!("{}: no seed was completed; run it for longer", bad("inconclusive"))
         }
-        Exit::Inconclusive => {
-            format!("{}: not everything that can happen did happen; run more seeds", bad("inconclusive"))
-        }
+        Exit::Inconclusive => match &tally.untested(info.expected)[..] {
+            [] => format!("{}: not everything that can happen did happen; run more seeds", bad("inconclusive")),
+            [first, others @ ..] => {
+                let others = if others.is_empty() { String::new() } else { format!(" ({} more)", others.len()) };
+                format!("{}: every property held, but {first}{others}", bad("inconclusive"))
+            }
+        },
         Exit::Interrupted => format!("{}: every property held until then", strong("interrupted")),
         _ => return,
     };
     terminal.line(verdict);
 }
 
-fn coverage(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
+fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
     let kinds = tally.faults.values().filter(|begun| **begun > 0).count() as u64;
     let faults = tally.faults.values().sum();
-    terminal.status("faults", format_args!("{} injected, of {}", grouped(faults), count(kinds, "kind", "kinds")));
     let checked = tally.checks.values().filter(|checks| **checks > 0).count();
-    let checks = tally.checks.values().sum();
     terminal.status(
-        "properties",
-        format_args!("{checked} of {} checked, {}", tally.checks.len(), count(checks, "check", "checks")),
+        "tested",
+        format_args!(
+            "{}, {} of {}, {checked} of {} properties",
+            count(tally.operations, "operation", "operations"),
+            count(faults, "fault", "faults"),
+            count(kinds, "kind", "kinds"),
+            tally.checks.len(),
+        ),
     );
-    // Authors look for their own properties first.
-    let own: BTreeMap<String, u64> = scenarios::named(info.scenario)
-        .map(|scenario| scenario.properties())
-        .unwrap_or_default()
-        .iter()
-        .filter_map(|property| Some((property.name().to_owned(), *tally.checks.get(property.name())?)))
-        .collect();
-    pairs(terminal, "", own.iter());
-    if !info.reachable.is_empty() {
-        let missing = tally.missing(info.reachable);
-        let reached = info.reachable.len() - missing.len();
-        terminal.status("coverage", format_args!("{reached} of {} marks reached", info.reachable.len()));
-        if !missing.is_empty() {
-            terminal.status("never", missing.join(", "));
-        }
+    if info.verbose {
+        // Authors look for their own properties first.
+        let own: BTreeMap<String, u64> = scenarios::named(info.scenario)
+            .map(|scenario| scenario.properties())
+            .unwrap_or_default()
+            .iter()
+            .filter_map(|property| Some((property.name().to_owned(), *tally.checks.get(property.name())?)))
+            .collect();
+        pairs(terminal, "own", own.iter());
+        let reached = info.expected.iter().filter(|mark| tally.reached(mark.name)).count();
+        terminal.status("coverage", format_args!("{reached} of {} marks reached", info.expected.len()));
+    }
+    for (index, untested) in tally.untested(info.expected).iter().enumerate() {
+        terminal.status(if index == 0 { "untested" } else { "" }, untested);
     }
     match info.ended {
         CampaignEnd::SeedsDone | CampaignEnd::FirstFailure | CampaignEnd::Interrupted => {}

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::trace::Fingerprint;
+use dacapo_harness::{
+    Tested,
+    marks::{Chances, Mark},
+};
 
 use super::{
     campaign_end::CampaignEnd,
     result::{Failure, SeedResult},
 };
 use crate::exit::Exit;
-
-/// From this number of seeds on, a mark that was never reached makes a campaign inconclusive; with fewer it may be
-/// chance.
-pub(crate) const CONCLUSIVE_SEEDS_MIN: u64 = 100;
 
 /// The sums, in seed order, so that they do not depend on the speed of the workers.
 #[derive(Debug, Default)]
@@ -35,6 +35,10 @@ pub(crate) struct Tally {
     pub(crate) checks: BTreeMap<String, u64>,
     /// How often each mark was reached.
     pub(crate) marks: BTreeMap<String, u64>,
+    /// How many runs could have reached the rare ones.
+    chances: Chances,
+    /// Whether anything was tested at all.
+    pub(crate) tested: Tested,
     /// How many shapes the state took.
     pub(crate) shapes: u64,
     /// Seeds by the engine that ran them.
@@ -57,6 +61,8 @@ impl Tally {
         self.records += result.records;
         self.events += result.events;
         self.operations += result.operations;
+        self.chances.add(result.faults.iter().filter(|(_, begun)| **begun > 0).map(|(name, _)| name.as_str()));
+        self.tested.add(&result.tested);
         let sums =
             [(&mut self.faults, &result.faults), (&mut self.checks, &result.checks), (&mut self.marks, &result.marks)];
         for (sum, more) in sums {
@@ -69,14 +75,26 @@ impl Tally {
         }
     }
 
-    /// Those of the marks that no seed has reached.
-    pub(crate) fn missing<'a>(&self, reachable: &'a [String]) -> Vec<&'a str> {
-        let reached = |mark: &str| self.marks.get(mark).is_some_and(|n| *n > 0);
-        reachable.iter().map(String::as_str).filter(|mark| !reached(mark)).collect()
+    /// Whether some seed has reached the mark.
+    pub(crate) fn reached(&self, mark: &str) -> bool {
+        self.marks.get(mark).is_some_and(|n| *n > 0)
+    }
+
+    /// Those of the marks that no seed has reached, though so many should have.
+    pub(crate) fn missing<'a>(&self, expected: &'a [Mark]) -> Vec<&'a str> {
+        let missing = expected.iter().filter(|mark| !self.reached(mark.name) && self.chances.expect(mark));
+        missing.map(|mark| mark.name).collect()
+    }
+
+    /// What has to be tested and was not, in sentences: the marks that are missing, and whatever was never called.
+    pub(crate) fn untested(&self, expected: &[Mark]) -> Vec<String> {
+        let mut untested = self.tested.missed(self.seeds);
+        untested.extend(self.missing(expected).into_iter().map(|mark| format!("`{mark}` never happened")));
+        untested
     }
 
     /// The exit code: that of the worst result of any seed.
-    pub(crate) fn exit(&self, reachable: &[String], ended: CampaignEnd) -> Exit {
+    pub(crate) fn exit(&self, expected: &[Mark], ended: CampaignEnd) -> Exit {
         let any = |test: fn(&Failure) -> bool| self.failed.iter().filter_map(|seed| seed.failure.as_ref()).any(test);
         if any(|failure| matches!(failure, Failure::Violated(_))) {
             Exit::Violated
@@ -86,10 +104,7 @@ impl Tally {
             Exit::Failed
         } else if ended == CampaignEnd::Interrupted {
             Exit::Interrupted
-        } else if self.seeds == 0
-            || ended == CampaignEnd::CapReached
-            || (self.seeds >= CONCLUSIVE_SEEDS_MIN && !self.missing(reachable).is_empty())
-        {
+        } else if self.seeds == 0 || ended == CampaignEnd::CapReached || !self.untested(expected).is_empty() {
             Exit::Inconclusive
         } else {
             Exit::Passed
@@ -99,6 +114,7 @@ impl Tally {
 
 #[cfg(test)]
 mod tests {
+    use dacapo_harness::marks::Needs;
     use dacapo_sim::Engine;
 
     use super::*;
@@ -142,7 +158,7 @@ mod tests {
 
     #[test]
     fn a_mark_counts_only_from_a_hundred_seeds_on() {
-        let marks = ["redelivered".to_owned(), "lane_parked".to_owned()];
+        let marks = ["redelivered", "lane_parked"].map(|name| Mark { name, risk: "", needs: Needs::Nothing });
         assert_eq!(tally(99).exit(&marks, CampaignEnd::SeedsDone), Exit::Passed);
         assert_eq!(tally(100).exit(&marks, CampaignEnd::SeedsDone), Exit::Inconclusive);
         assert_eq!(tally(100).exit(&marks[..1], CampaignEnd::SeedsDone), Exit::Passed);

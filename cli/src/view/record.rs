@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::Context as _;
+use dacapo_harness::told;
 use dacapo_reporting::{
     export,
     run::{self, Blamed, Fault, Manifest, Run},
@@ -47,12 +48,15 @@ pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Ru
     let outcome = runner.run(plan, &RunOptions { engine, keep: Keep::All, ..RunOptions::default() })?;
     commands.insert(0, ("repeat this run".to_owned(), replay.clone()));
     let manifest = recording::manifest(name, plan, engine, &outcome);
+    let violation = outcome.violation.as_deref();
+    let story = violation.map(|violation| told(runner.scenario(), plan, &outcome.records, violation));
     let faults = manifest.faults.into_iter().map(|fault| Fault {
         needed: needed.iter().find(|(id, _)| *id == fault.id).map(|(_, needed)| *needed),
         ..fault
     });
     let manifest = Manifest {
         provenance: provenance.to_string(),
+        story: story.unwrap_or_default(),
         blamed,
         faults: faults.collect(),
         commands,

@@ -37,7 +37,7 @@ use crate::{
     plan::{Plan, PlanError},
     recorder::{CHECKPOINT_RECORDS, Keep},
     run::{RunOptions, Runner},
-    shrink::Failing,
+    shrink::{Failing, Kinds},
 };
 
 /// Futures that are tried from each step.
@@ -126,13 +126,14 @@ pub fn blame(runner: &dyn Runner, plan: &Plan, options: &BlameOptions) -> Result
     let whole = RunOptions { keep: Keep::All, until: None, branch: None, ..options.run.clone() };
     let trunk = runner.run(plan, &whole)?;
     let Some(violation) = trunk.violation.as_deref() else { return Err(BlameError::Passes) };
-    let failing = Failing::of(violation);
+    let kinds = Kinds::in_plan(plan);
+    let failing = kinds.of(violation.property, &violation.message);
     let mut estimates = Estimates {
         runner,
         plan,
         cast: Cast::of(runner.scenario(), plan.settings.customers),
         options,
-        failing: failing.clone(),
+        sought: (kinds, failing.clone()),
         records: &trunk.records,
         checkpoints: &trunk.checkpoints,
         deadline,
@@ -179,7 +180,7 @@ struct Estimates<'a> {
     plan: &'a Plan,
     cast: Cast,
     options: &'a BlameOptions,
-    failing: Failing,
+    sought: (Kinds, Failing),
     records: &'a [Record],
     checkpoints: &'a [Fingerprint],
     deadline: Option<Deadline>,
@@ -268,7 +269,8 @@ impl Estimates<'_> {
         if shared.into_iter().any(|(one, other)| one != other) {
             return tried;
         }
-        tried.fails = Some(outcome.violation.is_some_and(|violation| self.failing.is(&violation)));
+        let (kinds, failing) = &self.sought;
+        tried.fails = Some(outcome.violation.is_some_and(|violation| kinds.is(failing, &violation)));
         tried
     }
 }

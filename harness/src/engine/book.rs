@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_properties::Operation;
 
+use super::fill::Answers;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Status {
     Waiting,
@@ -47,6 +49,7 @@ pub struct Book {
     entries: BTreeMap<u64, Entry>,
     /// What has not ended, by customer, in the order in which it is done.
     queues: BTreeMap<u32, Vec<u64>>,
+    answers: Answers,
 }
 
 impl Book {
@@ -67,6 +70,7 @@ impl Book {
     }
 
     fn put(&mut self, operation: Operation) {
+        self.answers.look_at(&operation);
         let (id, customer) = (operation.id, operation.customer);
         let entry = Entry { operation, status: Status::Waiting, attempts: 0, in_flight: false };
         let former = self.entries.insert(id, entry);
@@ -88,7 +92,7 @@ impl Book {
         }
         for entry in queue.iter().map(|id| &self.entries[id]) {
             if entry.status == Status::Begun {
-                return Next::Do(entry.operation.clone());
+                return Next::Do(self.answers.fill(&entry.operation));
             }
             if entry.operation.at_us > now_us {
                 return Next::Wait;
@@ -100,7 +104,7 @@ impl Book {
                 return Next::Skip { operation: entry.operation.id, because: *because };
             }
             if after.iter().all(|id| fate(id) == Status::Succeeded) {
-                return Next::Do(entry.operation.clone());
+                return Next::Do(self.answers.fill(&entry.operation));
             }
         }
         Next::Wait
@@ -139,6 +143,11 @@ impl Book {
         entry.in_flight = false;
         entry.status = if (200..300).contains(&status) { Status::Succeeded } else { Status::Refused };
         self.end(operation);
+    }
+
+    /// What an operation was answered with: others may use it.
+    pub fn heard(&mut self, operation: u64, body: &str) {
+        self.answers.keep(operation, body);
     }
 
     /// The operation is passed over.

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | [`chance`] | random draws during a run |
 //! | [`book`] | the operations that customers still have to do |
+//! | `fill` | operations that use earlier answers |
 //! | [`asking`] | how customers send requests |
 //! | [`times`] | durations |
 //! | [`phases`] | faults, recovery, completion, final requests |
@@ -22,6 +23,7 @@ pub mod chance;
 pub mod clock;
 pub mod disk_faults;
 pub mod faults;
+mod fill;
 pub mod identity;
 pub mod panics;
 pub mod phases;

@@ -4,7 +4,12 @@
 //! The process has one panic hook. This one records the panics of threads that run simulations, and passes those of
 //! other threads to the previous hook.
 
-use std::{cell::RefCell, panic, sync::Once};
+use std::{
+    backtrace::{Backtrace, BacktraceStatus},
+    cell::RefCell,
+    panic,
+    sync::Once,
+};
 
 thread_local! {
     static NOTED: RefCell<Option<Vec<String>>> = const { RefCell::new(None) };
@@ -25,7 +30,7 @@ impl Watch {
             let previous = panic::take_hook();
             panic::set_hook(Box::new(move |info| {
                 let noted = NOTED.with(|noted| match noted.try_borrow_mut() {
-                    Ok(mut noted) => noted.as_mut().map(|noted| noted.push(info.to_string())).is_some(),
+                    Ok(mut noted) => noted.as_mut().map(|noted| noted.push(told(info))).is_some(),
                     Err(_) => false,
                 });
                 if !noted {
@@ -40,6 +45,15 @@ impl Watch {
     /// The first panic so far. Only who watches may ask.
     pub fn first(&self) -> Option<String> {
         NOTED.with(|noted| noted.borrow().as_ref().and_then(|noted| noted.first().cloned()))
+    }
+}
+
+/// What a panic says, with its backtrace if `RUST_BACKTRACE` asks for one.
+fn told(info: &panic::PanicHookInfo<'_>) -> String {
+    let backtrace = Backtrace::capture();
+    match backtrace.status() {
+        BacktraceStatus::Captured => format!("{info}\n{backtrace}"),
+        _ => info.to_string(),
     }
 }
 

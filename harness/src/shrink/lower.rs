@@ -13,6 +13,9 @@ use crate::{
     plan::Plan,
 };
 
+/// How long the lives of a crash loop, and the times between them, are at least.
+const LIFE_MIN_US: u64 = 1_000;
+
 /// Smaller numbers to try, the boldest first. Round ones, so that people can read what is left.
 pub(super) fn lower_numbers(number: u64, least: u64) -> Vec<u64> {
     if number <= least {
@@ -73,7 +76,13 @@ fn lower_value(value: &Value) -> Vec<Value> {
 
 fn lower_harms(what: &Harm) -> Vec<Harm> {
     let Ok(value) = serde_json::to_value(what) else { return Vec::new() };
-    replaced(&value, &lower_value).into_iter().filter_map(|lower| serde_json::from_value(lower).ok()).collect()
+    let lower = replaced(&value, &lower_value).into_iter().filter_map(|lower| serde_json::from_value(lower).ok());
+    lower.filter(|harm| !flickers(harm)).collect()
+}
+
+/// Whether a host would come and go so quickly that a run of a few seconds has a million lives.
+fn flickers(what: &Harm) -> bool {
+    matches!(what, Harm::CrashLoop { down_us, up_us, .. } if *down_us.min(up_us) < LIFE_MIN_US)
 }
 
 fn lower_triggers(trigger: &Trigger) -> Vec<Trigger> {
@@ -193,22 +202,27 @@ pub(super) fn sooner(plan: &Plan) -> impl Iterator<Item = Plan> {
     })
 }
 
-/// Plans with fewer faults in which one operation happens when another does. Faults often do no more than bring two
-/// operations together that are far apart.
+/// Plans without one item, or without any fault, in which one operation happens when another does: by another customer,
+/// since each does one thing at a time. Faults, and other operations, often do no more than bring two together that are
+/// far apart.
 pub(super) fn with_meeting_operations(plan: &Plan) -> impl Iterator<Item = Plan> {
-    let fewer = (!plan.faults.is_empty()).then(Vec::new).into_iter();
-    let fewer = fewer.chain((0..plan.faults.len()).map(|out| {
-        let mut faults = plan.faults.clone();
-        faults.remove(out);
-        faults
-    }));
-    let operations = plan.operations.len();
-    fewer.flat_map(move |faults| {
-        let pairs = (0..operations).flat_map(move |moved| (0..operations).map(move |other| (moved, other)));
+    let operations = items::operations(plan);
+    let all: Vec<Item> = items::faults(plan).into_iter().chain(operations.iter().copied()).collect();
+    let without = |out: usize| [&all[..out], &all[out + 1..]].concat();
+    let fewer: Vec<Vec<Item>> =
+        (!plan.faults.is_empty()).then_some(operations).into_iter().chain((0..all.len()).map(without)).collect();
+    fewer.into_iter().flat_map(move |kept| {
+        let fewer = items::with_only(plan, &kept);
+        let count = fewer.operations.len();
+        let pairs = (0..count).flat_map(move |moved| (0..count).map(move |other| (moved, other)));
         pairs.filter(|(moved, other)| moved != other).map(move |(moved, other)| {
-            let mut plan = Plan { faults: faults.clone(), ..plan.clone() };
-            plan.operations[moved].at_us = plan.operations[other].at_us;
-            items::adjust_mask(&mut plan);
+            let mut plan = fewer.clone();
+            let (at_us, customer) = (plan.operations[other].at_us, plan.operations[other].customer);
+            plan.operations[moved].at_us = at_us;
+            if plan.operations[moved].customer == customer {
+                plan.operations[moved].customer = u32::from(customer == 0);
+                plan.settings.customers = plan.settings.customers.max(2);
+            }
             plan
         })
     })

@@ -3,7 +3,8 @@
 //! First whole groups go (all faults, those of a family or a host, whatever comes after the failure), then items one by
 //! one (`ddmin`), then what is left is lowered: strengths, durations, times, settings. The seed stays as it is, and
 //! what is drawn during a run depends on it and on identities alone, so that taking one item out re-times no other.
-//! It never makes a plan larger, and never takes another failure for the one it was asked about.
+//! It never makes a plan larger. If it meets a smaller plan that breaks the same property in another way, it hands back
+//! both.
 //!
 //! | module | what lives there |
 //! |---|---|
@@ -25,8 +26,11 @@ use std::fmt;
 
 use dacapo_properties::Violation;
 
-pub use self::failure::Failing;
-use self::{items::Item, trials::Trials};
+pub use self::failure::{Failing, Kinds};
+use self::{
+    items::Item,
+    trials::{Trials, size},
+};
 use crate::{
     deadline::{Budget, Deadline, OutOfTime},
     plan::{Plan, PlanError},
@@ -37,8 +41,8 @@ use crate::{
 /// Up to how many items are lowered one by one; more are taken to be a plan that resists.
 const LOWERED_ITEMS_MAX: usize = 40;
 
-/// Up to how many operations, and as many faults, are tried for pairs that may as well meet.
-const MEETING_ITEMS_MAX: usize = 6;
+/// Up to how many operations and faults one is tried to be left out while two operations meet.
+const MEETING_ITEMS_MAX: usize = 8;
 
 /// Up to how many operations one is tried to be traded for a smaller amount of another.
 const TRADED_ITEMS_MAX: usize = 16;
@@ -88,6 +92,19 @@ pub struct Shrunk {
     pub runs: u64,
     /// Runs that were saved, since their plan had been tried before.
     pub known: u64,
+    /// A still smaller plan that breaks the same property in another way: perhaps another mistake.
+    pub otherwise: Option<Box<Otherwise>>,
+}
+
+/// Another failure that was met on the way.
+#[derive(Debug, Clone)]
+pub struct Otherwise {
+    /// Its plan.
+    pub plan: Plan,
+    /// How it breaks the property.
+    pub violation: Violation,
+    /// Whether its plan could be smaller.
+    pub minimality: Minimality,
 }
 
 /// Why a plan cannot be shrunk.
@@ -104,11 +121,28 @@ pub enum ShrinkError {
 /// Shrinks a plan that fails.
 pub fn shrink(runner: &dyn Runner, plan: &Plan, options: &ShrinkOptions) -> Result<Shrunk, ShrinkError> {
     let deadline = options.budget.as_ref().map(Deadline::within);
+    let mut shrunk = shrink_until(runner, plan, options, deadline.clone())?;
+    if let Some(otherwise) = shrunk.otherwise.take().filter(|other| size(&other.plan) < size(&shrunk.plan)) {
+        let other = shrink_until(runner, &otherwise.plan, options, deadline)?;
+        shrunk.runs += other.runs;
+        let Shrunk { plan, violation, minimality, .. } = other;
+        shrunk.otherwise = Some(Box::new(Otherwise { plan, violation, minimality }));
+    }
+    Ok(shrunk)
+}
+
+fn shrink_until(
+    runner: &dyn Runner,
+    plan: &Plan,
+    options: &ShrinkOptions,
+    deadline: Option<Deadline>,
+) -> Result<Shrunk, ShrinkError> {
     let plain_run = RunOptions { keep: Keep::None, until: None, branch: None, ..options.run.clone() };
     let first = runner.run(plan, &plain_run)?;
     let Some(violation) = first.violation.as_deref() else { return Err(ShrinkError::Passes) };
-    let failing = Failing::of(violation);
-    let trials = Trials::new(runner, &plain_run, failing.clone(), options.jobs, deadline);
+    let kinds = Kinds::in_plan(plan);
+    let failing = kinds.of(violation.property, &violation.message);
+    let trials = Trials::new(runner, &plain_run, (kinds.clone(), failing.clone()), options.jobs, deadline);
     let mut shrinking = Shrinking { plan: plan.clone(), trials };
     shrinking.bound(violation.step);
     let minimality = match shrinking.go(&first) {
@@ -117,9 +151,17 @@ pub fn shrink(runner: &dyn Runner, plan: &Plan, options: &ShrinkOptions) -> Resu
     };
     let Shrinking { plan, trials } = shrinking;
     let outcome = runner.run(&plan, &plain_run)?;
-    let violation = outcome.violation.as_deref().filter(|violation| failing.is(violation)).cloned();
+    let violation = outcome.violation.as_deref().filter(|violation| kinds.is(&failing, violation)).cloned();
     let violation = violation.unwrap_or_else(|| panic!("only plans that break {} were taken", failing.property));
-    Ok(Shrunk { plan, failing, violation, outcome, minimality, runs: trials.runs, known: trials.known })
+    let Trials { runs, known, otherwise, .. } = trials;
+    let otherwise = match otherwise {
+        Some(plan) => {
+            let violation = runner.run(&plan, &plain_run)?.violation.map(|violation| *violation);
+            violation.map(|violation| Box::new(Otherwise { plan, violation, minimality: Minimality::TimeRanOut }))
+        }
+        None => None,
+    };
+    Ok(Shrunk { plan, failing, violation, outcome, minimality, runs, known, otherwise })
 }
 
 /// The smallest plan so far.
@@ -234,7 +276,7 @@ impl Shrinking<'_> {
         for which in 0..self.plan.operations.len() {
             while self.try_these(lower::with_operation_lowered(&self.plan.clone(), which))? {}
         }
-        if self.plan.faults.len().max(self.plan.operations.len()) <= MEETING_ITEMS_MAX {
+        if size(&self.plan) <= MEETING_ITEMS_MAX {
             self.try_these(lower::with_meeting_operations(&self.plan.clone()))?;
         }
         if self.plan.operations.len() <= TRADED_ITEMS_MAX {

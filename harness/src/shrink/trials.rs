@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, thread};
 
 use dacapo_core::digest::digest_of;
 
-use super::failure::Failing;
+use super::failure::{Failing, Kinds};
 use crate::{
     deadline::{Deadline, OutOfTime},
     plan::Plan,
@@ -15,14 +15,23 @@ use crate::{
     run::{RunOptions, Runner},
 };
 
-/// The step at which a candidate failed the same way (0: at its end); none if it passes, or fails in another way.
-type Fate = Option<u64>;
+/// What came of a candidate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    /// It passes, or breaks another property.
+    Passes,
+    /// It fails the same way, at this step; 0: at its end.
+    Fails(u64),
+    /// It breaks the property in another way.
+    FailsOtherwise,
+}
 
 /// Tries candidates.
 pub(super) struct Trials<'a> {
     runner: &'a dyn Runner,
     options: RunOptions,
-    failing: Failing,
+    /// What candidates must break, and how.
+    sought: (Kinds, Failing),
     jobs: usize,
     deadline: Option<Deadline>,
     /// By the plan's digest, what came of it and up to which step it was looked at.
@@ -33,20 +42,22 @@ pub(super) struct Trials<'a> {
     pub(super) known: u64,
     /// A run that goes on beyond this step passes.
     pub(super) steps_max: Option<u64>,
+    /// The smallest candidate that breaks the property in another way.
+    pub(super) otherwise: Option<Plan>,
 }
 
 impl<'a> Trials<'a> {
     pub(super) fn new(
         runner: &'a dyn Runner,
         options: &RunOptions,
-        failing: Failing,
+        sought: (Kinds, Failing),
         jobs: usize,
         deadline: Option<Deadline>,
     ) -> Self {
         let options = RunOptions { keep: Keep::None, clock: None, ..options.clone() };
         let seen = BTreeMap::new();
         let jobs = jobs.max(1);
-        Self { runner, options, failing, jobs, deadline, seen, runs: 0, known: 0, steps_max: None }
+        Self { runner, options, sought, jobs, deadline, seen, runs: 0, known: 0, steps_max: None, otherwise: None }
     }
 
     /// The first of these that still fails the same way, with its step.
@@ -63,7 +74,8 @@ impl<'a> Trials<'a> {
             let fates = self.fates(&batch)?;
             let found = batch.into_iter().zip(fates).enumerate().find_map(|(index, (plan, fate))| {
                 // Fates of later ones may be known too, but the first counts.
-                fate.map(|step| (tried + index, plan, step))
+                let Fate::Fails(step) = fate else { return None };
+                Some((tried + index, plan, step))
             });
             if found.is_some() {
                 return Ok(found);
@@ -76,7 +88,7 @@ impl<'a> Trials<'a> {
         let bound = self.steps_max.unwrap_or(u64::MAX);
         let digests: Vec<u64> = batch.iter().map(|plan| digest_of(0, &plan.to_json())).collect();
         // A failure stands; whoever passed up to a step may fail later.
-        let known = |digest| self.seen.get(digest).filter(|(fate, looked)| fate.is_some() || *looked >= bound);
+        let known = |digest| self.seen.get(digest).filter(|(fate, looked)| *fate != Fate::Passes || *looked >= bound);
         let mut fates: Vec<Option<Fate>> = digests.iter().map(|digest| known(digest).map(|(fate, _)| *fate)).collect();
         self.known += fates.iter().flatten().count() as u64;
         let new: Vec<usize> = (0..batch.len()).filter(|index| fates[*index].is_none()).collect();
@@ -91,12 +103,16 @@ impl<'a> Trials<'a> {
             [only] => vec![this.fate(&batch[*only])],
             several => thread::scope(|scope| {
                 let threads: Vec<_> = several.iter().map(|index| scope.spawn(|| this.fate(&batch[*index]))).collect();
-                threads.into_iter().map(|thread| thread.join().unwrap_or(None)).collect()
+                threads.into_iter().map(|thread| thread.join().unwrap_or(Fate::Passes)).collect()
             }),
         };
         self.runs += new.len() as u64;
         for (index, fate) in new.into_iter().zip(tried) {
             self.seen.insert(digests[index], (fate, bound));
+            let is_smaller = |than: &Plan| size(&batch[index]) < size(than);
+            if fate == Fate::FailsOtherwise && self.otherwise.as_ref().is_none_or(is_smaller) {
+                self.otherwise = Some(batch[index].clone());
+            }
             fates[index] = Some(fate);
         }
         Ok(fates.into_iter().flatten().collect())
@@ -105,7 +121,17 @@ impl<'a> Trials<'a> {
     fn fate(&self, plan: &Plan) -> Fate {
         let options = RunOptions { until: self.steps_max, ..self.options.clone() };
         // A candidate that cannot be carried out is none.
-        let violation = self.runner.run(plan, &options).ok()?.violation?;
-        self.failing.is(&violation).then_some(violation.step)
+        let violation = self.runner.run(plan, &options).ok().and_then(|outcome| outcome.violation);
+        let (kinds, failing) = &self.sought;
+        match violation {
+            Some(violation) if kinds.is(failing, &violation) => Fate::Fails(violation.step),
+            Some(violation) if violation.property == failing.property => Fate::FailsOtherwise,
+            _ => Fate::Passes,
+        }
     }
+}
+
+/// How many operations and faults a plan has.
+pub(super) fn size(plan: &Plan) -> usize {
+    plan.operations.len() + plan.faults.len()
 }

@@ -22,12 +22,15 @@ use super::{
 use crate::{
     cast::Cast,
     engine::Engine,
+    logs::logged,
     plan::{Plan, PlanError},
     profile::Profile,
     recorder::Keep,
     run::{RunOptions, Runner},
-    shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, shrink},
-    verify::verify,
+    shrink::{Minimality, Otherwise, ShrinkError, ShrinkOptions, Shrunk, shrink},
+    tested::{Routes, Tested},
+    told::told,
+    verify::{Difference, verify, verify_apart},
 };
 
 /// What is run, and what must come of it.
@@ -55,11 +58,27 @@ pub struct Check<'a> {
 }
 
 impl Check<'_> {
-    /// Runs the saved plans, then what is asked for, or what the environment wants instead.
+    /// Runs the saved plans, then what is asked for, or what the environment wants instead. Of a single seed that the
+    /// environment names, it shows what handlers log.
     pub fn run(&self, which: Which, environment: Environment) -> Result<Checked, CheckError> {
+        if !environment.names_one() {
+            return self.run_all(which, environment);
+        }
+        let (checked, lines) = logged(|| self.run_all(which, environment));
+        #[expect(clippy::print_stderr, reason = "whoever asks for one seed wants to see it")]
+        {
+            for line in &lines {
+                eprintln!("{line}");
+            }
+        }
+        checked
+    }
+
+    fn run_all(&self, which: Which, environment: Environment) -> Result<Checked, CheckError> {
         let asked_for = which.clone();
         let (which, demands_situations) = environment.choose(which);
-        let mut campaign = Campaign { check: self, checked: Checked::default(), verified: false };
+        let routes = Routes::of(self.runner.scenario());
+        let mut campaign = Campaign { check: self, checked: Checked::default(), routes, verified: false, first: None };
         if which == asked_for
             && let Some(folder) = self.regressions
         {
@@ -73,6 +92,7 @@ impl Check<'_> {
                     campaign.one(&self.draw(seed)?, Origin::Seed)?;
                     campaign.checked.seeds.push(seed);
                 }
+                campaign.first_again()?;
             }
         }
         let Campaign { checked, .. } = campaign;
@@ -141,14 +161,56 @@ impl Origin<'_> {
     }
 }
 
+/// What shrinking makes of a plan.
+struct Smaller {
+    plan: Plan,
+    /// None if it was not tried.
+    minimality: Option<Minimality>,
+    otherwise: Option<Box<Otherwise>>,
+}
+
+impl Smaller {
+    fn of(plan: &Plan) -> Self {
+        Self { plan: plan.clone(), minimality: None, otherwise: None }
+    }
+}
+
 struct Campaign<'a> {
     check: &'a Check<'a>,
     checked: Checked,
+    routes: Routes,
     /// A plan was run twice already.
     verified: bool,
+    /// The plan of the first seed, and the fingerprint of its run.
+    first: Option<(Plan, Fingerprint)>,
 }
 
 impl Campaign<'_> {
+    /// Runs the first seed once more when all are done: a clock in whole seconds, a file that was written or a variable
+    /// of the process shows only later.
+    fn first_again(&self) -> Result<(), CheckError> {
+        let Some((plan, fingerprint)) = self.first.as_ref().filter(|_| self.checked.seeds.len() > 1) else {
+            return Ok(());
+        };
+        let wrong = |error| SetupError::Plan { whose: Origin::Seed.whose(plan), error };
+        let again = self.check.runner.run(plan, &self.options(plan)).map_err(wrong)?;
+        if again.fingerprint == *fingerprint {
+            return Ok(());
+        }
+        let found = verify_apart(self.check.runner, plan, &self.options(plan)).map_err(wrong)?.difference;
+        Err(CheckError::NotDeterministic(found.unwrap_or_else(|| {
+            Box::new(Difference {
+                seed: plan.seed,
+                fingerprints: (*fingerprint, again.fingerprint),
+                equal_until: 0,
+                before: Vec::new(),
+                one: None,
+                other: None,
+                led: Vec::new(),
+            })
+        })))
+    }
+
     fn options(&self, plan: &Plan) -> RunOptions {
         RunOptions { engine: (self.check.engine_of)(plan.seed), ..RunOptions::default() }
     }
@@ -184,7 +246,10 @@ impl Campaign<'_> {
         if outcome.violation.is_some() {
             return Err(self.broken(plan, outcome.fingerprint, origin).map_err(wrong)?);
         }
-        self.checked.add(&outcome);
+        if matches!(origin, Origin::Seed) && self.first.is_none() {
+            self.first = Some((plan.clone(), outcome.fingerprint));
+        }
+        self.checked.add(&outcome, &Tested::of(&self.routes, &plan.operations, &outcome));
         Ok(())
     }
 
@@ -195,9 +260,9 @@ impl Campaign<'_> {
             return Ok(CheckError::NotDeterministic(difference));
         }
         assert_eq!(again.outcome.fingerprint, fingerprint, "two more runs were equal, and the first one was not");
-        let (plan, minimality) = match origin {
+        let Smaller { plan, minimality, otherwise } = match origin {
             Origin::Seed => self.smaller(drawn)?,
-            Origin::File(_) | Origin::Regression(_) => (drawn.clone(), None),
+            Origin::File(_) | Origin::Regression(_) => Smaller::of(drawn),
         };
         // Once more, with its records kept, to tell what led to the violation.
         let keeping = RunOptions { keep: Keep::All, ..self.options(&plan) };
@@ -205,6 +270,12 @@ impl Campaign<'_> {
         let violation = outcome.violation.as_deref().expect("this very plan was seen to break a promise");
         let at_step = outcome.records.iter().find(|record| record.step == violation.step).map(|record| record.at);
         let steps = story::steps(violation, &outcome.records);
+        let test = std::thread::current().name().filter(|name| *name != "main").map(str::to_owned);
+        let save = |plan: &Plan, what: &str| save::plan(self.check.plans, plan, what, test.as_deref());
+        let otherwise = otherwise.map(|other| {
+            let saved = save(&other.plan, &format!("{}-otherwise", violation.property));
+            (other, saved)
+        });
         let mut failure = Failure {
             property: violation.property.to_owned(),
             sentence: violation.sentence.to_owned(),
@@ -212,9 +283,10 @@ impl Campaign<'_> {
             seed: drawn.seed,
             step: violation.step,
             at: at_step.unwrap_or(Timestamp(outcome.simulated.as_micros() as u64)),
+            told: told(self.check.runner.scenario(), &plan, &outcome.records, violation),
             story: Failure::story(&steps, &outcome.records),
             saved: match origin {
-                Origin::Seed => save::plan(self.check.plans, &plan, violation.property),
+                Origin::Seed => save(&plan, violation.property),
                 Origin::File(file) | Origin::Regression(file) => Ok(file.to_owned()),
             },
             picture: Err(String::new()),
@@ -226,23 +298,26 @@ impl Campaign<'_> {
             drawn: drawn.clone(),
             plan,
             minimality,
+            otherwise,
             fingerprint: outcome.fingerprint,
-            test: std::thread::current().name().filter(|name| *name != "main").map(str::to_owned),
+            test,
         };
         failure.picture = save::picture(self.check.plans, &failure, &picture::draw(&failure, steps, outcome));
         Ok(CheckError::Broken(Box::new(failure)))
     }
 
     /// The smallest plan that breaks the same promise, as far as there is time.
-    fn smaller(&self, plan: &Plan) -> Result<(Plan, Option<Minimality>), PlanError> {
+    fn smaller(&self, plan: &Plan) -> Result<Smaller, PlanError> {
         let budget = self.check.shrink_within;
         if budget.is_zero() {
-            return Ok((plan.clone(), None));
+            return Ok(Smaller::of(plan));
         }
         let clock = Arc::new(SystemClock::new());
         let options = ShrinkOptions { run: self.options(plan), budget: Some((clock, budget)), jobs: self.check.jobs };
         match shrink(self.check.runner, plan, &options) {
-            Ok(Shrunk { plan, minimality, .. }) => Ok((plan, Some(minimality))),
+            Ok(Shrunk { plan, minimality, otherwise, .. }) => {
+                Ok(Smaller { plan, minimality: Some(minimality), otherwise })
+            }
             Err(ShrinkError::Plan(error)) => Err(error),
             Err(ShrinkError::Passes) => unreachable!("this very plan was seen to break a promise"),
         }

@@ -137,9 +137,14 @@ fn differs(difference: &Difference) -> String {
     use crate::narrate::line;
     let mut text = format!(
         "two runs of seed {} differ: a service depends on something besides its state and its input (the order of a \
-         `HashMap`, a clock, a random number, a global variable). Both runs are equal up to here:",
+         `HashMap`, a clock, a random number, a global variable, a file, a thread of its own).",
         difference.seed
     );
+    if difference.one.is_none() && difference.other.is_none() {
+        text.push_str(" Further runs were equal, so the first record that differs is not known.");
+        return text;
+    }
+    text.push_str(" Both runs are equal up to here:");
     for record in &difference.before {
         let _ = write!(text, "\n{}", line(record));
     }
@@ -147,6 +152,9 @@ fn differs(difference: &Difference) -> String {
     {
         let goes_on = record.as_ref().map_or_else(|| "  (nothing)".to_owned(), |record| line(record).to_string());
         let _ = write!(text, "\n{which}\n{goes_on}");
+    }
+    if let Some(field) = difference.field() {
+        let _ = write!(text, "\nthey differ in {}: {} in one, {} in the other", field.name, field.one, field.other);
     }
     text
 }

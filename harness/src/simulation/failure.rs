@@ -17,7 +17,7 @@ use crate::{
     fault::Fault,
     narrate::{StoryLine, line},
     plan::Plan,
-    shrink::Minimality,
+    shrink::{Minimality, Otherwise},
 };
 
 /// Records that are told.
@@ -40,6 +40,8 @@ pub struct Failure {
     pub step: u64,
     /// When that was.
     pub at: Timestamp,
+    /// What led to it, in sentences.
+    pub told: Vec<String>,
     /// The records that belong to it in words, oldest first.
     pub story: Vec<StoryLine>,
     /// The smallest plan that is known to violate the property; `story` is about its run.
@@ -48,6 +50,8 @@ pub struct Failure {
     pub drawn: Plan,
     /// Whether it could be smaller; none if that was not tried.
     pub minimality: Option<Minimality>,
+    /// A still smaller plan that violates the same property in another way, and its file.
+    pub otherwise: Option<(Box<Otherwise>, Result<PathBuf, String>)>,
     /// The engine that ran it.
     pub engine: Engine,
     /// The file that the smallest plan is in, or why it could not be written.
@@ -80,6 +84,11 @@ impl fmt::Display for Failure {
         writeln!(f)?;
         let place = if self.step == 0 { "at the end of the run".to_owned() } else { format!("at step {}", self.step) };
         writeln!(f, "{} ({place}, {}, of seed {})", self.message, self.at, self.seed)?;
+        if !self.told.is_empty() {
+            writeln!(f)?;
+            self.told.iter().try_for_each(|sentence| writeln!(f, "  {sentence}"))?;
+            writeln!(f)?;
+        }
         for line in &self.story {
             writeln!(f, "{line}")?;
         }
@@ -96,6 +105,13 @@ impl fmt::Display for Failure {
             }
             Some(Minimality::TimeRanOut) => {
                 writeln!(f, "; shrunk from {}, and the time ran out, so it may not be minimal", counts(&self.drawn))?;
+                if cfg!(debug_assertions) {
+                    writeln!(
+                        f,
+                        "           an optimized build gets further; in Cargo.toml: [profile.dev.package.\"*\"]"
+                    )?;
+                    writeln!(f, "           opt-level = 2")?;
+                }
             }
         }
         items(f, &self.plan.operations, operation_words)?;
@@ -127,6 +143,12 @@ impl Failure {
                 )?;
             }
             Err(error) => writeln!(f, "           cannot save the plan: {error}")?,
+        }
+        if let Some((other, file)) = &self.otherwise {
+            let place = file.as_ref().map_or_else(Clone::clone, |file| shown(file).display().to_string());
+            let size = other.plan.operations.len() + other.plan.faults.len();
+            writeln!(f, "also       the same property is violated in another way, by {size} of these items:")?;
+            writeln!(f, "           {} ({place})", other.violation.message)?;
         }
         match &self.picture {
             Ok(file) => write!(f, "picture    {}", file.display()),

@@ -10,6 +10,7 @@
 //! | `seen` | what the closures see |
 //! | `shape` | the size of a workload, and two ways to generate one |
 //! | `faults` | the kinds of faults |
+//! | [`planned`] | faults at a time that the test chooses |
 //! | `which` | seeds or a plan, and what the environment says instead |
 //! | `checked`, `error`, `failure` | what comes of a check |
 //! | `story` | the steps that lead to a violation |
@@ -23,6 +24,7 @@ mod error;
 mod failure;
 mod faults;
 mod picture;
+pub mod planned;
 mod promise;
 mod save;
 mod seen;
@@ -38,6 +40,7 @@ pub use self::{
     error::{CheckError, SetupError},
     failure::Failure,
     faults::Faults,
+    planned::{Planned, at},
     promise::{Always, Eventually, Promise, promise},
     seen::{Answer, Eye, INSPECTIONS_FROM, Seen, Sight},
     shape::Shape,

@@ -15,6 +15,7 @@ pub(super) fn draw(failure: &Failure, steps: Vec<u64>, mut outcome: Outcome) -> 
     if failure.minimality == Some(Minimality::Minimal) {
         manifest.faults.iter_mut().for_each(|fault| fault.needed = Some(true));
     }
+    manifest.story.clone_from(&failure.told);
     if let Some(violation) = &mut manifest.violation {
         violation.steps = steps;
     }

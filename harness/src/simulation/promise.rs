@@ -50,6 +50,13 @@ impl Always {
 #[derive(Clone)]
 pub struct Eventually(pub(super) Make);
 
+impl Eventually {
+    /// The property, for one run.
+    pub fn property(&self) -> Box<dyn Property> {
+        (self.0)()
+    }
+}
+
 impl<F: Fn() -> P + Send + Sync + 'static, P: Property + 'static> From<F> for Always {
     fn from(make: F) -> Self {
         Self(Arc::new(move || Box::new(make())))

@@ -16,22 +16,28 @@ fn target() -> PathBuf {
     marked.map_or_else(|| PathBuf::from("target"), Path::to_owned)
 }
 
-/// The name of the file without its ending, from letters that every file system takes.
-fn file_name(scenario: &str, property: &str, seed: u64) -> String {
+/// Names that simulations have before the test gives them one.
+const UNNAMED: [&str; 2] = ["simulation", "programs"];
+
+/// The name of the file without its ending, from letters that every file system takes. Simulations without a name of
+/// their own are told apart by their test.
+fn file_name(scenario: &str, property: &str, seed: u64, test: Option<&str>) -> String {
+    let scenario = test.filter(|_| UNNAMED.contains(&scenario)).unwrap_or(scenario);
     let name = format!("{scenario}-{property}-seed-{seed}");
     let safe = |c: char| if c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.') { c } else { '-' };
     name.chars().map(safe).collect()
 }
 
 /// Saves a plan.
-pub(super) fn plan(folder: Option<&Path>, plan: &Plan, property: &str) -> Result<PathBuf, String> {
-    save(folder, &format!("{}.json", file_name(&plan.scenario, property, plan.seed)), &plan.to_json())
+pub(super) fn plan(folder: Option<&Path>, plan: &Plan, property: &str, test: Option<&str>) -> Result<PathBuf, String> {
+    save(folder, &format!("{}.json", file_name(&plan.scenario, property, plan.seed, test)), &plan.to_json())
 }
 
 /// Saves the picture of a failure beside where its plan is, or would be.
 pub(super) fn picture(folder: Option<&Path>, failure: &Failure, page: &str) -> Result<PathBuf, String> {
-    let Failure { plan, property, .. } = failure;
-    let file = save(folder, &format!("{}.html", file_name(&plan.scenario, property, plan.seed)), page)?;
+    let Failure { plan, property, test, .. } = failure;
+    let name = file_name(&plan.scenario, property, plan.seed, test.as_deref());
+    let file = save(folder, &format!("{name}.html"), page)?;
     // A browser is started somewhere else.
     Ok(std::path::absolute(&file).unwrap_or(file))
 }
@@ -53,8 +59,10 @@ mod tests {
 
     #[test]
     fn a_file_is_named_after_what_it_breaks() {
-        assert_eq!(file_name("seats", "a_seat_is_sold_once", 7), "seats-a_seat_is_sold_once-seed-7");
-        assert_eq!(file_name("my seats", "no/where", 7), "my-seats-no-where-seed-7");
+        let test = Some("tests::seats");
+        assert_eq!(file_name("seats", "a_seat_is_sold_once", 7, test), "seats-a_seat_is_sold_once-seed-7");
+        assert_eq!(file_name("my seats", "no/where", 7, None), "my-seats-no-where-seed-7");
+        assert_eq!(file_name("simulation", "no_panic", 7, test), "tests--seats-no_panic-seed-7");
     }
 
     #[test]

@@ -34,8 +34,8 @@ pub fn plan(file: impl Into<PathBuf>) -> Which {
 pub struct Environment {
     /// `DACAPO_SEED`: this seed alone.
     seed: Option<u64>,
-    /// `DACAPO_SEEDS`: so many.
-    count: Option<usize>,
+    /// `DACAPO_SEEDS`: the first seed, and how many.
+    seeds: Option<(u64, usize)>,
 }
 
 impl Environment {
@@ -49,23 +49,44 @@ impl Environment {
         let wrong = |name, reason: String| SetupError::Environment { name, reason };
         let seed =
             given("DACAPO_SEED").map(|(name, value)| seed::parse(&value).map_err(|no| wrong(name, no.to_string())));
-        let count = given("DACAPO_SEEDS").map(|(name, value)| match value.parse::<usize>() {
-            Ok(count) if count > 0 => Ok(count),
-            _ => Err(wrong(name, format!("{value:?} is not a number of seeds; use a whole number from 1"))),
+        let seeds = given("DACAPO_SEEDS").map(|(name, value)| {
+            let why =
+                || format!("{value:?} is not a number of seeds; use a whole number from 1, or a range as 5000..6000");
+            range(&value).ok_or_else(|| wrong(name, why()))
         });
-        Ok(Self { seed: seed.transpose()?, count: count.transpose()? })
+        Ok(Self { seed: seed.transpose()?, seeds: seeds.transpose()? })
+    }
+
+    /// Whether it names a seed.
+    pub(super) fn names_one(self) -> bool {
+        self.seed.is_some()
     }
 
     /// The runs to make, and whether they are enough for a situation that was never met to mean something: a person who
     /// asks for one seed wants to see that seed. A plan that the test names stays.
     pub(super) fn choose(self, written: Which) -> (Which, bool) {
-        match (written, self.seed, self.count) {
+        match (written, self.seed, self.seeds) {
             (Which::Plan(file), _, _) => (Which::Plan(file), false),
             (Which::Seeds(_), Some(one), _) => (seed(one), false),
-            (Which::Seeds(written), None, Some(count)) => (seeds(count), count >= written.len()),
+            (Which::Seeds(written), None, Some((first, count))) => {
+                let seeds = (0..count as u64).map(|place| first.wrapping_add(place)).collect();
+                (Which::Seeds(seeds), count >= written.len())
+            }
             (Which::Seeds(written), None, None) => (Which::Seeds(written), true),
         }
     }
+}
+
+/// The first seed and their number: of `1000`, the seeds from 1; of `5000..6000`, those from 5000 to 5999.
+fn range(text: &str) -> Option<(u64, usize)> {
+    let (first, count) = match text.split_once("..") {
+        Some((first, end)) => {
+            let (first, end) = (first.trim().parse().ok()?, end.trim().parse::<u64>().ok()?);
+            (first, usize::try_from(end.checked_sub(first)?).ok()?)
+        }
+        None => (1, text.trim().parse().ok()?),
+    };
+    (count > 0).then_some((first, count))
 }
 
 #[cfg(test)]
@@ -83,6 +104,7 @@ mod tests {
         assert_eq!(choose("0x10", "", seeds(3)), (Which::Seeds(vec![16]), false));
         assert_eq!(choose("", "2", seeds(3)), (Which::Seeds(vec![1, 2]), false));
         assert_eq!(choose("", "4", seeds(3)), (Which::Seeds(vec![1, 2, 3, 4]), true));
+        assert_eq!(choose("", "7..9", seeds(3)), (Which::Seeds(vec![7, 8]), false));
         assert_eq!(choose("9", "4", seeds(3)), (Which::Seeds(vec![9]), false), "the one seed wins");
         assert_eq!(choose("9", "4", plan("a.json")), (plan("a.json"), false), "a plan stays");
     }
@@ -93,6 +115,7 @@ mod tests {
             ("many", "", "DACAPO_SEED: \"many\" is not a seed"),
             ("", "-1", "DACAPO_SEEDS: \"-1\" is not a number of seeds; use a whole number from 1"),
             ("", "0", "DACAPO_SEEDS: \"0\" is not a number of seeds"),
+            ("", "9..7", "or a range as 5000..6000"),
         ] {
             let error = environment(one, many).expect_err("it makes no sense").to_string();
             assert!(error.contains(words), "{error}");

@@ -7,10 +7,17 @@
 //! few times over. Last comes one run that gathers what led to it ([`Context`]).
 
 mod context;
+mod field;
+
+use std::{sync::mpsc, time::Duration};
 
 use dacapo_core::trace::{Fingerprint, Record};
+use dacapo_properties::Scenario;
 
-pub use self::context::{Context, Subject};
+pub use self::{
+    context::{Context, Subject},
+    field::Field,
+};
 use crate::{
     plan::{Plan, PlanError},
     recorder::{CHECKPOINT_RECORDS, Keep},
@@ -40,6 +47,13 @@ pub struct Difference {
     pub other: Option<Record>,
     /// What led to them: of each event, operation, connection, key and node that they are about, the last records.
     pub led: Vec<Context>,
+}
+
+impl Difference {
+    /// What differs in the two records.
+    pub fn field(&self) -> Option<Field> {
+        Field::of(self.one.as_ref()?, self.other.as_ref()?)
+    }
 }
 
 /// What comes of verifying a plan.
@@ -89,6 +103,31 @@ pub fn verify(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<
         }
     }
     Ok(Verified { outcome: first, difference: Some(Box::new(difference)) })
+}
+
+/// Lets so much time pass before each run that a clock in whole seconds has moved on.
+struct Apart<'a>(&'a dyn Runner);
+
+/// A little more than a second.
+const APART: Duration = Duration::from_millis(1_100);
+
+impl Runner for Apart<'_> {
+    fn scenario(&self) -> &dyn Scenario {
+        self.0.scenario()
+    }
+
+    fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
+        let (_sender, never) = mpsc::channel::<()>();
+        // Nobody sends, so this ends with the time.
+        let _ = never.recv_timeout(APART);
+        self.0.run(plan, options)
+    }
+}
+
+/// Compares as [`verify`] does, but with more than a second between any two runs: for a plan that runs differently
+/// later, and in the same way at once.
+pub fn verify_apart(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<Verified, PlanError> {
+    verify(&Apart(runner), plan, options)
 }
 
 /// Up to which step two runs are certainly equal: that of the last checkpoint that they share.

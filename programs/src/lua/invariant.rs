@@ -1,4 +1,4 @@
-//! An invariant in Lua, as a property of a run.
+//! What a workload in Lua says of a run, as properties.
 
 use dacapo_core::{WallTime, trace::Record};
 use dacapo_harness::{
@@ -10,7 +10,17 @@ use dacapo_properties::{Property, Verdict, Violation};
 use dacapo_service::lua::LuaWorkload;
 use serde_json::{Value, json};
 
-/// A function of a workload that is asked about everything that is seen.
+/// When a function of a workload is asked.
+enum Asked {
+    /// About each thing that is seen: `bus:invariant`.
+    OfEach,
+    /// Once, about all of them: `bus:at_the_end`.
+    InTheEnd(Vec<Value>),
+    /// Whether it has happened: `bus:sometimes`.
+    Sometimes,
+}
+
+/// A function of a workload that is asked about what is seen.
 pub(super) struct Invariant {
     name: &'static str,
     sentence: &'static str,
@@ -18,14 +28,34 @@ pub(super) struct Invariant {
     eye: Eye,
     /// The time of the last record.
     now_us: u64,
+    asked: Asked,
     checks: u64,
 }
 
 impl Invariant {
-    /// The invariant of this name; the workload is its own, with its variables.
-    pub(super) fn new(name: &str, workload: LuaWorkload) -> Self {
-        let sentence = intern(&format!("the workload's invariant {name} holds for all that is seen"));
-        Self { name: intern(name), sentence, workload, eye: Eye::default(), now_us: 0, checks: 0 }
+    /// All of a workload. Each has variables of its own.
+    pub(super) fn all(workload: &LuaWorkload) -> Vec<Self> {
+        let of = |name: &str, sentence: &str, asked: Asked| Self {
+            name: intern(name),
+            sentence: intern(sentence),
+            workload: workload.clone(),
+            eye: Eye::default(),
+            now_us: 0,
+            asked,
+            checks: 0,
+        };
+        let each = workload.names().into_iter().map(|name| {
+            of(&name, &format!("the workload's invariant {name} holds for all that is seen"), Asked::OfEach)
+        });
+        let endings = workload
+            .endings()
+            .into_iter()
+            .map(|name| of(&name, &format!("{name} holds when a run is over"), Asked::InTheEnd(Vec::new())));
+        let situations = workload
+            .situations()
+            .into_iter()
+            .map(|name| of(&name, "a situation that should be met now and then", Asked::Sometimes));
+        each.chain(endings).chain(situations).collect()
     }
 
     fn broken(&self, step: u64, message: String, steps: Vec<u64>) -> Verdict {
@@ -68,7 +98,7 @@ impl Property for Invariant {
 
     fn observe(&mut self, record: &Record) -> Verdict {
         self.now_us = record.at.0;
-        let Self { name, workload, eye, checks, now_us, .. } = self;
+        let Self { name, workload, eye, checks, now_us, asked, .. } = self;
         let judged = eye.look(record, |sight| {
             let seen = match sight {
                 Sight::Answer(seen) => answer(seen),
@@ -76,19 +106,39 @@ impl Property for Invariant {
                 Sight::Message(from, to, text) => json!({ "type": "message", "from": from, "to": to, "text": text }),
                 _ => return Ok(()),
             };
-            *checks += 1;
-            workload.judge(name, &seen, WallTime(EPOCH_US + *now_us))
+            let time = WallTime(EPOCH_US + *now_us);
+            match asked {
+                Asked::OfEach => {
+                    *checks += 1;
+                    workload.judge(name, &seen, time)
+                }
+                Asked::InTheEnd(all) => {
+                    all.push(seen);
+                    Ok(())
+                }
+                Asked::Sometimes => workload.met(name, &seen, time).map(|met| *checks += u64::from(met)),
+            }
         });
         judged.or_else(|(message, steps)| self.broken(record.step, message, steps))
     }
 
     fn finish(&mut self) -> Verdict {
+        let time = WallTime(EPOCH_US + self.now_us);
+        let judged = match &self.asked {
+            Asked::OfEach => self.workload.judge(self.name, &json!({ "type": "end" }), time),
+            Asked::InTheEnd(all) => self.workload.judge_end(self.name, all, time),
+            Asked::Sometimes => return Ok(()),
+        };
         self.checks += 1;
-        let judged = self.workload.judge(self.name, &json!({ "type": "end" }), WallTime(EPOCH_US + self.now_us));
         judged.or_else(|message| self.broken(0, message, Vec::new()))
     }
 
     fn checks(&self) -> u64 {
         self.checks
+    }
+
+    fn sometimes(&self) -> Vec<(&'static str, u64)> {
+        let counts = matches!(self.asked, Asked::Sometimes);
+        counts.then_some((self.name, self.checks)).into_iter().collect()
     }
 }

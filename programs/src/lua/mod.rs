@@ -12,11 +12,11 @@ use std::time::Duration;
 use dacapo_core::ServiceName;
 use dacapo_harness::{
     lua::{intern, operations},
-    simulation::INSPECTIONS_FROM,
+    simulation::{INSPECTIONS_FROM, planned},
 };
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
 use dacapo_service::lua::{LuaSettings, LuaWorkload, Script, ScriptError};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use self::invariant::Invariant;
 use crate::program::Program;
@@ -47,6 +47,10 @@ impl LuaScenario {
         let workload = LuaWorkload::for_programs(workload, &LuaSettings::default())?;
         let scenario = Self { name: intern(name), cast, workload };
         // What is wrong with the workload is told before a campaign begins.
+        let faults = scenario.workload.faults();
+        let wrong =
+            faults.iter().find_map(|fault| planned::read(fault).err().map(|why| format!("fault {fault}: {why}")));
+        wrong.map_or(Ok(()), |why| Err(LuaError::Workload(why)))?;
         let asked = scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaError::Workload)?;
         scenario.asked_at_the_end(&asked).map_err(LuaError::Workload)?;
         Ok(scenario)
@@ -110,7 +114,15 @@ impl Scenario for LuaScenario {
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
-        let invariant = |name: String| -> Box<dyn Property> { Box::new(Invariant::new(&name, self.workload.clone())) };
-        self.workload.names().into_iter().map(invariant).collect()
+        let invariants = Invariant::all(&self.workload).into_iter();
+        invariants.map(|invariant| -> Box<dyn Property> { Box::new(invariant) }).collect()
+    }
+
+    fn planned(&self) -> Vec<Value> {
+        self.workload.faults()
+    }
+
+    fn situations(&self) -> Vec<&'static str> {
+        self.workload.situations().iter().map(|name| intern(name)).collect()
     }
 }

@@ -7,6 +7,7 @@ use dacapo_core::{
     marks::instance as marks,
     planted::Bug,
     trace::{How, What},
+    underway::{self, Doing},
     wire::{Complete, Completed, Conflict, Deliver, Extend, Fenced, Nack, Produced, Rejected, Token},
 };
 
@@ -103,7 +104,10 @@ impl<S: Service> Instance<S> {
         let fault = self.config.handler_faults.as_ref().and_then(|faults| faults(event, token.attempt));
         let (result, ran) = match fault {
             Some(HandlerFault::Fail(reason)) => (Err(Interrupt::Failed(reason)), HandlerRun::default()),
-            None => self.run(|service, context| service.handle(event, context)),
+            None => self.run(|service, context| {
+                let doing = || Doing::of(&self.config.name, "handles", event);
+                underway::calling(doing, || service.handle(event, context))
+            }),
         };
         let result = match ran.missing.clone() {
             Some(key) => Err(Interrupt::Missing(key)),

@@ -49,6 +49,7 @@ use dacapo_core::{
     marks::Mark,
     sizes::SizesTold,
     trace::{How, What},
+    underway::{self, Doing},
     wire::{Events, FromBus, ToBus},
 };
 
@@ -181,7 +182,8 @@ impl<S: Service> Instance<S> {
 
     /// Folds one event into its key's state.
     fn apply(&mut self, event: &Event, how: How) {
-        let after = self.states.fold(&self.service, event);
+        let Self { states, service, config, .. } = self;
+        let after = underway::calling(|| Doing::of(&config.name, "applies", event), || states.fold(service, event));
         self.states.touch(&event.key);
         if !self.config.record {
             return;

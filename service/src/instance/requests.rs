@@ -19,6 +19,7 @@ use dacapo_core::{
     Event, EventType, Key, NewEvent, Position, Receipt, Timestamp, Version,
     marks::instance as marks,
     planted::Bug,
+    underway::{self, About, Doing},
     wire::{Events, Head, Publish, Read, ReadWhat},
 };
 use serde::{Deserialize, Serialize};
@@ -248,12 +249,14 @@ impl<S: Service> Instance<S> {
         }
         let refused = self.requests.open.get(&id).and_then(|open| open.refused.clone());
         let hears = refused.is_some();
+        let about = About::Route(request.route);
+        let doing = || Doing { host: self.config.name.clone(), verb: "answers", about };
         let (result, mut ran) = self.run(|service, context| match refused {
             Some((events, response)) => {
                 let inconsistent = Inconsistent { request: &request, events: &events };
                 service.inconsistent(&inconsistent, context).map(|()| response)
             }
-            None => service.request(&request, context),
+            None => underway::calling(doing, || service.request(&request, context)),
         });
         ran.reads.keys().for_each(|key| self.states.touch(key));
         if let Some(open) = self.requests.open.get_mut(&id) {

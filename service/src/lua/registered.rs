@@ -29,6 +29,14 @@ pub(super) struct Registered {
     pub(super) routes: Vec<(Route, Handler)>,
     pub(super) timers: BTreeMap<String, (Duration, Handler)>,
     pub(super) invariants: BTreeMap<String, Handler>,
+    /// Of a workload: what must happen in some run.
+    pub(super) situations: BTreeMap<String, Handler>,
+    /// Of a workload: what must hold when a run is over.
+    pub(super) endings: BTreeMap<String, Handler>,
+    /// Of a workload: what goes wrong at which time.
+    pub(super) faults: Vec<serde_json::Value>,
+    /// Of a workload: events in the words of the domain.
+    pub(super) words: Option<Handler>,
     /// Of a workload: what customers do.
     pub(super) workload: Option<Handler>,
     /// Of a workload for programs: what customers look at in the end.

@@ -56,6 +56,21 @@ impl LuaWatch {
     }
 }
 
+/// Asks whether something has happened: anything but `false` and nil is a yes.
+pub(super) fn asks(
+    vm: &Vm,
+    handler: &Handler,
+    time: WallTime,
+    arguments: impl FnOnce(&mlua::Lua) -> mlua::Result<MultiValue>,
+) -> Result<LuaValue, String> {
+    let run = Run::new(Doing::Judging, digest_of(0, &handler.line), time);
+    let called = vm.invoke(run, &mut |_| Ok(None), &handler.function, arguments);
+    called.result.map(|mut returned| returned.pop_front().unwrap_or(LuaValue::Nil)).map_err(|error| match error {
+        CallError::Failed(sentence) => sentence,
+        CallError::Interrupt(interrupt) => format!("{}: it was stopped: {interrupt:?}", handler.line),
+    })
+}
+
 /// Asks an invariant: `false` is a no, with the words that it returns beside it; so is an error, such as of `assert`.
 pub(super) fn ask(
     vm: &Vm,

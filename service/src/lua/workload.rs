@@ -2,7 +2,8 @@
 //!
 //! It runs in the same sandbox as services. The function of `bus:workload(function)` returns a list of requests, and
 //! may use `math.random`, which is seeded by the plan; `bus:invariant(name, function)` is called for each event, in the
-//! order of the log.
+//! order of the log, `bus:at_the_end(name, function)` once with all of them, and `bus:sometimes(name, function)` until it
+//! returns true.
 //!
 //! Programs are simulated without a bus. Their workloads have no events: an invariant is called with what customers and
 //! programs see ([`judge`](LuaWorkload::judge)), and `bus:inspect(function)` returns what customers ask in the end.
@@ -21,9 +22,12 @@ use super::{
     run::{Doing, Run},
     value,
     vm::{CallError, Vm, sentence},
-    watch::ask,
+    watch::{ask, asks},
 };
 use crate::service::Method;
+
+/// The service that publishes what a workload says as an event.
+pub const OUTSIDE: &str = "outside";
 
 /// A request that a customer makes.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -112,6 +116,57 @@ impl LuaWorkload {
         self.vm.registered.invariants.keys().cloned().collect()
     }
 
+    /// The names of what must happen in some run (`bus:sometimes`).
+    pub fn situations(&self) -> Vec<String> {
+        self.vm.registered.situations.keys().cloned().collect()
+    }
+
+    /// The names of what must hold when a run is over (`bus:at_the_end`).
+    pub fn endings(&self) -> Vec<String> {
+        self.vm.registered.endings.keys().cloned().collect()
+    }
+
+    /// What goes wrong at which time (`bus:faults`).
+    pub fn faults(&self) -> Vec<Value> {
+        self.vm.registered.faults.clone()
+    }
+
+    /// Whether it may ask for events from elsewhere, as far as its text tells.
+    pub fn publishes(&self) -> bool {
+        let text: String = self.script.text().chars().filter(|letter| !letter.is_whitespace()).collect();
+        text.match_indices("event=").any(|(at, found)| !text[at + found.len()..].starts_with('='))
+    }
+
+    /// Whether something that was seen is what must happen in some run.
+    pub fn met(&self, name: &str, seen: &Value, time: WallTime) -> Result<bool, String> {
+        let Some(handler) = self.vm.registered.situations.get(name) else { return Ok(false) };
+        let met = asks(&self.vm, handler, time, |lua| value::to_lua(lua, seen)?.into_lua_multi(lua))?;
+        Ok(!matches!(met, LuaValue::Nil | LuaValue::Boolean(false)))
+    }
+
+    /// Asks what must hold when a run is over about all that was seen; what is broken, in a sentence.
+    pub fn judge_end(&self, name: &str, seen: &[Value], time: WallTime) -> Result<(), String> {
+        let Some(handler) = self.vm.registered.endings.get(name) else { return Ok(()) };
+        ask(&self.vm, handler, time, |lua| value::to_lua(lua, &Value::from(seen))?.into_lua_multi(lua))
+    }
+
+    /// Something that was seen, in the words of the script (`bus:words`).
+    pub fn tell(&self, seen: &Value) -> Option<String> {
+        let handler = self.vm.registered.words.as_ref()?;
+        let told = asks(&self.vm, handler, WallTime(0), |lua| value::to_lua(lua, seen)?.into_lua_multi(lua));
+        match told {
+            Ok(LuaValue::String(words)) => Some(words.to_string_lossy()),
+            _ => None,
+        }
+    }
+
+    /// An event as the functions of a workload see it; none if the bus or the host wrote it for themselves.
+    pub fn shown(event: &Event) -> Option<Value> {
+        let of_the_host =
+            event.event_type.is_reserved() || event.event_type.as_str() == crate::instance::REQUEST_ANSWERED;
+        (!of_the_host).then(|| told(event))
+    }
+
     /// What customers do, drawn from this number.
     pub fn draw(&self, seed: u64, customers: u32, operations: usize, seconds: f64) -> Result<Vec<Asked>, String> {
         let Some(handler) = &self.vm.registered.workload else { return Ok(Vec::new()) };
@@ -164,22 +219,26 @@ impl LuaWorkload {
 
     /// Takes the next event of the log; what is broken of this invariant, in a sentence.
     pub fn observe(&mut self, name: &str, event: &Event) -> Result<(), String> {
-        // What was proved durable later comes once more; what the bus and the host write for themselves is not told.
-        let of_the_host =
-            event.event_type.is_reserved() || event.event_type.as_str() == crate::instance::REQUEST_ANSWERED;
-        if event.position <= self.position || of_the_host {
+        // What was proved durable later comes once more.
+        if event.position <= self.position {
             return Ok(());
         }
+        let Some(shown) = Self::shown(event) else { return Ok(()) };
         self.position = event.position;
         let Some(handler) = self.vm.registered.invariants.get(name) else { return Ok(()) };
-        let verdict = ask(&self.vm, handler, event.time, |lua| value::to_lua(lua, &told(event))?.into_lua_multi(lua));
+        let verdict = ask(&self.vm, handler, event.time, |lua| value::to_lua(lua, &shown)?.into_lua_multi(lua));
         verdict.map_err(|why| {
             format!("{} on {}@{} {}: {why}", event.event_type, event.key, event.version, event.data.as_str())
         })
     }
 }
 
-fn read(handler: &Handler, shown: &str, request: Value) -> Result<Asked, String> {
+fn read(handler: &Handler, shown: &str, mut request: Value) -> Result<Asked, String> {
+    if let Some(event) = request.as_object_mut().and_then(|request| request.remove("event")) {
+        request["service"] = OUTSIDE.into();
+        request["path"] = "/events".into();
+        request["body"] = event;
+    }
     serde_json::from_value(request).map_err(|error| format!("{}: {shown}: {error}", handler.line))
 }
 

@@ -5,6 +5,7 @@
 //! they are made.
 
 mod properties;
+mod situation;
 
 use std::{
     collections::BTreeMap,
@@ -14,16 +15,25 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::ServiceName;
-use dacapo_harness::lua::{self, intern};
+use dacapo_core::{Event, ServiceName};
+use dacapo_harness::{
+    lua::{self, intern},
+    simulation::planned,
+};
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
 use dacapo_service::{
     InstanceConfig, Machine, Service as _,
-    lua::{LuaLimits, LuaMachine, LuaService, LuaSettings, LuaWatch, LuaWorkload, Script, ScriptError, SentFrom},
+    lua::{
+        LuaLimits, LuaMachine, LuaService, LuaSettings, LuaWatch, LuaWorkload, OUTSIDE, Script, ScriptError, SentFrom,
+    },
 };
+use serde_json::Value;
 
 /// How the name of every such scenario begins.
 pub const PREFIX: &str = "lua:";
+
+/// Publishes the events of a workload that come from elsewhere.
+const OUTSIDE_SCRIPT: &str = include_str!("outside.lua");
 
 /// Instances of a script in a standard run: what one of them does wrong shows at another.
 const INSTANCES: usize = 2;
@@ -137,8 +147,17 @@ impl LuaScenario {
             loaded.push((script, ServiceSpecOf { name, watch }));
         }
         let workload = LuaWorkload::load(workload, &settings)?;
+        if workload.publishes() && !files.contains_key(OUTSIDE) {
+            let script = Script::of("outside.lua", OUTSIDE_SCRIPT);
+            let watch = LuaWatch::load(&script, &settings)?;
+            loaded.push((script, ServiceSpecOf { name: ServiceName::of(OUTSIDE), watch }));
+        }
         let scenario = Self { name: intern(name), scripts: loaded, workload, settings };
         // What is wrong with the workload is told before a campaign begins.
+        let faults = scenario.workload.faults();
+        let wrong =
+            faults.iter().find_map(|fault| planned::read(fault).err().map(|why| format!("fault {fault}: {why}")));
+        wrong.map_or(Ok(()), |why| Err(LuaScenarioError::Workload(why)))?;
         scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaScenarioError::Workload)?;
         Ok(scenario)
     }
@@ -198,5 +217,21 @@ impl Scenario for LuaScenario {
         // Another run has sent what it has sent.
         self.settings.sent_from.clear();
         properties::of(&self.workload, &self.settings.sent_from, watches)
+    }
+
+    fn planned(&self) -> Vec<Value> {
+        self.workload.faults()
+    }
+
+    fn situations(&self) -> Vec<&'static str> {
+        self.workload.situations().iter().map(|name| intern(name)).collect()
+    }
+
+    fn demands_every_handler(&self, service: &ServiceName) -> bool {
+        service.as_str() != OUTSIDE
+    }
+
+    fn tell(&self, event: &Event, _: &[&Event]) -> Option<String> {
+        self.workload.tell(&LuaWorkload::shown(event)?)
     }
 }

@@ -1,10 +1,17 @@
 //! What must hold of services in Lua, besides the promises of the bus: what their scripts and their workload promise,
 //! and that handlers are transactions without errors of their own.
 
-use dacapo_harness::lua::intern;
+use dacapo_core::{Position, WallTime};
+use dacapo_harness::{
+    lua::intern,
+    simulation::{Eye, Seen},
+};
 use dacapo_properties::{Property, handlers};
 use dacapo_service::lua::{LuaWatch, LuaWorkload, Script, SentFrom};
 
+use serde_json::Value;
+
+use super::situation::Met;
 use crate::simulation::promise;
 
 /// All of them.
@@ -21,6 +28,27 @@ pub(super) fn of<'a>(
             workload.observe(&name, event).map_err(|why| sent_from.told(event, why))
         });
         all.push(judge.property());
+    }
+    for name in workload.endings() {
+        let sentence = intern(&format!("{name} holds when a run is over"));
+        let seen: (Vec<Value>, Position) = (Vec::new(), Position::ZERO);
+        let gather = |seen: &mut (Vec<Value>, Position), it: Seen<'_>| {
+            // What was proved durable later comes once more.
+            if let Seen::Event(event) = it
+                && event.position > seen.1
+            {
+                seen.1 = event.position;
+                seen.0.extend(LuaWorkload::shown(event));
+            }
+        };
+        let workload = workload.clone();
+        let judge = move |name: &str, seen: &[Value]| workload.judge_end(name, seen, WallTime(0));
+        let judge = promise(intern(&name), sentence).at_the_end(seen, gather, move |(seen, _)| judge(&name, seen));
+        all.push(judge.property());
+    }
+    for name in workload.situations() {
+        let (name, workload) = (intern(&name), workload.clone());
+        all.push(Box::new(Met { name, workload, eye: Eye::default(), count: 0 }));
     }
     for (script, watch) in watches {
         for name in watch.names() {

@@ -19,14 +19,14 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::Limits;
+use dacapo_core::{Event, Limits};
 pub use dacapo_harness::simulation::{
-    Always, Answer, CheckError, Checked, Eventually, Failure, Faults, Promise, Seen, SetupError, Shape, Situation,
-    Sometimes, Which, mark, plan, promise, seed, seeds, situation,
+    Always, Answer, CheckError, Checked, Eventually, Failure, Faults, Planned, Promise, Seen, SetupError, Shape,
+    Situation, Sometimes, Which, at, mark, plan, promise, seed, seeds, situation,
 };
-use dacapo_harness::simulation::{Check, Demands, Environment};
+use dacapo_harness::simulation::{Check, Demands, Environment, planned};
 use dacapo_properties::{Operation, ServiceSpec, scenario::Draw};
-use dacapo_service::Service;
+use dacapo_service::{HandlerFault, InstanceConfig, Service};
 
 use self::scenario::{Composed, Inspections, Workload};
 use crate::{engine::Engine, plan::Plan, profile::Profile, run::Simulator};
@@ -46,6 +46,7 @@ const FULL_STACK_EVERY: u64 = 10;
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 type LimitsChange = Arc<dyn Fn(&mut Limits) + Send + Sync>;
+type Failing = Arc<dyn Fn(&Event, u32) -> Option<String> + Send + Sync>;
 
 /// Services, customers and properties. [`check`](Self::check) runs them, and reports what is missing.
 #[derive(Clone)]
@@ -58,6 +59,8 @@ pub struct Simulation {
     demands: Demands,
     profile: Profile,
     limits: Vec<LimitsChange>,
+    planned: Vec<Planned>,
+    failing: Option<Failing>,
     engine: Option<Engine>,
     shrink_within: Duration,
     twice: bool,
@@ -76,6 +79,8 @@ impl Simulation {
             demands: Demands::default(),
             profile: Profile::swarm(),
             limits: Vec::new(),
+            planned: Vec::new(),
+            failing: None,
             engine: None,
             shrink_within: SHRINK_WITHIN,
             twice: false,
@@ -130,6 +135,21 @@ impl Simulation {
     /// The kinds of faults; the default is [`Faults::swarm`].
     pub fn faults(mut self, faults: Faults) -> Self {
         self.profile = faults.in_profile(self.profile);
+        self
+    }
+
+    /// Faults at times that the test chooses, besides those that are drawn: `at(…).crash("seats-0")`. For one certain
+    /// schedule, combine them with [`Faults::calm`].
+    pub fn planned(mut self, faults: impl IntoIterator<Item = Planned>) -> Self {
+        self.planned.extend(faults);
+        self
+    }
+
+    /// A fault of the test's own: the handling of an event fails with this sentence, or goes on. The closure sees the
+    /// event and the number of the attempt, from 1, and must depend on nothing else. An event that always fails is
+    /// parked.
+    pub fn failing(mut self, fails: impl Fn(&Event, u32) -> Option<String> + Send + Sync + 'static) -> Self {
+        self.failing = Some(Arc::new(fails));
         self
     }
 
@@ -218,7 +238,10 @@ impl Simulation {
         let check = Check {
             runner: &Simulator(&scenario),
             profile: &self.profile,
-            change: &|plan: &mut Plan| self.limits.iter().for_each(|change| change(&mut plan.settings.limits)),
+            change: &|plan: &mut Plan| {
+                self.limits.iter().for_each(|change| change(&mut plan.settings.limits));
+                planned::add(plan, &self.planned);
+            },
             engine_of: &|seed| self.engine_of(seed),
             demands: &self.demands,
             shrink_within: self.shrink_within,
@@ -252,11 +275,26 @@ impl Simulation {
         self.demands.check_names(dacapo_properties::PROMISES.iter().map(|promise| promise.name))?;
         Ok(Composed {
             name: self.name,
-            services: self.services.clone(),
+            services: self.services.iter().map(|spec| self.with_failures(spec)).collect(),
             workload: self.workload.clone(),
             inspections: self.inspections.clone(),
             demands: self.demands.clone(),
         })
+    }
+
+    /// The service, with the test's own fault in its instances.
+    fn with_failures(&self, spec: &ServiceSpec) -> ServiceSpec {
+        let Some(failing) = self.failing.clone() else { return spec.clone() };
+        let (make, failing) = (Arc::clone(&spec.make), failing);
+        let make = move |config: InstanceConfig| {
+            let (failing, drawn) = (Arc::clone(&failing), config.handler_faults.clone());
+            let faults = move |event: &Event, attempt: u32| {
+                let own = failing(event, attempt).map(HandlerFault::Fail);
+                own.or_else(|| drawn.as_ref().and_then(|drawn| drawn(event, attempt)))
+            };
+            make(InstanceConfig { handler_faults: Some(Arc::new(faults)), ..config })
+        };
+        ServiceSpec { make: Arc::new(make), ..spec.clone() }
     }
 
     fn check_services(&self) -> Result<(), SetupError> {

@@ -102,6 +102,36 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     method(
         lua,
         &bus,
+        "bus:sometimes(name, function)",
+        registering(|lua, arguments, registered| named(lua, arguments, &mut registered.situations)),
+    )?;
+    method(
+        lua,
+        &bus,
+        "bus:at_the_end(name, function)",
+        registering(|lua, arguments, registered| named(lua, arguments, &mut registered.endings)),
+    )?;
+    method(
+        lua,
+        &bus,
+        "bus:faults(list)",
+        registering(|lua, arguments, registered| match arguments.json()? {
+            serde_json::Value::Array(faults) => {
+                registered.faults.extend(faults);
+                Ok(())
+            }
+            _ => fail(lua, "the faults are no list; write { { at = 5, crash = \"shop-0\" } }"),
+        }),
+    )?;
+    method(
+        lua,
+        &bus,
+        "bus:words(function)",
+        registering(|lua, arguments, registered| once(lua, arguments, "the words are", &mut registered.words)),
+    )?;
+    method(
+        lua,
+        &bus,
         "bus:workload(function)",
         registering(|lua, arguments, registered| once(lua, arguments, "the workload is", &mut registered.workload)),
     )?;
@@ -188,7 +218,7 @@ fn named(lua: &Lua, arguments: &mut Arguments<'_>, handlers: &mut BTreeMap<Strin
     match handlers.insert(name.clone(), Handler { function, line: line(lua) }) {
         None => Ok(()),
         Some(former) => {
-            fail(lua, format!("there is an invariant {name} already, set at {}; choose another name", former.line))
+            fail(lua, format!("there is a function {name} already, set at {}; choose another name", former.line))
         }
     }
 }

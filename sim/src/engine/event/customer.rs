@@ -179,6 +179,7 @@ impl CustomerProcess {
     fn learn(&mut self, stage: &mut Stage, response: Response) {
         let Some(Attempt { operation, number, .. }) = self.attempt.take() else { return };
         let Response { status, body, .. } = response;
+        stage.book.heard(operation.id, &body);
         stage.book.answered(operation.id, status);
         (stage.progressed, stage.operation_ended) = (true, true);
         stage.record(self.host, What::OperationAnswered { operation: operation.id, attempt: number, status, body });

@@ -146,7 +146,10 @@ async fn attempt(stage: &Arc<Stage>, life: &Arc<Incarnation>, operation: &Operat
         Ok(Ok(_)) if log.is_none() || log != stage.log_of(&to) => format!("{to} answered by a log that was replaced"),
         Ok(Ok((status, body))) if asking::is_known(status) => {
             if !life.is_dead() {
-                stage.write(|book| book.answered(operation.id, status));
+                stage.write(|book| {
+                    book.heard(operation.id, &body);
+                    book.answered(operation.id, status);
+                });
                 stage.record(node, What::OperationAnswered { operation: operation.id, attempt, status, body });
             }
             return;

@@ -1,0 +1,59 @@
+//! The bank's events and accounts in words, for the story of a failure.
+
+use dacapo_core::{Event, Key};
+use serde_json::Value;
+
+use crate::money::pounds;
+
+fn payload(event: &Event) -> Value {
+    event.data.to().unwrap_or_default()
+}
+
+fn amount(payload: &Value) -> String {
+    pounds(payload["pence"].as_i64().unwrap_or_default().into())
+}
+
+fn text<'a>(payload: &'a Value, field: &str) -> &'a str {
+    payload[field].as_str().unwrap_or("somebody")
+}
+
+/// `alice-1 paid carol-1 17.00`
+pub(crate) fn event(event: &Event, together: &[&Event]) -> Option<String> {
+    let told = payload(event);
+    let account = event.key.as_str().split_once('-').map_or("", |(_, id)| id);
+    Some(match event.event_type.as_str() {
+        "UserCreated" => format!("{} became a customer", text(&told, "name")),
+        "AccountCreated" => format!("{} opened the account {account}", text(&told, "user")),
+        "PendingTransaction" => {
+            format!("{} ordered {} to be paid to {}", text(&told, "from"), amount(&told), text(&told, "to"))
+        }
+        "AcceptedTransaction" => format!("{} paid {} {}", text(&told, "from"), text(&told, "to"), amount(&told)),
+        "RejectedTransaction" => format!("the transfer {account} was rejected: {}", text(&told, "message")),
+        moved @ ("ConfirmedDebit" | "ConfirmedCredit") => {
+            let transfer = together.iter().find(|other| {
+                let trans = other.key.as_str().strip_prefix("trans-");
+                other.event_type.as_str() == "AcceptedTransaction" && trans == told["transaction"].as_str()
+            });
+            match (transfer, moved) {
+                (Some(transfer), _) => return self::event(transfer, &[]),
+                (None, "ConfirmedDebit") => format!("{} left {account}", amount(&told)),
+                (None, _) => format!("{} came to {account}", amount(&told)),
+            }
+        }
+        _ => return None,
+    })
+}
+
+/// `alice-1 had 17.00`
+pub(crate) fn state(key: &Key, events: &[&Event]) -> Option<String> {
+    let account = key.as_str().strip_prefix("acc-")?;
+    let moved = events.iter().map(|event| {
+        let pence = i128::from(payload(event)["pence"].as_i64().unwrap_or_default());
+        match event.event_type.as_str() {
+            "ConfirmedDebit" => -pence,
+            "ConfirmedCredit" => pence,
+            _ => 0,
+        }
+    });
+    Some(format!("{account} had {}", pounds(moved.sum())))
+}

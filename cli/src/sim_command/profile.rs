@@ -1,0 +1,112 @@
+//! Profiles on the command line: a built-in one, with a size and kinds of faults of one's own. Its name holds all of it
+//! (`swarm:customers=8:faults=reset+pause`), so that a plan knows where it comes from, and a printed command repeats it.
+
+use std::time::Duration;
+
+use clap::Args;
+use dacapo_core::duration;
+use dacapo_sim::{Family, Profile, simulation::Faults};
+
+use crate::exit::Usage;
+
+/// The size of a run, and its kinds of faults.
+#[derive(Debug, Clone, Default, Args)]
+#[command(next_help_heading = "The size of a run")]
+pub(crate) struct ShapeArguments {
+    /// How many customers there are [default: as the profile says]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
+    pub(crate) customers: Option<u32>,
+    /// How many operations they do, about [default: as the profile says]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..1_000_000))]
+    pub(crate) operations: Option<u64>,
+    /// How long faults may last, such as 30s [default: as the profile says]
+    #[arg(long, value_name = "DURATION", value_parser = crate::arguments::duration)]
+    pub(crate) lasting: Option<Duration>,
+    /// Only these kinds of faults, such as reset,pause; see `dacapo list faults`
+    #[arg(long, value_name = "KINDS", value_delimiter = ',')]
+    pub(crate) faults: Vec<String>,
+}
+
+impl ShapeArguments {
+    /// The name of this profile with these changes.
+    pub(crate) fn name(&self, profile: &str) -> String {
+        let number = |name: &str, value: Option<String>| value.map(|value| format!(":{name}={value}"));
+        let faults = Some(self.faults.join("+")).filter(|faults| !faults.is_empty());
+        let changes = [
+            number("customers", self.customers.map(|count| count.to_string())),
+            number("operations", self.operations.map(|count| count.to_string())),
+            number("lasting", self.lasting.map(|lasting| format!("{}ms", lasting.as_millis()))),
+            number("faults", faults),
+        ];
+        changes.into_iter().flatten().fold(profile.to_owned(), |name, change| name + &change)
+    }
+}
+
+/// The profile of this name.
+pub(crate) fn named(name: &str) -> anyhow::Result<Profile> {
+    let mut parts = name.split(':');
+    let built_in = parts.next().unwrap_or_default();
+    let mut profile = Profile::named(built_in).ok_or_else(|| {
+        let known: Vec<String> = Profile::all().into_iter().map(|profile| profile.name).collect();
+        Usage::error(format!("there is no profile {built_in:?}; use one of: {}", known.join(", ")))
+    })?;
+    for part in parts {
+        let wrong = |why: &str| Usage::error(format!("the profile {name:?} has the part {part:?}: {why}"));
+        let (what, value) = part.split_once('=').ok_or_else(|| wrong("use NAME=VALUE"))?;
+        let no_number = || wrong("that is not a whole number");
+        match what {
+            "customers" => profile.customers = value.parse().map_err(|_| no_number())?,
+            "operations" => profile.operations = value.parse().map_err(|_| no_number())?,
+            "lasting" => {
+                let lasting = duration::parse(value).ok_or_else(|| wrong("that is not a duration, such as 30s"))?;
+                profile.duration_us = lasting.as_micros() as u64;
+            }
+            "faults" => {
+                let kinds = value.split('+').map(family).collect::<anyhow::Result<Vec<Family>>>()?;
+                Faults::only(kinds).apply(&mut profile);
+            }
+            _ => return Err(wrong("use customers, operations, lasting or faults")),
+        }
+    }
+    name.clone_into(&mut profile.name);
+    Ok(profile)
+}
+
+fn family(name: &str) -> anyhow::Result<Family> {
+    let named = Family::ALL.iter().find(|family| family.name() == name).copied();
+    named.ok_or_else(|| Usage::error(format!("there are no faults of the kind {name:?}; see `dacapo list faults`")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_holds_all_that_was_asked_for() {
+        let shape = ShapeArguments {
+            customers: Some(8),
+            operations: None,
+            lasting: Some(Duration::from_secs(5)),
+            faults: vec!["reset".to_owned(), "pause".to_owned()],
+        };
+        let name = shape.name("calm");
+        assert_eq!(name, "calm:customers=8:lasting=5000ms:faults=reset+pause");
+        let profile = named(&name).expect("it was made so");
+        assert_eq!((profile.customers, profile.duration_us, profile.name), (8, 5_000_000, name));
+        assert!(profile.families.keys().eq([&Family::Reset, &Family::Pause]));
+        assert_eq!(ShapeArguments::default().name("swarm"), "swarm");
+    }
+
+    #[test]
+    fn what_is_wrong_with_a_name_is_told() {
+        for (name, words) in [
+            ("storm", "there is no profile \"storm\""),
+            ("swarm:customers", "use NAME=VALUE"),
+            ("swarm:customers=many", "not a whole number"),
+            ("swarm:faults=rain", "no faults of the kind \"rain\""),
+            ("swarm:size=1", "use customers, operations, lasting or faults"),
+        ] {
+            assert!(named(name).is_err_and(|error| error.to_string().contains(words)), "{name}");
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Fitting text into the width of a terminal. In a pipe or a file, a line may have any length.
+
+use std::env;
+
+/// A narrower terminal gets lines of this width, which it breaks itself.
+const WIDTH_MIN: usize = 40;
+
+/// The columns of the terminal, or what `COLUMNS` says; none if stdout is none.
+pub(super) fn columns() -> Option<usize> {
+    let named = env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
+    let columns = named.or_else(|| terminal_size::terminal_size().map(|(width, _)| usize::from(width.0)));
+    columns.map(|columns: usize| columns.max(WIDTH_MIN))
+}
+
+/// The text in lines of this width, broken between words. What begins a line is counted as `indent`.
+pub(super) fn wrapped(text: &str, indent: usize, columns: Option<usize>) -> String {
+    let Some(columns) = columns else { return text.to_owned() };
+    let mut out = String::with_capacity(text.len());
+    let mut at = indent;
+    for (index, word) in text.split(' ').enumerate() {
+        let width = shown(word);
+        if index > 0 && at + 1 + width > columns {
+            out.push('\n');
+            out.extend(std::iter::repeat_n(' ', indent));
+            at = indent;
+        } else if index > 0 {
+            out.push(' ');
+            at += 1;
+        }
+        out.push_str(word);
+        at += width;
+    }
+    out
+}
+
+/// How many columns a word takes: colours take none.
+fn shown(word: &str) -> usize {
+    let (mut shown, mut escaped) = (0, false);
+    for letter in word.chars() {
+        match letter {
+            '\x1b' => escaped = true,
+            'm' if escaped => escaped = false,
+            _ if escaped => {}
+            _ => shown += 1,
+        }
+    }
+    shown
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_are_broken_between_words_and_go_on_below_the_text() {
+        let text = "one two three four";
+        assert_eq!(wrapped(text, 2, None), text);
+        assert_eq!(wrapped(text, 2, Some(80)), text);
+        assert_eq!(wrapped(text, 2, Some(10)), "one two\n  three\n  four");
+        assert_eq!(wrapped("a-very-long-word b", 0, Some(5)), "a-very-long-word\nb", "no word is cut");
+    }
+
+    #[test]
+    fn colours_take_no_room() {
+        let text = "\x1b[1mone\x1b[0m two";
+        assert_eq!(wrapped(text, 0, Some(7)), text);
+    }
+}

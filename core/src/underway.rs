@@ -1,0 +1,167 @@
+//! What a simulated run is doing, for whoever watches it: an endless loop tells nothing by itself, and a line that a
+//! handler logs does not know when and where it was written.
+//!
+//! Outside of a simulation nothing is noted.
+
+use std::{
+    cell::RefCell,
+    fmt,
+    sync::{
+        Arc, Mutex, PoisonError, Weak,
+        atomic::{AtomicU64, Ordering},
+    },
+};
+
+use crate::{
+    event::Event,
+    names::{EventType, InstanceName, Key},
+    time::Timestamp,
+};
+
+/// A run on some thread.
+#[derive(Debug)]
+pub struct Underway {
+    /// The seed of its plan.
+    pub seed: u64,
+    step: AtomicU64,
+    at_us: AtomicU64,
+    doing: Mutex<Option<Doing>>,
+}
+
+/// A function of a service that has been called.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Doing {
+    /// The instance.
+    pub host: InstanceName,
+    /// `handles`, `answers`, …
+    pub verb: &'static str,
+    /// The event's type and key, or the route.
+    pub about: About,
+}
+
+/// What a function is called with.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum About {
+    /// An event of this type, on this key.
+    Event(EventType, Key),
+    /// A request for this route.
+    Route(&'static str),
+}
+
+impl Doing {
+    /// With an event.
+    pub fn of(host: &InstanceName, verb: &'static str, event: &Event) -> Self {
+        Self { host: host.clone(), verb, about: About::Event(event.event_type.clone(), event.key.clone()) }
+    }
+}
+
+/// `accounts-1 handles Moved on acc-3`
+impl fmt::Display for Doing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} ", self.host, self.verb)?;
+        match &self.about {
+            About::Event(event_type, key) => write!(f, "{event_type} on {key}"),
+            About::Route(route) => f.write_str(route),
+        }
+    }
+}
+
+thread_local! {
+    static HERE: RefCell<Option<Arc<Underway>>> = const { RefCell::new(None) };
+}
+
+static ALL: Mutex<Vec<Weak<Underway>>> = Mutex::new(Vec::new());
+
+/// Ends the run of this thread when it is dropped.
+#[derive(Debug)]
+pub struct Begun {
+    former: Option<Arc<Underway>>,
+}
+
+impl Drop for Begun {
+    fn drop(&mut self) {
+        HERE.with(|here| *here.borrow_mut() = self.former.take());
+    }
+}
+
+/// A run of this seed begins on this thread.
+pub fn begin(seed: u64) -> Begun {
+    let (step, at_us, doing) = (AtomicU64::new(0), AtomicU64::new(0), Mutex::new(None));
+    let run = Arc::new(Underway { seed, step, at_us, doing });
+    let mut all = ALL.lock().unwrap_or_else(PoisonError::into_inner);
+    all.retain(|run| run.strong_count() > 0);
+    all.push(Arc::downgrade(&run));
+    Begun { former: HERE.with(|here| here.borrow_mut().replace(run)) }
+}
+
+/// The runs of all threads.
+pub fn all() -> Vec<Arc<Underway>> {
+    ALL.lock().unwrap_or_else(PoisonError::into_inner).iter().filter_map(Weak::upgrade).collect()
+}
+
+/// The run of this thread.
+pub fn here() -> Option<Arc<Underway>> {
+    HERE.with(|here| here.borrow().clone())
+}
+
+/// The run of this thread has come to this step.
+pub fn reach(step: u64, at: Timestamp) {
+    HERE.with(|here| {
+        if let Some(run) = &*here.borrow() {
+            run.step.store(step, Ordering::Relaxed);
+            run.at_us.store(at.0, Ordering::Relaxed);
+        }
+    });
+}
+
+/// Calls a function of a service, and notes it meanwhile.
+pub fn calling<T>(doing: impl FnOnce() -> Doing, call: impl FnOnce() -> T) -> T {
+    let Some(run) = here() else { return call() };
+    let note = |doing| *run.doing.lock().unwrap_or_else(PoisonError::into_inner) = doing;
+    note(Some(doing()));
+    let returned = call();
+    note(None);
+    returned
+}
+
+impl Underway {
+    /// The last step, and when it was in the run's time.
+    pub fn step(&self) -> (u64, Timestamp) {
+        (self.step.load(Ordering::Relaxed), Timestamp(self.at_us.load(Ordering::Relaxed)))
+    }
+
+    /// What has been called and has not returned.
+    pub fn doing(&self) -> Option<Doing> {
+        self.doing.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn doing() -> Doing {
+        let about = About::Event(EventType::of("Moved"), Key::of("acc-3"));
+        Doing { host: InstanceName::of("accounts-1"), verb: "handles", about }
+    }
+
+    #[test]
+    fn another_thread_sees_what_a_run_is_doing() {
+        let begun = begin(7);
+        reach(3, Timestamp(5));
+        let seen = calling(doing, || {
+            let all = std::thread::spawn(all).join().expect("it looks");
+            all.into_iter().find(|run| run.seed == 7).map(|run| (run.step(), run.doing()))
+        });
+        assert_eq!(seen, Some(((3, Timestamp(5)), Some(doing()))));
+        assert_eq!(doing().to_string(), "accounts-1 handles Moved on acc-3");
+        assert_eq!(here().and_then(|run| run.doing()), None, "it has returned");
+        drop(begun);
+        assert!(here().is_none());
+    }
+
+    #[test]
+    fn outside_of_a_run_nothing_is_noted() {
+        assert_eq!(calling(|| unreachable!("nobody wants to know"), || 5), 5);
+    }
+}

@@ -1,0 +1,62 @@
+//! Plans that differ from another in their timing only. A plan that has failed and passes now may have lost its timing,
+//! and not its mistake: whatever changes the number of messages moves everything after it.
+
+use crate::{fault::Trigger, plan::Plan};
+
+/// Runs with the same items, whose latencies are drawn anew.
+const REDRAWN: u64 = 20;
+
+/// How far each item is moved, in microseconds.
+const MOVED_US: [i64; 6] = [-100_000, -10_000, -1_000, 1_000, 10_000, 100_000];
+
+/// So many are enough for plans that are not small.
+const NEIGHBOURS_MAX: usize = 80;
+
+/// The plan with other latencies, and with one operation or fault a little earlier or later.
+pub fn neighbours(plan: &Plan) -> impl Iterator<Item = Plan> {
+    let redrawn = (1..=REDRAWN).map(|more| Plan { seed: plan.seed.wrapping_add(more), ..plan.clone() });
+    let items = plan.operations.len() + plan.faults.len();
+    let moved = MOVED_US.into_iter().flat_map(move |by| (0..items).map(move |item| (item, by)));
+    let moved = moved.filter_map(|(item, by)| {
+        let mut plan = plan.clone();
+        let operations = plan.operations.len();
+        let at_us = match plan.operations.get_mut(item) {
+            Some(operation) => &mut operation.at_us,
+            None => match &mut plan.faults[item - operations].trigger {
+                Trigger::At { us } => us,
+                Trigger::On { .. } => return None,
+            },
+        };
+        *at_us = at_us.checked_add_signed(by)?;
+        Some(plan)
+    });
+    redrawn.chain(moved).take(NEIGHBOURS_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_properties::Operation;
+
+    use super::*;
+    use crate::plan::Settings;
+
+    #[test]
+    fn a_neighbour_has_the_same_items_at_other_times() {
+        let plan = Plan {
+            version: crate::plan::VERSION,
+            seed: u64::MAX,
+            scenario: "tally".to_owned(),
+            profile: "calm".to_owned(),
+            settings: Settings::plain(),
+            mask: [].into(),
+            operations: vec![Operation { id: 1, at_us: 5_000, ..Operation::post("tallies", "/") }],
+            faults: Vec::new(),
+            bug: None,
+        };
+        let all: Vec<Plan> = neighbours(&plan).collect();
+        assert_eq!(all.len(), REDRAWN as usize + 4, "nothing happens before a run begins");
+        let times: Vec<u64> = all.iter().map(|plan| plan.operations[0].at_us).filter(|us| *us != 5_000).collect();
+        assert_eq!(times, [4_000, 6_000, 15_000, 105_000]);
+        assert!(all.iter().all(|other| *other != plan));
+    }
+}

@@ -1,0 +1,89 @@
+//! Where two records differ: two lines for people may read the same.
+
+use dacapo_core::trace::Record;
+use serde_json::Value;
+
+/// Characters that are shown before and after the first that differs.
+const AROUND: usize = 24;
+
+/// The first field in which two records of a step differ, and what stands there in each.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Field {
+    /// Such as `operation_answered.body`.
+    pub name: String,
+    /// In one run.
+    pub one: String,
+    /// In the other.
+    pub other: String,
+}
+
+impl Field {
+    /// Compares two records.
+    pub fn of(one: &Record, other: &Record) -> Option<Self> {
+        let value = |record: &Record| serde_json::to_value(record).unwrap_or_default();
+        let mut path = Vec::new();
+        let (one, other) = first(&value(one), &value(other), &mut path)?;
+        path.retain(|name| name != "what");
+        Some(Self { name: path.join("."), one, other })
+    }
+}
+
+/// What differs first, and the way there.
+fn first(one: &Value, other: &Value, path: &mut Vec<String>) -> Option<(String, String)> {
+    match (one, other) {
+        _ if one == other => None,
+        (Value::Object(one), Value::Object(other)) => {
+            let names = one.keys().chain(other.keys().filter(|name| !one.contains_key(*name)));
+            let mut fields = names.map(|name| (name, one.get(name), other.get(name)));
+            let (name, one, other) = fields.find(|(_, one, other)| one != other)?;
+            path.push(name.clone());
+            first(one.unwrap_or(&Value::Null), other.unwrap_or(&Value::Null), path)
+        }
+        (Value::Array(one), Value::Array(other)) => {
+            let index = one.iter().zip(other).take_while(|(one, other)| one == other).count();
+            path.push((index + 1).to_string());
+            first(one.get(index).unwrap_or(&Value::Null), other.get(index).unwrap_or(&Value::Null), path)
+        }
+        _ => {
+            let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            let (one, other) = (text(one), text(other));
+            let same = one.chars().zip(other.chars()).take_while(|(one, other)| one == other).count();
+            Some((around(&one, same), around(&other, same)))
+        }
+    }
+}
+
+/// The text around a character, with a sign where something is left out.
+fn around(text: &str, at: usize) -> String {
+    let from = at.saturating_sub(AROUND);
+    let shown: String = text.chars().skip(from).take(at - from + AROUND).collect();
+    let (before, after) = (from > 0, text.chars().count() > at + AROUND);
+    format!("{}{shown}{}", if before { "…" } else { "" }, if after { "…" } else { "" })
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_core::{NodeName, Timestamp, trace::What};
+
+    use super::*;
+
+    fn answered(body: &str) -> Record {
+        let what = What::OperationAnswered { operation: 7, attempt: 1, status: 200, body: body.to_owned() };
+        Record { step: 3, at: Timestamp(5), node: NodeName::of("customer-1"), what }
+    }
+
+    #[test]
+    fn the_field_is_named_with_both_values() {
+        let field = Field::of(&answered(r#"{"first":1}"#), &answered(r#"{"first":11}"#)).expect("they differ");
+        assert_eq!(field.name, "operation_answered.body");
+        assert_eq!((field.one.as_str(), field.other.as_str()), (r#"{"first":1}"#, r#"{"first":11}"#));
+        assert_eq!(Field::of(&answered("a"), &answered("a")), None);
+    }
+
+    #[test]
+    fn of_a_long_text_the_place_is_shown() {
+        let long = |middle: &str| format!("{}{middle}{}", "a".repeat(100), "b".repeat(100));
+        let field = Field::of(&answered(&long("1")), &answered(&long("2"))).expect("they differ");
+        assert!(field.one.starts_with("…aaa") && field.one.contains("a1b") && field.one.ends_with('…'), "{field:?}");
+    }
+}
