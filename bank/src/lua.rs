@@ -11,7 +11,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use dacapo_core::{EventType, ServiceName};
+use dacapo_core::{Event, EventType, Key, ServiceName};
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, handlers, scenario::Draw};
 use dacapo_service::{
     InstanceConfig, Machine, Service as _,
@@ -146,6 +146,14 @@ impl Scenario for LuaBank {
 
     fn may_be_skipped(&self) -> Vec<(ServiceName, EventType)> {
         Bank.may_be_skipped()
+    }
+
+    fn tell(&self, event: &Event, together: &[&Event]) -> Option<String> {
+        Bank.tell(event, together)
+    }
+
+    fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
+        Bank.tell_state(key, events)
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {

@@ -26,6 +26,11 @@ impl Provenance {
             None => Self { commit: "unknown".to_owned(), clean: None },
         }
     }
+
+    /// The same with as much of the commit's hash as people use.
+    pub(crate) fn short(&self) -> Self {
+        Self { commit: self.commit.chars().take(12).collect(), clean: self.clean }
+    }
 }
 
 fn git(arguments: &[&str]) -> Option<String> {

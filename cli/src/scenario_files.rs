@@ -10,53 +10,84 @@ use dacapo_sim::lua::PREFIX;
 
 use crate::programs;
 
-/// The files of this scenario, by name; none if it is part of Dacapo.
-pub(crate) fn of(scenario: &str) -> Vec<PathBuf> {
-    let mut files = Vec::new();
-    if programs::flags(scenario).is_some() {
-        files = programs::files(scenario);
-    } else if let Some((folder, workload)) = scenario.strip_prefix(PREFIX).and_then(|paths| paths.split_once(':')) {
-        scripts(Path::new(folder), &mut files);
-        files.push(PathBuf::from(workload));
-    } else if let Some(folder) = scenario.strip_prefix(dacapo_bank::lua::PREFIX) {
-        scripts(Path::new(folder), &mut files);
-    }
-    files.sort();
-    files.dedup();
-    files
+/// Tells how to run a copy, and marks its folder as one.
+pub(crate) const HOW: &str = "how-to-repeat.txt";
+
+/// The files of a scenario.
+struct Files {
+    /// Each with its path in a copy; none if it has to stay where it is.
+    paths: Vec<(PathBuf, Option<PathBuf>)>,
+    /// The name of the scenario in a copy.
+    name: String,
 }
 
-/// Scripts may require others that lie in folders beside them.
-fn scripts(folder: &Path, files: &mut Vec<PathBuf>) {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    for path in entries.map(|entry| entry.path()) {
-        if path.is_dir() {
-            scripts(&path, files);
-        } else if path.extension().is_some_and(|extension| extension == "lua") {
-            files.push(path);
+impl Files {
+    fn of(scenario: &str) -> Self {
+        let mut files = Self { paths: Vec::new(), name: scenario.to_owned() };
+        if programs::flags(scenario).is_some() {
+            let is_below =
+                |path: &Path| path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
+            files.paths.extend(
+                programs::files(scenario).into_iter().map(|path| (path.clone(), is_below(&path).then_some(path))),
+            );
+        } else if let Some((services, workload)) = scenario.strip_prefix(PREFIX).and_then(|paths| paths.split_once(':'))
+        {
+            let (services, workload) = (Path::new(services), Path::new(workload));
+            let beside = workload.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+            files.scripts(beside, Path::new("scripts"));
+            let below =
+                || Some(services.canonicalize().ok()?.strip_prefix(beside.canonicalize().ok()?).ok()?.to_owned());
+            let copy = below().map_or_else(|| PathBuf::from("services"), |below| Path::new("scripts").join(below));
+            files.scripts(services, &copy);
+            let own = Path::new("scripts").join(workload.file_name().unwrap_or_default());
+            files.name = format!("{PREFIX}{}:{}", copy.display(), own.display());
+            files.paths.push((workload.to_owned(), Some(own)));
+        } else if let Some(folder) = scenario.strip_prefix(dacapo_bank::lua::PREFIX) {
+            files.scripts(Path::new(folder), Path::new("scripts"));
+            files.name = format!("{}scripts", dacapo_bank::lua::PREFIX);
+        }
+        files.paths.sort();
+        files
+    }
+
+    /// A script may require any other that lies beside it, or below.
+    fn scripts(&mut self, folder: &Path, copy: &Path) {
+        for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+            let (path, copy) = (entry.path(), copy.join(entry.file_name()));
+            if entry.file_name().to_string_lossy().starts_with('.') || path.join(HOW).exists() {
+                continue;
+            }
+            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                self.scripts(&path, &copy);
+            } else if path.extension().is_some_and(|extension| extension == "lua") {
+                self.paths.push((path, Some(copy)));
+            }
         }
     }
 }
 
-/// Copies the files of a scenario into a directory, each to the path that the scenario's name has for it. Those that were
-/// copied, and those that lie elsewhere.
-pub(crate) fn copy(scenario: &str, directory: &Path) -> io::Result<(Vec<PathBuf>, Vec<PathBuf>)> {
-    let is_below =
-        |path: &PathBuf| path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
-    let (below, elsewhere): (Vec<PathBuf>, Vec<PathBuf>) = of(scenario).into_iter().partition(is_below);
-    for file in &below {
-        let to = directory.join(file);
-        fs::create_dir_all(to.parent().unwrap_or(directory))?;
-        fs::copy(file, to)?;
+/// Copies the files of a scenario into a directory. Returns its name there, and the files that have to stay.
+pub(crate) fn copy(scenario: &str, directory: &Path) -> io::Result<(String, Vec<PathBuf>)> {
+    let (Files { paths, name }, mut left) = (Files::of(scenario), Vec::new());
+    for (file, copy) in paths {
+        let Some(copy) = copy.map(|copy| directory.join(copy)) else {
+            left.push(file);
+            continue;
+        };
+        fs::create_dir_all(copy.parent().unwrap_or(directory))?;
+        // Under another name first: the file may be its own copy, or the former copy read-only.
+        let unfinished = copy.with_extension("unfinished");
+        fs::copy(file, &unfinished)?;
+        fs::rename(unfinished, copy)?;
     }
-    Ok((below, elsewhere))
+    Ok((name, left))
 }
 
-/// A digest of their contents; none if there are no files.
-pub(crate) fn digest(scenario: &str) -> Option<String> {
-    let files = of(scenario);
-    let all = files.iter().fold(0, |all, file| digest_of(all, &fs::read(file).unwrap_or_default()));
-    (!files.is_empty()).then(|| format!("{all:016x}"))
+/// A digest of their contents; none if the scenario is part of Dacapo.
+pub(crate) fn digest(scenario: &str) -> Option<u64> {
+    let digests =
+        Files::of(scenario).paths.into_iter().map(|(file, _)| digest_of(0, &fs::read(file).unwrap_or_default()));
+    digests.reduce(|all, one| digest_of(all, &one))
 }
 
 #[cfg(test)]
@@ -72,7 +103,6 @@ mod tests {
         write("services/lib/money.lua", "return {}");
         write("workload.lua", "");
         let name = format!("{PREFIX}{0}/services:{0}/workload.lua", folder.display());
-        assert_eq!(of(&name).len(), 3);
         let before = digest(&name);
         write("services/notes.txt", "no script");
         assert_eq!(digest(&name), before);

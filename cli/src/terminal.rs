@@ -16,7 +16,6 @@ use std::{
 
 use anstyle::{AnsiColor, Style};
 use dacapo_core::{duration, json};
-use dacapo_reporting::words::clipped;
 pub(crate) use progress::{Progress, ProgressState};
 use serde::Serialize;
 
@@ -30,6 +29,9 @@ const FAINT: Style = Style::new().dimmed();
 
 /// The column of labels in [`Terminal::status`].
 const STATUS_WIDTH: usize = 11;
+
+/// How far further lines of an item are set in.
+const ITEM_INDENT: usize = 4;
 
 /// Where verbs print.
 #[derive(Debug)]
@@ -82,9 +84,9 @@ impl Terminal {
         self.line(width::wrapped(&text.to_string(), 0, width::columns()));
     }
 
-    /// The same, set in.
-    pub(crate) fn told(&self, text: impl Display) {
-        self.line(format_args!("  {}", width::wrapped(&text.to_string(), 2, width::columns())));
+    /// The same as an item of a list, or a record: where it goes on in another line, it is set in further.
+    pub(crate) fn item(&self, text: impl Display) {
+        self.line(width::wrapped(&text.to_string(), ITEM_INDENT, width::columns()));
     }
 
     /// The same, after a label in a column of its own. An empty label continues the line above.
@@ -96,12 +98,6 @@ impl Terminal {
     /// A command after such a label, in one line, so that it can be copied.
     pub(crate) fn command(&self, name: &str, command: impl Display) {
         self.line(format_args!("{} {command}", label(name, STATUS_WIDTH)));
-    }
-
-    /// A record, as much of it as fits into a line of the terminal.
-    pub(crate) fn record(&self, line: impl Display) {
-        let line = line.to_string();
-        self.line(width::columns().map_or_else(|| line.clone(), |columns| clipped(&line, columns)));
     }
 
     /// An object for programs, on stdout.
@@ -124,6 +120,11 @@ impl Terminal {
     pub(crate) fn note(&self, text: impl Display) {
         // A closed stderr is no reason to stop.
         let _ = writeln!(anstream::stderr().lock(), "{text}");
+    }
+
+    /// The same, in lines that fit the terminal.
+    pub(crate) fn aside(&self, text: impl Display) {
+        self.note(width::wrapped(&text.to_string(), 0, width::columns()));
     }
 
     /// An error, on stderr; with `--json` on stdout as well.

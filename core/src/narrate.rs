@@ -3,7 +3,7 @@
 use std::fmt::{self, Write as _};
 
 use crate::{
-    Position, Receipt, Timestamp,
+    Receipt, Timestamp,
     readable::readable,
     store::Commit,
     trace::{Frame, Record, What},
@@ -43,26 +43,6 @@ pub fn line(record: &Record) -> StoryLine {
         at_us: record.at.0,
         node: record.node.to_string(),
         text: shortened(&readable(&words(&record.what))),
-    }
-}
-
-/// The event that a frame is about, if it is about one that is in the log.
-pub fn position_of(frame: &Frame) -> Option<Position> {
-    match frame {
-        Frame::ToBus(frame) => match &**frame {
-            ToBus::Complete(complete) => Some(complete.position),
-            ToBus::Nack(nack) => Some(nack.position),
-            ToBus::Extend(extend) => Some(extend.position),
-            _ => None,
-        },
-        Frame::FromBus(frame) => match &**frame {
-            FromBus::Deliver(deliver) => Some(deliver.event.position),
-            FromBus::Completed(completed) => Some(completed.position),
-            FromBus::Conflict(conflict) => Some(conflict.position),
-            FromBus::Fenced(fenced) => Some(fenced.position),
-            FromBus::Rejected(rejected) => Some(rejected.position),
-            _ => None,
-        },
     }
 }
 

@@ -4,7 +4,7 @@
 //! Outside of a simulation nothing is noted.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     fmt,
     sync::{
         Arc, Mutex, PoisonError, Weak,
@@ -68,6 +68,7 @@ impl fmt::Display for Doing {
 
 thread_local! {
     static HERE: RefCell<Option<Arc<Underway>>> = const { RefCell::new(None) };
+    static REPEATING: Cell<bool> = const { Cell::new(false) };
 }
 
 static ALL: Mutex<Vec<Weak<Underway>>> = Mutex::new(Vec::new());
@@ -91,6 +92,7 @@ pub fn begin(seed: u64) -> Begun {
     let mut all = ALL.lock().unwrap_or_else(PoisonError::into_inner);
     all.retain(|run| run.strong_count() > 0);
     all.push(Arc::downgrade(&run));
+    REPEATING.set(false);
     Begun { former: HERE.with(|here| here.borrow_mut().replace(run)) }
 }
 
@@ -122,6 +124,19 @@ pub fn calling<T>(doing: impl FnOnce() -> Doing, call: impl FnOnce() -> T) -> T 
     let returned = call();
     note(None);
     returned
+}
+
+/// Calls a function of a service once more, only to check it. What it logs has been said already.
+pub fn repeating<T>(call: impl FnOnce() -> T) -> T {
+    let former = REPEATING.replace(true);
+    let returned = call();
+    REPEATING.set(former);
+    returned
+}
+
+/// Whether this thread is within [`repeating`].
+pub fn is_repeating() -> bool {
+    REPEATING.get()
 }
 
 impl Underway {

@@ -11,12 +11,13 @@ use std::{
 };
 
 use dacapo_core::{digest::digest_of, text_file};
+use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
 use crate::{
     engine::Engine,
     plan::{Plan, PlanError},
-    shrink::{Failing, Kinds, Minimality},
+    shrink::{Kinds, Minimality},
 };
 
 /// The version of a bug's JSON form. In version 1 the engine `stack` was called `turmoil`.
@@ -96,9 +97,6 @@ pub struct KnownBug {
     pub last_seen: String,
     /// Where the first finding comes from.
     pub provenance: Provenance,
-    /// A digest of the scripts or programs that were run, if the commit does not say what they were.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub files: Option<String>,
     /// The smallest plan that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub small: Option<Small>,
@@ -112,15 +110,18 @@ impl KnownBug {
         self.small.as_ref().map_or(&self.plan, |small| &small.plan)
     }
 
-    /// What it breaks, and how.
-    pub fn failing(&self) -> Failing {
-        Kinds::in_plan(&self.plan).of(&self.property, &self.message)
+    /// Whether a plan that violates this property with this message fails in the same way as the bug did.
+    pub fn is_like(&self, scenario: &dyn Scenario, plan: &Plan, property: &str, message: &str) -> bool {
+        self.property == property && self.scenario == plan.scenario && self.plan.bug == plan.bug && {
+            let kinds = Kinds::in_plans(scenario, &[&self.plan, plan]);
+            kinds.of(property, message) == kinds.of(property, &self.message)
+        }
     }
 
     fn is(&self, finding: &Finding) -> bool {
         let own = [Some(&self.plan), self.small.as_ref().map(|small| &small.plan)];
         let found = [Some(&finding.plan), finding.small.as_ref().map(|small| &small.plan)];
-        self.failing() == Kinds::in_plan(&finding.plan).of(&finding.property, &finding.message)
+        self.property == finding.property
             && self.engine == finding.engine
             && own.iter().flatten().any(|own| found.iter().flatten().any(|found| own.is_like(found)))
     }
@@ -285,22 +286,12 @@ impl BugBase {
         Ok(self.contents()?.bugs.iter().any(is))
     }
 
-    /// The bugs of this plan's scenario that broke the same property in the same way, the last found first. Whether a
-    /// new failure is one of them, only running its smallest plan tells: the mistake may have been mended since.
-    pub fn alike(&self, plan: &Plan, property: &str, message: &str) -> Result<Vec<KnownBug>, BugBaseError> {
-        let failing = Kinds::in_plan(plan).of(property, message);
-        let mut bugs = self.contents()?.bugs;
-        bugs.retain(|bug| bug.scenario == plan.scenario && bug.plan.bug == plan.bug && bug.failing() == failing);
-        bugs.sort_by(|one, other| other.last_seen.cmp(&one.last_seen));
-        Ok(bugs)
-    }
-
     /// Adds a finding, or counts it if its plan is known to fail like this. What a second finding knows better (a
     /// smaller plan) is kept.
     pub fn add(&self, finding: Finding) -> Result<Added, BugBaseError> {
         match self.contents()?.bugs.into_iter().find(|bug| bug.is(&finding)) {
             Some(bug) => self.count(bug, finding.date, finding.small),
-            None => self.add_new(finding, None),
+            None => self.add_new(finding),
         }
     }
 
@@ -312,9 +303,9 @@ impl BugBase {
         self.save(bug, false)
     }
 
-    /// Adds a finding as a bug of its own, whatever is known; `files` is kept as [`KnownBug::files`].
-    pub fn add_new(&self, finding: Finding, files: Option<String>) -> Result<Added, BugBaseError> {
-        let mut bug = KnownBug { files, ..of(finding) };
+    /// Adds a finding as a bug of its own, whatever is known.
+    pub fn add_new(&self, finding: Finding) -> Result<Added, BugBaseError> {
+        let mut bug = of(finding);
         let taken = self.contents()?.bugs;
         let mut hash = 0;
         while taken.iter().any(|other| other.id == bug.id) {
@@ -377,7 +368,6 @@ fn of(finding: Finding) -> KnownBug {
         first_seen: finding.date.clone(),
         last_seen: finding.date,
         provenance: finding.provenance,
-        files: None,
         small: finding.small,
         plan: finding.plan,
     }

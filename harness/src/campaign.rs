@@ -19,7 +19,7 @@ use dacapo_core::{planted::Bug, trace::Fingerprint};
 use crate::{
     engines::Engines,
     fault::Family,
-    marks::{Chances, Mark, Reach, Reached},
+    marks::{self, Chances, Mark, Reach, Reached},
     plan::{Plan, PlanError},
     profile::Profile,
     run::{End, Outcome, RunOptions, Runner},
@@ -95,10 +95,8 @@ pub struct Report {
     pub sometimes: BTreeMap<(&'static str, &'static str), u64>,
     /// Marks that were reached.
     pub reached: Reached,
-    /// Marks that could have been reached and were not.
+    /// Marks that could have been reached and were not; rare ones only if so many runs should have reached them.
     pub missed: Vec<Mark>,
-    /// How many runs could have reached them.
-    pub chances: Chances,
     /// It was stopped before all seeds were done.
     pub interrupted: bool,
 }
@@ -109,9 +107,9 @@ impl Report {
         self.failed.is_empty() && self.differing.is_empty()
     }
 
-    /// Whether a mark was missed that was to be expected of so many seeds.
+    /// Whether enough seeds ran for a missed mark to mean something, and one was missed.
     pub fn is_inconclusive(&self) -> bool {
-        self.missed.iter().any(|mark| self.chances.expect(mark))
+        self.seeds.len() >= SEEDS_CONCLUSIVE && !self.missed.is_empty()
     }
 
     fn add(&mut self, outcome: Outcome, difference: Option<Box<Difference>>) {
@@ -124,9 +122,7 @@ impl Report {
         self.operations.0 += outcome.operations_succeeded;
         self.operations.1 += outcome.operations_refused;
         self.operations.2 += outcome.operations_skipped;
-        let faults = outcome.faults_by_family();
-        self.chances.add(faults.iter().filter(|(_, (begun, _))| *begun > 0).map(|(family, _)| family.name()));
-        for (family, (begun, never)) in faults {
+        for (family, (begun, never)) in outcome.faults_by_family() {
             let count = self.faults.entry(family).or_default();
             count.0 += begun;
             count.1 += never;
@@ -199,7 +195,10 @@ pub fn explore(
         }
     }
     let mut report = Report { interrupted: done.len() < seeds.len(), ..Report::default() };
+    let mut chances = Chances::default();
     for (outcome, difference) in done.into_values() {
+        let begun = outcome.faults.iter().filter(|fault| fault.begun > 0).map(|fault| fault.family.name());
+        chances.add(campaign.engines.of(outcome.seed), begun, |mark| outcome.reached.count(mark) > 0);
         report.add(outcome, difference);
     }
     let families = campaign.profile.families.keys().copied();
@@ -207,9 +206,10 @@ pub fn explore(
         families: families.filter(|family| campaign.engines.can_do(*family)).collect(),
         engines: campaign.engines,
         scenario: runner.scenario().name().to_owned(),
-        seeds: Some(report.seeds.len() as u64),
+        seeds: None,
     };
     report.missed = report.reached.missed(&reach);
+    report.missed.retain(|mark| marks::one_in(mark.name).is_none() || chances.expect(mark.name));
     Ok(report)
 }
 

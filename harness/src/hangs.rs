@@ -3,18 +3,21 @@
 
 use std::{
     io::Write as _,
-    sync::{Once, mpsc},
+    sync::{Arc, Once, Weak},
     thread,
     time::Duration,
 };
 
-use dacapo_core::underway;
+use dacapo_core::underway::{self, Underway};
 
 /// How often it looks.
 const EVERY: Duration = Duration::from_secs(1);
 
-/// After so many looks at the same call, it is told: no handler takes so long.
-const LOOKS: u32 = 10;
+/// A call of a service is told after so many seconds: before a test runner loses its patience.
+const CALL_SECONDS: u32 = 3;
+
+/// A run that stands still elsewhere is told after so many: judging a long one at its end takes a while.
+const RUN_SECONDS: u32 = 20;
 
 static WATCHING: Once = Once::new();
 
@@ -27,27 +30,29 @@ pub fn watch() {
 }
 
 fn look() {
-    let (_sender, never) = mpsc::channel::<()>();
-    let mut seen: Vec<(u64, u64, u32)> = Vec::new();
+    // Each run, its step, and for how many seconds it has been there.
+    let mut seen: Vec<(Weak<Underway>, u64, u32)> = Vec::new();
     loop {
-        // Nobody sends, so this ends with the time.
-        let _ = never.recv_timeout(EVERY);
-        let mut now = Vec::new();
+        let before = std::mem::take(&mut seen);
+        #[expect(clippy::disallowed_methods, reason = "it is the real time that is watched")]
+        thread::sleep(EVERY);
         for run in underway::all() {
-            let ((step, at), Some(doing)) = (run.step(), run.doing()) else { continue };
-            let former = seen.iter().find(|(seed, before, _)| (*seed, *before) == (run.seed, step));
-            let looks = former.map_or(1, |(_, _, looks)| looks + 1);
-            if looks == LOOKS {
-                let seconds = EVERY.as_secs() * u64::from(LOOKS);
-                // Not captured, as the output of tests is: a process that hangs never prints that.
+            let (step, at) = run.step();
+            let same = before.iter().find(|(other, then, _)| other.as_ptr() == Arc::as_ptr(&run) && *then == step);
+            let seconds = same.map_or(0, |(.., seconds)| seconds + 1);
+            let what = match run.doing() {
+                Some(doing) => (seconds == CALL_SECONDS).then(|| format!("{doing}, and has not returned")),
+                None => (seconds == RUN_SECONDS).then(|| "a property or the simulator has not returned".to_owned()),
+            };
+            if let Some(what) = what {
+                // Past the capture of tests, which a killed process never prints.
                 let _ = writeln!(
                     std::io::stderr(),
-                    "seed {} hangs: after step {step} ({at}), {doing}, and has not returned for {seconds} s",
+                    "seed {} hangs after step {step} ({at}): {what} for {seconds} s",
                     run.seed
                 );
             }
-            now.push((run.seed, step, looks));
+            seen.push((Arc::downgrade(&run), step, seconds));
         }
-        seen = now;
     }
 }

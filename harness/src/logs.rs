@@ -2,12 +2,15 @@
 //! lines once, each with its time in the run and its host.
 
 use std::{
+    backtrace::{Backtrace, BacktraceStatus},
     cell::RefCell,
     fmt::{self, Write as _},
 };
 
 use dacapo_core::{
-    narrate::StoryLine,
+    narrate::{self, StoryLine},
+    readable::readable,
+    trace::{Record, What},
     underway::{self, Begun},
 };
 use tracing::{
@@ -18,18 +21,49 @@ use tracing::{
 };
 
 thread_local! {
-    /// Lines of the next run; none if nobody wants them.
-    static WANTED: RefCell<Option<Vec<StoryLine>>> = const { RefCell::new(None) };
-    /// A run has given its lines.
-    static GIVEN: RefCell<Vec<StoryLine>> = const { RefCell::new(Vec::new()) };
+    /// What the next run logs; none if nobody wants it.
+    static WANTED: RefCell<Option<Logged>> = const { RefCell::new(None) };
+    /// What that run has logged, once it is over.
+    static GIVEN: RefCell<Option<Logged>> = const { RefCell::new(None) };
 }
 
-/// Runs this, and hands back what handlers logged in the first run that it makes on this thread.
-pub fn logged<T>(run: impl FnOnce() -> T) -> (T, Vec<StoryLine>) {
-    WANTED.with(|wanted| *wanted.borrow_mut() = Some(Vec::new()));
+/// What a run said beside its trace.
+#[derive(Debug, Default)]
+pub struct Logged {
+    /// The lines of handlers, each with the step before it.
+    pub lines: Vec<StoryLine>,
+    /// Of the first panic, if `RUST_BACKTRACE` asks for it.
+    pub backtrace: Option<String>,
+}
+
+impl Logged {
+    /// The lines in their places among these records; a record comes with its own line. Without `all`, only those
+    /// records are taken in which programs wrote something.
+    pub fn among<'a>(&self, records: &'a [Record], all: bool) -> Vec<(StoryLine, Option<&'a Record>)> {
+        let records = records.iter().filter(|record| all || matches!(record.what, What::Said { .. }));
+        let mut lines: Vec<_> = records.map(|record| (narrate::line(record), Some(record))).collect();
+        lines.extend(self.lines.iter().map(|line| (line.clone(), None)));
+        lines.sort_by_key(|(line, _)| line.step);
+        lines
+    }
+}
+
+/// Runs this, and hands back what was logged in the first run that it makes on this thread.
+pub fn logged<T>(run: impl FnOnce() -> T) -> (T, Logged) {
+    WANTED.set(Some(Logged::default()));
     let returned = run();
-    WANTED.with(|wanted| *wanted.borrow_mut() = None);
-    (returned, GIVEN.with(|given| std::mem::take(&mut *given.borrow_mut())))
+    WANTED.set(None);
+    (returned, GIVEN.take().unwrap_or_default())
+}
+
+/// Something panics on this thread. Backtraces are slow and differ from call to call, so they are no part of a run.
+pub(crate) fn panicked() {
+    WANTED.with_borrow_mut(|wanted| {
+        if let Some(Logged { backtrace: first @ None, .. }) = wanted {
+            let backtrace = Backtrace::capture();
+            *first = (backtrace.status() == BacktraceStatus::Captured).then(|| backtrace.to_string());
+        }
+    });
 }
 
 /// A run, from its begin to its end: whoever is interested knows what it does, and where its logs belong.
@@ -49,8 +83,7 @@ pub fn begin(seed: u64) -> Noted {
 impl Drop for Noted {
     fn drop(&mut self) {
         if self.keeps {
-            let lines = WANTED.with(|wanted| wanted.borrow_mut().take()).unwrap_or_default();
-            GIVEN.with(|given| *given.borrow_mut() = lines);
+            GIVEN.set(WANTED.take());
         }
     }
 }
@@ -73,13 +106,13 @@ impl Subscriber for Lines {
 
     fn event(&self, event: &Event<'_>) {
         let Some(run) = underway::here() else { return };
-        let Some(doing) = run.doing() else { return };
+        let Some(doing) = run.doing().filter(|_| !underway::is_repeating()) else { return };
         let (step, at) = run.step();
         let mut text = Text(event.metadata().level().to_string());
         event.record(&mut text);
-        let line = StoryLine { step, at_us: at.0, node: doing.host.to_string(), text: text.0 };
+        let line = StoryLine { step, at_us: at.0, node: doing.host.to_string(), text: readable(&text.0).to_string() };
         WANTED.with(|wanted| {
-            if let Some(lines) = &mut *wanted.borrow_mut() {
+            if let Some(Logged { lines, .. }) = &mut *wanted.borrow_mut() {
                 lines.push(line);
             }
         });
@@ -98,6 +131,8 @@ impl Visit for Text {
         // A text takes whatever is written.
         let _ = match field.name() {
             "message" => write!(self.0, " {value:?}"),
+            // The line of a script names its file.
+            "script" => Ok(()),
             name => write!(self.0, " {name}={value:?}"),
         };
     }
@@ -118,18 +153,21 @@ mod tests {
         tracing::info!("the driver's own");
         let about = About::Event(EventType::of("Sold"), Key::of("seat-7"));
         let doing = || Doing { host: InstanceName::of("seats-0"), verb: "handles", about };
-        underway::calling(doing, || tracing::warn!(seat, "sold"));
+        underway::calling(doing, || {
+            tracing::warn!(seat, "sold");
+            underway::repeating(|| tracing::warn!(seat, "sold"));
+        });
     }
 
     #[test]
     fn the_lines_of_the_first_run_are_kept_with_their_place() {
-        let ((), lines) = logged(|| {
+        let ((), Logged { lines, .. }) = logged(|| {
             run(7);
             run(8);
         });
         let text = "WARN sold seat=7".to_owned();
         assert_eq!(lines, [StoryLine { step: 12, at_us: 5, node: "seats-0".to_owned(), text }]);
         run(9);
-        assert!(logged(|| ()).1.is_empty(), "nobody wanted them");
+        assert!(logged(|| ()).1.lines.is_empty(), "nobody wanted them");
     }
 }

@@ -1,4 +1,4 @@
-//! Workloads in Lua: their requests as operations of a plan.
+//! Workloads in Lua: their requests as operations of a plan, and the answers as they see them.
 
 use std::{
     collections::BTreeSet,
@@ -8,6 +8,9 @@ use std::{
 use dacapo_core::ServiceName;
 use dacapo_properties::Operation;
 use dacapo_service::lua::Asked;
+use serde_json::{Value, json};
+
+use crate::simulation::Answer;
 
 /// The operations of these requests, numbered from `first_id`. The error says which request is wrong, and why.
 pub fn operations(
@@ -48,6 +51,27 @@ pub fn operations(
         })
     };
     (1..).zip(asked).map(operation).collect()
+}
+
+/// What is JSON as its value, and what is not as a text.
+pub fn value_of(body: &str) -> Value {
+    if body.is_empty() { Value::Null } else { serde_json::from_str(body).unwrap_or_else(|_| body.into()) }
+}
+
+/// An answer as the functions of a workload see it.
+pub fn answer(answer: &Answer) -> Value {
+    json!({
+        "type": "answer",
+        "customer": answer.customer,
+        "service": answer.service,
+        "method": answer.method,
+        "path": answer.path,
+        "sent": value_of(&answer.sent),
+        "attempts": answer.attempts,
+        "status": answer.status,
+        "body": value_of(&answer.body),
+        "at_the_end": answer.at_the_end,
+    })
 }
 
 /// A text that lives as long as the process, as names of scenarios and promises do. A process sees few of them.

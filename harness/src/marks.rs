@@ -9,8 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use dacapo_core::trace::{Record, What};
 use dacapo_properties::{Judged, SITUATIONS};
 
+mod chances;
 mod needs;
 
+pub use self::chances::{Chances, Runs, one_in};
 use crate::{engine::Engine, engines::Engines, fault::Family};
 
 /// What a run must have for a mark to be in reach.
@@ -20,7 +22,7 @@ pub enum Needs {
     Nothing,
     /// One of these families of faults.
     OneOf(&'static [Family]),
-    /// One of these families of faults, and luck: many seeds. How many, [`Chances`] knows.
+    /// One of these families of faults, and luck: many seeds.
     Rare(&'static [Family]),
     /// Something that no run does.
     OutOfReach(&'static str),
@@ -44,15 +46,8 @@ pub struct Reach {
     pub seeds: Option<u64>,
 }
 
-/// From so many seeds on, marks that are rarely reached count too.
+/// From so many seeds on, marks that are rarely reached are in reach. Whether they were to be expected, [`Chances`] says.
 pub const SEEDS_FOR_RARE: u64 = 1_000;
-
-/// From so many seeds on, a mark without a stated frequency counts.
-const SEEDS_CONCLUSIVE: u64 = 100;
-
-/// A mark with a stated frequency counts from so many times the runs on that it takes on average: then chance alone
-/// misses it once in 20,000 campaigns.
-const TIMES_EXPECTED: u64 = 10;
 
 impl Reach {
     /// Whether these needs are met.
@@ -357,41 +352,9 @@ impl Reached {
         self.0.iter().map(|(name, count)| (name.as_str(), *count))
     }
 
-    /// The marks that a campaign of this reach can reach, and has not.
+    /// The marks that a campaign of this reach should have reached, and has not.
     pub fn missed(&self, reach: &Reach) -> Vec<Mark> {
         marks().into_iter().filter(|mark| reach.meets(mark.needs) && self.count(mark.name) == 0).collect()
-    }
-}
-
-/// In how many runs each rare mark could have been reached.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Chances {
-    seeds: u64,
-    rare: BTreeMap<&'static str, u64>,
-}
-
-impl Chances {
-    /// Counts a run in which these faults began.
-    pub fn add<'a>(&mut self, begun: impl Iterator<Item = &'a str>) {
-        self.seeds += 1;
-        let begun: BTreeSet<&str> = begun.collect();
-        for mark in marks() {
-            if let Needs::Rare(needed) = mark.needs
-                && needed.iter().any(|family| begun.contains(family.name()))
-            {
-                *self.rare.entry(mark.name).or_default() += 1;
-            }
-        }
-    }
-
-    /// Whether a campaign that has not reached a mark with these needs has proved nothing.
-    pub fn expect(&self, mark: &Mark) -> bool {
-        match mark.needs {
-            Needs::Rare(_) => {
-                self.rare.get(mark.name).is_some_and(|runs| *runs >= needs::one_in(mark.name) * TIMES_EXPECTED)
-            }
-            _ => self.seeds >= SEEDS_CONCLUSIVE,
-        }
     }
 }
 
@@ -427,19 +390,14 @@ mod tests {
     }
 
     #[test]
-    fn a_rare_mark_is_expected_of_those_who_had_the_chance_often_enough() {
-        let mark = |needs| Mark { name: BACKUP_CUT, risk: "", needs };
-        let (rare, common) = (mark(Needs::Rare(&[Family::BackupCutShort])), mark(Needs::Nothing));
-        let enough = needs::one_in(BACKUP_CUT) * TIMES_EXPECTED;
-        let mut chances = Chances::default();
-        let mut run = |count, begun: &str| {
-            (0..count).for_each(|_| chances.add([begun].into_iter()));
-            (chances.expect(&rare), chances.expect(&common))
-        };
-        assert_eq!(run(99, Family::Reset.name()), (false, false));
-        assert_eq!(run(1, Family::Reset.name()), (false, true), "no run had the fault");
-        assert_eq!(run(enough - 1, Family::BackupCutShort.name()), (false, true));
-        assert_eq!(run(1, Family::BackupCutShort.name()), (true, true));
+    fn a_rare_mark_is_missed_by_long_campaigns_alone() {
+        let families = BTreeSet::from([Family::CrashLoop]);
+        let (engines, scenario) = (Engines::Both, "bank");
+        let reach = |seeds| Reach { families: families.clone(), engines, scenario: scenario.to_owned(), seeds };
+        let needs = Needs::Rare(&[Family::CrashLoop]);
+        assert!(!reach(Some(100)).meets(needs));
+        assert!(reach(Some(SEEDS_FOR_RARE)).meets(needs) && reach(None).meets(needs));
+        assert!(!reach(None).meets(Needs::Rare(&[Family::PoisonEvent])));
     }
 
     #[test]

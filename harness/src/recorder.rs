@@ -8,13 +8,13 @@ use std::{
 };
 
 use dacapo_core::{
-    EventType, NodeName, ServiceName, Timestamp,
+    NodeName, Timestamp,
     trace::{Fingerprint, Record, What},
     underway,
 };
 use dacapo_properties::{Judge, Judged, Violation};
 
-use crate::{marks::Reached, shapes::Shapes, tested::Handled};
+use crate::{marks::Reached, shapes::Shapes};
 
 /// Records between two checkpoints of the fingerprint.
 pub const CHECKPOINT_RECORDS: u64 = 256;
@@ -56,7 +56,6 @@ pub struct Recorder {
     violation: Option<Box<Violation>>,
     reached: Reached,
     faults_begun: BTreeMap<u32, u64>,
-    handled: Handled,
     shapes: Shapes,
     tamper: Option<Tamper>,
     tap: Option<Tap>,
@@ -77,7 +76,6 @@ impl Recorder {
             violation: None,
             reached: Reached::default(),
             faults_begun: BTreeMap::new(),
-            handled: Handled::default(),
             shapes: Shapes::default(),
             tamper,
             tap: None,
@@ -108,7 +106,6 @@ impl Recorder {
         }
         self.reached.observe(&record);
         self.shapes.observe(&record);
-        self.handled.observe(&record);
         if let Some(tap) = &self.tap {
             tap(&record);
         }
@@ -197,7 +194,6 @@ impl Recorder {
             reached: self.reached,
             shapes: self.shapes,
             faults_begun: self.faults_begun,
-            handled: self.handled.into_counts(),
             judged,
         }
     }
@@ -222,8 +218,6 @@ pub struct Recorded {
     pub shapes: Shapes,
     /// Each fault that began, and how often.
     pub faults_begun: BTreeMap<u32, u64>,
-    /// The types of events that each service takes, and how often it has handled them.
-    pub handled: BTreeMap<ServiceName, BTreeMap<EventType, u64>>,
     /// What the judge says of each property.
     pub judged: Vec<Judged>,
 }

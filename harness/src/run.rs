@@ -3,7 +3,6 @@
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
 use dacapo_core::{
-    EventType, ServiceName,
     hooks::Clock,
     trace::{Fingerprint, Record},
 };
@@ -111,8 +110,6 @@ pub struct Outcome {
     pub operations_skipped: u64,
     /// The plan's faults.
     pub faults: Vec<FaultOutcome>,
-    /// The types of events that each service takes, and how often it has handled them.
-    pub handled: BTreeMap<ServiceName, BTreeMap<EventType, u64>>,
     /// The properties, how often each was checked, and what situations it met.
     pub judged: Vec<Judged>,
     /// Marks.
@@ -163,7 +160,6 @@ impl Outcome {
             operations_refused: carried.operations.1,
             operations_skipped: carried.operations.2,
             faults: faults.collect(),
-            handled: recorded.handled,
             judged: recorded.judged,
             reached: recorded.reached,
             shapes: recorded.shapes,

@@ -1,157 +1,177 @@
 //! What runs have tested at all. A campaign whose requests reach nothing passes every property.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use dacapo_core::{
-    EventType, InstanceName, ServiceName,
+    EventType, InstanceName, NodeName, ServiceName,
     trace::{Frame, Record, What},
-    wire::ToBus,
+    wire::{FromBus, ToBus},
 };
-use dacapo_properties::{Operation, Scenario};
+use dacapo_properties::{Scenario, ServiceSpec};
 use dacapo_service::{
-    InstanceConfig, Route,
+    InstanceConfig, Method, Route,
     driver::routing::{method_name, resolve},
 };
 use serde::{Deserialize, Serialize};
 
-use crate::run::Outcome;
+use crate::{run::RunOptions, simulation::INSPECTIONS_FROM};
 
-/// From so many seeds on, a handler that was never called means something.
-pub const SEEDS_FOR_HANDLERS: u64 = 10;
-
-/// Counts which types of events services have handled.
-#[derive(Debug, Default)]
-pub(crate) struct Handled {
-    counts: BTreeMap<ServiceName, BTreeMap<EventType, u64>>,
-    /// By position, from 1.
-    log: Vec<EventType>,
+/// The routes of each service of a scenario. Those of programs are not known.
+pub(crate) fn routes(scenario: &dyn Scenario) -> BTreeMap<ServiceName, Vec<Route>> {
+    let routes = |spec: ServiceSpec| {
+        let instance = (spec.make)(InstanceConfig::new(InstanceName::of("asked"), 1));
+        (spec.name, instance.routes())
+    };
+    scenario.services().into_iter().map(routes).collect()
 }
 
-impl Handled {
-    pub(crate) fn observe(&mut self, record: &Record) {
+/// What was tested, in one run or many.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tested {
+    /// Whether any request of the workload succeeded.
+    succeeded: bool,
+    /// The first one that did not, with its answer.
+    refused: Option<String>,
+    /// The first one for which there is no route.
+    nowhere: Option<String>,
+    /// Each handler, and each route but those that only read: whether it was called.
+    called: BTreeMap<String, bool>,
+}
+
+impl Tested {
+    /// Adds another run.
+    pub fn add(&mut self, other: &Self) {
+        self.succeeded |= other.succeeded;
+        self.refused = self.refused.take().or_else(|| other.refused.clone());
+        self.nowhere = self.nowhere.take().or_else(|| other.nowhere.clone());
+        for (name, called) in &other.called {
+            *self.called.entry(name.clone()).or_default() |= called;
+        }
+    }
+
+    /// What is wrong with the requests, in sentences. More seeds do not help against it.
+    pub fn in_vain(&self) -> Vec<String> {
+        let refused = self.refused.iter().filter(|_| !self.succeeded);
+        self.nowhere.iter().cloned().chain(refused.map(|first| format!("no request succeeded ({first})"))).collect()
+    }
+
+    /// What was never called, in sentences.
+    pub fn never_called(&self) -> Vec<String> {
+        let never = self.called.iter().filter(|(_, called)| !**called);
+        never.map(|(name, _)| format!("{name} was never called")).collect()
+    }
+}
+
+/// Finds out what runs test, by looking at their records. It follows one run at a time.
+#[derive(Debug, Clone)]
+pub struct Tester(Arc<Mutex<Watched>>);
+
+#[derive(Debug, Default)]
+struct Watched {
+    routes: BTreeMap<ServiceName, Vec<Route>>,
+    /// See [`Scenario::untested`].
+    exempt: Vec<String>,
+    services: BTreeMap<NodeName, ServiceName>,
+    /// The types that each service takes: whether one was delivered.
+    types: BTreeMap<ServiceName, BTreeMap<EventType, bool>>,
+    asked: BTreeSet<(ServiceName, &'static str, &'static str)>,
+    /// Method and path by operation, until one has succeeded.
+    open: BTreeMap<u64, String>,
+    tested: Tested,
+}
+
+impl Tester {
+    /// For runs of this scenario.
+    pub fn of(scenario: &dyn Scenario) -> Self {
+        let watched = Watched { routes: routes(scenario), exempt: scenario.untested(), ..Watched::default() };
+        Self(Arc::new(Mutex::new(watched)))
+    }
+
+    /// The options of a run that it looks at.
+    pub fn watching(&self, options: RunOptions) -> RunOptions {
+        let watched = Arc::clone(&self.0);
+        let tap = move |record: &Record| watched.lock().unwrap_or_else(PoisonError::into_inner).observe(record);
+        RunOptions { tap: Some(Arc::new(tap)), ..options }
+    }
+
+    /// What was tested since it was last asked.
+    pub fn take(&self) -> Tested {
+        let mut watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Watched { routes, exempt, types, asked, mut tested, .. } = std::mem::take(&mut *watched);
+        for (service, types) in types {
+            let types =
+                types.into_iter().filter(|(taken, _)| !taken.is_reserved() && !is_exempt(&exempt, taken.as_str()));
+            tested
+                .called
+                .extend(types.map(|(taken, called)| (format!("the handler of {service} for {taken}"), called)));
+        }
+        for (service, routes) in &routes {
+            for route in routes.iter().filter(|route| route.method != Method::Get && !is_exempt(&exempt, route.path)) {
+                let method = method_name(route.method);
+                let called = asked.contains(&(service.clone(), method, route.path));
+                tested.called.insert(format!("the route {method} {} of {service}", route.path), called);
+            }
+        }
+        *watched = Watched { routes, exempt, ..Watched::default() };
+        tested
+    }
+}
+
+fn is_exempt(exempt: &[String], name: &str) -> bool {
+    exempt.iter().any(|it| it.strip_suffix('*').map_or(it == name, |begin| name.starts_with(begin)))
+}
+
+impl Watched {
+    fn observe(&mut self, record: &Record) {
         match &record.what {
             What::FrameSent { frame: Frame::ToBus(frame), .. } => {
-                if let ToBus::Hello(hello) = &**frame {
-                    let counts = self.counts.entry(hello.service.clone()).or_default();
+                // A hostile client names services, too.
+                if let ToBus::Hello(hello) = &**frame
+                    && self.routes.contains_key(&hello.service)
+                    && record.node.as_str().starts_with(hello.service.as_str())
+                {
+                    self.services.insert(record.node.clone(), hello.service.clone());
+                    let types = self.types.entry(hello.service.clone()).or_default();
                     for taken in &hello.types {
-                        counts.entry(taken.clone()).or_default();
+                        types.entry(taken.clone()).or_default();
                     }
                 }
             }
-            What::CommitDurable { commit } | What::Found { commit } => {
-                for event in &commit.events {
-                    let index = event.position.0.saturating_sub(1) as usize;
-                    self.log.truncate(index);
-                    self.log.push(event.event_type.clone());
+            What::FrameReceived { frame: Frame::FromBus(frame), .. } => {
+                if let FromBus::Deliver(deliver) = &**frame
+                    && let Some(types) = self.services.get(&record.node).and_then(|it| self.types.get_mut(it))
+                    && let Some(called) = types.get_mut(&deliver.event.event_type)
+                {
+                    *called = true;
                 }
             }
-            What::HandlerBegun { service, position, .. } => {
-                let handled = self.log.get(position.0.saturating_sub(1) as usize);
-                if let Some(count) = handled.and_then(|handled| self.counts.get_mut(service)?.get_mut(handled)) {
-                    *count += 1;
+            What::OperationSent { operation, attempt: 1, service, method, path, .. } => {
+                self.route(service, method, path);
+                if !self.tested.succeeded && *operation < INSPECTIONS_FROM {
+                    self.open.insert(*operation, format!("{method} {path}"));
                 }
             }
+            What::OperationAnswered { operation, status, .. } => match self.open.remove(operation) {
+                Some(_) if (200..400).contains(status) => self.tested.succeeded = true,
+                Some(asked) => drop(self.tested.refused.get_or_insert_with(|| format!("{asked} got {status}"))),
+                None => {}
+            },
             _ => {}
         }
     }
 
-    pub(crate) fn into_counts(self) -> BTreeMap<ServiceName, BTreeMap<EventType, u64>> {
-        self.counts
-    }
-}
-
-/// The routes of a scenario's services.
-#[derive(Debug, Default)]
-pub struct Routes {
-    by_service: BTreeMap<ServiceName, Vec<Route>>,
-    /// Services of which each handler is to be called.
-    demanding: BTreeSet<ServiceName>,
-}
-
-impl Routes {
-    /// Asks an instance of each service.
-    pub fn of(scenario: &dyn Scenario) -> Self {
-        let routes = |spec: dacapo_properties::ServiceSpec| {
-            let instance = (spec.make)(InstanceConfig::new(InstanceName::of("asked"), 1));
-            (spec.name, instance.routes())
-        };
-        let by_service: BTreeMap<ServiceName, Vec<Route>> = scenario.services().into_iter().map(routes).collect();
-        let demanding = by_service.keys().filter(|service| scenario.demands_every_handler(service)).cloned().collect();
-        Self { by_service, demanding }
-    }
-}
-
-/// What was tested, of one run or many.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Tested {
-    /// Operations that were answered, refused or skipped.
-    pub operations: u64,
-    /// Those that succeeded.
-    pub succeeded: u64,
-    /// How often each handler and route was called.
-    pub called: BTreeMap<String, u64>,
-    /// Requests for which there is no route.
-    pub nowhere: BTreeSet<String>,
-}
-
-impl Tested {
-    /// What a run has tested.
-    pub fn of(routes: &Routes, operations: &[Operation], outcome: &Outcome) -> Self {
-        let Outcome {
-            operations_succeeded: succeeded, operations_refused: refused, operations_skipped: skipped, ..
-        } = *outcome;
-        let mut tested = Self { operations: succeeded + refused + skipped, succeeded, ..Self::default() };
-        let name =
-            |service: &ServiceName, route: &Route| format!("{} {} of {service}", method_name(route.method), route.path);
-        for service in &routes.demanding {
-            let types = outcome.handled.get(service).into_iter().flatten();
-            tested.called.extend(types.map(|(taken, count)| (format!("`{taken}` at {service}"), *count)));
-            let routes = routes.by_service.get(service).into_iter().flatten();
-            tested.called.extend(routes.map(|route| (name(service, route), 0)));
+    fn route(&mut self, service: &ServiceName, method: &str, path: &str) {
+        let Some(routes) = self.routes.get(service) else { return };
+        let path = path.split_once('?').map_or(path, |(path, _)| path);
+        let known = routes.iter().map(|route| route.method).find(|known| method_name(*known) == method);
+        if let Ok((route, _)) = resolve(routes, known, path, "") {
+            self.asked.insert((service.clone(), method_name(route.method), route.path));
+        } else if !is_exempt(&self.exempt, path) {
+            self.tested.nowhere.get_or_insert_with(|| format!("{service} has no route for {method} {path}"));
         }
-        for operation in operations {
-            let Some(known) = routes.by_service.get(&operation.service) else { continue };
-            let (path, query) = operation.path.split_once('?').unwrap_or((&operation.path, ""));
-            match resolve(known, Some(operation.method), path, query) {
-                Ok((route, _)) => {
-                    if let Some(count) = tested.called.get_mut(&name(&operation.service, &route)) {
-                        *count += 1;
-                    }
-                }
-                // One of them says it; a workload has thousands.
-                Err(_) if tested.nowhere.is_empty() => {
-                    let method = method_name(operation.method);
-                    tested.nowhere.insert(format!("{} has no route for {method} {path}", operation.service));
-                }
-                Err(_) => {}
-            }
-        }
-        tested
-    }
-
-    /// Adds another run.
-    pub fn add(&mut self, other: &Self) {
-        self.operations += other.operations;
-        self.succeeded += other.succeeded;
-        for (name, count) in &other.called {
-            *self.called.entry(name.clone()).or_default() += count;
-        }
-        if self.nowhere.is_empty() {
-            self.nowhere.clone_from(&other.nowhere);
-        }
-    }
-
-    /// What makes a pass of so many seeds worthless, in sentences.
-    pub fn missed(&self, seeds: u64) -> Vec<String> {
-        let mut missed: Vec<String> = self.nowhere.iter().cloned().collect();
-        if self.operations > 0 && self.succeeded == 0 {
-            missed.push("no request succeeded".to_owned());
-        }
-        if seeds >= SEEDS_FOR_HANDLERS {
-            let never = self.called.iter().filter(|(_, count)| **count == 0);
-            missed.extend(never.map(|(name, _)| format!("{name} was never called")));
-        }
-        missed
     }
 }
 
@@ -160,23 +180,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_never_called_counts_from_some_seeds_on() {
-        let called = [("GET /a of shop".to_owned(), 0), ("GET /b of shop".to_owned(), 2)].into();
-        let tested = Tested { operations: 3, succeeded: 2, called, nowhere: BTreeSet::new() };
-        assert_eq!(tested.missed(SEEDS_FOR_HANDLERS), ["GET /a of shop was never called"]);
-        assert!(tested.missed(1).is_empty());
-        let mut sum = tested.clone();
-        sum.add(&Tested { called: [("GET /a of shop".to_owned(), 1)].into(), ..Tested::default() });
-        assert!(sum.missed(100).is_empty());
+    fn what_any_run_has_tested_is_tested() {
+        let run = |succeeded, a, b| Tested {
+            succeeded,
+            refused: Some("POST /a got 400".to_owned()),
+            nowhere: None,
+            called: [("a".to_owned(), a), ("b".to_owned(), b)].into(),
+        };
+        let mut sum = run(false, false, true);
+        assert_eq!(sum.in_vain(), ["no request succeeded (POST /a got 400)"]);
+        assert_eq!(sum.never_called(), ["a was never called"]);
+        sum.add(&run(true, true, false));
+        assert_eq!((sum.in_vain().len(), sum.never_called().len()), (0, 0));
     }
 
     #[test]
-    fn a_campaign_without_a_success_has_tested_nothing() {
-        let tested = Tested { operations: 3, ..Tested::default() };
-        assert_eq!(tested.missed(1), ["no request succeeded"]);
-        assert!(Tested::default().missed(1).is_empty(), "a plan may have lost all of its operations");
-        let nowhere = BTreeSet::from(["shop has no route for POST /shelfs/a".to_owned()]);
-        let tested = Tested { operations: 3, succeeded: 2, nowhere, ..Tested::default() };
-        assert_eq!(tested.missed(1), ["shop has no route for POST /shelfs/a"]);
+    fn a_star_stands_for_the_rest_of_a_name() {
+        let exempt = ["Paid".to_owned(), "/admin/*".to_owned()];
+        assert_eq!(["Paid", "PaidOut", "/admin/{id}"].map(|name| is_exempt(&exempt, name)), [true, false, true]);
     }
 }

@@ -203,7 +203,7 @@ fn violated(violation: &Violation) -> Markup {
     html! {
         div.violated data-problem-mark="" {
             b { (violation.property) " is violated: " (violation.sentence) }
-            p { (violation.message) }
+            p { (violation.seen()) }
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use dacapo_core::{Data, Event, Key, ServiceName};
-use dacapo_service::{Instance, InstanceConfig, Machine, Method, Service};
+use dacapo_service::{HandlerFault, Instance, InstanceConfig, Machine, Method, Service};
 use serde::{Deserialize, Serialize};
 
 use crate::property::Property;
@@ -121,6 +121,21 @@ impl ServiceSpec {
             move |config: InstanceConfig| -> Box<dyn Machine> { Box::new(Instance::new(service.clone(), config)) };
         Self { name, instances, make: Arc::new(make) }
     }
+
+    /// The same with a fault of one's own: `fails` sees an event and the number of the attempt, and says why handling
+    /// it fails, if it does.
+    #[must_use]
+    pub fn failing(self, fails: impl Fn(&Event, u32) -> Option<String> + Clone + Send + Sync + 'static) -> Self {
+        let make = self.make;
+        let make = move |config: InstanceConfig| {
+            let (fails, drawn) = (fails.clone(), config.handler_faults.clone());
+            let faults = move |event: &Event, attempt: u32| {
+                fails(event, attempt).map(HandlerFault::Fail).or_else(|| drawn.as_ref()?(event, attempt))
+            };
+            make(InstanceConfig { handler_faults: Some(Arc::new(faults)), ..config })
+        };
+        Self { make: Arc::new(make), ..self }
+    }
 }
 
 /// A source of chance for workloads: a number below `n`, which is at least 1.
@@ -181,11 +196,10 @@ pub trait Scenario: Send + Sync {
     fn planned(&self) -> Vec<serde_json::Value> {
         Vec::new()
     }
-    /// Whether each handler and route of a service is there for its own sake, so that one which no run has called was not
-    /// tested.
-    fn demands_every_handler(&self, service: &ServiceName) -> bool {
-        let _ = service;
-        false
+    /// Types of events and paths that the workload leaves out or misses on purpose, so that a campaign passes without
+    /// them. A `*` at the end stands for any rest.
+    fn untested(&self) -> Vec<String> {
+        Vec::new()
     }
     /// An event in the words of the domain, such as `ada paid ben 30.50`, for the story of a failure. `together` are the
     /// events that were decided with it.

@@ -6,6 +6,7 @@ use dacapo_core::{Event, trace::Record};
 use dacapo_properties::{Kinds, Property, Verdict};
 
 use super::reading::{broken, durable, id_of, named, payload, pence};
+use crate::money::pounds;
 
 /// At every prefix of the log, event by event, each account's credits cover its debits; and money moves on accounts
 /// that are open, and on no others.
@@ -54,8 +55,8 @@ impl NoOverdraft {
             held.changed_at.remove(0);
         }
         if after < 0 {
-            let message =
-                format!("account {account} held {before} pence; {} of {pence} pence leaves {after}", named(event));
+            let [before, amount, after] = [before, pence, after].map(pounds);
+            let message = format!("account {account} held {before}; {} of {amount} leaves {after}", named(event));
             return broken(self, step, message, steps);
         }
         self.spent_exactly += u64::from(after == 0 && before > 0);

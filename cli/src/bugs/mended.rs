@@ -1,52 +1,85 @@
 //! Whether a bug is mended whose plan passes now. What is run may have changed in a way that only moved its timing.
 
-use dacapo_harness::{Plan, RunOptions, Runner, neighbours};
-use dacapo_properties::Violation;
+use std::{env, fs, path::Path, sync::LazyLock};
+
+use dacapo_core::digest::digest_of;
+use dacapo_harness::{Engines, Plan, RunOptions, Runner, neighbours};
 use dacapo_sim::bugbase::KnownBug;
 
-use crate::{provenance::Provenance, scenario_files};
+use crate::{
+    scenario_files,
+    sim_command::{engine_flag, program, word},
+    terminal::{bad, good},
+    view::record::DIRECTORY,
+};
 
 /// What other timings of a plan show.
-pub(crate) struct Nearby {
-    /// How many were tried.
-    pub(crate) tried: u64,
-    /// The first that fails as the bug did.
-    pub(crate) failing: Option<(Plan, Violation)>,
+pub(crate) enum Nearby {
+    /// None of so many fails as the bug did.
+    Passes(usize),
+    /// This one does, with this message.
+    Fails(Box<Plan>, String),
 }
 
-/// Tries other timings of a bug's plan that passes.
-pub(crate) fn nearby(runner: &dyn Runner, bug: &KnownBug, plan: &Plan) -> Nearby {
-    let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
-    let mut nearby = Nearby { tried: 0, failing: None };
-    for plan in neighbours(plan) {
-        nearby.tried += 1;
-        // What cannot be carried out says nothing.
-        let violation = runner.run(&plan, &options).ok().and_then(|outcome| outcome.violation);
-        if let Some(violation) = violation.filter(|violation| violation.property == bug.property) {
-            nearby.failing = Some((plan, *violation));
-            break;
+impl Nearby {
+    /// Tries other timings of a bug's plan that passes.
+    pub(crate) fn of(runner: &dyn Runner, bug: &KnownBug, plan: &Plan) -> Self {
+        let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
+        let mut tried = 0;
+        for plan in neighbours(plan) {
+            // What cannot be carried out says nothing.
+            let Ok(outcome) = runner.run(&plan, &options) else { continue };
+            tried += 1;
+            // Lines of the code may have moved, so that any violation of the property counts.
+            if let Some(violation) = outcome.violation.filter(|violation| violation.property == bug.property) {
+                return Self::Fails(Box::new(plan), violation.message);
+            }
+        }
+        Self::Passes(tried)
+    }
+
+    /// The verdict. A plan that fails is written to a file, which it names.
+    pub(crate) fn verdict(&self, bug: &KnownBug) -> anyhow::Result<String> {
+        let changes = changes(bug);
+        match self {
+            Self::Passes(tried) => {
+                Ok(format!("{}: it passes with {tried} other timings, too; {changes}", good("mended")))
+            }
+            Self::Fails(plan, message) => {
+                let file = Path::new(DIRECTORY).join(format!("{}-retimed.json", bug.id));
+                fs::create_dir_all(DIRECTORY)?;
+                fs::write(&file, plan.to_json())?;
+                let engine = engine_flag(&plan.scenario, bug.engine, Engines::Both.of(plan.seed));
+                Ok(format!(
+                    "{}: {changes}, and with another timing it still violates {}: {message}; see `{} replay {}{engine}`",
+                    bad("not mended"),
+                    bug.property,
+                    program(),
+                    word(file.display()),
+                ))
+            }
         }
     }
-    nearby
+}
+
+/// The version of what runs a scenario, such as `0.1.0+code.5f1c07aa.files.90be4d12`: with digests of this program and
+/// of the scenario's files. The commit of the working directory says nothing of either.
+pub(crate) fn version(scenario: &str) -> String {
+    static CODE: LazyLock<u64> =
+        LazyLock::new(|| digest_of(0, &env::current_exe().and_then(fs::read).unwrap_or_default()));
+    let files = scenario_files::digest(scenario).map(|files| format!(".files.{:08x}", files >> 32));
+    format!("{}+code.{:08x}{}", env!("CARGO_PKG_VERSION"), *CODE >> 32, files.unwrap_or_default())
 }
 
 /// Whether what is run has changed since the bug was found, in words.
-pub(crate) fn changes(bug: &KnownBug) -> String {
-    let now = scenario_files::digest(&bug.scenario);
-    if now.is_some() && bug.files.is_some() {
-        let changed = if now == bug.files { "are the same as when it was found" } else { "have changed since" };
-        return format!("its files {changed}");
+pub(crate) fn changes(bug: &KnownBug) -> &'static str {
+    let now = version(&bug.scenario);
+    let [then, now] = [&bug.provenance.version, &now].map(|it| it.split_once(".files.").unwrap_or((it, "")));
+    match (then.0 == now.0, then.1 == now.1) {
+        _ if !then.0.contains('+') => "it was found by an earlier version of dacapo",
+        (true, true) => "nothing has changed since it was found",
+        (true, false) => "its scripts or programs have changed since it was found",
+        (false, true) => "the code of dacapo has changed since it was found",
+        (false, false) => "its scripts or programs and the code of dacapo have changed since it was found",
     }
-    let (here, then) = (Provenance::here(), &bug.provenance);
-    if here.commit != then.commit {
-        return format!("the code has changed since commit {}", short(&then.commit));
-    }
-    match (then.clean, here.clean) {
-        (Some(true), Some(true)) => "the code is the same as when it was found".to_owned(),
-        _ => format!("the commit is still {}, with uncommitted changes then or now", short(&then.commit)),
-    }
-}
-
-fn short(commit: &str) -> &str {
-    commit.get(..12).unwrap_or(commit)
 }

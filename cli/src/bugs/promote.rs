@@ -13,7 +13,7 @@ use dacapo_sim::{
 };
 use serde::Serialize;
 
-use super::{PromoteArguments, mended, named};
+use super::{PromoteArguments, mended::Nearby, named};
 use crate::{
     exit::{Exit, Usage},
     scenarios,
@@ -55,11 +55,8 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
         terminal.note("only a fixed bug can be promoted: fix it first");
         return Ok(Exit::Violated);
     }
-    if let Some((_, violation)) = mended::nearby(&*runner, &bug, plan).failing {
-        terminal.note(format_args!(
-            "{} passes, but with other timings its plan still breaks {}: {}",
-            bug.id, violation.property, violation.message
-        ));
+    if let nearby @ Nearby::Fails(..) = Nearby::of(&*runner, &bug, plan) {
+        terminal.aside(nearby.verdict(&bug)?);
         terminal.note("only a fixed bug can be promoted: fix it first");
         return Ok(Exit::Violated);
     }

@@ -4,7 +4,11 @@ use dacapo_harness::Runner;
 use dacapo_sim::{BugBase, Plan, RunOptions, bugbase::KnownBug};
 use serde::Serialize;
 
-use super::{RerunArguments, all, mended, named};
+use super::{
+    RerunArguments, all,
+    mended::{self, Nearby},
+    named,
+};
 use crate::{
     exit::{Exit, Usage},
     scenarios,
@@ -41,9 +45,7 @@ impl RerunResult {
         match self {
             Self::StillFails { message } => format!("{}: {message}", bad("still fails")),
             Self::FailsOtherwise { property, message } => format!("{} {property}: {message}", bad("now violates")),
-            Self::FailsNearby { message } => {
-                format!("passes now, but {} with other timings: {message}", bad("still fails"))
-            }
+            Self::FailsNearby { .. } => "passes with this timing".to_owned(),
             Self::PassesNow => good("passes now"),
         }
     }
@@ -56,7 +58,7 @@ struct RerunLine<'a> {
     property: &'a str,
     found: RerunResult,
     small: Option<RerunResult>,
-    changes: String,
+    changes: &'static str,
 }
 
 /// Runs bugs again.
@@ -71,24 +73,20 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &RerunArgument
         let runner = scenarios::runner(&bug.scenario)?;
         let mut found = rerun(&*runner, bug, &bug.plan)?;
         let mut small = bug.small.as_ref().map(|small| rerun(&*runner, bug, &small.plan)).transpose()?;
-        let mut tried = 0;
-        if found == RerunResult::PassesNow && small.as_ref().is_none_or(|small| *small == RerunResult::PassesNow) {
-            let nearby = mended::nearby(&*runner, bug, bug.smallest());
-            tried = nearby.tried;
-            if let Some((_, violation)) = nearby.failing {
-                *small.as_mut().unwrap_or(&mut found) = RerunResult::FailsNearby { message: violation.message };
-            }
-        }
         let passes = found == RerunResult::PassesNow && small.as_ref().is_none_or(|it| *it == RerunResult::PassesNow);
-        failing += u64::from(!passes);
+        let nearby = passes.then(|| Nearby::of(&*runner, bug, bug.smallest()));
+        if let Some(Nearby::Fails(_, message)) = &nearby {
+            *small.as_mut().unwrap_or(&mut found) = RerunResult::FailsNearby { message: message.clone() };
+        }
+        failing += u64::from(!matches!(nearby, Some(Nearby::Passes(_))));
         terminal.line(format_args!("{}  {}", strong(&bug.id), bug.property));
-        terminal.line(format_args!("  original plan  {}", found.words()));
+        terminal.item(format_args!("  original plan  {}", found.words()));
         if let Some(small) = &small {
-            terminal.line(format_args!("  smallest plan  {}", small.words()));
+            terminal.item(format_args!("  smallest plan  {}", small.words()));
         }
         let changes = mended::changes(bug);
-        if passes {
-            terminal.line(format_args!("  also passes    with {tried} other timings; {changes}"));
+        if let Some(nearby) = nearby {
+            terminal.item(format_args!("  {}", nearby.verdict(bug)?));
         }
         terminal.object("rerun", &RerunLine { id: &bug.id, property: &bug.property, found, small, changes });
     }
@@ -110,7 +108,9 @@ fn rerun(runner: &dyn Runner, bug: &KnownBug, plan: &Plan) -> anyhow::Result<Rer
     let outcome = runner.run(plan, &options).map_err(|error| Usage::error(format!("{}: {error}", bug.id)))?;
     Ok(match outcome.violation {
         None => RerunResult::PassesNow,
-        Some(violation) if violation.property == bug.property => RerunResult::StillFails { message: violation.message },
+        Some(violation) if bug.is_like(runner.scenario(), plan, violation.property, &violation.message) => {
+            RerunResult::StillFails { message: violation.message }
+        }
         Some(violation) => {
             RerunResult::FailsOtherwise { property: violation.property.to_owned(), message: violation.message }
         }

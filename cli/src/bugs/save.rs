@@ -1,7 +1,7 @@
 //! Saving failures: each with its plan, and with the smallest plan that fails the same way.
 
 use std::{
-    collections::BTreeSet,
+    collections::BTreeMap,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -9,16 +9,17 @@ use std::{
 
 use dacapo_backends::clock::SystemClock;
 use dacapo_core::hooks::Clock as _;
-use dacapo_harness::{shrink, shrink::Kinds};
+use dacapo_harness::{Runner, shrink_both};
 use dacapo_reporting::calendar;
 use dacapo_sim::{
     Engine, Plan, RunOptions, ShrinkError, ShrinkOptions, Shrunk,
     bugbase::{Added, BugBase, Finding, KnownBug, Provenance as Origin, Small},
 };
 
+use super::mended;
 use crate::{
     provenance::Provenance,
-    scenario_files, scenarios,
+    scenarios,
     sim_command::{Violated, word as typed},
     terminal::{Terminal, span},
 };
@@ -42,8 +43,9 @@ pub(crate) struct FailureSaver {
     base: BugBase,
     directory: PathBuf,
     shrinking: Shrinking,
-    /// Saved bugs whose smallest plan was seen to fail by this process.
-    failing: BTreeSet<String>,
+    has_shrunk: bool,
+    /// What the smallest plans of saved bugs say when they are run now, by id; none if they keep their property.
+    now: BTreeMap<String, Option<String>>,
 }
 
 /// What became of a failure.
@@ -57,8 +59,18 @@ pub(crate) struct Kept {
 impl FailureSaver {
     /// Into this directory.
     pub(crate) fn new(directory: &Path, shrinking: Shrinking) -> Self {
-        let failing = BTreeSet::new();
-        Self { base: BugBase::at(directory), directory: directory.to_owned(), shrinking, failing }
+        Self {
+            base: BugBase::at(directory),
+            directory: directory.to_owned(),
+            shrinking,
+            has_shrunk: false,
+            now: BTreeMap::new(),
+        }
+    }
+
+    /// Whether smaller plans are wanted.
+    pub(crate) fn shrinks(&self) -> bool {
+        self.shrinking != Shrinking::None
     }
 
     /// The directory.
@@ -75,24 +87,28 @@ impl FailureSaver {
         provenance: &Provenance,
     ) -> anyhow::Result<Kept> {
         let plan = Plan::from_json(&violated.plan)?;
-        let known = self.known(&plan, &violated.property, &violated.message)?;
-        let mut shrunk = None;
-        if self.shrinking != Shrinking::None && known.as_ref().is_none_or(|bug| bug.small.is_none()) {
-            if self.shrinking == Shrinking::First {
-                self.shrinking = Shrinking::None;
-            }
-            shrunk = shrink_for(terminal, &plan, engine, violated)?;
+        let runner = scenarios::runner(&plan.scenario)?;
+        let known = self.known(&*runner, &plan, violated)?;
+        let is_due = self.shrinking == Shrinking::All || (self.shrinks() && !self.has_shrunk);
+        let (mut shrunk, mut other) = (None, None);
+        // The smaller plan of a known bug has to come of that bug's plan, and run on its engine.
+        let (whole, engine) = known.as_ref().map_or((&plan, engine), |bug| (&bug.plan, bug.engine));
+        if is_due && known.as_ref().is_none_or(|bug| bug.small.is_none()) {
+            self.has_shrunk = true;
+            (shrunk, other) = shrink_for(terminal, &*runner, whole, engine, violated)?.unzip();
         }
         let mut otherwise = None;
-        if let Some(other) = shrunk.as_mut().and_then(|shrunk| shrunk.otherwise.take()) {
+        if let Some(other) = other.flatten() {
             let small = Small { minimality: other.minimality, plan: other.plan.clone() };
             let violated = Violated { message: other.violation.message.clone(), ..violated.clone() };
-            let known = self.known(&other.plan, &violated.property, &violated.message)?;
-            otherwise = Some(self.add(known, other.plan, Some(small), &violated, engine, provenance)?);
+            otherwise = Some(match self.known(&*runner, &other.plan, &violated)? {
+                Some(bug) => Added { path: self.base.path(&bug), bug, is_new: false },
+                None => self.add(None, other.plan, Some(small), &violated, engine, provenance)?,
+            });
         }
         let small = shrunk.map(|shrunk| Small { minimality: shrunk.minimality, plan: shrunk.plan });
         let added = self.add(known, plan, small, violated, engine, provenance)?;
-        for Added { bug, path, is_new } in [Some(&added), otherwise.as_ref()].into_iter().flatten() {
+        for Added { bug, path, is_new } in otherwise.iter().chain([&added]) {
             let small = bug.small.as_ref().map(|small| {
                 serde_json::json!({
                     "operations": small.plan.operations.len(),
@@ -117,7 +133,7 @@ impl FailureSaver {
     }
 
     fn add(
-        &mut self,
+        &self,
         known: Option<KnownBug>,
         plan: Plan,
         small: Option<Small>,
@@ -126,49 +142,38 @@ impl FailureSaver {
         provenance: &Provenance,
     ) -> anyhow::Result<Added> {
         let date = calendar::show(SystemClock::default().now().wall);
-        let added = if let Some(bug) = known {
-            self.base.count(bug, date, small)?
-        } else {
-            let files = scenario_files::digest(&plan.scenario);
-            let finding = Finding {
-                property: violated.property.clone(),
-                sentence: violated.sentence.clone(),
-                message: violated.message.clone(),
-                engine,
-                plan,
-                small,
-                provenance: origin(provenance),
-                date,
-            };
-            self.base.add_new(finding, files)?
-        };
-        self.failing.insert(added.bug.id.clone());
-        Ok(added)
-    }
-
-    /// The saved bug that a failure is: one that broke the same property in the same way, and whose smallest plan still
-    /// does. If it passes now, that mistake was mended, and this is another.
-    fn known(&mut self, plan: &Plan, property: &str, message: &str) -> anyhow::Result<Option<KnownBug>> {
-        for bug in self.base.alike(plan, property, message)? {
-            if self.failing.contains(&bug.id) || still_fails(&bug)? {
-                self.failing.insert(bug.id.clone());
-                return Ok(Some(bug));
-            }
+        if let Some(bug) = known {
+            return Ok(self.base.count(bug, date, small)?);
         }
-        Ok(None)
+        let Violated { property, sentence, message, .. } = violated.clone();
+        let provenance = origin(provenance, &plan.scenario);
+        Ok(self.base.add_new(Finding { property, sentence, message, engine, plan, small, provenance, date })?)
+    }
+
+    /// The saved bug that a failure is: one that failed in the same way, and whose smallest plan still does. If that
+    /// passes now, its mistake was mended, and this is another.
+    fn known(&mut self, runner: &dyn Runner, plan: &Plan, violated: &Violated) -> anyhow::Result<Option<KnownBug>> {
+        let is_like = |bug: &KnownBug, message: &str| bug.is_like(runner.scenario(), plan, &violated.property, message);
+        let mut alike = self.base.contents()?.bugs.into_iter().filter(|bug| is_like(bug, &violated.message));
+        Ok(alike.find(|bug| {
+            let now = self.now.entry(bug.id.clone()).or_insert_with(|| {
+                let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
+                // A plan that cannot be carried out any more shows nothing.
+                let violation = runner.run(bug.smallest(), &options).ok()?.violation?;
+                (violation.property == bug.property).then_some(violation.message)
+            });
+            now.as_ref().is_some_and(|message| is_like(bug, message))
+        }))
     }
 }
 
-/// Whether the smallest plan of a bug fails as the bug did.
-fn still_fails(bug: &KnownBug) -> anyhow::Result<bool> {
-    let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
-    // A plan that cannot be carried out any more shows nothing.
-    let outcome = scenarios::runner(&bug.scenario)?.run(bug.smallest(), &options).ok();
-    let (kinds, failing) = (Kinds::in_plan(&bug.plan), bug.failing());
-    Ok(outcome.and_then(|outcome| outcome.violation).is_some_and(|violation| kinds.is(&failing, &violation)))
-}
-
-fn shrink_for(terminal: &Terminal, plan: &Plan, engine: Engine, violated: &Violated) -> anyhow::Result<Option<Shrunk>> {
+fn shrink_for(
+    terminal: &Terminal,
+    runner: &dyn Runner,
+    plan: &Plan,
+    engine: Engine,
+    violated: &Violated,
+) -> anyhow::Result<Option<(Shrunk, Option<Shrunk>)>> {
     terminal.note(format_args!(
         "shrinking the plan of seed {} for up to {} (--no-shrink turns this off)",
         plan.seed,
@@ -179,8 +184,8 @@ fn shrink_for(terminal: &Terminal, plan: &Plan, engine: Engine, violated: &Viola
         budget: Some((Arc::new(SystemClock::default()), SHRINK_BUDGET)),
         jobs: 1,
     };
-    match shrink(&*scenarios::runner(&plan.scenario)?, plan, &options) {
-        Ok(shrunk) if shrunk.failing.property == violated.property => Ok(Some(shrunk)),
+    match shrink_both(runner, plan, &options) {
+        Ok(shrunk) if shrunk.0.failing.property == violated.property => Ok(Some(shrunk)),
         // The run is not deterministic.
         Ok(_) | Err(ShrinkError::Passes) => {
             terminal.note(format_args!("seed {} did not fail the same way again; check it with --verify", plan.seed));
@@ -190,11 +195,11 @@ fn shrink_for(terminal: &Terminal, plan: &Plan, engine: Engine, violated: &Viola
     }
 }
 
-fn origin(provenance: &Provenance) -> Origin {
+fn origin(provenance: &Provenance, scenario: &str) -> Origin {
     Origin {
         commit: provenance.commit.clone(),
         clean: provenance.clean,
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: mended::version(scenario),
         command: command(),
     }
 }

@@ -1,30 +1,27 @@
 //! `dacapo bugs show`.
 
-use dacapo_sim::BugBase;
+use dacapo_sim::{BugBase, bugbase::KnownBug};
 
-use super::{ShowArguments, list::BugLine, mended::changes, named};
+use super::{ShowArguments, list::BugLine, mended::Nearby, named};
 use crate::{
     diagnose::plan_text,
     exit::Exit,
-    sim_command::{program, tell, violated_by},
-    terminal::{Terminal, bad, count, good, strong},
+    scenarios,
+    sim_command::{program, tell, violated_in},
+    terminal::{Terminal, bad, count, strong},
 };
 
 /// Prints everything that is known about a bug. The flag is that of its base, for commands.
 pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments, flag: &str) -> anyhow::Result<Exit> {
     let bug = named(base, &arguments.id)?;
-    // What is stored may be out of date.
-    if let Some(violated) = violated_by(&bug)? {
-        tell(terminal, &violated, false);
-    } else {
-        terminal.sentence(format_args!("{} {}: {}", bad("VIOLATED"), strong(&bug.property), bug.sentence));
-        terminal.sentence(&bug.message);
-        terminal.sentence(format_args!("{}; {}", good("its plan passes now"), changes(&bug)));
+    if let Err(error) = as_it_is_now(terminal, &bug) {
+        as_it_was(terminal, &bug);
+        terminal.sentence(format_args!("its plan cannot be run here: {error}"));
         terminal.line("");
     }
     let plan = bug.smallest();
     for line in plan_text::lines(plan) {
-        terminal.record(format_args!("  {line}"));
+        terminal.item(format_args!("  {line}"));
     }
     terminal.line("");
     if let Some(small) = &bug.small {
@@ -66,4 +63,27 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments
     terminal.status("file", base.path(&bug).display());
     terminal.object("bug", &BugLine::of(base, &bug));
     Ok(Exit::Passed)
+}
+
+/// Runs the plan, since what is stored may be out of date.
+fn as_it_is_now(terminal: &Terminal, bug: &KnownBug) -> anyhow::Result<()> {
+    let (runner, plan) = (scenarios::runner(&bug.scenario)?, bug.smallest());
+    let Some(violated) = violated_in(&*runner, plan, bug.engine)? else {
+        let verdict = Nearby::of(&*runner, bug, plan).verdict(bug)?;
+        as_it_was(terminal, bug);
+        terminal.sentence(format_args!("its plan passes now; {verdict}"));
+        terminal.line("");
+        return Ok(());
+    };
+    if !bug.is_like(runner.scenario(), plan, &violated.property, &violated.message) {
+        as_it_was(terminal, bug);
+        terminal.line("its plan fails in another way or place now:\n");
+    }
+    tell(terminal, &violated, false);
+    Ok(())
+}
+
+fn as_it_was(terminal: &Terminal, bug: &KnownBug) {
+    terminal.sentence(format_args!("{} {}: {}", bad("VIOLATED"), strong(&bug.property), bug.sentence));
+    terminal.sentence(format_args!("when it was found: {}", bug.message));
 }

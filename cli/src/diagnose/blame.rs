@@ -158,7 +158,7 @@ fn record_of(blame: &Blame) -> Option<&Record> {
 fn report(terminal: &Terminal, blame: &Blame, wall_s: f64) {
     for record in &blame.around {
         let mark = if record.step == blame.step { ">" } else { " " };
-        terminal.record(format_args!("{mark}{}", record_line(record)));
+        terminal.item(format_args!("{mark}{}", record_line(record)));
     }
     terminal.line("");
     terminal

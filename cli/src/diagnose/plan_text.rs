@@ -52,7 +52,7 @@ pub(crate) fn size(plan: &Plan) -> String {
 /// Whether it could be smaller.
 pub(crate) fn minimality(minimality: Minimality) -> &'static str {
     match minimality {
-        Minimality::Minimal => "minimal: it passes if any one of them is left out",
+        Minimality::Minimal => "minimal: each of them is needed",
         Minimality::TimeRanOut => "the time ran out; `dacapo shrink` with a longer --time may find a smaller one",
     }
 }

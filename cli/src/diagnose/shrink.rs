@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::Context as _;
-use dacapo_harness::shrink as shrink_plan;
+use dacapo_harness::shrink_both;
 use dacapo_sim::{
     BugBase, Engines, Minimality, Plan, RunOptions, ShrinkError, ShrinkOptions, Shrunk,
     bugbase::{KnownBug, Small},
@@ -64,7 +64,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
         jobs: arguments.subject.jobs as usize,
     };
     let watch = Stopwatch::start();
-    let shrunk = match shrink_plan(&*runner, whole, &options) {
+    let (shrunk, other) = match shrink_both(&*runner, whole, &options) {
         Ok(shrunk) => shrunk,
         Err(ShrinkError::Passes) => {
             terminal
@@ -79,7 +79,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
     if let Some(violated) = violated_in(&*runner, &shrunk.plan, engine).map_err(|no| Usage::error(no.to_string()))? {
         tell(terminal, &violated, false);
     }
-    report(terminal, whole, &shrunk, wall_s);
+    report(terminal, whole, &shrunk, other.as_ref(), wall_s);
     let again = match (&file, known) {
         (Some(file), _) => {
             let flag = engine_flag(&whole.scenario, engine, Engines::of_plan(whole));
@@ -131,10 +131,10 @@ fn save(arguments: &ShrinkArguments, known: Option<&KnownBug>, shrunk: &Shrunk) 
 }
 
 /// Prints what is left of the plan, and what was removed.
-fn report(terminal: &Terminal, whole: &Plan, shrunk: &Shrunk, wall_s: f64) {
+fn report(terminal: &Terminal, whole: &Plan, shrunk: &Shrunk, other: Option<&Shrunk>, wall_s: f64) {
     let plan = &shrunk.plan;
     for line in plan_text::lines(plan) {
-        terminal.record(format_args!("  {line}"));
+        terminal.item(format_args!("  {line}"));
     }
     terminal.line("");
     for (index, line) in plan_text::taken_out(whole, plan).iter().enumerate() {
@@ -143,11 +143,14 @@ fn report(terminal: &Terminal, whole: &Plan, shrunk: &Shrunk, wall_s: f64) {
     terminal.status("effort", format_args!("{}, {}", count(shrunk.runs, "run", "runs"), span(wall_s)));
     terminal
         .status("smallest", format_args!("{}; {}", plan_text::size(plan), plan_text::minimality(shrunk.minimality)));
-    if let Some(other) = &shrunk.otherwise {
+    if let Some(other) = other {
         let size = plan_text::size(&other.plan);
         terminal.status(
             "also",
             format_args!("{size} violate the same property in another way: {}", other.violation.message),
         );
+        for line in plan_text::lines(&other.plan) {
+            terminal.item(format_args!("  {line}"));
+        }
     }
 }

@@ -8,7 +8,7 @@ mod store;
 
 use dacapo_backends::{clock::SystemClock, server::Room};
 use dacapo_core::{WallTime, hooks::Clock as _, planted};
-use dacapo_harness::Routes;
+use dacapo_harness::Tester;
 use dacapo_reporting::calendar;
 use serde::Serialize;
 
@@ -153,7 +153,7 @@ fn determinism(_: &Settings) -> Finding {
         Ok(both) => both,
         Err(error) => return Finding::new("determinism", Health::Bad, error.to_string()),
     };
-    let run = || run_seed(&config, &*runner, &Routes::default(), SEED);
+    let run = || run_seed(&config, &*runner, &Tester::of(runner.scenario()), SEED);
     let (first, second) = (run(), run());
     if let Some(property) = first.failed() {
         let sentence = format!("seed {SEED} violates {property}; run `dacapo replay {SEED}`");

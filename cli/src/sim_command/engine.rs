@@ -4,10 +4,10 @@ use dacapo_core::{
     planted::{BUILT_IN, Bug},
     trace::{Record, What},
 };
-use dacapo_harness::{Routes, Runner, Tested, told, verify};
+use dacapo_harness::{Runner, Tested, Tester, told, verify};
 use dacapo_properties::{Scenario, Violation};
 use dacapo_sim::{
-    Difference, End, Engine, Engines, Outcome, Plan, PlanError, RunOptions,
+    Difference, End, Engine, Engines, Outcome, Plan, PlanError, Profile, RunOptions,
     bugbase::KnownBug,
     marks::{Mark, Needs, Reach, Reached},
     narrate,
@@ -58,9 +58,10 @@ impl CampaignConfig {
     pub(crate) fn new(scenario: &str, profile: &str, bug: Option<&str>, verify: bool) -> anyhow::Result<Self> {
         let named = scenarios::named(scenario)?;
         let drawn_from = profile::named(profile)?;
-        if programs::flags(scenario).is_some() {
-            // Not every profile has faults that programs can meet.
-            scenarios::draw(&*named, 1, &drawn_from)?;
+        if programs::flags(scenario).is_some() || !named.planned().is_empty() {
+            // Not every profile has faults that programs can meet, and a workload may name a host that is none.
+            let plan = scenarios::draw(&*named, 1, &drawn_from)?;
+            plan.check(&*named).map_err(|error| Usage::error(error.to_string()))?;
         }
         let bug = bug.map(planted).transpose()?;
         Ok(Self {
@@ -77,7 +78,8 @@ impl CampaignConfig {
     pub(crate) fn expected_marks(&self) -> anyhow::Result<Vec<Mark>> {
         let scenario = scenarios::named(&self.scenario)?;
         let own = scenario.situations().into_iter().map(|name| Mark { name, risk: "", needs: Needs::Nothing });
-        if !scenario.leads_everywhere() {
+        // How often marks are reached is known of the built-in profiles alone.
+        if !scenario.leads_everywhere() || Profile::named(&self.profile).is_none() {
             return Ok(own.collect());
         }
         let families = profile::named(&self.profile)?.families.into_keys();
@@ -113,13 +115,12 @@ pub(crate) fn planted(name: &str) -> anyhow::Result<Bug> {
     }
 }
 
-/// Runs one seed; the runner is that of the scenario, and the routes are its services'.
-pub(crate) fn run_seed(config: &CampaignConfig, runner: &dyn Runner, routes: &Routes, seed: Seed) -> SeedResult {
+/// Runs one seed; runner and tester are those of the scenario.
+pub(crate) fn run_seed(config: &CampaignConfig, runner: &dyn Runner, tester: &Tester, seed: Seed) -> SeedResult {
     let result = config.plan(runner.scenario(), seed).and_then(|plan| {
         let options = RunOptions { engine: config.engines.of(seed.0), ..RunOptions::default() };
-        let finished = run_plan(runner, &plan, config.verify, config.telling, &options)?;
-        let tested = Tested::of(routes, &plan.operations, &finished.outcome);
-        Ok(SeedResult { tested, ..finished.result })
+        let finished = run_plan(runner, &plan, config.verify, config.telling, &tester.watching(options))?;
+        Ok(SeedResult { tested: tester.take(), ..finished.result })
     });
     result.unwrap_or_else(|error| SeedResult::harness(seed, config.engines.of(seed.0), format!("{error:#}")))
 }
@@ -312,7 +313,7 @@ fn difference_words(difference: &Difference) -> String {
         say(line);
     }
     if let Some(field) = difference.field() {
-        say(&format!("they differ in {}: {} in one, {} in the other", field.name, field.one, field.other));
+        say(&field.to_string());
     }
     for context in &difference.led {
         say(&format!("earlier records of {}:", context.about));

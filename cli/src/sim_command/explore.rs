@@ -3,14 +3,12 @@
 //! Seeds are started in order. After a failure no later seed is started, and the earlier ones are completed. The
 //! results end with the first failing seed, so the same command prints the same result whatever the number of workers.
 
-use std::{collections::BTreeMap, fs, path::Path, thread};
+use std::{collections::BTreeMap, fs, thread};
 
-use anyhow::Context as _;
 use dacapo_core::planted::Bug;
 use dacapo_harness::marks::Mark;
 use dacapo_sim::{
-    Engine, Engines, Plan,
-    bugbase::KnownBug,
+    Engine, Engines,
     engines::{FULL_STACK_EVERY, TURMOIL_EVERY},
     lua,
 };
@@ -19,26 +17,19 @@ use serde::Serialize;
 use super::{
     CampaignConfig, Telling,
     campaign_end::{CampaignEnd, Coverage},
-    engine::violated_by,
-    failure::{self, SavedFailure},
-    picture,
     pool::Pool,
-    result::{Failure, SeedResult, Violated},
-    summary::{self, CampaignInfo},
-    summary_text,
+    report::report,
+    result::{Failure, SeedResult},
+    summary::CampaignInfo,
     tally::Tally,
 };
 use crate::{
     arguments::SimArguments,
-    bugs::{
-        self,
-        save::{FailureSaver, Kept, Shrinking},
-    },
-    diagnose::blame,
+    bugs::save::{FailureSaver, Shrinking},
     exit::{Exit, Usage},
     interrupt::Interrupt,
     provenance::Provenance,
-    scenario_files, scenarios,
+    scenarios,
     seed::Seed,
     stopwatch::Stopwatch,
     terminal::{Progress, ProgressState, Terminal, bad, count, strong},
@@ -222,7 +213,7 @@ impl Campaign<'_> {
             (None, None) => format!("seeds from {}", self.first),
         };
         let bug = config.bug.map(|bug| format!(", with the planted bug {} ({})", bug.name(), bug.story()));
-        self.terminal.note(format_args!(
+        self.terminal.aside(format_args!(
             "{} {}, profile {}, {}: {what}{}{}",
             strong("sim"),
             config.scenario,
@@ -345,115 +336,4 @@ fn engines_words(scenario: &str, engines: Engines) -> String {
         Engines::Stack => scenarios::engine_words(scenario, Engine::Stack),
         Engines::Turmoil => scenarios::engine_words(scenario, Engine::Turmoil),
     }
-}
-
-/// Prints the result, with a report of each failure, and saves the failures.
-pub(crate) fn report(
-    terminal: &Terminal,
-    mut saver: Option<&mut FailureSaver>,
-    tally: &Tally,
-    info: &CampaignInfo<'_>,
-    directory: Option<&Path>,
-) -> anyhow::Result<()> {
-    summary_text::write_counts(terminal, tally, info);
-    let mut undrawn = true;
-    let mut saved: Vec<(Seed, KnownBug)> = Vec::new();
-    for result in &tally.failed {
-        let kept = match &result.failure {
-            Some(Failure::Violated(violated)) => {
-                terminal.object("violation", &serde_json::json!({ "seed": result.seed, "violation": violated }));
-                // Most failures of a campaign have the same cause, so only the first is analysed. `--report` records
-                // all.
-                let is_first = std::mem::take(&mut undrawn);
-                saver.as_deref_mut().and_then(|saver| keep(terminal, saver, result, violated, is_first, info))
-            }
-            _ => None,
-        };
-        terminal.line("");
-        failure::write(terminal, result, kept.as_ref(), info);
-        saved.extend(kept.map(|kept| (result.seed, kept.added.bug)));
-    }
-    let small: Vec<(Seed, &Plan)> =
-        saved.iter().filter_map(|(seed, bug)| Some((*seed, &bug.small.as_ref()?.plan))).collect();
-    if !tally.failed.is_empty() {
-        terminal.line("");
-    }
-    summary_text::write_verdict(terminal, tally, info);
-    if let Some(directory) = directory {
-        write_report(directory, tally, &small, info)
-            .with_context(|| format!("cannot write the report to {}", directory.display()))?;
-    }
-    summary::write(terminal, tally, info);
-    Ok(())
-}
-
-/// Saves a failure, and analyses and draws the first one. What cannot be done is an error beside the report: a full
-/// disk must not hide what was found.
-fn keep(
-    terminal: &Terminal,
-    saver: &mut FailureSaver,
-    result: &SeedResult,
-    violated: &Violated,
-    is_first: bool,
-    info: &CampaignInfo<'_>,
-) -> Option<SavedFailure> {
-    let told = |error: &anyhow::Error| terminal.error(error);
-    let Kept { added, otherwise } =
-        saver.keep(terminal, violated, result.engine, info.provenance).inspect_err(told).ok()?;
-    let bugs = bugs::flag(saver.directory());
-    let (mut small, mut picture, mut blamed) = (None, None, None);
-    if is_first {
-        small = added.bug.small.as_ref().and_then(|_| violated_by(&added.bug).inspect_err(told).ok().flatten());
-        if info.ended != CampaignEnd::Interrupted {
-            blamed = blame::briefly(&added.bug).inspect_err(told).ok().flatten();
-        }
-        let drawn = picture::of_bug(terminal, violated, &added.bug, blamed.clone(), &bugs, info);
-        picture = drawn.inspect_err(told).ok();
-    }
-    Some(SavedFailure { added, small, otherwise, bugs, picture, blamed })
-}
-
-/// `failures.jsonl`, and for each violation its plans, the recorded run and its picture; with the files that the plans
-/// need.
-fn write_report(
-    directory: &Path,
-    tally: &Tally,
-    small: &[(Seed, &Plan)],
-    info: &CampaignInfo<'_>,
-) -> anyhow::Result<()> {
-    fs::create_dir_all(directory)?;
-    let mut failures = String::new();
-    for result in &tally.failed {
-        failures.push_str(&serde_json::to_string(result)?);
-        failures.push('\n');
-        if let Some(Failure::Violated(violated)) = &result.failure {
-            fs::write(directory.join(format!("plan-{}.json", result.seed)), &violated.plan)?;
-            picture::of_report(directory, result, violated, info)?;
-        }
-    }
-    fs::write(directory.join("failures.jsonl"), failures)?;
-    for (seed, plan) in small {
-        fs::write(directory.join(format!("small-plan-{seed}.json")), plan.to_json())?;
-    }
-    if !tally.failed.is_empty() {
-        let (copied, elsewhere) = scenario_files::copy(info.scenario, directory)?;
-        let mut how = format!(
-            "To repeat a failure, change into this directory and run\n\n    dacapo replay plan-SEED.json\n\nwith the code of {}.\n\
-             small-plan-SEED.json is the smallest plan that fails in the same way.\n",
-            info.provenance
-        );
-        for (what, files) in [("Copied beside them:", copied), ("Also needed, at the same place:", elsewhere)] {
-            if !files.is_empty() {
-                let names: Vec<String> = files.iter().map(|file| format!("    {}\n", file.display())).collect();
-                how.extend(["\n", what, "\n", &names.concat()]);
-            }
-        }
-        fs::write(directory.join("how-to-repeat.txt"), how)?;
-    }
-    let sums = serde_json::json!({
-        "seeds": tally.seeds, "fingerprint": tally.fingerprint, "events": tally.events, "records": tally.records,
-        "operations": tally.operations, "faults": tally.faults, "checks": tally.checks, "marks": tally.marks,
-    });
-    fs::write(directory.join("covered.json"), format!("{sums:#}\n"))?;
-    Ok(())
 }

@@ -5,15 +5,20 @@ use std::{fmt::Display, path::PathBuf};
 
 use dacapo_core::Timestamp;
 use dacapo_reporting::run::Blamed;
-use dacapo_sim::{Engine, Engines, bugbase::Added};
+use dacapo_sim::{
+    Engine, Engines,
+    bugbase::{Added, Small},
+};
 
 use super::{
     result::{Failure, FaultLine, SeedResult, StoryLine, Violated},
     summary::CampaignInfo,
+    summary_text::some_of,
 };
 use crate::{
     diagnose::plan_text,
     programs, scenarios,
+    seed::Seed,
     terminal::{Terminal, bad, count, faint, strong},
 };
 
@@ -24,6 +29,8 @@ const FAULTS_SHOWN_MAX: usize = 6;
 pub(crate) struct SavedFailure {
     /// The bug.
     pub(crate) added: Added,
+    /// Other seeds of the campaign that found it.
+    pub(crate) again: Vec<Seed>,
     /// What its smallest plan breaks.
     pub(crate) small: Option<Violated>,
     /// A smaller plan breaks the same property in another way.
@@ -42,7 +49,7 @@ pub(crate) fn write(terminal: &Terminal, result: &SeedResult, kept: Option<&Save
         Some(Failure::Violated(violated)) => violation(terminal, result, violated, kept, info),
         Some(Failure::Differs(difference)) => {
             terminal.line(format_args!("{}: two runs of seed {} differ", bad("NOT DETERMINISTIC"), result.seed));
-            terminal.line(difference);
+            difference.lines().for_each(|line| terminal.item(line));
             provenance(terminal, result, info);
         }
         Some(Failure::Harness(reason)) => {
@@ -60,16 +67,19 @@ pub(crate) fn tell(terminal: &Terminal, violated: &Violated, with_records: bool)
     terminal.sentence(format_args!("{} {}: {}", bad("VIOLATED"), strong(&violated.property), violated.sentence));
     terminal.line("");
     for sentence in &violated.told {
-        terminal.told(sentence);
+        terminal.item(format_args!("  {sentence}"));
+    }
+    if !violated.told.is_empty() {
+        terminal.line("");
     }
     let place = match violated.step {
         0 => "at the end of the run".to_owned(),
         step => format!("at step {step}, {}", Timestamp(violated.at_us)),
     };
-    terminal.told(format_args!("{} ({place})", violated.message));
+    terminal.sentence(format_args!("{} ({place})", violated.message));
     if with_records || violated.told.is_empty() {
         for line in &violated.story {
-            terminal.record(story_line(line));
+            terminal.item(story_line(line));
         }
     }
     terminal.line("");
@@ -89,16 +99,22 @@ fn violation(
         faults(terminal, violated);
     }
     terminal.status("plan", format_args!("{} operations, {} faults", result.operations, result.faults_planned));
-    if let Some(SavedFailure { added, otherwise, blamed, .. }) = kept {
-        if let Some(small) = &added.bug.small {
-            let size = plan_text::size(&small.plan);
-            terminal.status("smallest", format_args!("{size}; {}", plan_text::minimality(small.minimality)));
+    if let Some(SavedFailure { added, again, otherwise, blamed, .. }) = kept {
+        if let Some(Small { plan, minimality }) = &added.bug.small {
+            let told = if small.is_some() { ", told above" } else { "" };
+            terminal.status(
+                "smallest",
+                format_args!("{}{told}; {}", plan_text::size(plan), plan_text::minimality(*minimality)),
+            );
         }
         if let Some(blamed) = blamed {
             terminal.status("decided", &blamed.text);
         }
         let times = if added.is_new { "new".to_owned() } else { format!("found {} times", added.bug.count) };
         terminal.status("saved", format_args!("{} ({times}) in {}", strong(&added.bug.id), added.path.display()));
+        if !again.is_empty() {
+            terminal.status("other seeds", some_of(again.iter().map(Seed::to_string)));
+        }
         if let Some(Added { bug, .. }) = otherwise {
             let size = plan_text::size(bug.smallest());
             terminal.status("also", format_args!("{}, another failure of this property: {size}", strong(&bug.id)));
@@ -202,7 +218,7 @@ fn provenance(terminal: &Terminal, result: &SeedResult, info: &CampaignInfo<'_>)
         "code",
         format_args!(
             "{}, profile {}, {}, fingerprint {:016x}",
-            info.provenance,
+            info.provenance.short(),
             info.profile,
             scenarios::engine_words(info.scenario, result.engine),
             result.fingerprint

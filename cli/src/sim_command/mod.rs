@@ -13,6 +13,8 @@ mod picture;
 mod pool;
 mod profile;
 pub(crate) mod replay;
+mod report;
+mod report_files;
 mod result;
 mod summary;
 mod summary_text;
@@ -22,7 +24,7 @@ pub(crate) mod worker;
 use dacapo_core::trace::Record;
 use dacapo_sim::narrate;
 
-pub(crate) use engine::{CampaignConfig, Telling, planted, run_seed, violated_by, violated_in};
+pub(crate) use engine::{CampaignConfig, Telling, planted, run_seed, violated_in};
 pub(crate) use failure::{engine_flag, program, tell, word};
 pub(crate) use pool::Pool;
 pub(crate) use profile::ShapeArguments;

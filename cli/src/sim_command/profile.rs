@@ -1,13 +1,16 @@
 //! Profiles on the command line: a built-in one, with a size and kinds of faults of one's own. Its name holds all of it
 //! (`swarm:customers=8:faults=reset+pause`), so that a plan knows where it comes from, and a printed command repeats it.
 
-use std::time::Duration;
+use std::{ops::RangeInclusive, time::Duration};
 
 use clap::Args;
 use dacapo_core::duration;
 use dacapo_sim::{Family, Profile, simulation::Faults};
 
 use crate::exit::Usage;
+
+/// How long a run may last.
+const LASTING_US: RangeInclusive<u64> = 1_000_000..=30 * 86_400_000_000;
 
 /// The size of a run, and its kinds of faults.
 #[derive(Debug, Clone, Default, Args)]
@@ -68,12 +71,20 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Profile> {
             _ => return Err(wrong("use customers, operations, lasting or faults")),
         }
     }
+    if !(1..=100).contains(&profile.customers)
+        || !(1..1_000_000).contains(&profile.operations)
+        || !LASTING_US.contains(&profile.duration_us)
+    {
+        return Err(Usage::error(format!(
+            "there can be no run as in {name:?}; use 1 to 100 customers, 1 to 999999 operations, and 1 s to 30 days"
+        )));
+    }
     name.clone_into(&mut profile.name);
     Ok(profile)
 }
 
 fn family(name: &str) -> anyhow::Result<Family> {
-    let named = Family::ALL.iter().find(|family| family.name() == name).copied();
+    let named = Family::ALL.iter().find(|family| family.name() == name.trim()).copied();
     named.ok_or_else(|| Usage::error(format!("there are no faults of the kind {name:?}; see `dacapo list faults`")))
 }
 
@@ -104,6 +115,7 @@ mod tests {
             ("swarm:customers", "use NAME=VALUE"),
             ("swarm:customers=many", "not a whole number"),
             ("swarm:faults=rain", "no faults of the kind \"rain\""),
+            ("swarm:lasting=1ms", "1 s to 30 days"),
             ("swarm:size=1", "use customers, operations, lasting or faults"),
         ] {
             assert!(named(name).is_err_and(|error| error.to_string().contains(words)), "{name}");

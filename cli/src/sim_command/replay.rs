@@ -8,23 +8,25 @@ use dacapo_core::{
     planted::Bug,
     trace::{self, Record},
 };
-use dacapo_harness::logs::logged;
-use dacapo_sim::{Engine, Plan, RunOptions, bugbase::KnownBug, narrate, recorder::Keep};
+use dacapo_harness::logs::{Logged, logged};
+use dacapo_sim::{Engine, Plan, RunOptions, bugbase::KnownBug, recorder::Keep};
 
 use super::{
     campaign_end::CampaignEnd,
     engine::{Telling, run_plan},
-    explore::{Begun, report},
+    explore::Begun,
     failure::{program, story_line, word},
     picture,
-    result::{Failure, StoryLine},
+    report::report,
+    result::Failure,
     summary::CampaignInfo,
     tally::Tally,
 };
 use crate::{
     arguments::ReplayArguments,
     bugs::{
-        self, mended,
+        self,
+        mended::Nearby,
         save::{FailureSaver, Shrinking},
     },
     diagnose::plan_argument::{self, PlanArgument},
@@ -71,6 +73,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     let keep = match (&arguments.trace, arguments.until) {
         (Some(_), _) => Keep::All,
         (None, Some(_)) => Keep::Last(RECORDS_BEFORE_UNTIL),
+        // What programs log is in their records.
+        (None, None) if crate::programs::flags(&plan.scenario).is_some() => Keep::All,
         (None, None) => Keep::None,
     };
     let watch = Stopwatch::start();
@@ -79,7 +83,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     let (ran, logs) = logged(|| run_plan(&*runner, &plan, arguments.verify, telling, &options));
     let ran = ran?;
     let wall_s = watch.elapsed().as_secs_f64();
-    show_records(terminal, arguments, &ran.outcome.records, logs)?;
+    show_records(terminal, arguments, &ran.outcome.records, &logs)?;
     let ran_partly = ran.stopped();
     if let (Some(until), false) = (arguments.until, ran_partly) {
         terminal.note(format_args!("the run ended at step {}, before step {until}", ran.result.records));
@@ -108,17 +112,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     // A plan from which something was left out is an experiment, and a saved bug is known: neither is saved again.
     let mut saver = FailureSaver::new(&arguments.bugs, Shrinking::None);
     report(terminal, (whole && known.is_none()).then_some(&mut saver), &tally, &info, None)?;
-    if let Some(bug) = known.filter(|_| whole && info.exit == Exit::Passed && !ran_partly) {
-        let nearby = mended::nearby(&*runner, &bug, &plan);
-        terminal.line(match &nearby.failing {
-            None => format!("It passes with {} other timings, too; {}.", nearby.tried, mended::changes(&bug)),
-            Some((_, violation)) => format!(
-                "{}: with other timings, the same plan still violates {}: {}",
-                strong("not mended"),
-                violation.property,
-                violation.message
-            ),
-        });
+    if let Some(bug) = known.filter(|_| whole && info.exit == Exit::Passed && !ran_partly && !terminal.is_json()) {
+        terminal.sentence(Nearby::of(&*runner, &bug, &plan).verdict(&bug)?);
     }
     if arguments.view {
         let path = Path::new(record::DIRECTORY).join(format!("replay-{}", plan.seed));
@@ -200,26 +195,19 @@ fn show_records(
     terminal: &Terminal,
     arguments: &ReplayArguments,
     records: &[Record],
-    logs: Vec<StoryLine>,
+    logs: &Logged,
 ) -> anyhow::Result<()> {
-    let mut logs = logs.into_iter().peekable();
-    let log = |line: StoryLine| {
-        terminal.line(story_line(&line));
-        terminal.object("log", &line);
-    };
-    let shown = match arguments.trace.as_deref() {
-        None if arguments.until.is_none() => &[],
-        None | Some("-") => records,
-        Some(_) => &[],
-    };
-    for record in shown {
-        while let Some(line) = logs.next_if(|line| line.step < record.step) {
-            log(line);
+    let all = arguments.trace.as_deref().map_or(arguments.until.is_some(), |path| path == "-");
+    for (line, record) in logs.among(records, all) {
+        terminal.item(story_line(&line));
+        match record.filter(|_| all) {
+            Some(record) => terminal.object("record", record),
+            None => terminal.object("log", &line),
         }
-        terminal.line(story_line(&narrate::line(record)));
-        terminal.object("record", record);
     }
-    logs.for_each(log);
+    if let Some(backtrace) = &logs.backtrace {
+        terminal.note(format_args!("stack backtrace:\n{backtrace}"));
+    }
     match arguments.trace.as_deref() {
         None | Some("-") => {}
         Some(path) => {

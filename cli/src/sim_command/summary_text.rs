@@ -1,4 +1,4 @@
-//! The summary of a campaign for people: a few status lines, then the verdict. `--verbose` adds every counter.
+//! The summary of a campaign for people: a few status lines, then the verdict. `--stats` adds every counter.
 
 use std::collections::BTreeMap;
 
@@ -46,13 +46,21 @@ fn simulated(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
     );
 }
 
-/// Prints the last line: whether it passed.
-pub(crate) fn write_verdict(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
+/// The first few of a list, and how many more there are.
+pub(super) fn some_of(items: impl ExactSizeIterator<Item = String>) -> String {
+    const SHOWN_MAX: usize = 8;
+    let more = items.len().saturating_sub(SHOWN_MAX);
+    let shown = items.take(SHOWN_MAX).collect::<Vec<_>>().join(", ");
+    if more == 0 { shown } else { format!("{shown} and {more} more") }
+}
+
+/// Prints the last line: whether it passed. `seen` is what the property saw, if there is just one bug.
+pub(crate) fn write_verdict(terminal: &Terminal, tally: &Tally, seen: Option<&str>, info: &CampaignInfo<'_>) {
     if !tally.failed.is_empty() {
         let named = |result: &super::SeedResult| format!("{} ({})", result.seed, result.failed().unwrap_or_default());
-        let seeds: Vec<String> = tally.failed.iter().map(named).collect();
-        let noun = if seeds.len() == 1 { "seed" } else { "seeds" };
-        terminal.line(format_args!("{}: {noun} {}", bad("failed"), seeds.join(", ")));
+        let noun = if tally.failed.len() == 1 { "seed" } else { "seeds" };
+        let seen = seen.map(|seen| format!(": {seen}")).unwrap_or_default();
+        terminal.sentence(format_args!("{}: {noun} {}{seen}", bad("failed"), some_of(tally.failed.iter().map(named))));
         return;
     }
     let verdict = match info.exit {
@@ -74,7 +82,7 @@ pub(crate) fn write_verdict(terminal: &Terminal, tally: &Tally, info: &CampaignI
         Exit::Interrupted => format!("{}: every property held until then", strong("interrupted")),
         _ => return,
     };
-    terminal.line(verdict);
+    terminal.sentence(verdict);
 }
 
 fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
@@ -110,7 +118,7 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
         CampaignEnd::SeedsDone | CampaignEnd::FirstFailure | CampaignEnd::Interrupted => {}
         ended => terminal.status("stopped", ended.words()),
     }
-    terminal.status("code", format_args!("{}, profile {}", info.provenance, info.profile));
+    terminal.status("code", format_args!("{}, profile {}", info.provenance.short(), info.profile));
     terminal.status("fingerprint", tally.fingerprint);
 }
 
@@ -138,7 +146,7 @@ fn every_counter(terminal: &Terminal, tally: &Tally) {
 
 /// `name count` pairs, several on a line.
 fn pairs<'a>(terminal: &Terminal, label: &str, items: impl Iterator<Item = (&'a String, &'a u64)>) {
-    const WIDTH: usize = 88;
+    const WIDTH: usize = 64;
     let mut label = label;
     let mut line = String::new();
     let mut flush = |line: &mut String| {

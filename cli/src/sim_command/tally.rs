@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use dacapo_core::trace::Fingerprint;
 use dacapo_harness::{
     Tested,
-    marks::{Chances, Mark},
+    marks::{Chances, Mark, one_in},
 };
 
 use super::{
@@ -36,7 +36,7 @@ pub(crate) struct Tally {
     /// How often each mark was reached.
     pub(crate) marks: BTreeMap<String, u64>,
     /// How many runs could have reached the rare ones.
-    chances: Chances,
+    pub(crate) chances: Chances,
     /// Whether anything was tested at all.
     pub(crate) tested: Tested,
     /// How many shapes the state took.
@@ -61,7 +61,8 @@ impl Tally {
         self.records += result.records;
         self.events += result.events;
         self.operations += result.operations;
-        self.chances.add(result.faults.iter().filter(|(_, begun)| **begun > 0).map(|(name, _)| name.as_str()));
+        let begun = result.faults.iter().filter(|(_, begun)| **begun > 0).map(|(name, _)| name.as_str());
+        self.chances.add(result.engine, begun, |mark| result.marks.get(mark).is_some_and(|count| *count > 0));
         self.tested.add(&result.tested);
         let sums =
             [(&mut self.faults, &result.faults), (&mut self.checks, &result.checks), (&mut self.marks, &result.marks)];
@@ -80,16 +81,21 @@ impl Tally {
         self.marks.get(mark).is_some_and(|n| *n > 0)
     }
 
-    /// Those of the marks that no seed has reached, though so many should have.
+    /// Those of the marks that no seed has reached; rare ones only if so many runs should have.
     pub(crate) fn missing<'a>(&self, expected: &'a [Mark]) -> Vec<&'a str> {
-        let missing = expected.iter().filter(|mark| !self.reached(mark.name) && self.chances.expect(mark));
-        missing.map(|mark| mark.name).collect()
+        let missing = expected.iter().map(|mark| mark.name).filter(|mark| !self.reached(mark));
+        missing.filter(|mark| one_in(mark).is_none() || self.chances.expect(mark)).collect()
     }
 
-    /// What has to be tested and was not, in sentences: the marks that are missing, and whatever was never called.
+    /// What had to be tested and was not, in sentences. Whoever runs a single seed does not expect everything of it.
     pub(crate) fn untested(&self, expected: &[Mark]) -> Vec<String> {
-        let mut untested = self.tested.missed(self.seeds);
-        untested.extend(self.missing(expected).into_iter().map(|mark| format!("`{mark}` never happened")));
+        let mut untested = self.tested.in_vain();
+        if self.seeds > 1 {
+            untested.extend(self.tested.never_called());
+            let is_own = |mark: &str| self.chances.runs().all(|(name, _)| name != mark);
+            let missing = self.missing(expected).into_iter().filter(|mark| is_own(mark) || self.chances.expect(mark));
+            untested.extend(missing.map(|mark| format!("`{mark}` never happened")));
+        }
         untested
     }
 
@@ -158,11 +164,11 @@ mod tests {
 
     #[test]
     fn a_mark_counts_only_from_a_hundred_seeds_on() {
-        let marks = ["redelivered", "lane_parked"].map(|name| Mark { name, risk: "", needs: Needs::Nothing });
+        let marks = ["redelivered", "conflict"].map(|name| Mark { name, risk: "", needs: Needs::Nothing });
         assert_eq!(tally(99).exit(&marks, CampaignEnd::SeedsDone), Exit::Passed);
         assert_eq!(tally(100).exit(&marks, CampaignEnd::SeedsDone), Exit::Inconclusive);
         assert_eq!(tally(100).exit(&marks[..1], CampaignEnd::SeedsDone), Exit::Passed);
-        assert_eq!(tally(100).missing(&marks), ["lane_parked"]);
+        assert_eq!(tally(100).missing(&marks), ["conflict"]);
         assert_eq!(tally(0).exit(&[], CampaignEnd::SeedsDone), Exit::Inconclusive);
     }
 

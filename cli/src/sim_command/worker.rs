@@ -11,7 +11,7 @@ use std::{
 };
 
 use anyhow::Context as _;
-use dacapo_harness::{Routes, Runner};
+use dacapo_harness::{Runner, Tester};
 
 use super::{CampaignConfig, result::SeedResult, run_seed};
 use crate::{exit::Exit, scenarios, seed::Seed};
@@ -24,10 +24,10 @@ pub(crate) fn run() -> anyhow::Result<Exit> {
     let config = lines.next().context("a worker reads its orders from stdin; use `dacapo sim`")??;
     let config: CampaignConfig = serde_json::from_str(&config).context("cannot decode the order; use `dacapo sim`")?;
     let runner = scenarios::runner(&config.scenario)?;
-    let routes = Routes::of(runner.scenario());
+    let tester = Tester::of(runner.scenario());
     for line in lines {
         let seed: Seed = serde_json::from_str(&line?).context("cannot decode the seed; use `dacapo sim`")?;
-        let result = run_safely(&config, &*runner, &routes, seed);
+        let result = run_safely(&config, &*runner, &tester, seed);
         let mut answer = serde_json::to_vec(&result)?;
         answer.push(b'\n');
         let mut out = std::io::stdout().lock();
@@ -38,8 +38,8 @@ pub(crate) fn run() -> anyhow::Result<Exit> {
 }
 
 /// A panic outside the simulated run is a failure of the simulator at this seed, and does not end the campaign.
-fn run_safely(config: &CampaignConfig, runner: &dyn Runner, routes: &Routes, seed: Seed) -> SeedResult {
-    catch_unwind(AssertUnwindSafe(|| run_seed(config, runner, routes, seed))).unwrap_or_else(|panic| {
+fn run_safely(config: &CampaignConfig, runner: &dyn Runner, tester: &Tester, seed: Seed) -> SeedResult {
+    catch_unwind(AssertUnwindSafe(|| run_seed(config, runner, tester, seed))).unwrap_or_else(|panic| {
         let message = panic
             .downcast_ref::<&str>()
             .map(ToString::to_string)

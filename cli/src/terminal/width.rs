@@ -8,7 +8,8 @@ const WIDTH_MIN: usize = 40;
 /// The columns of the terminal, or what `COLUMNS` says; none if stdout is none.
 pub(super) fn columns() -> Option<usize> {
     let named = env::var("COLUMNS").ok().and_then(|columns| columns.parse().ok());
-    let columns = named.or_else(|| terminal_size::terminal_size().map(|(width, _)| usize::from(width.0)));
+    let columns =
+        named.or_else(|| terminal_size::terminal_size_of(std::io::stdout()).map(|(width, _)| usize::from(width.0)));
     columns.map(|columns: usize| columns.max(WIDTH_MIN))
 }
 
@@ -28,7 +29,7 @@ pub(super) fn wrapped(text: &str, indent: usize, columns: Option<usize>) -> Stri
             at += 1;
         }
         out.push_str(word);
-        at += width;
+        at = word.rsplit_once('\n').map_or(at + width, |(_, last)| shown(last));
     }
     out
 }

@@ -47,16 +47,16 @@ pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Ru
     let runner = scenarios::runner(&plan.scenario)?;
     let outcome = runner.run(plan, &RunOptions { engine, keep: Keep::All, ..RunOptions::default() })?;
     commands.insert(0, ("repeat this run".to_owned(), replay.clone()));
-    let manifest = recording::manifest(name, plan, engine, &outcome);
-    let violation = outcome.violation.as_deref();
-    let story = violation.map(|violation| told(runner.scenario(), plan, &outcome.records, violation));
+    let mut manifest = recording::manifest(name, plan, engine, &outcome);
+    if let (Some(recorded), Some(violation)) = (&mut manifest.violation, &outcome.violation) {
+        recorded.tell(&told(runner.scenario(), plan, &outcome.records, violation));
+    }
     let faults = manifest.faults.into_iter().map(|fault| Fault {
         needed: needed.iter().find(|(id, _)| *id == fault.id).map(|(_, needed)| *needed),
         ..fault
     });
     let manifest = Manifest {
         provenance: provenance.to_string(),
-        story: story.unwrap_or_default(),
         blamed,
         faults: faults.collect(),
         commands,

@@ -126,14 +126,14 @@ pub fn blame(runner: &dyn Runner, plan: &Plan, options: &BlameOptions) -> Result
     let whole = RunOptions { keep: Keep::All, until: None, branch: None, ..options.run.clone() };
     let trunk = runner.run(plan, &whole)?;
     let Some(violation) = trunk.violation.as_deref() else { return Err(BlameError::Passes) };
-    let kinds = Kinds::in_plan(plan);
+    let kinds = Kinds::in_plans(runner.scenario(), &[plan]);
     let failing = kinds.of(violation.property, &violation.message);
     let mut estimates = Estimates {
         runner,
         plan,
         cast: Cast::of(runner.scenario(), plan.settings.customers),
         options,
-        sought: (kinds, failing.clone()),
+        sought: (kinds, failing),
         records: &trunk.records,
         checkpoints: &trunk.checkpoints,
         deadline,
@@ -159,7 +159,7 @@ pub fn blame(runner: &dyn Runner, plan: &Plan, options: &BlameOptions) -> Result
     let at = usize::try_from(step).unwrap_or(usize::MAX).min(trunk.records.len());
     let around = at.saturating_sub(AROUND_RECORDS + 1)..(at + AROUND_RECORDS).min(trunk.records.len());
     Ok(Blame {
-        failing,
+        failing: Failing::of(violation),
         violation: violation.clone(),
         step,
         certainty,

@@ -4,12 +4,7 @@
 //! The process has one panic hook. This one records the panics of threads that run simulations, and passes those of
 //! other threads to the previous hook.
 
-use std::{
-    backtrace::{Backtrace, BacktraceStatus},
-    cell::RefCell,
-    panic,
-    sync::Once,
-};
+use std::{cell::RefCell, panic, sync::Once};
 
 thread_local! {
     static NOTED: RefCell<Option<Vec<String>>> = const { RefCell::new(None) };
@@ -29,8 +24,9 @@ impl Watch {
         INSTALLED.call_once(|| {
             let previous = panic::take_hook();
             panic::set_hook(Box::new(move |info| {
+                crate::logs::panicked();
                 let noted = NOTED.with(|noted| match noted.try_borrow_mut() {
-                    Ok(mut noted) => noted.as_mut().map(|noted| noted.push(told(info))).is_some(),
+                    Ok(mut noted) => noted.as_mut().map(|noted| noted.push(info.to_string())).is_some(),
                     Err(_) => false,
                 });
                 if !noted {
@@ -45,15 +41,6 @@ impl Watch {
     /// The first panic so far. Only who watches may ask.
     pub fn first(&self) -> Option<String> {
         NOTED.with(|noted| noted.borrow().as_ref().and_then(|noted| noted.first().cloned()))
-    }
-}
-
-/// What a panic says, with its backtrace if `RUST_BACKTRACE` asks for one.
-fn told(info: &panic::PanicHookInfo<'_>) -> String {
-    let backtrace = Backtrace::capture();
-    match backtrace.status() {
-        BacktraceStatus::Captured => format!("{info}\n{backtrace}"),
-        _ => info.to_string(),
     }
 }
 

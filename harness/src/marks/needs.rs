@@ -114,11 +114,3 @@ pub(super) fn of(mark: &str) -> Needs {
         _ => Needs::Nothing,
     }
 }
-
-/// Of a rare mark: on average one in so many runs reaches it that have a fault which it needs.
-pub(super) fn one_in(mark: &str) -> u64 {
-    match mark {
-        "session_superseded" => 200,
-        _ => 100,
-    }
-}

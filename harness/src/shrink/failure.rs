@@ -5,10 +5,14 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_properties::Violation;
+use dacapo_properties::{PROMISES, Scenario, Violation};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-use crate::plan::Plan;
+use crate::{plan::Plan, tested::routes};
+
+/// Errors of scripts: each line of a script is one mistake, whatever values it fails with.
+const SCRIPT_ERRORS: &str = "handlers_do_not_fail";
 
 /// Panics and errors of scripts begin with their place; what comes after the second line are details.
 const LINES: usize = 2;
@@ -35,67 +39,76 @@ impl Failing {
     }
 }
 
-/// Tells failures of one plan, and of those that were made of it, apart.
+/// Tells the failures of some plans, and of those that were made of them, apart.
 #[derive(Debug, Clone, Default)]
 pub struct Kinds {
     /// What customers brought: names of theirs say nothing about the kind of a failure.
     names: BTreeSet<String>,
+    services: BTreeSet<String>,
 }
 
 impl Kinds {
-    /// For the failures of this plan.
-    pub fn in_plan(plan: &Plan) -> Self {
-        let mut names = BTreeSet::new();
-        for operation in &plan.operations {
-            let texts = [operation.service.as_str(), &operation.path, &operation.body];
-            let words = texts.into_iter().flat_map(|text| text.split(|c: char| !c.is_alphanumeric()));
-            names.extend(words.filter(|word| word.len() > 1).map(str::to_owned));
+    /// For the failures of these plans.
+    pub fn in_plans(scenario: &dyn Scenario, plans: &[&Plan]) -> Self {
+        let routes = routes(scenario);
+        let fixed = routes.values().flatten().flat_map(|route| words(route.path)).collect();
+        let mut kinds = Self { services: routes.keys().map(ToString::to_string).collect(), ..Self::default() };
+        for operation in plans.iter().flat_map(|plan| &plan.operations) {
+            kinds.note(&operation.path, &operation.body, &fixed);
         }
-        Self { names }
+        kinds
+    }
+
+    /// Notes the names in a request. Words of routes and the names of fields are the code's, not the customer's.
+    fn note(&mut self, path: &str, body: &str, fixed: &BTreeSet<&str>) {
+        self.names.extend(words(path).filter(|word| !fixed.contains(word)).map(str::to_owned));
+        let mut values = vec![serde_json::from_str(body).unwrap_or_else(|_| Value::from(body))];
+        while let Some(value) = values.pop() {
+            match value {
+                Value::String(text) => self.names.extend(words(&text).map(str::to_owned)),
+                Value::Array(items) => values.extend(items),
+                Value::Object(fields) => values.extend(fields.into_values()),
+                _ => {}
+            }
+        }
     }
 
     /// The kind of a failure.
     pub fn of(&self, property: &str, message: &str) -> Failing {
-        Failing { property: property.to_owned(), class: Some(self.shape(message)) }
+        Failing { property: property.to_owned(), class: Some(self.shape(property, message)) }
     }
 
     /// Whether a violation is of this kind.
     pub fn is(&self, failing: &Failing, violation: &Violation) -> bool {
         failing.property == violation.property
-            && failing.class.as_ref().is_none_or(|class| *class == self.shape(&violation.message))
+            && failing.class.as_ref().is_none_or(|class| *class == self.shape(violation.property, &violation.message))
     }
 
-    /// The message with a `#` for each name, number and value. A list of them is as good as one.
-    fn shape(&self, message: &str) -> String {
+    /// The places and words of a message, each once, so that a list is as good as one of its items.
+    fn shape(&self, property: &str, message: &str) -> String {
         let lines: Vec<&str> = message.lines().take(LINES).collect();
-        let mut shape: Vec<String> = Vec::new();
-        for word in without_values(&lines.join(" ")).split_whitespace() {
-            let word = word.trim_matches(|c: char| !c.is_alphanumeric() && c != '#');
-            let is_name = !is_place(word) && self.is_name(word);
-            if is_name {
-                let after_a_name = |last: &String| last == "#";
-                if shape.last().is_some_and(|last| last == "and") && shape.iter().rev().nth(1).is_some_and(after_a_name)
-                {
-                    shape.pop();
-                }
-                if shape.last().is_some_and(after_a_name) {
-                    continue;
-                }
-            }
-            if !word.is_empty() {
-                shape.push(if is_name { "#".to_owned() } else { word.to_owned() });
-            }
+        let text = lines.join(" ");
+        let tokens = |text| str::split_whitespace(text).map(|token| token.trim_matches(|c: char| !c.is_alphanumeric()));
+        let mut shape: BTreeSet<&str> = tokens(&text).filter(|token| is_place(token)).collect();
+        let plain = without_values(&text);
+        if property != SCRIPT_ERRORS || shape.is_empty() {
+            // The bus treats all types of events and all services alike.
+            let of_bus = PROMISES.iter().any(|promise| promise.name == property);
+            let is_cast = |token: &str| token.contains(char::is_uppercase) || self.services.contains(token);
+            let counts =
+                |token: &&str| !(["", "and"].contains(token) || self.is_name(token) || of_bus && is_cast(token));
+            shape.extend(tokens(&plain).filter(counts).map(|word| word.trim_end_matches('s')));
         }
-        shape.join(" ")
+        shape.into_iter().collect::<Vec<_>>().join(" ")
     }
 
-    fn is_name(&self, word: &str) -> bool {
-        let has_digit = word.bytes().any(|byte| byte.is_ascii_digit());
-        // `ConfirmedDebit` and other types of events.
-        let is_type = word.chars().filter(|c| c.is_uppercase()).count() > 1 && word.chars().any(char::is_lowercase);
-        let mut parts = word.split(|c: char| !c.is_alphanumeric());
-        has_digit || is_type || word.contains('#') || parts.any(|part| self.names.contains(part))
+    fn is_name(&self, token: &str) -> bool {
+        token.contains(char::is_numeric) || words(token).any(|word| self.names.contains(word))
     }
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty())
 }
 
 /// `shop.lua:17` or `src/main.rs:12:5`.
@@ -128,10 +141,7 @@ fn without_values(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use dacapo_properties::Operation;
-
     use super::*;
-    use crate::plan::Settings;
 
     fn violation(property: &'static str, message: &str) -> Violation {
         Violation { property, sentence: "it holds", step: 3, message: message.to_owned(), steps: vec![] }
@@ -144,7 +154,7 @@ mod tests {
     #[test]
     fn names_and_numbers_make_no_other_failure() {
         assert!(same("acc-3 holds -5, after 3 events", "acc-17 holds -120, after 12 events"));
-        assert!(same("TookOut on acc-1@3 {\"pence\":3} leaves -1", "PaidOut on acc-2@14 {\"pence\":[3]} leaves -9"));
+        assert!(same("TookOut on acc-1@3 {\"pence\":3} leaves -1", "TookOut on acc-2@14 {\"pence\":[3]} leaves -9"));
         assert!(same("lost: a-1, a-2 and a-3", "lost: a-7"));
         assert!(!same("acc-3 holds -5", "acc-3 was closed twice"));
         assert!(!Failing::of(&violation("one", "a")).is(&violation("other", "a")));
@@ -152,23 +162,27 @@ mod tests {
 
     #[test]
     fn what_customers_call_things_makes_no_other_failure() {
-        let operation = Operation::post("purses", "/purses/ann").body(&["lou gold"]);
-        let plan = Plan {
-            version: crate::plan::VERSION,
-            seed: 1,
-            scenario: "purses".to_owned(),
-            profile: "calm".to_owned(),
-            settings: Settings::plain(),
-            mask: [].into(),
-            operations: vec![operation],
-            faults: Vec::new(),
-            bug: None,
-        };
-        let kinds = Kinds::in_plan(&plan);
+        let mut kinds = Kinds::default();
+        kinds.note("/purses/ann/empty", r#"{"gone":["lou gold"]}"#, &["purses", "empty"].into());
         let ann = kinds.of("no_overdraft", "the purse of ann is empty");
         assert!(kinds.is(&ann, &violation("no_overdraft", "the purse of lou-gold is empty")));
         assert!(!kinds.is(&ann, &violation("no_overdraft", "the purse of eve is empty")), "nobody brought that name");
         assert!(!kinds.is(&ann, &violation("no_overdraft", "the purse of lou-gold is gone")));
+    }
+
+    #[test]
+    fn types_of_events_tell_failures_of_services_apart_but_not_those_of_the_bus() {
+        assert!(!same("TookOut leaves -1", "PaidOut leaves -1"));
+        assert!(
+            Failing::of(&violation("lane_order", "TookOut is early")).is(&violation("lane_order", "Paid is early"))
+        );
+    }
+
+    #[test]
+    fn a_line_of_a_script_is_one_mistake_whatever_it_fails_with() {
+        let failing = Failing::of(&violation(SCRIPT_ERRORS, "shop-0: shop.lua:4: attempt to add a nil value"));
+        assert!(failing.is(&violation(SCRIPT_ERRORS, "shop-1: shop.lua:4: attempt to add a table value")));
+        assert!(!failing.is(&violation(SCRIPT_ERRORS, "shop-0: shop.lua:9: attempt to add a nil value")));
     }
 
     #[test]

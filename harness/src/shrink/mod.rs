@@ -3,8 +3,8 @@
 //! First whole groups go (all faults, those of a family or a host, whatever comes after the failure), then items one by
 //! one (`ddmin`), then what is left is lowered: strengths, durations, times, settings. The seed stays as it is, and
 //! what is drawn during a run depends on it and on identities alone, so that taking one item out re-times no other.
-//! It never makes a plan larger. If it meets a smaller plan that breaks the same property in another way, it hands back
-//! both.
+//! It never makes a plan larger. If it meets a smaller plan that breaks the same property in another way,
+//! [`shrink_both`] hands back that one, too.
 //!
 //! | module | what lives there |
 //! |---|---|
@@ -42,7 +42,7 @@ use crate::{
 const LOWERED_ITEMS_MAX: usize = 40;
 
 /// Up to how many operations and faults one is tried to be left out while two operations meet.
-const MEETING_ITEMS_MAX: usize = 8;
+const MEETING_ITEMS_MAX: usize = 12;
 
 /// Up to how many operations one is tried to be traded for a smaller amount of another.
 const TRADED_ITEMS_MAX: usize = 16;
@@ -92,19 +92,6 @@ pub struct Shrunk {
     pub runs: u64,
     /// Runs that were saved, since their plan had been tried before.
     pub known: u64,
-    /// A still smaller plan that breaks the same property in another way: perhaps another mistake.
-    pub otherwise: Option<Box<Otherwise>>,
-}
-
-/// Another failure that was met on the way.
-#[derive(Debug, Clone)]
-pub struct Otherwise {
-    /// Its plan.
-    pub plan: Plan,
-    /// How it breaks the property.
-    pub violation: Violation,
-    /// Whether its plan could be smaller.
-    pub minimality: Minimality,
 }
 
 /// Why a plan cannot be shrunk.
@@ -120,27 +107,34 @@ pub enum ShrinkError {
 
 /// Shrinks a plan that fails.
 pub fn shrink(runner: &dyn Runner, plan: &Plan, options: &ShrinkOptions) -> Result<Shrunk, ShrinkError> {
-    let deadline = options.budget.as_ref().map(Deadline::within);
-    let mut shrunk = shrink_until(runner, plan, options, deadline.clone())?;
-    if let Some(otherwise) = shrunk.otherwise.take().filter(|other| size(&other.plan) < size(&shrunk.plan)) {
-        let other = shrink_until(runner, &otherwise.plan, options, deadline)?;
-        shrunk.runs += other.runs;
-        let Shrunk { plan, violation, minimality, .. } = other;
-        shrunk.otherwise = Some(Box::new(Otherwise { plan, violation, minimality }));
-    }
-    Ok(shrunk)
+    Ok(shrink_until(runner, plan, options, options.budget.as_ref().map(Deadline::within))?.0)
 }
 
+/// The same. If a still smaller plan was met that breaks the property in another way, that is shrunk as well, within the
+/// same budget: it may be another mistake.
+pub fn shrink_both(
+    runner: &dyn Runner,
+    plan: &Plan,
+    options: &ShrinkOptions,
+) -> Result<(Shrunk, Option<Shrunk>), ShrinkError> {
+    let deadline = options.budget.as_ref().map(Deadline::within);
+    let (shrunk, other) = shrink_until(runner, plan, options, deadline.clone())?;
+    let other = other.filter(|other| size(other) < size(&shrunk.plan));
+    let other = other.map(|other| shrink_until(runner, &other, options, deadline)).transpose()?;
+    Ok((shrunk, other.map(|(other, _)| other)))
+}
+
+/// The shrunk plan, and the smallest that was met which fails in another way.
 fn shrink_until(
     runner: &dyn Runner,
     plan: &Plan,
     options: &ShrinkOptions,
     deadline: Option<Deadline>,
-) -> Result<Shrunk, ShrinkError> {
+) -> Result<(Shrunk, Option<Plan>), ShrinkError> {
     let plain_run = RunOptions { keep: Keep::None, until: None, branch: None, ..options.run.clone() };
     let first = runner.run(plan, &plain_run)?;
     let Some(violation) = first.violation.as_deref() else { return Err(ShrinkError::Passes) };
-    let kinds = Kinds::in_plan(plan);
+    let kinds = Kinds::in_plans(runner.scenario(), &[plan]);
     let failing = kinds.of(violation.property, &violation.message);
     let trials = Trials::new(runner, &plain_run, (kinds.clone(), failing.clone()), options.jobs, deadline);
     let mut shrinking = Shrinking { plan: plan.clone(), trials };
@@ -154,14 +148,7 @@ fn shrink_until(
     let violation = outcome.violation.as_deref().filter(|violation| kinds.is(&failing, violation)).cloned();
     let violation = violation.unwrap_or_else(|| panic!("only plans that break {} were taken", failing.property));
     let Trials { runs, known, otherwise, .. } = trials;
-    let otherwise = match otherwise {
-        Some(plan) => {
-            let violation = runner.run(&plan, &plain_run)?.violation.map(|violation| *violation);
-            violation.map(|violation| Box::new(Otherwise { plan, violation, minimality: Minimality::TimeRanOut }))
-        }
-        None => None,
-    };
-    Ok(Shrunk { plan, failing, violation, outcome, minimality, runs, known, otherwise })
+    Ok((Shrunk { plan, failing: Failing::of(&violation), violation, outcome, minimality, runs, known }, otherwise))
 }
 
 /// The smallest plan so far.

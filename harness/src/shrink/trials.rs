@@ -72,6 +72,12 @@ impl<'a> Trials<'a> {
                 return Ok(None);
             }
             let fates = self.fates(&batch)?;
+            // What stands behind the first that fails is tried only with several jobs, and must change nothing.
+            for (plan, fate) in batch.iter().zip(&fates).take_while(|(_, fate)| !matches!(fate, Fate::Fails(_))) {
+                if *fate == Fate::FailsOtherwise && self.otherwise.as_ref().is_none_or(|than| size(plan) < size(than)) {
+                    self.otherwise = Some(plan.clone());
+                }
+            }
             let found = batch.into_iter().zip(fates).enumerate().find_map(|(index, (plan, fate))| {
                 // Fates of later ones may be known too, but the first counts.
                 let Fate::Fails(step) = fate else { return None };
@@ -109,10 +115,6 @@ impl<'a> Trials<'a> {
         self.runs += new.len() as u64;
         for (index, fate) in new.into_iter().zip(tried) {
             self.seen.insert(digests[index], (fate, bound));
-            let is_smaller = |than: &Plan| size(&batch[index]) < size(than);
-            if fate == Fate::FailsOtherwise && self.otherwise.as_ref().is_none_or(is_smaller) {
-                self.otherwise = Some(batch[index].clone());
-            }
             fates[index] = Some(fate);
         }
         Ok(fates.into_iter().flatten().collect())

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::{Timestamp, system::SystemClock, text_file, trace::Fingerprint};
+use dacapo_core::{Timestamp, system::SystemClock, text_file};
 
 use super::{
     checked::Checked,
@@ -16,22 +16,28 @@ use super::{
     failure::Failure,
     picture, save,
     seen::INSPECTIONS_FROM,
-    story,
     which::{Environment, Which},
 };
 use crate::{
     cast::Cast,
     engine::Engine,
     logs::logged,
+    neighbours::neighbours,
     plan::{Plan, PlanError},
     profile::Profile,
     recorder::Keep,
-    run::{RunOptions, Runner},
-    shrink::{Minimality, Otherwise, ShrinkError, ShrinkOptions, Shrunk, shrink},
-    tested::{Routes, Tested},
-    told::told,
-    verify::{Difference, verify, verify_apart},
+    run::{Outcome, RunOptions, Runner},
+    shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, shrink_both},
+    tested::Tester,
+    told::{self, told},
+    verify::{Difference, verify},
 };
+
+/// From so many seeds on, each handler has to be called.
+const SEEDS_FOR_HANDLERS: usize = 10;
+
+/// Regressions of up to so many operations and faults are run with other timings, too.
+const RETIMED_ITEMS_MAX: usize = 16;
 
 /// What is run, and what must come of it.
 pub struct Check<'a> {
@@ -61,24 +67,10 @@ impl Check<'_> {
     /// Runs the saved plans, then what is asked for, or what the environment wants instead. Of a single seed that the
     /// environment names, it shows what handlers log.
     pub fn run(&self, which: Which, environment: Environment) -> Result<Checked, CheckError> {
-        if !environment.names_one() {
-            return self.run_all(which, environment);
-        }
-        let (checked, lines) = logged(|| self.run_all(which, environment));
-        #[expect(clippy::print_stderr, reason = "whoever asks for one seed wants to see it")]
-        {
-            for line in &lines {
-                eprintln!("{line}");
-            }
-        }
-        checked
-    }
-
-    fn run_all(&self, which: Which, environment: Environment) -> Result<Checked, CheckError> {
         let asked_for = which.clone();
         let (which, demands_situations) = environment.choose(which);
-        let routes = Routes::of(self.runner.scenario());
-        let mut campaign = Campaign { check: self, checked: Checked::default(), routes, verified: false, first: None };
+        let tester = Tester::of(self.runner.scenario());
+        let mut campaign = Campaign { check: self, checked: Checked::default(), tester, first: None };
         if which == asked_for
             && let Some(folder) = self.regressions
         {
@@ -89,14 +81,24 @@ impl Check<'_> {
             Which::Seeds(seeds) if seeds.is_empty() => return Err(SetupError::NoSeeds.into()),
             Which::Seeds(seeds) => {
                 for seed in seeds {
-                    campaign.one(&self.draw(seed)?, Origin::Seed)?;
+                    let plan = self.draw(seed)?;
+                    if environment.names_one() {
+                        campaign.show(&plan, environment.wants_trace());
+                    }
+                    campaign.one(&plan, Origin::Seed)?;
                     campaign.checked.seeds.push(seed);
                 }
                 campaign.first_again()?;
             }
         }
-        let Campaign { checked, .. } = campaign;
-        let missed = if demands_situations { self.demands.missed(&checked) } else { Vec::new() };
+        let Campaign { checked, tester, .. } = campaign;
+        let mut missed = Vec::new();
+        if demands_situations {
+            let tested = tester.take();
+            missed.extend(tested.in_vain());
+            missed.extend(self.demands.missed(&checked));
+            missed.extend(tested.never_called().into_iter().filter(|_| checked.seeds.len() >= SEEDS_FOR_HANDLERS));
+        }
         if missed.is_empty() {
             return Ok(checked);
         }
@@ -150,13 +152,15 @@ enum Origin<'a> {
     File(&'a Path),
     /// It lies in the folder of the regressions.
     Regression(&'a Path),
+    /// It is such a regression with another timing.
+    Retimed(&'a Path),
 }
 
 impl Origin<'_> {
     fn whose(self, plan: &Plan) -> String {
         match self {
             Self::Seed => format!("the plan of seed {}", plan.seed),
-            Self::File(file) | Self::Regression(file) => file.display().to_string(),
+            Self::File(file) | Self::Regression(file) | Self::Retimed(file) => file.display().to_string(),
         }
     }
 }
@@ -166,7 +170,7 @@ struct Smaller {
     plan: Plan,
     /// None if it was not tried.
     minimality: Option<Minimality>,
-    otherwise: Option<Box<Otherwise>>,
+    otherwise: Option<Shrunk>,
 }
 
 impl Smaller {
@@ -178,37 +182,33 @@ impl Smaller {
 struct Campaign<'a> {
     check: &'a Check<'a>,
     checked: Checked,
-    routes: Routes,
-    /// A plan was run twice already.
-    verified: bool,
-    /// The plan of the first seed, and the fingerprint of its run.
-    first: Option<(Plan, Fingerprint)>,
+    tester: Tester,
+    /// The first plan, and its run with all records.
+    first: Option<(Plan, Outcome)>,
 }
 
 impl Campaign<'_> {
-    /// Runs the first seed once more when all are done: a clock in whole seconds, a file that was written or a variable
-    /// of the process shows only later.
+    /// Runs the first plan once more when all are done: a clock in whole seconds, a file that was written or a variable
+    /// of the process may show only later.
     fn first_again(&self) -> Result<(), CheckError> {
-        let Some((plan, fingerprint)) = self.first.as_ref().filter(|_| self.checked.seeds.len() > 1) else {
-            return Ok(());
-        };
+        let Some((plan, first)) = self.first.as_ref().filter(|_| self.checked.seeds.len() > 1) else { return Ok(()) };
         let wrong = |error| SetupError::Plan { whose: Origin::Seed.whose(plan), error };
-        let again = self.check.runner.run(plan, &self.options(plan)).map_err(wrong)?;
-        if again.fingerprint == *fingerprint {
-            return Ok(());
+        let again = self.check.runner.run(plan, &self.keeping(plan)).map_err(wrong)?;
+        Difference::between(first, &again).map_or(Ok(()), |difference| Err(CheckError::NotDeterministic(difference)))
+    }
+
+    /// Prints what is logged in a run of a plan. What is wrong with the plan is told when it is judged.
+    #[expect(clippy::print_stderr, reason = "whoever asks for one seed wants to see it")]
+    fn show(&self, plan: &Plan, with_trace: bool) {
+        if let (Ok(outcome), logged) = logged(|| self.check.runner.run(plan, &self.keeping(plan))) {
+            for (line, _) in logged.among(&outcome.records, with_trace) {
+                eprintln!("{line}");
+            }
         }
-        let found = verify_apart(self.check.runner, plan, &self.options(plan)).map_err(wrong)?.difference;
-        Err(CheckError::NotDeterministic(found.unwrap_or_else(|| {
-            Box::new(Difference {
-                seed: plan.seed,
-                fingerprints: (*fingerprint, again.fingerprint),
-                equal_until: 0,
-                before: Vec::new(),
-                one: None,
-                other: None,
-                led: Vec::new(),
-            })
-        })))
+    }
+
+    fn keeping(&self, plan: &Plan) -> RunOptions {
+        RunOptions { keep: Keep::All, ..self.options(plan) }
     }
 
     fn options(&self, plan: &Plan) -> RunOptions {
@@ -224,8 +224,24 @@ impl Campaign<'_> {
         files.retain(|file| file.extension().is_some_and(|extension| extension == "json"));
         files.sort();
         for file in files {
-            self.one(&read(&file)?, Origin::Regression(&file))?;
+            let plan = read(&file)?;
+            self.one(&plan, Origin::Regression(&file))?;
+            if plan.operations.len() + plan.faults.len() <= RETIMED_ITEMS_MAX {
+                self.retimed(&plan, Origin::Retimed(&file))?;
+            }
             self.checked.regressions += 1;
+        }
+        Ok(())
+    }
+
+    /// A plan may pass only because a change of the code has moved its timing.
+    fn retimed(&self, plan: &Plan, origin: Origin<'_>) -> Result<(), CheckError> {
+        let wrong = |error| SetupError::Plan { whose: origin.whose(plan), error };
+        for other in neighbours(plan) {
+            let outcome = self.check.runner.run(&other, &self.options(&other)).map_err(wrong)?;
+            if outcome.violation.is_some() {
+                return Err(self.broken(&other, &outcome, origin).map_err(wrong)?);
+            }
         }
         Ok(())
     }
@@ -233,48 +249,47 @@ impl Campaign<'_> {
     /// Runs one plan and adds it up.
     fn one(&mut self, plan: &Plan, origin: Origin<'_>) -> Result<(), CheckError> {
         let wrong = |error| SetupError::Plan { whose: origin.whose(plan), error };
-        let outcome = if self.check.twice || !self.verified {
-            self.verified = true;
-            let verified = verify(self.check.runner, plan, &self.options(plan)).map_err(wrong)?;
+        let is_first = self.first.is_none();
+        let options = self.tester.watching(if is_first { self.keeping(plan) } else { self.options(plan) });
+        let outcome = if self.check.twice || is_first {
+            let verified = verify(self.check.runner, plan, &options).map_err(wrong)?;
             if let Some(difference) = verified.difference {
                 return Err(CheckError::NotDeterministic(difference));
             }
             verified.outcome
         } else {
-            self.check.runner.run(plan, &self.options(plan)).map_err(wrong)?
+            self.check.runner.run(plan, &options).map_err(wrong)?
         };
         if outcome.violation.is_some() {
-            return Err(self.broken(plan, outcome.fingerprint, origin).map_err(wrong)?);
+            return Err(self.broken(plan, &outcome, origin).map_err(wrong)?);
         }
-        if matches!(origin, Origin::Seed) && self.first.is_none() {
-            self.first = Some((plan.clone(), outcome.fingerprint));
-        }
-        self.checked.add(&outcome, &Tested::of(&self.routes, &plan.operations, &outcome));
+        self.checked.add(&outcome);
+        self.first.get_or_insert_with(|| (plan.clone(), outcome));
         Ok(())
     }
 
     /// What there is to tell of a plan that breaks a promise.
-    fn broken(&self, drawn: &Plan, fingerprint: Fingerprint, origin: Origin<'_>) -> Result<CheckError, PlanError> {
+    fn broken(&self, drawn: &Plan, failed: &Outcome, origin: Origin<'_>) -> Result<CheckError, PlanError> {
         let again = verify(self.check.runner, drawn, &self.options(drawn))?;
-        if let Some(difference) = again.difference {
+        if let Some(difference) = again.difference.or_else(|| Difference::between(failed, &again.outcome)) {
             return Ok(CheckError::NotDeterministic(difference));
         }
-        assert_eq!(again.outcome.fingerprint, fingerprint, "two more runs were equal, and the first one was not");
         let Smaller { plan, minimality, otherwise } = match origin {
             Origin::Seed => self.smaller(drawn)?,
-            Origin::File(_) | Origin::Regression(_) => Smaller::of(drawn),
+            Origin::File(_) | Origin::Regression(_) | Origin::Retimed(_) => Smaller::of(drawn),
         };
         // Once more, with its records kept, to tell what led to the violation.
-        let keeping = RunOptions { keep: Keep::All, ..self.options(&plan) };
-        let outcome = self.check.runner.run(&plan, &keeping)?;
+        let keeping = self.keeping(&plan);
+        let (outcome, logged) = logged(|| self.check.runner.run(&plan, &keeping));
+        let outcome = outcome?;
         let violation = outcome.violation.as_deref().expect("this very plan was seen to break a promise");
         let at_step = outcome.records.iter().find(|record| record.step == violation.step).map(|record| record.at);
-        let steps = story::steps(violation, &outcome.records);
+        let steps = told::steps(violation, &outcome.records);
         let test = std::thread::current().name().filter(|name| *name != "main").map(str::to_owned);
-        let save = |plan: &Plan, what: &str| save::plan(self.check.plans, plan, what, test.as_deref());
+        let save = |plan: &Plan, what: &str| save::plan(self.check.plans, plan, what);
         let otherwise = otherwise.map(|other| {
             let saved = save(&other.plan, &format!("{}-otherwise", violation.property));
-            (other, saved)
+            (other.violation.message, saved)
         });
         let mut failure = Failure {
             property: violation.property.to_owned(),
@@ -286,12 +301,12 @@ impl Campaign<'_> {
             told: told(self.check.runner.scenario(), &plan, &outcome.records, violation),
             story: Failure::story(&steps, &outcome.records),
             saved: match origin {
-                Origin::Seed => save(&plan, violation.property),
+                Origin::Seed | Origin::Retimed(_) => save(&plan, violation.property),
                 Origin::File(file) | Origin::Regression(file) => Ok(file.to_owned()),
             },
             picture: Err(String::new()),
             regression: match origin {
-                Origin::Regression(file) => Some(file.to_owned()),
+                Origin::Regression(file) | Origin::Retimed(file) => Some(file.to_owned()),
                 Origin::Seed | Origin::File(_) => None,
             },
             engine: keeping.engine,
@@ -299,6 +314,7 @@ impl Campaign<'_> {
             plan,
             minimality,
             otherwise,
+            backtrace: logged.backtrace,
             fingerprint: outcome.fingerprint,
             test,
         };
@@ -314,8 +330,8 @@ impl Campaign<'_> {
         }
         let clock = Arc::new(SystemClock::new());
         let options = ShrinkOptions { run: self.options(plan), budget: Some((clock, budget)), jobs: self.check.jobs };
-        match shrink(self.check.runner, plan, &options) {
-            Ok(Shrunk { plan, minimality, otherwise, .. }) => {
+        match shrink_both(self.check.runner, plan, &options) {
+            Ok((Shrunk { plan, minimality, .. }, otherwise)) => {
                 Ok(Smaller { plan, minimality: Some(minimality), otherwise })
             }
             Err(ShrinkError::Plan(error)) => Err(error),

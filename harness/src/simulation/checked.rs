@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 
 use dacapo_core::trace::Fingerprint;
 
-use crate::{fault::Family, marks::Reached, run::Outcome, tested::Tested};
+use crate::{fault::Family, marks::Reached, run::Outcome};
 
 /// What a check that passed has seen.
 #[derive(Debug, Clone, Default)]
@@ -31,15 +31,12 @@ pub struct Checked {
     pub faults: BTreeMap<Family, u64>,
     /// How often each property was checked, those of the bus included.
     pub checks: BTreeMap<&'static str, u64>,
-    /// Whether anything was tested at all.
-    pub tested: Tested,
     /// How often each situation and each mark of the simulator was met.
     pub met: Reached,
 }
 
 impl Checked {
-    pub(super) fn add(&mut self, outcome: &Outcome, tested: &Tested) {
-        self.tested.add(tested);
+    pub(super) fn add(&mut self, outcome: &Outcome) {
         self.fingerprint = self.fingerprint.then(&outcome.fingerprint);
         self.events += outcome.events;
         self.steps += outcome.steps;

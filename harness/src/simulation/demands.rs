@@ -63,7 +63,6 @@ impl Demands {
         let promises = self.promises.iter().map(|make| make().name());
         let idle = promises.filter(|name| checked.checks.get(name).is_none_or(|checks| *checks == 0));
         missed.extend(idle.map(|name| format!("`{name}` was never checked")));
-        missed.extend(checked.tested.missed(checked.seeds.len() as u64));
         missed
     }
 }

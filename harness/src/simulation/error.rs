@@ -112,7 +112,7 @@ pub enum CheckError {
     #[error("{}", differs(.0))]
     NotDeterministic(Box<Difference>),
     /// No property was violated, but a situation that should have been tested never occurred.
-    #[error("inconclusive after {seeds} seeds: {}; run more seeds, or change the workload so that it happens more often", .missed.join(", "))]
+    #[error("inconclusive after {seeds} seeds: {}; run more seeds, or change the workload so that it happens more often; name handlers and paths that are left out on purpose in `.untested([…])`", .missed.join(", "))]
     Inconclusive {
         /// What did not happen, in sentences.
         missed: Vec<String>,
@@ -154,7 +154,7 @@ fn differs(difference: &Difference) -> String {
         let _ = write!(text, "\n{which}\n{goes_on}");
     }
     if let Some(field) = difference.field() {
-        let _ = write!(text, "\nthey differ in {}: {} in one, {} in the other", field.name, field.one, field.other);
+        let _ = write!(text, "\n{field}");
     }
     text
 }

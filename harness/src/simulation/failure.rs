@@ -17,13 +17,17 @@ use crate::{
     fault::Fault,
     narrate::{StoryLine, line},
     plan::Plan,
-    shrink::{Minimality, Otherwise},
+    shrink::Minimality,
 };
 
 /// Records that are told.
 const STORY_LINES_MAX: usize = 16;
 /// Operations and faults of a plan that are told one by one.
 const ITEMS_SHOWN_MAX: usize = 12;
+
+/// A crate does not inherit the optimization that its dependencies choose for themselves.
+const DEBUG_BUILD: &str = "           this is a debug build; shrinking gets further with --release, or
+           with opt-level = 2 under [profile.dev.package.\"*\"] in Cargo.toml";
 
 /// A violated property.
 #[derive(Debug, Clone)]
@@ -50,8 +54,10 @@ pub struct Failure {
     pub drawn: Plan,
     /// Whether it could be smaller; none if that was not tried.
     pub minimality: Option<Minimality>,
-    /// A still smaller plan that violates the same property in another way, and its file.
-    pub otherwise: Option<(Box<Otherwise>, Result<PathBuf, String>)>,
+    /// How a still smaller plan violates the same property in another way, and its file.
+    pub otherwise: Option<(String, Result<PathBuf, String>)>,
+    /// Of a panic, if `RUST_BACKTRACE` asks for it.
+    pub backtrace: Option<String>,
     /// The engine that ran it.
     pub engine: Engine,
     /// The file that the smallest plan is in, or why it could not be written.
@@ -82,13 +88,13 @@ impl fmt::Display for Failure {
             writeln!(f, "this bug was fixed before: the regression {} fails again", file.display())?;
         }
         writeln!(f)?;
-        let place = if self.step == 0 { "at the end of the run".to_owned() } else { format!("at step {}", self.step) };
-        writeln!(f, "{} ({place}, {}, of seed {})", self.message, self.at, self.seed)?;
+        self.told.iter().try_for_each(|sentence| writeln!(f, "  {sentence}"))?;
         if !self.told.is_empty() {
             writeln!(f)?;
-            self.told.iter().try_for_each(|sentence| writeln!(f, "  {sentence}"))?;
-            writeln!(f)?;
         }
+        let place = if self.step == 0 { "at the end of the run".to_owned() } else { format!("at step {}", self.step) };
+        writeln!(f, "{} ({place}, {}, of seed {})", self.message, self.at, self.seed)?;
+        self.backtrace.iter().try_for_each(|backtrace| writeln!(f, "stack backtrace:\n{backtrace}"))?;
         for line in &self.story {
             writeln!(f, "{line}")?;
         }
@@ -106,11 +112,7 @@ impl fmt::Display for Failure {
             Some(Minimality::TimeRanOut) => {
                 writeln!(f, "; shrunk from {}, and the time ran out, so it may not be minimal", counts(&self.drawn))?;
                 if cfg!(debug_assertions) {
-                    writeln!(
-                        f,
-                        "           an optimized build gets further; in Cargo.toml: [profile.dev.package.\"*\"]"
-                    )?;
-                    writeln!(f, "           opt-level = 2")?;
+                    writeln!(f, "{DEBUG_BUILD}")?;
                 }
             }
         }
@@ -144,11 +146,10 @@ impl Failure {
             }
             Err(error) => writeln!(f, "           cannot save the plan: {error}")?,
         }
-        if let Some((other, file)) = &self.otherwise {
+        if let Some((message, file)) = &self.otherwise {
             let place = file.as_ref().map_or_else(Clone::clone, |file| shown(file).display().to_string());
-            let size = other.plan.operations.len() + other.plan.faults.len();
-            writeln!(f, "also       the same property is violated in another way, by {size} of these items:")?;
-            writeln!(f, "           {} ({place})", other.violation.message)?;
+            writeln!(f, "also       a smaller plan violates the same property in another way:")?;
+            writeln!(f, "           {message} ({place})")?;
         }
         match &self.picture {
             Ok(file) => write!(f, "picture    {}", file.display()),

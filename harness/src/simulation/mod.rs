@@ -13,7 +13,6 @@
 //! | [`planned`] | faults at a time that the test chooses |
 //! | `which` | seeds or a plan, and what the environment says instead |
 //! | `checked`, `error`, `failure` | what comes of a check |
-//! | `story` | the steps that lead to a violation |
 //! | `picture` | the run of a failure as a page |
 //! | `save` | where the plans and pictures of failures are saved |
 
@@ -30,7 +29,6 @@ mod save;
 mod seen;
 mod shape;
 mod situation;
-mod story;
 mod which;
 
 pub use self::{

@@ -15,9 +15,9 @@ pub(super) fn draw(failure: &Failure, steps: Vec<u64>, mut outcome: Outcome) -> 
     if failure.minimality == Some(Minimality::Minimal) {
         manifest.faults.iter_mut().for_each(|fault| fault.needed = Some(true));
     }
-    manifest.story.clone_from(&failure.told);
     if let Some(violation) = &mut manifest.violation {
         violation.steps = steps;
+        violation.tell(&failure.told);
     }
     manifest.commands = failure.repeat().into_iter().map(|command| ("find it again".to_owned(), command)).collect();
     let run = Run { id: String::new(), path: PathBuf::new(), manifest, records: records.into() };

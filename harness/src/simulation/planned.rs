@@ -14,12 +14,13 @@
 use std::{fmt, time::Duration};
 
 use dacapo_core::NodeName;
+use serde::Deserialize;
 use serde_json::Value;
 
 use crate::{
     cast,
     fault::{Family, Fault, Harm, Trigger},
-    plan::Plan,
+    plan::{Plan, StoreKind},
 };
 
 /// Planned faults are numbered from here on. Those that are drawn have smaller ids.
@@ -27,6 +28,9 @@ const PLANNED_FROM: u32 = 900_000;
 
 /// How long a fault lasts if nobody says so.
 const LASTING_US: u64 = 1_000_000;
+
+/// The latest time, and the longest, that a script may name: a day.
+const SECONDS_MAX: f64 = 86_400.0;
 
 /// A fault at this time of the run; what it is, one of the methods says.
 pub fn at(time: Duration) -> When {
@@ -66,15 +70,16 @@ impl When {
         self.harm(Harm::Crash { host: NodeName::of(host), silent: false })
     }
 
-    /// The host loses its power: nobody is told.
+    /// The host loses its power: nobody is told, and what its disk has not synced is written, torn or lost.
     #[track_caller]
     pub fn power_cut(self, host: &str) -> Planned {
-        self.harm(Harm::Crash { host: NodeName::of(host), silent: true })
+        let host = NodeName::of(host);
+        self.harm(Harm::PowerCut { host, written_permille: 375, torn_permille: 250, entries_lost_permille: 500 })
     }
 
-    /// The process of this host is asked to end.
+    /// The process of this host is asked to end, and started again.
     #[track_caller]
-    pub fn shut_down(self, host: &str) -> Planned {
+    pub fn restart(self, host: &str) -> Planned {
         self.harm(Harm::Leave { host: NodeName::of(host) })
     }
 
@@ -111,56 +116,73 @@ fn family_of(what: &Harm) -> Family {
     match what {
         Harm::Crash { host, .. } if *host == cast::bus() => Family::CrashBus,
         Harm::Leave { .. } => Family::GracefulRestart,
-        Harm::StateDestroyed { .. } | Harm::StatesDestroyed { .. } => Family::StateDestroyed,
-        _ => named.copied().unwrap_or(Family::CrashInstance),
+        Harm::Crash { .. } => Family::CrashInstance,
+        Harm::StatesDestroyed { .. } => Family::RebuildsTogether,
+        Harm::Hostile { .. } => Family::HostileClient,
+        _ => *named.expect("every other harm has a family of its name"),
     }
 }
 
-/// Reads planned faults of a workload in Lua: `{ at = 5, lasting = 1, crash = "shop-0" }`, with `power_cut`,
-/// `shut_down` or `pause` in place of `crash`; `cut = { "shop-0", "bus" }`; `slow = { "shop-0", "bus" }, by = 0.2`; or
-/// `harm = { kind = … }` as plans have it.
-pub fn read(value: &Value) -> Result<Planned, String> {
-    let seconds = |name: &str| match value.get(name) {
-        None => Ok(None),
-        Some(seconds) => match seconds.as_f64().filter(|seconds| (0.0..=1e6).contains(seconds)) {
-            Some(seconds) => Ok(Some(Duration::from_secs_f64(seconds))),
-            None => Err(format!("{name} = {seconds} is no number of seconds")),
-        },
-    };
-    let when = at(seconds("at")?.ok_or("it has no time; add at = SECONDS")?);
-    let when = seconds("lasting")?.map_or(when, |duration| when.lasting(duration));
-    let host = |value: Option<&Value>| {
-        value.and_then(Value::as_str).and_then(|name| NodeName::new(name.to_owned()).ok()).ok_or("it names no host")
-    };
-    let pair = |value: &Value| Ok::<_, String>((host(value.get(0))?, host(value.get(1))?));
-    let field = |name: &str| value.get(name);
-    let what = if let Some(crashed) = field("crash") {
-        Harm::Crash { host: host(Some(crashed))?, silent: false }
-    } else if let Some(dark) = field("power_cut") {
-        Harm::Crash { host: host(Some(dark))?, silent: true }
-    } else if let Some(ended) = field("shut_down") {
-        Harm::Leave { host: host(Some(ended))? }
-    } else if let Some(paused) = field("pause") {
-        Harm::Pause { host: host(Some(paused))? }
-    } else if let Some(hosts) = field("cut") {
-        let (a, b) = pair(hosts)?;
-        Harm::Partition { a: vec![a], b: vec![b] }
-    } else if let Some(hosts) = field("slow") {
-        let (a, b) = pair(hosts)?;
-        let by = seconds("by")?.ok_or("it does not say by how much; add by = SECONDS")?;
-        Harm::SlowPair { a, b, extra_us: by.as_micros() as u64 }
-    } else if let Some(harm) = field("harm") {
-        serde_json::from_value(harm.clone()).map_err(|error| format!("its harm is none: {error}"))?
-    } else {
-        return Err("it does nothing; add crash, power_cut, shut_down, pause, cut, slow or harm".to_owned());
-    };
-    Ok(when.harm(what))
+/// A fault as a workload in Lua writes it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Written {
+    at: f64,
+    lasting: Option<f64>,
+    crash: Option<NodeName>,
+    power_cut: Option<NodeName>,
+    restart: Option<NodeName>,
+    pause: Option<NodeName>,
+    cut: Option<[NodeName; 2]>,
+    slow: Option<[NodeName; 2]>,
+    by: Option<f64>,
+    harm: Option<Harm>,
 }
 
-/// Adds them to a plan, after those that were drawn.
+/// Reads a planned fault of a workload in Lua, such as `{ at = 5, lasting = 1, crash = "shop-0" }`.
+pub fn read(value: &Value) -> Result<Planned, String> {
+    let written = Written::deserialize(value).map_err(|error| error.to_string())?;
+    let seconds = |name: &str, seconds: f64| {
+        let duration = (0.0..=SECONDS_MAX).contains(&seconds).then(|| Duration::from_secs_f64(seconds));
+        duration.ok_or_else(|| format!("{name} = {seconds} is no number of seconds from 0 to {SECONDS_MAX}"))
+    };
+    let mut when = at(seconds("at", written.at)?);
+    if let Some(lasting) = written.lasting {
+        when = when.lasting(seconds("lasting", lasting)?);
+    }
+    let by = || seconds("by", written.by.ok_or("it does not say by how much; add by = SECONDS")?);
+    let faults = [
+        written.crash.map(|host| when.crash(host.as_str())),
+        written.power_cut.map(|host| when.power_cut(host.as_str())),
+        written.restart.map(|host| when.restart(host.as_str())),
+        written.pause.map(|host| when.pause(host.as_str())),
+        written.cut.map(|[a, b]| when.cut(a.as_str(), b.as_str())),
+        written.slow.map(|[a, b]| by().map(|by| when.slow(a.as_str(), b.as_str(), by))).transpose()?,
+        written.harm.map(|harm| when.harm(harm)),
+    ];
+    let mut faults = faults.into_iter().flatten();
+    match (faults.next(), faults.next()) {
+        (Some(fault), None) => Ok(fault),
+        _ => Err("it needs exactly one of crash, power_cut, restart, pause, cut, slow and harm".to_owned()),
+    }
+}
+
+/// Whether all of these can be read; if not, which one cannot, and why.
+pub fn check(written: &[Value]) -> Result<(), String> {
+    written.iter().try_for_each(|fault| read(fault).map(drop).map_err(|why| format!("the fault {fault}: {why}")))
+}
+
+/// Adds them to a plan, after those that were drawn. The run gets the time and the disk that they need.
 pub fn add<'a>(plan: &mut Plan, planned: impl IntoIterator<Item = &'a Planned>) {
-    let planned = (PLANNED_FROM..).zip(planned);
-    plan.faults.extend(planned.map(|(id, Planned(fault))| Fault { id, ..fault.clone() }));
+    for (id, Planned(fault)) in (PLANNED_FROM..).zip(planned) {
+        if let Trigger::At { us } = fault.trigger {
+            plan.settings.duration_us = plan.settings.duration_us.max(us.saturating_add(fault.duration_us));
+        }
+        if fault.family.is_of_disk() {
+            plan.settings.store = StoreKind::Disk;
+        }
+        plan.faults.push(Fault { id, ..fault.clone() });
+    }
 }
 
 /// Whether a fault of a plan was planned, and not drawn.
@@ -189,10 +211,12 @@ mod tests {
         let harm = json!({ "kind": "disk_full", "room_bytes": 0 });
         assert_eq!(read(json!({ "at": 1, "harm": harm })), told("disk full but for 0 bytes at 1.000s for 1.000s"));
         for (wrong, words) in [
-            (json!({ "crash": "shop-0" }), "add at = SECONDS"),
-            (json!({ "at": 1 }), "it does nothing"),
+            (json!({ "crash": "shop-0" }), "missing field `at`"),
+            (json!({ "at": 1 }), "exactly one of"),
+            (json!({ "at": 1, "crash": "a", "pause": "b" }), "exactly one of"),
+            (json!({ "at": 1, "crash": "a", "lastng": 2 }), "unknown field `lastng`"),
             (json!({ "at": -1, "crash": "shop-0" }), "at = -1 is no number of seconds"),
-            (json!({ "at": 1, "crash": 7 }), "it names no host"),
+            (json!({ "at": 1, "crash": 7 }), "invalid type"),
             (json!({ "at": 1, "slow": ["a", "b"] }), "add by = SECONDS"),
             (json!({ "at": 1, "harm": { "kind": "rain" } }), "unknown variant"),
         ] {
@@ -204,7 +228,7 @@ mod tests {
     fn each_belongs_to_a_family() {
         let family = |planned: Planned| planned.0.family;
         assert_eq!(family(at(Duration::ZERO).cut("a", "b")), Family::Partition);
-        assert_eq!(family(at(Duration::ZERO).shut_down("a")), Family::GracefulRestart);
+        assert_eq!(family(at(Duration::ZERO).restart("a")), Family::GracefulRestart);
         assert_eq!(family(at(Duration::ZERO).pause("a")), Family::Pause);
     }
 }

@@ -5,6 +5,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use dacapo_core::digest::digest_of;
+
 use super::failure::Failure;
 use crate::plan::Plan;
 
@@ -16,28 +18,34 @@ fn target() -> PathBuf {
     marked.map_or_else(|| PathBuf::from("target"), Path::to_owned)
 }
 
-/// Names that simulations have before the test gives them one.
-const UNNAMED: [&str; 2] = ["simulation", "programs"];
-
-/// The name of the file without its ending, from letters that every file system takes. Simulations without a name of
-/// their own are told apart by their test.
-fn file_name(scenario: &str, property: &str, seed: u64, test: Option<&str>) -> String {
-    let scenario = test.filter(|_| UNNAMED.contains(&scenario)).unwrap_or(scenario);
+/// The name of the file without its ending, from letters that every file system takes.
+fn file_name(scenario: &str, property: &str, seed: u64) -> String {
     let name = format!("{scenario}-{property}-seed-{seed}");
     let safe = |c: char| if c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.') { c } else { '-' };
     name.chars().map(safe).collect()
 }
 
+/// Names that simulations have if the test gives them none.
+const UNNAMED: [&str; 2] = ["simulation", "programs"];
+
+/// The same for a plan. Those of simulations without a name are told apart by their content.
+fn name_of(plan: &Plan, property: &str) -> String {
+    let name = file_name(&plan.scenario, property, plan.seed);
+    if UNNAMED.contains(&plan.scenario.as_str()) {
+        return format!("{name}-{:08x}", digest_of(0, &plan.to_json()) >> 32);
+    }
+    name
+}
+
 /// Saves a plan.
-pub(super) fn plan(folder: Option<&Path>, plan: &Plan, property: &str, test: Option<&str>) -> Result<PathBuf, String> {
-    save(folder, &format!("{}.json", file_name(&plan.scenario, property, plan.seed, test)), &plan.to_json())
+pub(super) fn plan(folder: Option<&Path>, plan: &Plan, property: &str) -> Result<PathBuf, String> {
+    save(folder, &format!("{}.json", name_of(plan, property)), &plan.to_json())
 }
 
 /// Saves the picture of a failure beside where its plan is, or would be.
 pub(super) fn picture(folder: Option<&Path>, failure: &Failure, page: &str) -> Result<PathBuf, String> {
-    let Failure { plan, property, test, .. } = failure;
-    let name = file_name(&plan.scenario, property, plan.seed, test.as_deref());
-    let file = save(folder, &format!("{name}.html"), page)?;
+    let Failure { plan, property, .. } = failure;
+    let file = save(folder, &format!("{}.html", name_of(plan, property)), page)?;
     // A browser is started somewhere else.
     Ok(std::path::absolute(&file).unwrap_or(file))
 }
@@ -59,10 +67,8 @@ mod tests {
 
     #[test]
     fn a_file_is_named_after_what_it_breaks() {
-        let test = Some("tests::seats");
-        assert_eq!(file_name("seats", "a_seat_is_sold_once", 7, test), "seats-a_seat_is_sold_once-seed-7");
-        assert_eq!(file_name("my seats", "no/where", 7, None), "my-seats-no-where-seed-7");
-        assert_eq!(file_name("simulation", "no_panic", 7, test), "tests--seats-no_panic-seed-7");
+        assert_eq!(file_name("seats", "a_seat_is_sold_once", 7), "seats-a_seat_is_sold_once-seed-7");
+        assert_eq!(file_name("my seats", "no/where", 7), "my-seats-no-where-seed-7");
     }
 
     #[test]

@@ -36,6 +36,8 @@ pub struct Environment {
     seed: Option<u64>,
     /// `DACAPO_SEEDS`: the first seed, and how many.
     seeds: Option<(u64, usize)>,
+    /// `DACAPO_TRACE`: show the records of that one seed.
+    trace: bool,
 }
 
 impl Environment {
@@ -54,7 +56,13 @@ impl Environment {
                 || format!("{value:?} is not a number of seeds; use a whole number from 1, or a range as 5000..6000");
             range(&value).ok_or_else(|| wrong(name, why()))
         });
-        Ok(Self { seed: seed.transpose()?, seeds: seeds.transpose()? })
+        let trace = given("DACAPO_TRACE").is_some_and(|(_, value)| value != "0");
+        Ok(Self { seed: seed.transpose()?, seeds: seeds.transpose()?, trace })
+    }
+
+    /// Whether it asks for the records of a run.
+    pub(super) fn wants_trace(self) -> bool {
+        self.trace
     }
 
     /// Whether it names a seed.
@@ -81,7 +89,8 @@ impl Environment {
 fn range(text: &str) -> Option<(u64, usize)> {
     let (first, count) = match text.split_once("..") {
         Some((first, end)) => {
-            let (first, end) = (first.trim().parse().ok()?, end.trim().parse::<u64>().ok()?);
+            let (end, included) = end.strip_prefix('=').map_or((end, 0), |last| (last, 1));
+            let (first, end) = (first.trim().parse().ok()?, end.trim().parse::<u64>().ok()?.checked_add(included)?);
             (first, usize::try_from(end.checked_sub(first)?).ok()?)
         }
         None => (1, text.trim().parse().ok()?),
@@ -105,6 +114,7 @@ mod tests {
         assert_eq!(choose("", "2", seeds(3)), (Which::Seeds(vec![1, 2]), false));
         assert_eq!(choose("", "4", seeds(3)), (Which::Seeds(vec![1, 2, 3, 4]), true));
         assert_eq!(choose("", "7..9", seeds(3)), (Which::Seeds(vec![7, 8]), false));
+        assert_eq!(choose("", "7..=9", seeds(3)), (Which::Seeds(vec![7, 8, 9]), true));
         assert_eq!(choose("9", "4", seeds(3)), (Which::Seeds(vec![9]), false), "the one seed wins");
         assert_eq!(choose("9", "4", plan("a.json")), (plan("a.json"), false), "a plan stays");
     }

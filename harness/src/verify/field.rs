@@ -1,5 +1,7 @@
 //! Where two records differ: two lines for people may read the same.
 
+use std::fmt;
+
 use dacapo_core::trace::Record;
 use serde_json::Value;
 
@@ -15,6 +17,12 @@ pub struct Field {
     pub one: String,
     /// In the other.
     pub other: String,
+}
+
+impl fmt::Display for Field {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "they differ in {}: {} in one, {} in the other", self.name, self.one, self.other)
+    }
 }
 
 impl Field {

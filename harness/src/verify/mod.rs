@@ -9,10 +9,7 @@
 mod context;
 mod field;
 
-use std::{sync::mpsc, time::Duration};
-
 use dacapo_core::trace::{Fingerprint, Record};
-use dacapo_properties::Scenario;
 
 pub use self::{
     context::{Context, Subject},
@@ -50,6 +47,25 @@ pub struct Difference {
 }
 
 impl Difference {
+    /// How two runs of a plan differ, if they do. The first record that differs is known if both kept all theirs.
+    pub fn between(one: &Outcome, other: &Outcome) -> Option<Box<Self>> {
+        if one.fingerprint == other.fingerprint {
+            return None;
+        }
+        let kept_all = [one, other].iter().all(|run| run.records.len() as u64 == run.steps);
+        let (ones, others) = if kept_all { (&one.records[..], &other.records[..]) } else { (&[][..], &[][..]) };
+        let at = ones.iter().zip(others).take_while(|(one, other)| one == other).count();
+        Some(Box::new(Self {
+            seed: one.seed,
+            fingerprints: (one.fingerprint, other.fingerprint),
+            equal_until: equal_until(one, other),
+            before: ones[at.saturating_sub(BEFORE_RECORDS as usize)..at].to_vec(),
+            one: ones.get(at).cloned(),
+            other: others.get(at).cloned(),
+            led: Vec::new(),
+        }))
+    }
+
     /// What differs in the two records.
     pub fn field(&self) -> Option<Field> {
         Field::of(self.one.as_ref()?, self.other.as_ref()?)
@@ -69,17 +85,8 @@ pub struct Verified {
 pub fn verify(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<Verified, PlanError> {
     let first = runner.run(plan, options)?;
     let second = runner.run(plan, options)?;
-    if first.fingerprint == second.fingerprint {
+    let Some(mut difference) = Difference::between(&first, &second) else {
         return Ok(Verified { outcome: first, difference: None });
-    }
-    let mut difference = Difference {
-        seed: plan.seed,
-        fingerprints: (first.fingerprint, second.fingerprint),
-        equal_until: equal_until(&first, &second),
-        before: Vec::new(),
-        one: None,
-        other: None,
-        led: Vec::new(),
     };
     let mut after = difference.equal_until;
     for _ in 0..TRIES_MAX {
@@ -102,32 +109,7 @@ pub fn verify(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<
             }
         }
     }
-    Ok(Verified { outcome: first, difference: Some(Box::new(difference)) })
-}
-
-/// Lets so much time pass before each run that a clock in whole seconds has moved on.
-struct Apart<'a>(&'a dyn Runner);
-
-/// A little more than a second.
-const APART: Duration = Duration::from_millis(1_100);
-
-impl Runner for Apart<'_> {
-    fn scenario(&self) -> &dyn Scenario {
-        self.0.scenario()
-    }
-
-    fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
-        let (_sender, never) = mpsc::channel::<()>();
-        // Nobody sends, so this ends with the time.
-        let _ = never.recv_timeout(APART);
-        self.0.run(plan, options)
-    }
-}
-
-/// Compares as [`verify`] does, but with more than a second between any two runs: for a plan that runs differently
-/// later, and in the same way at once.
-pub fn verify_apart(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<Verified, PlanError> {
-    verify(&Apart(runner), plan, options)
+    Ok(Verified { outcome: first, difference: Some(difference) })
 }
 
 /// Up to which step two runs are certainly equal: that of the last checkpoint that they share.

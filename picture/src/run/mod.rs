@@ -75,9 +75,6 @@ pub struct Manifest {
     /// The property that broke; none if all held.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub violation: Option<Violation>,
-    /// What led to it, in sentences.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub story: Vec<String>,
     /// Where it was lost; none if nobody asked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blamed: Option<Blamed>,
@@ -106,12 +103,34 @@ pub struct Violation {
     pub property: String,
     /// Its sentence.
     pub sentence: String,
-    /// Who did what.
+    /// Who did what: what was [seen](Self::seen), and below it the [story](Self::story), if there is one.
     pub message: String,
     /// Where it was seen; 0: at the end of the run.
     pub step: u64,
     /// The steps that belong to it.
     pub steps: Vec<u64>,
+}
+
+/// Stands between what was seen and the story.
+const STORY: &str = "\n\nWhat led to it:\n";
+
+impl Violation {
+    /// Adds what led to it, in sentences of one line each.
+    pub fn tell(&mut self, story: &[String]) {
+        if !story.is_empty() {
+            self.message = [self.seen(), STORY, &story.join("\n")].concat();
+        }
+    }
+
+    /// What the property saw.
+    pub fn seen(&self) -> &str {
+        self.message.rsplit_once(STORY).map_or(&self.message, |(seen, _)| seen)
+    }
+
+    /// What led to it, in sentences.
+    pub fn story(&self) -> Vec<&str> {
+        self.message.rsplit_once(STORY).map_or_else(Vec::new, |(_, story)| story.lines().collect())
+    }
 }
 
 /// A fault of the plan.

@@ -3,8 +3,8 @@
 use dacapo_core::{WallTime, trace::Record};
 use dacapo_harness::{
     engine::EPOCH_US,
-    lua::intern,
-    simulation::{Answer, Eye, Sight},
+    lua::{answer, intern},
+    simulation::{Eye, Sight},
 };
 use dacapo_properties::{Property, Verdict, Violation};
 use dacapo_service::lua::LuaWorkload;
@@ -63,26 +63,6 @@ impl Invariant {
     }
 }
 
-/// What is JSON as its value, and what is not as a text.
-pub(super) fn value_of(body: &str) -> Value {
-    if body.is_empty() { Value::Null } else { serde_json::from_str(body).unwrap_or_else(|_| body.into()) }
-}
-
-fn answer(answer: &Answer) -> Value {
-    json!({
-        "type": "answer",
-        "customer": answer.customer,
-        "service": answer.service,
-        "method": answer.method,
-        "path": answer.path,
-        "sent": value_of(&answer.sent),
-        "attempts": answer.attempts,
-        "status": answer.status,
-        "body": value_of(&answer.body),
-        "at_the_end": answer.at_the_end,
-    })
-}
-
 impl Property for Invariant {
     fn name(&self) -> &'static str {
         self.name
@@ -126,7 +106,7 @@ impl Property for Invariant {
         let time = WallTime(EPOCH_US + self.now_us);
         let judged = match &self.asked {
             Asked::OfEach => self.workload.judge(self.name, &json!({ "type": "end" }), time),
-            Asked::InTheEnd(all) => self.workload.judge_end(self.name, all, time),
+            Asked::InTheEnd(all) => self.workload.judge_end(self.name, &[all], time),
             Asked::Sometimes => return Ok(()),
         };
         self.checks += 1;

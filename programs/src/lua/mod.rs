@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use dacapo_core::ServiceName;
 use dacapo_harness::{
-    lua::{intern, operations},
+    lua::{intern, operations, value_of},
     simulation::{INSPECTIONS_FROM, planned},
 };
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
@@ -47,10 +47,7 @@ impl LuaScenario {
         let workload = LuaWorkload::for_programs(workload, &LuaSettings::default())?;
         let scenario = Self { name: intern(name), cast, workload };
         // What is wrong with the workload is told before a campaign begins.
-        let faults = scenario.workload.faults();
-        let wrong =
-            faults.iter().find_map(|fault| planned::read(fault).err().map(|why| format!("fault {fault}: {why}")));
-        wrong.map_or(Ok(()), |why| Err(LuaError::Workload(why)))?;
+        planned::check(&scenario.planned()).map_err(LuaError::Workload)?;
         let asked = scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaError::Workload)?;
         scenario.asked_at_the_end(&asked).map_err(LuaError::Workload)?;
         Ok(scenario)
@@ -73,7 +70,7 @@ impl LuaScenario {
                 "service": operation.service,
                 "method": operation.method,
                 "path": operation.path,
-                "body": invariant::value_of(&operation.body),
+                "body": value_of(&operation.body),
             })
         };
         let asked = self.workload.inspect(&operations.iter().map(request).collect())?;

@@ -31,19 +31,19 @@ pub(super) fn produced(service: &ServiceName, handled: &EventId, ordinal: usize)
 
 /// What makes two requests the same: the idempotency key within its scope (service, method and route, caller).
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) struct RequestIdentity {
+pub(crate) struct RequestIdentity {
     wide: Wide,
     /// The key on which the answer stands.
     pub(super) key: Key,
     /// Shared by all that comes of the request.
-    pub(super) correlation: CorrelationId,
+    pub(crate) correlation: CorrelationId,
     /// Of the request's content: the same idempotency key with another content is a mistake.
     pub(super) hash: String,
 }
 
 impl RequestIdentity {
     /// None if the request has no idempotency key.
-    pub(super) fn of(service: &ServiceName, request: &Request) -> Option<Self> {
+    pub(crate) fn of(service: &ServiceName, request: &Request) -> Option<Self> {
         let idempotency_key = request.idempotency_key.as_ref()?;
         let wide_scope = wide(&("request", service, request.method, request.route, &request.caller, idempotency_key));
         let digits = hex(wide_scope);

@@ -28,7 +28,7 @@ mod deliveries;
 mod fetches;
 mod handling;
 mod identity;
-mod ids;
+pub(crate) mod ids;
 mod io;
 mod queries;
 mod questions;

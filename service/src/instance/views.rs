@@ -12,6 +12,7 @@ use dacapo_core::{
     Event, Key, Position, Timestamp,
     digest::StableHasher,
     trace::What,
+    underway::{self, Doing},
     wire::{Credit, Events, Rebuild},
 };
 
@@ -132,7 +133,8 @@ impl<S: Service> Instance<S> {
         if let Some(digest) = self.service.follow(event) {
             self.record_viewed(event, digest);
         }
-        let Some(contribution) = self.service.contribute(event) else { return };
+        let doing = || Doing::of(&self.config.name, "views", event);
+        let Some(contribution) = underway::calling(doing, || self.service.contribute(event)) else { return };
         let gather = contribution.gather;
         self.view.place(&event.key, gather.clone(), contribution.value);
         if self.config.record {

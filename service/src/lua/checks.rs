@@ -79,11 +79,14 @@ pub(super) fn of_rebuild(service: &LuaService, event: &Event, ground: &Ground) -
 /// What the rebuild handler makes otherwise than the listener did; none if they agree.
 pub(super) fn against_rebuild(service: &LuaService, event: &Event, ground: &Ground, run: &Run) -> Option<String> {
     // Who writes in the rebuild handler alone has said it once.
-    let (first, Written { value, line }) = run.writes.first_key_value()?;
+    run.writes.first_key_value()?;
     let base = |key: &str| if key == ground.key { ground.own.clone() } else { service.gathered_value(ground, key) };
     let Some(called) = service.rebuild(event, &mut |asked| Ok(base(asked))) else {
+        let (first, Written { value, line }) =
+            run.writes.iter().find(|(key, _)| !service.is_sent_on(key, event, run))?;
         return Some(format!(
-            "{line}: the listener for {} writes {first} = {}, but no rebuild handler does, so it is lost in a rebuild; \
+            "{line}: the listener for {} writes {first} = {}, but no rebuild handler does for this event, so this write is \
+             lost in a rebuild; \
              add bus:add_rebuild_handler({:?}, …)",
             event.event_type,
             shown(value.as_ref()),

@@ -16,7 +16,8 @@ use super::{
     calls::{Left, told},
     gathered::Gathered,
     memo::After,
-    run::{Doing, Sent, Written},
+    run::{Doing, Run, Sent, Written},
+    sent_from,
     store::Change,
     vm::{CallError, Called, Look},
 };
@@ -47,6 +48,20 @@ impl LuaService {
             Ok(None)
         })?;
         Some((called, looked_elsewhere))
+    }
+
+    /// Whether the listener of an event has sent another on this key, whose rebuild handler writes it. Then that makes
+    /// the key's value, live and in a rebuild, whatever the listener wrote.
+    pub(super) fn is_sent_on(&self, key: &str, handled: &Event, run: &Run) -> bool {
+        let value = run.writes.get(key).and_then(|written| written.value.clone());
+        run.sends.iter().filter(|sent| sent.key.as_str() == key).any(|sent| {
+            let Sent { event_type, key: own, data, .. } = sent.clone();
+            let event = Event { event_type, key: own, data, ..handled.clone() };
+            // A handler may write only where there is a value, or only where there is none.
+            [value.as_ref(), None].into_iter().any(|before| {
+                self.rebuild_own(before, &event).is_some_and(|(called, _)| called.run.writes.contains_key(key))
+            })
+        })
     }
 
     /// A key's value with every event in it but this version's.
@@ -212,7 +227,7 @@ impl LuaService {
     }
 
     /// Puts what was sent into the batch: with the version that the state has, where that is demanded.
-    pub(super) fn send(&self, left: Left, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
+    pub(super) fn send(&self, left: Left, cause: &str, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
         let Left { sends, guards } = left;
         for key in guards {
             // The version is that of the key's own state; what was followed of it must be as new.
@@ -227,7 +242,7 @@ impl LuaService {
         }
         for Sent { event_type, key, correlation, data, line, .. } in sends {
             if self.settings.compares {
-                self.settings.sent_from.note(&event_type, &key, &data, line);
+                sent_from::note(&event_type, &key, &data, cause, &line);
             }
             let expectation = versions.get(&key).map_or(Expectation::Any, |version| Expectation::Version(*version));
             context.emit_as(event_type, key, data, expectation, correlation);

@@ -58,4 +58,4 @@ pub use service::{LuaService, LuaSettings};
 pub use state::{LuaState, STEPS_MAX};
 pub use store::{Change, Live, Opened, Snapshot, StateAt, StateStore, StoreError};
 pub use watch::LuaWatch;
-pub use workload::{Asked, LuaWorkload, OUTSIDE};
+pub use workload::{Asked, LuaWorkload};

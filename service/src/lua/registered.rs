@@ -37,6 +37,14 @@ pub(super) struct Registered {
     pub(super) faults: Vec<serde_json::Value>,
     /// Of a workload: events in the words of the domain.
     pub(super) words: Option<Handler>,
+    /// Of a workload: states in the words of the domain.
+    pub(super) state_words: Option<Handler>,
+    /// Of a workload: which attempts at handling an event fail.
+    pub(super) failing: Option<Handler>,
+    /// Of a workload: under which names it publishes events.
+    pub(super) publishers: Vec<ServiceName>,
+    /// Of a workload: types and paths that it leaves out on purpose.
+    pub(super) untested: Vec<String>,
     /// Of a workload: what customers do.
     pub(super) workload: Option<Handler>,
     /// Of a workload for programs: what customers look at in the end.

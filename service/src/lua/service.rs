@@ -16,7 +16,7 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::{Event, EventType, Key, Position, ServiceName, digest::digest_of, trace::Check};
+use dacapo_core::{Event, EventType, Key, Position, ServiceName, digest::digest_of, trace::Check, underway::repeating};
 
 use super::{
     api::LATER,
@@ -32,6 +32,7 @@ use super::{
     store::{Change, Live, Snapshot, StateStore},
     vm::{CallError, Vm},
 };
+use crate::instance::ids::RequestIdentity;
 use crate::service::{Checkpoint, Context, Inconsistent, Interrupt, Request, Response, Route, Service};
 
 /// How a script is run.
@@ -167,6 +168,11 @@ impl LuaService {
         checks::record(context, event.position, found);
     }
 
+    /// The ground of an event. There is none if a rebuild handler has failed on its key, which is an error of the script.
+    fn ground_or_tell(&self, event: &Event, context: &mut Context<'_, LuaState>) -> Result<Ground, Interrupt> {
+        repeating(|| self.ground(event, context)).inspect_err(|error| self.tell(error, Some(event), context))
+    }
+
     /// Tells of a call that failed by itself, and of the event that it was about.
     fn tell(&self, error: &Interrupt, event: Option<&Event>, context: &mut Context<'_, LuaState>) {
         let Interrupt::Failed(sentence) = error else { return };
@@ -186,7 +192,8 @@ impl LuaService {
         if run.writes.is_empty() || self.vm.registered.rebuilds.contains_key(&event.event_type) {
             return;
         }
-        let writes = run.writes.iter().map(|(key, written)| (key.clone(), written.value.clone().into())).collect();
+        let writes = run.writes.iter().filter(|(key, _)| !repeating(|| self.is_sent_on(key, event, run)));
+        let writes = writes.map(|(key, written)| (key.clone(), written.value.clone().into())).collect();
         let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
         pending.insert(event.position, writes);
         if pending.len() > PENDING_MAX {
@@ -259,8 +266,8 @@ impl Service for LuaService {
             if self.settings.compares && registered.rebuilds.contains_key(&event.event_type) {
                 context.unguarded();
                 context.must_have_seen(event.position);
-                let ground = self.ground(event, context)?;
-                checks::record(context, event.position, [checks::of_rebuild(self, event, &ground)]);
+                let ground = self.ground_or_tell(event, context)?;
+                checks::record(context, event.position, [repeating(|| checks::of_rebuild(self, event, &ground))]);
             }
             return Ok(());
         }
@@ -269,13 +276,13 @@ impl Service for LuaService {
             // What the lane's earlier events gathered must be seen, and this one told apart.
             context.must_have_seen(event.position);
         }
-        let ground = self.ground(event, context)?;
+        let ground = self.ground_or_tell(event, context)?;
         let run = self.listen(event, &ground, context).inspect_err(|error| self.tell(error, Some(event), context))?;
         if self.settings.compares || !run.writes.is_empty() {
-            self.compare(event, &ground, &run, context);
+            repeating(|| self.compare(event, &ground, &run, context));
         }
         self.keep(event, &run);
-        self.send(run.into(), context)
+        self.send(run.into(), event.id.as_str(), context)
     }
 
     fn settled(&self, position: Position) {
@@ -337,16 +344,18 @@ impl Service for LuaService {
         context.unguarded();
         let answered = self.answer(request, context).inspect_err(|error| self.tell(error, None, context))?;
         if self.settings.compares {
-            let again = self.answer(request, context);
+            let again = repeating(|| self.answer(request, context));
             let again = checks::answer_again(request.route, &answered, &again);
             checks::record(context, Position::ZERO, [(Check::SecondCall, again), (Check::Errors, None)]);
         }
         let (response, left) = answered;
         if response.status < 400 {
-            self.send(left, context)?;
+            let identity = self.settings.compares.then(|| RequestIdentity::of(&self.name, request)).flatten();
+            self.send(left, identity.as_ref().map_or("", |identity| identity.correlation.as_str()), context)?;
         }
         Ok(response)
     }
+
     fn hears_of(&self, event_type: &EventType) -> bool {
         self.vm.registered.receipts.contains_key(event_type)
     }
@@ -358,6 +367,6 @@ impl Service for LuaService {
     ) -> Result<(), Interrupt> {
         context.unguarded();
         let left = self.hear(inconsistent, context).inspect_err(|error| self.tell(error, None, context))?;
-        self.send(left, context)
+        self.send(left, "", context)
     }
 }

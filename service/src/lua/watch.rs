@@ -56,16 +56,15 @@ impl LuaWatch {
     }
 }
 
-/// Asks whether something has happened: anything but `false` and nil is a yes.
-pub(super) fn asks(
+/// Calls a function that judges, and has no state; what it returns, or why it failed.
+pub(super) fn call(
     vm: &Vm,
     handler: &Handler,
     time: WallTime,
     arguments: impl FnOnce(&mlua::Lua) -> mlua::Result<MultiValue>,
-) -> Result<LuaValue, String> {
+) -> Result<MultiValue, String> {
     let run = Run::new(Doing::Judging, digest_of(0, &handler.line), time);
-    let called = vm.invoke(run, &mut |_| Ok(None), &handler.function, arguments);
-    called.result.map(|mut returned| returned.pop_front().unwrap_or(LuaValue::Nil)).map_err(|error| match error {
+    vm.invoke(run, &mut |_| Ok(None), &handler.function, arguments).result.map_err(|error| match error {
         CallError::Failed(sentence) => sentence,
         CallError::Interrupt(interrupt) => format!("{}: it was stopped: {interrupt:?}", handler.line),
     })
@@ -78,17 +77,12 @@ pub(super) fn ask(
     time: WallTime,
     arguments: impl FnOnce(&mlua::Lua) -> mlua::Result<MultiValue>,
 ) -> Result<(), String> {
-    let run = Run::new(Doing::Judging, digest_of(0, &handler.line), time);
-    let called = vm.invoke(run, &mut |_| Ok(None), &handler.function, arguments);
-    match called.result {
-        Ok(mut returned) => match (returned.pop_front(), returned.pop_front()) {
-            (Some(LuaValue::Boolean(false)), Some(LuaValue::String(why))) => {
-                Err(format!("{} ({})", why.to_string_lossy(), handler.line))
-            }
-            (Some(LuaValue::Boolean(false)), _) => Err(format!("the invariant at {} returned false", handler.line)),
-            _ => Ok(()),
-        },
-        Err(CallError::Failed(sentence)) => Err(sentence),
-        Err(CallError::Interrupt(interrupt)) => Err(format!("{}: it was stopped: {interrupt:?}", handler.line)),
+    let mut returned = call(vm, handler, time, arguments)?;
+    match (returned.pop_front(), returned.pop_front()) {
+        (Some(LuaValue::Boolean(false)), Some(LuaValue::String(why))) => {
+            Err(format!("{} ({})", why.to_string_lossy(), handler.line))
+        }
+        (Some(LuaValue::Boolean(false)), _) => Err(format!("the invariant at {} returned false", handler.line)),
+        _ => Ok(()),
     }
 }

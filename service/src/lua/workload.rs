@@ -10,7 +10,7 @@
 
 use std::fmt;
 
-use dacapo_core::{Event, Position, WallTime};
+use dacapo_core::{Event, EventType, Key, Position, ServiceName, WallTime};
 use mlua::{IntoLuaMulti as _, Lua, MultiValue, Value as LuaValue};
 use serde::Deserialize;
 use serde_json::Value;
@@ -22,12 +22,22 @@ use super::{
     run::{Doing, Run},
     value,
     vm::{CallError, Vm, sentence},
-    watch::{ask, asks},
+    watch::{ask, call},
 };
 use crate::service::Method;
 
-/// The service that publishes what a workload says as an event.
-pub const OUTSIDE: &str = "outside";
+/// What stands in for a system that publishes events: a workload asks it to.
+const PUBLISHER: &str = include_str!("publisher.lua");
+
+/// An event that a workload publishes.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Published {
+    r#type: EventType,
+    key: Key,
+    #[serde(default)]
+    data: Value,
+}
 
 /// A request that a customer makes.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -89,7 +99,9 @@ impl LuaWorkload {
     /// Loads the workload of programs, for which there is no bus.
     pub fn for_programs(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
         let workload = Self::read(script, settings)?;
-        match workload.vm.registered.of_a_service() {
+        let registered = &workload.vm.registered;
+        let of_events = [(workload.has_failing(), "bus:failing"), (!registered.publishers.is_empty(), "bus:publisher")];
+        match registered.of_a_service().or_else(|| of_events.into_iter().find_map(|(is, call)| is.then_some(call))) {
             None => Ok(workload),
             Some(call) => Err(ScriptError::Broken(format!(
                 "{} calls {call}, but programs are simulated without a bus, so there are no events and no services in \
@@ -131,33 +143,72 @@ impl LuaWorkload {
         self.vm.registered.faults.clone()
     }
 
-    /// Whether it may ask for events from elsewhere, as far as its text tells.
-    pub fn publishes(&self) -> bool {
-        let text: String = self.script.text().chars().filter(|letter| !letter.is_whitespace()).collect();
-        text.match_indices("event=").any(|(at, found)| !text[at + found.len()..].starts_with('='))
+    /// A service for each name under which it publishes events (`bus:publisher`).
+    pub fn publishers(&self) -> Vec<Script> {
+        let script = |name: &ServiceName| Script::of("bus:publisher", &PUBLISHER.replace("NAME", name.as_str()));
+        self.vm.registered.publishers.iter().map(script).collect()
+    }
+
+    /// Types and paths that it leaves out on purpose (`bus:untested`).
+    pub fn untested(&self) -> Vec<String> {
+        self.vm.registered.untested.clone()
+    }
+
+    /// Whether it lets handlers fail (`bus:failing`).
+    pub fn has_failing(&self) -> bool {
+        self.vm.registered.failing.is_some()
+    }
+
+    /// Why this attempt at handling an event fails, if it does.
+    pub fn fails(&self, event: &Event, attempt: u32) -> Option<String> {
+        self.text(self.vm.registered.failing.as_ref()?, &[told(event), attempt.into()])
     }
 
     /// Whether something that was seen is what must happen in some run.
     pub fn met(&self, name: &str, seen: &Value, time: WallTime) -> Result<bool, String> {
         let Some(handler) = self.vm.registered.situations.get(name) else { return Ok(false) };
-        let met = asks(&self.vm, handler, time, |lua| value::to_lua(lua, seen)?.into_lua_multi(lua))?;
-        Ok(!matches!(met, LuaValue::Nil | LuaValue::Boolean(false)))
+        let met = call(&self.vm, handler, time, |lua| value::to_lua(lua, seen)?.into_lua_multi(lua))?;
+        Ok(!matches!(met.front(), None | Some(LuaValue::Nil | LuaValue::Boolean(false))))
     }
 
-    /// Asks what must hold when a run is over about all that was seen; what is broken, in a sentence.
-    pub fn judge_end(&self, name: &str, seen: &[Value], time: WallTime) -> Result<(), String> {
+    /// Asks what must hold when a run is over about lists of what was seen; what is broken, in a sentence.
+    pub fn judge_end(&self, name: &str, lists: &[&[Value]], time: WallTime) -> Result<(), String> {
         let Some(handler) = self.vm.registered.endings.get(name) else { return Ok(()) };
-        ask(&self.vm, handler, time, |lua| value::to_lua(lua, &Value::from(seen))?.into_lua_multi(lua))
+        ask(&self.vm, handler, time, |lua| lists.iter().map(|list| value::to_lua(lua, &Value::from(*list))).collect())
     }
 
-    /// Something that was seen, in the words of the script (`bus:words`).
-    pub fn tell(&self, seen: &Value) -> Option<String> {
-        let handler = self.vm.registered.words.as_ref()?;
-        let told = asks(&self.vm, handler, WallTime(0), |lua| value::to_lua(lua, seen)?.into_lua_multi(lua));
-        match told {
-            Ok(LuaValue::String(words)) => Some(words.to_string_lossy()),
-            _ => None,
+    /// An event in the words of the script (`bus:words`).
+    pub fn tell(&self, event: &Event) -> Option<String> {
+        self.text(self.vm.registered.words.as_ref()?, &[Self::shown(event)?])
+    }
+
+    /// What these events make of their key, in the words of the script (`bus:state_words`).
+    pub fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
+        let events = events.iter().filter_map(|event| Self::shown(event)).collect();
+        self.text(self.vm.registered.state_words.as_ref()?, &[key.as_str().into(), events])
+    }
+
+    /// The text that a function returns, or its error in the place of one.
+    fn text(&self, handler: &Handler, arguments: &[Value]) -> Option<String> {
+        match call(&self.vm, handler, WallTime(0), |lua| arguments.iter().map(|it| value::to_lua(lua, it)).collect()) {
+            Ok(returned) => returned.front()?.as_string().map(mlua::LuaString::to_string_lossy),
+            Err(sentence) => Some(sentence),
         }
+    }
+
+    /// Makes a request with an `event` one to its publisher.
+    fn published(&self, mut request: Value) -> Result<Value, String> {
+        let Some(event) = request.as_object_mut().and_then(|request| request.remove("event")) else {
+            return Ok(request);
+        };
+        let Published { r#type, key, data } = serde_json::from_value(event).map_err(|error| error.to_string())?;
+        let is_meant = |name: &&ServiceName| request.get("service").is_none_or(|service| service == name.as_str());
+        let publisher = self.vm.registered.publishers.iter().find(is_meant);
+        request["service"] =
+            publisher.ok_or("an event needs a publisher; name one with bus:publisher(name)")?.as_str().into();
+        request["path"] = "/events".into();
+        request["body"] = serde_json::json!({ "type": r#type, "key": key, "data": data });
+        Ok(request)
     }
 
     /// An event as the functions of a workload see it; none if the bus or the host wrote it for themselves.
@@ -173,7 +224,11 @@ impl LuaWorkload {
         let requests =
             self.requests(handler, seed, |lua| (customers, operations as i64, seconds).into_lua_multi(lua))?;
         let nothing = || format!("{}: the workload returns no requests; return at least one", handler.line);
-        requests.ok_or_else(nothing)?.into_iter().map(|(shown, request)| read(handler, &shown, request)).collect()
+        let read = |(shown, request): (String, Value)| {
+            let request = self.published(request).map_err(|why| format!("{}: {shown}: {why}", handler.line))?;
+            read(handler, &shown, request)
+        };
+        requests.ok_or_else(nothing)?.into_iter().map(read).collect()
     }
 
     /// What customers ask in the end, after they have asked this list of requests. These are read with GET, unless they
@@ -233,12 +288,7 @@ impl LuaWorkload {
     }
 }
 
-fn read(handler: &Handler, shown: &str, mut request: Value) -> Result<Asked, String> {
-    if let Some(event) = request.as_object_mut().and_then(|request| request.remove("event")) {
-        request["service"] = OUTSIDE.into();
-        request["path"] = "/events".into();
-        request["body"] = event;
-    }
+fn read(handler: &Handler, shown: &str, request: Value) -> Result<Asked, String> {
     serde_json::from_value(request).map_err(|error| format!("{}: {shown}: {error}", handler.line))
 }
 

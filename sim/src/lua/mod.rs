@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::{Event, ServiceName};
+use dacapo_core::{Event, Key, ServiceName};
 use dacapo_harness::{
     lua::{self, intern},
     simulation::planned,
@@ -23,17 +23,12 @@ use dacapo_harness::{
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
 use dacapo_service::{
     InstanceConfig, Machine, Service as _,
-    lua::{
-        LuaLimits, LuaMachine, LuaService, LuaSettings, LuaWatch, LuaWorkload, OUTSIDE, Script, ScriptError, SentFrom,
-    },
+    lua::{LuaLimits, LuaMachine, LuaService, LuaSettings, LuaWatch, LuaWorkload, Script, ScriptError, SentFrom},
 };
 use serde_json::Value;
 
 /// How the name of every such scenario begins.
 pub const PREFIX: &str = "lua:";
-
-/// Publishes the events of a workload that come from elsewhere.
-const OUTSIDE_SCRIPT: &str = include_str!("outside.lua");
 
 /// Instances of a script in a standard run: what one of them does wrong shows at another.
 const INSTANCES: usize = 2;
@@ -137,7 +132,8 @@ impl LuaScenario {
         let settings = LuaSettings { limits: LuaLimits::default(), compares: true, sent_from: SentFrom::default() };
         let mut files: BTreeMap<String, String> = BTreeMap::new();
         let mut loaded = Vec::new();
-        for script in scripts {
+        let workload = LuaWorkload::load(workload, &settings)?;
+        for script in scripts.into_iter().chain(workload.publishers()) {
             let name = LuaService::load(&script, &settings)?.name();
             if let Some(one) = files.insert(name.to_string(), script.file().to_owned()) {
                 let (other, name) = (script.file().to_owned(), name.to_string());
@@ -146,18 +142,9 @@ impl LuaScenario {
             let watch = LuaWatch::load(&script, &settings)?;
             loaded.push((script, ServiceSpecOf { name, watch }));
         }
-        let workload = LuaWorkload::load(workload, &settings)?;
-        if workload.publishes() && !files.contains_key(OUTSIDE) {
-            let script = Script::of("outside.lua", OUTSIDE_SCRIPT);
-            let watch = LuaWatch::load(&script, &settings)?;
-            loaded.push((script, ServiceSpecOf { name: ServiceName::of(OUTSIDE), watch }));
-        }
         let scenario = Self { name: intern(name), scripts: loaded, workload, settings };
         // What is wrong with the workload is told before a campaign begins.
-        let faults = scenario.workload.faults();
-        let wrong =
-            faults.iter().find_map(|fault| planned::read(fault).err().map(|why| format!("fault {fault}: {why}")));
-        wrong.map_or(Ok(()), |why| Err(LuaScenarioError::Workload(why)))?;
+        planned::check(&scenario.planned()).map_err(LuaScenarioError::Workload)?;
         scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaScenarioError::Workload)?;
         Ok(scenario)
     }
@@ -195,7 +182,12 @@ impl Scenario for LuaScenario {
                 let service = LuaService::load(&script, &settings).expect("a script that was loaded once loads again");
                 Box::new(LuaMachine::new(service, config))
             };
-            ServiceSpec { name: spec.name.clone(), instances: INSTANCES, make: Arc::new(make) }
+            let spec = ServiceSpec { name: spec.name.clone(), instances: INSTANCES, make: Arc::new(make) };
+            if !self.workload.has_failing() {
+                return spec;
+            }
+            let workload = self.workload.clone();
+            spec.failing(move |event, attempt| workload.fails(event, attempt))
         };
         self.scripts.iter().map(spec).collect()
     }
@@ -227,11 +219,15 @@ impl Scenario for LuaScenario {
         self.workload.situations().iter().map(|name| intern(name)).collect()
     }
 
-    fn demands_every_handler(&self, service: &ServiceName) -> bool {
-        service.as_str() != OUTSIDE
+    fn untested(&self) -> Vec<String> {
+        self.workload.untested()
     }
 
     fn tell(&self, event: &Event, _: &[&Event]) -> Option<String> {
-        self.workload.tell(&LuaWorkload::shown(event)?)
+        self.workload.tell(event)
+    }
+
+    fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
+        self.workload.tell_state(key, events)
     }
 }

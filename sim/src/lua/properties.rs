@@ -3,16 +3,39 @@
 
 use dacapo_core::{Position, WallTime};
 use dacapo_harness::{
-    lua::intern,
+    lua::{self, intern},
     simulation::{Eye, Seen},
 };
 use dacapo_properties::{Property, handlers};
 use dacapo_service::lua::{LuaWatch, LuaWorkload, Script, SentFrom};
-
 use serde_json::Value;
 
 use super::situation::Met;
 use crate::simulation::promise;
+
+/// What `bus:at_the_end` is shown.
+#[derive(Clone, Default)]
+struct Gathered {
+    events: Vec<Value>,
+    answers: Vec<Value>,
+    /// Of the last event.
+    position: Position,
+    time: WallTime,
+}
+
+impl Gathered {
+    fn add(&mut self, seen: Seen<'_>) {
+        match seen {
+            // What was proved durable later comes once more.
+            Seen::Event(event) if event.position <= self.position => {}
+            Seen::Event(event) => {
+                (self.position, self.time) = (event.position, event.time);
+                self.events.extend(LuaWorkload::shown(event));
+            }
+            Seen::Answer(answer) => self.answers.push(lua::answer(answer)),
+        }
+    }
+}
 
 /// All of them.
 pub(super) fn of<'a>(
@@ -31,19 +54,12 @@ pub(super) fn of<'a>(
     }
     for name in workload.endings() {
         let sentence = intern(&format!("{name} holds when a run is over"));
-        let seen: (Vec<Value>, Position) = (Vec::new(), Position::ZERO);
-        let gather = |seen: &mut (Vec<Value>, Position), it: Seen<'_>| {
-            // What was proved durable later comes once more.
-            if let Seen::Event(event) = it
-                && event.position > seen.1
-            {
-                seen.1 = event.position;
-                seen.0.extend(LuaWorkload::shown(event));
-            }
-        };
-        let workload = workload.clone();
-        let judge = move |name: &str, seen: &[Value]| workload.judge_end(name, seen, WallTime(0));
-        let judge = promise(intern(&name), sentence).at_the_end(seen, gather, move |(seen, _)| judge(&name, seen));
+        let start = (Gathered::default(), workload.clone());
+        let judge = promise(intern(&name), sentence).at_the_end(
+            start,
+            |(gathered, _), seen| gathered.add(seen),
+            move |(all, workload)| workload.judge_end(&name, &[&all.events, &all.answers], all.time),
+        );
         all.push(judge.property());
     }
     for name in workload.situations() {

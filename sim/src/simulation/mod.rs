@@ -19,16 +19,16 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::{Event, Limits};
+use dacapo_core::{Event, Key, Limits};
 pub use dacapo_harness::simulation::{
     Always, Answer, CheckError, Checked, Eventually, Failure, Faults, Planned, Promise, Seen, SetupError, Shape,
     Situation, Sometimes, Which, at, mark, plan, promise, seed, seeds, situation,
 };
 use dacapo_harness::simulation::{Check, Demands, Environment, planned};
 use dacapo_properties::{Operation, ServiceSpec, scenario::Draw};
-use dacapo_service::{HandlerFault, InstanceConfig, Service};
+use dacapo_service::Service;
 
-use self::scenario::{Composed, Inspections, Workload};
+use self::scenario::{Composed, Inspections, Words, Workload};
 use crate::{engine::Engine, plan::Plan, profile::Profile, run::Simulator};
 
 /// A service with a number of instances, for [`Simulation::of`].
@@ -61,6 +61,8 @@ pub struct Simulation {
     limits: Vec<LimitsChange>,
     planned: Vec<Planned>,
     failing: Option<Failing>,
+    untested: Vec<String>,
+    words: Words,
     engine: Option<Engine>,
     shrink_within: Duration,
     twice: bool,
@@ -81,6 +83,8 @@ impl Simulation {
             limits: Vec::new(),
             planned: Vec::new(),
             failing: None,
+            untested: Vec::new(),
+            words: Words::default(),
             engine: None,
             shrink_within: SHRINK_WITHIN,
             twice: false,
@@ -150,6 +154,25 @@ impl Simulation {
     /// parked.
     pub fn failing(mut self, fails: impl Fn(&Event, u32) -> Option<String> + Send + Sync + 'static) -> Self {
         self.failing = Some(Arc::new(fails));
+        self
+    }
+
+    /// Types of events and paths that this test leaves out or misses on purpose; a `*` at the end stands for any rest.
+    /// Other handlers that are never called, and other paths without a route, make it inconclusive.
+    pub fn untested<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> Self {
+        self.untested.extend(names.into_iter().map(str::to_owned));
+        self
+    }
+
+    /// Events in the words of your domain, such as `ada booked seat 7`, for the story of a failure.
+    pub fn words(mut self, tell: impl Fn(&Event) -> Option<String> + Send + Sync + 'static) -> Self {
+        self.words.event = Some(Arc::new(tell));
+        self
+    }
+
+    /// The same for what the events of a key make of it, such as `seat 7 was free`.
+    pub fn state_words(mut self, tell: impl Fn(&Key, &[&Event]) -> Option<String> + Send + Sync + 'static) -> Self {
+        self.words.state = Some(Arc::new(tell));
         self
     }
 
@@ -276,6 +299,8 @@ impl Simulation {
         Ok(Composed {
             name: self.name,
             services: self.services.iter().map(|spec| self.with_failures(spec)).collect(),
+            untested: self.untested.clone(),
+            words: self.words.clone(),
             workload: self.workload.clone(),
             inspections: self.inspections.clone(),
             demands: self.demands.clone(),
@@ -285,16 +310,7 @@ impl Simulation {
     /// The service, with the test's own fault in its instances.
     fn with_failures(&self, spec: &ServiceSpec) -> ServiceSpec {
         let Some(failing) = self.failing.clone() else { return spec.clone() };
-        let (make, failing) = (Arc::clone(&spec.make), failing);
-        let make = move |config: InstanceConfig| {
-            let (failing, drawn) = (Arc::clone(&failing), config.handler_faults.clone());
-            let faults = move |event: &Event, attempt: u32| {
-                let own = failing(event, attempt).map(HandlerFault::Fail);
-                own.or_else(|| drawn.as_ref().and_then(|drawn| drawn(event, attempt)))
-            };
-            make(InstanceConfig { handler_faults: Some(Arc::new(faults)), ..config })
-        };
-        ServiceSpec { make: Arc::new(make), ..spec.clone() }
+        spec.clone().failing(move |event, attempt| failing(event, attempt))
     }
 
     fn check_services(&self) -> Result<(), SetupError> {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use dacapo_core::{Event, Key};
 use dacapo_harness::simulation::{Demands, INSPECTIONS_FROM};
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
 
@@ -12,6 +13,16 @@ pub(super) type Workload = Arc<dyn Fn(&mut dyn Draw, Shape) -> Vec<Operation> + 
 /// What is asked at the end.
 pub(super) type Inspections = Arc<dyn Fn(&[Operation]) -> Vec<Operation> + Send + Sync>;
 
+type EventWords = Arc<dyn Fn(&Event) -> Option<String> + Send + Sync>;
+type StateWords = Arc<dyn Fn(&Key, &[&Event]) -> Option<String> + Send + Sync>;
+
+/// The words of the domain.
+#[derive(Clone, Default)]
+pub(super) struct Words {
+    pub(super) event: Option<EventWords>,
+    pub(super) state: Option<StateWords>,
+}
+
 /// The parts of a simulation that a run is made of.
 #[derive(Clone)]
 pub(super) struct Composed {
@@ -20,6 +31,8 @@ pub(super) struct Composed {
     pub(super) workload: Option<Workload>,
     pub(super) inspections: Option<Inspections>,
     pub(super) demands: Demands,
+    pub(super) untested: Vec<String>,
+    pub(super) words: Words,
 }
 
 /// Gives a number to each that has none: its place in the list.
@@ -58,6 +71,18 @@ impl Scenario for Composed {
             operation.id = 0;
         }
         numbered(asked, INSPECTIONS_FROM)
+    }
+
+    fn untested(&self) -> Vec<String> {
+        self.untested.clone()
+    }
+
+    fn tell(&self, event: &Event, _: &[&Event]) -> Option<String> {
+        self.words.event.as_ref()?(event)
+    }
+
+    fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
+        self.words.state.as_ref()?(key, events)
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {

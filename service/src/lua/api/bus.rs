@@ -120,6 +120,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
                 registered.faults.extend(faults);
                 Ok(())
             }
+            serde_json::Value::Object(none) if none.is_empty() => Ok(()),
             _ => fail(lua, "the faults are no list; write { { at = 5, crash = \"shop-0\" } }"),
         }),
     )?;
@@ -128,6 +129,42 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         &bus,
         "bus:words(function)",
         registering(|lua, arguments, registered| once(lua, arguments, "the words are", &mut registered.words)),
+    )?;
+    method(
+        lua,
+        &bus,
+        "bus:state_words(function)",
+        registering(|lua, arguments, registered| once(lua, arguments, "the words are", &mut registered.state_words)),
+    )?;
+    method(
+        lua,
+        &bus,
+        "bus:failing(function)",
+        registering(|lua, arguments, registered| once(lua, arguments, "what fails is", &mut registered.failing)),
+    )?;
+    method(
+        lua,
+        &bus,
+        "bus:publisher(name)",
+        registering(|lua, arguments, registered| match serde_json::from_value(arguments.json()?) {
+            Ok(name) => {
+                registered.publishers.push(name);
+                Ok(())
+            }
+            Err(error) => fail(lua, format!("bus:publisher needs a name as services have it: {error}")),
+        }),
+    )?;
+    method(
+        lua,
+        &bus,
+        "bus:untested(name)",
+        registering(|lua, arguments, registered| match arguments.json()? {
+            serde_json::Value::String(name) => {
+                registered.untested.push(name);
+                Ok(())
+            }
+            _ => fail(lua, "bus:untested needs the type of an event or a path, as a text"),
+        }),
     )?;
     method(
         lua,

@@ -8,14 +8,12 @@ use dacapo_core::{
 };
 use dacapo_properties::Violation;
 
+use super::FAULTS_MAX;
 use crate::narrate::line;
-
-/// With more faults than this, few of them have to do with it.
-const FAULTS_MAX: usize = 4;
 
 /// The steps that belong to a violation, oldest first, its own last. If the property does not say: those that name what
 /// its message names, such as `order-17`; if it names nothing, all that customers and the log saw.
-pub(super) fn steps(violation: &Violation, records: &[Record]) -> Vec<u64> {
+pub fn steps(violation: &Violation, records: &[Record]) -> Vec<u64> {
     let mut steps = violation.steps.clone();
     if steps.is_empty() {
         let before = |record: &&Record| violation.step == 0 || record.step < violation.step;

@@ -1,0 +1,114 @@
+//! What a campaign or a replay ends with: its counts, each bug once, and the verdict.
+
+use std::path::Path;
+
+use anyhow::Context as _;
+
+use super::{
+    campaign_end::CampaignEnd,
+    engine::violated_by,
+    failure::{self, SavedFailure},
+    picture, report_files,
+    result::{Failure, SeedResult, Violated},
+    summary::{self, CampaignInfo},
+    summary_text,
+    tally::Tally,
+};
+use crate::{
+    bugs::{
+        self,
+        save::{FailureSaver, Kept},
+    },
+    diagnose::blame,
+    terminal::Terminal,
+};
+
+/// The first seed of a bug, or a failure that was not saved.
+pub(super) type Found<'a> = (&'a SeedResult, Option<SavedFailure>);
+
+/// Saves the failures and prints the result; with a directory, writes it there as well.
+pub(crate) fn report(
+    terminal: &Terminal,
+    saver: Option<&mut FailureSaver>,
+    tally: &Tally,
+    info: &CampaignInfo<'_>,
+    directory: Option<&Path>,
+) -> anyhow::Result<()> {
+    summary_text::write_counts(terminal, tally, info);
+    let found = by_bug(terminal, saver, tally, info);
+    for (result, saved) in &found {
+        terminal.line("");
+        failure::write(terminal, result, saved.as_ref(), info);
+    }
+    if !found.is_empty() {
+        terminal.line("");
+    }
+    let seen = match &found[..] {
+        [
+            (_, Some(SavedFailure { small: Some(violated), .. }))
+            | (SeedResult { failure: Some(Failure::Violated(violated)), .. }, _),
+        ] => Some(violated.message.as_str()),
+        _ => None,
+    };
+    summary_text::write_verdict(terminal, tally, seen, info);
+    if let Some(directory) = directory {
+        report_files::write(directory, tally, &found, info)
+            .with_context(|| format!("cannot write the report to {}", directory.display()))?;
+    }
+    summary::write(terminal, tally, info);
+    Ok(())
+}
+
+/// Saves each failure, and puts those of one bug together. What cannot be done is an error beside the report: a full
+/// disk must not hide what was found.
+fn by_bug<'a>(
+    terminal: &Terminal,
+    mut saver: Option<&mut FailureSaver>,
+    tally: &'a Tally,
+    info: &CampaignInfo<'_>,
+) -> Vec<Found<'a>> {
+    let mut found: Vec<Found<'a>> = Vec::new();
+    for result in &tally.failed {
+        let mut saved = None;
+        if let Some(Failure::Violated(violated)) = &result.failure {
+            terminal.object("violation", &serde_json::json!({ "seed": result.seed, "violation": violated }));
+            if let Some(saver) = saver.as_deref_mut()
+                && let Some(kept) = told(terminal, saver.keep(terminal, violated, result.engine, info.provenance))
+            {
+                let mut known = found.iter_mut().filter_map(|(_, saved)| saved.as_mut());
+                if let Some(same) = known.find(|known| known.added.bug.id == kept.added.bug.id) {
+                    same.added.bug.count = kept.added.bug.count;
+                    same.again.push(result.seed);
+                    continue;
+                }
+                saved = Some(examined(terminal, saver, kept, violated, found.is_empty(), info));
+            }
+        }
+        found.push((result, saved));
+    }
+    found
+}
+
+/// Runs the smallest plan of a bug and draws it. Blame takes long, and is for the first bug alone.
+fn examined(
+    terminal: &Terminal,
+    saver: &FailureSaver,
+    kept: Kept,
+    violated: &Violated,
+    is_first: bool,
+    info: &CampaignInfo<'_>,
+) -> SavedFailure {
+    let Kept { added, otherwise } = kept;
+    let (bug, bugs) = (&added.bug, bugs::flag(saver.directory()));
+    let small = bug.small.as_ref().filter(|_| saver.shrinks()).and_then(|_| told(terminal, violated_by(bug))?);
+    let blames = is_first && info.ended != CampaignEnd::Interrupted;
+    let blamed = if blames { told(terminal, blame::briefly(bug)).flatten() } else { None };
+    let picture = told(terminal, picture::of_bug(terminal, violated, bug, blamed.clone(), &bugs, info));
+    // Its step is one of the smallest plan's run.
+    let blamed = blamed.filter(|_| small.is_some());
+    SavedFailure { added, again: Vec::new(), small, otherwise, bugs, picture, blamed }
+}
+
+fn told<T>(terminal: &Terminal, result: anyhow::Result<T>) -> Option<T> {
+    result.inspect_err(|error| terminal.error(error)).ok()
+}

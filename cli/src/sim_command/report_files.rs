@@ -1,0 +1,60 @@
+//! The directory of `sim --report`.
+
+use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
+
+use dacapo_sim::{Engines, Plan};
+
+use super::{engine_flag, picture, report::Found, result::Failure, summary::CampaignInfo, tally::Tally};
+use crate::scenario_files;
+
+/// All counters; of each failure its plan, its recording and its picture; and of each bug what repeats it elsewhere.
+pub(super) fn write(
+    directory: &Path,
+    tally: &Tally,
+    found: &[Found<'_>],
+    info: &CampaignInfo<'_>,
+) -> anyhow::Result<()> {
+    fs::create_dir_all(directory)?;
+    let mut failures = String::new();
+    for result in &tally.failed {
+        writeln!(failures, "{}", serde_json::to_string(result)?)?;
+        if let Some(Failure::Violated(violated)) = &result.failure {
+            fs::write(directory.join(format!("plan-{}.json", result.seed)), &violated.plan)?;
+            picture::of_report(directory, result, violated, info)?;
+        }
+    }
+    fs::write(directory.join("failures.jsonl"), failures)?;
+    if found.iter().any(|(_, saved)| saved.is_some()) {
+        repeatable(&directory.join("repeat"), found, info)?;
+    }
+    let sums = serde_json::json!({
+        "seeds": tally.seeds, "fingerprint": tally.fingerprint, "events": tally.events, "records": tally.records,
+        "operations": tally.operations, "faults": tally.faults, "checks": tally.checks, "marks": tally.marks,
+        "runs": tally.chances.runs().collect::<BTreeMap<_, _>>(),
+    });
+    Ok(fs::write(directory.join("covered.json"), format!("{sums:#}\n"))?)
+}
+
+/// A directory that can be taken to another machine: the plans of each bug, their scripts, and the commands.
+fn repeatable(directory: &Path, found: &[Found<'_>], info: &CampaignInfo<'_>) -> anyhow::Result<()> {
+    fs::create_dir_all(directory)?;
+    let (scenario, not_copied) = scenario_files::copy(info.scenario, directory)?;
+    let mut how = format!(
+        "Found by dacapo {}, {}.\nTo repeat it, run in this directory:\n",
+        env!("CARGO_PKG_VERSION"),
+        info.provenance
+    );
+    for bug in found.iter().filter_map(|(_, saved)| Some(&saved.as_ref()?.added.bug)) {
+        writeln!(how, "\n{}:", bug.property)?;
+        let engine = engine_flag(&scenario, bug.engine, Engines::Both.of(bug.seed));
+        for (name, plan) in bug.small.iter().map(|small| ("small", &small.plan)).chain([("as-found", &bug.plan)]) {
+            let file = format!("{}-{name}.json", bug.id);
+            fs::write(directory.join(&file), Plan { scenario: scenario.clone(), ..plan.clone() }.to_json())?;
+            writeln!(how, "    dacapo replay ./{file}{engine}")?;
+        }
+    }
+    for file in not_copied {
+        writeln!(how, "\nNeeded at the same path: {}", file.display())?;
+    }
+    Ok(fs::write(directory.join(scenario_files::HOW), how)?)
+}

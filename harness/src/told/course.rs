@@ -1,0 +1,321 @@
+//! The story of some events and requests, message by message: what was sent, delivered, completed and lost, and which
+//! faults came between.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    Event, NodeName, Position, Receipt,
+    store::Commit,
+    trace::{Frame, How, Record, What},
+    wire::{FromBus, ToBus},
+};
+use dacapo_picture::{
+    run::{Fate, Message, messages},
+    words::clipped,
+};
+
+use super::{
+    FAULTS_MAX, Past, steps,
+    writes::{as_event, batch, demanded},
+};
+use crate::{narrate, plan::Plan};
+
+/// A longer story loses its middle.
+const SENTENCES_MAX: usize = 12;
+/// Events whose course is told.
+const SUBJECTS_MAX: usize = 2;
+/// Of the body of a request or an answer.
+const BODY_CHARS_MAX: usize = 80;
+
+/// Tells the steps of the violation, and what happened to the events that it names.
+pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
+    let mut subjects = named(past);
+    if subjects.is_empty() {
+        subjects.extend(past.at(past.violation.step).and_then(position_of));
+    }
+    let mut own: BTreeSet<u64> = past.violation.steps.iter().copied().chain([past.violation.step]).collect();
+    if subjects.is_empty() {
+        own.extend(steps(past.violation, past.records));
+    }
+    own.extend(past.at(past.violation.step).and_then(|answer| request_of(past, answer)));
+    let mut course = Course::of(past, plan, subjects);
+    let told: Vec<&Record> =
+        past.records.iter().filter(|record| own.contains(&record.step) || course.belongs(record)).collect();
+    if told.len() <= SENTENCES_MAX {
+        return course.tell(&told);
+    }
+    let (begin, end) = (&told[..SENTENCES_MAX / 3], &told[told.len() - SENTENCES_MAX * 2 / 3..]);
+    [course.tell(begin), vec![format!("({} more in between.)", told.len() - SENTENCES_MAX)], course.tell(end)].concat()
+}
+
+/// Tells what went wrong around these events, and the answer that violates, if it is one.
+pub(super) fn mishaps(past: &Past<'_>, plan: &Plan, events: &[&Event]) -> Vec<String> {
+    let is_cause = |cause: &&&Event| events.iter().any(|event| event.causation.as_ref() == Some(&cause.id));
+    let subjects = past.writes.log.values().filter(is_cause).chain(events).map(|event| event.position).collect();
+    let mut course = Course::of(past, plan, subjects);
+    let is_told = |record: &&Record| match record.what {
+        What::OperationAnswered { .. } => record.step == past.violation.step,
+        What::FaultBegun { .. } => course.belongs(record),
+        _ => course.is_lost(record) && course.belongs(record),
+    };
+    let told: Vec<&Record> = past.records.iter().filter(is_told).collect();
+    course.tell(&told[told.len().saturating_sub(SENTENCES_MAX / 2)..])
+}
+
+/// The events that the message of the violation names.
+fn named(past: &Past<'_>) -> BTreeSet<Position> {
+    let is_named = |event: &&&Event| {
+        let Event { id, key, version, position, .. } = event;
+        [format!("position {position}"), format!("{key}@{version}"), id.to_string()].iter().any(|name| past.names(name))
+    };
+    past.writes.log.values().filter(is_named).map(|event| event.position).take(SUBJECTS_MAX).collect()
+}
+
+/// The step of the publish that these receipts answer.
+fn request_of(past: &Past<'_>, answer: &Record) -> Option<u64> {
+    let What::FrameSent { connection, frame: Frame::FromBus(frame) } = &answer.what else { return None };
+    let FromBus::Receipts(receipts) = &**frame else { return None };
+    let request = past.records.iter().rev().find(|record| {
+        matches!(&record.what, What::FrameReceived { connection: same, frame: Frame::ToBus(frame) }
+            if same == connection && matches!(&**frame, ToBus::Publish(publish) if publish.request == receipts.request))
+    });
+    request.map(|record| record.step)
+}
+
+/// The event in the log that a record is about.
+fn position_of(record: &Record) -> Option<Position> {
+    match &record.what {
+        What::FrameSent { frame: Frame::ToBus(frame), .. } => match &**frame {
+            ToBus::Complete(complete) => Some(complete.position),
+            ToBus::Nack(nack) => Some(nack.position),
+            _ => None,
+        },
+        What::FrameSent { frame: Frame::FromBus(frame), .. } => match &**frame {
+            FromBus::Deliver(deliver) => Some(deliver.event.position),
+            FromBus::Completed(completed) => Some(completed.position),
+            FromBus::Conflict(conflict) => Some(conflict.position),
+            FromBus::Fenced(fenced) => Some(fenced.position),
+            _ => None,
+        },
+        What::Applied { position, .. } | What::Viewed { position, .. } | What::HandlerChecked { position, .. } => {
+            Some(*position).filter(|position| *position != Position::ZERO)
+        }
+        _ => None,
+    }
+}
+
+struct Course<'a> {
+    past: &'a Past<'a>,
+    plan: &'a Plan,
+    subjects: BTreeSet<Position>,
+    /// The services that the violation names; if none, all count.
+    services: Vec<String>,
+    with_faults: bool,
+    /// By the step of their sending, and by that of their arrival.
+    messages: BTreeMap<u64, Message>,
+    /// Events that were put into words already.
+    introduced: BTreeSet<Position>,
+}
+
+impl<'a> Course<'a> {
+    fn of(past: &'a Past<'a>, plan: &'a Plan, subjects: BTreeSet<Position>) -> Self {
+        let mut by_step = BTreeMap::new();
+        for message in messages(past.records) {
+            if let Fate::Received { step } = message.fate {
+                by_step.insert(step, message.clone());
+            }
+            by_step.insert(message.sent, message);
+        }
+        let services = past.scenario.cast().into_iter().map(|(service, _)| service.to_string());
+        let services = services.filter(|service| past.violation.message.contains(service.as_str())).collect();
+        let faults = past.records.iter().filter(|record| matches!(record.what, What::FaultBegun { .. })).count();
+        Self {
+            past,
+            plan,
+            subjects,
+            services,
+            with_faults: faults <= FAULTS_MAX,
+            messages: by_step,
+            introduced: BTreeSet::new(),
+        }
+    }
+
+    fn is_lost(&self, record: &Record) -> bool {
+        self.messages.get(&record.step).is_some_and(|message| message.fate == Fate::Lost)
+    }
+
+    /// The end of a frame that is not the bus.
+    fn client(&self, record: &Record, frame: &Frame) -> String {
+        let message = self.messages.get(&record.step);
+        let client = match frame {
+            Frame::ToBus(_) => message.map(|message| &message.from),
+            Frame::FromBus(_) => message.and_then(|message| message.to.as_ref()),
+        };
+        client.map_or_else(|| "a client".to_owned(), NodeName::to_string)
+    }
+
+    fn counts(&self, service_or_instance: &str) -> bool {
+        self.services.is_empty() || self.services.iter().any(|service| service_or_instance.starts_with(service))
+    }
+
+    /// Whether a record is part of the course of the subjects.
+    fn belongs(&self, record: &Record) -> bool {
+        let is_about = position_of(record).is_some_and(|position| self.subjects.contains(&position));
+        match &record.what {
+            What::FaultBegun { .. } | What::LogReplaced { .. } | What::CommitFailed { .. } => self.with_faults,
+            What::CommitDurable { commit } => {
+                commit.events.iter().any(|event| self.subjects.contains(&event.position))
+                    || commit
+                        .completions
+                        .iter()
+                        .any(|done| self.subjects.contains(&done.position) && self.counts(done.service.as_str()))
+            }
+            // The commit says it.
+            What::FrameSent { frame: Frame::FromBus(frame), .. }
+                if matches!(&**frame, FromBus::Completed(_)) && !self.is_lost(record) =>
+            {
+                false
+            }
+            What::FrameSent { frame, .. } => is_about && self.counts(&self.client(record, frame)),
+            What::Applied { .. } => {
+                let last = self.past.at(self.past.violation.step);
+                is_about
+                    && last.is_some_and(|last| last.node == record.node && matches!(last.what, What::Applied { .. }))
+            }
+            _ => false,
+        }
+    }
+
+    fn tell(&mut self, records: &[&Record]) -> Vec<String> {
+        let mut sentences = Vec::new();
+        for record in records {
+            let lost = if self.is_lost(record) { "; that message was lost" } else { "" };
+            sentences.extend(self.words(record).map(|words| format!("At {} {words}{lost}.", record.at)));
+        }
+        sentences
+    }
+
+    /// `event 7`, and the first time what it says.
+    fn event(&mut self, position: Position) -> String {
+        match self.past.writes.at(position).filter(|_| self.introduced.insert(position)) {
+            Some(event) => format!("event {position} ({})", self.past.writes.words(self.past.scenario, event)),
+            None => format!("event {position}"),
+        }
+    }
+
+    /// None for what the message of the violation says itself.
+    fn words(&mut self, record: &Record) -> Option<String> {
+        let node = &record.node;
+        let with = |text: String, body: &str| format!("{text} {}", clipped(body, BODY_CHARS_MAX)).trim_end().to_owned();
+        let as_recorded = || format!("{node} {}", narrate::line(record).text);
+        Some(match &record.what {
+            What::FaultBegun { fault } => {
+                let fault = self.plan.faults.iter().find(|planned| planned.id == *fault)?;
+                format!("a fault begins: {}", fault.what.describe())
+            }
+            What::OperationSent { attempt, service, method, path, body, .. } => with(
+                format!("{node} asks {service}{}: {method} {path}", if *attempt > 1 { " again" } else { "" }),
+                body,
+            ),
+            What::OperationAnswered { status, body, .. } => with(format!("{node} is answered: {status}"), body),
+            What::Said { text } => with(format!("{node} writes:"), text),
+            What::Message { to, text } => with(format!("{node} sends to {to}:"), text),
+            What::CommitDurable { commit } => self.committed(commit)?,
+            What::Recovered { recovered } => format!("the bus starts, with {} events in its log", recovered.position),
+            What::LogReplaced { .. } | What::CommitFailed { .. } | What::Healed { .. } => narrate::line(record).text,
+            What::FrameSent { frame, .. } | What::FrameReceived { frame, .. } => {
+                let client = self.client(record, frame);
+                let words = match frame {
+                    Frame::ToBus(frame) => self.asked(&client, frame),
+                    Frame::FromBus(frame) => self.answered(&client, frame),
+                };
+                words.unwrap_or_else(as_recorded)
+            }
+            What::Applied { key, position, after, how, .. } => {
+                let how = match how {
+                    How::Delivered => "as it is delivered",
+                    How::Produced => "since it has produced it",
+                    How::Hydrated => "as read from the log",
+                    How::Rebuilt => "in a rebuild",
+                };
+                format!("{node} applies {} to its version {after} of {key}, {how}", self.event(*position))
+            }
+            What::Viewed { position, .. } => format!("{node} takes {} into its view", self.event(*position)),
+            What::HandlerBegun { position, .. } => format!("{node} begins to handle {}", self.event(*position)),
+            What::Started { .. } | What::Stopped { .. } | What::OperationUnknown { .. } => as_recorded(),
+            _ => return None,
+        })
+    }
+
+    fn asked(&mut self, client: &str, frame: &ToBus) -> Option<String> {
+        let (events, guards) = batch(frame);
+        let written = events.first().map(|event| {
+            let version =
+                demanded(events, guards, &event.key).map_or("no version".to_owned(), |it| format!("version {it}"));
+            format!(
+                "\"{}\", demanding {version} of {}",
+                self.past.writes.words(self.past.scenario, &as_event(event)),
+                event.key
+            )
+        });
+        Some(match frame {
+            ToBus::Publish(_) => format!("{client} publishes {}", written?),
+            ToBus::Complete(complete) => {
+                let with = written.map(|written| format!(", with {written}")).unwrap_or_default();
+                format!("{client} completes {} in epoch {}{with}", self.event(complete.position), complete.token.epoch)
+            }
+            ToBus::Nack(nack) => format!("{client} fails to handle {}: {}", self.event(nack.position), nack.reason),
+            _ => return None,
+        })
+    }
+
+    fn answered(&mut self, client: &str, frame: &FromBus) -> Option<String> {
+        Some(match frame {
+            FromBus::Deliver(deliver) => {
+                let (event, token) = (self.event(deliver.event.position), deliver.token);
+                format!("the bus delivers {event} to {client}, attempt {} in epoch {}", token.attempt, token.epoch)
+            }
+            FromBus::Completed(done) => {
+                format!("the bus tells {client} that {} is completed", self.event(done.position))
+            }
+            FromBus::Conflict(it) => {
+                format!("the bus tells {client} that it handled {} on an old state", self.event(it.position))
+            }
+            FromBus::Fenced(it) => {
+                format!("the bus tells {client} that {} is no longer its to complete", self.event(it.position))
+            }
+            FromBus::Receipts(receipts) => match receipts.receipts.first()? {
+                Receipt::Accepted { position, .. } => {
+                    let early =
+                        if self.past.writes.at(*position).is_none() { ", which is not durable yet" } else { "" };
+                    format!("the bus tells {client} that it is accepted as event {position}{early}")
+                }
+                Receipt::Inconsistent { key, head, .. } => {
+                    format!("the bus refuses that to {client}: {key} is at version {head}")
+                }
+                _ => return None,
+            },
+            _ => return None,
+        })
+    }
+
+    /// What a commit holds of the subjects; if there are none, its first event.
+    fn committed(&mut self, commit: &Commit) -> Option<String> {
+        let mut parts = Vec::new();
+        for (index, event) in commit.events.iter().enumerate() {
+            if self.subjects.contains(&event.position) || (self.subjects.is_empty() && index == 0) {
+                parts.push(format!("{} as version {} of {}", self.event(event.position), event.version, event.key));
+            }
+        }
+        for done in &commit.completions {
+            if self.subjects.contains(&done.position) && self.counts(done.service.as_str()) {
+                let event = self.event(done.position);
+                parts.push(match &done.instance {
+                    Some(instance) => format!("that {instance} has completed {event} in epoch {}", done.epoch),
+                    None => format!("that {} skips {event}", done.service),
+                });
+            }
+        }
+        (!parts.is_empty()).then(|| format!("the bus stores {}", parts.join(", and ")))
+    }
+}

@@ -1,0 +1,156 @@
+//! The story of a key: what it held, who decided what on which version, and what they demanded.
+
+use dacapo_core::{Event, Key, Version, trace::What};
+use dacapo_picture::{run::Knew, words::span};
+
+use super::{Past, writes::Sending};
+
+/// Events of a key that are told one by one, the last ones before the violation.
+const EVENTS_MAX: usize = 4;
+
+/// Two decisions on one key, of which the later did not know the earlier, and did not demand its version.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Race {
+    /// The key.
+    pub key: Key,
+    /// The version on which the later one was decided.
+    pub version: Version,
+    /// What the key held at that version, in the words of the scenario.
+    pub before: Option<String>,
+    /// In the order of the log.
+    pub decisions: [Decision; 2],
+    /// What went wrong, in a sentence.
+    pub why: String,
+}
+
+/// An event, as the decision of an instance.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Decision {
+    /// The instance.
+    pub by: String,
+    /// The event in words.
+    pub what: String,
+    /// What the key held after it, in the words of the scenario.
+    pub after: Option<String>,
+}
+
+/// The events of the key that a violation is about, up to the one that violates.
+pub(super) struct History<'a> {
+    past: &'a Past<'a>,
+    key: Key,
+    /// Never empty.
+    events: Vec<&'a Event>,
+}
+
+impl<'a> History<'a> {
+    pub(super) fn of(past: &'a Past<'a>) -> Option<Self> {
+        let log = || past.writes.log.values().copied();
+        let named = log().rev().find(|event| past.names(&format!("{}@{}", event.key, event.version)));
+        let key =
+            named.or_else(|| log().rev().find(|event| past.names(event.key.as_str()))).map(|event| event.key.clone());
+        let key = key.or_else(|| {
+            let is_commit = matches!(past.at(past.violation.step)?.what, What::CommitDurable { .. });
+            let steps = [&past.violation.steps[..], &[past.violation.step]].concat();
+            Knew::keys_of(past.records, &steps).into_iter().next().filter(|_| is_commit)
+        })?;
+        let is_in = |event: &&Event| event.key == key && named.is_none_or(|last| event.version <= last.version);
+        let events: Vec<&Event> = log().filter(is_in).collect();
+        (!events.is_empty()).then_some(Self { past, key, events })
+    }
+
+    /// The events that its sentences name.
+    pub(super) fn told(&self) -> Vec<&'a Event> {
+        let first = self.overtaken().map_or(0, |(first, ..)| first);
+        self.events[first.max(self.events.len().saturating_sub(EVENTS_MAX))..].to_vec()
+    }
+
+    pub(super) fn sentences(&self) -> Vec<String> {
+        let (key, told, race) = (&self.key, self.told(), self.race());
+        let first = self.events.len() - told.len();
+        let mut sentences = Vec::new();
+        if first > 0 {
+            let version = self.events[first - 1].version;
+            sentences.push(match self.state(first) {
+                Some(state) => format!("{state} (version {version} of {key})."),
+                None => format!("{key} was at version {version}, after {}.", self.words(first - 1)),
+            });
+        }
+        if let (Some(Race { decisions: [one, other], .. }), Some((_, earlier, later)), 2) =
+            (&race, self.overtaken(), told.len())
+        {
+            let when = match earlier.at.0.abs_diff(later.at.0) {
+                0..1_000 => "At the same moment".to_owned(),
+                us => format!("Within {}", span(us)),
+            };
+            sentences.push(format!("{when}: {}, and {}.", one.what, other.what));
+        } else {
+            sentences.extend((first..self.events.len()).map(|index| self.decided(index)));
+        }
+        sentences.extend(race.map(|race| race.why));
+        sentences.extend(self.state(self.events.len()).map(|state| format!("Then {state}.")));
+        sentences
+    }
+
+    pub(super) fn race(&self) -> Option<Race> {
+        let (first, earlier, later) = self.overtaken()?;
+        let (version, one, other) = (later.ground()?, earlier.node, later.node);
+        let is_same = earlier.ground() == Some(version);
+        let who = match (is_same, one == other) {
+            (true, false) => format!("Two instances, {one} and {other}, decided on the same state (version {version})"),
+            (true, true) => format!("{one} decided twice on the same state (version {version})"),
+            (false, _) => format!("{other} decided on version {version}, without what came after it"),
+        };
+        let how = match (later.given_up, earlier.demanded) {
+            (Some(_), _) => {
+                format!("{other} demanded that it still held, but then sent the same again without that demand")
+            }
+            _ if !is_same => "it did not demand that this version still held".to_owned(),
+            (None, None) => "neither decision demanded that it still held".to_owned(),
+            (None, Some(_)) => "only the first decision demanded that it still held".to_owned(),
+        };
+        let decisions = [(first, one), (self.events.len() - 1, other)].map(|(index, by)| Decision {
+            by: by.to_string(),
+            what: self.words(index),
+            after: self.state(index + 1),
+        });
+        Some(Race {
+            key: self.key.clone(),
+            version,
+            before: self.state(first),
+            decisions,
+            why: format!("{who}; {how}."),
+        })
+    }
+
+    /// If the last event was decided without knowing an earlier one: the place of the first such, and both sendings.
+    fn overtaken(&self) -> Option<(usize, Sending<'a>, Sending<'a>)> {
+        let later = self.past.writes.sending(self.events.last()?).filter(|later| later.demanded.is_none())?;
+        let ground = later.ground()?;
+        let first = self.events.iter().position(|event| event.version > ground && !later.holds(event))?;
+        Some((first, self.past.writes.sending(self.events[first])?, later))
+    }
+
+    /// An event, with who wrote it and what they demanded.
+    fn decided(&self, index: usize) -> String {
+        let what = self.words(index);
+        match self.past.writes.sending(self.events[index]) {
+            None => format!("{what}."),
+            Some(Sending { node, demanded: Some(version), .. }) => {
+                format!("{what} ({node} demanded version {version}).")
+            }
+            Some(Sending { node, known: Some(version), .. }) => {
+                format!("{what} ({node} knew version {version}, and demanded none).")
+            }
+            Some(Sending { node, .. }) => format!("{what} ({node} demanded no version)."),
+        }
+    }
+
+    fn words(&self, index: usize) -> String {
+        self.past.writes.words(self.past.scenario, self.events[index])
+    }
+
+    /// What the key held after so many events.
+    fn state(&self, events: usize) -> Option<String> {
+        self.past.scenario.tell_state(&self.key, &self.events[..events])
+    }
+}

@@ -1,0 +1,76 @@
+//! What led to a violation, in sentences. All facts come from the trace; the scenario lends its words for events and
+//! states.
+//!
+//! | module | what lives there |
+//! |---|---|
+//! | `steps` | the steps that belong to a violation |
+//! | `writes` | who wrote each event, knowing and demanding which version |
+//! | `key` | the story of a key: for what services promise |
+//! | `course` | the story of some events and requests, message by message: for what the bus promises, and for programs |
+
+mod course;
+mod key;
+mod steps;
+mod writes;
+
+use dacapo_core::{
+    readable::readable,
+    trace::{Record, What},
+};
+use dacapo_properties::{PROMISES, Scenario, Violation};
+
+use self::writes::Writes;
+pub use self::{
+    key::{Decision, Race},
+    steps::steps,
+};
+use crate::plan::Plan;
+
+/// With more faults than this, few of them have to do with it.
+const FAULTS_MAX: usize = 4;
+
+/// A run up to its violation.
+struct Past<'a> {
+    scenario: &'a dyn Scenario,
+    records: &'a [Record],
+    violation: &'a Violation,
+    writes: Writes<'a>,
+}
+
+impl<'a> Past<'a> {
+    fn of(scenario: &'a dyn Scenario, records: &'a [Record], violation: &'a Violation) -> Self {
+        let end = records.partition_point(|record| violation.step == 0 || record.step <= violation.step);
+        Self { scenario, records: &records[..end], violation, writes: Writes::of(&records[..end]) }
+    }
+
+    fn at(&self, step: u64) -> Option<&'a Record> {
+        self.records.get(usize::try_from(step.checked_sub(1)?).ok()?)
+    }
+
+    /// Whether the message of the violation has this name, and not just a longer one.
+    fn names(&self, name: &str) -> bool {
+        let message = &self.violation.message;
+        let goes_on = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_');
+        let is_whole =
+            |at: usize| !message[..at].ends_with(goes_on) && !message[at + name.len()..].starts_with(goes_on);
+        message.match_indices(name).any(|(at, _)| is_whole(at))
+    }
+}
+
+/// Tells what led to the violation of a run with these records, which are all of it.
+pub fn told(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation: &Violation) -> Vec<String> {
+    let past = Past::of(scenario, records, violation);
+    let is_of_bus = PROMISES.iter().any(|promise| promise.name == violation.property);
+    let is_of_handler =
+        past.at(violation.step).is_some_and(|record| matches!(record.what, What::HandlerChecked { .. }));
+    let sentences = match key::History::of(&past).filter(|_| !is_of_bus && !is_of_handler) {
+        Some(history) => [history.sentences(), course::mishaps(&past, plan, &history.told())].concat(),
+        None => course::sentences(&past, plan),
+    };
+    sentences.iter().map(|sentence| readable(sentence).to_string()).collect()
+}
+
+/// The decisions that overtook each other, if that is what led to the violation.
+pub fn race(scenario: &dyn Scenario, records: &[Record], violation: &Violation) -> Option<Race> {
+    key::History::of(&Past::of(scenario, records, violation))?.race()
+}
