@@ -22,7 +22,8 @@ pub(crate) fn event(event: &Event, together: &[&Event]) -> Option<String> {
     let told = payload(event);
     let account = event.key.as_str().split_once('-').map_or("", |(_, id)| id);
     Some(match event.event_type.as_str() {
-        "UserCreated" => format!("{} became a customer", text(&told, "name")),
+        "UserCreated" => format!("{account} became a customer"),
+        "AccountCreationRequest" => format!("{} asked for the account {account}", text(&told, "user")),
         "AccountCreated" => format!("{} opened the account {account}", text(&told, "user")),
         "PendingTransaction" => {
             format!("{} ordered {} to be paid to {}", text(&told, "from"), amount(&told), text(&told, "to"))

@@ -12,6 +12,8 @@ mod greeter;
 mod greeting;
 #[path = "readme/pages.rs"]
 mod pages;
+#[path = "readme/picture.rs"]
+mod picture;
 #[path = "readme/program.rs"]
 #[expect(dead_code, reason = "that it compiles is what is tested")]
 mod program;
@@ -51,32 +53,16 @@ fn the_table_of_planted_bugs_names_every_bug_and_how_it_was_measured() {
     assert!(Page::of("README.md").text().contains(&format!("each of {} planted bugs", Bug::ALL.len())));
 }
 
-/// What is broken, where, and the verdict, in lines that a page has room for.
+/// The property and the story of a failure.
 fn in_short(printed: &str) -> String {
-    const WIDTH: usize = 90;
-    let fitting = |line: &str| match line.char_indices().nth(WIDTH) {
-        // The promise stands in its own words.
-        Some(_) if !line.starts_with(VIOLATED) => line.chars().take(WIDTH - 1).chain(['…']).collect(),
-        _ => line.to_owned(),
-    };
-    let what = printed.lines().skip_while(|line| !line.starts_with(VIOLATED)).take_while(|line| !line.starts_with(' '));
-    let verdict = printed.trim().lines().last();
-    what.chain(["…"]).chain(verdict).map(fitting).collect::<Vec<_>>().join("\n")
-}
-
-#[test]
-fn in_short_a_failure_is_its_promise_what_was_seen_and_the_verdict() {
-    let printed =
-        format!("seeds  3\n\n{VIOLATED}a: b\n\nseen at step 1\n  step 1  c\n\nplan   2\n\nfailed: seed 3 (a)\n");
-    assert_eq!(in_short(&printed), format!("{VIOLATED}a: b\n\nseen at step 1\n…\nfailed: seed 3 (a)"));
-    let long = in_short(&format!("{VIOLATED}a\n{}\n\nfailed\n", "é".repeat(100)));
-    assert_eq!(long.lines().nth(1).map(|line| line.chars().count()), Some(90));
+    let parts: Vec<&str> = printed.split("\n\n").skip_while(|part| !part.starts_with(VIOLATED)).take(2).collect();
+    parts.join("\n\n") + "\n…"
 }
 
 /// Runs the binary elsewhere, but of this commit.
 fn run_here(directory: &Path, arguments: &[&str]) -> Output {
     let mut command = support::dacapo(directory);
-    command.env("GIT_DIR", root().join(".git")).env("GIT_WORK_TREE", root());
+    command.env("GIT_DIR", root().join(".git")).env("GIT_WORK_TREE", root()).env("COLUMNS", "100");
     command.args(arguments).output().expect("the binary can be started")
 }
 
@@ -86,8 +72,6 @@ fn heads<S: AsRef<str>>(lines: impl IntoIterator<Item = S>) -> Vec<String> {
         .into_iter()
         .filter(|line| line.as_ref().starts_with(|first: char| first.is_alphabetic()))
         .map(|line| line.as_ref().split([' ', ':']).next().unwrap_or_default().to_owned())
-        // A few seeds do not reach everything that a hundred do.
-        .filter(|head| !["never", "unchecked"].contains(&head.as_str()))
         .collect()
 }
 
@@ -117,6 +101,11 @@ fn the_failure_that_is_shown_names_the_promise_in_its_words() {
         let printed = stdout(&output);
         whole.update("failure", FAILURE, &printed);
         short.update("failure in short", FAILURE, &in_short(&printed));
+        // A campaign has little time for shrinking, and a busy machine may need more.
+        let id = printed.split_whitespace().find(|word| word.starts_with("bug-")).expect("it is saved");
+        let shrunk = run_here(scratch.path(), &["shrink", id, "--time", "10m"]);
+        assert_eq!(short.block("failure in short")[1..].join("\n"), in_short(&stdout(&shrunk)));
+        picture::is_of_the_bug_in(scratch.path());
         printed
     });
     let judged = Judge::new(&Limits::default(), dacapo_bank::bank().properties()).summary();

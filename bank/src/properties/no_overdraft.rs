@@ -56,7 +56,8 @@ impl NoOverdraft {
         }
         if after < 0 {
             let [before, amount, after] = [before, pence, after].map(pounds);
-            let message = format!("account {account} held {before}; {} of {amount} leaves {after}", named(event));
+            let message =
+                format!("account {account} held {before}; a debit of {amount} leaves {after}: {}", named(event));
             return broken(self, step, message, steps);
         }
         self.spent_exactly += u64::from(after == 0 && before > 0);
@@ -130,14 +131,14 @@ mod tests {
             .judge(&mut NoOverdraft::default())
             .unwrap_err();
         assert_eq!((violation.step, violation.steps.as_slice()), (3, [1, 2].as_slice()));
-        let message = "account a held 40 pence; ConfirmedDebit on acc-a@4 at position 4 of 60 pence leaves -20";
+        let message = "account a held £0.40; a debit of £0.60 leaves -£0.20: ConfirmedDebit on acc-a@4 at position 4";
         assert_eq!(violation.message, message);
     }
 
     #[test]
     fn a_negative_credit_is_an_overdraft_in_disguise() {
         let violation = opened().commit([credit(-1)]).judge(&mut NoOverdraft::default()).unwrap_err();
-        assert!(violation.message.contains("leaves -1"), "{}", violation.message);
+        assert!(violation.message.contains("leaves -£0.01"), "{}", violation.message);
     }
 
     #[test]

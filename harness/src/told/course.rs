@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
-    Event, NodeName, Position, Receipt,
+    Event, NodeName, Position, Receipt, ServiceName,
     store::Commit,
     trace::{Frame, How, Record, What},
     wire::{FromBus, ToBus},
@@ -13,6 +13,7 @@ use dacapo_picture::{
     run::{Fate, Message, messages},
     words::clipped,
 };
+use dacapo_service::instance::REQUEST_ANSWERED;
 
 use super::{
     FAULTS_MAX, Past, steps,
@@ -39,6 +40,9 @@ pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     }
     own.extend(past.at(past.violation.step).and_then(|answer| request_of(past, answer)));
     let mut course = Course::of(past, plan, subjects);
+    // A message is told once, when it is sent.
+    let own: BTreeSet<u64> =
+        own.into_iter().map(|step| course.messages.get(&step).map_or(step, |it| it.sent)).collect();
     let told: Vec<&Record> =
         past.records.iter().filter(|record| own.contains(&record.step) || course.belongs(record)).collect();
     if told.len() <= SENTENCES_MAX {
@@ -53,9 +57,10 @@ pub(super) fn mishaps(past: &Past<'_>, plan: &Plan, events: &[&Event]) -> Vec<St
     let is_cause = |cause: &&&Event| events.iter().any(|event| event.causation.as_ref() == Some(&cause.id));
     let subjects = past.writes.log.values().filter(is_cause).chain(events).map(|event| event.position).collect();
     let mut course = Course::of(past, plan, subjects);
+    course.services = events.iter().map(|event| event.source.to_string()).collect();
     let is_told = |record: &&Record| match record.what {
-        What::OperationAnswered { .. } => record.step == past.violation.step,
-        What::FaultBegun { .. } => course.belongs(record),
+        What::OperationAnswered { .. } => record.step == past.violation.step || course.belongs(record),
+        What::FaultBegun { .. } | What::OperationSent { .. } | What::OperationUnknown { .. } => course.belongs(record),
         _ => course.is_lost(record) && course.belongs(record),
     };
     let told: Vec<&Record> = past.records.iter().filter(is_told).collect();
@@ -68,7 +73,19 @@ fn named(past: &Past<'_>) -> BTreeSet<Position> {
         let Event { id, key, version, position, .. } = event;
         [format!("position {position}"), format!("{key}@{version}"), id.to_string()].iter().any(|name| past.names(name))
     };
-    past.writes.log.values().filter(is_named).map(|event| event.position).take(SUBJECTS_MAX).collect()
+    past.writes
+        .log
+        .values()
+        .filter(|event| !is_bookkeeping(event))
+        .filter(is_named)
+        .map(|event| event.position)
+        .take(SUBJECTS_MAX)
+        .collect()
+}
+
+/// Whether the bus or an instance wrote it for itself.
+fn is_bookkeeping(event: &Event) -> bool {
+    event.event_type.is_reserved() || event.event_type.as_str() == REQUEST_ANSWERED
 }
 
 /// The step of the publish that these receipts answer.
@@ -126,8 +143,11 @@ impl<'a> Course<'a> {
             }
             by_step.insert(message.sent, message);
         }
-        let services = past.scenario.cast().into_iter().map(|(service, _)| service.to_string());
-        let services = services.filter(|service| past.violation.message.contains(service.as_str())).collect();
+        let is_named = |(service, instances): &(ServiceName, usize)| {
+            past.names(service.as_str()) || (0..*instances).any(|number| past.names(&format!("{service}-{number}")))
+        };
+        let services =
+            past.scenario.cast().into_iter().filter(is_named).map(|(service, _)| service.to_string()).collect();
         let faults = past.records.iter().filter(|record| matches!(record.what, What::FaultBegun { .. })).count();
         Self {
             past,
@@ -163,6 +183,13 @@ impl<'a> Course<'a> {
         let is_about = position_of(record).is_some_and(|position| self.subjects.contains(&position));
         match &record.what {
             What::FaultBegun { .. } | What::LogReplaced { .. } | What::CommitFailed { .. } => self.with_faults,
+            What::Recovered { .. } => {
+                let mut before = self.past.records.iter().take_while(|other| other.step < record.step);
+                self.with_faults && before.any(|other| matches!(other.what, What::Recovered { .. }))
+            }
+            What::OperationSent { operation, .. }
+            | What::OperationUnknown { operation, .. }
+            | What::OperationAnswered { operation, .. } => self.past.names(&format!("operation {operation}")),
             What::CommitDurable { commit } => {
                 commit.events.iter().any(|event| self.subjects.contains(&event.position))
                     || commit
@@ -264,6 +291,7 @@ impl<'a> Course<'a> {
                 let with = written.map(|written| format!(", with {written}")).unwrap_or_default();
                 format!("{client} completes {} in epoch {}{with}", self.event(complete.position), complete.token.epoch)
             }
+            ToBus::Rebuild(rebuild) => format!("{client} asks for all events after position {}", rebuild.after),
             ToBus::Nack(nack) => format!("{client} fails to handle {}: {}", self.event(nack.position), nack.reason),
             _ => return None,
         })
@@ -284,6 +312,9 @@ impl<'a> Course<'a> {
             FromBus::Fenced(it) => {
                 format!("the bus tells {client} that {} is no longer its to complete", self.event(it.position))
             }
+            FromBus::Events(page) => {
+                format!("the bus sends {client} {} events, as all up to position {}", page.events.len(), page.position)
+            }
             FromBus::Receipts(receipts) => match receipts.receipts.first()? {
                 Receipt::Accepted { position, .. } => {
                     let early =
@@ -302,7 +333,7 @@ impl<'a> Course<'a> {
     /// What a commit holds of the subjects; if there are none, its first event.
     fn committed(&mut self, commit: &Commit) -> Option<String> {
         let mut parts = Vec::new();
-        for (index, event) in commit.events.iter().enumerate() {
+        for (index, event) in commit.events.iter().filter(|event| !is_bookkeeping(event)).enumerate() {
             if self.subjects.contains(&event.position) || (self.subjects.is_empty() && index == 0) {
                 parts.push(format!("{} as version {} of {}", self.event(event.position), event.version, event.key));
             }

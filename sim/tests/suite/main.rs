@@ -16,3 +16,4 @@ mod shrink;
 mod simulation;
 mod support;
 mod surgery;
+mod verdicts;

@@ -3,7 +3,7 @@
 //!
 //! Each host answers lines, and asks its neighbour ten times a second, over a new connection each time.
 
-use std::{process::Command, time::Duration};
+use std::{process::Command, time::{Duration, Instant}};
 
 use dacapo_programs::prelude::*;
 
@@ -60,8 +60,8 @@ fn as_programs(hosts: usize, seconds: u64, runs: usize) {
         .lasting(Duration::from_secs(seconds))
         .settling(Duration::ZERO)
         .faults(Faults::calm())
-        // The first seed runs twice.
-        .check(seeds(runs - 1));
+        // The first seed runs three times.
+        .check(seeds(runs - 2));
 }
 
 fn on_turmoil(hosts: usize, seconds: u64, runs: usize, tick: u64) {
@@ -88,11 +88,11 @@ fn on_turmoil(hosts: usize, seconds: u64, runs: usize, tick: u64) {
     }
 }
 
-/// The processor time of all children so far, in seconds.
-fn worked() -> f64 {
-    let used = rustix::process::getrusage(rustix::process::ResourceUsage::Children);
-    let seconds = |time: rustix::time::Timeval| time.tv_sec as f64 + time.tv_usec as f64 / 1e6;
-    seconds(used.ru_utime) + seconds(used.ru_stime)
+/// Keeps this process and all that it starts on one core, so that a second is a core-second.
+fn take_one_core() {
+    let mut one = rustix::thread::CpuSet::new();
+    one.set(rustix::thread::sched_getcpu());
+    rustix::thread::sched_setaffinity(None, &one).expect("it runs there now");
 }
 
 fn main() {
@@ -107,17 +107,18 @@ fn main() {
             other => panic!("{other} is none of programs, turmoil-1-ms, turmoil-10-ms"),
         };
     }
+    take_one_core();
     println!("| hosts | simulated seconds | programs | turmoil, ticks of 1 ms | turmoil, ticks of 10 ms |");
     println!("|---:|---:|---:|---:|---:|");
     for (hosts, seconds) in [(4, 5), (4, 30), (10, 5), (10, 30)] {
         let each = ["programs", "turmoil-1-ms", "turmoil-10-ms"].map(|system| {
-            let runs = 300 / (hosts * seconds) + 10;
-            let before = worked();
+            let runs = 2_000 / (hosts * seconds) + 10;
+            let before = Instant::now();
             let own = std::env::current_exe().expect("it has a path");
             let numbers = [hosts, seconds, runs].map(|number: usize| number.to_string());
             let status = Command::new(own).arg(system).args(numbers).status().expect("it can be started");
             assert!(status.success(), "{system} has failed");
-            format!("{:.1}", runs as f64 / (worked() - before))
+            format!("{:.1}", runs as f64 / before.elapsed().as_secs_f64())
         });
         println!("| {hosts} | {seconds} | {} |", each.join(" | "));
     }
