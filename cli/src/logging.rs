@@ -2,24 +2,45 @@
 
 use std::io::IsTerminal as _;
 
-use tracing_subscriber::{EnvFilter, filter::Directive};
+use tracing_subscriber::{
+    EnvFilter,
+    filter::{Directive, LevelFilter, Targets},
+    layer::SubscriberExt as _,
+    util::SubscriberInitExt as _,
+};
 
 /// Libraries whose debug logs contain what is sent and received, tokens included.
 const LOGS_PAYLOADS: &[&str] = &["tungstenite", "tokio_tungstenite", "hyper", "hyper_util", "rustls"];
 
-/// Libraries that tell how they work, at the level at which others tell what matters.
-const TALKATIVE: &[&str] = &["rust_sugiyama"];
+/// The library that lays out graphs logs each of its steps as `info`, under these names.
+const LAYOUT_STEPS: &[&str] = &[
+    "rust_sugiyama",
+    "Cycle Removal",
+    "connected_components",
+    "coordinate_calculation",
+    "crossing_reduction",
+    "crossings_reduction",
+    "cut_values",
+    "initialization",
+    "initializing",
+    "layouting",
+    "low_lim",
+    "ranking",
+    "reduce_crossings",
+];
 
 /// Starts logging: `info` and above, or what `RUST_LOG` says, but nothing that could contain a secret.
 pub(crate) fn start() {
     let asked = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
     let quiet = LOGS_PAYLOADS.iter().filter_map(|library| format!("{library}=info").parse::<Directive>().ok());
-    let talkative = TALKATIVE.iter().filter_map(|library| format!("{library}=warn").parse::<Directive>().ok());
-    let filter = quiet.chain(talkative).fold(asked, EnvFilter::add_directive);
+    let filter = quiet.fold(asked, EnvFilter::add_directive);
+    let steps = LAYOUT_STEPS.iter().map(|step| (*step, LevelFilter::WARN));
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal())
         .with_target(false)
+        .finish()
+        .with(Targets::new().with_default(LevelFilter::TRACE).with_targets(steps))
         .init();
 }

@@ -3,6 +3,19 @@
 const one = (selector, from = document) => from.querySelector(selector);
 const all = (selector, from = document) => [...from.querySelectorAll(selector)];
 const root = document.documentElement;
+function made(tag, properties, ...children) {
+  const element = Object.assign(document.createElement(tag), properties);
+  element.append(...children);
+  return element;
+}
+
+// Another page of the viewer; null if it cannot be had.
+async function fetched(link) {
+  try {
+    const answer = await fetch(link);
+    return answer.ok ? new DOMParser().parseFromString(await answer.text(), "text/html") : null;
+  } catch { return null; }
+}
 
 // What is remembered, where that is possible: a file that was opened from a disk may not be allowed to.
 const memory = {
@@ -58,30 +71,36 @@ for (const button of all("[data-copy]")) {
   button.addEventListener("click", () => copy(button.dataset.copy, button.dataset.what ?? "Text"));
 }
 
-// Times are written in UTC; whoever wants them by the clock on the wall says so.
-const isLocal = () => memory.get("zone") === "local";
-function zoned(from = document) {
-  const pad = (number, length = 2) => String(number).padStart(length, "0");
-  for (const element of all("time[datetime]", from)) {
-    const date = new Date(element.dateTime);
+// The server writes times in UTC. Local time is a choice.
+let isLocal = memory.get("zone") === "local";
+const aheadMinutes = (date) => (isLocal ? -date.getTimezoneOffset() : 0);
+function zoned() {
+  for (const time of all("time[datetime]")) {
+    const date = new Date(time.dateTime);
     if (Number.isNaN(date.getTime())) continue;
-    const [day, clock] = isLocal()
-      ? [[date.getFullYear(), pad(date.getMonth() + 1), pad(date.getDate())].join("-"),
-        `${[date.getHours(), date.getMinutes(), date.getSeconds()].map((part) => pad(part)).join(":")}.${pad(date.getMilliseconds(), 3)}`]
-      : element.dateTime.replace("Z", "").split("T");
-    const before = document.createElement("span");
-    before.className = "day";
-    before.textContent = `${day} `;
-    element.replaceChildren(before, clock);
+    const [day, clock] = new Date(date.getTime() + aheadMinutes(date) * 60_000).toISOString().slice(0, -1).split("T");
+    time.replaceChildren(made("span", { className: "day" }, `${day} `), clock);
   }
-  for (const button of all("[data-do='zone']")) button.textContent = isLocal() ? "local time" : "UTC";
+  for (const label of all(".zone")) label.textContent = isLocal ? "local" : "UTC";
 }
 function zone() {
-  memory.set("zone", isLocal() ? "utc" : "local");
+  isLocal = !isLocal;
+  memory.set("zone", isLocal ? "local" : "utc");
   zoned();
-  say(isLocal() ? "Times by your clock" : "Times in UTC");
+  say(`Times in ${isLocal ? Intl.DateTimeFormat().resolvedOptions().timeZone : "UTC"}`);
 }
-if (isLocal()) zoned();
+if (isLocal) zoned();
+for (const button of all("button.zone")) button.hidden = !one("time, #q");
+
+// A time in a filter is meant in the zone that is shown. The filter says so, and so its link means the same to everyone.
+document.addEventListener("submit", ({ target: { elements: { q } } }) => {
+  if (!q) return;
+  const quotedOrTime = /"(?:\\.|[^"\\])*"|[“„][^“”]*[“”]|(?:^|\s)(?:[-!]?(?:after|before):)?(\d\d?):(\d\d?)(?::\d\d?)?(?=\s|$)/g;
+  q.value = q.value.replace(quotedOrTime, (word, hour, minute) => {
+    const ahead = hour && aheadMinutes(new Date(new Date().setHours(hour, minute)));
+    return ahead ? word + (ahead > 0 ? "+" : "-") + new Date(Math.abs(ahead) * 60_000).toISOString().slice(11, 16) : word;
+  });
+});
 
 // Rows and nodes: one of them is on.
 const rows = () => all("tr[data-p], .node[data-p]").filter((row) => row.getClientRects().length);
@@ -147,31 +166,28 @@ document.addEventListener("click", (event) => {
   beside(node);
 });
 for (const node of all(".node.selected")) { turnOn(node, false); centre(node); }
-// On a narrow screen, a picture begins where its story does.
-for (const picture of all(".picture[data-zoom]")) {
-  const root = !one(".node.selected", picture) && one(".node", picture);
-  if (root && picture.scrollWidth > picture.clientWidth) centre(root);
+// A graph that is wider than the screen begins at its root.
+for (const graph of all("svg.causation, svg.map")) {
+  const first = one(".node", graph);
+  if (first && !one(".node.selected", graph)) centre(first);
 }
 
-// What an event says, beside the picture.
+// An event's payload, beside the picture. A page that stands alone has it in itself.
 async function beside(node) {
-  const link = node.href?.baseVal ?? node.getAttribute("href");
-  const panel = one("#beside") ?? document.body.appendChild(Object.assign(document.createElement("aside"), { id: "beside" }));
-  if (!link) return panel.remove();
-  let payload = one("td:last-child", link.startsWith("#") ? document.getElementById(link.slice(1)) ?? panel : panel)?.textContent;
-  if (!payload) {
-    const answer = await fetch(link).catch(() => null);
-    const page = new DOMParser().parseFromString(await answer?.text() ?? "", "text/html");
-    payload = one("pre.payload", page)?.textContent;
-  }
-  if (payload === undefined || on !== node) return;
-  const [title, text, open, close] = ["h2", "pre", "a", "button"].map((name) => document.createElement(name));
-  title.textContent = one(".name", node)?.textContent ?? "Event";
-  text.textContent = payload;
-  Object.assign(open, { href: link, textContent: "Open" });
-  Object.assign(close, { type: "button", textContent: "Close" });
-  close.addEventListener("click", () => panel.remove());
-  panel.replaceChildren(title, text, open, " ", close);
+  const link = node.getAttribute("href");
+  const payload = one(`[data-payload="${node.dataset.p}"]`) ?? (link && (await fetched(link))?.querySelector("pre.payload"));
+  if (on !== node) return;
+  closeBeside();
+  if (!payload) return say("Cannot load the payload");
+  node.closest(".picture").before(made("aside", { id: "beside", ariaLabel: "Payload" },
+    made("h3", {}, (one(".name", node) ?? one("title", node))?.textContent ?? "Event"),
+    made("pre", {}, payload.textContent),
+    link ? made("a", { href: link, className: "button" }, "Open") : "", " ",
+    made("button", { type: "button", onclick: closeBeside }, "Close")));
+  node.scrollIntoView({ block: "nearest", inline: "nearest" });
+}
+function closeBeside() {
+  one("#beside")?.remove();
 }
 function centre(node) {
   const picture = node.closest(".picture");
@@ -222,7 +238,7 @@ document.addEventListener("keydown", (event) => {
     if (typing) typing.blur();
     unlight();
     turnOn(null);
-    one("#beside")?.remove();
+    closeBeside();
     return;
   }
   if (typing || one("dialog[open]")) return;
@@ -249,12 +265,18 @@ document.addEventListener("keydown", (event) => {
 });
 
 // Live rows: the server sends their HTML.
-for (const sign of all("[data-live]")) {
+function live(sign) {
   const { after, q = "" } = sign.dataset;
   const source = new EventSource(`/live?after=${after}&q=${encodeURIComponent(q)}`);
+  // A page that is kept for the back button would keep its connection, and a browser opens only six.
+  addEventListener("pagehide", () => {
+    source.close();
+    addEventListener("pageshow", () => live(sign), { once: true });
+  }, { once: true });
   source.onopen = () => { sign.hidden = false; };
   source.onerror = () => { sign.hidden = true; };
   source.addEventListener("rows", (event) => {
+    sign.dataset.after = event.lastEventId;
     const body = one("#rows");
     if (!body) return location.reload();
     const table = document.createElement("template");
@@ -264,39 +286,42 @@ for (const sign of all("[data-live]")) {
       row.classList.add("new");
       body.prepend(row);
     }
-    while (body.rows.length > Math.max(many, 14)) body.lastElementChild.remove();
-    if (isLocal()) zoned(body);
+    while (body.rows.length > Math.max(many, one("#searched")?.dataset.rows ?? 14)) body.lastElementChild.remove();
+    rowsChanged();
   });
 }
+all("[data-live]").forEach(live);
 
-// A search that has not filled its page goes on until it has, or until the log has ended.
-async function search(told) {
-  const { end, rows } = told.dataset;
-  let [looked, next, beyond] = [Number(told.dataset.looked), told.dataset.next, told.dataset.next];
-  const body = one("#rows");
-  while (next && body && body.rows.length < Number(rows)) {
-    told.textContent = `Searching: ${looked.toLocaleString("en-GB")} of ${Number(end).toLocaleString("en-GB")} events so far.`;
-    const answer = await fetch(next).catch(() => null);
-    if (!answer?.ok) break;
-    const page = new DOMParser().parseFromString(await answer.text(), "text/html");
-    const more = one("#searched", page);
-    for (const row of all("#rows tr", page)) body.append(document.adoptNode(row));
-    looked += Number(more.dataset.looked);
-    next = more.dataset.next;
-    beyond = one("nav.pages a[rel='next']", page)?.getAttribute("href");
-  }
-  const number = body?.rows.length ?? 0;
-  told.textContent = `${number} ${number === 1 ? "event" : "events"} on this page; ${looked.toLocaleString("en-GB")} of ${Number(end).toLocaleString("en-GB")} were searched.`;
-  const older = one("nav.pages a[rel='next']");
-  if (older && beyond) older.href = beyond; else older?.remove();
-  if (isLocal()) zoned(body);
+function rowsChanged() {
+  const { length } = one("#rows").rows;
+  one("#searched .found")?.replaceChildren(`${length} ${length === 1 ? "event" : "events"}`);
+  if (isLocal) zoned();
 }
-for (const told of all("#searched[data-next]")) search(told);
 
-// Suggestions for the last word of a filter.
+// A search goes on until its page is full or the log has ended. The server reads a piece of the log for each request.
+async function search(told) {
+  const [body, way] = [one("#rows"), told.dataset.goesOn];
+  const onwards = `nav.pages > :nth-child(${way === "next" ? 3 : 2})`;
+  const lacking = () => told.dataset.rows - body.rows.length;
+  while (one(".more", told) && lacking() > 0) {
+    const more = one(".more", told);
+    const advice = [...more.childNodes];
+    more.replaceChildren("Searching…");
+    const page = await fetched(`${one(onwards).href}&rows=${lacking()}`);
+    if (!page) return more.replaceChildren(...advice);
+    body[way === "next" ? "append" : "prepend"](...all("#rows tr", page));
+    one(onwards).replaceWith(one(onwards, page));
+    told.replaceChildren(...one("#searched", page).childNodes);
+    rowsChanged();
+  }
+}
+for (const told of all("#searched[data-goes-on]")) search(told);
+
+// Suggestions for the last word of a filter: what the log has, and the keys on this page.
 const [q, terms] = [one("#q"), one("#terms")];
 if (q && terms) {
-  const known = all("option", terms).map((option) => option.value);
+  const keys = all("a[href*='/key/'][title]").map(({ title }) => `key:${/^[\w.-]+$/.test(title) ? title : JSON.stringify(title)}`);
+  const known = [...all("option", terms).map((option) => option.value), ...new Set(keys)];
   q.addEventListener("input", () => {
     const at = q.value.lastIndexOf(" ") + 1;
     const word = q.value.slice(at).toLowerCase();
@@ -368,6 +393,12 @@ if (space) {
   };
   const start = one(".row.here", space);
   if (start) space.scrollTop += start.getBoundingClientRect().top - space.getBoundingClientRect().top - space.clientHeight * .6;
+  // Behind many lanes, the words would begin off the screen.
+  const words = start && one("text.words", start)?.getBoundingClientRect();
+  if (words) {
+    const frame = space.getBoundingClientRect();
+    space.scrollLeft += Math.min(words.left - frame.left - 8, words.left + Math.min(words.width, 520) - frame.right);
+  }
   stepping = (by) => {
     const list = all(".row[data-step]", space);
     const now = one(".row.on, .row.here", space);

@@ -65,17 +65,10 @@ pub struct Flow {
     pub amount: u64,
 }
 
-fn is_zeros(text: &str) -> bool {
-    text.len() < 9 && text.bytes().all(|digit| digit == b'0')
-}
-
-/// The field in which events name the customer's request that they came of.
-const REQUEST: &str = "request";
-
 impl Declared {
     /// An amount for people: `£30.50`, or `3,050 pence`.
     pub fn shown(&self, amount: i128) -> String {
-        let sign = if amount < 0 { "−" } else { "" };
+        let sign = if amount < 0 { "-" } else { "" };
         let amount = amount.unsigned_abs();
         // `£0.01` is a symbol and a hundredth.
         let fraction = self.unit.split_once("0.").filter(|(_, zeros)| zeros.strip_suffix('1').is_some_and(is_zeros));
@@ -102,20 +95,43 @@ impl Declared {
         }
         let (change, account) = (self.change(event)?, self.account(&event.key)?);
         let way = if change < 0 { "out of" } else { "into" };
-        Some(format!("{} {way} {account}", self.shown(change.abs())))
-    }
-
-    /// Whether an event says of which request it came.
-    pub fn is_requested(event: &Event) -> bool {
-        payload(event).get(REQUEST).is_some_and(|request| !request.is_null())
+        let why = self.credits.iter().chain(&self.debits).find_map(|change| text(&change.why));
+        let why = why.map(|why| format!(", {why}")).unwrap_or_default();
+        Some(format!("{} {way} {account}{why}", self.shown(change.abs())))
     }
 
     /// The amount of money that an event tells of.
     pub fn amount(&self, event: &Event) -> Option<String> {
         let payload = payload(event);
-        let fields = self.transfers.iter().map(|transfer| &transfer.amount);
-        let fields = fields.chain(self.credits.iter().chain(&self.debits).map(|change| &change.amount));
-        fields.into_iter().find_map(|field| amount(&payload, field)).map(|amount| self.shown(amount.into()))
+        self.amount_fields().find_map(|field| amount(&payload, field)).map(|amount| self.shown(amount.into()))
+    }
+
+    /// A sentence about money up to its first semicolon, with amounts for people: `holds £54.99, £116.12 are needed`.
+    /// None if it has no number that is followed by the name of an amount's field, as in `5499 pence`.
+    pub fn reworded(&self, sentence: &str) -> Option<String> {
+        let words: Vec<&str> = sentence.split(';').next()?.split(' ').collect();
+        let (mut rest, mut reworded, mut has_amount) = (&words[..], Vec::new(), false);
+        while let [word, after @ ..] = rest {
+            rest = after;
+            let unit = after.first().and_then(|next| self.amount_fields().find_map(|field| next.strip_prefix(field)));
+            reworded.push(match (word.parse::<i64>(), unit) {
+                (Ok(amount), Some(stop @ ("" | "," | "."))) => {
+                    (rest, has_amount) = (&after[1..], true);
+                    self.shown(amount.into()) + stop
+                }
+                // The unit is not said twice. Before other words, a number may count something else.
+                (Ok(amount), _) if has_amount && matches!(after, ["are", "needed"] | ["more"]) => {
+                    self.shown(amount.into())
+                }
+                _ => (*word).to_owned(),
+            });
+        }
+        has_amount.then(|| reworded.join(" "))
+    }
+
+    fn amount_fields(&self) -> impl Iterator<Item = &str> {
+        let changes = self.credits.iter().chain(&self.debits).map(|change| change.amount.as_str());
+        self.transfers.iter().map(|transfer| transfer.amount.as_str()).chain(changes)
     }
 
     /// The account of a key.
@@ -161,6 +177,10 @@ impl Declared {
     }
 }
 
+fn is_zeros(text: &str) -> bool {
+    text.len() < 9 && text.bytes().all(|digit| digit == b'0')
+}
+
 fn payload(event: &Event) -> serde_json::Value {
     event.data.to().unwrap_or_default()
 }
@@ -192,9 +212,23 @@ mod tests {
 
     #[test]
     fn amounts_are_written_as_people_write_money() {
-        assert_eq!([305, -1, 123_456_789].map(|pence| declared().shown(pence)), ["£3.05", "−£0.01", "£1,234,567.89"]);
+        assert_eq!([305, -1, 123_456_789].map(|pence| declared().shown(pence)), ["£3.05", "-£0.01", "£1,234,567.89"]);
         let plain = Declared { unit: "pence".to_owned(), ..declared() };
         assert_eq!(plain.shown(3_050), "3,050 pence");
+    }
+
+    #[test]
+    fn only_the_amounts_of_a_sentence_are_reworded() {
+        for (sentence, reworded) in [
+            (
+                "account 7 holds 5499 pence, 11612 are needed; send less",
+                Some("account 7 holds £54.99, £116.12 are needed"),
+            ),
+            ("5 pence after 3 attempts", Some("£0.05 after 3 attempts")),
+            ("2 are needed; ask again", None),
+        ] {
+            assert_eq!(declared().reworded(sentence).as_deref(), reworded);
+        }
     }
 
     #[test]
@@ -205,7 +239,7 @@ mod tests {
             Some("£30.50 from ada to ben, lunch")
         );
         let taken = event("TakenOut", "acc-ada", &json!({ "pence": 5, "why": "withdrawal" }));
-        assert_eq!(declared().title(&taken).as_deref(), Some("£0.05 out of ada"));
+        assert_eq!(declared().title(&taken).as_deref(), Some("£0.05 out of ada, withdrawal"));
         assert_eq!(declared().amount(&taken).as_deref(), Some("£0.05"));
         assert_eq!(declared().title(&event("Opened", "acc-ada", &json!({ "name": "everyday" }))), None);
     }

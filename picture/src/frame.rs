@@ -51,12 +51,12 @@ pub fn brand() -> Markup {
 /// The buttons of every page. The script shows them.
 pub fn buttons() -> Markup {
     html! {
+        button.icon.zone type="button" data-do="zone" title="Change between UTC and local time" hidden { "UTC" }
         button.icon type="button" data-do="theme" title="Theme (t)" aria-label="Change between light and dark" hidden {
             svg width="18" height="18" viewBox="0 0 20 20" aria-hidden="true" {
                 circle.ring cx="10" cy="10" r="7" {} path.half d="M10 3a7 7 0 0 1 0 14z" {}
             }
         }
-        button.icon type="button" data-do="zone" title="Times in UTC or by your clock" hidden { "UTC" }
         button.icon type="button" data-do="help" title="Keys (?)" aria-label="Show the keys" hidden { "?" }
     }
 }

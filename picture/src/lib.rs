@@ -11,12 +11,14 @@
 //! | [`by_host`] | without a bus: hosts, and what they said |
 //! | [`file`](mod@file) | the page of a run as a single file |
 //! | [`sections`], [`frame`] | what pages consist of; what all pages have |
+//! | [`demands`] | records in words, with what each write demanded |
 //! | [`declared`] | which events move money |
 //! | [`words`], [`calendar`] | how numbers and times are shown |
 
 pub mod by_host;
 pub mod calendar;
 pub mod declared;
+pub mod demands;
 pub mod diagram;
 pub mod drawing;
 pub mod file;

@@ -131,9 +131,9 @@ pub fn knowledge(
                         tr .story[steps.contains(&change.step)] data-step-row=(change.step) {
                             td.number.mono { (change.step) }
                             td.number.mono { (change.at) }
-                            (known(&change.log, change.node.is_none()))
+                            (known(&change.log, change.node.is_none(), declared))
                             @for node in &knew.nodes { @match change.nodes.get(node) {
-                                Some(one) => (known(one, change.node.as_ref() == Some(node))),
+                                Some(one) => (known(one, change.node.as_ref() == Some(node), declared)),
                                 None => td.number.faint { "–" },
                             } }
                         }
@@ -145,10 +145,10 @@ pub fn knowledge(
 }
 
 /// A cell with what is known of a key.
-pub fn known(known: &Known, changed: bool) -> Markup {
+pub fn known(known: &Known, changed: bool, declared: Option<&Declared>) -> Markup {
     html! {
         td .number .mono .changed[changed] .bad[known.balance.is_some_and(|balance| balance < 0)] {
-            "@" (known.version) @if let Some(balance) = known.balance { span.balance { " " (balance) } }
+            "@" (known.version) @if let Some((balance, declared)) = known.balance.zip(declared) { span.balance { " " (declared.shown(balance)) } }
         }
     }
 }

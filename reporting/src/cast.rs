@@ -1,11 +1,10 @@
-//! The symbols of services in drawings: each has its own colour, shape and letters.
+//! The symbols of services in drawings: a colour, a shape and letters.
 //!
-//! The colours are those of Okabe and Ito, which can be distinguished with any kind of colour vision. They follow from the
-//! names; with more services than colours, they repeat with other shapes.
+//! The colours are those of Okabe and Ito, which can be distinguished with any kind of colour vision. A symbol follows
+//! from the name alone, so that it is the same in every picture, whichever other services there are.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use dacapo_core::digest::digest_of;
 use maud::{Markup, html};
 
 /// Colours in the stylesheet: `.c0` to `.c7`.
@@ -29,21 +28,9 @@ pub struct Look {
 pub struct Cast(BTreeMap<String, Look>);
 
 impl Cast {
-    /// These, by name. What a service looks like follows from its own name; only one that would look like another gives
-    /// way, so that a new service changes none that is known.
+    /// These, by name.
     pub fn of<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
-        let names: BTreeSet<&str> = names.into_iter().collect();
-        let (mut cast, mut taken) = (BTreeMap::new(), BTreeSet::new());
-        for name in names {
-            let own = digest_of(0, name) as usize;
-            // Another colour tells more than another shape.
-            let looks = (0..SHAPES).flat_map(|shape| (0..COLOURS).map(move |colour| (colour, shape)));
-            let mut looks = looks.map(|(colour, shape)| ((own + colour) % COLOURS, (own + colour + shape) % SHAPES));
-            let free = looks.find(|look| !taken.contains(look)).unwrap_or((own % COLOURS, own % SHAPES));
-            taken.insert(free);
-            cast.insert(name.to_owned(), Look { colour: free.0, shape: free.1, letters: letters(name) });
-        }
-        Self(cast)
+        Self(names.into_iter().map(|name| (name.to_owned(), look_of(name))).collect())
     }
 
     /// The symbol of this service; an unknown one gets a question mark.
@@ -58,9 +45,12 @@ impl Cast {
     }
 }
 
-/// The first two letters.
-fn letters(name: &str) -> String {
-    name.trim_start_matches('$').to_uppercase().chars().take(2).collect()
+/// The name is read like a decimal number, so that names which differ only in a counter get different symbols.
+fn look_of(name: &str) -> Look {
+    // One less than there are pairs is a prime, with which every letter counts.
+    let number = name.bytes().fold(0, |number, byte| (number * 10 + usize::from(byte)) % (COLOURS * SHAPES - 1));
+    let letters = name.trim_start_matches('$').to_uppercase().chars().take(2).collect();
+    Look { colour: number / SHAPES, shape: number % SHAPES, letters }
 }
 
 /// The shape with the letters in it, about a point of a picture.
@@ -75,7 +65,7 @@ pub fn glyph(look: &Look, x: i32, y: i32) -> Markup {
                 0 => circle cx=(x) cy=(y) r="10" {},
                 1 => rect x=(x - 9) y=(y - 9) width="18" height="18" rx="2" {},
                 2 => polygon points=(around(&[(0, -12), (12, 0), (0, 12), (-12, 0)])) {},
-                3 => polygon points=(around(&[(0, -12), (12, 8), (-12, 8)])) {},
+                3 => polygon points=(around(&[(-4, -10), (4, -10), (12, 8), (-12, 8)])) {},
                 4 => polygon points=(around(&[(-6, -10), (6, -10), (12, 0), (6, 10), (-6, 10), (-12, 0)])) {},
                 _ => polygon points=(around(&[(0, -12), (11, -3), (7, 10), (-7, 10), (-11, -3)])) {},
             }
@@ -95,10 +85,11 @@ mod tests {
 
     #[test]
     fn a_new_service_changes_no_other() {
-        let (before, after) =
-            (Cast::of(["accounts", "users", "$bus"]), Cast::of(["accounts", "audit", "users", "$bus"]));
+        let known = ["accounts", "users", "$bus"];
+        let added: Vec<String> = (0..100).map(|number| format!("a{number}")).collect();
+        let (before, after) = (Cast::of(known), Cast::of(added.iter().map(String::as_str).chain(known)));
         assert_eq!(before.look("accounts").letters, "AC");
-        for name in ["accounts", "users", "$bus"] {
+        for name in known {
             assert_eq!(before.look(name), after.look(name), "{name}");
         }
     }

@@ -115,10 +115,6 @@ impl Log {
         if filter.needs_first() {
             filter.resolve(self.first()?);
         }
-        if filter.needs_last() {
-            let newest = self.newest(1)?;
-            filter.resolve_clock(newest.first().map_or(WallTime(0), |event| event.time));
-        }
         Ok(filter)
     }
 

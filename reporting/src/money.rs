@@ -9,7 +9,10 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_core::{Event, Position, store::StoreError};
+use dacapo_core::{
+    Event, Position, json,
+    store::{Query, StoreError},
+};
 
 use crate::{
     declared::{Declared, Flow},
@@ -22,6 +25,10 @@ pub const EVENTS_MAX: usize = 3_000;
 const PER_ACCOUNT: usize = 500;
 /// Effects of one cause among which the transfer is looked for.
 const SIBLINGS_MAX: usize = 64;
+/// Causes of a move among which a request is looked for.
+const CAUSES_MAX: usize = 8;
+/// Events at each end of the log that tell whether its events name requests at all.
+const SAMPLE: usize = 200;
 
 /// Which way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,8 +59,6 @@ pub struct Move {
     pub flow: Flow,
     /// At most so much of it is the money in question; none if that is not known.
     pub traced: Option<u64>,
-    /// Whether a customer's request stands behind it; none if payloads do not say.
-    pub is_ordered: Option<bool>,
 }
 
 /// Where money went, or came from.
@@ -63,10 +68,6 @@ pub struct Trail {
     pub moves: Vec<Move>,
     /// Not everything was looked at.
     pub gave_up: bool,
-    /// Where the traced money is in the end, by account, the most first. Only forwards.
-    pub rests: Vec<(String, u64)>,
-    /// How much of it has left the bank. Only forwards.
-    pub left: u64,
 }
 
 /// Follows it.
@@ -82,37 +83,83 @@ pub fn follow(log: &mut Log, declared: &Declared, start: &Start, way: Way) -> Re
         trail: Trail::default(),
     };
     search.reach(&start.account, start.at)?;
-    if let Some(amount) = start.amount.filter(|_| way == Way::Forwards) {
-        search.traced.insert(start.account.clone(), amount);
-    }
+    search.traced.insert(start.account.clone(), start.amount.unwrap_or(u64::MAX));
     while let Some(((_, account), event)) = search.open.pop_first() {
-        search.visit(&account, &event, start.amount.is_some())?;
+        search.visit(&account, &event)?;
     }
-    let Search { mut trail, traced, .. } = search;
+    let mut trail = search.trail;
     trail.moves.sort_by_key(|one| one.event.position);
     trail.moves.dedup_by_key(|one| one.event.position);
-    if trail.moves.iter().all(|one| one.is_ordered == Some(false)) {
-        // Events of this log name no requests at all.
-        trail.moves.iter_mut().for_each(|one| one.is_ordered = None);
-    }
-    let rests = if start.amount.is_some() { traced } else { rests(&trail.moves, &start.account) };
-    trail.rests = rests.into_iter().filter(|(_, amount)| *amount > 0 && way == Way::Forwards).collect();
-    trail.rests.sort_by_key(|(account, amount)| (std::cmp::Reverse(*amount), account.clone()));
     Ok(trail)
 }
 
-/// Of all that left an account, what others have kept: what came to them, less what they passed on.
-fn rests(moves: &[Move], start: &str) -> BTreeMap<String, u64> {
-    let mut rests: BTreeMap<String, u64> = BTreeMap::new();
-    for Flow { from, to, amount } in moves.iter().map(|one| &one.flow) {
-        if let Some(kept) = from.as_ref().and_then(|from| rests.get_mut(from)) {
-            *kept = kept.saturating_sub(*amount);
+/// Where traced money is in the end.
+#[derive(Debug, Default)]
+pub(crate) struct Whereabouts {
+    /// By account, the most first.
+    pub(crate) accounts: Vec<(String, i128)>,
+    /// What has left the bank.
+    pub(crate) outside: i128,
+    /// What has left an account without a transfer that says where to.
+    pub(crate) unknown: i128,
+}
+
+impl Whereabouts {
+    /// Of a trail that was followed forwards. Money that comes back and leaves again counts once.
+    pub(crate) fn of(declared: &Declared, start: &Start, trail: &Trail) -> Self {
+        let mut whereabouts = Self::default();
+        let mut held = BTreeMap::from([(&start.account, i128::from(start.amount.unwrap_or(0)))]);
+        for one in &trail.moves {
+            let traced = i128::from(one.traced.unwrap_or(0));
+            if let Some(rest) = one.flow.from.as_ref().and_then(|from| held.get_mut(from)) {
+                *rest = (*rest - traced).max(0);
+            }
+            match &one.flow.to {
+                Some(to) => *held.entry(to).or_default() += traced,
+                None if declared.flow(&one.event).is_some() => whereabouts.outside += traced,
+                None => whereabouts.unknown += traced,
+            }
         }
-        if let Some(to) = to.as_ref().filter(|to| *to != start) {
-            *rests.entry(to.clone()).or_default() += amount;
+        whereabouts
+            .accounts
+            .extend(held.into_iter().filter(|(_, rest)| *rest > 0).map(|(name, rest)| (name.clone(), rest)));
+        whereabouts.accounts.sort_by_key(|(_, rest)| -rest);
+        whereabouts
+    }
+}
+
+/// The payments that no request stands behind: neither their event nor one of its causes has the field `request`. None
+/// in a log whose events do not name requests.
+pub(crate) fn unordered(log: &mut Log, trail: &Trail) -> Result<BTreeSet<Position>, StoreError> {
+    let (mut unordered, mut has_requests) = (BTreeSet::new(), false);
+    for one in trail.moves.iter().filter(|one| one.flow.from.is_some()) {
+        if is_ordered(log, Arc::clone(&one.event))? {
+            has_requests = true;
+        } else {
+            unordered.insert(one.event.position);
         }
     }
-    rests
+    if !has_requests {
+        let oldest = log.ask(&Query { limit: SAMPLE, ..Query::default() })?.events;
+        has_requests = oldest.iter().chain(&log.newest(SAMPLE)?).any(|event| names_request(event));
+    }
+    Ok(if has_requests { unordered } else { BTreeSet::new() })
+}
+
+fn is_ordered(log: &mut Log, mut event: Arc<Event>) -> Result<bool, StoreError> {
+    for _ in 0..CAUSES_MAX {
+        if names_request(&event) {
+            return Ok(true);
+        }
+        let Some(cause) = event.causation.as_ref().map(|id| log.event(id)).transpose()?.flatten() else { break };
+        event = cause;
+    }
+    Ok(false)
+}
+
+fn names_request(event: &Event) -> bool {
+    json::Value::of(event.data.as_str())
+        .is_some_and(|payload| matches!(payload.get("request"), Some(json::Value::Text(_))))
 }
 
 struct Search<'a> {
@@ -146,14 +193,19 @@ impl Search<'_> {
         Ok(())
     }
 
-    fn visit(&mut self, account: &str, event: &Arc<Event>, is_traced: bool) -> Result<(), StoreError> {
+    fn visit(&mut self, account: &str, event: &Arc<Event>) -> Result<(), StoreError> {
         let Some(change) = self.declared.change(event) else { return Ok(()) };
         let leaves = change < 0;
         if leaves != (self.way == Way::Forwards) {
             return Ok(());
         }
-        let Some((moved, flow)) = self.moved(account, event)? else { return Ok(()) };
-        let traced = (is_traced && self.way == Way::Forwards).then(|| {
+        // Money that has left is gone, also if the log does not say where to.
+        let gone = || {
+            let flow = Flow { from: Some(account.to_owned()), to: None, amount: change.unsigned_abs() as u64 };
+            leaves.then(|| (Arc::clone(event), flow))
+        };
+        let Some((moved, flow)) = self.moved(account, event)?.or_else(gone) else { return Ok(()) };
+        let traced = (self.way == Way::Forwards).then(|| {
             let held = self.traced.entry(account.to_owned()).or_default();
             let taken = flow.amount.min(*held);
             *held -= taken;
@@ -163,9 +215,6 @@ impl Search<'_> {
             return Ok(());
         }
         let next = if leaves { flow.to.clone() } else { flow.from.clone() };
-        if next.is_none() && leaves {
-            self.trail.left += traced.unwrap_or(flow.amount);
-        }
         if let Some(next) = next {
             if let Some(traced) = traced {
                 *self.traced.entry(next.clone()).or_default() += traced;
@@ -176,15 +225,8 @@ impl Search<'_> {
                 self.trail.gave_up |= !self.reached.contains(&next);
             }
         }
-        let is_ordered = self.is_ordered(&moved)?;
-        self.trail.moves.push(Move { event: moved, flow, traced, is_ordered });
+        self.trail.moves.push(Move { event: moved, flow, traced });
         Ok(())
-    }
-
-    /// Whether the event, or the one that caused it, came of a customer's request.
-    fn is_ordered(&mut self, event: &Event) -> Result<Option<bool>, StoreError> {
-        let cause = event.causation.as_ref().map(|cause| self.log.event(cause)).transpose()?.flatten();
-        Ok(Some(Declared::is_requested(event) || cause.is_some_and(|cause| Declared::is_requested(&cause))))
     }
 
     /// The event that moved what changed an account: this one, or one that came of the same cause.

@@ -309,7 +309,7 @@ fn of_log(context: &mut PageContext<'_>, path: &[&str], ask: &Ask) -> Result<Rep
 fn saved(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Reply, PageError> {
     let missing = || PageError::Missing(format!("there is no correlation {id:?} in this log"));
     let correlation = CorrelationId::new(id.to_owned()).map_err(|_| missing())?;
-    let filter = Filter::parse(&[ask.get("q").unwrap_or_default()]).map_err(LogError::Filter)?;
+    let filter = context.filter(ask.get("q").unwrap_or_default())?;
     let filter = context.log.ready(&filter)?;
     let standing = context.standing.clone();
     let mut events: Vec<Arc<Event>> = context.log.correlation(&correlation)?.events;
@@ -321,7 +321,9 @@ fn saved(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Reply, Pa
         (Some("dot"), _) => Reply::of(Kind::Dot, export::dot::graph(&graph)),
         (Some("svg"), Some("lanes")) => Reply::of(Kind::Svg, export::svg::lanes(&graph, &context.cast)),
         (Some("svg"), Some("timeline")) => Reply::of(Kind::Svg, export::svg::timeline(&graph, &context.cast)),
-        (Some("svg"), _) => Reply::of(Kind::Svg, export::svg::graph(&graph, &context.cast, &fares)),
+        (Some("svg"), _) => {
+            Reply::of(Kind::Svg, export::svg::graph_with(&graph, &context.cast, &fares, context.declared))
+        }
         (other, _) => {
             return Err(PageError::Asked(format!("there is no format {other:?}; use svg, dot or jsonl")));
         }

@@ -81,6 +81,48 @@ fn everything_that_came_of_a_deposit_is_followed_to_the_outside() {
 }
 
 #[test]
+fn the_answer_accounts_for_all_of_the_money_once() {
+    let scratch = Scratch::new("whereabouts");
+    let mut book = small_bank(&scratch.path("bank.db"));
+    book.event(50_000, "ConfirmedDebit", "acc-bob", "till", None, &json!({"why": "transfer", "pence": 20}));
+    book.commit();
+    let mut site = site(&scratch.path("bank.db"));
+    let rest = "30 pence is with bob, 250 pence left the bank, 20 pence went to an unknown recipient.";
+    for (start, answer) in [
+        ("event=e-1", format!("200 pence is with alice, {rest}")),
+        ("account=alice", rest.to_owned()),
+        ("event=e-12", "250 pence left the bank.".to_owned()),
+    ] {
+        let body = page(&mut site, &format!("/trace-money?{start}"));
+        assert!(body.contains(&format!(">{answer}<")), "{start}: {body}");
+    }
+}
+
+#[test]
+fn payments_are_marked_also_if_none_was_ordered_but_only_where_events_name_requests() {
+    let scratch = Scratch::new("unordered");
+    let mut book = small_bank(&scratch.path("bank.db"));
+    let mut site = site(&scratch.path("bank.db"));
+    assert!(!page(&mut site, "/trace-money?account=alice").contains("without a request"));
+    book.event(50_000, "UserCreated", "user-dave", "users", None, &json!({"request": "r-1"}));
+    book.commit();
+    assert!(page(&mut site, "/trace-money?account=alice").contains("300 pence left alice without a request"));
+}
+
+#[test]
+fn a_lane_counts_as_parked_however_old_its_event_is() {
+    let scratch = Scratch::new("parked-long-ago");
+    let mut book = small_bank(&scratch.path("bank.db"));
+    for _ in 0..dacapo_reporting::survey::WINDOW_EVENTS {
+        book.event(50_000, "Noted", "notes", "till", None, &json!({}));
+    }
+    book.commit();
+    let body = page(&mut site(&scratch.path("bank.db")), "/service/accounts");
+    assert!(body.contains("<dt>Parked</dt><dd>1</dd>"), "{body}");
+    assert_eq!(body.matches(">1</td>").count(), 1, "and in the row of its type: {body}");
+}
+
+#[test]
 fn who_handled_a_key_and_what_it_held_stands_beside_each_event() {
     let scratch = Scratch::new("key");
     let _book = small_bank(&scratch.path("bank.db"));

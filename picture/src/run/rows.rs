@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
-    Key, NodeName, Position, Timestamp, narrate,
+    Key, NodeName, Position, Timestamp,
     trace::{Frame, Record, What},
     wire::{FromBus, ToBus},
 };
@@ -425,6 +425,6 @@ fn words(record: &Record, faults: &BTreeMap<u32, &str>) -> String {
     match &record.what {
         What::FaultBegun { fault } => format!("fault #{fault} begins: {}", text(fault)),
         What::FaultEnded { fault } => format!("fault #{fault} ends: {}", text(fault)),
-        _ => narrate::line(record).text,
+        _ => crate::demands::words(record),
     }
 }

@@ -53,7 +53,7 @@ pub fn draw(picture: &Picture<'_>) -> Markup {
 }
 
 /// The same. If it is said what payloads mean, amounts of money stand on their cards.
-pub fn draw_with(picture: &Picture<'_>, declared: Option<&Declared>) -> Markup {
+pub(crate) fn draw_with(picture: &Picture<'_>, declared: Option<&Declared>) -> Markup {
     let Picture { graph, folded, .. } = picture;
     let sizes: Vec<(u32, u32)> =
         folded.drawn.iter().map(|drawn| (width(picture, declared, drawn), NODE_HEIGHT)).collect();
@@ -185,7 +185,8 @@ fn width(picture: &Picture<'_>, declared: Option<&Declared>, drawn: &Drawn) -> u
     match drawn {
         Drawn::Event(index) => {
             let node = &picture.graph.nodes()[*index];
-            let name = text_width(&name(declared, node)) + 8;
+            // Bold letters are wider.
+            let name = text_width(&name(declared, node)) * 11 / 10 + 8;
             let since = node.since_cause_us.map_or(0, |since| text_width(&signed(since)) + 12);
             let below = text_width(&shortened(&subtitle(node), NAME_CHARS_MAX)) + since;
             (44 + name.max(below)).max(badge_width(&badges(picture, node)) + 16).max(NODE_WIDTH_MIN)

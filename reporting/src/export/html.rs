@@ -1,6 +1,6 @@
 //! Runs and events as single HTML pages, which need no network and no other file. The same run gives the same bytes.
 
-use dacapo_core::store::StoreError;
+use dacapo_core::{json, store::StoreError};
 use dacapo_picture::{
     file::{self, POLICY},
     frame::{SCRIPT, STYLE, brand, buttons, meta, notice},
@@ -54,10 +54,10 @@ pub fn events(graph: &Graph, cast: &Cast, fares: &Fares, title: &str) -> String 
                     div.picture data-zoom tabindex="0" aria-label="Causation graph" { (draw::graph::draw(&picture)) }
                     details.twin { summary { "As text" } pre { @for line in tree::lines(graph) { (line) "\n" } } }
                     div.scroll { table {
-                        thead { tr { th scope="col" .number { "Position" } th scope="col" { "Time" } th scope="col" { "Type" } th scope="col" { "Key" } th scope="col" { "Source" } th scope="col" { "Payload" } } }
+                        thead { tr { th scope="col" .number { "Position" } th scope="col" { (parts::time_heading()) } th scope="col" { "Type" } th scope="col" { "Key" } th scope="col" { "Source" } th scope="col" { "Payload" } } }
                         tbody { @for node in graph.nodes() { @let event = &node.event; tr id={ "e" (event.position) } data-p=(event.position) {
                             td.number.mono { (event.position) } td.mono.nowrap { (parts::time(event.time)) } td { (event.event_type) }
-                            td.mono { (event.key) "@" (event.version) } td { (event.source) } td.mono { (event.data.as_str()) }
+                            td.mono { (event.key) "@" (event.version) } td { (event.source) } td.mono.what data-payload=(event.position) { (event.data.as_str()) }
                         } } }
                     } }
                 }
@@ -106,7 +106,13 @@ fn graphs(run: &Run, declared: Option<&Declared>) -> Result<Vec<Markup>, StoreEr
                 .find(|position| positions.contains(position)),
         };
         drawn.push(html! {
-            h3.mono { (correlation) }
+            @match declared.and_then(|declared| events.iter().find_map(|event| declared.title(event))) {
+                Some(title) => h3 { (title) " " span.faint.mono { (correlation) } },
+                None => h3.mono { (correlation) },
+            }
+            @for event in folded.shown().into_keys().map(|index| &graph.nodes()[index].event) {
+                pre hidden data-payload=(event.position) { (json::pretty(event.data.as_str())) }
+            }
             div.picture { (draw::graph::draw_with(&picture, declared)) }
             details.twin { summary { "As text" } pre { @for line in tree::lines(&graph) { (line) "\n" } } }
         });

@@ -6,6 +6,7 @@ use dacapo_core::Event;
 
 use crate::{
     cast::Cast,
+    declared::Declared,
     draw::{self, graph::Picture, spacetime::Diagram},
     fared::Fares,
     graph::{Folding, Graph},
@@ -46,9 +47,14 @@ fn dressed(svg: &str) -> String {
 
 /// The causation graph of some events, folded as on its page.
 pub fn graph(graph: &Graph, cast: &Cast, fares: &Fares) -> String {
+    graph_with(graph, cast, fares, None)
+}
+
+/// The same, with amounts of money on the cards.
+pub(crate) fn graph_with(graph: &Graph, cast: &Cast, fares: &Fares, declared: Option<&Declared>) -> String {
     let folded = graph.fold(&Folding::default());
     let picture = Picture { graph, folded: &folded, cast, fares, event: &|_| None, open: &|_| None, selected: None };
-    dressed(&draw::graph::draw(&picture).into_string())
+    dressed(&draw::graph::draw_with(&picture, declared).into_string())
 }
 
 /// Lanes of some events.

@@ -36,9 +36,7 @@ impl What {
             Self::After(Bound::Time(time)) => event.time >= *time,
             Self::Before(Bound::Time(time)) => event.time < *time,
             // Resolved before any event is looked at.
-            Self::Clock(..)
-            | Self::After(Bound::Since(_) | Bound::Clock(_))
-            | Self::Before(Bound::Since(_) | Bound::Clock(_)) => false,
+            Self::After(Bound::Since(_)) | Self::Before(Bound::Since(_)) => false,
             Self::Payload { path, comparison, value } => {
                 let text = json::readable(event.data.as_str());
                 let Some(payload) = json::Value::of(&text) else { return false };
@@ -46,7 +44,6 @@ impl What {
                     .try_fold(&payload, |at, name| at.get(name))
                     .is_some_and(|at| compares(at, *comparison, value))
             }
-            Self::During(from, until) => *from <= event.time && event.time < *until,
             // Many programs write `\u00e9` for `é`, which nobody types.
             Self::Text(text) => {
                 let data = event.data.as_str();

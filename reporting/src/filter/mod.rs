@@ -5,6 +5,7 @@
 //! ([`Filter::matches`]). There are no parentheses: for complex conditions, use `dacapo events --json` with another
 //! tool.
 
+mod clock;
 mod matching;
 mod parse;
 mod print;
@@ -33,10 +34,11 @@ Filters:
                      parked, pending; in a recorded run also conflict
   pence>1000         a field of the payload, compared with = != > >= < <=
   after:, before:    a position (120), a time since the first event (12.5s), a
-                     time of the last day (18:04), or a date (2026-11-21,
-                     2026-11-21T08:15:00Z), all in UTC; after: includes the
-                     time, but not the position
-  18:04              events of that minute of the last day
+                     time today (18:04), or a date (2026-11-21,
+                     2026-11-21T08:15:00Z); after: includes the time, but not
+                     the position
+  18:04              events of that minute today, in UTC; in another zone:
+                     18:04+01:00
   ada, \"free text\"   events whose type, key or payload contains this text, in
                      capitals or not
 
@@ -81,13 +83,8 @@ pub enum What {
         /// With what.
         value: Value,
     },
-    /// The type, the key or the payload contains this, in whatever case.
+    /// The type, the key or the payload contains this, in capitals or not.
     Text(String),
-    /// Between two times of the log's last day, in seconds since midnight; becomes [`What::During`] in
-    /// [`Filter::resolve_clock`].
-    Clock(u32, u32),
-    /// At or after one time, and before another.
-    During(WallTime, WallTime),
 }
 
 /// A part of an event.
@@ -169,8 +166,6 @@ pub enum Bound {
     Time(WallTime),
     /// In microseconds since the log's first event; becomes a time in [`Filter::resolve`].
     Since(u64),
-    /// Of the log's last day, in seconds since midnight; becomes a time in [`Filter::resolve_clock`].
-    Clock(u32),
 }
 
 /// How a field of the payload is compared.
@@ -239,8 +234,8 @@ pub enum NoFilter {
     Empty(String),
     /// No place in the log.
     #[error(
-        "{0:?} is not a place in the log; use a position (120), a time since the first event (12.5s), or a date \
-         (2026-11-21T08:15:00Z)"
+        "{0:?} is not a place in the log; use a position (120), a time since the first event (12.5s), a time today \
+         (18:04), or a date (2026-11-21T08:15:00Z)"
     )]
     Bound(String),
     /// No status.
@@ -284,39 +279,6 @@ impl Filter {
     pub fn needs_trace(&self) -> bool {
         let conflict = |what: &What| matches!(what, What::Status(statuses) if statuses.contains(&Status::Conflict));
         self.terms.iter().any(|term| conflict(&term.what))
-    }
-
-    /// Whether it names a time of the log's last day.
-    pub fn needs_last(&self) -> bool {
-        let is_clock = |what: &What| {
-            matches!(what, What::Clock(..) | What::After(Bound::Clock(_)) | What::Before(Bound::Clock(_)))
-        };
-        self.terms.iter().any(|term| is_clock(&term.what))
-    }
-
-    /// Turns times of a day into times of the day on which the log's last event happened, or of the one before if that
-    /// would be later than it.
-    pub fn resolve_clock(&mut self, last: WallTime) {
-        const SECOND_US: u64 = 1_000_000;
-        const DAY_US: u64 = 86_400 * SECOND_US;
-        let time = |seconds: u32| {
-            let today = last.0 / DAY_US * DAY_US + u64::from(seconds) * SECOND_US;
-            WallTime(if today > last.0 { today.saturating_sub(DAY_US) } else { today })
-        };
-        for term in &mut self.terms {
-            match &mut term.what {
-                What::After(bound) | What::Before(bound) => {
-                    if let Bound::Clock(seconds) = *bound {
-                        *bound = Bound::Time(time(seconds));
-                    }
-                }
-                What::Clock(from, until) => {
-                    let begin = time(*from);
-                    term.what = What::During(begin, WallTime(begin.0 + u64::from(*until - *from) * SECOND_US));
-                }
-                _ => {}
-            }
-        }
     }
 
     /// Turns times since the log's first event into times.

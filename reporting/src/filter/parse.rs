@@ -1,17 +1,31 @@
 //! Reading a filter.
 
-use dacapo_core::{Position, WallTime, duration, json::Number};
+use dacapo_core::{Position, WallTime, duration, hooks::Clock as _, json::Number, system::SystemClock};
 
-use super::{Bound, Comparison, Field, Filter, NoFilter, Status, Term, Value, What};
+use super::{Bound, Comparison, Field, Filter, NoFilter, Status, Term, Value, What, clock};
 use crate::calendar;
 
 impl Filter {
-    /// Reads a filter; several texts are read as if a space stood between them.
+    /// Reads a filter; several texts are read as if a space stood between them. A time such as `18:04` is one of today,
+    /// by the system's clock.
     pub fn parse<S: AsRef<str>>(texts: &[S]) -> Result<Self, NoFilter> {
+        Self::parse_at(texts, SystemClock::new().now().wall)
+    }
+
+    /// The same, where today is the day of `now`.
+    pub fn parse_at<S: AsRef<str>>(texts: &[S], now: WallTime) -> Result<Self, NoFilter> {
         let mut terms = Vec::new();
         for text in texts {
             for word in words(text.as_ref())? {
-                terms.push(term(&word)?);
+                // With its quotation marks, since a time between them is a text.
+                let typed: String = word.iter().map(|(letter, _)| letter).collect();
+                match clock::span(&typed, now) {
+                    Some((from, until)) => terms.extend(
+                        [What::After(Bound::Time(from)), What::Before(Bound::Time(until))]
+                            .map(|what| Term { negated: false, what }),
+                    ),
+                    None => terms.push(term(&word, now)?),
+                }
             }
         }
         Ok(Self { terms })
@@ -73,19 +87,16 @@ fn alternatives(letters: &[Letter]) -> Vec<String> {
     letters.split(|letter| *letter == (',', false)).map(plain).filter(|part| !part.is_empty()).collect()
 }
 
-fn term(word: &[Letter]) -> Result<Term, NoFilter> {
+fn term(word: &[Letter], now: WallTime) -> Result<Term, NoFilter> {
     let (negated, body) = match word.first() {
         Some(('-' | '!', false)) => (true, &word[1..]),
         _ => (false, word),
     };
-    Ok(Term { negated, what: what(word, body)? })
+    Ok(Term { negated, what: what(word, body, now)? })
 }
 
-fn what(word: &[Letter], body: &[Letter]) -> Result<What, NoFilter> {
+fn what(word: &[Letter], body: &[Letter], now: WallTime) -> Result<What, NoFilter> {
     let empty = || NoFilter::Empty(plain(word));
-    if let Some((from, until)) = body.iter().all(|(_, quoted)| !quoted).then(|| clock(&plain(body))).flatten() {
-        return Ok(What::Clock(from, until));
-    }
     if let Some(found) = payload(body)? {
         return Ok(found);
     }
@@ -109,8 +120,9 @@ fn what(word: &[Letter], body: &[Letter]) -> Result<What, NoFilter> {
     match name.as_str() {
         "service" => Ok(What::Service(parts)),
         "status" => parts.iter().map(|part| status(part)).collect::<Result<_, _>>().map(What::Status),
-        "after" => bound(&plain(value)).map(What::After),
-        "before" => bound(&plain(value)).map(What::Before),
+        "after" => bound(&plain(value), now).map(What::After),
+        "before" => bound(&plain(value), now).map(What::Before),
+        _ if name.parse::<u8>().is_ok() => Err(NoFilter::Bound(plain(word))),
         _ => Err(NoFilter::Field(name)),
     }
 }
@@ -166,25 +178,10 @@ fn status(text: &str) -> Result<Status, NoFilter> {
     Status::ALL.into_iter().find(|one| one.name() == text).ok_or_else(|| NoFilter::Status(text.to_owned()))
 }
 
-fn bound(text: &str) -> Result<Bound, NoFilter> {
+fn bound(text: &str, now: WallTime) -> Result<Bound, NoFilter> {
     let position = || text.parse().ok().map(|position| Bound::Position(Position(position)));
-    let time = || calendar::parse(text).map(Bound::Time);
-    let clock = || clock(text).map(|(from, _)| Bound::Clock(from));
-    position()
-        .or_else(|| since(text).map(Bound::Since))
-        .or_else(clock)
-        .or_else(time)
-        .ok_or_else(|| NoFilter::Bound(text.to_owned()))
-}
-
-/// `18:04` or `18:04:30` in seconds since midnight, with the end of that minute or second.
-fn clock(text: &str) -> Option<(u32, u32)> {
-    let mut parts = text.split(':').map(|part| part.parse::<u32>().ok().filter(|_| part.len() <= 2));
-    let (hour, minute) = (parts.next()??, parts.next()??);
-    let second = parts.next();
-    let from = hour * 3_600 + minute * 60 + second.unwrap_or(Some(0))?;
-    let is_time = hour < 24 && minute < 60 && second.flatten().unwrap_or(0) < 60 && parts.next().is_none();
-    is_time.then_some((from, from + if second.is_some() { 1 } else { 60 }))
+    let time = || calendar::parse(text).or_else(|| Some(clock::span(text, now)?.0)).map(Bound::Time);
+    position().or_else(|| since(text).map(Bound::Since)).or_else(time).ok_or_else(|| NoFilter::Bound(text.to_owned()))
 }
 
 /// `12.5s` in microseconds, to the last digit.

@@ -35,9 +35,6 @@ impl fmt::Display for Term {
             What::Before(bound) => write!(f, "before:{bound}"),
             What::Payload { path, comparison, value } => write!(f, "{path}{}{value}", comparison.sign()),
             What::Text(text) => quoted(text).fmt(f),
-            What::Clock(from, until) if until - from == 60 => f.write_str(&clock(*from)[..5]),
-            What::Clock(from, _) => f.write_str(&clock(*from)),
-            What::During(from, until) => write!(f, "after:{} before:{}", written(*from), written(*until)),
         }
     }
 }
@@ -47,7 +44,6 @@ impl fmt::Display for Bound {
         match self {
             Self::Position(position) => position.fmt(f),
             Self::Time(time) => f.write_str(&written(*time)),
-            Self::Clock(seconds) => f.write_str(&clock(*seconds)),
             Self::Since(micros) => {
                 let text = format!("{}.{:06}", micros / 1_000_000, micros % 1_000_000);
                 write!(f, "{}s", text.trim_end_matches('0').trim_end_matches('.'))
@@ -65,11 +61,6 @@ impl fmt::Display for Value {
             Self::Text(text) => value(text).fmt(f),
         }
     }
-}
-
-/// `18:04:00`
-fn clock(seconds: u32) -> String {
-    format!("{:02}:{:02}:{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60)
 }
 
 fn list(values: &[String]) -> String {

@@ -26,10 +26,6 @@ impl Filter {
                 What::Before(Bound::Time(time)) => {
                     query.until = Some(query.until.map_or(*time, |until| until.min(*time)));
                 }
-                What::During(from, until) => {
-                    query.from = query.from.max(Some(*from));
-                    query.until = Some(query.until.map_or(*until, |before| before.min(*until)));
-                }
                 _ => {}
             }
         }

@@ -27,6 +27,30 @@ fn matches(text: &str) -> bool {
 }
 
 #[test]
+fn plain_words_match_type_key_and_payload_in_any_case() {
+    assert!(matches("debit ACC-7 Rent"));
+    assert!(!matches("debit lunch") && !matches("-DEBIT"));
+}
+
+#[test]
+fn a_time_is_one_of_today_in_its_zone() {
+    let now = crate::calendar::parse("2026-03-10T23:30:00Z").expect("is a time");
+    for (typed, meant) in [
+        ("18:04", "after:2026-03-10T18:04:00Z before:2026-03-10T18:05:00Z"),
+        ("8:04:59", "after:2026-03-10T08:04:59Z before:2026-03-10T08:05:00Z"),
+        ("before:23:45", "before:2026-03-10T23:45:00Z"),
+        ("after:18:04+05:30", "after:2026-03-11T12:34:00Z"),
+        ("after:18:04-08:00", "after:2026-03-11T02:04:00Z"),
+    ] {
+        assert_eq!(Filter::parse_at(&[typed], now), Ok(filter(meant)), "{typed}");
+    }
+    assert_eq!(filter("\"18:04\"").terms[0].what, What::Text("18:04".to_owned()));
+    for typed in ["24:00", "18:60", "-18:04", "18:04-18:10"] {
+        assert_eq!(Filter::parse_at(&[typed], now), Err(NoFilter::Bound(typed.to_owned())));
+    }
+}
+
+#[test]
 fn terms_are_read_as_the_help_says() {
     for text in [
         "",

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_core::{Key, NodeName, narrate, trace::Record};
+use dacapo_core::{Key, NodeName};
+use dacapo_picture::demands;
 use maud::{Markup, html};
 
 use super::{
-    PageError,
+    PageError, difference,
     moment::{self, Choice},
     run::{chosen_key, chosen_node, known},
 };
@@ -108,8 +109,8 @@ fn records(look: &Look<'_>) -> Markup {
                 @let same = one == other;
                 tr .differs[!same] id=[(step == look.first).then_some("first")] {
                     td.number.mono { a href=(look.address(step, "state")) aria-current=[(step == look.step).then_some("step")] { (step) } }
-                    td { (side(one)) }
-                    td { @if same { span.faint { "equal" } } @else { (side(other)) } }
+                    td { (difference::side(one, other)) }
+                    td { @if same { span.faint { "equal" } } @else { (difference::side(other, one)) } }
                 }
             } }
         } }
@@ -164,7 +165,7 @@ fn key_states(look: &Look<'_>, key: &Key) -> Markup {
                 @let same = row.sides[0].knows_as(&row.sides[1]);
                 tr .differs[!same] {
                     td.number.mono { a href=(look.address(row.step, "state")) { (row.step) } }
-                    @for side in &row.sides { (known_by(side, node.is_some())) }
+                    @for side in &row.sides { (known_by(side, node.is_some(), look.declared)) }
                     td { @if same { span.faint { "equal" } } @else { "differs" } }
                 }
             } }
@@ -175,11 +176,11 @@ fn key_states(look: &Look<'_>, key: &Key) -> Markup {
     }
 }
 
-fn known_by(side: &Side, with_node: bool) -> Markup {
+fn known_by(side: &Side, with_node: bool, declared: Option<&Declared>) -> Markup {
     html! {
         td.number.mono { @match side.at { Some(at) => (at), None => span.faint { "(run had ended)" } } }
-        (known(&side.log, false))
-        @if with_node { @match &side.node { Some(one) => (known(one, false)), None => td.number.faint { "–" } } }
+        (known(&side.log, false, declared))
+        @if with_node { @match &side.node { Some(one) => (known(one, false, declared)), None => td.number.faint { "–" } } }
     }
 }
 
@@ -208,7 +209,7 @@ fn node_states(look: &Look<'_>, node: &NodeName) -> Markup {
                 thead { tr { th scope="col" { "Key" } @for run in look.runs { th scope="col" .number { (run.manifest.name) } } } }
                 tbody { @for (key, sides) in keys.iter().take(KEYS_MAX) { tr {
                     td.mono { (key) }
-                    @for side in sides { @match side { Some(one) => (known(one, false)), None => td.number.faint { "–" } } }
+                    @for side in sides { @match side { Some(one) => (known(one, false, look.declared)), None => td.number.faint { "–" } } }
                 } } }
             } }
         }
@@ -220,18 +221,9 @@ fn verdict(run: &Run) -> Markup {
     html! {
         div .card .bad[manifest.violation.is_some()] .good[manifest.violation.is_none()] {
             h3 { a href=(format!("/run/{}", encoded(&run.id))) { (manifest.name) } }
-            @match &manifest.violation { Some(violation) => { p { strong { (violation.property) } } p { (violation.message) } } None => p { "Every property held." } }
+            @match &manifest.violation { Some(violation) => { p { strong { (violation.property) } } p { (violation.message) } } None => p { "No property was violated." } }
             p.faint { (grouped(manifest.operations.len() as u64)) " operations, " (grouped(manifest.faults.len() as u64)) " faults, " (grouped(run.records.len() as u64)) " records" }
             p.faint { @for fault in manifest.faults.iter().take(6) { "#" (fault.id) " " (fault.text) br; } @if manifest.faults.len() > 6 { "and " (manifest.faults.len() - 6) " other faults" } }
-        }
-    }
-}
-
-fn side(record: Option<&Record>) -> Markup {
-    html! {
-        @match record {
-            Some(record) => { @let line = narrate::line(record); span.mono.faint { (record.at) " " (line.node) } " " (line.text) }
-            None => span.faint { "(run had ended)" },
         }
     }
 }
@@ -242,8 +234,7 @@ fn story(run: &Run) -> Markup {
         run.manifest.violation.iter().flat_map(|violation| violation.steps.iter().copied().chain([violation.step]));
     html! {
         ol.story { @for record in steps.filter_map(|step| run.at(step)) {
-            @let line = narrate::line(record);
-            li { a.mono href=(format!("/run/{}?step={}#diagram", encoded(&run.id), record.step)) { "step " (record.step) } " " span.mono.faint { (record.at) " " (line.node) } " " (line.text) }
+            li { a.mono href=(format!("/run/{}?step={}#diagram", encoded(&run.id), record.step)) { "step " (record.step) } " " span.mono.faint { (record.at) " " (record.node) } " " (demands::words(record)) }
         } }
     }
 }

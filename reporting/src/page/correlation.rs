@@ -117,7 +117,7 @@ pub fn selected(
     let standing = context.standing.clone();
     let fares = context.log.fares(&selection.events, &standing)?;
     let mut wrong = None;
-    let filter = Filter::parse(&[text]).map_err(LogError::Filter).and_then(|filter| context.log.ready(&filter));
+    let filter = context.filter(text).and_then(|filter| context.log.ready(&filter));
     let filter = match filter {
         Ok(filter) => filter,
         Err(LogError::Filter(error)) => {

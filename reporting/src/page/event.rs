@@ -52,7 +52,7 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
         h1 { (event.event_type) " " span.faint.mono { (event.key) "@" (event.version) } }
         dl.facts {
             dt { "Position" } dd.mono { (event.position) }
-            dt { "Time" } dd.mono { (parts::time(event.time)) }
+            dt { (parts::time_heading()) } dd.mono { (parts::time(event.time)) }
             dt { "Key" } dd { (parts::key(context, &event.key)) " version " span.mono { (event.version) } }
             dt { "Source" } dd { (parts::service(context, event.source.as_str())) }
             dt { "Correlation" } dd { a.mono href=(correlation) { (event.correlation) } }

@@ -1,6 +1,6 @@
 //! `/events`: the events of the log, with a filter.
 
-use dacapo_core::Position;
+use dacapo_core::{Position, WallTime};
 use maud::{Markup, html};
 
 use super::{
@@ -22,14 +22,14 @@ const ROWS: usize = 60;
 pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageError> {
     let text = ask.get("q").unwrap_or_default();
     let anchor = anchor(ask)?;
-    let found = match Filter::parse(&[text])
-        .map_err(LogError::Filter)
-        .and_then(|filter| context.log.page(&filter, anchor, ROWS))
-    {
-        Ok(found) => found,
-        Err(LogError::Filter(error)) => return Ok(refused(context, text, &error.to_string())),
-        Err(error) => return Err(error.into()),
-    };
+    // The script asks for as many rows as its page still lacks.
+    let rows = ask.get("rows").and_then(|text| text.parse().ok()).unwrap_or(ROWS).clamp(1, ROWS);
+    let (found, filter) =
+        match context.filter(text).and_then(|filter| Ok((context.log.page(&filter, anchor, rows)?, filter))) {
+            Ok(found) => found,
+            Err(LogError::Filter(error)) => return Ok(refused(context, text, &error.to_string())),
+            Err(error) => return Err(error.into()),
+        };
     let link = |anchor: &str| format!("{}?q={}{anchor}", context.link(&["events"]), encoded(text));
     let pages = html! {
         nav.pages aria-label="Pages of the table" {
@@ -42,7 +42,9 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageErro
     let is_live = context.live && anchor == Anchor::Newest;
     let body = html! {
         h1 { "Events" @if is_live { " " span.live data-live data-after=(found.end) data-q=(text) hidden { "live" } } }
-        (said(&found, text, &link))
+        (said(&found, text, anchor))
+        // On another day it would be another filter.
+        @if Filter::parse_at(&[text], WallTime(0)).is_ok_and(|other| other != filter) { p.faint { "Read as " code { (filter) } } }
         @if found.events.is_empty() && !found.gave_up {
             p.empty { @if text.is_empty() { "The log is empty." } @else { "No event matches the filter." } }
         } @else { (parts::rows(context, &found.events, &found.fares, None)) }
@@ -69,17 +71,23 @@ fn anchor(ask: &Ask) -> Result<Anchor, PageError> {
     })
 }
 
-fn said(found: &Found, text: &str, link: &dyn Fn(&str) -> String) -> Markup {
-    // The script goes on from here until the page is full.
-    let next = found.older.filter(|_| found.gave_up).map(|older| link(&format!("&before={older}")));
+/// How far the search has come. If it gave up, the script follows the link that `data-goes-on` names.
+fn said(found: &Found, text: &str, anchor: Anchor) -> Markup {
+    let end = found.end.0;
+    let (searched, link, name) = match anchor {
+        Anchor::Oldest | Anchor::After(_) => (found.newer.map_or(end, |newer| newer.0), "prev", "Newer"),
+        Anchor::Newest | Anchor::Before(_) => {
+            (found.older.map_or(end, |older| end.saturating_sub(older.0) + 1), "next", "Older")
+        }
+    };
     html! {
-        p.faint #searched data-looked=(found.looked_at) data-end=(found.end) data-rows=(ROWS) data-next=[next] {
-            @if text.is_empty() { (count(found.end.0, "event", "events")) " in the log." }
+        p.faint #searched role="status" data-rows=(ROWS) data-goes-on=[found.gave_up.then_some(link)] {
+            @if text.is_empty() { (count(end, "event", "events")) " in the log." }
             @else {
-                (count(found.events.len() as u64, "event", "events")) " on this page; "
-                (grouped(found.looked_at as u64)) " of " (grouped(found.end.0)) " were searched."
+                span.found { (count(found.events.len() as u64, "event", "events")) } " on this page; "
+                (grouped(searched)) " of " (grouped(end)) " were searched."
             }
-            @if found.gave_up { " " strong { "There may be more: " } "continue with “" @if found.older.is_some() { "Older" } @else { "Newer" } "”." }
+            @if found.gave_up { " " span.more { strong { "There may be more: " } "continue with “" (name) "”." } }
         }
     }
 }

@@ -5,7 +5,7 @@ use dacapo_picture::frame::{buttons, meta, notice};
 use maud::{DOCTYPE, Markup, html};
 
 use super::PageContext;
-use crate::filter::Status;
+use crate::filter::{Field, Filter, Status};
 
 /// The current item of the navigation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,7 +69,7 @@ pub fn page(context: &PageContext<'_>, head: &Head<'_>, body: &Markup) -> Markup
                     form.filter action=(context.link(&["events"])) method="get" role="search" {
                         label.hidden for="q" { "Filter" }
                         input #q name="q" type="search" value=(head.filter) autocomplete="off" spellcheck="false"
-                            placeholder=(context.example) list="terms";
+                            placeholder=[example(context)] list="terms";
                         (terms(context))
                         kbd aria-hidden="true" { "/" }
                     }
@@ -87,17 +87,24 @@ pub fn page(context: &PageContext<'_>, head: &Head<'_>, body: &Markup) -> Markup
     }
 }
 
-/// Types, services and states that a filter may name: the most of them.
-const TERMS_MAX: usize = 200;
+/// Types that are suggested; every page carries them.
+const TYPES_MAX: usize = 500;
+
+/// A filter that finds something in this log. The bus's own types come last.
+fn example(context: &PageContext<'_>) -> Option<String> {
+    let name = context.standing.types.iter().min_by_key(|name| name.as_str().starts_with('$'))?;
+    Some(Filter::of(Field::Type, name.as_str()).to_string())
+}
 
 /// What a filter may say, for a browser to suggest.
 fn terms(context: &PageContext<'_>) -> Markup {
-    let types = context.standing.types.iter().map(|name| format!("type:{name}"));
-    let services = context.standing.services.iter().map(|service| format!("service:{}", service.name));
+    let fields = ["key:", "corr:", "source:", "after:", "before:"].map(str::to_owned);
     let states = Status::ALL.into_iter().filter(|state| *state != Status::Conflict || context.run.is_some());
-    let others = ["key:", "corr:", "source:", "after:", "before:"].map(str::to_owned);
-    let all = types.chain(services).chain(states.map(|state| format!("status:{}", state.name()))).chain(others);
-    html! { datalist #terms { @for term in all.take(TERMS_MAX) { option value=(term) {} } } }
+    let states = states.map(|state| format!("status:{}", state.name()));
+    let services = context.standing.services.iter().map(|service| format!("service:{}", service.name));
+    let types = context.standing.types.iter().map(|name| Filter::of(Field::Type, name.as_str()).to_string());
+    let all = types.take(TYPES_MAX).chain(services).chain(states).chain(fields);
+    html! { datalist #terms { @for term in all { option value=(term) {} } } }
 }
 
 /// A page without links into a log.

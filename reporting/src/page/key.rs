@@ -10,11 +10,7 @@ use super::{
     frame::{Head, page},
     parts,
 };
-use crate::{
-    ask::Ask,
-    fared::State,
-    words::{clipped, grouped},
-};
+use crate::{ask::Ask, fared::State, words::grouped};
 
 /// Rows of a page.
 const ROWS: usize = 200;
@@ -43,14 +39,14 @@ pub fn show(context: &mut PageContext<'_>, name: &str, ask: &Ask) -> Result<Mark
         .map(|service| service.name.to_string())
         .collect();
     let last = events.last().map_or(after, |event| event.version);
-    let unit = context.declared.map_or("", |declared| declared.unit.as_str());
+    let shown = |amount: i128| context.declared.map(|declared| declared.shown(amount)).unwrap_or_default();
     let body = html! {
         p.crumbs { "Key" }
         h1.mono { (key) }
         dl.figures {
             (parts::figure("Versions", &grouped(head.0)))
             @if let Some(balance) = balances.as_ref().and_then(|balances| balances.get(&head)) {
-                (parts::figure("Balance", &format!("{balance} {unit}")))
+                (parts::figure("Balance", &shown(*balance)))
             }
             @for service in &services {
                 @if let Some(owner) = owner(&events, &fares, service) { (parts::figure(&format!("Owner in {service}"), &owner)) }
@@ -67,25 +63,23 @@ pub fn show(context: &mut PageContext<'_>, name: &str, ask: &Ask) -> Result<Mark
         }
         div.scroll { table {
             thead { tr {
-                th scope="col" .number { "Version" } th scope="col" .number { "Position" } th scope="col" { "Time" } th scope="col" { "Type" }
+                th scope="col" { "What happened" } th scope="col" .number { "Version" } th scope="col" .number { "Position" } th scope="col" { (parts::time_heading()) }
                 @if balances.is_some() { th scope="col" .number { "Change" } th scope="col" .number { "Balance" } }
                 th scope="col" { "Correlation" }
                 @for service in &services { th scope="col" { (parts::service(context, service)) } }
-                th scope="col" { "Payload" }
             } }
             tbody { @for event in &events { tr data-p=(event.position) {
+                td.what { (parts::happened(context, event)) (parts::conflicts(fares.conflicts(event.position))) }
                 td.number.mono { (event.version) }
                 td.number.mono { (event.position) }
                 td.mono.nowrap { (parts::time(event.time)) }
-                td.nowrap { a.event href=(context.event(event)) { (event.event_type) } (parts::conflicts(fares.conflicts(event.position))) }
                 @if let Some(balances) = &balances {
-                    td.number.mono { @if let Some(change) = context.declared.and_then(|declared| declared.change(event)) { (format!("{change:+}")) } }
+                    td.number.mono { @if let Some(change) = context.declared.and_then(|declared| declared.change(event)) { @if change > 0 { "+" } (shown(change)) } }
                     @let balance = balances.get(&event.version).copied().unwrap_or_default();
-                    td .number .mono .bad[balance < 0] { (balance) }
+                    td .number .mono .bad[balance < 0] { (shown(balance)) }
                 }
-                td { (parts::correlation(context, &event.correlation)) }
+                td.nowrap { (parts::correlation(context, &event.correlation)) }
                 @for service in &services { td.nowrap { (by_whom(fares.of(event.position), service)) } }
-                td.data.mono { (clipped(event.data.as_str(), 90)) }
             } } }
         } }
         nav.pages aria-label="Pages of the history" {

@@ -19,7 +19,7 @@ pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
         @if !survey.is_whole() { p.faint { "For the newest " (grouped(survey.looked_at)) " events." } }
         @if survey.flows.is_empty() { p.empty { "No service handles any of these events." } }
         @else {
-            div.picture data-zoom tabindex="0" aria-label="Map of services" { (draw::map::draw(&survey.flows, &context.cast, &link, &grouped)) }
+            div.picture data-zoom tabindex="0" aria-label="Map of services" { (draw::map::draw(&survey.flows, &context.cast, &link)) }
             div.scroll { table {
                 thead { tr { th scope="col" { "From" } th scope="col" { "To" } th scope="col" { "Type" } th scope="col" .number { "Events" } } }
                 tbody { @for ((from, to), types) in &survey.flows { @for (name, number) in types { tr {

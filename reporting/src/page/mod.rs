@@ -6,6 +6,7 @@
 pub mod closure;
 pub mod compare;
 pub mod correlation;
+mod difference;
 pub mod event;
 pub mod events;
 pub mod frame;
@@ -19,6 +20,7 @@ pub mod parts;
 pub mod run;
 pub mod runs;
 pub mod service;
+mod summary;
 
 use std::sync::Arc;
 
@@ -28,6 +30,7 @@ use dacapo_core::{Event, store::StoreError};
 use crate::{
     cast::Cast,
     declared::Declared,
+    filter::Filter,
     log::{Log, LogError},
     run::{Run, RunError},
     words::encoded,
@@ -57,8 +60,6 @@ pub struct PageContext<'a> {
     pub live: bool,
     /// The run that the log is of, if it is a recorded one's.
     pub run: Option<Arc<Run>>,
-    /// A filter that finds something in this log.
-    pub example: String,
 }
 
 impl<'a> PageContext<'a> {
@@ -67,8 +68,6 @@ impl<'a> PageContext<'a> {
         let standing = log.standing()?;
         let services = standing.services.iter().map(|service| service.name.as_str());
         let cast = Cast::of(services.chain(["$bus"]));
-        let newest = log.newest(1)?;
-        let example = newest.first().map(|event| format!("type:{} key:{}", event.event_type, event.key));
         Ok(Self {
             log,
             standing,
@@ -79,8 +78,12 @@ impl<'a> PageContext<'a> {
             has_runs: false,
             live: base.is_empty(),
             run: None,
-            example: example.unwrap_or_default(),
         })
+    }
+
+    /// Reads a filter. In a recorded run, today is the simulated day.
+    pub(crate) fn filter(&mut self, text: &str) -> Result<Filter, LogError> {
+        Ok(if self.run.is_some() { Filter::parse_at(&[text], self.log.first()?)? } else { Filter::parse(&[text])? })
     }
 
     /// The address of a page of this log.

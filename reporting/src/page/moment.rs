@@ -6,6 +6,7 @@ use dacapo_core::{Key, NodeName, trace::What};
 use maud::{Markup, html};
 
 use crate::{
+    declared::Declared,
     run::{Moment, Run, lanes},
     words::grouped,
 };
@@ -84,7 +85,7 @@ pub(super) fn having(moment: &Moment) -> Markup {
 }
 
 /// The node at the step.
-pub(super) fn panel(moment: &Moment) -> Markup {
+pub(super) fn panel(moment: &Moment, declared: Option<&Declared>) -> Markup {
     html! {
         section.moment {
             h3 { (moment.node) }
@@ -98,8 +99,8 @@ pub(super) fn panel(moment: &Moment) -> Markup {
                         @let behind = log.version.0.saturating_sub(own.version.0);
                         tr {
                             td.mono { (key) }
-                            (super::run::known(own, false))
-                            (super::run::known(log, false))
+                            (super::run::known(own, false, declared))
+                            (super::run::known(log, false, declared))
                             td .number .mono .changed[behind > 0] { (behind) }
                             td.mono.faint { @if let Some(digest) = own.digest { (format!("{digest:016x}")) } }
                         }

@@ -3,18 +3,23 @@
 use dacapo_core::{CorrelationId, Event, Key, Position, WallTime};
 pub use dacapo_picture::frame::figure;
 use maud::{Markup, html};
-use serde_json::Value;
 
-use super::PageContext;
+use super::{PageContext, summary::summary};
 use crate::{
     cast,
-    declared::Declared,
     fared::{Fares, Handling, State},
-    words::{clipped, day_and_clock, shortened, span},
+    words::{day_and_clock, shortened, span},
 };
 
-/// Payloads in tables are cut after so many characters; the event's page has all of it.
-const DATA_CHARS_MAX: usize = 90;
+/// What stands above times. The script changes the zone together with them.
+pub(crate) fn time_heading() -> Markup {
+    html! { "Time (" span.zone { "UTC" } ")" }
+}
+
+/// An event's type as a link, and what the event says.
+pub(super) fn happened(context: &PageContext<'_>, event: &Event) -> Markup {
+    html! { a.event href=(context.event(event)) { (event.event_type) } " " bdi.data { (summary(context.declared, event)) } }
+}
 
 /// A time, with its day apart.
 pub fn time(time: WallTime) -> Markup {
@@ -90,9 +95,9 @@ pub fn rows(
             table.events {
                 thead {
                     tr {
-                        th scope="col" .number { "Position" } th scope="col" { "Time" }
+                        th scope="col" { "What happened" } th scope="col" .number { "Position" } th scope="col" { (time_heading()) }
                         @if since.is_some() { th scope="col" .number { "After" } }
-                        th scope="col" { "What happened" } th scope="col" { "Key" } th scope="col" { "Source" }
+                        th scope="col" { "Key" } th scope="col" { "Source" }
                         th scope="col" { "Services" } th scope="col" { "Correlation" }
                     }
                 }
@@ -106,40 +111,18 @@ pub fn rows(
 pub fn row(context: &PageContext<'_>, event: &Event, fares: &Fares, since: Option<WallTime>) -> Markup {
     html! {
         tr data-p=(event.position) {
+            td.what { (happened(context, event)) }
             td.number.mono { (event.position) }
             td.mono.nowrap { (time(event.time)) }
             @if let Some(since) = since {
                 td.number.mono.nowrap { (span(event.time.0.saturating_sub(since.0))) }
             }
-            td.what { a.event href=(context.event(event)) { (event.event_type) } " " span.data { (summary(context.declared, event)) } }
             td.nowrap { (key(context, &event.key)) span.faint.mono { "@" (event.version) } }
             td.nowrap { (service(context, event.source.as_str())) }
             td.chips { (conflicts(fares.conflicts(event.position))) (fared(fares.of(event.position))) }
-            td { (correlation(context, &event.correlation)) }
+            td.nowrap { (correlation(context, &event.correlation)) }
         }
     }
-}
-
-/// Fields in which programs write for people what happened.
-const SENTENCES: [&str; 4] = ["message", "reason", "error", "text"];
-
-/// What an event says, in a line: its money, a sentence of its payload, or the payload's fields.
-pub fn summary(declared: Option<&Declared>, event: &Event) -> String {
-    if let Some(title) = declared.and_then(|declared| declared.title(event)) {
-        return clipped(&title, DATA_CHARS_MAX);
-    }
-    let payload: Value = event.data.to().unwrap_or_default();
-    let sentence = SENTENCES.iter().find_map(|field| payload.get(field)?.as_str().filter(|text| text.contains(' ')));
-    let shown = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    let text = match (sentence, &payload) {
-        (Some(sentence), _) => sentence.to_owned(),
-        (None, Value::Object(fields)) => {
-            fields.iter().map(|(name, value)| format!("{name} {}", shown(value))).collect::<Vec<_>>().join(" · ")
-        }
-        (None, Value::Null) => String::new(),
-        (None, other) => shown(other),
-    };
-    clipped(&text, DATA_CHARS_MAX)
 }
 
 /// A bar whose length is a share of the largest.

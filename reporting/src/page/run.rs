@@ -80,7 +80,7 @@ pub fn body(run: &Run, declared: Option<&Declared>, ask: &Ask, base: Option<&str
         }
         // Without a bus there are no keys.
         @if run.has_bus() { section aria-labelledby="moment" { (moment::choice(&choice)) } }
-        @if let Some(node) = &node { (moment::panel(&Moment::of(&run.records, &rows, node, step, declared))) }
+        @if let Some(node) = &node { (moment::panel(&Moment::of(&run.records, &rows, node, step, declared), declared)) }
         (knowledge(run, declared, step, key, &|key| base.map(|base| format!("{base}/key/{}", encoded(key)))))
         (faults(&run.manifest))
         (plan(run))

@@ -1,5 +1,6 @@
 //! `/service/{name}`: the event types that a service handles, durations, the events that it produces, its lanes.
 
+use dacapo_core::Version;
 use maud::{Markup, html};
 
 use super::{
@@ -24,6 +25,11 @@ pub fn show(context: &mut PageContext<'_>, name: &str) -> Result<Markup, PageErr
     let survey = Survey::of(context.log, &standing)?;
     let sum = survey.of_service(name);
     let lanes: Vec<_> = standing.lanes.iter().filter(|lane| lane.service == service.name).collect();
+    // A lane may be parked at an event that is older than all which the survey has seen.
+    let mut parked_at = Vec::new();
+    for lane in lanes.iter().filter(|lane| lane.parked.is_some()).take(LANES_SHOWN) {
+        parked_at.extend(context.log.key(&lane.key, Version(lane.next_version.0.saturating_sub(1)), 1)?.0);
+    }
     let none = Handled::default();
     let quantile =
         |handled: &Handled, permille: usize| handled.quantile_us(permille).map_or_else(|| "–".to_owned(), span);
@@ -36,7 +42,7 @@ pub fn show(context: &mut PageContext<'_>, name: &str) -> Result<Markup, PageErr
             (parts::figure("95 %", &quantile(&sum, 950)))
             (parts::figure("Redelivered", &grouped(sum.redelivered)))
             (parts::figure("Pending", &grouped(sum.pending)))
-            (parts::figure("Parked keys", &grouped(lanes.iter().filter(|lane| lane.parked.is_some()).count() as u64)))
+            (parts::figure("Parked", &grouped(lanes.iter().filter(|lane| lane.parked.is_some()).count() as u64)))
             (parts::figure("Frontier", &format!("{} of {}", grouped(service.frontier.0), grouped(standing.end.0))))
         }
         @if !survey.is_whole() { p.faint { "For the newest " (grouped(survey.looked_at)) " events." } }
@@ -59,7 +65,7 @@ pub fn show(context: &mut PageContext<'_>, name: &str) -> Result<Markup, PageErr
                         td.number.mono { (grouped(handled.redelivered)) }
                         td.number.mono { @if handled.attempts_max > 0 { (handled.attempts_max) } @else { "–" } }
                         td.number.mono { (grouped(handled.pending)) }
-                        td.number.mono { (grouped(handled.parked)) }
+                        td.number.mono { (grouped(handled.parked.max(parked_at.iter().filter(|event| event.event_type == taken.event_type).count() as u64))) }
                         td { @for (emitted, number) in &handled.emitted { span.chip.quiet { (grouped(*number)) " × " (emitted) } " " } }
                     }
                 } }
@@ -69,7 +75,7 @@ pub fn show(context: &mut PageContext<'_>, name: &str) -> Result<Markup, PageErr
             h2 #lanes { "Failing and parked lanes" }
             @if lanes.is_empty() { p.empty { "None." } }
             @else {
-                p.faint { (count(lanes.len() as u64, "lane", "lanes")) @if lanes.len() > LANES_SHOWN { "; " (LANES_SHOWN) " are shown" } "." }
+                p.faint { (count(lanes.len() as u64, "lane", "lanes")) @if lanes.len() > LANES_SHOWN { "; " (LANES_SHOWN) " are shown" } ". To retry or skip, open " code { "/parked" } " on the running bus." }
                 div.scroll { table {
                     thead { tr { th scope="col" { "Key" } th scope="col" .number { "Next version" } th scope="col" .number { "Failures" } th scope="col" { "Parked" } } }
                     tbody { @for lane in lanes.iter().take(LANES_SHOWN) { tr {
