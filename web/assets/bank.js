@@ -325,22 +325,22 @@ function hear(told) {
     case "reading": dispatch({ type: "line", line: "reading" }); return;
     case "ended": location.assign("/"); return;
   }
+  handOverDecisions();
   if (state.line !== "live") dispatch({ type: "line", line: "live" });
 }
 
-// The payment that was announced last and is not decided.
-let underway = null;
-function told(payment) {
-  say(payment.status === "accepted" ? `${pounds(payment.pence)} to ${payment.to} was paid.` : payment.sentence, payment.status);
+// Payments that were ordered here and are not decided, each with what waits for its outcome.
+const undecided = new Map();
+function handOverDecisions() {
+  for (const { id, status, pence, to, reason, sentence } of state.payments) {
+    if (status === "pending") continue;
+    undecided.get(id)?.({ outcome: status, reason, sentence: sentence ?? `${pounds(pence)} sent to ${to}.` });
+    undecided.delete(id);
+  }
 }
 
-// Announces decisions and received money, also to screen readers.
+// Announces received money, also to screen readers.
 function greet(news) {
-  const decided = news.find(({ change, payment }) => change === "payment" && payment.id === underway && payment.status !== "pending");
-  if (decided) {
-    underway = null;
-    told(decided.payment);
-  }
   const came = news.filter(({ change, entry }) => change === "entry" && entry.direction === "credit" && entry.why !== "deposit").at(-1);
   if (came) say(`${came.entry.title}: ${pounds(came.entry.pence)}.`, "accepted");
 }
@@ -393,21 +393,23 @@ async function ask(form) {
   const own = { request: fields.get("request"), deed, account: fields.get("account"), pence, title: titleOf(deed, fields, pence), reference: fields.get("reference")?.trim() ?? "", time: Date.now() * 1000 };
   dispatch({ type: "asked", ask: own });
   const typed = all("input:not([type=hidden])", form).map((input) => [input, input.value]);
-  form.reset();
+  for (const [input] of typed) input.value = "";
   preview(form);
-  for (const select of all("select", form)) select.value = own.account;
-  const outcome = await outcomeOf(form.action, new URLSearchParams(fields), own.request);
+  let outcome = await outcomeOf(form.action, new URLSearchParams(fields), own.request);
   dispatch({ type: "answered", request: own.request, outcome });
-  // The decision may be known before the answer to the order.
-  const decided = state.payments.find((payment) => payment.id === outcome.payment && payment.status !== "pending");
-  if (decided) told(decided); else say(outcome.sentence, outcome.outcome);
-  underway = decided ? null : outcome.payment;
-  if (outcome.outcome === "rejected") {
-    // Whoever has begun another one goes on with that.
-    if (typed.every(([input]) => input.value === input.defaultValue)) for (const [input, value] of typed) input.value = value;
-    preview(form);
+  say(outcome.sentence, outcome.outcome);
+  if (outcome.outcome === "pending") {
+    // The decision may have come before the answer to the order.
+    outcome = await new Promise((decided) => { undecided.set(outcome.payment, decided); handOverDecisions(); });
+    say(outcome.sentence, outcome.outcome);
   }
-  if (outcome.outcome === "rejected") wrong(form, outcome.sentence, document.activeElement?.form === form && fieldOf[outcome.reason]);
+  // What was typed comes back to be corrected, unless the next order is being typed.
+  if (outcome.outcome === "rejected" && typed.every(([input]) => !input.value)) {
+    for (const [input, value] of typed) input.value = value;
+    for (const select of all("select", form)) select.value = own.account;
+    preview(form);
+    wrong(form, outcome.sentence, document.activeElement?.form === form && fieldOf[outcome.reason]);
+  }
   if (outcome.outcome === "accepted" && deed === "open") opened(`${state.user.id}-${slug(fields.get("name"))}`);
 }
 

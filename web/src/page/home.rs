@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use super::{frame, parts};
 use crate::{
     Outcome,
-    actions::REFERENCE_MAX,
+    actions::{Fields, REFERENCE_MAX},
     chaos::ChaosStatus,
     ledger::{AccountView, View},
     outcome::pounds,
@@ -29,6 +29,8 @@ pub(crate) struct Home<'a> {
     pub(crate) viewer: Option<&'a str>,
     /// What became of the last form, where there is no script.
     pub(crate) outcome: Option<&'a Outcome>,
+    /// What was typed into it, if it was rejected, by the ids of the inputs.
+    pub(crate) typed: &'a Fields,
     pub(crate) weather: Option<&'a ChaosStatus>,
 }
 
@@ -114,7 +116,8 @@ fn statement(home: &Home<'_>) -> Markup {
 fn deeds(home: &Home<'_>) -> Markup {
     let is_empty = home.view.accounts.is_empty();
     let tab = |action: &str, text: &str, key: &str| {
-        let chosen = if is_empty { "open" } else { "pay" };
+        let rejected = home.typed.keys().find_map(|id| id.split('-').next());
+        let chosen = rejected.unwrap_or(if is_empty { "open" } else { "pay" });
         html! {
             input.hidden type="radio" name="tab" id={ "tab-" (action) } value=(action) checked[action == chosen];
             label for={ "tab-" (action) } title={ "Key " (key) } { (text) }
@@ -130,33 +133,33 @@ fn deeds(home: &Home<'_>) -> Markup {
             (form(home, "pay", "Send money", &html! {
                 label for="pay-account" { "From" } (parts::choice("pay-account", &home.view.accounts, home.account))
                 label for="pay-to" { "To" }
-                input #pay-to name="to" required placeholder="bob-everyday" autocapitalize="none" spellcheck="false" autocomplete="off";
-                (amount("pay"))
+                input #pay-to name="to" value=[home.typed.get("pay-to")] required placeholder="bob-everyday" autocapitalize="none" spellcheck="false" autocomplete="off";
+                (amount(home, "pay"))
                 label for="pay-reference" { "Reference" span.optional { " (optional)" } }
-                input #pay-reference name="reference" maxlength=(REFERENCE_MAX) autocomplete="off";
+                input #pay-reference name="reference" value=[home.typed.get("pay-reference")] maxlength=(REFERENCE_MAX) autocomplete="off";
             }))
             (form(home, "deposit", "Deposit", &html! {
                 label for="deposit-account" { "Into" } (parts::choice("deposit-account", &home.view.accounts, home.account))
-                (amount("deposit"))
+                (amount(home, "deposit"))
             }))
             (form(home, "withdraw", "Withdraw", &html! {
                 label for="withdraw-account" { "From" } (parts::choice("withdraw-account", &home.view.accounts, home.account))
-                (amount("withdraw"))
+                (amount(home, "withdraw"))
             }))
             (form(home, "open", "Open the account", &html! {
                 label for="open-name" { "Name" }
-                input #open-name name="name" required maxlength="24" placeholder="Everyday" autocomplete="off";
+                input #open-name name="name" value=[home.typed.get("open-name")] required maxlength="24" placeholder="Everyday" autocomplete="off";
                 p.hint { "Others will pay to " code { (home.user.id) "-" span data-f="slug" { "everyday" } } "." }
             }))
         }
     }
 }
 
-fn amount(action: &str) -> Markup {
+fn amount(home: &Home<'_>, action: &str) -> Markup {
     html! {
         label for={ (action) "-amount" } { "Amount" }
         span.money { span aria-hidden="true" { "£" }
-            input id={ (action) "-amount" } name="amount" required inputmode="decimal" placeholder="0.00" autocomplete="off"; }
+            input id={ (action) "-amount" } name="amount" value=[home.typed.get(&format!("{action}-amount"))] required inputmode="decimal" placeholder="0.00" autocomplete="off"; }
     }
 }
 

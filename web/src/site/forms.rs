@@ -20,6 +20,9 @@ use crate::{
     chaos::ChaosStatus,
 };
 
+/// Of a rejected field, so much is kept in memory for the next page: more than any field takes.
+const TYPED_CHARS_MAX: usize = 256;
+
 pub(super) async fn open(site: State<Arc<Site>>, visitor: Visitor, fields: Form<Fields>) -> Response {
     act(&site, &visitor, Action::Open, &fields).await
 }
@@ -50,10 +53,23 @@ async fn act(site: &Site, visitor: &Visitor, action: Action, fields: &Fields) ->
     if visitor.wants_json {
         return Json(outcome).into_response();
     }
-    site.tell(visitor, outcome);
+    let typed = if matches!(outcome, Outcome::Rejected { .. }) { typed(action, fields) } else { Fields::new() };
+    site.tell(visitor, outcome, typed);
     // The account is put into a path only if it can be one of ours.
     let account = fields.get("account").filter(|id| dacapo_bank::ids::AccountId::new(id.as_str()).is_ok());
     responses::to(&account.map_or_else(|| "/".to_owned(), |id| format!("/accounts/{id}")))
+}
+
+/// What was typed into a form, by the ids of its inputs.
+fn typed(action: Action, fields: &Fields) -> Fields {
+    let form = match action {
+        Action::Open => "open",
+        Action::Deposit => "deposit",
+        Action::Withdraw => "withdraw",
+        Action::Pay => "pay",
+    };
+    let kept = |name: &str| Some((format!("{form}-{name}"), fields.get(name)?.chars().take(TYPED_CHARS_MAX).collect()));
+    ["to", "amount", "reference", "name"].into_iter().filter_map(kept).collect()
 }
 
 /// Destroys the state of every service, where faults may happen.
@@ -94,15 +110,15 @@ async fn chaos(
 
 impl Site {
     /// Stores an outcome for the visitor's next page. If there are too many, one is dropped.
-    fn tell(&self, visitor: &Visitor, outcome: Outcome) {
+    fn tell(&self, visitor: &Visitor, outcome: Outcome, typed: Fields) {
         let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
         if told.len() >= TOLD_MAX {
             told.pop_first();
         }
-        told.insert(visitor.secret.kept(), outcome);
+        told.insert(visitor.secret.kept(), (outcome, typed));
     }
 
-    pub(super) fn told(&self, visitor: &Visitor) -> Option<Outcome> {
+    pub(super) fn told(&self, visitor: &Visitor) -> Option<(Outcome, Fields)> {
         self.told.lock().unwrap_or_else(PoisonError::into_inner).remove(&visitor.secret.kept())
     }
 }

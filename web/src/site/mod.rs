@@ -33,7 +33,7 @@ use tokio::sync::{Semaphore, watch};
 
 use crate::{
     Outcome, SharedLedger,
-    actions::ActionHandler,
+    actions::{ActionHandler, Fields},
     chaos::ChaosStatus,
     limiter::{Limiter, Pace},
     secrets::Kept,
@@ -99,7 +99,7 @@ pub struct Site {
     /// Counts the cuts of all live channels.
     cuts: watch::Sender<u64>,
     /// By session: what became of its last form, until its next page shows it.
-    told: Mutex<BTreeMap<Kept, Outcome>>,
+    told: Mutex<BTreeMap<Kept, (Outcome, Fields)>>,
 }
 
 impl fmt::Debug for Site {

@@ -113,7 +113,7 @@ async fn show(
         // The same answer, whether the account belongs to somebody else or does not exist.
         return responses::plain(StatusCode::NOT_FOUND, "Not found", "You have no account of that name.");
     }
-    let outcome = site.told(visitor);
+    let (outcome, typed) = site.told(visitor).unzip();
     let home = Home {
         user,
         view: &view,
@@ -122,6 +122,7 @@ async fn show(
         token: &visitor.secret.form_token(),
         viewer: site.config.viewer.as_deref(),
         outcome: outcome.as_ref(),
+        typed: &typed.unwrap_or_default(),
         weather: site.config.weather.as_ref(),
     };
     responses::page(StatusCode::OK, visitor, site.config.is_secure, page::home::page(&home))
