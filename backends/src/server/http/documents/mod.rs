@@ -1,5 +1,5 @@
 //! What describes the bus to programs: OpenAPI for the routes, AsyncAPI for the frames. And two pages for people: one to
-//! try the routes, and one to look after parked keys.
+//! try the routes, and one to look after parked lanes.
 //!
 //! All are written by hand and compiled in. `backends/tests/suite/documents.rs` holds them against the router,
 //! against real answers and against the frames that the wire encodes.
