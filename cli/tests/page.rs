@@ -1,15 +1,20 @@
 //! The bank's page as people meet it: in real browsers, on the demo, with the services, the bus and its file behind it.
+//! Also the viewer beside the demo, and the bus's page for parked lanes.
 
 mod browser;
 #[path = "page/demo.rs"]
 mod demo;
+#[path = "page/parked.rs"]
+mod parked;
 #[path = "page/person.rs"]
 mod person;
+#[path = "page/questions.rs"]
+mod questions;
 mod support;
 
 use std::time::Duration;
 
-use browser::Browser;
+use browser::{Browser, WIDTHS};
 use demo::{Demo, fold};
 use person::Person;
 use serde_json::{Value, json};
@@ -441,6 +446,39 @@ fn a_payment_that_is_held_up_stays_pending_and_its_outcome_is_seen_without_a_rel
     });
 }
 
+/// What stands in the form to pay.
+const TYPED: &str = "['to', 'amount', 'reference'].map((name) => document.querySelector(`#pay-${name}`).value)";
+
+#[test]
+fn a_late_decision_replaces_the_notice_and_a_rejection_leaves_the_form_filled() {
+    with_people("page-late", async |scratch, [browser]| {
+        let demo = Demo::start(scratch.path(), &["--customers", "0", "--chaos", "--chaos-seed", "7"]);
+        let mut ada = Person::with_account(browser, &demo, "ada", "500").await;
+        ada.submit("open", &[("name", "Sea")]).await;
+        ada.browser.shows("#outcome", "Sea is open").await;
+        let orders =
+            [("5", "£5.00 sent to ada-sea.", ["", "", ""]), ("900", "not enough money", ["ada-sea", "900", "a boat"])];
+        for (width, (amount, notice, left)) in WIDTHS.into_iter().zip(orders) {
+            ada.browser.look(width, 900, false).await;
+            assert!(ada.chaos("hold").await.contains("payments are paused"));
+            ada.submit(
+                "pay",
+                &[("account", "ada-everyday"), ("to", "ada-sea"), ("amount", amount), ("reference", "a boat")],
+            )
+            .await;
+            ada.browser.shows("#outcome", "is being processed").await;
+            assert!(ada.chaos("hold").await.contains("payments continue"));
+            ada.browser.shows("#outcome", notice).await;
+            assert_eq!(ada.browser.eval(TYPED).await, json!(left));
+            ada.browser.keep(&format!("late-{width}")).await;
+        }
+        ada.browser.go(&format!("{}audit", demo.page)).await;
+        ada.browser.shows("h1", "Everything adds up").await;
+        ada.browser.fits("h1").await;
+        ada.browser.keep("audit").await;
+    });
+}
+
 #[test]
 fn everything_but_the_live_changes_works_without_script() {
     with_people("page-plain", async |scratch, [mut browser]| {
@@ -458,6 +496,7 @@ fn everything_but_the_live_changes_works_without_script() {
         eve.post("pay", &[("to", "nobody-x"), ("amount", "1")]).await;
         assert!(eve.text("#outcome").await.contains("There is no account nobody-x"));
         assert!(eve.text(".order").await.contains("rejected"));
+        assert_eq!(eve.browser.eval(TYPED).await, json!(["nobody-x", "1", ""]));
         eve.browser.keep("bank-without-script").await;
     });
 }

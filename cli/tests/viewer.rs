@@ -9,7 +9,7 @@ use std::{
     process::{Child, Stdio},
 };
 
-use browser::Browser;
+use browser::{Browser, WIDTHS};
 use serde_json::{Value, json};
 use support::{Scratch, code, dacapo, run, stdout};
 
@@ -183,6 +183,41 @@ fn a_run_is_stepped_through_and_its_pages_are_sound() {
                 browser.go(url).await;
                 sound(browser, url).await;
                 browser.keep(&format!("{number}-{look}")).await;
+            }
+        }
+    });
+}
+
+#[test]
+fn a_run_shows_what_writes_demanded_what_was_checked_and_every_way_of_its_money() {
+    in_browser("viewer-demands", async |scratch, browser| {
+        let viewer = Viewer::start(scratch.path(), &["replay", SEED, "--view"]);
+        let (run, log) = (format!("{}/run/replay-{SEED}", viewer.url), format!("{}/in/replay-{SEED}", viewer.url));
+        let trace = scratch.path().join(format!(".dacapo/runs/replay-{SEED}/trace.jsonl"));
+        let trace = std::fs::read_to_string(trace).expect("is recorded");
+        let accepts = |line: &&str| line.contains("AcceptedTransaction") && line.contains("expectation");
+        let write: Value = serde_json::from_str(trace.lines().find(accepts).expect("a transfer")).expect("JSON");
+        for width in WIDTHS {
+            browser.look(width, 900, false).await;
+            browser.go(&format!("{run}?step={}#diagram", write["step"])).await;
+            browser
+                .until(
+                    r"/sends complete of \d+, demands acc-[^ ]+@\d/.test(document.querySelector('.space').textContent)",
+                )
+                .await;
+            let unchecked = "[...new Set([...document.querySelectorAll('details .totals tr')]
+                .filter((row) => row.cells[2].textContent === '0').map((row) => row.cells[1].textContent))]";
+            assert_eq!(browser.eval(unchecked).await, json!(["not checked"]));
+            browser.keep(&format!("demands-{width}")).await;
+
+            browser.go(&format!("{log}/events?q=debit%20why=transfer")).await;
+            let account = browser.eval("document.querySelector('#rows a[href*=\"/key/\"]').title").await;
+            let money = format!("trace-money?account={}", account.as_str().expect("a key"));
+            for (name, page) in [("from", format!("{money}&way=backwards")), ("to", money), ("map", "map".to_owned())] {
+                browser.go(&format!("{log}/{page}")).await;
+                browser.sees_every_edge().await;
+                assert_eq!(number(browser, ".chip.bad").await, 0, "customers have ordered every payment");
+                browser.keep(&format!("edges-{name}-{width}")).await;
             }
         }
     });
@@ -362,6 +397,7 @@ fn the_first_difference_of_two_runs_is_shown() {
         let viewer = Viewer::start(scratch.path(), &["view", ".dacapo/runs", "--listen", "127.0.0.1:0"]);
         browser.go(&format!("{}/compare?a=replay-{SEED}&b=replay-5", viewer.url)).await;
         assert_eq!(number(browser, "#first").await, 1);
+        assert_eq!(number(browser, "table.beside tr.differs:not(:has(mark))").await, 0, "each difference is marked");
 
         // What a node knew of a key, in both: chosen for whoever asks nothing, and stepped through.
         let look = "[...document.querySelectorAll('form.moment input[type=number], form.moment select, form.moment input[name=key]')]\

@@ -29,6 +29,9 @@ const DEADLINE: Duration = Duration::from_secs(60);
 const LOOK_EVERY: Duration = Duration::from_millis(30);
 const NAMES: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
 
+/// A desktop and a phone, in pixels.
+pub(crate) const WIDTHS: [u32; 2] = [1_440, 390];
+
 /// A browser with one page.
 pub(crate) struct Browser {
     child: Child,
@@ -159,6 +162,51 @@ impl Browser {
             }
             sleep(LOOK_EVERY).await;
         }
+    }
+
+    /// Waits until the first element that a selector finds shows this text.
+    pub(crate) async fn shows(&mut self, selector: &str, text: &str) {
+        self.until(&format!("document.querySelector({selector:?})?.textContent.includes({})", json!(text))).await;
+    }
+
+    /// Clicks with the mouse on the first element that a selector finds. What is covered is not hit.
+    pub(crate) async fn click(&mut self, selector: &str) {
+        let middle = format!(
+            "(() => {{ const one = document.querySelector({selector:?}); one.scrollIntoView({{ block: 'center', inline: 'nearest' }});
+               const box = one.getBoundingClientRect(); return [box.x + box.width / 2, box.y + box.height / 2]; }})()"
+        );
+        let middle = self.eval(&middle).await;
+        for kind in ["mousePressed", "mouseReleased"] {
+            let click = json!({"type": kind, "x": middle[0], "y": middle[1], "button": "left", "clickCount": 1});
+            self.call("Input.dispatchMouseEvent", click).await;
+        }
+    }
+
+    /// Types in the place of what a field holds.
+    pub(crate) async fn fill(&mut self, selector: &str, text: &str) {
+        self.eval(&format!("{{ const one = document.querySelector({selector:?}); one.focus(); one.select(); }}")).await;
+        self.call("Input.insertText", json!({"text": text})).await;
+    }
+
+    /// Sees that neither the page nor this element reaches beyond a side of the window.
+    pub(crate) async fn fits(&mut self, selector: &str) {
+        let fits = format!(
+            "(() => {{ const box = document.querySelector({selector:?}).getBoundingClientRect();
+               return box.width > 0 && box.left >= 0 && Math.max(box.right, document.documentElement.scrollWidth) <= innerWidth; }})()"
+        );
+        assert_eq!(self.eval(&fits).await, json!(true), "{selector} is cut off");
+    }
+
+    /// Sees that no edge of a map runs behind a box or leaves the picture.
+    pub(crate) async fn sees_every_edge(&mut self) {
+        let hidden = "(() => { const map = document.querySelector('svg.map');
+            const boxes = [...map.querySelectorAll('.box')].map((box) => box.getBBox());
+            const isIn = ({ x, y }, box) => x > box.x + 1 && x < box.x + box.width - 1 && y > box.y + 1 && y < box.y + box.height - 1;
+            return [...map.querySelectorAll('.edge')].filter((edge) =>
+                Array.from({ length: edge.getTotalLength() / 4 }, (_, at) => edge.getPointAtLength(at * 4))
+                    .some((point) => !isIn(point, map.viewBox.baseVal) || boxes.some((box) => isIn(point, box))))
+                .map((edge) => edge.textContent); })()";
+        assert_eq!(self.eval(hidden).await, json!([]));
     }
 
     /// Sees that the page goes on saying so.

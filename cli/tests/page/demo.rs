@@ -24,7 +24,7 @@ pub(crate) struct Demo {
     /// The page's address.
     pub(crate) page: String,
     /// The bus's `host:port`.
-    bus: String,
+    pub(crate) bus: String,
 }
 
 impl Demo {
