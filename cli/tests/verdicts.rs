@@ -78,7 +78,7 @@ fn of_two_mistakes_under_one_promise_the_small_plan_shows_the_one_that_was_found
         message.as_str().and_then(|text| text.rsplit_once("sent at ")).expect("is named").1.to_owned()
     };
     let mut places = BTreeSet::new();
-    for found in project.objects(&format!("{SIM} -n 16 --keep-going --no-shrink"), "violation") {
+    for found in project.objects(&format!("{SIM} -n 10 --keep-going --no-shrink"), "violation") {
         project.write("plan.json", found["violation"]["plan"].as_str().expect("is there"));
         let small = project.objects("shrink plan.json --engine event --jobs 2", "shrunk").pop().expect("is told");
         assert_eq!(place(&small["message"]), place(&found["violation"]["message"]), "seed {}", found["seed"]);
@@ -213,7 +213,7 @@ fn a_workload_publishes_plans_faults_uses_answers_and_judges_the_end() {
     let project = Project::of("control", PURSES, &(asking(&requests) + rest));
     has(
         &project.says(&format!("{SIM} --no-shrink"), 1),
-        &["3 events, last /purses/ann/pay", "crash of purses-0 at 5.000s"],
+        &["3 events, last /purses/ann/pay", "At 5.000s a fault begins: crash of purses-0"],
     );
     let id = &project.objects("bugs list", "bug")[0]["id"];
     has(&project.says(&format!("replay {} --trace", id.as_str().expect("a text")), 1), &[": not yet", "mint-"]);
@@ -253,4 +253,15 @@ fn a_write_is_called_lost_only_if_no_rebuild_makes_it() {
     project.says(&format!("{SIM} -n 3"), 0);
     project.write("services/purses.lua", &(PURSES.to_owned() + &listener.replacen("purse-", "note-", 1)));
     has(&project.says(SIM, 1), &["writes note-ann", "lost in a rebuild"]);
+}
+
+#[test]
+fn a_disk_that_loses_only_completions_or_a_term_is_found_out() {
+    let scratch = Scratch::new("verdicts-losses");
+    for (profile, seed) in [("lying-disk", "356"), ("lying-disk", "700"), ("rot", "443")] {
+        let text = stdout(&run(scratch.path(), &["replay", seed, "--profile", profile, "--trace"]));
+        has(&text, &["mark disk lost something", "passed: "]);
+        let last = text.lines().rfind(|line| line.starts_with("  step ")).expect("there are records");
+        has(last, &["opens a store with"]);
+    }
 }

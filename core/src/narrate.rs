@@ -63,6 +63,9 @@ fn words(what: &What) -> String {
         What::Restored { recovered, .. } => {
             format!("a backup is restored, whose log ends at position {}", recovered.position)
         }
+        What::Stored { term, position, completions } => {
+            format!("opens a store with {position} events and {completions} completions, and gets term {term}")
+        }
         What::LogReplaced { as_of, position } => {
             format!(
                 "a backup takes the store's place: the log ends at position {position} again, as after step {as_of}"

@@ -13,7 +13,7 @@ use crate::{
     event::Event,
     hashed::Hashed,
     json,
-    names::{InstanceName, Key, NodeName, Position, ServiceName, TokenName, Version},
+    names::{InstanceName, Key, NodeName, Position, ServiceName, Term, TokenName, Version},
     store::{Commit, Completion, Recovered},
     time::Timestamp,
     wire::{FromBus, ToBus, Token},
@@ -361,6 +361,15 @@ pub enum What {
         check: Check,
         /// What is wrong, in a sentence; none if all is well.
         flaw: Option<String>,
+    },
+    /// A store was read whole when a bus opened it; only where its disk may lose something.
+    Stored {
+        /// The term that it gave the bus.
+        term: Term,
+        /// The end of its log.
+        position: Position,
+        /// How many completions it holds.
+        completions: u64,
     },
 }
 

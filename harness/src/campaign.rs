@@ -19,7 +19,7 @@ use dacapo_core::{planted::Bug, trace::Fingerprint};
 use crate::{
     engines::Engines,
     fault::Family,
-    marks::{self, Chances, Mark, Reach, Reached},
+    marks::{Chances, Mark, Reach, Reached},
     plan::{Plan, PlanError},
     profile::Profile,
     run::{End, Outcome, RunOptions, Runner},
@@ -195,21 +195,15 @@ pub fn explore(
         }
     }
     let mut report = Report { interrupted: done.len() < seeds.len(), ..Report::default() };
-    let mut chances = Chances::default();
+    let mut chances = Chances::of(&campaign.profile.name);
     for (outcome, difference) in done.into_values() {
         let begun = outcome.faults.iter().filter(|fault| fault.begun > 0).map(|fault| fault.family.name());
         chances.add(campaign.engines.of(outcome.seed), begun, |mark| outcome.reached.count(mark) > 0);
         report.add(outcome, difference);
     }
-    let families = campaign.profile.families.keys().copied();
-    let reach = Reach {
-        families: families.filter(|family| campaign.engines.can_do(*family)).collect(),
-        engines: campaign.engines,
-        scenario: runner.scenario().name().to_owned(),
-        seeds: None,
-    };
+    let reach = Reach::of(runner.scenario().name(), &campaign.profile, campaign.engines);
     report.missed = report.reached.missed(&reach);
-    report.missed.retain(|mark| marks::one_in(mark.name).is_none() || chances.expect(mark.name));
+    report.missed.retain(|mark| !chances.excuse(mark.name));
     Ok(report)
 }
 

@@ -10,10 +10,14 @@ use dacapo_core::trace::{Record, What};
 use dacapo_properties::{Judged, SITUATIONS};
 
 mod chances;
+mod frequency;
 mod needs;
 
-pub use self::chances::{Chances, Runs, one_in};
-use crate::{engine::Engine, engines::Engines, fault::Family};
+pub use self::{
+    chances::{Chances, Runs},
+    frequency::one_in,
+};
+use crate::{engine::Engine, engines::Engines, fault::Family, profile::Profile};
 
 /// What a run must have for a mark to be in reach.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,6 +54,13 @@ pub struct Reach {
 pub const SEEDS_FOR_RARE: u64 = 1_000;
 
 impl Reach {
+    /// What campaigns of any length with this profile can reach.
+    pub fn of(scenario: &str, profile: &Profile, engines: Engines) -> Self {
+        let happens = |family: &Family| engines.can_do(*family) && (profile.disk_permille > 0 || !family.is_of_disk());
+        let families = profile.families.keys().copied().filter(happens).collect();
+        Self { families, engines, scenario: scenario.to_owned(), seeds: None }
+    }
+
     /// Whether these needs are met.
     pub fn meets(&self, needs: Needs) -> bool {
         let can = |family: &Family| self.families.contains(family) && self.engines.can_do(*family);

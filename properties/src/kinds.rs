@@ -48,7 +48,7 @@ kinds! {
     COMMIT_DURABLE,
     /// [`What::CommitFailed`]
     COMMIT_FAILED,
-    /// [`What::Recovered`]
+    /// [`What::Recovered`] and [`What::Stored`]
     RECOVERED,
     /// [`What::HandlerBegun`] and [`What::HandlerEnded`]
     HANDLER,
@@ -191,7 +191,7 @@ impl Kinds {
             What::CommitSubmitted { .. } => Self::COMMIT_SUBMITTED,
             What::CommitDurable { .. } => Self::COMMIT_DURABLE,
             What::CommitFailed { .. } => Self::COMMIT_FAILED,
-            What::Recovered { .. } => Self::RECOVERED,
+            What::Recovered { .. } | What::Stored { .. } => Self::RECOVERED,
             What::HandlerBegun { .. } | What::HandlerEnded { .. } => Self::HANDLER,
             What::HandlerChecked { .. } => Self::CHECKED,
             What::Applied { .. } => Self::APPLIED,

@@ -64,6 +64,11 @@ pub struct ServiceLog {
 }
 
 impl ServiceLog {
+    /// How many events it has completed or skipped.
+    pub(crate) fn ended(&self) -> u64 {
+        self.ended.len() as u64
+    }
+
     /// What it takes, sorted by type.
     pub fn types(&self) -> &[Taken] {
         &self.types

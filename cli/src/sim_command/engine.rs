@@ -82,13 +82,7 @@ impl CampaignConfig {
         if !scenario.leads_everywhere() || Profile::named(&self.profile).is_none() {
             return Ok(own.collect());
         }
-        let families = profile::named(&self.profile)?.families.into_keys();
-        let reach = Reach {
-            families: families.filter(|family| self.engines.can_do(*family)).collect(),
-            engines: self.engines,
-            scenario: self.scenario.clone(),
-            seeds: None,
-        };
+        let reach = Reach::of(&self.scenario, &profile::named(&self.profile)?, self.engines);
         Ok(own.chain(Reached::default().missed(&reach)).collect())
     }
 

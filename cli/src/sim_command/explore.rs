@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, fs, thread};
 
 use dacapo_core::planted::Bug;
-use dacapo_harness::marks::Mark;
+use dacapo_harness::marks::{Mark, one_in};
 use dacapo_sim::{
     Engine, Engines,
     engines::{FULL_STACK_EVERY, TURMOIL_EVERY},
@@ -36,7 +36,7 @@ use crate::{
     work_directory::WorkDirectory,
 };
 
-/// Enough to reach every coverage mark of the profile `swarm`, in less than a minute.
+/// Enough to reach all but the rare coverage marks of the profile `swarm`, in less than a minute.
 const SEEDS: u64 = 100;
 /// The most seeds with `--until-covered`.
 const SEEDS_UNTIL_COVERED: u64 = 10_000;
@@ -138,7 +138,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         // `--seed 42` alone means that seed only.
         (None, None) => Some(if arguments.seed.is_some() { 1 } else { SEEDS }),
     };
-    let expected = config.expected_marks()?;
+    let mut expected = config.expected_marks()?;
+    if arguments.until_covered.is_some() {
+        // It does not wait for what takes more seeds than it has.
+        expected.retain(|mark| one_in(mark.name, &config.profile).is_none_or(|runs| runs < SEEDS_UNTIL_COVERED));
+    }
     let first = arguments.seed.unwrap_or(FIRST_SEED);
     let mut campaign = Campaign {
         terminal,
@@ -149,14 +153,14 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         first_failure: None,
         coverage: Coverage::default(),
         covered: None,
-        running: Tally::default(),
+        running: Tally::of(&config.profile),
     };
     campaign.announce(&config);
     let ended = campaign.explore(&config, &expected, &mut directory, &provenance, &interrupt, &watch)?;
 
     let cut = campaign.cut();
     let shapes = campaign.coverage.shapes() as u64;
-    let mut tally = Tally::default();
+    let mut tally = Tally::of(&config.profile);
     for (place, result) in campaign.results {
         if cut.is_none_or(|cut| place <= cut) {
             terminal.object("seed", &SeedLine::of(&result));

@@ -98,7 +98,14 @@ fn violation(
     if small.is_none() || info.verbose {
         faults(terminal, violated);
     }
-    terminal.status("plan", format_args!("{} operations, {} faults", result.operations, result.faults_planned));
+    terminal.status(
+        "plan",
+        format_args!(
+            "{}, {}",
+            count(result.operations, "operation", "operations"),
+            count(result.faults_planned, "fault", "faults")
+        ),
+    );
     if let Some(SavedFailure { added, again, otherwise, blamed, .. }) = kept {
         if let Some(Small { plan, minimality }) = &added.bug.small {
             let told = if small.is_some() { ", told above" } else { "" };

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use dacapo_core::trace::Fingerprint;
 use dacapo_harness::{
     Tested,
-    marks::{Chances, Mark, one_in},
+    marks::{Chances, Mark},
 };
 
 use super::{
@@ -48,6 +48,11 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
+    /// For a campaign with the profile of this name.
+    pub(crate) fn of(profile: &str) -> Self {
+        Self { chances: Chances::of(profile), ..Self::default() }
+    }
+
     /// Adds the next seed's result.
     pub(crate) fn add(&mut self, result: SeedResult) {
         self.fingerprint = match self.seeds {
@@ -84,7 +89,7 @@ impl Tally {
     /// Those of the marks that no seed has reached; rare ones only if so many runs should have.
     pub(crate) fn missing<'a>(&self, expected: &'a [Mark]) -> Vec<&'a str> {
         let missing = expected.iter().map(|mark| mark.name).filter(|mark| !self.reached(mark));
-        missing.filter(|mark| one_in(mark).is_none() || self.chances.expect(mark)).collect()
+        missing.filter(|mark| !self.chances.excuse(mark)).collect()
     }
 
     /// What had to be tested and was not, in sentences. Whoever runs a single seed does not expect everything of it.
@@ -144,7 +149,7 @@ mod tests {
     }
 
     fn tally(seeds: u64) -> Tally {
-        let mut tally = Tally::default();
+        let mut tally = Tally::of("swarm");
         (0..seeds).for_each(|seed| tally.add(result(seed, None)));
         tally
     }

@@ -27,16 +27,12 @@ const FAILURES: &[Family] = &[
 /// Whatever keeps an answer to a delivery back for longer than its deadline.
 const LATE_ANSWERS: &[Family] = &[Family::CompletionLost, Family::CompletionLate, Family::MuteInstance];
 
-/// Whatever makes a connection look dead to one of its ends.
-const SILENCES: &[Family] = &[
-    Family::Partition,
-    Family::PartitionOneWay,
-    Family::Isolate,
-    Family::Hold,
-    Family::Pause,
-    Family::CrashInstance,
-    Family::CrashBus,
-];
+/// Whatever makes a connection look dead to the bus.
+const SILENCES: &[Family] =
+    &[Family::Partition, Family::PartitionOneWay, Family::Isolate, Family::Hold, Family::Pause, Family::CrashInstance];
+
+/// Whatever makes an instance give a connection up that the bus still believes in.
+const CUTS: &[Family] = &[Family::Partition, Family::PartitionOneWay, Family::Isolate, Family::Hold];
 
 /// Whatever breaks a connection whose instance comes back soon.
 const SHORT_BREAKS: &[Family] = &[Family::Reset, Family::Hold, Family::Partition, Family::Isolate];
@@ -92,7 +88,7 @@ pub(super) fn of(mark: &str) -> Needs {
         "owner_left" | "idle_lanes_moved" => Needs::OneOf(COMINGS_AND_GOINGS),
         "silent_connection_closed" => Needs::OneOf(SILENCES),
         "reconnected_within_grace" => Needs::OneOf(SHORT_BREAKS),
-        "session_superseded" => Needs::Rare(SILENCES),
+        "session_superseded" => Needs::Rare(CUTS),
         "extended" => Needs::OneOf(SLOWNESS),
         "handlers waited for answers to completions" => Needs::Rare(SLOWNESS),
         "rebuild_meets_live" => Needs::Rare(REBUILDS),

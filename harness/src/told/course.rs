@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{narrate, plan::Plan};
 
-/// A longer story loses its middle.
+/// A longer story loses its middle, but for the faults in it.
 const SENTENCES_MAX: usize = 12;
 /// Events whose course is told.
 const SUBJECTS_MAX: usize = 2;
@@ -43,13 +43,27 @@ pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     // A message is told once, when it is sent.
     let own: BTreeSet<u64> =
         own.into_iter().map(|step| course.messages.get(&step).map_or(step, |it| it.sent)).collect();
-    let told: Vec<&Record> =
+    let mut told: Vec<&Record> =
         past.records.iter().filter(|record| own.contains(&record.step) || course.belongs(record)).collect();
-    if told.len() <= SENTENCES_MAX {
+    // Only those count that there are words for.
+    told.retain(|record| course.words(record).is_some());
+    course.introduced.clear();
+    if told.len() <= SENTENCES_MAX + 1 {
         return course.tell(&told);
     }
-    let (begin, end) = (&told[..SENTENCES_MAX / 3], &told[told.len() - SENTENCES_MAX * 2 / 3..]);
-    [course.tell(begin), vec![format!("({} more in between.)", told.len() - SENTENCES_MAX)], course.tell(end)].concat()
+    let (mut sentences, mut left_out) = (Vec::new(), 0);
+    for (index, record) in told.iter().enumerate() {
+        let is_middle = (SENTENCES_MAX / 3..told.len() - SENTENCES_MAX * 2 / 3).contains(&index);
+        if is_middle && !(course.with_faults && matches!(record.what, What::FaultBegun { .. })) {
+            left_out += 1;
+            continue;
+        }
+        if left_out > 0 {
+            sentences.push(format!("({} more in between.)", std::mem::take(&mut left_out)));
+        }
+        sentences.extend(course.tell(&[record]));
+    }
+    sentences
 }
 
 /// Tells what went wrong around these events, and the answer that violates, if it is one.
@@ -269,7 +283,9 @@ impl<'a> Course<'a> {
             }
             What::Viewed { position, .. } => format!("{node} takes {} into its view", self.event(*position)),
             What::HandlerBegun { position, .. } => format!("{node} begins to handle {}", self.event(*position)),
-            What::Started { .. } | What::Stopped { .. } | What::OperationUnknown { .. } => as_recorded(),
+            What::Started { .. } | What::Stopped { .. } | What::Stored { .. } | What::OperationUnknown { .. } => {
+                as_recorded()
+            }
             _ => return None,
         })
     }

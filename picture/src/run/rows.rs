@@ -397,6 +397,7 @@ fn kind(what: &What) -> RowKind {
         | What::Draining {}
         | What::Full {}
         | What::Restored { .. }
+        | What::Stored { .. }
         | What::LogReplaced { .. }
         | What::Recovered { .. }
         | What::Connected { .. }

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use dacapo_core::{
-    Event, EventId, Key, NodeName, Position, Receipt, Timestamp, Version, WallTime,
+    Event, EventId, Key, NodeName, Position, Receipt, Term, Timestamp, Version, WallTime,
     digest::StableHasher,
     store::Recovered,
     trace::{Frame, Record, What},
@@ -34,6 +34,8 @@ pub const PROMISE: Promise = Promise {
 pub struct ShownIsDurable {
     /// The last position that anyone was shown, and when.
     shown: (Position, Moment),
+    /// The last term of a store that was read whole.
+    term: Term,
     recoveries: u64,
     with_lanes_behind: u64,
     checks: u64,
@@ -68,7 +70,12 @@ impl Observer for ShownIsDurable {
                 Ok(())
             }
             What::Recovered { recovered } => self.recovered(known.log(), record, recovered),
+            // A log that is too short is told when the bus has recovered it.
+            What::Stored { term, position, completions } if *position >= known.log().end() => {
+                self.stored(known.log(), record, *term, *completions)
+            }
             What::LogReplaced { .. } => {
+                self.term = Term::default();
                 self.shown.0 = self.shown.0.min(known.log().end());
                 Ok(())
             }
@@ -116,6 +123,19 @@ impl ShownIsDurable {
             return PROMISE.broken(record, message, &[when]);
         }
         Self::recovered_state(log, record, recovered)
+    }
+
+    /// What a recovery does not show: commits that held nothing but completions, or a term.
+    fn stored(&mut self, log: &Log, record: &Record, term: Term, completions: u64) -> Verdict {
+        let durable: u64 = log.services().map(|(_, service)| service.ended()).sum();
+        let message = match std::mem::replace(&mut self.term, term) {
+            _ if completions < durable => {
+                format!("the store holds {completions} completions, but had made {durable} durable")
+            }
+            former if term <= former => format!("the store gives out term {term}, but had made term {former} durable"),
+            _ => return Ok(()),
+        };
+        PROMISE.broken(record, message, &[log.last_commit().unwrap_or_default()])
     }
 
     /// What the bus keeps besides the log: services with their frontiers, and the lanes behind.

@@ -221,7 +221,7 @@ fn verdict(run: &Run) -> Markup {
     html! {
         div .card .bad[manifest.violation.is_some()] .good[manifest.violation.is_none()] {
             h3 { a href=(format!("/run/{}", encoded(&run.id))) { (manifest.name) } }
-            @match &manifest.violation { Some(violation) => { p { strong { (violation.property) } } p { (violation.message) } } None => p { "No property was violated." } }
+            @match &manifest.violation { Some(violation) => { p { strong { (violation.property) } } p { (violation.seen()) } } None => p { "No property was violated." } }
             p.faint { (grouped(manifest.operations.len() as u64)) " operations, " (grouped(manifest.faults.len() as u64)) " faults, " (grouped(run.records.len() as u64)) " records" }
             p.faint { @for fault in manifest.faults.iter().take(6) { "#" (fault.id) " " (fault.text) br; } @if manifest.faults.len() > 6 { "and " (manifest.faults.len() - 6) " other faults" } }
         }

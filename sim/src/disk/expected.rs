@@ -37,6 +37,8 @@ pub(crate) struct Expected {
     pub(crate) lanes: BTreeMap<(ServiceName, Key), LaneRecord>,
     /// What stood beside the log before each of the latest commits, as far back as they brought no events.
     former: Vec<Beside>,
+    /// What each of those commits completed.
+    latest: Vec<Vec<(ServiceName, Position)>>,
 }
 
 /// What stands beside the log.
@@ -58,8 +60,10 @@ impl Expected {
     pub(crate) fn apply(&mut self, commit: &Commit) {
         if commit.events.is_empty() {
             self.former.push(self.beside());
+            self.latest.push(commit.completions.iter().map(|done| (done.service.clone(), done.position)).collect());
         } else {
             self.former.clear();
+            self.latest.clear();
         }
         for event in &commit.events {
             self.heads.insert(event.key.clone(), event.version);
@@ -119,12 +123,26 @@ impl Expected {
             }
         }
         same("the end of the log", &after, &self.end())?;
+        self.check_completions(store)?;
         self.check_look_ups(store, 0)?;
-        self.check_correlations(store)?;
-        let positions: Vec<Position> = self.events.iter().map(|event| event.position).collect();
-        let completions = store.completions(&positions)?;
+        self.check_correlations(store)
+    }
+
+    fn check_completions(&self, store: &mut dyn Store) -> Result<(), Difference> {
         let of = |completion: Completion| ((completion.service.clone(), completion.position), completion);
-        same("the completions", &completions.into_iter().map(of).collect(), &self.completions)
+        let found: BTreeMap<_, _> = completions(store, self.end())?.into_iter().map(of).collect();
+        same("the completions", &found, &self.completions).map_err(|wrong| {
+            let mut then = self.completions.clone();
+            let is_of_then = self.latest.iter().rev().any(|commit| {
+                then.retain(|completed, _| !commit.contains(completed));
+                then == found
+            });
+            if is_of_then {
+                Difference::Shorter("the completions are as they were some commits ago".to_owned())
+            } else {
+                wrong
+            }
+        })
     }
 
     /// Asks for the events of every correlation.
@@ -160,6 +178,11 @@ impl Expected {
         let ended: Vec<_> = found.completions.keys().cloned().collect();
         same("the look-up of completions", &ended, &asked.completions)
     }
+}
+
+/// All completions of a store whose log ends here.
+pub(crate) fn completions(store: &mut dyn Store, end: Position) -> Result<Vec<Completion>, StoreError> {
+    store.completions(&(1..=end.0).map(Position).collect::<Vec<_>>())
 }
 
 fn same<T: PartialEq + std::fmt::Debug>(what: &str, found: &T, expected: &T) -> Result<(), Difference> {

@@ -18,6 +18,7 @@ use dacapo_core::{
     digest::digest_of,
     planted::{Bug, Planted},
     store::{BackedUp, Commit, LaneChange, LookUp, Reader, Recovered, Store, StoreError},
+    trace::What,
 };
 
 use crate::{
@@ -61,6 +62,8 @@ pub(crate) struct Passed {
     pub(crate) extra_us: u64,
     /// Commits of unknown outcome that turned out to be in the log.
     pub(crate) proved: Vec<Arc<Commit>>,
+    /// The record of a store that was read whole.
+    pub(crate) stored: Option<What>,
     /// Marks that were reached.
     pub(crate) marks: Vec<&'static str>,
     /// How often it has reached [`BACKUP_WRITE`](crate::fault::points::BACKUP_WRITE).
@@ -127,6 +130,9 @@ pub(crate) struct RunStore {
     doubtful: Option<Arc<Commit>>,
     proved: Vec<Arc<Commit>>,
     marks: Vec<&'static str>,
+    stored: Option<What>,
+    /// The term of the last such record.
+    stored_term: Term,
     /// What is wrong with the disk, as the faults have it now, and with a backup besides.
     trouble: Trouble,
     now_us: u64,
@@ -190,6 +196,8 @@ impl RunStore {
             doubtful: None,
             proved: Vec::new(),
             marks: Vec::new(),
+            stored: None,
+            stored_term: Term::default(),
             trouble: Trouble::default(),
             now_us: 0,
             backup_trouble: None,
@@ -254,6 +262,7 @@ impl RunStore {
             syncs: met.syncs,
             extra_us: met.extra_us,
             proved: std::mem::take(&mut self.proved),
+            stored: self.stored.take(),
             marks: std::mem::take(&mut self.marks),
             backup_writes: if std::mem::take(&mut self.backing_up) { met.writes } else { 0 },
             broken: self.broken.take(),
@@ -344,6 +353,7 @@ impl RunStore {
             self.store = Some(again.unwrap_or_else(|error| panic!("what was committed once is refused: {error}")));
         }
         (self.expected, self.older, self.term) = (expected, older, term);
+        self.stored_term = Term::default();
         self.doubtful = None;
         self.proved.clear();
     }
@@ -422,6 +432,13 @@ impl RunStore {
         }
         let Some(store) = &mut self.store else { return };
         let compared = expected.check_recovered(recovered).and_then(|()| expected.check_all(&mut **store));
+        let Recovered { term, position, .. } = *recovered;
+        if let Ok(completions) = crate::disk::expected::completions(&mut **store, position) {
+            self.stored = Some(What::Stored { term, position, completions: completions.len() as u64 });
+            if term <= std::mem::replace(&mut self.stored_term, term) && compared.is_ok() {
+                return self.marks.push(crate::marks::DISK_LOST);
+            }
+        }
         match compared {
             Ok(()) => self.expected = Some(expected),
             Err(Difference::Refused(error)) => {

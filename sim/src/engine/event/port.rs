@@ -172,6 +172,9 @@ impl Stage {
             self.progressed = true;
             self.record(host, What::CommitDurable { commit });
         }
+        if let Some(stored) = passed.stored {
+            self.record(host, stored);
+        }
         if let Some(Accusation { property, sentence, message }) = passed.broken {
             self.accuse(property, sentence, message);
         }

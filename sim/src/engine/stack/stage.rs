@@ -404,6 +404,9 @@ impl Stage {
             self.observe(&commit);
             self.record(&life.host, What::CommitDurable { commit });
         }
+        if let Some(stored) = passed.stored {
+            self.record(&life.host, stored);
+        }
         if let Some(accusation) = passed.broken {
             self.accuse(accusation);
         }

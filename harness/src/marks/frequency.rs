@@ -1,0 +1,87 @@
+//! How often the bank reaches the marks that fewer than a tenth of its runs reach.
+//!
+//! The figures are those of `runs` in `covered.json` after `dacapo sim --seeds 1000 --profile NAME --report DIR`,
+//! rounded up.
+
+/// The stated frequency of a mark in a profile: of the runs that can reach it, one in so many does.
+pub fn one_in(mark: &str, profile: &str) -> Option<u64> {
+    let (_, by_profile) = FREQUENCIES.iter().find(|(marks, _)| marks.contains(&mark))?;
+    by_profile.iter().find(|(name, _)| [profile, ANY].contains(name)).map(|(_, runs)| *runs)
+}
+
+/// Every profile that is not named before.
+const ANY: &str = "";
+
+/// For a mark that none of the measured runs reached. It is an assumption, which a campaign of a million runs tests.
+const UNSEEN: u64 = 100_000;
+
+type ByProfile = &'static [(&'static str, u64)];
+
+const FREQUENCIES: &[(&[&str], ByProfile)] = &[
+    (
+        &["a rebuild that was cut short went on"],
+        &[("swarm", 40), ("process", 20), ("disk", 200), ("restore", 150), ("rot", 1_000), (ANY, UNSEEN)],
+    ),
+    (&["answered before the end"], &[(ANY, 7)]),
+    (
+        &["backup cut short", "dawdler cut off", "former log forgotten", "migration cut short", "nonsense refused"],
+        &[(ANY, 2)],
+    ),
+    (&["backup restored behind the log"], &[("disk", 100), (ANY, 500)]),
+    (&["doubtful commit kept"], &[("disk", 8), (ANY, 30)]),
+    (&["duplicate", "duplicate receipt"], &[("lying-disk", 20), ("network", 50), ("restore", 40), ("rot", 20)]),
+    (&["extended"], &[("disk", 40), (ANY, 20)]),
+    (&["handlers waited for answers to completions"], &[(ANY, UNSEEN)]),
+    (
+        &["lane_spilled"],
+        &[("calm", 200), ("disk", 25), ("lying-disk", 50), ("rot", 70), ("standard", UNSEEN), (ANY, 20)],
+    ),
+    (&["parked_by_disconnects"], &[("swarm", 20), ("standard", 40), (ANY, 150)]),
+    (&["rebuild_meets_live"], &[(ANY, 20)]),
+    (&["rebuilt"], &[("calm", 60), ("handling", 60), ("lying-disk", 40)]),
+    (
+        &["recovered with lanes behind", "recovered_with_lanes_behind"],
+        &[("lying-disk", 40), ("restore", 12), ("rot", 40)],
+    ),
+    // Runs on a lying or rotting disk end at their first loss.
+    (&["redelivered", "redelivery"], &[("lying-disk", 500), ("rot", 20)]),
+    (&["instance_away"], &[("rot", 12)]),
+    (&["session_superseded"], &[("swarm", 12), ("network", 70), (ANY, 250)]),
+    (&["spilled_lane_read"], &[("calm", 200), ("lying-disk", 20), ("rot", 30)]),
+    // Something has to overflow for these, and that profile has room for everything.
+    (
+        &[
+            "a request was throttled",
+            "commit_full",
+            "credit exhausted",
+            "healed with a backlog",
+            "publish_throttled",
+            "resumed",
+            "service_window_full",
+            "slow reader cut off",
+            "slow_lane_listed",
+        ],
+        &[("standard", UNSEEN)],
+    ),
+];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        marks::{Needs, marks},
+        profile::Profile,
+    };
+
+    #[test]
+    fn frequencies_are_of_marks_and_profiles_and_every_rare_mark_has_one() {
+        let marks = marks();
+        for (names, by_profile) in FREQUENCIES {
+            assert!(names.iter().all(|name| marks.iter().any(|mark| mark.name == *name)), "{names:?}");
+            assert!(by_profile.iter().all(|(name, _)| *name == ANY || Profile::named(name).is_some()), "{names:?}");
+        }
+        for mark in marks.iter().filter(|mark| matches!(mark.needs, Needs::Rare(_))) {
+            assert!(one_in(mark.name, "of one's own").is_some(), "{}", mark.name);
+        }
+    }
+}
