@@ -196,7 +196,7 @@ fn a_campaign_names_what_it_has_not_tested() {
         "workload.lua",
         &(asking(FILL) + &never.replace('>', ">=") + "bus:untested('Lost') bus:untested('/purses/*')"),
     );
-    assert!(project.says(&format!("{SIM} -n 3"), 0).lines().count() <= 5);
+    assert!(project.says(&format!("{SIM} -n 3"), 0).lines().count() <= 7);
 }
 
 #[test]

@@ -99,15 +99,11 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
             tally.checks.len(),
         ),
     );
+    // Authors look for their own properties first.
+    let own = scenarios::named(info.scenario).map(|scenario| scenario.properties()).unwrap_or_default();
+    let own = own.iter().map(|property| property.name()).filter(|name| tally.checks.get(*name).is_some_and(|n| *n > 0));
+    listed(terminal, "among them", own.map(str::to_owned));
     if info.verbose {
-        // Authors look for their own properties first.
-        let own: BTreeMap<String, u64> = scenarios::named(info.scenario)
-            .map(|scenario| scenario.properties())
-            .unwrap_or_default()
-            .iter()
-            .filter_map(|property| Some((property.name().to_owned(), *tally.checks.get(property.name())?)))
-            .collect();
-        pairs(terminal, "own", own.iter());
         let reached = info.expected.iter().filter(|mark| tally.reached(mark.name)).count();
         terminal.status("coverage", format_args!("{reached} of {} marks reached", info.expected.len()));
     }
@@ -146,7 +142,12 @@ fn every_counter(terminal: &Terminal, tally: &Tally) {
 
 /// `name count` pairs, several on a line.
 fn pairs<'a>(terminal: &Terminal, label: &str, items: impl Iterator<Item = (&'a String, &'a u64)>) {
-    const WIDTH: usize = 64;
+    listed(terminal, label, items.map(|(name, n)| format!("{name} {}", grouped(*n))));
+}
+
+/// Items, several on a line.
+fn listed(terminal: &Terminal, label: &str, items: impl Iterator<Item = String>) {
+    const WIDTH: usize = 65;
     let mut label = label;
     let mut line = String::new();
     let mut flush = |line: &mut String| {
@@ -156,8 +157,7 @@ fn pairs<'a>(terminal: &Terminal, label: &str, items: impl Iterator<Item = (&'a 
             line.clear();
         }
     };
-    for (name, n) in items {
-        let item = format!("{name} {}", grouped(*n));
+    for item in items {
         if line.len() + item.len() > WIDTH {
             flush(&mut line);
         }

@@ -97,7 +97,10 @@ impl Check<'_> {
             let tested = tester.take();
             missed.extend(tested.in_vain());
             missed.extend(self.demands.missed(&checked));
-            missed.extend(tested.never_called().into_iter().filter(|_| checked.seeds.len() >= SEEDS_FOR_HANDLERS));
+            let never = tested.never_called();
+            if !never.is_empty() && checked.seeds.len() >= SEEDS_FOR_HANDLERS {
+                missed.push(format!("{} (if that is meant, name it in `.untested([…])`)", never.join(", ")));
+            }
         }
         if missed.is_empty() {
             return Ok(checked);

@@ -112,7 +112,7 @@ pub enum CheckError {
     #[error("{}", differs(.0))]
     NotDeterministic(Box<Difference>),
     /// No property was violated, but a situation that should have been tested never occurred.
-    #[error("inconclusive after {seeds} seeds: {}; run more seeds, or change the workload so that it happens more often; name handlers and paths that are left out on purpose in `.untested([…])`", .missed.join(", "))]
+    #[error("inconclusive after {seeds} seeds: {}; run more seeds, or change the workload so that it happens more often", .missed.join(", "))]
     Inconclusive {
         /// What did not happen, in sentences.
         missed: Vec<String>,

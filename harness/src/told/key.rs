@@ -135,6 +135,9 @@ impl<'a> History<'a> {
         let what = self.words(index);
         match self.past.writes.sending(self.events[index]) {
             None => format!("{what}."),
+            Some(sending) if index > 0 && sending.holds(self.events[index - 1]) => {
+                format!("{what}, in the same write.")
+            }
             Some(Sending { node, demanded: Some(version), .. }) => {
                 format!("{what} ({node} demanded version {version}).")
             }

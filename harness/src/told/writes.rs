@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use dacapo_core::{
     Event, EventId, Expectation, Guard, Key, NewEvent, NodeName, Position, Source, Timestamp, Version, WallTime,
     trace::{Frame, Record, What},
-    wire::{FromBus, ToBus},
+    wire::{FromBus, Read, ReadWhat, ToBus},
 };
 use dacapo_picture::words::clipped;
 use dacapo_properties::Scenario;
@@ -83,6 +83,10 @@ impl<'a> Writes<'a> {
                     handled.insert((node, *position), (*at, known.get(node).cloned().unwrap_or_default()));
                 }
                 What::FrameSent { frame: Frame::ToBus(frame), .. } => {
+                    // Of a key without events nothing is applied: whoever has read it knows version 0.
+                    if let ToBus::Read(Read { what: ReadWhat::Key { key, .. }, .. }) = &**frame {
+                        known.entry(node).or_default().entry(key).or_default();
+                    }
                     let then = match &**frame {
                         ToBus::Complete(complete) => handled.remove(&(node, complete.position)),
                         _ => None,

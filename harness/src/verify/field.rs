@@ -8,6 +8,9 @@ use serde_json::Value;
 /// Characters that are shown before and after the first that differs.
 const AROUND: usize = 24;
 
+/// Fields that differ because others do; they are named only if nothing else differs.
+const DERIVED: [&str; 2] = [".id", ".digest"];
+
 /// The first field in which two records of a step differ, and what stands there in each.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Field {
@@ -29,34 +32,33 @@ impl Field {
     /// Compares two records.
     pub fn of(one: &Record, other: &Record) -> Option<Self> {
         let value = |record: &Record| serde_json::to_value(record).unwrap_or_default();
-        let mut path = Vec::new();
-        let (one, other) = first(&value(one), &value(other), &mut path)?;
-        path.retain(|name| name != "what");
-        Some(Self { name: path.join("."), one, other })
+        let mut all = Vec::new();
+        differing(&value(one), &value(other), "", &mut all);
+        all.into_iter()
+            .min_by_key(|field| !field.name.contains(".data") && DERIVED.iter().any(|name| field.name.ends_with(name)))
     }
 }
 
-/// What differs first, and the way there.
-fn first(one: &Value, other: &Value, path: &mut Vec<String>) -> Option<(String, String)> {
+/// Gathers all fields that differ below this one.
+fn differing(one: &Value, other: &Value, name: &str, all: &mut Vec<Field>) {
     match (one, other) {
-        _ if one == other => None,
-        (Value::Object(one), Value::Object(other)) => {
-            let names = one.keys().chain(other.keys().filter(|name| !one.contains_key(*name)));
-            let mut fields = names.map(|name| (name, one.get(name), other.get(name)));
-            let (name, one, other) = fields.find(|(_, one, other)| one != other)?;
-            path.push(name.clone());
-            first(one.unwrap_or(&Value::Null), other.unwrap_or(&Value::Null), path)
+        _ if one == other => {}
+        (Value::Object(ones), Value::Object(others)) => {
+            for field in ones.keys().chain(others.keys().filter(|field| !ones.contains_key(*field))) {
+                differing(&one[field], &other[field], &format!("{name}.{field}"), all);
+            }
         }
-        (Value::Array(one), Value::Array(other)) => {
-            let index = one.iter().zip(other).take_while(|(one, other)| one == other).count();
-            path.push((index + 1).to_string());
-            first(one.get(index).unwrap_or(&Value::Null), other.get(index).unwrap_or(&Value::Null), path)
+        (Value::Array(ones), Value::Array(others)) => {
+            for index in 0..ones.len().max(others.len()) {
+                differing(&one[index], &other[index], &format!("{name}.{}", index + 1), all);
+            }
         }
         _ => {
             let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             let (one, other) = (text(one), text(other));
             let same = one.chars().zip(other.chars()).take_while(|(one, other)| one == other).count();
-            Some((around(&one, same), around(&other, same)))
+            let name = name.trim_start_matches(".what").trim_start_matches('.').to_owned();
+            all.push(Field { name, one: around(&one, same), other: around(&other, same) });
         }
     }
 }

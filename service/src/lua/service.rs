@@ -173,6 +173,12 @@ impl LuaService {
         repeating(|| self.ground(event, context)).inspect_err(|error| self.tell(error, Some(event), context))
     }
 
+    /// What the events of a request have in common, where the lines that send them are noted.
+    fn cause_of(&self, request: &Request) -> String {
+        let identity = self.settings.compares.then(|| RequestIdentity::of(&self.name, request)).flatten();
+        identity.map(|identity| identity.correlation.to_string()).unwrap_or_default()
+    }
+
     /// Tells of a call that failed by itself, and of the event that it was about.
     fn tell(&self, error: &Interrupt, event: Option<&Event>, context: &mut Context<'_, LuaState>) {
         let Interrupt::Failed(sentence) = error else { return };
@@ -350,8 +356,7 @@ impl Service for LuaService {
         }
         let (response, left) = answered;
         if response.status < 400 {
-            let identity = self.settings.compares.then(|| RequestIdentity::of(&self.name, request)).flatten();
-            self.send(left, identity.as_ref().map_or("", |identity| identity.correlation.as_str()), context)?;
+            self.send(left, &self.cause_of(request), context)?;
         }
         Ok(response)
     }
@@ -367,6 +372,6 @@ impl Service for LuaService {
     ) -> Result<(), Interrupt> {
         context.unguarded();
         let left = self.hear(inconsistent, context).inspect_err(|error| self.tell(error, None, context))?;
-        self.send(left, "", context)
+        self.send(left, &self.cause_of(inconsistent.request), context)
     }
 }

@@ -288,6 +288,9 @@ fn a_broken_promise_panics_with_its_story() {
 
         VIOLATED said_once: what is said once stands on its board once
 
+          Said [9,"op-9"] on board-9 (boards-9 demanded version 9).
+          Said [9,"op-9"] on board-9, in the same write.
+
         board-9 has it twice: as 9 and as 9 (at step 9, 9.9s, of seed 9)
           step …
 
