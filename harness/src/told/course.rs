@@ -19,7 +19,7 @@ use super::{
     FAULTS_MAX, Past, steps,
     writes::{as_event, batch, demanded},
 };
-use crate::{narrate, plan::Plan};
+use crate::{narrate, plan::Plan, simulation::INSPECTIONS_FROM};
 
 /// A longer story loses its middle, but for the faults in it.
 const SENTENCES_MAX: usize = 12;
@@ -39,6 +39,7 @@ pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
         own.extend(steps(past.violation, past.records));
     }
     own.extend(past.at(past.violation.step).and_then(|answer| request_of(past, answer)));
+    own.extend(answers(past, &own));
     let mut course = Course::of(past, plan, subjects);
     // A message is told once, when it is sent.
     let own: BTreeSet<u64> =
@@ -100,6 +101,27 @@ fn named(past: &Past<'_>) -> BTreeSet<Position> {
 /// Whether the bus or an instance wrote it for itself.
 fn is_bookkeeping(event: &Event) -> bool {
     event.event_type.is_reserved() || event.event_type.as_str() == REQUEST_ANSWERED
+}
+
+/// The steps of the answers to the requests among these steps.
+fn answers(past: &Past<'_>, steps: &BTreeSet<u64>) -> Vec<u64> {
+    let mut asked = BTreeSet::new();
+    let answers = past.records.iter().filter(|record| {
+        if let What::OperationSent { operation, .. } = record.what
+            && steps.contains(&record.step)
+        {
+            asked.insert(operation);
+        }
+        matches!(record.what, What::OperationAnswered { operation, .. } if asked.contains(&operation))
+    });
+    answers.map(|record| record.step).collect()
+}
+
+/// A line of a log without the time, the level and the module that it may begin with.
+fn message_of(line: &str) -> &str {
+    let is_head =
+        |head: &str| head.starts_with(char::is_numeric) && head.split_whitespace().count() == 3 && head.contains(':');
+    line.split_once(": ").filter(|(head, _)| is_head(head)).map_or(line, |(_, message)| message)
 }
 
 /// The step of the publish that these receipts answer.
@@ -254,12 +276,22 @@ impl<'a> Course<'a> {
                 let fault = self.plan.faults.iter().find(|planned| planned.id == *fault)?;
                 format!("a fault begins: {}", fault.what.describe())
             }
+            // What is looked at in the end is told with its answer.
+            What::OperationSent { operation: INSPECTIONS_FROM.., .. } => return None,
+            What::OperationAnswered { operation: looked @ INSPECTIONS_FROM.., status, body, .. } => {
+                self.past.records.iter().rev().find_map(|record| match &record.what {
+                    What::OperationSent { operation, service, method, path, .. } if operation == looked => {
+                        Some(with(format!("{service} answers {method} {path} with {status}"), body))
+                    }
+                    _ => None,
+                })?
+            }
             What::OperationSent { attempt, service, method, path, body, .. } => with(
                 format!("{node} asks {service}{}: {method} {path}", if *attempt > 1 { " again" } else { "" }),
                 body,
             ),
             What::OperationAnswered { status, body, .. } => with(format!("{node} is answered: {status}"), body),
-            What::Said { text } => with(format!("{node} writes:"), text),
+            What::Said { text } => with(format!("{node} writes:"), message_of(text)),
             What::Message { to, text } => with(format!("{node} sends to {to}:"), text),
             What::CommitDurable { commit } => self.committed(commit)?,
             What::Recovered { recovered } => format!("the bus starts, with {} events in its log", recovered.position),

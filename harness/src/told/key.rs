@@ -144,7 +144,9 @@ impl<'a> History<'a> {
             Some(Sending { node, known: Some(version), .. }) => {
                 format!("{what} ({node} knew version {version}, and demanded none).")
             }
-            Some(Sending { node, .. }) => format!("{what} ({node} demanded no version)."),
+            Some(Sending { node, .. }) => {
+                format!("{what} ({node} knew no event of this key, and demanded no version).")
+            }
         }
     }
 

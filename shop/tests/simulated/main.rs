@@ -77,18 +77,22 @@ fn the_shop_keeps_its_promises_under_every_fault() {
 }
 
 /// The first seed with which a mistake shows, and the smallest plan for it.
-fn found(simulation: &Simulation, promise: &str, items: usize) {
+fn found(simulation: &Simulation, promise: &str, items: usize) -> String {
     let error = simulation.try_check(seeds(100)).expect_err("the mistake shows");
     println!("{error}");
     let failure = error.broken().expect("a promise is broken");
     assert_eq!(failure.property, promise, "{error}");
     assert!(failure.plan.operations.len() + failure.plan.faults.len() <= items, "{error}");
+    failure.told.join(" ")
 }
 
 #[test]
 fn an_order_confirmed_before_it_is_durable_is_lost_by_a_power_cut() {
     let simulation = simulation(&[("SHOP_SYNCHRONOUS", "normal")]);
-    found(&simulation.faults(Faults::only([Family::PowerCut])), "confirmed_is_there", 2);
+    let story = found(&simulation.faults(Faults::only([Family::PowerCut])), "confirmed_is_there", 2);
+    for words in ["writes: order ", "power cut of shop-", "is answered: 201", " with 404"] {
+        assert!(story.contains(words), "{words}: {story}");
+    }
 }
 
 #[test]
