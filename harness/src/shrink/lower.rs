@@ -16,6 +16,9 @@ use crate::{
 /// How long the lives of a crash loop, and the times between them, are at least.
 const LIFE_MIN_US: u64 = 1_000;
 
+/// Among up to so many operations, any two are tried to meet.
+const ALL_MEET_MAX: usize = 6;
+
 /// Smaller numbers to try, the boldest first. Round ones, so that people can read what is left.
 pub(super) fn lower_numbers(number: u64, least: u64) -> Vec<u64> {
     if number <= least {
@@ -215,16 +218,25 @@ pub(super) fn with_meeting_operations(plan: &Plan) -> impl Iterator<Item = Plan>
         let fewer = items::with_only(plan, &kept);
         let count = fewer.operations.len();
         let pairs = (0..count).flat_map(move |moved| (0..count).map(move |other| (moved, other)));
-        pairs.filter(|(moved, other)| moved != other).map(move |(moved, other)| {
-            let mut plan = fewer.clone();
-            let (at_us, customer) = (plan.operations[other].at_us, plan.operations[other].customer);
-            plan.operations[moved].at_us = at_us;
-            if plan.operations[moved].customer == customer {
-                plan.operations[moved].customer = u32::from(customer == 0);
-                plan.settings.customers = plan.settings.customers.max(2);
-            }
-            plan
-        })
+        // One that others wait for mostly sets the scene.
+        let awaited: Vec<bool> = fewer
+            .operations
+            .iter()
+            .map(|it| fewer.operations.iter().any(|later| later.after.contains(&it.id)))
+            .collect();
+        let is_small = count <= ALL_MEET_MAX;
+        pairs.filter(move |(moved, other)| moved != other && (is_small || !(awaited[*moved] || awaited[*other]))).map(
+            move |(moved, other)| {
+                let mut plan = fewer.clone();
+                let (at_us, customer) = (plan.operations[other].at_us, plan.operations[other].customer);
+                plan.operations[moved].at_us = at_us;
+                if plan.operations[moved].customer == customer {
+                    plan.operations[moved].customer = u32::from(customer == 0);
+                    plan.settings.customers = plan.settings.customers.max(2);
+                }
+                plan
+            },
+        )
     })
 }
 

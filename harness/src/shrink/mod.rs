@@ -166,7 +166,7 @@ impl Shrinking<'_> {
             self.try_these(settings::plain(&self.plan).into_iter().chain(settings::without_spread(&self.plan)))?;
             self.take_items_out()?;
             self.lower()?;
-            if self.plan == before && self.is_minimal()? {
+            if self.plan == before && self.is_minimal()? && !self.let_operations_meet()? {
                 return Ok(());
             }
         }
@@ -263,13 +263,16 @@ impl Shrinking<'_> {
         for which in 0..self.plan.operations.len() {
             while self.try_these(lower::with_operation_lowered(&self.plan.clone(), which))? {}
         }
-        if size(&self.plan) <= MEETING_ITEMS_MAX {
-            self.try_these(lower::with_meeting_operations(&self.plan.clone()))?;
-        }
         if self.plan.operations.len() <= TRADED_ITEMS_MAX {
             self.try_these(lower::with_operation_traded(&self.plan.clone()))?;
         }
         Ok(())
+    }
+
+    /// Tries fewer items with operations at other times. That takes many runs, so it comes when nothing else helps.
+    fn let_operations_meet(&mut self) -> Result<bool, OutOfTime> {
+        Ok(size(&self.plan) <= MEETING_ITEMS_MAX
+            && self.try_these(lower::with_meeting_operations(&self.plan.clone()))?)
     }
 
     /// Tries once more without each single item, and lets each run go on to its end. If one still fails, it is taken.
