@@ -13,6 +13,7 @@ end)
 
 local held = {}
 bus:invariant("no_debts", function(event)
+  if event.type ~= "Moved" then return true end
   held[event.key] = (held[event.key] or 0) + event.data.pence
   return held[event.key] >= 0, event.key .. " holds " .. held[event.key]
 end)

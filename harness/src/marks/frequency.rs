@@ -5,8 +5,8 @@
 
 /// The stated frequency of a mark in a profile: of the runs that can reach it, one in so many does.
 pub fn one_in(mark: &str, profile: &str) -> Option<u64> {
-    let (_, by_profile) = FREQUENCIES.iter().find(|(marks, _)| marks.contains(&mark))?;
-    by_profile.iter().find(|(name, _)| [profile, ANY].contains(name)).map(|(_, runs)| *runs)
+    let rows = FREQUENCIES.iter().filter(|(marks, _)| marks.contains(&mark));
+    rows.flat_map(|(_, by_profile)| *by_profile).find(|(name, _)| [profile, ANY].contains(name)).map(|(_, runs)| *runs)
 }
 
 /// Every profile that is not named before.
@@ -18,6 +18,21 @@ const UNSEEN: u64 = 100_000;
 type ByProfile = &'static [(&'static str, u64)];
 
 const FREQUENCIES: &[(&[&str], ByProfile)] = &[
+    // With two operations a minute little meets. Two runs of a day each were measured.
+    (
+        &[
+            "a request was throttled",
+            "extended",
+            "healed with a backlog",
+            "lane_spilled",
+            "parked_by_disconnects",
+            "publish_throttled",
+            "rebuild_meets_live",
+            "resumed",
+            "throttled",
+        ],
+        &[("soak", UNSEEN)],
+    ),
     (
         &["a rebuild that was cut short went on"],
         &[("swarm", 40), ("process", 20), ("disk", 200), ("restore", 150), ("rot", 1_000), (ANY, UNSEEN)],

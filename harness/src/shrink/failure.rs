@@ -92,11 +92,11 @@ impl Kinds {
         let mut shape: BTreeSet<&str> = tokens(&text).filter(|token| is_place(token)).collect();
         let plain = without_values(&text);
         if property != SCRIPT_ERRORS || shape.is_empty() {
-            // The bus treats all types of events and all services alike.
-            let of_bus = PROMISES.iter().any(|promise| promise.name == property);
+            // The bus treats all types of events and all services alike, and a place says more than either.
+            let any_cast = !shape.is_empty() || PROMISES.iter().any(|promise| promise.name == property);
             let is_cast = |token: &str| token.contains(char::is_uppercase) || self.services.contains(token);
             let counts =
-                |token: &&str| !(["", "and"].contains(token) || self.is_name(token) || of_bus && is_cast(token));
+                |token: &&str| !(["", "and"].contains(token) || self.is_name(token) || any_cast && is_cast(token));
             shape.extend(tokens(&plain).filter(counts).map(|word| word.trim_end_matches('s')));
         }
         shape.into_iter().collect::<Vec<_>>().join(" ")
@@ -173,6 +173,7 @@ mod tests {
     #[test]
     fn types_of_events_tell_failures_of_services_apart_but_not_those_of_the_bus() {
         assert!(!same("TookOut leaves -1", "PaidOut leaves -1"));
+        assert!(same("TookOut leaves -1; sent at a.lua:4", "PaidOut leaves -1; sent at a.lua:4"));
         assert!(
             Failing::of(&violation("lane_order", "TookOut is early")).is(&violation("lane_order", "Paid is early"))
         );
