@@ -188,7 +188,7 @@ pub trait Scenario: Send + Sync {
         false
     }
     /// Situations that a campaign must meet, as the scenario's own properties count them
-    /// ([`Property::sometimes`](crate::Property::sometimes)).
+    /// ([`Property::sometimes`]).
     fn situations(&self) -> Vec<&'static str> {
         Vec::new()
     }
