@@ -9,6 +9,7 @@ use dacapo_service::lua::StateAt;
 use dacapo_sim::{Engine, Engines};
 
 use crate::{
+    administer::{RetryArguments, SkipArguments, TypesArguments},
     bench::BenchArguments,
     bugs::{self, BugsArguments},
     client::ClientArguments,
@@ -71,6 +72,12 @@ pub(crate) enum Verb {
     Events(EventsArguments),
     /// Explain why a lane makes no progress, and what to do
     Why(WhyArguments),
+    /// List or change the types of events that a service takes
+    Types(TypesArguments),
+    /// Deliver parked keys of a service again
+    Retry(RetryArguments),
+    /// Pass over the event at which a key is parked, for ever
+    Skip(SkipArguments),
     /// Back up a store, also while a bus is using it
     Backup(BackupArguments),
     /// Replace a store by a backup

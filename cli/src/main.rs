@@ -4,6 +4,7 @@
 //! line, calls the crate that does the work, and prints the result for people or, with `--json`, for programs. Only
 //! [`terminal`] prints. Only this crate uses `anyhow`; the others have typed errors.
 
+mod administer;
 mod arguments;
 mod backup;
 mod bench;
@@ -81,6 +82,9 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Backup(arguments) => backup::run(terminal, &arguments),
         Verb::Restore(arguments) => restore::run(terminal, &arguments),
         Verb::Why(arguments) => why::run(terminal, &arguments),
+        Verb::Types(arguments) => administer::types(terminal, arguments),
+        Verb::Retry(arguments) => administer::retry(terminal, arguments),
+        Verb::Skip(arguments) => administer::skip(terminal, &arguments),
         Verb::View(arguments) => view::run(terminal, &arguments),
         Verb::Export(arguments) => view::export::run(terminal, &arguments),
         Verb::Diff(arguments) => view::diff::run(terminal, &arguments),

@@ -62,6 +62,7 @@ pub mod limits;
 pub mod marks;
 pub mod names;
 pub mod narrate;
+pub mod notice;
 pub mod planted;
 pub mod readable;
 pub mod sizes;

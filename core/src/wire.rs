@@ -59,7 +59,7 @@ pub struct Hello {
     pub instance: InstanceName,
     /// One life of it: drawn anew at each start, kept over reconnects.
     pub incarnation: u64,
-    /// The types that the service takes; must be the ones it registered with.
+    /// The types that this instance takes. Those that are new to its service are added, from now on.
     pub types: Vec<EventType>,
     /// Counts only when the service is registered by this hello.
     #[serde(default)]
@@ -226,7 +226,7 @@ pub struct Deliver {
     /// To be sent back with the answer.
     pub token: Token,
     /// The last version of this key before this one that is of the service's types; 0 if there is none.
-    /// An instance whose state is older has missed something.
+    /// An instance whose state is older may have missed something. Just after a type was added, it may be higher.
     pub previous: Version,
     /// The event.
     pub event: Arc<Event>,
@@ -355,7 +355,7 @@ pub enum ErrorCode {
     TooLarge,
     /// This frame needs a `hello` first, or came twice.
     OutOfTurn,
-    /// The service registered with other types.
+    /// The service has given up a type that the instance takes.
     TypesDiffer,
     /// An instance of this name lives under another incarnation.
     InstanceAlive,

@@ -212,6 +212,13 @@ impl<'a> Driver<'a> {
         if let Some(commit) = answered.commit {
             let now = self.shared.world.clock.now();
             self.shared.metrics.committed(&commit, now.monotonic);
+            for notice in commit.events.iter().filter_map(|event| dacapo_core::notice::Notice::of(event)) {
+                if notice.needs_action {
+                    tracing::warn!("{}", notice.sentence);
+                } else {
+                    tracing::info!("{}", notice.sentence);
+                }
+            }
             let dropped = self.watch.committed(&commit, now.wall);
             self.shared.metrics.spans_dropped.add(dropped);
             if let Some(last) = commit.events.last() {

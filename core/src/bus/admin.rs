@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use super::{
     Admin, AdminAnswer, Bus, ConnId, InstanceStatus, LaneStatus, Output, ServiceStatus,
     audit::say_who,
-    deliver::{Ending, Lost},
+    deliver::Ending,
     existing::Existing,
     reads::Purpose,
-    service::{Lane, Service, sorted},
+    service::{Lane, Service},
 };
 use crate::{
-    limits::{PAGE_EVENTS_MAX, TYPES_PER_SERVICE_MAX},
+    limits::PAGE_EVENTS_MAX,
     marks::bus as marks,
-    names::{EventType, InstanceName, Key, Position, ServiceName, TokenName, Version},
-    store::{LaneChange, Page, Read, Taken},
-    wire::{Error, ErrorCode, Start},
+    names::{InstanceName, Key, ServiceName, TokenName, Version},
+    store::{LaneChange, Page, Read},
+    wire::{Error, ErrorCode},
 };
 
 impl Bus {
@@ -33,6 +33,8 @@ impl Bus {
             Admin::Retry { service, key } => return self.read_parked(conn, service, key, false, by),
             Admin::Skip { service, key } => return self.read_parked(conn, service, key, true, by),
             Admin::ChangeTypes { service, types, start } => self.change_types(&service, types, start, by.as_ref()),
+            Admin::Types { service } => self.types_status(&service),
+            Admin::EditTypes { service, edit } => self.edit_types(&service, &edit, by.as_ref()),
             Admin::Audit(event) => return self.audit(conn, event),
         };
         self.answer(conn, answer);
@@ -105,101 +107,13 @@ impl Bus {
         let audited = self.system_event(name, event_type, cause, &data);
         self.answer(conn, AdminAnswer::Done(audited));
     }
-
-    /// The service takes other types from now on; its instances must come back with these.
-    fn change_types(
-        &mut self,
-        name: &ServiceName,
-        types: Vec<EventType>,
-        start: Start,
-        by: Option<&TokenName>,
-    ) -> AdminAnswer {
-        let types = sorted(types);
-        if types.len() > TYPES_PER_SERVICE_MAX {
-            let message = format!("{} types are more than {TYPES_PER_SERVICE_MAX}", types.len());
-            return error(ErrorCode::LimitReached, message, "split the service");
-        }
-        let Some(service) = self.services.get(name) else { return no_such_service(name) };
-        let former: BTreeMap<&EventType, Position> =
-            service.types.iter().map(|taken| (&taken.event_type, taken.since)).collect();
-        let since = match start {
-            Start::Beginning => Position::ZERO,
-            Start::Now => self.knowledge.position,
-        };
-        let added = types.iter().any(|event_type| !former.contains_key(event_type));
-        let taken: Vec<Taken> = types
-            .iter()
-            .map(|event_type| Taken {
-                event_type: event_type.clone(),
-                since: former.get(event_type).copied().unwrap_or(since),
-            })
-            .collect();
-        let rewinds = added && start == Start::Beginning;
-        self.begin_anew(name, taken, rewinds);
-        self.mark(marks::TYPES_CHANGED);
-        let mut data = serde_json::json!({ "service": name, "types": types, "start": start });
-        say_who(&mut data, by);
-        let audited = self.system_event(name, "$TypesChanged", None, &data);
-        AdminAnswer::Done(audited)
-    }
-
-    /// Forgets what a service has in memory and begins again at its frontier, or at the beginning. What is done stays
-    /// done: the store knows each completion.
-    fn begin_anew(&mut self, name: &ServiceName, types: Vec<Taken>, rewinds: bool) {
-        let Some(service) = self.services.existing(name) else { return };
-        let conns: Vec<ConnId> = service.instances.values().filter_map(|instance| instance.conn).collect();
-        for conn in conns {
-            self.close(conn, "the types of the service have changed; reconnect with the new ones");
-        }
-        // Only now: a disconnect may be the end of a lane.
-        let Some(service) = self.services.existing(name) else { return };
-        let keys: Vec<Key> = service.lanes.keys().cloned().collect();
-        for key in &keys {
-            self.withdraw(name, key, Lost::Failed);
-            self.cancel_backoff(name, key);
-        }
-        let Some(service) = self.services.existing_mut(name) else { return };
-        service.types = types;
-        service.lanes.retain(|_, lane| lane.listed);
-        for (key, lane) in &mut service.lanes {
-            let parked = lane.parked.take();
-            let next_version = match (rewinds, lane.pending.front()) {
-                (true, _) => Version::ZERO,
-                (false, Some(first)) => first.event.version,
-                (false, None) => lane.next_version,
-            };
-            // Another event may be the first now, and it has not failed.
-            let failures = if parked.is_some() { lane.failures } else { 0 };
-            *lane = Lane { next_version, failures, parked, listed: true, spilled: true, ..Lane::default() };
-            self.gather.commit.lanes.push(LaneChange::Put(lane.record(name, key)));
-        }
-        service.idle.clear();
-        service.unowned.clear();
-        service.suspects.clear();
-        for instance in service.instances.values_mut() {
-            instance.queue.clear();
-        }
-        service.pending = 0;
-        service.outstanding.clear();
-        service.reading = None;
-        if rewinds {
-            service.frontier = Position::ZERO;
-        }
-        service.loaded = service.frontier;
-        self.gather.commit.services.push(service.record());
-        let lanes: Vec<Key> = service.lanes.keys().cloned().collect();
-        for key in lanes {
-            self.enqueue(name, &key);
-        }
-        self.dirty.insert(name.clone());
-    }
 }
 
 pub(super) fn error(code: ErrorCode, message: String, help: &str) -> AdminAnswer {
     AdminAnswer::Error(Error { code, message, help: help.to_owned(), request: None })
 }
 
-fn no_such_service(name: &ServiceName) -> AdminAnswer {
+pub(super) fn no_such_service(name: &ServiceName) -> AdminAnswer {
     error(ErrorCode::NotFound, format!("there is no service {name}"), "GET /v1/services lists the services")
 }
 
@@ -264,6 +178,8 @@ fn lane_status(service: &Service, key: &Key, lane: &Lane) -> LaneStatus {
         format!("waits after {} failures before it is delivered again", lane.failures)
     } else if let (Some(owner), false) = (&lane.owner, lane.open.is_empty()) {
         format!("{owner} is handling it")
+    } else if let Some(event_type) = &lane.wants {
+        format!("waits for a ready instance that takes {event_type}")
     } else if service.suspects.contains(key) {
         let count = lane.disconnects;
         format!("waits for its turn: its first event was open when an instance disconnected, {count} times in a row")

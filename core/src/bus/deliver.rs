@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     marks::bus as marks,
-    names::{InstanceName, Key, Position, ServiceName},
+    names::{InstanceName, Key, Position, ServiceName, Version},
     planted::Bug,
     store::{Completion, Ended, LaneChange},
     time::Timestamp,
@@ -54,7 +54,7 @@ impl Bus {
     /// Lets a lane that could deliver stand in line: with its owner, or among the unowned.
     pub(super) fn enqueue(&mut self, name: &ServiceName, key: &Key) {
         let window = Window::from(&self.config.limits);
-        let Some(Service { lanes, instances, unowned, suspects, .. }) = self.services.existing_mut(name) else {
+        let Some(Service { lanes, instances, unowned, suspects, wanted, .. }) = self.services.existing_mut(name) else {
             return;
         };
         // It is gone if its last event was just skipped.
@@ -63,12 +63,23 @@ impl Bus {
         if lane.queued || !(lane.wants_delivery(window) || (lane.spilled && lane.pending.is_empty())) {
             return;
         }
-        if lane.is_blocked() || lane.reading.is_some() {
+        if lane.is_blocked() || lane.reading.is_some() || lane.wants.is_some() {
             return;
         }
         let owner = lane.owner.as_ref().and_then(|owner| instances.get_mut(owner));
         if owner.is_none() {
             lane.owner = None;
+        }
+        if let (Some(owner), Some(next)) = (&owner, lane.pending.get(lane.open.len()))
+            && !owner.takes(&next.event.event_type)
+            && !self.config.planted.is(Bug::OldReleaseGetsNewType)
+        {
+            // With deliveries open it stays, and comes here again when they end.
+            if lane.open.is_empty() {
+                wanted.entry(next.event.event_type.clone()).or_default().in_memory.push_back(key.clone());
+                (lane.wants, lane.owner) = (Some(next.event.event_type.clone()), None);
+            }
+            return;
         }
         lane.queued = true;
         match owner {
@@ -99,14 +110,15 @@ impl Bus {
             None => return,
         };
         self.try_suspects(name, Turn::BeforeOthers);
+        self.find_takers(name);
         for instance in instances {
             self.deliver_to(name, &instance);
         }
         while let Some(service) = self.services.existing_mut(name) {
-            let Some(instance) = service.next_instance() else { break };
+            let Some(instance) = service.next_instance(|_| true) else { break };
             let Some(key) = service.unowned.pop_front() else { break };
             // An administrator may have skipped its last event since it stood in line.
-            let Some(lane) = service.lanes.get_mut(&key) else { continue };
+            let Some(lane) = service.lanes.get_mut(&key).filter(|lane| lane.wants.is_none()) else { continue };
             lane.queued = false;
             if lane.owner.is_none() {
                 service.epoch += 1;
@@ -120,7 +132,7 @@ impl Bus {
         self.try_suspects(name, Turn::BehindOthers);
     }
 
-    fn deliver_to(&mut self, name: &ServiceName, instance: &InstanceName) {
+    pub(super) fn deliver_to(&mut self, name: &ServiceName, instance: &InstanceName) {
         let window = Window::from(&self.config.limits);
         loop {
             let Some(service) = self.services.existing_mut(name) else { return };
@@ -152,22 +164,27 @@ impl Bus {
         let (term, since) = (self.term, self.now.monotonic);
         let held_by = self.gather.barrier();
         loop {
-            let Some(Service { lanes, instances, .. }) = self.services.existing_mut(name) else { return };
+            let Some(Service { lanes, instances, widened_at, .. }) = self.services.existing_mut(name) else { return };
             let Some(lane) = lanes.existing_mut(key) else { return };
             let Some(owner) = lane.owner.as_ref().and_then(|owner| instances.existing_mut(owner)) else { return };
             let Some(conn) = existing(owner.conn, "the connection of an owner") else { return };
             if !lane.wants_delivery(window) {
                 return;
             }
-            if owner.open >= owner.credit {
+            let index = lane.open.len();
+            let takes = owner.takes(&lane.pending[index].event.event_type)
+                || self.config.planted.is(Bug::OldReleaseGetsNewType);
+            if owner.open >= owner.credit || !takes {
                 self.enqueue(name, key);
                 return;
             }
-            let index = lane.open.len();
             let pending = &mut lane.pending[index];
             pending.attempts += 1;
             let token = Token { term, session: owner.session, epoch: lane.epoch, attempt: pending.attempts };
-            let frame = Deliver { token, previous: pending.previous, event: std::sync::Arc::clone(&pending.event) };
+            // Too high a version costs the instance a read. Too low a one would leave an event out of its state.
+            let is_exact = pending.event.position > *widened_at;
+            let previous = if is_exact { pending.previous } else { Version(pending.event.version.0 - 1) };
+            let frame = Deliver { token, previous, event: std::sync::Arc::clone(&pending.event) };
             let again = pending.attempts > 1;
             lane.open.push_back(Open { token, held_by, since, judging: false, conflict: None });
             self.open_keys.insert((name.clone(), frame.event.position), key.clone());
@@ -344,7 +361,7 @@ impl Bus {
     }
 
     /// Lists a lane and lets go of its events in memory: they are in the log, and it may stand for long.
-    fn spill(&mut self, name: &ServiceName, key: &Key) {
+    pub(super) fn spill(&mut self, name: &ServiceName, key: &Key) {
         self.list_lane(name, key);
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(lane) = service.lanes.existing_mut(key) else { return };

@@ -196,6 +196,9 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
     let Service {
         name,
         types,
+        last_change,
+        widened_at,
+        wanted,
         head,
         frontier,
         loaded,
@@ -213,6 +216,7 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
         sizes_told: _, // For people.
     } = service;
     (name, types, head, frontier, loaded, outstanding, pending, turn, unowned, suspects, epoch).hash(to);
+    (last_change, widened_at, wanted).hash(to);
     reading.as_ref().map(|(read, arriving)| (base.rank(*read), arriving)).hash(to);
     for (key, lane) in lanes {
         key.hash(to);
@@ -220,9 +224,10 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
     }
     idle.digest(base.limits.idle_lanes_max, to);
     for (name, instance) in instances {
-        let Instance { incarnation, conn, session, ready, credit, open, queue, grace, ready_since, suspect } = instance;
+        let Instance { incarnation, types, conn, session, ready, credit, open, queue, grace, ready_since, suspect } =
+            instance;
         (name, incarnation, conn, session, ready, credit, open, queue, grace.map(|at| base.until(at))).hash(to);
-        (base.until(*ready_since + base.limits.backoff_first), suspect).hash(to);
+        (base.until(*ready_since + base.limits.backoff_first), suspect, types).hash(to);
     }
 }
 
@@ -243,8 +248,9 @@ fn lane_digest(lane: &Lane, base: &Base<'_>, to: &mut StableHasher) {
         spilled,
         reading,
         queued,
+        wants,
     } = lane;
-    (owner, epoch, next_version, attempts, failures, disconnects).hash(to);
+    (owner, epoch, next_version, attempts, failures, disconnects, wants).hash(to);
     (parked, listed, spilled, queued, deadline.map(|at| base.until(at)), backoff.map(|at| base.until(at))).hash(to);
     (pending, open.len()).hash(to);
     for open in open {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Bus, Output, service::Service};
+use super::{Bus, Output, service::Service, takers::Wanted};
 use crate::{names::Key, trace::What};
 
 impl Bus {
@@ -61,8 +61,17 @@ impl Bus {
                 "{name}/{key}: a lane that stands among the suspects stands in line"
             );
             let idle = !lane.queued && lane.open.is_empty() && !lane.is_blocked() && lane.reading.is_none();
-            assert!(!idle, "{name}/{key}: a lane with work stands in line, is read, is open, or waits");
+            assert!(lane.wants.is_none() || (idle && lane.owner.is_none()), "{name}/{key}: waits for its type alone");
+            assert!(
+                !idle || lane.wants.is_some(),
+                "{name}/{key}: a lane with work stands in line, is read, is open, or waits"
+            );
         }
+        assert_eq!(
+            service.wanted.values().map(Wanted::len).sum::<usize>(),
+            service.lanes.values().filter(|lane| lane.wants.is_some()).count(),
+            "{name}: each lane that waits for a type stands in line once"
+        );
         assert_eq!(service.pending, pending, "{name}: the count of pending events is right");
         assert!(
             service.outstanding.iter().map(|(position, key)| (*position, key)).eq(outstanding),

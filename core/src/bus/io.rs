@@ -18,6 +18,8 @@ use crate::{
 pub struct ConnId(pub u64);
 
 /// What an administrator, or a page, asks of the bus.
+///
+/// Later versions may add variants: in a `match`, name those that you handle, and take the rest with `_`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Admin {
@@ -55,7 +57,7 @@ pub enum Admin {
         /// The lane's key.
         key: Key,
     },
-    /// Change the types that a service takes. Audited. Connected instances must reconnect with the new ones.
+    /// Change the types that a service takes. Audited. Those left out are given up. Its instances must reconnect.
     ChangeTypes {
         /// The service.
         service: ServiceName,
@@ -66,9 +68,61 @@ pub enum Admin {
     },
     /// Put an event of the bus's own into the log, which tells of an act outside of the machine.
     Audit(SystemEvent),
+    /// A service's types, each with the instances that take it.
+    Types {
+        /// The service.
+        service: ServiceName,
+    },
+    /// Change single types of a service. Audited. Its instances must reconnect.
+    EditTypes {
+        /// The service.
+        service: ServiceName,
+        /// What changes.
+        edit: TypesEdit,
+    },
+}
+
+/// A change of single types of a service.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields, expecting = "an object with add, give_up or from_beginning")]
+pub struct TypesEdit {
+    /// Taken from now on, also if they were given up.
+    pub add: Vec<EventType>,
+    /// Not taken any more. No connected instance may take them.
+    pub give_up: Vec<EventType>,
+    /// All their events in the log are delivered, except those that the service has completed or skipped.
+    pub from_beginning: Vec<EventType>,
+}
+
+/// The types of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TypesStatus {
+    /// The service.
+    pub service: ServiceName,
+    /// What it takes, sorted.
+    pub types: Vec<TypeStatus>,
+    /// What it has given up, sorted. An instance that declares one of these is refused.
+    pub given_up: Vec<EventType>,
+}
+
+/// One type that a service takes.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TypeStatus {
+    /// The type.
+    pub event_type: EventType,
+    /// Its events after this position are delivered.
+    pub since: Position,
+    /// The connected instances that take it.
+    pub instances: Vec<InstanceName>,
+    /// Lanes that wait for such an instance.
+    pub lanes_waiting: usize,
 }
 
 /// The answer to an [`Admin`].
+///
+/// Later versions may add variants: in a `match`, name those that you handle, and take the rest with `_`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AdminAnswer {
@@ -82,6 +136,8 @@ pub enum AdminAnswer {
     Done(Position),
     /// It is not done.
     Error(wire::Error),
+    /// Of [`Admin::Types`].
+    Types(TypesStatus),
 }
 
 /// A service as the bus sees it.

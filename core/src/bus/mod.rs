@@ -14,7 +14,8 @@
 //! makes it durable together with others, `feed` brings it to the lanes of the services that take its type, `deliver`
 //! sends it to an instance, and `answers` checks the completion. Beside them, `suspects` finds events that crash their
 //! instances, `reads` reads and replays the log, `sessions` keeps connections and instances, `admin` answers
-//! administrators, and `knowledge` caches a bounded part of what the store knows.
+//! administrators, `types` changes what a service takes, `takers` moves lanes between releases, and `knowledge`
+//! caches a bounded part of what the store knows.
 
 mod admin;
 mod answers;
@@ -33,7 +34,9 @@ mod reads;
 mod service;
 mod sessions;
 mod suspects;
+mod takers;
 mod timers;
+mod types;
 mod why;
 
 use std::{
@@ -41,7 +44,10 @@ use std::{
     sync::Arc,
 };
 
-pub use io::{Admin, AdminAnswer, ConnId, Input, InstanceStatus, LaneStatus, Output, ServiceStatus};
+pub use io::{
+    Admin, AdminAnswer, ConnId, Input, InstanceStatus, LaneStatus, Output, ServiceStatus, TypeStatus, TypesEdit,
+    TypesStatus,
+};
 
 use crate::{
     event::{Data, Event},
@@ -156,6 +162,7 @@ impl Bus {
             service.lanes.insert(record.key.clone(), Lane::from_record(&record));
             bus.enqueue(&record.service, &record.key);
         }
+        bus.read_last_changes();
         bus.run_until_idle();
         bus
     }
@@ -348,6 +355,10 @@ impl Bus {
         let (conn, request, is_page) = match purpose {
             Some(reads::Purpose::Page { conn, request, .. }) if damaged => (conn, request, true),
             Some(reads::Purpose::Stream { conn, request }) if damaged => (conn, request, false),
+            Some(reads::Purpose::LastChange(name)) if damaged => {
+                self.reads.remove(&id);
+                return self.last_change_read(&name, None);
+            }
             _ => return self.stop(&format!("a read failed: {error}")),
         };
         // A damaged event concerns who asked for it; the bus goes on.

@@ -33,6 +33,8 @@ pub(super) enum Purpose {
     Stream { conn: ConnId, request: u64 },
     /// The first event of a parked lane, for an administrator's retry or skip, as of what the service took then.
     Parked { conn: ConnId, service: ServiceName, key: Key, types: Vec<Taken>, skip: bool, by: Option<TokenName> },
+    /// The last change of a service's types, when the bus starts.
+    LastChange(ServiceName),
 }
 
 #[derive(Debug, Clone)]
@@ -84,6 +86,7 @@ impl Bus {
         let Some(OpenRead { purpose, .. }) = self.reads.remove(&id) else { panic!("read {id} is not open") };
         match purpose {
             Purpose::Service(name) => self.service_read(&name, id, page),
+            Purpose::LastChange(name) => self.last_change_read(&name, Some(page)),
             Purpose::Lane(name, key) => self.lane_read(&name, &key, id, page),
             Purpose::Page { conn, request, key } => self.page_read(conn, request, key, page),
             Purpose::Stream { conn, request } => self.stream_read(conn, request, id, page),

@@ -10,7 +10,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{ConnId, feed::Arriving};
+use super::{ConnId, feed::Arriving, takers::Wanted, types::LastChange};
 use crate::{
     event::Event,
     limits::Limits,
@@ -26,6 +26,12 @@ pub(super) struct Service {
     pub(super) name: ServiceName,
     /// Sorted by type.
     pub(super) types: Vec<Taken>,
+    /// None while it is read from the store.
+    pub(super) last_change: Option<LastChange>,
+    /// Where a `hello` last added types. Up to here, the `previous` of an event in memory may not know of them.
+    pub(super) widened_at: Position,
+    /// Lanes that wait for an instance that takes their first event; see [`takers`](super::takers).
+    pub(super) wanted: BTreeMap<EventType, Wanted>,
     /// The head of the service's own key, on which its system events stand.
     pub(super) head: KeyHead,
     /// F as last written to a commit.
@@ -59,6 +65,9 @@ impl Service {
         Self {
             name: record.name,
             types: record.types,
+            last_change: Some(LastChange::default()),
+            widened_at: Position::ZERO,
+            wanted: BTreeMap::new(),
             head,
             frontier: record.frontier,
             loaded: record.frontier,
@@ -79,9 +88,17 @@ impl Service {
 
     /// Whether the service takes this event.
     pub(super) fn takes(&self, event: &Event) -> bool {
-        self.types
-            .binary_search_by(|taken| taken.event_type.cmp(&event.event_type))
-            .is_ok_and(|index| event.position > self.types[index].since)
+        self.since(&event.event_type).is_some_and(|since| event.position > since)
+    }
+
+    /// After which position it takes a type; none if it does not.
+    pub(super) fn since(&self, event_type: &EventType) -> Option<Position> {
+        let index = self.types.binary_search_by(|taken| taken.event_type.cmp(event_type)).ok()?;
+        Some(self.types[index].since)
+    }
+
+    pub(super) fn type_names(&self) -> Vec<&EventType> {
+        self.types.iter().map(|taken| &taken.event_type).collect()
     }
 
     pub(super) fn record(&self) -> ServiceRecord {
@@ -96,10 +113,11 @@ impl Service {
         }
     }
 
-    /// The next ready instance with credit, round robin.
-    pub(super) fn next_instance(&self) -> Option<InstanceName> {
-        let free =
-            |(_, instance): &(&InstanceName, &Instance)| instance.takes_work() && instance.open < instance.credit;
+    /// The next ready instance with credit that fits, round robin.
+    pub(super) fn next_instance(&self, fits: impl Fn(&Instance) -> bool) -> Option<InstanceName> {
+        let free = |(_, instance): &(&InstanceName, &Instance)| {
+            instance.takes_work() && instance.open < instance.credit && fits(instance)
+        };
         let after = self.turn.as_ref().and_then(|turn| {
             let bounds = (std::ops::Bound::Excluded(turn), std::ops::Bound::Unbounded);
             self.instances.range::<InstanceName, _>(bounds).find(free)
@@ -124,6 +142,8 @@ impl Service {
 #[derive(Debug, Clone)]
 pub(super) struct Instance {
     pub(super) incarnation: u64,
+    /// What its `hello` declared, sorted.
+    pub(super) types: Vec<EventType>,
     /// None while it is away.
     pub(super) conn: Option<ConnId>,
     pub(super) session: u64,
@@ -142,6 +162,10 @@ pub(super) struct Instance {
 }
 
 impl Instance {
+    pub(super) fn takes(&self, event_type: &EventType) -> bool {
+        self.types.binary_search(event_type).is_ok()
+    }
+
     pub(super) fn takes_work(&self) -> bool {
         self.ready && self.conn.is_some()
     }
@@ -211,6 +235,8 @@ pub(super) struct Lane {
     pub(super) reading: Option<LaneReading>,
     /// It stands in its owner's queue, among the unowned, or among the suspects.
     pub(super) queued: bool,
+    /// It waits for an instance that takes this type, and stands in no other line.
+    pub(super) wants: Option<EventType>,
 }
 
 #[derive(Debug, Clone)]

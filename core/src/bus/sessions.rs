@@ -109,12 +109,13 @@ impl Bus {
             self.error(conn, ErrorCode::OutOfTurn, "this connection has already sent `hello`", help, None);
             return;
         }
-        if let Err((code, message, help)) = self.admit(&hello) {
-            self.error(conn, code, &message, help, None);
+        let admitted = self.admit(&hello).map_err(|(code, message, help)| (code, message, help.to_owned()));
+        if let Err((code, message, help)) = admitted.and_then(|()| self.widen(&hello)) {
+            self.error(conn, code, &message, &help, None);
             self.close(conn, "the hello was refused");
             return;
         }
-        let Hello { service: name, instance: instance_name, incarnation, credit, .. } = hello;
+        let Hello { service: name, instance: instance_name, incarnation, credit, types, .. } = hello;
         let credit = credit.min(self.config.limits.credit_max);
         self.session += 1;
         let session = self.session;
@@ -156,6 +157,11 @@ impl Bus {
             }
             None => self.join(&name, &instance_name, incarnation, conn, session, credit),
         }
+        if let Some(instance) =
+            self.services.existing_mut(&name).and_then(|service| service.instances.existing_mut(&instance_name))
+        {
+            instance.types = sorted(types);
+        }
         if let Some(state) = self.conns.existing_mut(&conn) {
             state.instance = Some((name, instance_name));
         }
@@ -182,6 +188,7 @@ impl Bus {
     ) {
         let instance = Instance {
             incarnation,
+            types: Vec::new(),
             conn: Some(conn),
             session,
             ready: false,
@@ -194,6 +201,7 @@ impl Bus {
         };
         if let Some(service) = self.services.existing_mut(service) {
             service.instances.insert(name.clone(), instance);
+            service.wanted.values_mut().for_each(|wanted| wanted.told = false);
         }
     }
 
@@ -219,12 +227,6 @@ impl Bus {
             self.register(name, types, hello.start);
             return Ok(());
         };
-        if service.types.iter().map(|taken| &taken.event_type).ne(types.iter()) {
-            let registered: Vec<&str> = service.types.iter().map(|taken| taken.event_type.as_str()).collect();
-            let message = format!("{name} is registered with the types {}", registered.join(", "));
-            let help = "declare these, or have an administrator change them: PUT /v1/services/NAME/types";
-            return Err((ErrorCode::TypesDiffer, message, help));
-        }
         if let Some(former) = service.instances.get(&hello.instance) {
             if former.incarnation != hello.incarnation && former.conn.is_some() {
                 let message = format!("{} of {name} is already connected, as another incarnation", hello.instance);

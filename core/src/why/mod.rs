@@ -19,7 +19,7 @@ use crate::{
     wire::Head,
 };
 
-pub use words::explain;
+pub use words::{explain, explain_with_types};
 
 /// Events of a lane that are looked at: enough to tell a few from many.
 pub const WAITING_EVENTS_MAX: usize = 100;
@@ -129,7 +129,7 @@ pub enum Cause {
     Conflict,
     /// The bus itself has it in hand: it waits for a commit.
     Committing,
-    /// No instance of the service is connected.
+    /// No instance of the service is connected, or none that takes the type of the lane's first event.
     NoInstance,
     /// Instances are connected, and none has said that it is ready: they rebuild.
     Rebuilding,

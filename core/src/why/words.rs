@@ -3,11 +3,40 @@
 use std::time::Duration;
 
 use super::{Cause, Ground, LaneFacts, Live, OpenFacts, SuspectFacts, Why};
-use crate::{bus::InstanceStatus, duration, names::Version};
+use crate::{
+    bus::{InstanceStatus, TypesStatus},
+    duration,
+    names::Version,
+};
 
 /// Says why.
 pub fn explain(facts: &LaneFacts, ground: &Ground) -> Why {
-    let (cause, sentence, help) = cause(facts, ground);
+    put_together(facts, ground, cause(facts, ground))
+}
+
+/// The same, knowing which instances take which type: only those count that could get the lane's first event.
+pub fn explain_with_types(facts: &LaneFacts, ground: &Ground, types: &TypesStatus) -> Why {
+    let mut facts = facts.clone();
+    let first = ground.waiting.first();
+    let taken = first.and_then(|first| types.types.iter().find(|taken| taken.event_type == first.event_type));
+    let (Some(taken), Some(live)) = (taken, &mut facts.live) else { return explain(&facts, ground) };
+    let some_are_connected = live.instances.iter().any(|instance| instance.connected);
+    live.instances.retain(|instance| !instance.connected || taken.instances.contains(&instance.name));
+    let (cause, mut why, mut help) = cause(&facts, ground);
+    if cause == Cause::NoInstance && some_are_connected {
+        let (LaneFacts { service, key, .. }, event_type) = (&facts, &taken.event_type);
+        why = format!(
+            "No connected instance of {service} takes {event_type}, so the lane {key} waits. No other lane is held up by it."
+        );
+        help = format!(
+            "Start a release that takes it. Or give the type up, so that its events are passed over: dacapo types {service} \
+             --give-up {event_type}"
+        );
+    }
+    put_together(&facts, ground, (cause, why, help))
+}
+
+fn put_together(facts: &LaneFacts, ground: &Ground, (cause, sentence, help): (Cause, String, String)) -> Why {
     let why = match waiting(ground) {
         Some(waiting) => format!("{sentence} {waiting}"),
         None => sentence,
@@ -57,7 +86,7 @@ fn cause(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) {
              by it."
         );
         let help = "Fix what makes the handler fail, then retry the lane; or skip its first event, which is for ever \
-                    (POST /v1/services/{service}/lanes/{key}/retry or …/skip)."
+                    (dacapo retry|skip {service} {key}; POST /v1/services/{service}/lanes/{key}/retry or …/skip)."
             .replace("{service}", service.as_str())
             .replace("{key}", key.as_str());
         return (Cause::Parked, why, help);
@@ -83,8 +112,8 @@ fn nothing_waits(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) 
             list(&takes)
         );
         let help =
-            "If it should take them, change its types (PUT /v1/services/{service}/types), from now on or from the \
-                    beginning."
+            "If it should take them, start a release that does. For the events that are there already: dacapo types \
+             {service} --from-beginning TYPE"
                 .replace("{service}", service.as_str());
         return (Cause::NotSubscribed, why, help);
     }

@@ -27,12 +27,12 @@ impl Model {
                 let of_lane = |position| log.event(position).is_some_and(|event| event.key == *key);
                 self.nacked.retain(|(theirs, position), _| theirs != service || !of_lane(*position));
             }
-            Admin::ChangeTypes { service, .. } => {
+            Admin::ChangeTypes { service, .. } | Admin::EditTypes { service, .. } => {
                 let theirs = self.deliveries.iter_mut().filter(|delivery| delivery.service == *service);
                 theirs.for_each(|delivery| delivery.holds = false);
                 self.nacked.retain(|(theirs, _), _| theirs != service);
             }
-            Admin::Services | Admin::Lanes { .. } | Admin::Lane { .. } | Admin::Audit(_) => {}
+            Admin::Services | Admin::Lanes { .. } | Admin::Lane { .. } | Admin::Types { .. } | Admin::Audit(_) => {}
         }
     }
 
@@ -61,13 +61,16 @@ impl Model {
                 types.sort();
                 types.dedup();
                 let record = self.log.services().get(service);
-                let later =
-                    self.asked.iter().any(|other| matches!(&other.admin, Admin::ChangeTypes { .. }) && *other != asked);
+                let later = self.type_changes(service).any(|(event, _)| event.position > *position);
                 must!(
                     later || record.is_some_and(|r| r.types.iter().map(|taken| &taken.event_type).eq(types.iter())),
                     "types",
                     "{answer:?} answers {asked:?}, the log holds {record:?}"
                 );
+                self.is_audited(&asked, service, *position)
+            }
+            (Admin::EditTypes { service, edit }, AdminAnswer::Done(position)) => {
+                self.edit_is_made(service, edit, *position)?;
                 self.is_audited(&asked, service, *position)
             }
             _ => Err(Broken { rule: "answers", what: format!("{answer:?} answers {asked:?}") }),
@@ -76,8 +79,7 @@ impl Model {
 
     /// Whether an administrator asked to change what a service takes: its lanes start again then.
     pub(super) fn changes_types(&self, service: &ServiceName) -> bool {
-        let of_service =
-            |asked: &Asked| matches!(&asked.admin, Admin::ChangeTypes { service: of, .. } if of == service);
+        let of_service = |asked: &Asked| matches!(&asked.admin, Admin::ChangeTypes { service: of, .. } | Admin::EditTypes { service: of, .. } if of == service);
         self.asked.iter().any(of_service)
     }
 

@@ -7,7 +7,7 @@ use dacapo_core::{
     wire::Start,
 };
 
-use super::{Judged, Log, Mark, Model, must};
+use super::{Judged, Log, Mark, Model, must, releases::is_edited};
 
 impl Model {
     /// A lane that is put on the list has failed as often as its first event was delivered, and is parked only after
@@ -54,27 +54,36 @@ impl Model {
     }
 
     /// A service is registered by a `hello` and changed by an administrator, and what it takes counts from where they
-    /// said.
+    /// said. A later `hello` only adds.
     pub(super) fn services_justified(&self, commit: &Commit) -> Judged {
-        for record in &commit.services {
-            let former = self.log.services().get(&record.name);
+        for (index, record) in commit.services.iter().enumerate() {
+            // Another change, or the registration, may come before it in the same commit.
+            let former = commit.services[..index].iter().rfind(|other| other.name == record.name);
+            let former = former.or(self.log.services().get(&record.name));
             let registered = former.is_none() && self.connections.values().any(|it| it.may_register(record));
             let changed = self.asked.iter().any(|asked| match &asked.admin {
                 Admin::ChangeTypes { service, types, start } if *service == record.name => {
-                    // Another change, or the registration, may come before it in the same commit.
-                    let alone = commit.services.iter().filter(|other| other.name == record.name).count() == 1;
                     let begins = |position: Position| match start {
                         Start::Beginning => position == Position::ZERO,
                         Start::Now => position >= asked.since,
                     };
                     let kept = |taken| former.is_some_and(|former| former.types.contains(taken));
-                    record.types.iter().all(|taken| {
-                        types.contains(&taken.event_type) && (kept(taken) || begins(taken.since) || !alone)
-                    })
+                    record
+                        .types
+                        .iter()
+                        .all(|taken| types.contains(&taken.event_type) && (kept(taken) || begins(taken.since)))
+                }
+                Admin::EditTypes { service, edit } if *service == record.name => {
+                    former.is_some_and(|former| is_edited(former, record, edit, asked.since))
                 }
                 _ => false,
             });
-            must!(registered || changed, "types", "{record:?} is committed, and nobody asked; it was {former:?}");
+            let widened = former.is_some_and(|former| self.is_widened(former, record));
+            must!(
+                registered || changed || widened,
+                "types",
+                "{record:?} is committed, and nobody asked; it was {former:?}"
+            );
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dacapo_core::{
     Position, ServiceName, Timestamp,
-    bus::{Admin, ConnId},
+    bus::ConnId,
     store::ServiceRecord,
     wire::{Credit, Error, ErrorCode, Hello, Welcome},
 };
@@ -43,7 +43,7 @@ pub struct Connection {
     pub throttled: bool,
     pub(super) heard: Timestamp,
     /// The end of the log when it said hello.
-    since: Position,
+    pub(super) since: Position,
     /// When it was closed or ended.
     ended: Option<Timestamp>,
 }
@@ -171,14 +171,9 @@ impl Model {
                 what: format!("{conn:?} was welcomed; {} is not durable", hello.service),
             });
         };
-        let mut declared = hello.types.clone();
-        declared.sort();
-        declared.dedup();
-        let same = record.types.iter().map(|taken| &taken.event_type).eq(declared.iter());
-        let changed = self
-            .asked
-            .iter()
-            .any(|asked| matches!(&asked.admin, Admin::ChangeTypes { service, .. } if *service == hello.service));
+        let declared = &hello.types;
+        let same = declared.iter().all(|it| record.types.iter().any(|taken| taken.event_type == *it));
+        let changed = self.changes_types(&hello.service);
         // What was right when it was decided may have been changed in the same commit; the bus closes it then.
         must!(same || changed, "types", "{conn:?} declared {declared:?}, the service takes {:?}", record.types);
         must!(
@@ -233,7 +228,10 @@ impl Model {
     pub(super) fn erred(&mut self, conn: ConnId, error: &Error) -> Judged {
         must!(!error.message.is_empty() && !error.help.is_empty(), "errors say what to do", "{error:?}");
         match error.code {
-            ErrorCode::TypesDiffer => self.marks.reach(Mark::TypesDiffer),
+            ErrorCode::TypesDiffer => {
+                self.types_may_be_refused(conn)?;
+                self.marks.reach(Mark::TypesDiffer);
+            }
             ErrorCode::InstanceAlive => self.marks.reach(Mark::InstanceAlive),
             ErrorCode::Superseded => self.marks.reach(Mark::Superseded),
             ErrorCode::Silent => self.marks.reach(Mark::Silent),

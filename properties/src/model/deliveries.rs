@@ -7,7 +7,7 @@ use dacapo_core::{
     Event, InstanceName, Key, Position, ServiceName, Timestamp, Version,
     bus::ConnId,
     store::Taken,
-    wire::{Deliver, Token},
+    wire::{Deliver, Hello, Token},
 };
 
 use super::{Broken, Connection, Judged, Mark, Model, audit::shown, must};
@@ -151,7 +151,8 @@ impl Model {
             "the token of {deliver:?} is not of session {session} of {}",
             self.term
         );
-        self.event_may_be_delivered(&hello.service, deliver)?;
+        must!(hello.types.contains(&deliver.event.event_type), "types", "{hello:?} does not take {deliver:?}");
+        self.event_may_be_delivered(&hello, deliver)?;
         self.token_is_newer(&hello.service, &hello.instance, deliver)?;
         self.lane_may_have(conn, &hello.service, &hello.instance, deliver)?;
         self.failures_are_kept(&hello.service, deliver)?;
@@ -161,8 +162,8 @@ impl Model {
         Ok(())
     }
 
-    fn event_may_be_delivered(&self, service: &ServiceName, deliver: &Deliver) -> Judged {
-        let event = &deliver.event;
+    fn event_may_be_delivered(&self, hello: &Hello, deliver: &Deliver) -> Judged {
+        let (service, event) = (&hello.service, &deliver.event);
         let logged = self.log.event(event.position);
         must!(
             logged == Some(event),
@@ -179,7 +180,7 @@ impl Model {
         must!(self.log.takes(service, event), "types", "{} is not taken", shown(service, event));
         let previous = self.log.previous(&types, event);
         must!(
-            deliver.previous == previous,
+            deliver.previous == previous || self.previous_suffices(hello, &types, deliver),
             "no_duplicate_processing",
             "{} is delivered with previous {}, it is {previous}",
             shown(service, event),
@@ -339,8 +340,8 @@ impl Model {
         Ok(())
     }
 
-    /// When the store has nothing left to answer, an event that is undone has an owner, is parked, or backs off:
-    /// otherwise free hands would have it.
+    /// When the store has nothing left to answer, an event that is undone has an owner, is parked, backs off, or
+    /// waits for a release that takes its lane's first event: otherwise free hands would have it.
     pub fn nothing_lies_idle(&self) -> Judged {
         for service in self.log.services().keys() {
             let held = |index: usize| {
@@ -357,7 +358,8 @@ impl Model {
             for event in self.log.undone(service) {
                 let lane = self.log.lane(service, &event.key);
                 must!(
-                    lane.is_some_and(|lane| lane.parked.is_some() || lane.failures > 0),
+                    lane.is_some_and(|lane| lane.parked.is_some() || lane.failures > 0)
+                        || self.waits_for_a_release(service, &event.key),
                     "no lane waits for another",
                     "{} lies idle with free hands; {lane:?}",
                     shown(service, event)

@@ -167,6 +167,7 @@ impl Model {
         self.log
             .commit(&commit)
             .map_err(|error| Broken { rule: "the store's last line", what: format!("{error}: {commit:?}") })?;
+        self.given_up_stays_so()?;
         audit::frontiers_hold(&self.log)
     }
 

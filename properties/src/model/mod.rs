@@ -29,6 +29,7 @@ mod log;
 mod machine;
 mod marks;
 mod publishes;
+mod releases;
 mod streams;
 
 pub use connections::Connection;

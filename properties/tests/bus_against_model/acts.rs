@@ -5,7 +5,7 @@ use std::time::Duration;
 use dacapo_core::{
     CorrelationId, Data, EventId, EventType, Expectation, Guard, InstanceName, Key, NewEvent, Position, ServiceName,
     Source, Version,
-    bus::{Admin, ConnId, Input},
+    bus::{Admin, ConnId, Input, TypesEdit},
     wire::{Bye, Complete, Credit, Extend, Hello, Nack, Publish, Read, ReadWhat, Ready, Rebuild, Start, Token},
 };
 use dacapo_properties::model::{Judged, Speaker};
@@ -112,6 +112,12 @@ impl World {
                 let start = if *beginning { Start::Beginning } else { Start::Now };
                 self.admin(Admin::ChangeTypes { service: service(*s), types, start })
             }
+            T::Release { slot, types, credit } => self.release(*slot, *types, *credit),
+            T::EditTypes { service: s, event_type: t, how } => {
+                let only = |this| if *how == this { vec![event_type(*t)] } else { vec![] };
+                let edit = TypesEdit { add: only(0), give_up: only(1), from_beginning: only(2) };
+                self.admin(Admin::EditTypes { service: service(*s), edit })
+            }
             T::Services => self.admin(Admin::Services),
             T::Lanes { service: s, parked, limit } => {
                 let limit = usize::from(*limit);
@@ -160,6 +166,20 @@ impl World {
             hello.start = Start::Now;
         }
         self.frame(conn, hello)
+    }
+
+    fn release(&mut self, slot: u8, types: u8, credit: u8) -> Judged {
+        let slot = slot % INSTANCES as u8;
+        self.connect(usize::from(slot))?;
+        let Some(conn) = self.conn(slot) else { return Ok(()) };
+        let hello = Hello {
+            instance: InstanceName::of(format!("i{}", slot % 3)),
+            incarnation: self.incarnations[usize::from(slot)],
+            types: (0..3).filter(|bit| types & (1 << bit) != 0).map(event_type).collect(),
+            ..self.introduction(slot / 3, credit)
+        };
+        self.frame(conn, hello)?;
+        self.said(slot, Ready {})
     }
 
     /// A `hello` with the types that the service takes now.

@@ -208,6 +208,18 @@ pub(crate) enum Transition {
         service: u8,
         key: u8,
     },
+    /// An instance joins whose release takes these types, one for each bit.
+    Release {
+        slot: u8,
+        types: u8,
+        credit: u8,
+    },
+    /// Adds a type, gives it up, or has it handled from the beginning.
+    EditTypes {
+        service: u8,
+        event_type: u8,
+        how: u8,
+    },
     ChangeTypes {
         service: u8,
         types: u8,
@@ -365,6 +377,13 @@ fn transition(stormy: bool) -> Union<BoxedStrategy<Transition>> {
             1,
             (0..2_u8, prop_oneof![4 => 1..8_u8, 1 => 8..16_u8], any::<bool>())
                 .prop_map(|(service, types, beginning)| T::ChangeTypes { service, types, beginning })
+                .boxed(),
+        ),
+        (4, (slot(), 1..8_u8, credit()).prop_map(|(slot, types, credit)| T::Release { slot, types, credit }).boxed()),
+        (
+            1,
+            (0..2_u8, 0..3_u8, 0..3_u8)
+                .prop_map(|(service, event_type, how)| T::EditTypes { service, event_type, how })
                 .boxed(),
         ),
         (1, Just(T::Services).boxed()),

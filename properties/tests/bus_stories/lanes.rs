@@ -405,9 +405,8 @@ fn an_added_type_counts_from_the_beginning_when_asked_and_nothing_is_completed_t
     let change = Admin::ChangeTypes { service: accounts(), types: types.clone(), start: Start::Beginning };
     assert!(matches!(world.admin(change), AdminAnswer::Done(_)));
     assert!(world.closed.contains(&conn), "its instances come back with the new types");
-    let conn = world.connect();
-    world.hello(conn, "accounts", "one", 1, 8);
-    assert_eq!(world.errors(conn), [ErrorCode::TypesDiffer]);
+    let old = world.instance("accounts", "one", 8);
+    assert_eq!(world.delivered(old), [], "it does not take the added type");
     let conn = world.connect();
     let hello = dacapo_core::wire::Hello {
         service: accounts(),

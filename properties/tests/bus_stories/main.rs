@@ -10,6 +10,7 @@ mod limits;
 mod publishing;
 mod readable;
 mod rebuilds;
+mod releases;
 mod suspects;
 mod why;
 mod world;

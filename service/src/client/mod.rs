@@ -289,6 +289,27 @@ impl Client {
         self.value(&ask.with_body(body)).await
     }
 
+    /// The keys of a service that are parked, in order.
+    pub async fn parked(&self, service: &dacapo_core::ServiceName) -> Result<Vec<Key>, ClientError> {
+        #[derive(serde::Deserialize)]
+        struct Lane {
+            key: Key,
+        }
+        #[derive(serde::Deserialize)]
+        struct Lanes {
+            lanes: Vec<Lane>,
+            next: Option<Key>,
+        }
+        let mut keys = Vec::new();
+        loop {
+            let Lanes { lanes, next } = self.read_as(targets::parked(service, keys.last())).await?;
+            keys.extend(lanes.into_iter().map(|lane| lane.key));
+            if next.is_none() {
+                return Ok(keys);
+            }
+        }
+    }
+
     async fn read_as<T: DeserializeOwned>(&self, target: String) -> Result<T, ClientError> {
         self.value(&Ask::get(target)).await
     }

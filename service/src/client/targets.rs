@@ -1,6 +1,6 @@
 //! Paths and queries of a bus's routes.
 
-use dacapo_core::{CorrelationId, EventId, Key, Source, Version, store::Query, uri::encoded};
+use dacapo_core::{CorrelationId, EventId, Key, ServiceName, Source, Version, store::Query, uri::encoded};
 
 /// A path of these segments.
 pub(super) fn path(segments: &[&str]) -> String {
@@ -55,6 +55,15 @@ pub(super) fn key(key: &Key, after: Version) -> String {
 /// A page of the keys.
 pub(super) fn keys(after: Option<&Key>) -> String {
     let mut target = Target(path(&["v1", "keys"]));
+    target.put("after", after.map(Key::as_str));
+    target.put("limit", Some(PAGE));
+    target.0
+}
+
+/// A page of a service's parked lanes.
+pub(super) fn parked(service: &ServiceName, after: Option<&Key>) -> String {
+    let mut target = Target(path(&["v1", "services", service.as_str(), "lanes"]));
+    target.put("parked", Some("true"));
     target.put("after", after.map(Key::as_str));
     target.put("limit", Some(PAGE));
     target.0

@@ -66,7 +66,7 @@ impl Story {
             Output::Answer { answer, .. } => match answer {
                 AdminAnswer::Done(position) => format!("the bus to the administrator: done, at position {position}"),
                 AdminAnswer::Error(error) => format!("the bus to the administrator: {}", error.message),
-                AdminAnswer::Services(_) | AdminAnswer::Lanes(_) | AdminAnswer::Lane(_) => {
+                AdminAnswer::Services(_) | AdminAnswer::Lanes(_) | AdminAnswer::Lane(_) | AdminAnswer::Types(_) => {
                     "the bus answers the administrator".to_owned()
                 }
             },

@@ -83,6 +83,8 @@ const ROUTES: &[&str] = &[
     "GET /v1/services/{service}/lanes/{key}/why",
     "POST /v1/services/{service}/lanes/{key}/retry",
     "POST /v1/services/{service}/lanes/{key}/skip",
+    "GET /v1/services/{service}/types",
+    "POST /v1/services/{service}/types",
     "PUT /v1/services/{service}/types",
     "GET /v1/tokens",
     "POST /v1/tokens",
@@ -106,7 +108,10 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .route("/v1/services/{service}/lanes/{key}/why", get(why::why))
         .route("/v1/services/{service}/lanes/{key}/retry", post(services::retry))
         .route("/v1/services/{service}/lanes/{key}/skip", post(services::skip))
-        .route("/v1/services/{service}/types", put(services::change_types))
+        .route(
+            "/v1/services/{service}/types",
+            get(services::types).post(services::edit_types).put(services::change_types),
+        )
         .route("/v1/tokens", get(tokens::list).post(tokens::make))
         .route("/v1/tokens/{name}", delete(tokens::revoke))
         .route("/v1/cookie", put(cookie::keep).delete(cookie::forget))

@@ -68,7 +68,33 @@ pub(super) async fn skip(
     ask(&shared, permit, Admin::Skip { service: name(service)?, key: name(key)? }, 0).await
 }
 
-/// Changes the types that a service takes.
+/// The types that a service takes, each with its instances.
+pub(super) async fn types(
+    State(shared): State<Arc<Shared>>,
+    Extension(permit): Extension<Permit>,
+    service: Parts<String>,
+    uri: Uri,
+) -> Result<Response, HttpError> {
+    Fields::of(&uri, &[])?;
+    ask(&shared, permit, Admin::Types { service: name(path(service)?)? }, 0).await
+}
+
+/// Changes single types of a service.
+pub(super) async fn edit_types(
+    State(shared): State<Arc<Shared>>,
+    Extension(permit): Extension<Permit>,
+    service: Parts<String>,
+    uri: Uri,
+    request: Request,
+) -> Result<Response, HttpError> {
+    Fields::of(&uri, &[])?;
+    let service = name(path(service)?)?;
+    let text = body(&shared, request).await?;
+    let edit = parse(&text, "send lists of types as \"add\", \"give_up\" or \"from_beginning\"")?;
+    ask(&shared, permit, Admin::EditTypes { service, edit }, 0).await
+}
+
+/// Replaces the types that a service takes.
 pub(super) async fn change_types(
     State(shared): State<Arc<Shared>>,
     Extension(permit): Extension<Permit>,
@@ -111,6 +137,7 @@ async fn ask(shared: &Arc<Shared>, permit: Permit, admin: Admin, limit: usize) -
             Ok(json(StatusCode::OK, &Lanes { lanes, next }))
         }
         AdminAnswer::Done(position) => Ok(json(StatusCode::OK, &Done { position })),
+        AdminAnswer::Types(types) => Ok(json(StatusCode::OK, &types)),
         AdminAnswer::Lane(_) => Err(other_page()),
         AdminAnswer::Error(error) => Err(error.into()),
     }

@@ -30,8 +30,13 @@ pub(super) async fn why(
     Fields::of(&uri, &[])?;
     let (service, key) = path(lane)?;
     let key: Key = name(key)?;
-    let facts = match shared.admin(permit, Admin::Lane { service: name(service)?, key: key.clone() }).await? {
+    let facts = match shared.admin(permit.clone(), Admin::Lane { service: name(service)?, key: key.clone() }).await? {
         AdminAnswer::Lane(facts) => facts,
+        AdminAnswer::Error(error) => return Err(error.into()),
+        _ => return Err(other_page()),
+    };
+    let types = match shared.admin(permit, Admin::Types { service: facts.service.clone() }).await? {
+        AdminAnswer::Types(types) => types,
         AdminAnswer::Error(error) => return Err(error.into()),
         _ => return Err(other_page()),
     };
@@ -42,5 +47,5 @@ pub(super) async fn why(
     if !matches!(page, Page::Undone { .. }) {
         return Err(other_page());
     }
-    Ok(json(StatusCode::OK, &why::explain(&facts, &Ground::of(head, found.read_at, page))))
+    Ok(json(StatusCode::OK, &why::explain_with_types(&facts, &Ground::of(head, found.read_at, page), &types)))
 }

@@ -1,0 +1,183 @@
+//! `dacapo types`, `dacapo retry` and `dacapo skip`: what an administrator does to a service on a running bus.
+
+use clap::Args;
+use dacapo_core::{
+    EventType, Key, NameError, Position, ServiceName,
+    bus::{TypeStatus, TypesEdit, TypesStatus},
+};
+use dacapo_service::{Client, ClientError, Method};
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+use tokio::runtime::Runtime;
+
+use crate::{
+    client::ClientArguments,
+    exit::{Exit, Usage},
+    terminal::{Terminal, strong},
+};
+
+/// A service on a bus.
+#[derive(Debug, Args)]
+struct TargetArguments {
+    /// The service
+    #[arg(value_parser = |name: &str| ServiceName::new(name))]
+    service: ServiceName,
+    /// The address of the bus
+    #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:7171")]
+    bus: String,
+    #[command(flatten)]
+    client: ClientArguments,
+}
+
+/// `types`
+#[derive(Debug, Args)]
+pub(crate) struct TypesArguments {
+    /// Stop taking this type: its events are passed over, and instances that take it are refused; repeatable
+    #[arg(long, value_name = "TYPE", value_parser = event_type)]
+    give_up: Vec<EventType>,
+    /// Deliver all events of this type in the log, except those that the service has completed or skipped; repeatable
+    #[arg(long, value_name = "TYPE", value_parser = event_type)]
+    from_beginning: Vec<EventType>,
+    /// Take a type again that was given up, or ahead of its release; repeatable
+    #[arg(long, value_name = "TYPE", value_parser = event_type)]
+    add: Vec<EventType>,
+    #[command(flatten)]
+    target: TargetArguments,
+}
+
+/// `retry`
+#[derive(Debug, Args)]
+pub(crate) struct RetryArguments {
+    #[command(flatten)]
+    target: TargetArguments,
+    /// The parked keys
+    #[arg(value_name = "KEY", value_parser = key, required_unless_present = "all")]
+    keys: Vec<Key>,
+    /// All parked keys of the service
+    #[arg(long, conflicts_with = "keys")]
+    all: bool,
+}
+
+/// `skip`
+#[derive(Debug, Args)]
+pub(crate) struct SkipArguments {
+    #[command(flatten)]
+    target: TargetArguments,
+    /// The parked keys
+    #[arg(value_name = "KEY", value_parser = key, required = true)]
+    keys: Vec<Key>,
+}
+
+/// Changes the types as it is asked for, or else lists them.
+pub(crate) fn types(terminal: &Terminal, arguments: TypesArguments) -> anyhow::Result<Exit> {
+    let TypesArguments { give_up, from_beginning, add, target } = arguments;
+    let (bus, edit) = (Target::of(&target)?, TypesEdit { add, give_up, from_beginning });
+    let service = &target.service;
+    if edit == TypesEdit::default() {
+        list(terminal, &bus.call(Method::Get, &["types"], &Value::Null)?);
+        return Ok(Exit::Passed);
+    }
+    let Done { position } = bus.call(Method::Post, &["types"], &json!(edit))?;
+    terminal.object("types_changed", &json!({ "service": service, "position": position }));
+    for event_type in &edit.give_up {
+        terminal.line(format_args!("{service} has given up {event_type}"));
+    }
+    for event_type in &edit.add {
+        terminal.line(format_args!("{service} takes {event_type}"));
+    }
+    for event_type in &edit.from_beginning {
+        terminal
+            .line(format_args!("{service} gets every {event_type} of the log that it has not completed or skipped"));
+    }
+    Ok(Exit::Passed)
+}
+
+/// Delivers parked keys again.
+pub(crate) fn retry(terminal: &Terminal, arguments: RetryArguments) -> anyhow::Result<Exit> {
+    let bus = Target::of(&arguments.target)?;
+    let keys = if arguments.all {
+        bus.runtime.block_on(bus.client.parked(bus.service)).map_err(told)?
+    } else {
+        arguments.keys
+    };
+    if keys.is_empty() {
+        terminal.line(format_args!("no key of {} is parked", bus.service));
+    }
+    bus.unpark(terminal, &keys, "retry", "is delivered again")
+}
+
+/// Passes over the first event of parked keys.
+pub(crate) fn skip(terminal: &Terminal, arguments: &SkipArguments) -> anyhow::Result<Exit> {
+    Target::of(&arguments.target)?.unpark(terminal, &arguments.keys, "skip", "goes on without the event that failed")
+}
+
+fn list(terminal: &Terminal, status: &TypesStatus) {
+    terminal.object("types", status);
+    let names = status.types.iter().map(|taken| &taken.event_type).chain(&status.given_up);
+    let Some(width) = names.map(|name| name.as_str().chars().count()).max() else {
+        return terminal.line(format_args!("{} takes no type", status.service));
+    };
+    for TypeStatus { event_type, since, instances, lanes_waiting, .. } in &status.types {
+        let since = if since.0 == 0 { "from the beginning".to_owned() } else { format!("after position {since}") };
+        let names: Vec<&str> = instances.iter().map(dacapo_core::InstanceName::as_str).collect();
+        let by = if names.is_empty() { "no instance".to_owned() } else { names.join(", ") };
+        let waiting = if *lanes_waiting == 0 { String::new() } else { format!("; waiting keys: {lanes_waiting}") };
+        terminal.line(format_args!("{:<width$}  {since}, taken by {by}{waiting}", event_type.as_str()));
+    }
+    for event_type in &status.given_up {
+        terminal.line(format_args!("{:<width$}  given up", event_type.as_str()));
+    }
+    for taken in status.types.iter().filter(|taken| taken.instances.is_empty() && taken.lanes_waiting > 0) {
+        let (what, service, event_type) = (strong("What to do:"), &status.service, &taken.event_type);
+        terminal.line(format_args!(
+            "{what} start a release that takes {event_type}, or run `dacapo types {service} --give-up {event_type}`"
+        ));
+    }
+}
+
+#[derive(Deserialize)]
+struct Done {
+    position: Position,
+}
+
+struct Target<'a> {
+    service: &'a ServiceName,
+    client: Client,
+    runtime: Runtime,
+}
+
+impl<'a> Target<'a> {
+    fn of(arguments: &'a TargetArguments) -> anyhow::Result<Self> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        Ok(Self { service: &arguments.service, client: arguments.client.bus(&arguments.bus)?, runtime })
+    }
+
+    fn call<T: DeserializeOwned>(&self, method: Method, below: &[&str], body: &Value) -> anyhow::Result<T> {
+        let path = [&["v1", "services", self.service.as_str()], below].concat();
+        self.runtime.block_on(self.client.call(method, &path, body)).map_err(told)
+    }
+
+    fn unpark(&self, terminal: &Terminal, keys: &[Key], verb: &str, outcome: &str) -> anyhow::Result<Exit> {
+        for key in keys {
+            let Done { position } = self.call(Method::Post, &["lanes", key.as_str(), verb], &Value::Null)?;
+            terminal.object(verb, &json!({ "service": self.service, "key": key, "position": position }));
+            terminal.line(format_args!("the key {key} of {} {outcome}", self.service));
+        }
+        Ok(Exit::Passed)
+    }
+}
+
+fn told(error: ClientError) -> anyhow::Error {
+    match error {
+        ClientError::Answered { status: 400..=409, .. } => Usage::error(error.to_string()),
+        error => error.into(),
+    }
+}
+
+fn event_type(name: &str) -> Result<EventType, NameError> {
+    EventType::new(name)
+}
+
+fn key(name: &str) -> Result<Key, NameError> {
+    Key::new(name)
+}

@@ -1,0 +1,64 @@
+//! System events that a person should hear of, as lines for the logs of the bus and of services.
+
+use serde_json::Value;
+
+use crate::event::Event;
+
+/// A system event in words.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Notice {
+    /// What happened, and what to do.
+    pub sentence: String,
+    /// Events wait until something is done about it.
+    pub needs_action: bool,
+}
+
+impl Notice {
+    /// The types of the events that have one.
+    pub const TYPES: &[&str] = &["$Parked", "$Retried", "$Skipped", "$TypeNotTaken", "$TypesChanged"];
+
+    /// The notice of an event, if it has one.
+    pub fn of(event: &Event) -> Option<Self> {
+        let event_type = event.event_type.as_str();
+        if !event.event_type.is_reserved() || !Self::TYPES.contains(&event_type) {
+            return None;
+        }
+        let data: Value = event.data.to().ok()?;
+        let field = |name: &str| words(&data[name]);
+        let (service, key) = (field("service"), field("key"));
+        let id = event.causation.as_ref().map_or("", |id| id.as_str());
+        let sentence = match event_type {
+            "$Parked" => format!(
+                "the key {key} of {service} is parked at event {id}, after {} failures: {}; its later events wait; fix the \
+                 cause and run `dacapo retry {service} {key}`, or pass the event over with `dacapo skip {service} {key}`",
+                field("failures"),
+                field("reason")
+            ),
+            "$Retried" => format!("the key {key} of {service} is delivered again"),
+            "$Skipped" => format!("event {id} is skipped, and the key {key} of {service} goes on"),
+            "$TypeNotTaken" => format!(
+                "no instance of {service} takes {0}, so keys with such an event wait, such as {key}; start a release that \
+                 takes it, or run `dacapo types {service} --give-up {0}`",
+                field("type")
+            ),
+            _ if data["added"].is_array() => format!(
+                "{service} also takes {} from now on, because {} does; to handle earlier events too, run `dacapo types \
+                 {service} --from-beginning TYPE`",
+                field("added"),
+                field("instance")
+            ),
+            _ => format!("an administrator has changed the types of {service}; it takes: {}", field("types")),
+        };
+        Some(Self { sentence, needs_action: matches!(event_type, "$Parked" | "$TypeNotTaken") })
+    }
+}
+
+/// On one line: the reason of a failure is a client's text.
+fn words(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.replace(char::is_control, " "),
+        Value::Array(items) => items.iter().map(words).collect::<Vec<_>>().join(", "),
+        other => other.to_string(),
+    }
+}
