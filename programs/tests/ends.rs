@@ -104,3 +104,41 @@ fn a_deadlock_is_told_with_who_waits_since_when() {
     };
     tells(main, &["everything_ends", "host-0: 2 threads wait for a lock since"]);
 }
+
+/// Passes if the program begins a second life, and gets three seconds far in it, before the run is over.
+fn comes_back<M: Fn() + Copy + Send + 'static>(main: M, fault: Planned) {
+    let main_that_tells = move || {
+        std::thread::spawn(|| {
+            std::thread::sleep(Duration::from_secs(3));
+            std::io::stdout().write_all(b"at work\n").expect("is heard");
+        });
+        main();
+    };
+    Simulation::of_programs([program("host", 1, main_that_tells)])
+        .workload(|_, _| vec![Operation::get("host", "/")])
+        .lasting(Duration::from_secs(5))
+        .settling(Duration::from_secs(20))
+        .faults(Faults::calm())
+        .planned([fault])
+        .eventually(promise("comes_back", "it works in two lives").at_the_end(
+            0,
+            |lives, seen| *lives += u32::from(matches!(seen, Seen::Said { .. })),
+            |lives| if *lives == 2 { Ok(()) } else { Err(format!("it works in {lives}")) },
+        ))
+        .check(seed(1));
+}
+
+#[test]
+fn a_program_that_is_down_when_faults_end_has_all_the_time_to_settle() {
+    comes_back(serve, at(Duration::from_secs(4)).lasting(Duration::from_secs(2)).crash("host-0"));
+}
+
+#[test]
+fn a_program_that_ignores_sigterm_is_killed_and_started_again() {
+    #[tokio::main(flavor = "current_thread")]
+    async fn deaf() {
+        let _ignored = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate());
+        serve();
+    }
+    comes_back(deaf, at(Duration::from_secs(1)).restart("host-0"));
+}

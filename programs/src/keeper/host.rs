@@ -83,12 +83,12 @@ impl Host {
         if down != Down::Leaving {
             return true;
         }
-        let asked_ns = *self.asked_ns.get_or_insert_with(|| {
+        self.asked_ns.get_or_insert_with(|| {
             process.desk.signal.store(Signal::TERM.as_raw() as u32, Relaxed);
             self.wakes_ns = now_ns;
             now_ns
         });
-        now_ns >= asked_ns + END_WITHIN_NS
+        false
     }
 
     /// What its threads wait for, if that may be a deadlock.

@@ -200,14 +200,14 @@ impl<'a> Run<'a> {
             if let Some(ending) = self.panicked.take() {
                 return Ok(ending);
             }
-            let mut phase = None;
-            while phase != Some(self.phase) {
-                phase = Some(self.phase);
-                if let Some(ending) = self.change_phase()? {
-                    return Ok(ending);
-                }
+            let phase = self.phase;
+            if let Some(ending) = self.change_phase()? {
+                return Ok(ending);
             }
-            self.now_ns = self.now_ns.max(self.next_ns());
+            // Hosts that the healing brings back start before any time passes.
+            if self.phase == phase {
+                self.now_ns = self.now_ns.max(self.next_ns());
+            }
         }
     }
 
@@ -274,6 +274,10 @@ impl<'a> Run<'a> {
         let now_us = self.now_ns / US_NS;
         let has_changed = std::mem::replace(&mut self.changes, self.faults.changes()) != self.changes;
         for n in 0..self.order.hosts.len() {
+            // The fault that has asked it to end may be over by now.
+            if self.hosts[n].patience_ends_ns().is_some_and(|ends_ns| ends_ns <= self.now_ns) {
+                self.kill(n, false, "killed")?;
+            }
             match self.down(n, now_us) {
                 Some(down) => {
                     let now_ns = self.now_ns;
