@@ -139,7 +139,7 @@ fn commit_words(commit: &Commit) -> String {
         .collect();
     parts.extend(commit.completions.iter().map(|done| {
         format!(
-            "{} {} of {} {}@{}",
+            "{} {} {} {}@{}",
             done.service,
             if done.instance.is_some() { "completes" } else { "skips" },
             done.position,

@@ -24,12 +24,12 @@ pub fn head(run: &Run, base: Option<&str>) -> Markup {
                 p.crumbs { "Run of " (manifest.scenario) ", " (manifest.name) }
                 h1 { (violation.property) " " span.faint { "is violated" } }
                 div.card.bad.verdict {
-                    p.sentence { (violation.sentence) }
+                    p.sentence { "Promised: " (violation.sentence) }
                     @let story = violation.story();
                     @if !story.is_empty() { ol.told { @for sentence in story { li { (sentence) } } } }
                     p { (violation.seen()) }
                     @if !run.has_bus() { p.faint { "What leads to it is marked below." } }
-                    @else if violation.steps.len() > 1 { p.faint { "See steps " (listed(&violation.steps)) "." } }
+                    @else if violation.steps.len() > 1 { p.faint { "What leads to it is at steps " (listed(&violation.steps)) "." } }
                     @if let Some(blamed) = &manifest.blamed { p.blame { "Decided " (blamed.text) "." } }
                 }
             }

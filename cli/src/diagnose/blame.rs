@@ -1,5 +1,5 @@
 //! `dacapo blame`: the step of a run at which its failure became inevitable. It runs random continuations from many
-//! steps, and finds the one after which nearly all of them fail.
+//! steps, and finds the one at which the share of failing ones rises most.
 
 use std::{sync::Arc, time::Duration};
 
@@ -138,14 +138,14 @@ pub(crate) fn briefly(bug: &KnownBug) -> anyhow::Result<Option<Blamed>> {
         jobs: 1,
     };
     Ok(match blame_plan(&*scenarios::runner(&plan.scenario)?, plan, &options) {
-        Ok(blame) if blame.certainty == Certainty::Located => Some(Blamed {
-            step: blame.step,
-            text: format!(
-                "{}; continuations that fail: {} from before it, {} from after it",
-                verdict(&blame),
-                blame.before,
-                blame.after
-            ),
+        Ok(blame) if blame.certainty == Certainty::Located => record_of(&blame).map(|record| {
+            let Record { step, at, node, .. } = record;
+            let (what, Blame { before, after, .. }) = (dacapo_core::narrate::line(record).text, &blame);
+            let text = format!(
+                "at step {step} ({at}), on {node}: {what}. Of random continuations from before it, {before} fail; from \
+                 after it, {after}"
+            );
+            Blamed { step: *step, text }
         }),
         _ => None,
     })
@@ -185,7 +185,9 @@ fn verdict(blame: &Blame) -> String {
                 blame.step
             )
         }
-        Certainty::Located => format!("at step {} ({at}): after it, nearly every continuation fails", blame.step),
+        Certainty::Located => {
+            format!("at step {} ({at}), where the share of failing continuations rises most", blame.step)
+        }
         Certainty::FromTheStart => {
             "at the start: the operations of the plan alone lead to the failure, not a single step".to_owned()
         }

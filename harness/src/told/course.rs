@@ -7,12 +7,13 @@ use dacapo_core::{
     Event, NodeName, Position, Receipt, ServiceName,
     store::Commit,
     trace::{Frame, How, Record, What},
-    wire::{FromBus, ToBus},
+    wire::{FromBus, ToBus, Token},
 };
 use dacapo_picture::{
     run::{Fate, Message, messages},
     words::clipped,
 };
+use dacapo_properties::always::deadlines_are_kept;
 use dacapo_service::instance::REQUEST_ANSWERED;
 
 use super::{
@@ -96,6 +97,11 @@ fn named(past: &Past<'_>) -> BTreeSet<Position> {
         .map(|event| event.position)
         .take(SUBJECTS_MAX)
         .collect()
+}
+
+/// The epoch of a token; once the bus was restarted, with its term.
+fn epoch(Token { epoch, term, .. }: Token) -> String {
+    if term.0 > 1 { format!("epoch {epoch} of term {term}") } else { format!("epoch {epoch}") }
 }
 
 /// Whether the bus or an instance wrote it for itself.
@@ -200,6 +206,13 @@ impl<'a> Course<'a> {
         self.messages.get(&record.step).is_some_and(|message| message.fate == Fate::Lost)
     }
 
+    /// Whether a client sends the very same frame once more.
+    fn is_repeated(&self, record: &Record) -> bool {
+        let What::FrameSent { frame: sent @ Frame::ToBus(_), .. } = &record.what else { return false };
+        let mut before = self.past.records.iter().take_while(|other| other.step < record.step);
+        before.any(|it| it.node == record.node && matches!(&it.what, What::FrameSent { frame, .. } if frame == sent))
+    }
+
     /// The end of a frame that is not the bus.
     fn client(&self, record: &Record, frame: &Frame) -> String {
         let message = self.messages.get(&record.step);
@@ -252,8 +265,9 @@ impl<'a> Course<'a> {
     fn tell(&mut self, records: &[&Record]) -> Vec<String> {
         let mut sentences = Vec::new();
         for record in records {
+            let again = if self.is_repeated(record) { ", as it did before" } else { "" };
             let lost = if self.is_lost(record) { "; that message was lost" } else { "" };
-            sentences.extend(self.words(record).map(|words| format!("At {} {words}{lost}.", record.at)));
+            sentences.extend(self.words(record).map(|words| format!("At {} {words}{again}{lost}.", record.at)));
         }
         sentences
     }
@@ -294,7 +308,12 @@ impl<'a> Course<'a> {
             What::Said { text } => with(format!("{node} writes:"), message_of(text)),
             What::Message { to, text } => with(format!("{node} sends to {to}:"), text),
             What::CommitDurable { commit } => self.committed(commit)?,
-            What::Recovered { recovered } => format!("the bus starts, with {} events in its log", recovered.position),
+            What::Recovered { recovered } => {
+                format!("the bus starts term {}, with {} events in its log", recovered.term, recovered.position)
+            }
+            What::CommitSubmitted { .. } if self.past.violation.property == deadlines_are_kept::PROMISE.name => {
+                "the bus is at work on other commits, and has still not taken that delivery back".to_owned()
+            }
             What::LogReplaced { .. } | What::CommitFailed { .. } | What::Healed { .. } => narrate::line(record).text,
             What::FrameSent { frame, .. } | What::FrameReceived { frame, .. } => {
                 let client = self.client(record, frame);
@@ -337,7 +356,7 @@ impl<'a> Course<'a> {
             ToBus::Publish(_) => format!("{client} publishes {}", written?),
             ToBus::Complete(complete) => {
                 let with = written.map(|written| format!(", with {written}")).unwrap_or_default();
-                format!("{client} completes {} in epoch {}{with}", self.event(complete.position), complete.token.epoch)
+                format!("{client} completes {} in {}{with}", self.event(complete.position), epoch(complete.token))
             }
             ToBus::Rebuild(rebuild) => format!("{client} asks for all events after position {}", rebuild.after),
             ToBus::Nack(nack) => format!("{client} fails to handle {}: {}", self.event(nack.position), nack.reason),
@@ -349,7 +368,7 @@ impl<'a> Course<'a> {
         Some(match frame {
             FromBus::Deliver(deliver) => {
                 let (event, token) = (self.event(deliver.event.position), deliver.token);
-                format!("the bus delivers {event} to {client}, attempt {} in epoch {}", token.attempt, token.epoch)
+                format!("the bus delivers {event} to {client}, attempt {} in {}", token.attempt, epoch(token))
             }
             FromBus::Completed(done) => {
                 format!("the bus tells {client} that {} is completed", self.event(done.position))
