@@ -21,6 +21,8 @@ pub(crate) enum Exit {
     Failed = 70,
     /// The file of a bus's store is gone. A restart would begin with an empty log.
     StoreGone = 72,
+    /// The bus refuses a service, and only a person can help.
+    Refused = 77,
     /// Ctrl-C.
     Interrupted = 130,
 }
@@ -36,6 +38,7 @@ Exit codes:
     5  the two runs compared by `diff` differ
    70  Dacapo itself failed: a port, a disk, a bug in the simulator
    72  the store's file was moved or deleted while the bus ran
+   77  the bus refuses a service: its types, name, token or protocol
   130  interrupted
 
 `dacapo help COMMAND` explains a command.";
@@ -52,6 +55,7 @@ impl Exit {
         match error {
             _ if error.chain().any(<dyn std::error::Error>::is::<Usage>) => Self::Usage,
             _ if error.is::<StoreGone>() => Self::StoreGone,
+            _ if error.downcast_ref().and_then(dacapo_service::RunError::refusal).is_some() => Self::Refused,
             _ => Self::Failed,
         }
     }
@@ -102,6 +106,7 @@ mod tests {
             Exit::NotDeterministic,
             Exit::Failed,
             Exit::StoreGone,
+            Exit::Refused,
             Exit::Interrupted,
         ] {
             let number = format!("{:>5}  ", code as u8);

@@ -2,6 +2,8 @@
 
 #[path = "lua/process.rs"]
 mod process;
+#[path = "lua/releases.rs"]
+mod releases;
 mod support;
 
 use std::{fs, path::Path, thread, time::Duration};

@@ -98,7 +98,7 @@ impl Bus {
 }
 
 /// One request; status 0 if nobody is there to answer it.
-fn ask(authority: &str, method: &str, path: &str, body: &str) -> (u16, Value) {
+pub(crate) fn ask(authority: &str, method: &str, path: &str, body: &str) -> (u16, Value) {
     let Ok(mut stream) = TcpStream::connect(authority) else { return (0, Value::Null) };
     let length = body.len();
     let head = format!(

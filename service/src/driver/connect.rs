@@ -18,6 +18,8 @@ use tokio_tungstenite::{
     },
 };
 
+use super::refusal::{Obstacle, Refusal};
+
 /// How long connecting may take, the WebSocket's greeting included: a host that swallows packets never says no.
 pub const CONNECT_DEADLINE: Duration = Duration::from_secs(5);
 
@@ -70,11 +72,11 @@ impl Connect for TcpConnect {
 }
 
 /// Opens the stream and the WebSocket within [`CONNECT_DEADLINE`]; says in a sentence why not.
-pub(super) async fn open<C: Connect>(connector: &C) -> Result<WebSocketStream<C::Io>, String> {
+pub(super) async fn open<C: Connect>(connector: &C) -> Result<WebSocketStream<C::Io>, Obstacle> {
     let greet = async {
-        let io = connector.connect().await.map_err(|error| error.to_string())?;
+        let io = connector.connect().await.map_err(|error| Obstacle::Away(error.to_string()))?;
         let url = format!("ws://{}{}", connector.host(), wire::PATH);
-        let mut request = url.into_client_request().map_err(|error| error.to_string())?;
+        let mut request = url.into_client_request().map_err(|error| Obstacle::Away(error.to_string()))?;
         request.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(wire::SUBPROTOCOL));
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_BUFFER_BYTES)
@@ -83,13 +85,21 @@ pub(super) async fn open<C: Connect>(connector: &C) -> Result<WebSocketStream<C:
             .max_frame_size(Some(limits::FRAME_BYTES_MAX));
         let greeted = client_async_with_config(request, io, Some(config)).await;
         greeted.map(|(socket, _)| socket).map_err(|error| match error {
-            Error::Protocol(ProtocolError::HttparseError(_)) => format!("{error}; {NO_HTTP}"),
-            _ => error.to_string(),
+            Error::Protocol(ProtocolError::HttparseError(_)) => Obstacle::NoBus(Refusal {
+                code: wire::ErrorCode::Malformed,
+                message: error.to_string(),
+                help: NO_HTTP.to_owned(),
+            }),
+            Error::Protocol(ProtocolError::SecWebSocketSubProtocolError(why)) => Obstacle::other_protocol(&why),
+            Error::Http(answer) => {
+                Obstacle::of_answer(answer.status().as_u16(), answer.body().as_deref().unwrap_or_default())
+            }
+            _ => Obstacle::Away(error.to_string()),
         })
     };
     match tokio::time::timeout(CONNECT_DEADLINE, greet).await {
         Ok(result) => result,
-        Err(_) => Err(format!("no answer within {} s", CONNECT_DEADLINE.as_secs())),
+        Err(_) => Err(Obstacle::Away(format!("no answer within {} s", CONNECT_DEADLINE.as_secs()))),
     }
 }
 
@@ -114,7 +124,7 @@ mod tests {
         };
         let connector = TcpConnect::new(address);
         let (opened, ()) = tokio::join!(open(&connector), bus);
-        let why = opened.expect_err("is no HTTP");
+        let why = opened.expect_err("is no HTTP").to_string();
         assert!(why.ends_with("if it uses TLS, try https:// instead of http://"), "{why}");
     }
 }

@@ -6,7 +6,7 @@
 use std::{
     future::pending,
     sync::{
-        Arc,
+        Arc, Mutex, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
 };
@@ -21,7 +21,10 @@ use axum::{
 use dacapo_core::{Position, limits, text_file};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use super::routing::{Refused, list, other_methods, resolve};
+use super::{
+    refusal::Obstacle,
+    routing::{Refused, list, other_methods, resolve},
+};
 use crate::service::{Method, Request, Response, Route};
 
 /// HTTP requests in hand at once; beyond it they are answered with 503. The machine has its own, usually lower limit.
@@ -52,6 +55,8 @@ pub(super) struct HttpState {
     last_id: AtomicU64,
     /// Whether the bus has welcomed this instance.
     pub(super) welcomed: AtomicBool,
+    /// Why not, if that is known.
+    obstacle: Mutex<Option<Obstacle>>,
 }
 
 impl HttpState {
@@ -62,6 +67,7 @@ impl HttpState {
             permits: Semaphore::new(HTTP_REQUESTS_MAX),
             last_id: AtomicU64::new(0),
             welcomed: AtomicBool::new(false),
+            obstacle: Mutex::new(None),
         })
     }
 
@@ -70,12 +76,21 @@ impl HttpState {
         Router::new().fallback(handle).with_state(self.clone())
     }
 
+    pub(super) fn set_obstacle(&self, obstacle: Option<Obstacle>) {
+        *self.obstacle.lock().unwrap_or_else(PoisonError::into_inner) = obstacle;
+    }
+
     fn health(&self) -> HttpResponse {
         if self.welcomed.load(Ordering::Relaxed) {
-            to_http(Response::json(200, "connected"))
-        } else {
-            to_http(Response::error(503, "the instance has no connection to the bus; it goes on trying"))
+            return to_http(Response::json(200, "connected"));
         }
+        let away = "the instance has no connection to the bus; it goes on trying";
+        let sentence = match &*self.obstacle.lock().unwrap_or_else(PoisonError::into_inner) {
+            None => away.to_owned(),
+            Some(Obstacle::Away(why)) => format!("{away}: {why}"),
+            Some(refused) => refused.to_string(),
+        };
+        to_http(Response::error(503, &sentence))
     }
 }
 

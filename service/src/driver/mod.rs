@@ -10,6 +10,7 @@ mod address;
 mod connect;
 mod http;
 mod points;
+mod refusal;
 pub mod routing;
 mod run;
 mod socket;
@@ -25,6 +26,8 @@ pub(crate) use connect::NO_HTTP;
 pub use connect::{CONNECT_DEADLINE, Connect, TcpConnect};
 pub use http::{HTTP_REQUESTS_MAX, POSITION_HEADER};
 pub use points::{identity_of_request, point_of};
+pub use refusal::Refusal;
+pub(crate) use run::drive;
 pub use run::{DriverError, run};
 #[cfg(feature = "tls")]
 pub use tls::{BusConnect, BusStream, TlsError, TlsRoots};

@@ -13,7 +13,7 @@ use axum::{Router, serve::Listener};
 use dacapo_core::{
     hooks::{Identity, Point, Verdict, World},
     trace::What,
-    wire::{FromBus, ToBus},
+    wire::{ErrorCode, FromBus, ToBus},
 };
 use dacapo_http::{Deadlines, FairWatch, serve_connection};
 use hyper_util::service::TowerToHyperService;
@@ -28,6 +28,7 @@ use super::{
     connect::{Connect, open},
     http::{FromHttp, HttpState},
     points::{identity_of_request, point_of},
+    refusal::{Obstacle, Obstacles, Refusal},
     socket::{Heard, Socket},
 };
 use crate::{
@@ -55,6 +56,10 @@ pub enum DriverError {
         /// Where.
         point: Point,
     },
+    /// The bus refuses the instance, and only a person can help. This ends a [`ServiceRunner`](crate::ServiceRunner);
+    /// [`run`] goes on trying.
+    #[error(transparent)]
+    Refused(Refusal),
 }
 
 /// Runs an instance until it is asked to end (`true` on `shutdown`) and has said goodbye. With a listener, the
@@ -64,7 +69,24 @@ pub async fn run<C, L>(
     connector: C,
     http: Option<L>,
     world: World,
+    shutdown: watch::Receiver<bool>,
+) -> Result<(), DriverError>
+where
+    C: Connect,
+    L: Listener,
+    L::Addr: Debug,
+{
+    drive(machine, connector, http, world, shutdown, false).await
+}
+
+/// The same; if it `gives_up`, also until the bus refuses the instance for good.
+pub(crate) async fn drive<C, L>(
+    machine: Box<dyn Machine>,
+    connector: C,
+    http: Option<L>,
+    world: World,
     mut shutdown: watch::Receiver<bool>,
+    gives_up: bool,
 ) -> Result<(), DriverError>
 where
     C: Connect,
@@ -87,6 +109,8 @@ where
         exit: false,
         frames_in_a_row: 0,
         logs_replaced: 0,
+        obstacles: Obstacles::default(),
+        gives_up,
     };
     let ended = driver.run(&mut shutdown).await;
     let reason = match &ended {
@@ -94,7 +118,7 @@ where
         Err(error) => error.to_string(),
     };
     driver.world.record(What::Stopped { reason });
-    if let (Ok(()), Some(served)) = (&ended, served) {
+    if let (Ok(()) | Err(DriverError::Refused(_)), Some(served)) = (&ended, served) {
         served.finish().await;
     }
     ended
@@ -148,7 +172,7 @@ struct Asked {
     identity: Identity,
 }
 
-type Opening<'a, Io> = Pin<Box<dyn Future<Output = Result<WebSocketStream<Io>, String>> + Send + 'a>>;
+type Opening<'a, Io> = Pin<Box<dyn Future<Output = Result<WebSocketStream<Io>, Obstacle>> + Send + 'a>>;
 
 struct Driver<'a, C: Connect> {
     machine: Box<dyn Machine>,
@@ -164,13 +188,15 @@ struct Driver<'a, C: Connect> {
     frames_in_a_row: u32,
     /// As the machine said last.
     logs_replaced: u64,
+    obstacles: Obstacles,
+    gives_up: bool,
 }
 
 /// What the loop waited for.
 enum Happened<Io> {
     Shutdown,
     Heard(Heard),
-    Opened(Result<WebSocketStream<Io>, String>),
+    Opened(Result<WebSocketStream<Io>, Obstacle>),
     Http(FromHttp),
     Timeout,
 }
@@ -237,9 +263,9 @@ impl<C: Connect> Driver<'_, C> {
                 self.world.record(What::Connected { connection: self.connections });
                 self.tell(Input::Connected).await
             }
-            Happened::Opened(Err(reason)) => {
+            Happened::Opened(Err(obstacle)) => {
                 self.connecting = None;
-                tracing::info!(%reason, "the bus cannot be reached; trying again");
+                self.meet(obstacle).await?;
                 self.tell(Input::Disconnected).await
             }
             Happened::Http(FromHttp::Request { id, request, answer }) => {
@@ -265,7 +291,7 @@ impl<C: Connect> Driver<'_, C> {
         let frames = match FromBus::decode(text) {
             Ok(frames) => frames,
             Err(error) => {
-                tracing::warn!(%error, "the bus speaks another language; is it of another version?");
+                self.meet(Obstacle::other_protocol(&error)).await?;
                 return self.disconnected(&error.to_string()).await;
             }
         };
@@ -274,9 +300,7 @@ impl<C: Connect> Driver<'_, C> {
                 // The machine closed the connection: what came with the last message is not wanted any more.
                 break;
             }
-            if matches!(frame, FromBus::Welcome(_)) {
-                self.http_state.welcomed.store(true, Ordering::Relaxed);
-            }
+            self.note_admission(&frame).await?;
             if self.world.hooks.recording() {
                 self.world.record(What::FrameReceived { connection, frame: frame.clone().into() });
             }
@@ -290,6 +314,32 @@ impl<C: Connect> Driver<'_, C> {
             );
         }
         Ok(())
+    }
+
+    /// Notes whether the bus lets the instance in.
+    async fn note_admission(&mut self, frame: &FromBus) -> Result<(), DriverError> {
+        let welcomed = &self.http_state.welcomed;
+        match frame {
+            FromBus::Welcome(_) => {
+                welcomed.store(true, Ordering::Relaxed);
+                self.http_state.set_obstacle(None);
+                self.obstacles.welcomed();
+            }
+            FromBus::Error(error) if !welcomed.load(Ordering::Relaxed) || error.code == ErrorCode::Unauthorized => {
+                self.meet(Obstacle::of_error(error)).await?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    async fn meet(&mut self, obstacle: Obstacle) -> Result<(), DriverError> {
+        self.http_state.set_obstacle(Some(obstacle.clone()));
+        let refusal = self.obstacles.meet(obstacle, self.world.clock.now().monotonic);
+        let Some(refusal) = refusal.filter(|_| self.gives_up) else { return Ok(()) };
+        // Requests that wait get their answer.
+        self.tell(Input::Shutdown).await?;
+        Err(DriverError::Refused(refusal))
     }
 
     async fn disconnected(&mut self, reason: &str) -> Result<(), DriverError> {
@@ -358,7 +408,9 @@ impl<C: Connect> Driver<'_, C> {
     fn lose(&mut self, output: &Output) {
         match output {
             Output::Respond { id, .. } => drop(self.asked.remove(id)),
-            Output::Connect => self.connecting = Some(Box::pin(async { Err("the attempt was lost".to_owned()) })),
+            Output::Connect => {
+                self.connecting = Some(Box::pin(async { Err(Obstacle::Away("the attempt was lost".to_owned())) }));
+            }
             _ => {}
         }
     }
@@ -395,7 +447,7 @@ where
     }
 }
 
-async fn opened<Io>(connecting: &mut Option<Opening<'_, Io>>) -> Result<WebSocketStream<Io>, String> {
+async fn opened<Io>(connecting: &mut Option<Opening<'_, Io>>) -> Result<WebSocketStream<Io>, Obstacle> {
     match connecting {
         Some(opening) => opening.await,
         None => pending().await,

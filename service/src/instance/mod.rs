@@ -53,6 +53,7 @@ use dacapo_core::{
     wire::{Events, FromBus, ToBus},
 };
 
+pub(crate) use self::session::is_lasting;
 pub use self::{
     config::{HandlerFaults, InstanceConfig},
     context::Context,

@@ -301,7 +301,7 @@ impl<S: Service> Instance<S> {
 }
 
 /// Whether coming back soon is pointless: somebody must change something first.
-fn is_lasting(code: ErrorCode) -> bool {
+pub(crate) fn is_lasting(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::TypesDiffer

@@ -1,83 +1,157 @@
 //! Logs what goes wrong between an instance and the bus.
 
+use std::collections::BTreeMap;
+
 use dacapo_core::{
-    Now, Timestamp,
-    wire::{FromBus, ToBus},
+    EventId, EventType, Key, Now, Position, ServiceName, Timestamp,
+    wire::{FromBus, Nack, ToBus},
 };
 
+use super::notices::{Notices, REQUEST};
 use crate::{
     instance::{Input, Machine, Output},
     service::Route,
 };
 
+/// Deliveries whose names are kept. Those behind a failed one end without a frame, so the oldest are dropped.
+const DELIVERED_MAX: usize = 16_384;
+
 /// A machine whose errors are logged through `tracing`.
-pub(super) struct Logged(Box<dyn Machine>);
+pub(super) struct Logged {
+    machine: Box<dyn Machine>,
+    seen: Seen,
+}
+
+/// What the frames so far have told.
+#[derive(Clone, Default)]
+struct Seen {
+    now: Timestamp,
+    service: Option<ServiceName>,
+    delivered: BTreeMap<Position, (EventId, EventType, Key)>,
+    /// While there is a session.
+    notices: Option<Notices>,
+}
 
 impl Logged {
     pub(super) fn new(machine: Box<dyn Machine>) -> Self {
-        Self(machine)
+        Self { machine, seen: Seen::default() }
     }
 }
 
-fn log(frame: &FromBus) {
-    match frame {
-        FromBus::Welcome(welcome) => tracing::info!(position = %welcome.position, "connected to the bus"),
-        FromBus::Error(error) => {
-            tracing::warn!(code = ?error.code, "error from the bus: {}; {}", error.message, error.help);
+impl Seen {
+    /// Logs a frame, and says whether it is for the machine.
+    fn frame(&mut self, frame: &FromBus) -> bool {
+        match (frame, &mut self.notices) {
+            (FromBus::Events(page), Some(notices)) if page.request == REQUEST => {
+                notices.log(page, self.now);
+                return false;
+            }
+            (FromBus::Error(error), Some(notices)) if error.request == Some(REQUEST) => {
+                notices.read_failed(self.now);
+                return false;
+            }
+            (FromBus::Welcome(welcome), _) => {
+                tracing::info!(position = %welcome.position, "connected to the bus");
+                self.delivered.clear();
+                self.notices = self.service.as_ref().map(|service| Notices::new(service, welcome.position, self.now));
+            }
+            (FromBus::Deliver(deliver), _) => {
+                if self.delivered.len() >= DELIVERED_MAX {
+                    self.delivered.pop_first();
+                }
+                let event = &deliver.event;
+                self.delivered.insert(event.position, (event.id.clone(), event.event_type.clone(), event.key.clone()));
+            }
+            (FromBus::Completed(completed), _) => drop(self.delivered.remove(&completed.position)),
+            (FromBus::Fenced(fenced), _) => tracing::warn!(
+                position = %fenced.position,
+                "the bus has taken {} back in attempt {}: {}", self.name(fenced.position), fenced.token.attempt, fenced.reason
+            ),
+            // Without a session it is a refusal, which the driver tells.
+            (FromBus::Error(error), Some(_)) => {
+                tracing::warn!(code = ?error.code, "error from the bus: {}; {}", error.message, error.help);
+            }
+            (FromBus::Closing(closing), _) => tracing::info!("the bus closes the connection: {}", closing.reason),
+            (FromBus::Rejected(rejected), _) => tracing::error!(
+                position = %rejected.position, reason = ?rejected.reason,
+                "the bus rejects the events of a handler: {}", rejected.message
+            ),
+            _ => {}
         }
-        FromBus::Closing(closing) => tracing::info!("the bus closes the connection: {}", closing.reason),
-        FromBus::Rejected(rejected) => tracing::error!(
-            position = %rejected.position, reason = ?rejected.reason,
-            "the bus rejects the events of a handler: {}", rejected.message
-        ),
-        _ => {}
+        true
+    }
+
+    fn nacked(&mut self, nack: &Nack) {
+        tracing::warn!(
+            position = %nack.position,
+            "a handler failed on {} in attempt {}: {}; the key waits, and the event is retried after a back-off, or parked if \
+             it has failed too often",
+            self.name(nack.position), nack.token.attempt, nack.reason
+        );
+        self.delivered.remove(&nack.position);
+        if let Some(notices) = &mut self.notices {
+            notices.handler_failed(self.now);
+        }
+    }
+
+    fn name(&self, position: Position) -> String {
+        match self.delivered.get(&position) {
+            Some((id, event_type, key)) => format!("event {id} ({event_type}, key {key})"),
+            None => format!("the event at position {position}"),
+        }
     }
 }
 
 impl Machine for Logged {
     fn handle_input(&mut self, now: Now, input: Input) {
-        if let Input::Frame(frame) = &input {
-            log(frame);
+        self.seen.now = now.monotonic;
+        match &input {
+            Input::Frame(frame) if !self.seen.frame(frame) => return,
+            Input::Disconnected => self.seen.notices = None,
+            _ => {}
         }
-        self.0.handle_input(now, input);
+        self.machine.handle_input(now, input);
     }
 
     fn poll_output(&mut self) -> Option<Output> {
-        let output = self.0.poll_output();
-        if let Some(Output::Send(ToBus::Nack(nack))) = &output {
-            tracing::warn!(
-                position = %nack.position, attempt = nack.token.attempt,
-                "a handler failed, and will be retried: {}", nack.reason
-            );
+        let Some(output) = self.machine.poll_output() else {
+            return Some(Output::Send(self.seen.notices.as_mut()?.read_if_due(self.seen.now)?.into()));
+        };
+        match &output {
+            Output::Send(ToBus::Hello(hello)) => self.seen.service = Some(hello.service.clone()),
+            Output::Send(ToBus::Nack(nack)) => self.seen.nacked(nack),
+            Output::Close => self.seen.notices = None,
+            _ => {}
         }
-        output
+        Some(output)
     }
 
     fn poll_timeout(&self) -> Option<Timestamp> {
-        self.0.poll_timeout()
+        let notices = self.seen.notices.as_ref().and_then(|notices| notices.due);
+        self.machine.poll_timeout().into_iter().chain(notices).min()
     }
 
     fn routes(&self) -> Vec<Route> {
-        self.0.routes()
+        self.machine.routes()
     }
 
     fn incarnation(&self) -> u64 {
-        self.0.incarnation()
+        self.machine.incarnation()
     }
 
     fn logs_replaced(&self) -> u64 {
-        self.0.logs_replaced()
+        self.machine.logs_replaced()
     }
 
     fn check_invariants(&self) {
-        self.0.check_invariants();
+        self.machine.check_invariants();
     }
 
     fn digest(&self) -> u64 {
-        self.0.digest()
+        self.machine.digest()
     }
 
     fn boxed_clone(&self) -> Box<dyn Machine> {
-        Box::new(Self(self.0.boxed_clone()))
+        Box::new(Self { machine: self.machine.boxed_clone(), seen: self.seen.clone() })
     }
 }

@@ -18,6 +18,7 @@
 
 mod logged;
 mod names;
+mod notices;
 
 use std::{future::Future, io, pin::Pin};
 
@@ -55,9 +56,19 @@ pub enum RunError {
     /// The signals cannot be received.
     #[error("cannot listen for Ctrl-C and SIGTERM: {0}; use `ServiceRunner::shutdown` instead")]
     Signals(#[source] io::Error),
-    /// The driver stopped.
+    /// The driver stopped, for instance at a [refusal](Self::refusal).
     #[error(transparent)]
     Driver(#[from] DriverError),
+}
+
+impl RunError {
+    /// Why the bus refuses the instance, if that has ended it. Starting it again unchanged does not help.
+    pub fn refusal(&self) -> Option<&driver::Refusal> {
+        match self {
+            Self::Driver(DriverError::Refused(refusal)) => Some(refusal),
+            _ => None,
+        }
+    }
 }
 
 /// Runs a service on the bus at this address, until Ctrl-C or SIGTERM.
@@ -102,6 +113,7 @@ pub struct ServiceRunner {
     instance: Option<String>,
     configure: Vec<Box<dyn FnOnce(InstanceConfig) -> InstanceConfig + Send>>,
     shutdown: Option<Asked>,
+    gives_up: bool,
 }
 
 /// Completes when the service is to be shut down.
@@ -133,6 +145,7 @@ impl ServiceRunner {
             instance: None,
             configure: Vec::new(),
             shutdown: None,
+            gives_up: true,
         }
     }
 
@@ -195,7 +208,14 @@ impl ServiceRunner {
         self
     }
 
-    /// Runs the service until it is shut down.
+    /// Goes on trying when the bus refuses the instance, such as a standby that waits for its name.
+    #[must_use]
+    pub fn keep_trying(mut self) -> Self {
+        self.gives_up = false;
+        self
+    }
+
+    /// Runs the service until it is shut down, or until the bus [refuses](RunError::refusal) it for good.
     pub async fn run(self) -> Result<(), RunError> {
         let connector = self.reach.connector()?;
         let bearer = self.reach.secret()?;
@@ -221,7 +241,7 @@ impl ServiceRunner {
         // Answers are small, so they are sent without delay. If a socket refuses that, it is only slower.
         let listener = listener.map(|listener| listener.tap_io(|stream| drop(stream.set_nodelay(true))));
         let (shutdown, told) = watch::channel(false);
-        let mut running = std::pin::pin!(driver::run(machine, connector, listener, world, told));
+        let mut running = std::pin::pin!(driver::drive(machine, connector, listener, world, told, self.gives_up));
         tokio::select! {
             biased;
             ended = &mut running => return Ok(ended?),
