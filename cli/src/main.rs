@@ -27,6 +27,7 @@ mod production;
 mod programs;
 mod provenance;
 mod restore;
+mod rolling_update;
 mod scenario_files;
 mod scenarios;
 mod search;

@@ -5,9 +5,9 @@ use dacapo_harness::{Engine, Outcome, Plan, PlanError, Profile, RunOptions, Runn
 use dacapo_properties::Scenario;
 use dacapo_sim::lua::{LuaScenario, PREFIX};
 
-use crate::{exit::Usage, programs};
+use crate::{exit::Usage, programs, rolling_update};
 
-/// All of them.
+/// Those of the bank.
 pub(crate) fn all() -> Vec<Box<dyn Scenario>> {
     vec![Box::new(dacapo_bank::bank()), Box::new(dacapo_bank::lua::bank())]
 }
@@ -24,6 +24,9 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Box<dyn Scenario>> {
     if let Some(folder) = name.strip_prefix(dacapo_bank::lua::PREFIX) {
         let scenario = dacapo_bank::lua::bank_in(folder.as_ref()).map_err(|error| Usage::error(error.to_string()))?;
         return Ok(Box::new(scenario));
+    }
+    if name == rolling_update::NAME {
+        return Ok(Box::new(rolling_update::scenario()));
     }
     let mut known = Vec::new();
     for scenario in all() {

@@ -70,6 +70,18 @@ fn planted_bugs_are_found_and_replayed_in_the_same_step() {
 }
 
 #[test]
+fn a_bus_that_ignores_releases_is_found_in_a_rolling_update() {
+    let scratch = Scratch::new("planted-update");
+    let bug = Bug::OldReleaseGetsNewType.name();
+    let output = run(
+        scratch.path(),
+        &["sim", "--scenario", "rolling-update", "--seeds", "20", "--bug", bug, "--no-shrink", "--json"],
+    );
+    assert_eq!(code(&output), 1, "{}", stdout(&output));
+    assert_eq!(violation(&stdout(&output)).0, "releases_work_side_by_side");
+}
+
+#[test]
 fn without_a_bug_the_same_build_finds_nothing() {
     let scratch = Scratch::new("unplanted");
     let output = run(scratch.path(), &["sim", "--seeds", "10", "--json"]);

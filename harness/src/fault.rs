@@ -328,6 +328,14 @@ pub enum Harm {
         /// How long each is away, in microseconds.
         each_us: u64,
     },
+    /// The hosts run the former release of their service from the beginning of the run. While the fault lasts they are
+    /// replaced by the present one, one after the other.
+    RollingUpdate {
+        /// The hosts.
+        hosts: Vec<NodeName>,
+        /// They are killed; else they are asked to end.
+        killed: bool,
+    },
     /// The hosts die at once and are started again at the end.
     CrashSeveral {
         /// The hosts.
@@ -449,6 +457,8 @@ impl Harm {
             Self::RollingRestart { hosts, each_us } => {
                 format!("{} are asked to end one after the other, {} each", list(hosts), seconds(*each_us))
             }
+            Self::RollingUpdate { hosts, killed: false } => format!("rolling update of {}", list(hosts)),
+            Self::RollingUpdate { hosts, killed: true } => format!("rolling update that kills {}", list(hosts)),
             Self::CrashSeveral { hosts, silent: false } => format!("crash of {} at once", list(hosts)),
             Self::CrashSeveral { hosts, silent: true } => format!("power cut of {} at once", list(hosts)),
             Self::CompletionTwice { host, share_permille } => {
@@ -498,9 +508,10 @@ impl Harm {
             | Self::PacketLoss { a, b, .. }
             | Self::HalfOpen { unaware: a, other: b } => vec![a, b],
             Self::Swizzle { links, .. } => links.iter().flat_map(|(a, b)| [a, b]).collect(),
-            Self::RollingRestart { hosts, .. } | Self::CrashSeveral { hosts, .. } | Self::StatesDestroyed { hosts } => {
-                hosts.iter().collect()
-            }
+            Self::RollingRestart { hosts, .. }
+            | Self::RollingUpdate { hosts, .. }
+            | Self::CrashSeveral { hosts, .. }
+            | Self::StatesDestroyed { hosts } => hosts.iter().collect(),
             Self::Partition { a, b } => a.iter().chain(b).collect(),
             Self::PartitionOneWay { from, to } => from.iter().chain(to).collect(),
             Self::Isolate { host }

@@ -54,6 +54,7 @@ pub struct LogProgress {
     events: Vec<(EventType, Key)>,
     services: BTreeMap<ServiceName, Work>,
     may_be_skipped: BTreeSet<(ServiceName, EventType)>,
+    obsolete: Vec<(ServiceName, EventType)>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -89,6 +90,19 @@ impl LogProgress {
     /// Of an empty log; these may be passed over.
     pub fn new(may_be_skipped: Vec<(ServiceName, EventType)>) -> Self {
         Self { may_be_skipped: may_be_skipped.into_iter().collect(), ..Self::default() }
+    }
+
+    /// The same, where these types are to be given up in the end.
+    #[must_use]
+    pub fn giving_up(self, obsolete: Vec<(ServiceName, EventType)>) -> Self {
+        Self { obsolete, ..self }
+    }
+
+    /// Those of them that their services still take.
+    pub fn to_give_up(&self) -> impl Iterator<Item = &(ServiceName, EventType)> {
+        self.obsolete
+            .iter()
+            .filter(|(service, it)| self.services.get(service).is_some_and(|work| work.types.contains_key(it)))
     }
 
     /// Takes a durable commit.
@@ -173,6 +187,7 @@ impl LogProgress {
     pub fn is_done(&self, services: &[ServiceName]) -> bool {
         services.iter().all(|service| self.services.contains_key(service))
             && self.services.values().all(|work| work.open.is_empty() && work.parked.is_empty())
+            && self.to_give_up().next().is_none()
     }
 
     /// What is not done, in a sentence, for at most `count` items.
@@ -186,6 +201,7 @@ impl LogProgress {
             let ParkedLane { service, key, .. } = &parked[0];
             sentences.push(format!("the lane {key} of {service} is still parked, although it was retried"));
         }
+        sentences.extend(self.to_give_up().map(|(service, it)| format!("{service} has not given up {it}")));
         if sentences.is_empty() {
             sentences.push("a service never registered".to_owned());
         }

@@ -329,6 +329,14 @@ pub enum PlanError {
         /// What it may be.
         range: &'static str,
     },
+    /// A rolling update cannot be carried out.
+    #[error("the rolling update of fault {fault} {why}")]
+    Update {
+        /// Its id.
+        fault: u32,
+        /// What is wrong, and what to do.
+        why: &'static str,
+    },
     /// It plants a bug that this program does not carry.
     #[error(
         "the plan has the planted bug `{0}`, which this build does not contain; build with `--features planted-bugs`"
@@ -370,6 +378,7 @@ impl Plan {
             faults,
             bug: None,
         };
+        crate::engine::releases::fit(&mut plan, scenario);
         planned::add(&mut plan, &planned);
         plan
     }
@@ -458,6 +467,7 @@ impl Plan {
         self.check_settings()?;
         let cast = Cast::of(scenario, self.settings.customers);
         self.check_operations(&cast)?;
+        crate::engine::releases::check(self, scenario)?;
         self.check_faults(&cast)
     }
 

@@ -349,6 +349,12 @@ impl Drawing<'_> {
                 let each_us = self.ms(100, 1_200);
                 (trigger, each_us * hosts.len() as u64, Harm::RollingRestart { hosts, each_us })
             }
+            Family::RollingUpdate => {
+                let run_ms = self.settings.duration_us / MS;
+                let trigger = Trigger::At { us: self.ms(run_ms / 10, run_ms / 3) };
+                let what = Harm::RollingUpdate { hosts: self.cast.instances(), killed: self.stream.chance(500) };
+                (trigger, self.ms(run_ms / 4, run_ms / 2), what)
+            }
             Family::CrashSeveral => {
                 let mut hosts = self.cast.hosts();
                 let count = self.stream.between(2, (hosts.len() as u64 / 2).max(2)) as usize;

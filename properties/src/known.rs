@@ -4,7 +4,7 @@ use dacapo_core::{
     NodeName, Position, Timestamp,
     digest::StableHasher,
     trace::{Frame, Record, What},
-    wire::{Deliver, FromBus},
+    wire::{Deliver, FromBus, ToBus},
 };
 
 use crate::{
@@ -12,6 +12,7 @@ use crate::{
     log::Log,
     logs::Logs,
     property::Moment,
+    releases::Declared,
 };
 
 /// The log and the connections, up to and including the record that is being judged.
@@ -20,6 +21,7 @@ pub struct Known {
     step: u64,
     logs: Logs,
     connections: Connections,
+    pub(crate) declared: Declared,
 }
 
 impl Known {
@@ -64,6 +66,11 @@ impl Known {
         self.step = record.step;
         self.connections.observe(record);
         self.logs.observe(record);
+        if let What::FrameReceived { frame: Frame::ToBus(frame), .. } = &record.what
+            && let ToBus::Hello(hello) = &**frame
+        {
+            self.declared.hello(hello);
+        }
         if let What::FrameSent { connection, frame: Frame::FromBus(frame) } = &record.what
             && let FromBus::Deliver(deliver) = &**frame
         {

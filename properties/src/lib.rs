@@ -27,6 +27,7 @@ mod members;
 pub mod model;
 pub mod observer;
 pub mod property;
+pub mod releases;
 mod renewal;
 pub mod scenario;
 pub mod sometimes;

@@ -73,6 +73,7 @@ pub const PROMISES: &[&Promise] = &[
     &always::full_disk_is_answered::PROMISE,
     &always::ending_is_orderly::PROMISE,
     &always::states_are_of_the_log::PROMISE,
+    &always::releases_work_side_by_side::PROMISE,
     &eventually::everything_is_done::PROMISE,
     &eventually::every_request_is_answered::PROMISE,
 ];
@@ -98,6 +99,7 @@ pub fn bus_observers(limits: &Limits) -> Vec<Box<dyn Observer>> {
         Box::new(always::FullDiskIsAnswered::default()),
         Box::new(always::EndingIsOrderly::default()),
         Box::new(always::StatesAreOfTheLog::default()),
+        Box::new(always::ReleasesWorkSideBySide::default()),
         Box::new(eventually::EverythingIsDone::default()),
         Box::new(eventually::EveryRequestIsAnswered::default()),
     ]

@@ -196,6 +196,10 @@ pub trait Scenario: Send + Sync {
     fn planned(&self) -> Vec<serde_json::Value> {
         Vec::new()
     }
+    /// For some of its services, the release before the present one. A run with a rolling update begins with these.
+    fn former_releases(&self) -> Vec<ServiceSpec> {
+        Vec::new()
+    }
     /// Types of events and paths that the workload leaves out or misses on purpose, so that a campaign passes without
     /// them. A `*` at the end stands for any rest.
     fn untested(&self) -> Vec<String> {

@@ -130,6 +130,11 @@ async fn every_answer_fits_what_is_said_of_it() {
             body: json!({"types": ["Paid", "Sent"], "start": "now"}).to_string(),
             ..asked("PUT", "/v1/services/accounts/types", "/v1/services/{service}/types", 200)
         },
+        Asked {
+            body: json!({"give_up": ["Sent"]}).to_string(),
+            ..asked("POST", "/v1/services/accounts/types", "/v1/services/{service}/types", 200)
+        },
+        asked("GET", "/v1/services/accounts/types", "/v1/services/{service}/types", 200),
         asked("GET", "/v1/tokens", "/v1/tokens", 200),
         Asked { body: "{}".to_owned(), ..asked("POST", "/v1/tokens", "/v1/tokens", 400) },
         asked("DELETE", "/v1/tokens/none", "/v1/tokens/{name}", 404),

@@ -170,10 +170,12 @@ struct Campaign {
 /// All campaigns of one bug; none if the user interrupted them.
 fn hunt(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) -> anyhow::Result<Option<Row>> {
     let watch = Stopwatch::start();
+    let needs_releases = bug == Bug::OldReleaseGetsNewType && arguments.scenario == "bank";
+    let scenario = if needs_releases { crate::rolling_update::NAME } else { &arguments.scenario };
     let config = CampaignConfig {
         engines: arguments.engine.engines(),
         telling: Telling::Brief,
-        ..CampaignConfig::new(&arguments.scenario, &arguments.profile, Some(bug.name()), false)?
+        ..CampaignConfig::new(scenario, &arguments.profile, Some(bug.name()), false)?
     };
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let jobs = arguments.jobs.map_or(cores, |jobs| jobs as usize).min(arguments.campaigns as usize);

@@ -243,7 +243,7 @@ fn a_saved_script_takes_its_new_type_and_the_past_and_the_old_type_need_a_comman
 
 #[test]
 fn a_parked_key_is_told_and_goes_on_after_retry_or_skip() {
-    let site = Site::new(Scratch::new("parked-keys"), "--limit failures_max=2");
+    let site = Site::new(Scratch::new("parked-keys"), "--set failures_max=2");
     site.save("old", &OLD.replace("  bus:send", "  assert(data.n > 2, 'too small')\n  bus:send"));
     let mut broken = site.instance("old-1");
     for (key, n) in [("a", 1), ("b", 2), ("b", 3)] {
@@ -286,7 +286,7 @@ fn no_token_and_a_missing_right_are_refusals_and_a_service_may_only_add_types() 
         let made = run(scratch.path(), &["token", "new", name, right, "--db", "bus.db", "--output", name]);
         assert_eq!(code(&made), 0, "{made:?}");
     }
-    let site = Site::new(scratch, "--tokens required");
+    let site = Site::new(scratch, "--auth");
     site.refuses("", ["this bus requires a token", "DACAPO_TOKEN"]);
     site.refuses("--token-file admin", ["does not allow being an instance", "use a token with that right"]);
     for release in ["old", "new"] {
@@ -312,4 +312,14 @@ fn another_protocol_is_a_refusal() {
         }
     });
     site.refuses(&format!("--bus ws://{address}"), ["none of the sub-protocols", "offer dacapo.v2+json"]);
+}
+
+#[test]
+fn scripts_in_a_folder_named_former_are_updated_in_the_simulator() {
+    let scratch = Scratch::new("simulated-update");
+    let services = concat!(env!("CARGO_MANIFEST_DIR"), "/src/rolling_update");
+    let workload = format!("{services}/workload.lua");
+    // The workload demands that both releases are at work.
+    let output = run(scratch.path(), &["sim", "--services", services, "--workload", &workload, "--seeds", "10"]);
+    assert_eq!(code(&output), 0, "{}", stdout(&output));
 }

@@ -74,8 +74,11 @@ pub(super) fn draw(plan: &Plan, cast: &Cast, past: &Past, seed: u64) -> Future {
         return Future { plan: plan.clone(), left_out: 0, at_points: BTreeSet::new() };
     }
     let mut future = plan.clone();
-    future.faults.retain(|fault| past.begun.contains(&fault.id));
-    let drawn = swarm::faults(seed, &plan.mask, cast, &plan.settings);
+    // An update decides with which release the run begins, so it is part of every past.
+    let is_update = |fault: &Fault| matches!(fault.what, Harm::RollingUpdate { .. });
+    future.faults.retain(|fault| past.begun.contains(&fault.id) || is_update(fault));
+    let mut drawn = swarm::faults(seed, &plan.mask, cast, &plan.settings);
+    drawn.retain(|fault| !is_update(fault));
     let (open, closed): (Vec<Fault>, Vec<Fault>) = drawn.into_iter().partition(|fault| past.is_open(fault));
     let mut hosts: BTreeSet<NodeName> = cast.hosts().into_iter().collect();
     hosts.extend(future.extra_instances().into_iter().map(|(_, host)| host));

@@ -1,6 +1,9 @@
 //! How customers send requests, whichever engine sends them.
 
-use dacapo_core::{NodeName, bus::Admin};
+use dacapo_core::{
+    NodeName,
+    bus::{Admin, TypesEdit},
+};
 use dacapo_properties::Operation;
 
 use crate::{
@@ -38,7 +41,7 @@ pub fn back_off_us(settings: &Settings, chance: &Chance, operation: u64, attempt
 }
 
 /// What an administrator does about the lanes that are parked: mostly retries, since what made them fail is mended; now
-/// and then passes over what may be passed over.
+/// and then passes over what may be passed over. After an update, they give up the types of the former release.
 pub fn mending(chance: &Chance, progress: &LogProgress) -> Vec<Admin> {
     let mend = |ParkedLane { service, key, skippable }: ParkedLane| {
         let skips = skippable.is_some_and(|first| {
@@ -46,7 +49,11 @@ pub fn mending(chance: &Chance, progress: &LogProgress) -> Vec<Admin> {
         });
         if skips { Admin::Skip { service, key } } else { Admin::Retry { service, key } }
     };
-    progress.parked().into_iter().map(mend).collect()
+    let give_up = progress.to_give_up().cloned().map(|(service, event_type)| Admin::EditTypes {
+        service,
+        edit: TypesEdit { give_up: vec![event_type], ..TypesEdit::default() },
+    });
+    progress.parked().into_iter().map(mend).chain(give_up).collect()
 }
 
 /// The key under which an operation takes effect once.

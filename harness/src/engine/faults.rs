@@ -15,6 +15,7 @@ use crate::{
         chance::Chance,
         disk_faults::{self, DiskFaults},
         identity::{self, Identities},
+        releases::turns,
     },
     fault::{Fault, Harm, Trigger},
 };
@@ -342,6 +343,9 @@ impl FaultTable {
                 let whose = usize::try_from(turn).ok().and_then(|turn| hosts.get(turn));
                 (whose == Some(name)).then_some(Down::Leaving)
             }
+            Harm::RollingUpdate { hosts, killed } => turns(hosts, begun, fault.duration_us)
+                .any(|(host, down)| host == name && down.contains(&now_us))
+                .then_some(if *killed { Down::Killed } else { Down::Leaving }),
             Harm::CrashSeveral { hosts, silent } if hosts.contains(name) => {
                 Some(if *silent { Down::Silent } else { Down::Killed })
             }
@@ -532,6 +536,9 @@ fn within_us(what: &Harm, (begun_us, end_us): (u64, u64), now_us: u64) -> Option
             let each_us = (*each_us).max(1);
             Some(begun_us + (now_us.saturating_sub(begun_us) / each_us + 1) * each_us)
         }
+        Harm::RollingUpdate { hosts, .. } => turns(hosts, begun_us, end_us - begun_us)
+            .flat_map(|(_, down)| [down.start, down.end])
+            .find(|at_us| *at_us > now_us),
         Harm::CrashLoop { down_us, up_us, .. } => {
             let period = (down_us + up_us).max(1);
             let into = now_us.saturating_sub(begun_us) % period;

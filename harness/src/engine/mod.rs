@@ -27,6 +27,7 @@ mod fill;
 pub mod identity;
 pub mod panics;
 pub mod phases;
+pub mod releases;
 pub mod times;
 pub mod trouble;
 pub mod wanted_state;

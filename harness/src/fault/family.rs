@@ -143,6 +143,8 @@ families! {
     Restore = "restore",
     /// Names of hosts are looked up slowly, or not at all. For simulated programs: the bus has no names to look up.
     Lookup = "lookup",
+    /// The instances of a former release are replaced, one after the other. Only for services that have one.
+    RollingUpdate = "rolling-update",
 }
 
 impl Family {

@@ -102,7 +102,7 @@ pub(super) fn of(mark: &str) -> Needs {
         "former log forgotten" => Needs::Rare(&[Family::Restore]),
         "backup restored" => Needs::OneOf(&[Family::Backup]),
         "backup restored behind the log" => Needs::Rare(&[Family::Backup]),
-        "types_changed" => Needs::OutOfReach("no fault changes a service's types"),
+        "types_changed" => Needs::OutOfReach("only a former release with other types changes them"),
         "system_event_skipped" => Needs::OutOfReach("the scenarios' services take no system events"),
         "completion_rejected" => Needs::OutOfReach("the scenarios' handlers produce nothing that breaks a rule"),
         "conflict_without_progress" => Needs::OutOfReach("a handler that runs again demands what the log says"),

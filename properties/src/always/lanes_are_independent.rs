@@ -10,6 +10,7 @@
 //! Delays that the records explain are left out:
 //!
 //! * the lane is not free: an earlier event of it is not done, or it is on the list of lanes behind;
+//! * not every release takes its type, and the bus has put its lane on that list in time;
 //! * no credit: more events of the service are not done than the smallest credit of its instances;
 //! * the lane's owner may be away: not all of the service's instances are connected and ready, or one is being
 //!   replaced;
@@ -98,7 +99,7 @@ impl Observer for LanesAreIndependent {
                 self.submitted = *sequence;
                 return self.look_for_overdue(known.log(), record);
             }
-            What::CommitDurable { commit } => self.committed(known.log(), commit, Moment::from(record)),
+            What::CommitDurable { commit } => self.committed(known, commit, Moment::from(record)),
             What::LogReplaced { .. } => {
                 let registered = known.log().services().filter(|(_, service)| !service.types().is_empty());
                 self.services = registered.map(|(name, _)| (name.clone(), Service::of(known.log(), name))).collect();
@@ -189,7 +190,8 @@ impl LanesAreIndependent {
         }
     }
 
-    fn committed(&mut self, log: &Log, commit: &Commit, now: Moment) {
+    fn committed(&mut self, known: &Known, commit: &Commit, now: Moment) {
+        let log = known.log();
         for record in &commit.services {
             self.services.insert(record.name.clone(), Service::of(log, &record.name));
         }
@@ -205,6 +207,10 @@ impl LanesAreIndependent {
             };
             if let Some(service) = self.services.get_mut(name) {
                 let _ = if failed { service.failed.insert(key.clone()) } else { service.failed.remove(key) };
+                service.waiting.retain(|position, _| {
+                    let event = log.at(*position).map(|entry| &entry.event);
+                    !event.is_some_and(|event| event.key == *key && known.declared.one_lacks(name, &event.event_type))
+                });
             }
         }
         let (pending_max, submitted) = (self.pending_max, self.submitted);

@@ -1,4 +1,4 @@
-//! What must hold at every step: the bus's promises 1 to 11 and 14 to 20, one file each.
+//! What must hold at every step: the bus's promises 1 to 11 and 14 to 21, one file each.
 
 pub mod backups_hold_the_log;
 pub mod bounded;
@@ -14,6 +14,7 @@ pub mod no_duplicate_processing;
 pub mod one_owner_per_lane;
 pub mod publishing_is_idempotent;
 pub mod rebuild_equals_live;
+pub mod releases_work_side_by_side;
 pub mod shown_is_durable;
 pub mod states_are_of_the_log;
 pub mod tokens_are_obeyed;
@@ -33,6 +34,7 @@ pub use no_duplicate_processing::NoDuplicateProcessing;
 pub use one_owner_per_lane::OneOwnerPerLane;
 pub use publishing_is_idempotent::PublishingIsIdempotent;
 pub use rebuild_equals_live::RebuildEqualsLive;
+pub use releases_work_side_by_side::ReleasesWorkSideBySide;
 pub use shown_is_durable::ShownIsDurable;
 pub use states_are_of_the_log::StatesAreOfTheLog;
 pub use tokens_are_obeyed::TokensAreObeyed;

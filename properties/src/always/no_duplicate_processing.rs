@@ -12,7 +12,6 @@ use std::hash::Hash as _;
 use crate::{
     kinds::Kinds,
     known::Known,
-    log::Log,
     observer::Observer,
     property::{Moment, Promise, Verdict},
     sometimes,
@@ -54,7 +53,7 @@ impl Observer for NoDuplicateProcessing {
             What::Applied { how, .. } => {
                 self.hydrated += u64::from(*how == How::Hydrated);
                 self.rebuilt += u64::from(*how == How::Rebuilt);
-                self.applied(known.log_of(&record.node), record)
+                self.applied(known, record)
             }
             What::Forgotten { service, instance, incarnation, key } => {
                 self.forgotten += 1;
@@ -101,7 +100,8 @@ impl NoDuplicateProcessing {
         lives.entry(incarnation).or_default()
     }
 
-    fn applied(&mut self, log: &Log, record: &Record) -> Verdict {
+    fn applied(&mut self, known: &Known, record: &Record) -> Verdict {
+        let log = known.log_of(&record.node);
         let What::Applied { service, instance, incarnation, key, position, version, after, how, .. } = &record.what
         else {
             return Ok(());
@@ -132,11 +132,13 @@ impl NoDuplicateProcessing {
             return PROMISE.broken(record, message, &earlier);
         }
         let Some(types) = log.service(service) else { return Ok(()) };
+        // Each release folds its own types.
+        let declared = known.declared.by(service, instance, *incarnation);
+        let takes =
+            |event_type| declared.map_or_else(|| types.since(event_type).is_some(), |it| it.contains(event_type));
         let between = &log.positions_of(key)[before.0 as usize..version.0 as usize - 1];
-        let missed = between
-            .iter()
-            .filter_map(|position| log.at(*position))
-            .find(|entry| types.since(&entry.event.event_type).is_some());
+        let missed =
+            between.iter().filter_map(|position| log.at(*position)).find(|entry| takes(&entry.event.event_type));
         let Some(missed) = missed else { return Ok(()) };
         let message = format!(
             "{} after version {before}, but version {} (position {}, {}) between them, which {service} takes, never \

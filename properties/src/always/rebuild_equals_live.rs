@@ -20,6 +20,7 @@ use crate::{
     log::Log,
     observer::Observer,
     property::{Moment, Promise, Verdict},
+    releases::is_former,
     sometimes,
     streams::Streams,
 };
@@ -31,6 +32,9 @@ pub const PROMISE: Promise = Promise {
                or after a restart; so are views at one position, and a rebuild delivers each event exactly once",
     source: "ARCHITECTURE.md, promise 9",
 };
+
+/// A service, and whether it is its former release.
+type Release = (ServiceName, bool);
 
 /// A digest, and where it was seen.
 #[derive(Debug, Clone)]
@@ -46,8 +50,8 @@ struct Seen {
 /// Judges [`PROMISE`]. The first digest that is seen is what the others are held against.
 #[derive(Debug, Clone, Default)]
 pub struct RebuildEqualsLive {
-    states: BTreeMap<(ServiceName, u32), BTreeMap<Key, BTreeMap<Version, Seen>>>,
-    views: BTreeMap<ServiceName, BTreeMap<Position, Seen>>,
+    states: BTreeMap<(Release, u32), BTreeMap<Key, BTreeMap<Version, Seen>>>,
+    views: BTreeMap<Release, BTreeMap<Position, Seen>>,
     streams: Streams,
     rebuilds: u64,
     checks: u64,
@@ -83,7 +87,7 @@ impl Observer for RebuildEqualsLive {
             What::Applied { service, instance, incarnation, code, key, version, digest, how, .. } => {
                 let how = Some(*how);
                 let now = Seen { digest: *digest, instance: instance.clone(), incarnation: *incarnation, how, when };
-                let states = self.states.entry((service.clone(), *code)).or_default();
+                let states = self.states.entry(((service.clone(), is_former(*incarnation)), *code)).or_default();
                 match states.entry(key.clone()).or_default().entry(*version) {
                     Entry::Occupied(first) => {
                         self.checks += 1;
@@ -98,7 +102,7 @@ impl Observer for RebuildEqualsLive {
             What::Viewed { service, instance, incarnation, position, digest } => {
                 let now =
                     Seen { digest: *digest, instance: instance.clone(), incarnation: *incarnation, how: None, when };
-                match self.views.entry(service.clone()).or_default().entry(*position) {
+                match self.views.entry((service.clone(), is_former(*incarnation))).or_default().entry(*position) {
                     Entry::Occupied(first) => {
                         self.checks += 1;
                         same(record, || format!("the view at position {position}"), service, first.get(), &now)

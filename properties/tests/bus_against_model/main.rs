@@ -164,7 +164,8 @@ fn every_situation_is_reached() {
 }
 
 /// The bugs that can be planted in the machine itself.
-const IN_THE_MACHINE: [Bug; 13] = [
+const IN_THE_MACHINE: [Bug; 14] = [
+    Bug::OldReleaseGetsNewType,
     Bug::ReceiptBeforeCommit,
     Bug::CompletionApart,
     Bug::RedeliveryUnordered,

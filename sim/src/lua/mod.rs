@@ -60,6 +60,9 @@ pub enum LuaScenarioError {
         /// The service.
         name: String,
     },
+    /// A former release of none of the services.
+    #[error("a script in `former` registers as {0}, which is none of the services; both releases need the same name")]
+    OnlyFormer(ServiceName),
     /// A path has a colon.
     #[error("the path {0} contains a colon, which separates the parts of a scenario's name; rename it")]
     Colon(PathBuf),
@@ -77,6 +80,7 @@ pub struct LuaScenario {
     name: &'static str,
     scripts: Vec<(Script, ServiceSpecOf)>,
     workload: LuaWorkload,
+    former: BTreeMap<ServiceName, Script>,
     settings: LuaSettings,
 }
 
@@ -105,26 +109,43 @@ impl LuaScenario {
         Self::read(Path::new(services), Path::new(workload))
     }
 
-    /// Reads a folder of scripts, those that register a service, and a workload.
+    /// Reads a folder of scripts, those that register a service, and a workload. Scripts in the folder `former` below
+    /// it are [former releases](Self::updated_from).
     pub fn read(services: &Path, workload: &Path) -> Result<Self, LuaScenarioError> {
-        let unreadable = |error| LuaScenarioError::Folder { path: services.to_owned(), error };
-        let mut files = Vec::new();
-        for entry in fs::read_dir(services).map_err(unreadable)? {
-            files.push(entry.map_err(unreadable)?.path());
-        }
-        files.sort();
-        let mut scripts = Vec::new();
-        for file in files {
-            if file.extension().is_some_and(|extension| extension == "lua") && !is_same(&file, workload) {
-                scripts.push(Script::read(&file)?);
-            }
-        }
-        // Modules lie beside the services that require them, and register nothing.
-        scripts.retain(|script| script.text().contains("register"));
+        let scripts = scripts_in(services, workload)?;
         if scripts.is_empty() {
             return Err(LuaScenarioError::NoServices(services.to_owned()));
         }
-        Self::of(&name_of(services, workload)?, scripts, &Script::read(workload)?)
+        let scenario = Self::of(&name_of(services, workload)?, scripts, &Script::read(workload)?)?;
+        let former = services.join("former");
+        if !former.is_dir() {
+            return Ok(scenario);
+        }
+        scripts_in(&former, workload)?.into_iter().try_fold(scenario, Self::updated_from)
+    }
+
+    /// The same with the former release of one of its services, for the fault `rolling-update`.
+    pub fn updated_from(mut self, former: Script) -> Result<Self, LuaScenarioError> {
+        let name = LuaService::load(&former, &self.settings)?.name();
+        if self.scripts.iter().all(|(_, spec)| spec.name != name) {
+            return Err(LuaScenarioError::OnlyFormer(name));
+        }
+        self.former.insert(name, former);
+        Ok(self)
+    }
+
+    fn spec(&self, script: &Script, name: &ServiceName) -> ServiceSpec {
+        let (script, settings) = (script.clone(), self.settings.clone());
+        let make = move |config: InstanceConfig| -> Box<dyn Machine> {
+            let service = LuaService::load(&script, &settings).expect("a script that was loaded once loads again");
+            Box::new(LuaMachine::new(service, config))
+        };
+        let spec = ServiceSpec { name: name.clone(), instances: INSTANCES, make: Arc::new(make) };
+        if !self.workload.has_failing() {
+            return spec;
+        }
+        let workload = self.workload.clone();
+        spec.failing(move |event, attempt| workload.fails(event, attempt))
     }
 
     /// The scenario of these scripts, under a name.
@@ -142,7 +163,7 @@ impl LuaScenario {
             let watch = LuaWatch::load(&script, &settings)?;
             loaded.push((script, ServiceSpecOf { name, watch }));
         }
-        let scenario = Self { name: intern(name), scripts: loaded, workload, settings };
+        let scenario = Self { name: intern(name), scripts: loaded, workload, former: BTreeMap::new(), settings };
         // What is wrong with the workload is told before a campaign begins.
         planned::check(&scenario.planned()).map_err(LuaScenarioError::Workload)?;
         scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaScenarioError::Workload)?;
@@ -162,6 +183,25 @@ impl LuaScenario {
     }
 }
 
+/// The scripts of a folder that register a service.
+fn scripts_in(services: &Path, workload: &Path) -> Result<Vec<Script>, LuaScenarioError> {
+    let unreadable = |error| LuaScenarioError::Folder { path: services.to_owned(), error };
+    let mut files = Vec::new();
+    for entry in fs::read_dir(services).map_err(unreadable)? {
+        files.push(entry.map_err(unreadable)?.path());
+    }
+    files.sort();
+    let mut scripts = Vec::new();
+    for file in files {
+        if file.extension().is_some_and(|extension| extension == "lua") && !is_same(&file, workload) {
+            scripts.push(Script::read(&file)?);
+        }
+    }
+    // Modules lie beside the services that require them, and register nothing.
+    scripts.retain(|script| script.text().contains("register"));
+    Ok(scripts)
+}
+
 fn is_same(one: &Path, other: &Path) -> bool {
     matches!((one.canonicalize(), other.canonicalize()), (Ok(one), Ok(other)) if one == other)
 }
@@ -176,19 +216,7 @@ impl Scenario for LuaScenario {
     }
 
     fn services(&self) -> Vec<ServiceSpec> {
-        let spec = |(script, spec): &(Script, ServiceSpecOf)| {
-            let (script, settings) = (script.clone(), self.settings.clone());
-            let make = move |config: InstanceConfig| -> Box<dyn Machine> {
-                let service = LuaService::load(&script, &settings).expect("a script that was loaded once loads again");
-                Box::new(LuaMachine::new(service, config))
-            };
-            let spec = ServiceSpec { name: spec.name.clone(), instances: INSTANCES, make: Arc::new(make) };
-            if !self.workload.has_failing() {
-                return spec;
-            }
-            let workload = self.workload.clone();
-            spec.failing(move |event, attempt| workload.fails(event, attempt))
-        };
+        let spec = |(script, spec): &(Script, ServiceSpecOf)| self.spec(script, &spec.name);
         self.scripts.iter().map(spec).collect()
     }
 
@@ -217,6 +245,10 @@ impl Scenario for LuaScenario {
 
     fn situations(&self) -> Vec<&'static str> {
         self.workload.situations().iter().map(|name| intern(name)).collect()
+    }
+
+    fn former_releases(&self) -> Vec<ServiceSpec> {
+        self.former.iter().map(|(name, script)| self.spec(script, name)).collect()
     }
 
     fn untested(&self) -> Vec<String> {

@@ -54,6 +54,7 @@ type Failing = Arc<dyn Fn(&Event, u32) -> Option<String> + Send + Sync>;
 pub struct Simulation {
     name: &'static str,
     services: Vec<ServiceSpec>,
+    former: Vec<ServiceSpec>,
     workload: Option<Workload>,
     inspections: Option<Inspections>,
     demands: Demands,
@@ -76,6 +77,7 @@ impl Simulation {
         Self {
             name: "simulation",
             services: services.into_iter().collect(),
+            former: Vec::new(),
             workload: None,
             inspections: None,
             demands: Demands::default(),
@@ -133,6 +135,14 @@ impl Simulation {
     /// A situation that must happen with at least one seed; otherwise the check is inconclusive, and fails.
     pub fn sometimes(mut self, situation: Sometimes) -> Self {
         self.demands.sometimes(situation);
+        self
+    }
+
+    /// The release before the present one, of one of the services. Runs with the fault `rolling-update` begin with it,
+    /// and replace its instances one by one. In the end, an administrator gives up the types that only it takes.
+    pub fn updated_from<S: Service>(mut self, former: S) -> Self {
+        self.former.retain(|other| other.name != former.name());
+        self.former.push(service(former, 1));
         self
     }
 
@@ -300,6 +310,7 @@ impl Simulation {
             name: self.name,
             services: self.services.iter().map(|spec| self.with_failures(spec)).collect(),
             untested: self.untested.clone(),
+            former: self.former.iter().map(|spec| self.with_failures(spec)).collect(),
             words: self.words.clone(),
             workload: self.workload.clone(),
             inspections: self.inspections.clone(),
@@ -316,6 +327,9 @@ impl Simulation {
     fn check_services(&self) -> Result<(), SetupError> {
         if self.services.is_empty() {
             return Err(SetupError::NoServices);
+        }
+        if let Some(former) = self.former.iter().find(|former| self.services.iter().all(|it| it.name != former.name)) {
+            return Err(SetupError::OnlyFormer(former.name.to_string()));
         }
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         for spec in &self.services {

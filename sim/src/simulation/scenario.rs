@@ -28,6 +28,7 @@ pub(super) struct Words {
 pub(super) struct Composed {
     pub(super) name: &'static str,
     pub(super) services: Vec<ServiceSpec>,
+    pub(super) former: Vec<ServiceSpec>,
     pub(super) workload: Option<Workload>,
     pub(super) inspections: Option<Inspections>,
     pub(super) demands: Demands,
@@ -71,6 +72,10 @@ impl Scenario for Composed {
             operation.id = 0;
         }
         numbered(asked, INSPECTIONS_FROM)
+    }
+
+    fn former_releases(&self) -> Vec<ServiceSpec> {
+        self.former.clone()
     }
 
     fn untested(&self) -> Vec<String> {

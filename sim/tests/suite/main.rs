@@ -10,6 +10,7 @@ mod full_stack;
 mod guarded;
 mod lua;
 mod operations;
+mod releases;
 mod restore;
 mod search;
 mod shrink;

@@ -81,7 +81,7 @@ impl InstanceProcess {
         let faults = setup::handler_faults(&stage.plan, &stage.chance, &service.name, &stage.healed);
         let life = stage.incarnations[host].number;
         let config = setup::instance_config(&stage.plan, &stage.chance, (&stage.names[host], life), rebuild, faults);
-        let machine = (service.make)(config);
+        let machine = stage.releases.make(service, config, stage.now_us);
         stage.record(host, What::Started { incarnation: machine.incarnation() });
         Self {
             host,

@@ -37,6 +37,7 @@ use std::{
 };
 
 use dacapo_core::{NodeName, ServiceName, trace::What};
+use dacapo_harness::engine::releases::Releases;
 use dacapo_properties::Scenario;
 
 pub use self::wire::ENCODED_ONE_IN;
@@ -141,7 +142,9 @@ impl Run {
         }
         let chance = Chance::new(plan.seed, options.branch);
         let mut stage = Stage::new(Arc::new(plan.clone()), chance, recorder, names, standing);
-        stage.progress = liveness::LogProgress::new(scenario.may_be_skipped());
+        stage.releases = Releases::of(scenario, plan);
+        stage.progress =
+            liveness::LogProgress::new(scenario.may_be_skipped()).giving_up(stage.releases.obsolete(scenario));
         let services = services.into_iter().map(|service| service.name).collect();
         Self { stage, hosts, services, phase: Phase::Faults, change_us: None, panicked: false, stuck: false }
     }

@@ -12,6 +12,7 @@ use dacapo_core::{
     hooks::{Point, Verdict},
     trace::What,
 };
+use dacapo_harness::engine::releases::Releases;
 use dacapo_properties::Violation;
 
 use super::{
@@ -99,6 +100,7 @@ pub(super) struct View {
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(super) struct Stage {
     pub(super) plan: Arc<Plan>,
+    pub(super) releases: Releases,
     pub(super) chance: Chance,
     pub(super) now_us: u64,
     /// Turns of machines since the time last moved.
@@ -187,6 +189,7 @@ impl Stage {
             turns: 0,
             chance,
             plan,
+            releases: Releases::default(),
         }
     }
 

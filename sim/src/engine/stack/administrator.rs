@@ -31,12 +31,16 @@ pub(crate) async fn run(stage: Arc<Stage>, life: Arc<Incarnation>) {
         }
         for admin in &mending {
             let Some(path) = path(admin) else { continue };
+            let body = match admin {
+                Admin::EditTypes { edit, .. } => serde_json::json!(edit).to_string(),
+                _ => String::new(),
+            };
             let asking = Asking {
                 to: &cast::bus(),
                 port: BUS_PORT,
                 method: Method::Post,
                 path: &path,
-                body: "",
+                body: &body,
                 idempotency_key: None,
                 at_least: None,
                 secret: stage.plan.settings.guarded.then(|| setup::secret(setup::ADMINISTRATOR)),
@@ -52,6 +56,7 @@ fn path(admin: &Admin) -> Option<String> {
     let (service, key, what) = match admin {
         Admin::Retry { service, key } => (service, key, "retry"),
         Admin::Skip { service, key } => (service, key, "skip"),
+        Admin::EditTypes { service, .. } => return Some(format!("/v1/services/{}/types", encoded(service.as_str()))),
         _ => return None,
     };
     Some(format!("/v1/services/{}/lanes/{}/{what}", encoded(service.as_str()), encoded(key.as_str())))

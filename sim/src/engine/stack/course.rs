@@ -3,6 +3,7 @@
 use std::sync::{Arc, atomic::Ordering};
 
 use dacapo_core::{NodeName, ServiceName, trace::What};
+use dacapo_harness::engine::releases::Releases;
 use dacapo_properties::Scenario;
 
 use super::{
@@ -39,10 +40,13 @@ pub(crate) fn stage(
     let chance = Chance::new(plan.seed, options.branch);
     let cast = Cast::of(scenario, plan.settings.customers);
     let instances = cast.services.iter().map(|(service, count)| (service.clone(), *count as u64)).collect();
-    let progress = liveness::LogProgress::new(scenario.may_be_skipped());
+    let releases = Releases::of(scenario, plan);
+    let progress = liveness::LogProgress::new(scenario.may_be_skipped()).giving_up(releases.obsolete(scenario));
     let plan = Arc::new(plan.clone());
     let names = names(&cast, &plan);
-    Arc::new(Stage::new(plan, chance, recorder, progress, names, instances, network))
+    let mut stage = Stage::new(plan, chance, recorder, progress, names, instances, network);
+    stage.releases = releases;
+    Arc::new(stage)
 }
 
 /// All hosts: those of the cast, and extra instances last, so that taking an extra instance out of the plan leaves all

@@ -42,7 +42,7 @@ pub(crate) async fn instance(
     let handler_faults = setup::handler_faults(&stage.plan, &stage.chance, &service.name, &stage.healed);
     let identity = (&life.host, life.number);
     let config = setup::instance_config(&stage.plan, &stage.chance, identity, rebuild, handler_faults);
-    let machine = (service.make)(config);
+    let machine = stage.releases.make(service, config, stage.now().0);
     let connector = SimConnector::new(&stage, &life);
     let world = world::world(&stage, &life, Some(service.name.clone()));
     // It records its own end.

@@ -16,6 +16,7 @@ use dacapo_core::{
     store::Commit,
     trace::What,
 };
+use dacapo_harness::engine::releases::Releases;
 use dacapo_properties::Violation;
 use futures_util::FutureExt as _;
 use tokio::{sync::Notify, time::Instant};
@@ -79,6 +80,7 @@ impl Incarnation {
 /// Shared by everything in a run.
 pub(crate) struct Stage {
     pub(crate) plan: Arc<Plan>,
+    pub(crate) releases: Releases,
     pub(crate) chance: Chance,
     pub(crate) sockets: Box<dyn Sockets>,
     began: Instant,
@@ -155,6 +157,7 @@ impl Stage {
             inspecting: AtomicBool::new(false),
             healed: Arc::new(AtomicBool::new(false)),
             plan,
+            releases: Releases::default(),
             chance,
         }
     }

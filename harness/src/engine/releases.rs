@@ -1,0 +1,125 @@
+//! Rolling updates, for all engines: which release a host runs, and what is left to give up afterwards.
+//!
+//! The hosts of an update share its time equally. Each is down for the first quarter of its turn.
+
+use dacapo_core::{EventType, InstanceName, NodeName, Now, ServiceName, Timestamp, WallTime, wire::ToBus};
+use dacapo_properties::{Scenario, ServiceSpec, releases::of_former_release};
+use dacapo_service::{Input, InstanceConfig, Machine, Output};
+
+use crate::{
+    cast::Cast,
+    fault::{Family, Fault, Harm, Trigger},
+    plan::{Plan, PlanError},
+};
+
+/// The former releases of a run.
+#[derive(Clone, Default)]
+pub struct Releases {
+    former: Vec<ServiceSpec>,
+    /// Each host that begins with one, and when its turn begins.
+    until_us: Vec<(NodeName, u64)>,
+}
+
+impl Releases {
+    /// None, unless the plan has a rolling update.
+    pub fn of(scenario: &dyn Scenario, plan: &Plan) -> Self {
+        let mut until_us = Vec::new();
+        for (fault, hosts) in updates(plan) {
+            let Trigger::At { us } = fault.trigger else { continue };
+            until_us.extend(turns(hosts, us, fault.duration_us).map(|(host, down)| (host.clone(), down.start)));
+        }
+        Self { former: if until_us.is_empty() { Vec::new() } else { scenario.former_releases() }, until_us }
+    }
+
+    /// An instance of the release that its host has now.
+    pub fn make(&self, present: &ServiceSpec, config: InstanceConfig, now_us: u64) -> Box<dyn Machine> {
+        let waits =
+            self.until_us.iter().any(|(host, until_us)| host.as_str() == config.name.as_str() && now_us < *until_us);
+        match self.former.iter().find(|former| waits && former.name == present.name) {
+            Some(former) => {
+                (former.make)(InstanceConfig { incarnation: of_former_release(config.incarnation), ..config })
+            }
+            None => (present.make)(config),
+        }
+    }
+
+    /// The types that only a former release takes.
+    pub fn obsolete(&self, scenario: &dyn Scenario) -> Vec<(ServiceName, EventType)> {
+        let mut obsolete = Vec::new();
+        for former in &self.former {
+            let kept = scenario.services().iter().find(|it| it.name == former.name).map(types_of).unwrap_or_default();
+            let dropped = types_of(former).into_iter().filter(|it| !kept.contains(it));
+            obsolete.extend(dropped.map(|event_type| (former.name.clone(), event_type)));
+        }
+        obsolete
+    }
+}
+
+/// When each host is down.
+pub(super) fn turns(
+    hosts: &[NodeName],
+    begun_us: u64,
+    duration_us: u64,
+) -> impl Iterator<Item = (&NodeName, std::ops::Range<u64>)> {
+    let turn_us = duration_us / hosts.len().max(1) as u64;
+    (0..).zip(hosts).map(move |(n, host)| (host, begun_us + n * turn_us..begun_us + n * turn_us + turn_us / 4))
+}
+
+/// Leaves a drawn plan at most one update, of the services that have a former release.
+pub(crate) fn fit(plan: &mut Plan, scenario: &dyn Scenario) {
+    if plan.mask.remove(&Family::RollingUpdate).is_none() {
+        return;
+    }
+    let mut updated = Some(updated_hosts(scenario)).filter(|hosts| !hosts.is_empty());
+    plan.mask.extend(updated.is_some().then_some((Family::RollingUpdate, 1)));
+    plan.faults.retain_mut(|fault| match &mut fault.what {
+        Harm::RollingUpdate { hosts, .. } => updated.take().map(|updated| *hosts = updated).is_some(),
+        _ => true,
+    });
+}
+
+/// An update that does not replace all of its hosts would leave work that no instance takes.
+pub(crate) fn check(plan: &Plan, scenario: &dyn Scenario) -> Result<(), PlanError> {
+    for (fault, hosts) in updates(plan) {
+        let (updated, settings) = (updated_hosts(scenario), &plan.settings);
+        let why = if hosts.iter().any(|host| !updated.contains(host)) {
+            "names a host without a former release; give the simulation one, or leave the host out"
+        } else if !matches!(fault.trigger, Trigger::At { us } if us.saturating_add(fault.duration_us) <= settings.duration_us)
+        {
+            "may not end in time; let it begin at a certain time, and end within the run"
+        } else if turns(hosts, 0, fault.duration_us).any(|(_, down)| down.end - down.start < settings.tick_us) {
+            "is too short for its hosts; let it, or the run, last longer"
+        } else {
+            continue;
+        };
+        return Err(PlanError::Update { fault: fault.id, why });
+    }
+    Ok(())
+}
+
+fn updates(plan: &Plan) -> impl Iterator<Item = (&Fault, &[NodeName])> {
+    plan.faults.iter().filter_map(|fault| match &fault.what {
+        Harm::RollingUpdate { hosts, .. } => Some((fault, hosts.as_slice())),
+        _ => None,
+    })
+}
+
+fn updated_hosts(scenario: &dyn Scenario) -> Vec<NodeName> {
+    let (former, mut cast) = (scenario.former_releases(), Cast::of(scenario, 0));
+    cast.services.retain(|(name, _)| former.iter().any(|former| former.name == *name));
+    cast.instances()
+}
+
+/// What a release declares in its `hello`.
+fn types_of(release: &ServiceSpec) -> Vec<EventType> {
+    let mut machine = (release.make)(InstanceConfig::new(InstanceName::of("asked"), 1));
+    for input in [Input::Started, Input::Connected] {
+        machine.handle_input(Now { monotonic: Timestamp::ZERO, wall: WallTime(0) }, input);
+        while let Some(output) = machine.poll_output() {
+            if let Output::Send(ToBus::Hello(hello)) = output {
+                return hello.types;
+            }
+        }
+    }
+    Vec::new()
+}

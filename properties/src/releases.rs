@@ -1,0 +1,39 @@
+//! Which release each incarnation of an instance is, and which types it has declared.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::{EventType, InstanceName, ServiceName, wire::Hello};
+
+/// A simulator draws incarnations below this.
+const FORMER_FROM: u64 = 1 << 53;
+
+/// Marks an incarnation as one of a former release. Its states and views are compared only with those of that release.
+pub fn of_former_release(incarnation: u64) -> u64 {
+    FORMER_FROM + incarnation % FORMER_FROM
+}
+
+pub(crate) fn is_former(incarnation: u64) -> bool {
+    incarnation / FORMER_FROM == 1
+}
+
+/// The types in each incarnation's `hello`.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Declared(BTreeMap<ServiceName, BTreeMap<InstanceName, BTreeMap<u64, Vec<EventType>>>>);
+
+impl Declared {
+    pub(crate) fn hello(&mut self, hello: &Hello) {
+        let lives = self.0.entry(hello.service.clone()).or_default().entry(hello.instance.clone()).or_default();
+        lives.insert(hello.incarnation, hello.types.clone());
+    }
+
+    pub(crate) fn by(&self, service: &ServiceName, instance: &InstanceName, incarnation: u64) -> Option<&[EventType]> {
+        Some(self.0.get(service)?.get(instance)?.get(&incarnation)?)
+    }
+
+    /// Whether a release of the service does not take this type.
+    pub(crate) fn one_lacks(&self, service: &ServiceName, event_type: &EventType) -> bool {
+        let mut all = self.0.get(service).into_iter().flat_map(BTreeMap::values).flat_map(BTreeMap::iter);
+        // A hostile client declares no types, as incarnation 1.
+        all.any(|(incarnation, types)| !types.contains(event_type) && (*incarnation != 1 || !types.is_empty()))
+    }
+}
