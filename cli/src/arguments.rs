@@ -409,6 +409,8 @@ pub(crate) struct ServiceArguments {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) states_max: Option<u32>,
     #[command(flatten)]
+    pub(crate) outsides: crate::service::outsides::OutsideArguments,
+    #[command(flatten)]
     pub(crate) client: ClientArguments,
 }
 

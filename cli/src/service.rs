@@ -3,6 +3,7 @@
 //! If the bus goes away, the instance reconnects. If the script changes, it is reloaded on the same port, and its state
 //! is rebuilt from the log; a script that does not load is ignored, and the running one continues.
 
+pub(crate) mod outsides;
 mod rust;
 
 use std::{
@@ -104,6 +105,9 @@ fn runner(
     if let Some(path) = &arguments.client.tls_ca {
         runner = runner.tls_ca(path);
     }
+    for (name, address) in arguments.outsides.addresses()? {
+        runner = runner.outside(name, address);
+    }
     if let Some(states_max) = arguments.states_max {
         runner = runner.states_max(states_max as usize);
     }
@@ -132,6 +136,7 @@ impl ScriptInstance {
         let limits = LuaLimits { time: Some((Arc::clone(&world.clock), CALL_MAX)), ..LuaLimits::default() };
         let settings = LuaSettings { limits, ..LuaSettings::default() };
         let service = LuaService::load(script, &settings).map_err(usage)?;
+        arguments.outsides.cover(&service)?;
         let name = arguments.instance.clone().unwrap_or_else(|| format!("{}-1", service.name()));
         let name = InstanceName::new(name).map_err(|error| Usage::error(format!("--instance: {error}")))?;
         let state = arguments.state.clone().unwrap_or_else(|| {
@@ -183,12 +188,13 @@ impl ScriptInstance {
         let runner = runner(arguments, service_name, &name, make, listener)?;
         let (found, mut changed_script) = oneshot::channel();
         let (interrupt, file) = (interrupt.clone(), arguments.script.clone());
+        let outsides = arguments.outsides.clone();
         let asked = async move {
             tokio::select! {
                 biased;
                 () = interrupt.wait() => {}
                 // Whoever started this waits for it.
-                script = changed(&file, code) => drop(found.send(script)),
+                script = changed(&file, code, &outsides) => drop(found.send(script)),
             }
         };
         let runtime =
@@ -199,7 +205,7 @@ impl ScriptInstance {
 }
 
 /// Waits for a new version of the script that loads.
-async fn changed(file: &Path, code: u32) -> Script {
+async fn changed(file: &Path, code: u32, outsides: &outsides::OutsideArguments) -> Script {
     let (mut refused, mut unreadable) = (code, 0);
     loop {
         sleep(CHECK_SCRIPT_EVERY).await;
@@ -217,8 +223,8 @@ async fn changed(file: &Path, code: u32) -> Script {
         if script.code() == code || script.code() == refused {
             continue;
         }
-        match LuaService::load(&script, &LuaSettings::default()) {
-            Ok(_) => return script,
+        match LuaService::load(&script, &LuaSettings::default()).map_err(usage).and_then(|it| outsides.cover(&it)) {
+            Ok(()) => return script,
             Err(error) => {
                 refused = script.code();
                 tracing::error!(%error, "the changed script does not load; the old version continues");

@@ -1,5 +1,7 @@
 //! `dacapo service`, `new` and `sim --services`, as somebody with a script uses them.
 
+#[path = "lua/calls.rs"]
+mod calls;
 #[path = "lua/process.rs"]
 mod process;
 mod support;

@@ -132,6 +132,10 @@ fn the_sources_that_are_shown_are_those_that_are_tested() {
         ("docs/TESTING.md", "test", "cli/tests/readme/greeting.rs"),
         ("README.md", "test", "shop/tests/simulated/main.rs"),
         ("docs/PROGRAMS.md", "test", "shop/tests/simulated/main.rs"),
+        ("docs/CALLS.md", "call", "orders/src/lib.rs"),
+        ("docs/CALLS.md", "provider", "orders/tests/provider.rs"),
+        ("docs/CALLS.md", "script", "cli/tests/lua/calls/services/welcome.lua"),
+        ("docs/RUST.md", "timer", "orders/src/lib.rs"),
         ("seats/README.md", "test", "seats/tests/simulation/main.rs"),
         ("seats/README.md", "promise", "seats/tests/simulation/promises.rs"),
     ] {
@@ -172,6 +176,7 @@ fn names_what_there_is(command: &pages::Command) {
         "web",
         "cli",
         "seats",
+        "orders",
         "shop",
         "benches",
     ];

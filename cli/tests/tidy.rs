@@ -44,6 +44,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     ("benches", &["core", "service", "backends", "properties", "bank", "sim"]),
     ("seats", &["core", "service", "backends", "properties", "sim"]),
+    ("orders", &["service", "sim"]),
     ("programs/preload", &[]),
     // Its tests run the bank as it is deployed.
     ("programs", &["core", "disk", "properties", "harness", "service", "programs/preload", "backends", "bank"]),
@@ -156,7 +157,7 @@ fn there_is_one_binary_beside_the_examples_and_no_build_script() {
         .filter(|path| path.ends_with("src/main.rs") || path.to_string_lossy().contains("src/bin/"))
         .collect();
     let mains: BTreeSet<&str> = mains.iter().filter_map(|main| main.to_str()).collect();
-    let examples = ["seats/src/main.rs", "shop/src/main.rs", "shop/src/bin/payments.rs"];
+    let examples = ["orders/src/main.rs", "seats/src/main.rs", "shop/src/main.rs", "shop/src/bin/payments.rs"];
     assert_eq!(mains, BTreeSet::from(examples).into_iter().chain(["cli/src/main.rs"]).collect());
     for (package, _) in DEPENDENCIES {
         let has_script = root().join(package).join("build.rs").exists();

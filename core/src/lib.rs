@@ -51,6 +51,7 @@ pub mod access;
 pub mod attributes;
 pub mod bus;
 pub mod calendar;
+pub mod call;
 pub mod digest;
 pub mod duration;
 pub mod event;

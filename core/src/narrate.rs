@@ -125,6 +125,7 @@ fn words(what: &What) -> String {
         What::Healed { bound_us } => {
             format!("all faults have ended; the rest has {} s to complete", bound_us / 1_000_000)
         }
+        What::Called { called } => format!("calls for {}: {called}", called.key),
         What::Said { text } => text.clone(),
         What::Message { to, text } => format!("→ {to}: {text}"),
         What::Mark { name } => format!("mark {name}"),

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     access::Rights,
+    call::Called,
     digest::StableHasher,
     event::Event,
     hashed::Hashed,
@@ -370,6 +371,11 @@ pub enum What {
         position: Position,
         /// How many completions it holds.
         completions: u64,
+    },
+    /// A call has reached another system.
+    Called {
+        /// The request, and what became of it.
+        called: Box<Called>,
     },
 }
 

@@ -368,6 +368,28 @@ pub enum Harm {
         /// No name is found.
         fails: bool,
     },
+    /// Calls to other systems take longer: half of it on the way there, half on the way back.
+    OutsideSlow {
+        /// Microseconds.
+        extra_us: u64,
+    },
+    /// Calls to other systems are answered with 500.
+    OutsideFails {
+        /// Which share of the attempts, in thousandths.
+        share_permille: u32,
+        /// They are carried out all the same; else they are not.
+        applied: bool,
+    },
+    /// Calls to other systems are carried out, and their answers are lost.
+    OutsideAnswerLost {
+        /// Which share of the attempts, in thousandths.
+        share_permille: u32,
+    },
+    /// Requests reach other systems twice.
+    OutsideTwice {
+        /// Which share of the attempts, in thousandths.
+        share_permille: u32,
+    },
 }
 
 impl Harm {
@@ -456,6 +478,11 @@ impl Harm {
             }
             Self::Lookup { host, fails: true, .. } => format!("{host} finds no other host by its name"),
             Self::Lookup { host, extra_us, .. } => format!("{host} looks up names {} longer", seconds(*extra_us)),
+            Self::OutsideSlow { extra_us } => format!("calls slower by {}", seconds(*extra_us)),
+            Self::OutsideFails { share_permille, applied: false } => format!("{share_permille} in 1000 calls get 500"),
+            Self::OutsideFails { share_permille, .. } => format!("{share_permille} in 1000 calls are done and get 500"),
+            Self::OutsideAnswerLost { share_permille } => format!("{share_permille} in 1000 answers to calls lost"),
+            Self::OutsideTwice { share_permille } => format!("{share_permille} in 1000 calls arrive twice"),
             Self::Hostile {} => "hostile client".to_owned(),
             Self::Backup { room_bytes, syncs_fail_permille, reads_fail_permille } => {
                 let room = room_bytes.map_or_else(String::new, |bytes| format!(" with {bytes} bytes of free space"));
@@ -532,6 +559,10 @@ impl Harm {
             | Self::BitRot { .. }
             | Self::SlowDisk { .. }
             | Self::DuplicateAttempt { .. }
+            | Self::OutsideSlow { .. }
+            | Self::OutsideFails { .. }
+            | Self::OutsideAnswerLost { .. }
+            | Self::OutsideTwice { .. }
             | Self::Hostile {}
             | Self::Backup { .. }
             | Self::Restore { .. } => Vec::new(),

@@ -351,6 +351,7 @@ impl Plan {
         settings.store = if on_disk { StoreKind::Disk } else { StoreKind::Memory };
         let mut mask = swarm::mask(seed, profile);
         mask.retain(|family, _| on_disk || !family.is_of_disk());
+        mask.retain(|family, _| !family.is_of_outsides() || !scenario.calls().is_empty());
         settings.older = on_disk.then(|| older_schema(seed)).flatten();
         mask.retain(|family, _| settings.older.is_some() || *family != Family::MigrationCutShort);
         // A bus that demands tokens is the better place for a stranger.

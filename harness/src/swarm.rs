@@ -379,6 +379,18 @@ impl Drawing<'_> {
                 let (host, extra_us, fails) = (self.instance(), self.ms(50, 3_000), self.stream.chance(500));
                 (trigger, self.ms(200, 3_000), Harm::Lookup { host, extra_us, fails })
             }
+            Family::OutsideSlow => {
+                let longest_ms = *self.stream.pick(&[500, 5_000, 30_000]);
+                (trigger, self.outage(), Harm::OutsideSlow { extra_us: self.ms(50, longest_ms) })
+            }
+            Family::OutsideFails => {
+                let what = Harm::OutsideFails { share_permille: self.of_calls(), applied: self.stream.chance(500) };
+                (trigger, self.outage(), what)
+            }
+            Family::OutsideAnswerLost => {
+                (trigger, self.outage(), Harm::OutsideAnswerLost { share_permille: self.of_calls() })
+            }
+            Family::OutsideTwice => (trigger, self.outage(), Harm::OutsideTwice { share_permille: self.of_calls() }),
             Family::HostileClient => (trigger, self.ms(1_000, 6_000), Harm::Hostile {}),
             Family::BackupCutShort => {
                 let (point, nth) = (points::BACKUP_WRITE.to_owned(), self.stream.between(1, 24));
@@ -397,6 +409,16 @@ impl Drawing<'_> {
                 (trigger, self.ms(200, 3_000), Harm::CompletionTwice { host, share_permille })
             }
         }
+    }
+
+    /// How long an outside is in trouble. It grows with the run, so that long runs reach long deadlines.
+    fn outage(&mut self) -> u64 {
+        self.ms(200, 200 + self.settings.duration_us / MS / 2)
+    }
+
+    /// The share of calls that it strikes; often all, since attempts are repeated.
+    fn of_calls(&mut self) -> u32 {
+        *self.stream.pick(&[200, 600, 1_000, 1_000])
     }
 
     /// In the midst of a write or a sync, most of which belong to commits.

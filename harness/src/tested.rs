@@ -6,13 +6,13 @@ use std::{
 };
 
 use dacapo_core::{
-    EventType, InstanceName, NodeName, ServiceName,
+    EventType, NodeName, ServiceName,
     trace::{Frame, Record, What},
     wire::{FromBus, ToBus},
 };
 use dacapo_properties::{Scenario, ServiceSpec};
 use dacapo_service::{
-    InstanceConfig, Method, Route,
+    Method, Route,
     driver::routing::{method_name, resolve},
 };
 use serde::{Deserialize, Serialize};
@@ -21,10 +21,7 @@ use crate::{run::RunOptions, simulation::INSPECTIONS_FROM};
 
 /// The routes of each service of a scenario. Those of programs are not known.
 pub(crate) fn routes(scenario: &dyn Scenario) -> BTreeMap<ServiceName, Vec<Route>> {
-    let routes = |spec: ServiceSpec| {
-        let instance = (spec.make)(InstanceConfig::new(InstanceName::of("asked"), 1));
-        (spec.name, instance.routes())
-    };
+    let routes = |spec: ServiceSpec| (spec.name.clone(), spec.sample().routes());
     scenario.services().into_iter().map(routes).collect()
 }
 

@@ -20,6 +20,14 @@ const ERRORS: Promise = Promise {
     source: "docs/LUA.md, what a script must keep to",
 };
 
+const TIMERS: Promise =
+    Promise { name: "timers_do_not_fail", sentence: "no timer ends with an error", source: "docs/RUST.md, timers" };
+
+/// The promise of timers in Rust. Nobody waits for a timer, so its errors show nowhere else.
+pub fn of_timers() -> Box<dyn Property> {
+    Box::new(Checked { promise: &TIMERS, check: Check::Errors, checks: 0 })
+}
+
 /// The promises of handlers. What a rebuild handler makes is judged by `rebuild_equals_live`.
 pub fn properties() -> Vec<Box<dyn Property>> {
     vec![

@@ -126,6 +126,8 @@ kinds! {
     LOG_REPLACED,
     /// [`What::Said`] and [`What::Message`]
     PROGRAM,
+    /// [`What::Called`]
+    CALLED,
 }
 
 impl Kinds {
@@ -202,6 +204,7 @@ impl Kinds {
             What::FaultBegun { .. } | What::FaultEnded { .. } | What::FaultNeverFired { .. } => Self::FAULT,
             What::Healed { .. } => Self::HEALED,
             What::Mark { .. } => Self::MARK,
+            What::Called { .. } => Self::CALLED,
             What::Said { .. } | What::Message { .. } => Self::PROGRAM,
         }
     }

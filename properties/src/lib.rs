@@ -12,6 +12,7 @@
 
 pub mod always;
 #[cfg(feature = "testing")]
+pub mod calls;
 pub mod conformance;
 pub mod connections;
 mod cursors;

@@ -3,6 +3,7 @@
 //! They are users' code: they fold commits and answers to customers, and know nothing of a backup that replaces the
 //! store. So new ones take over. They see the run again as the present log has it: its commits, the customers'
 //! requests, and the answers that were given before the backup was made. Later answers are treated as never given.
+//! Other systems are not restored, so all calls to them count.
 
 use dacapo_core::trace::{Record, What};
 
@@ -11,6 +12,7 @@ use crate::{kinds::Kinds, property::Property};
 /// What fresh properties are shown again.
 const KINDS: Kinds = Kinds::COMMIT_DURABLE
     .and(Kinds::FOUND)
+    .and(Kinds::CALLED)
     .and(Kinds::OPERATION_SENT)
     .and(Kinds::OPERATION_ANSWERED)
     .and(Kinds::OPERATION_UNKNOWN)
@@ -47,7 +49,11 @@ impl Renewal {
     pub(crate) fn renew(&mut self, properties: &mut Vec<Box<dyn Property>>, as_of: u64) {
         let Some(mut fresh) = self.spares.pop() else { return };
         let counts = |record: &Record| {
-            record.step <= as_of || matches!(record.what, What::OperationSent { .. } | What::OperationUnknown { .. })
+            record.step <= as_of
+                || matches!(
+                    record.what,
+                    What::OperationSent { .. } | What::OperationUnknown { .. } | What::Called { .. }
+                )
         };
         self.records.retain(counts);
         self.former.resize(fresh.len(), Counts::default());

@@ -2,7 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dacapo_core::{Data, Event, Key, ServiceName};
+use dacapo_core::{
+    Data, Event, InstanceName, Key, ServiceName,
+    call::{CallRequest, Served},
+};
 use dacapo_service::{HandlerFault, Instance, InstanceConfig, Machine, Method, Service};
 use serde::{Deserialize, Serialize};
 
@@ -122,6 +125,11 @@ impl ServiceSpec {
         Self { name, instances, make: Arc::new(make) }
     }
 
+    /// An instance that is never started, to be asked for its routes, timers and outsides.
+    pub fn sample(&self) -> Box<dyn Machine> {
+        (self.make)(InstanceConfig::new(InstanceName::of("asked"), 1))
+    }
+
     /// The same with a fault of one's own: `fails` sees an event and the number of the attempt, and says why handling
     /// it fails, if it does.
     #[must_use]
@@ -137,6 +145,9 @@ impl ServiceSpec {
         Self { make: Arc::new(make), ..self }
     }
 }
+
+/// What stands in for an outside in one run.
+pub type StandIn = Box<dyn FnMut(&CallRequest) -> Served + Send>;
 
 /// A source of chance for workloads: a number below `n`, which is at least 1.
 pub trait Draw {
@@ -171,6 +182,15 @@ pub trait Scenario: Send + Sync {
     /// has hosts that are no services on the bus names them here.
     fn cast(&self) -> Vec<(ServiceName, usize)> {
         self.services().into_iter().map(|spec| (spec.name, spec.instances)).collect()
+    }
+    /// Which service calls which outside. Their couriers are among the [services](Self::services).
+    fn calls(&self) -> Vec<(ServiceName, ServiceName)> {
+        Vec::new()
+    }
+    /// An outside, as it is when a run begins.
+    fn stand_in(&self, outside: &ServiceName) -> Option<StandIn> {
+        let _ = outside;
+        None
     }
     /// Draws what customers do: about `operations` of them over `duration_us`, by `customers` customers.
     fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation>;

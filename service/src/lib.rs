@@ -41,6 +41,7 @@
 //! | to | use |
 //! |---|---|
 //! | write a service | [`Service`]: a fold (`apply`) and a decision (`handle`); [`prelude`] has all that it names |
+//! | let it work at intervals, or call other systems | [`Timer`], [`outside`] |
 //! | run it | [`serve`], or [`ServiceRunner`] with HTTP, TLS, a token, … |
 //! | test it | `dacapo_sim::Simulation`, under crashes, lost messages and partitions |
 //! | publish, read and follow events from a program that is no service | [`Client`] |
@@ -54,12 +55,15 @@
 pub mod client;
 pub mod driver;
 pub mod instance;
+mod intern;
 #[cfg(feature = "lua")]
 pub mod lua;
+pub mod outside;
 pub mod prelude;
 mod reach;
 pub mod runner;
 pub mod service;
+mod timer;
 
 pub use client::{Client, ClientError, ServiceClient};
 pub use dacapo_core::{Data, Event, EventType, Key, Position, ServiceName, Version, system};
@@ -69,3 +73,4 @@ pub use runner::{RunError, ServiceRunner, serve};
 pub use service::{
     Checkpoint, Contribution, HandlerFault, Inconsistent, Interrupt, Method, Request, Response, Route, Service,
 };
+pub use timer::{Tick, Timer};

@@ -8,6 +8,7 @@ use dacapo_core::{
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 pub use crate::instance::Context;
+use crate::timer::{Tick, Timer};
 
 /// An event-sourced service: a fold over each key's events, and decisions taken on the folded states.
 ///
@@ -16,6 +17,8 @@ pub use crate::instance::Context;
 /// | have a state for each key | [`name`](Self::name), [`types`](Self::types), [`apply`](Self::apply): required of every service |
 /// | react to events | [`handle`](Self::handle) |
 /// | answer HTTP requests | [`routes`](Self::routes) and [`request`](Self::request) |
+/// | do something at intervals | [`timers`](Self::timers) and [`tick`](Self::tick) |
+/// | call other systems over HTTP | [`outsides`](Self::outsides); ask with [`Context::call`], or await with [`Context::flow`] |
 /// | answer questions over many keys | [`view_types`](Self::view_types) and [`contribute`](Self::contribute); read it with [`Context::view`] |
 /// | emit something else when an event of a request was inconsistent | [`hears_of`](Self::hears_of) and [`inconsistent`](Self::inconsistent) |
 ///
@@ -57,6 +60,23 @@ pub trait Service: Clone + Send + Sync + 'static {
     fn request(&self, request: &Request, context: &mut Context<'_, Self::State>) -> Result<Response, Interrupt> {
         let _ = (request, context);
         Ok(Response::error(404, "there is no such route"))
+    }
+
+    /// The timers.
+    fn timers(&self) -> Vec<Timer> {
+        Vec::new()
+    }
+
+    /// Does the work of a timer's interval: reads states and views, may emit events. Each instance may call it, and what
+    /// one of them emits takes effect. An error is logged, and the next interval comes all the same.
+    fn tick(&self, tick: &Tick<'_>, context: &mut Context<'_, Self::State>) -> Result<(), Interrupt> {
+        let _ = context;
+        Err(Interrupt::Failed(format!("the timer {} has nothing to call; implement `tick`", tick.timer)))
+    }
+
+    /// The names of the other systems that it calls, such as `payments`. Where they are is said when it is run.
+    fn outsides(&self) -> Vec<ServiceName> {
+        Vec::new()
     }
 
     /// The types that feed the view; empty: the service has no view.

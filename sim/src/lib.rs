@@ -93,6 +93,7 @@ pub mod disk;
 pub mod engine;
 #[cfg(feature = "lua")]
 pub mod lua;
+mod outside;
 pub mod prelude;
 pub mod search;
 pub mod simulation;

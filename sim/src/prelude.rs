@@ -10,7 +10,7 @@ pub use crate::{
     engine::Engine,
     fault::Family,
     simulation::{
-        Always, Answer, CheckError, Checked, Eventually, Failure, Faults, Planned, Seen, Shape, Simulation, Sometimes,
-        at, mark, plan, promise, seed, seeds, service, situation,
+        Always, Answer, CheckError, Checked, Eventually, Failure, Faults, Outside, Planned, Seen, Shape, Simulation,
+        Sometimes, at, mark, outside, plan, promise, seed, seeds, service, situation,
     },
 };

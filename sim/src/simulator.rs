@@ -14,6 +14,7 @@ use dacapo_properties::Scenario;
 
 use crate::{
     engine::{Engine, event, stack, turmoil},
+    outside::Connected,
     plan::{Plan, PlanError},
 };
 
@@ -34,6 +35,8 @@ impl Runner for Simulator<'_> {
 /// Carries a plan out and judges it.
 pub fn run(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
     plan.check(scenario)?;
+    let connected = Connected::of(scenario, plan, options);
+    let (scenario, options) = connected.as_ref().map_or((scenario, options), |(scenario, options)| (scenario, options));
     hangs::watch();
     let _noted = logs::begin(plan.seed);
     let began = options.clock.as_ref().map(|clock| clock.now().monotonic);

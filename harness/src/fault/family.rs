@@ -143,6 +143,14 @@ families! {
     Restore = "restore",
     /// Names of hosts are looked up slowly, or not at all. For simulated programs: the bus has no names to look up.
     Lookup = "lookup",
+    /// Calls to other systems take long, also longer than their callers wait.
+    OutsideSlow = "outside-slow",
+    /// Other systems answer 500, before or after they have done what was asked.
+    OutsideFails = "outside-fails",
+    /// Other systems do what was asked, and their answers are lost.
+    OutsideAnswerLost = "outside-answer-lost",
+    /// Requests reach other systems twice.
+    OutsideTwice = "outside-twice",
 }
 
 impl Family {
@@ -168,6 +176,11 @@ impl Family {
     /// connections no end that is gone without the other hearing of it. Elsewhere such a fault begins and does nothing.
     pub const fn needs_event_engine(self) -> bool {
         matches!(self, Self::PacketLoss | Self::HalfOpen | Self::SlowReader)
+    }
+
+    /// Whether only services that call other systems can meet it.
+    pub const fn is_of_outsides(self) -> bool {
+        matches!(self, Self::OutsideSlow | Self::OutsideFails | Self::OutsideAnswerLost | Self::OutsideTwice)
     }
 
     /// Whether only simulated programs can meet it.

@@ -7,6 +7,7 @@
 //! | `check` | running saved plans, then seeds |
 //! | `demands` | what must hold, and what must happen |
 //! | `promise`, `situation` | both, made from closures |
+//! | `outside` | stand-ins for other systems |
 //! | `seen` | what the closures see |
 //! | `shape` | the size of a workload, and two ways to generate one |
 //! | `faults` | the kinds of faults |
@@ -22,6 +23,7 @@ mod demands;
 mod error;
 mod failure;
 mod faults;
+mod outside;
 mod picture;
 pub mod planned;
 mod promise;
@@ -38,6 +40,7 @@ pub use self::{
     error::{CheckError, SetupError},
     failure::Failure,
     faults::Faults,
+    outside::{Outside, outside},
     planned::{Planned, at},
     promise::{Always, Eventually, Promise, promise},
     seen::{Answer, Eye, INSPECTIONS_FROM, Seen, Sight},

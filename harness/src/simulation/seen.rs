@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use dacapo_core::{
     Event, Key, NodeName, ServiceName,
+    call::Called,
     trace::{Record, What},
 };
 use serde::de::DeserializeOwned;
@@ -39,6 +40,8 @@ pub enum Sight<'a> {
     Said(&'a NodeName, &'a str),
     /// A program has sent a message to another: from, to, and its first line.
     Message(&'a NodeName, &'a NodeName, &'a str),
+    /// A call has reached another system.
+    Called(&'a Called),
 }
 
 impl<'a> Seen<'a> {
@@ -47,7 +50,7 @@ impl<'a> Seen<'a> {
         match sight {
             Sight::Event(event) => Some(Self::Event(event)),
             Sight::Answer(answer) => Some(Self::Answer(answer)),
-            Sight::Said(..) | Sight::Message(..) => None,
+            Sight::Said(..) | Sight::Message(..) | Sight::Called(_) => None,
         }
     }
 }
@@ -139,6 +142,7 @@ impl Eye {
                 answer.body.clone_from(body);
                 judge(Sight::Answer(answer)).map_err(|message| (message, vec![*sent]))
             }
+            What::Called { called } => judge(Sight::Called(called)).map_err(|message| (message, Vec::new())),
             What::Said { text } => judge(Sight::Said(&record.node, text)).map_err(|message| (message, Vec::new())),
             What::Message { to, text } => {
                 judge(Sight::Message(&record.node, to, text)).map_err(|message| (message, Vec::new()))

@@ -6,14 +6,17 @@
 //! | `steps` | the steps that belong to a violation |
 //! | `writes` | who wrote each event, knowing and demanding which version |
 //! | `key` | the story of a key: for what services promise |
+//! | `calls` | the story of a key with calls to other systems |
 //! | `course` | the story of some events and requests, message by message: for what the bus promises, and for programs |
 
+mod calls;
 mod course;
 mod key;
 mod steps;
 mod writes;
 
 use dacapo_core::{
+    Event,
     readable::readable,
     trace::{Record, What},
 };
@@ -63,9 +66,15 @@ pub fn told(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation:
     let is_of_bus = PROMISES.iter().any(|promise| promise.name == violation.property);
     let is_of_handler =
         past.at(violation.step).is_some_and(|record| matches!(record.what, What::HandlerChecked { .. }));
-    let sentences = match key::History::of(&past).filter(|_| !is_of_bus && !is_of_handler) {
-        Some(history) => [history.sentences(), course::mishaps(&past, plan, &history.told())].concat(),
-        None => course::sentences(&past, plan),
+    let is_of_service = !is_of_bus && !is_of_handler;
+    let history = key::History::of(&past).filter(|_| is_of_service);
+    // An answer demands no version, and races with nothing.
+    let is_decision = |event: &&Event| calls::answered(&past, event).is_none();
+    let is_race = history.as_ref().is_some_and(|it| it.race().is_some() && it.told().last().is_some_and(is_decision));
+    let sentences = match (calls::key_of(&past).filter(|_| is_of_service && !is_race), history) {
+        (Some(key), _) => calls::sentences(&past, plan, key),
+        (None, Some(history)) => [history.sentences(), course::mishaps(&past, plan, &history.told())].concat(),
+        (None, None) => course::sentences(&past, plan),
     };
     sentences.iter().map(|sentence| readable(sentence).to_string()).collect()
 }

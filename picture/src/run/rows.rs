@@ -390,7 +390,7 @@ fn quiet_name(what: &What) -> &'static str {
 
 fn kind(what: &What) -> RowKind {
     match what {
-        What::FrameSent { .. } | What::Message { .. } => RowKind::Sent,
+        What::FrameSent { .. } | What::Message { .. } | What::Called { .. } => RowKind::Sent,
         What::FrameReceived { .. } => RowKind::Received,
         What::Started { .. }
         | What::Stopped { .. }

@@ -44,24 +44,24 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// A request.
 #[derive(Debug, Clone)]
-pub(super) struct Ask {
-    pub(super) method: Method,
+pub(crate) struct Ask {
+    pub(crate) method: Method,
     /// Path and query, encoded.
-    pub(super) target: String,
-    pub(super) headers: HeaderMap,
-    pub(super) body: Bytes,
+    pub(crate) target: String,
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: Bytes,
     /// Whether it is idempotent: then it is retried when its outcome is unknown.
-    pub(super) is_idempotent: bool,
+    pub(crate) is_idempotent: bool,
 }
 
 impl Ask {
-    pub(super) fn get(target: String) -> Self {
+    pub(crate) fn get(target: String) -> Self {
         let (headers, body) = (HeaderMap::new(), Bytes::new());
         Self { method: Method::GET, target, headers, body, is_idempotent: true }
     }
 
     /// With a body of JSON, if there is one.
-    pub(super) fn with_body(mut self, json: String) -> Self {
+    pub(crate) fn with_body(mut self, json: String) -> Self {
         if !json.is_empty() {
             self.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         }
@@ -70,14 +70,14 @@ impl Ask {
     }
 
     /// With a header; the error says why the text is not valid in it.
-    pub(super) fn with(mut self, name: HeaderName, text: &str) -> Result<Self, String> {
+    pub(crate) fn with(mut self, name: HeaderName, text: &str) -> Result<Self, String> {
         let value = text.parse().map_err(|_| format!("{text:?} is not valid in the header {name}"))?;
         self.headers.insert(name, value);
         Ok(self)
     }
 }
 
-pub(super) fn method(method: service::Method) -> Method {
+pub(crate) fn method(method: service::Method) -> Method {
     match method {
         service::Method::Get => Method::GET,
         service::Method::Post => Method::POST,
@@ -88,22 +88,22 @@ pub(super) fn method(method: service::Method) -> Method {
 
 /// A complete answer.
 #[derive(Debug)]
-pub(super) struct Reply {
-    pub(super) status: StatusCode,
-    pub(super) headers: HeaderMap,
-    pub(super) body: Bytes,
+pub(crate) struct Reply {
+    pub(crate) status: StatusCode,
+    pub(crate) headers: HeaderMap,
+    pub(crate) body: Bytes,
 }
 
 /// An answer whose body is read piece by piece.
-pub(super) struct Streaming {
-    pub(super) response: Response<Incoming>,
+pub(crate) struct Streaming {
+    pub(crate) response: Response<Incoming>,
     connection: Connection,
 }
 
 /// Why an attempt got no answer.
 #[derive(Debug)]
-pub(super) struct Failure {
-    pub(super) why: String,
+pub(crate) struct Failure {
+    pub(crate) why: String,
     /// Whether the server may have received the request.
     may_have_arrived: bool,
     /// The server is there, but the two sides do not agree on TLS or HTTP.
@@ -137,18 +137,18 @@ struct Connection {
 
 /// Deadlines of a call.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Deadlines {
+pub(crate) struct Deadlines {
     /// For one attempt, up to the head of the answer.
-    pub(super) attempt: Duration,
+    pub(crate) attempt: Duration,
     /// For all attempts together.
-    pub(super) altogether: Duration,
+    pub(crate) altogether: Duration,
 }
 
 /// A client of one HTTP server.
-pub(super) struct Http {
+pub(crate) struct Http {
     connector: Connector,
     bearer: Option<HeaderValue>,
-    pub(super) deadlines: Deadlines,
+    pub(crate) deadlines: Deadlines,
     idle: Mutex<Vec<Connection>>,
     /// Whether the server has ever answered. Before that, a failed connection is reported at once, because the address
     /// is probably wrong.
@@ -156,7 +156,7 @@ pub(super) struct Http {
 }
 
 impl Http {
-    pub(super) fn new(connector: Connector, secret: Option<&Secret>, deadlines: Deadlines) -> Self {
+    pub(crate) fn new(connector: Connector, secret: Option<&Secret>, deadlines: Deadlines) -> Self {
         let bearer = secret.map(|secret| {
             let mut value = HeaderValue::from_str(&format!("Bearer {}", secret.reveal())).expect("tokens are ASCII");
             value.set_sensitive(true);
@@ -166,17 +166,17 @@ impl Http {
     }
 
     /// For a server that may be started later: a failed connection is retried from the beginning.
-    pub(super) fn that_may_start_later(self) -> Self {
+    pub(crate) fn that_may_start_later(self) -> Self {
         Self { reached: AtomicBool::new(true), ..self }
     }
 
     /// The server, as `host:port`.
-    pub(super) fn server(&self) -> &str {
+    pub(crate) fn server(&self) -> &str {
         self.connector.host()
     }
 
     /// Sends a request and reads the answer; retries until the deadline, as far as this is safe.
-    pub(super) async fn ask(&self, ask: &Ask) -> Result<Reply, ClientError> {
+    pub(crate) async fn ask(&self, ask: &Ask) -> Result<Reply, ClientError> {
         let mut why = "the deadline has passed".to_owned();
         let attempts = async {
             let mut back_off = BackOff::default();
@@ -196,11 +196,11 @@ impl Http {
     }
 
     /// Whether a retry is safe and may help.
-    pub(super) fn may_retry(&self, ask: &Ask, failure: &Failure) -> bool {
+    pub(crate) fn may_retry(&self, ask: &Ask, failure: &Failure) -> bool {
         self.reached.load(Ordering::Relaxed) && (ask.is_idempotent || !failure.may_have_arrived)
     }
 
-    pub(super) fn error(&self, ask: &Ask, failure: Failure) -> ClientError {
+    pub(crate) fn error(&self, ask: &Ask, failure: Failure) -> ClientError {
         let help = match failure {
             // What has never answered in HTTP has not taken the request either.
             Failure { is_protocol_error: true, .. } if !self.reached.load(Ordering::Relaxed) => "",
@@ -215,7 +215,7 @@ impl Http {
         ClientError::Unreachable { server: self.server().to_owned(), why: format!("{}{help}", failure.why) }
     }
 
-    pub(super) fn unanswered(&self, ask: &Ask, why: String) -> ClientError {
+    pub(crate) fn unanswered(&self, ask: &Ask, why: String) -> ClientError {
         let help = match ask.method {
             Method::GET => "try again later",
             _ if ask.is_idempotent => "the outcome is unknown: repeat it with the same ids, and it takes effect once",
@@ -225,7 +225,7 @@ impl Http {
     }
 
     /// One attempt.
-    async fn reply(&self, ask: &Ask) -> Result<Reply, Failure> {
+    pub(crate) async fn reply(&self, ask: &Ask) -> Result<Reply, Failure> {
         let Streaming { response, connection } = self.send(ask, self.deadlines.attempt).await?;
         let (head, body) = response.into_parts();
         let body = Limited::new(body, BODY_BYTES_MAX).collect().await.map_err(|error| Failure {
@@ -241,7 +241,7 @@ impl Http {
     }
 
     /// One attempt, up to the head of the answer, for which it waits this long.
-    pub(super) async fn send(&self, ask: &Ask, within: Duration) -> Result<Streaming, Failure> {
+    pub(crate) async fn send(&self, ask: &Ask, within: Duration) -> Result<Streaming, Failure> {
         let mut connection = self.connection(ask).await?;
         let mut request = Request::new(Full::new(ask.body.clone()));
         *request.method_mut() = ask.method.clone();
@@ -297,7 +297,7 @@ impl Http {
 
 impl Streaming {
     /// The next piece of the body; none at the end.
-    pub(super) async fn piece(&mut self) -> Result<Option<Bytes>, String> {
+    pub(crate) async fn piece(&mut self) -> Result<Option<Bytes>, String> {
         while let Some(frame) = self.response.body_mut().frame().await {
             if let Ok(piece) = frame.map_err(|error| error.to_string())?.into_data() {
                 return Ok(Some(piece));
@@ -307,7 +307,7 @@ impl Streaming {
     }
 
     /// The rest of the body.
-    pub(super) async fn rest(self) -> Bytes {
+    pub(crate) async fn rest(self) -> Bytes {
         let body = Limited::new(self.response.into_body(), BODY_BYTES_MAX).collect().await;
         body.map(http_body_util::Collected::to_bytes).unwrap_or_default()
     }
@@ -325,7 +325,7 @@ fn is_temporary(ask: &Ask, reply: &Reply) -> bool {
 }
 
 /// What an error answer says, and what to do; the whole body if it has no problem details.
-pub(super) fn said(body: &[u8]) -> (String, String) {
+pub(crate) fn said(body: &[u8]) -> (String, String) {
     #[derive(serde::Deserialize)]
     struct Problem {
         detail: String,
@@ -338,7 +338,7 @@ pub(super) fn said(body: &[u8]) -> (String, String) {
 }
 
 /// Exponential back-off with jitter.
-pub(super) struct BackOff {
+pub(crate) struct BackOff {
     next: Duration,
     entropy: SystemEntropy,
 }
@@ -350,7 +350,7 @@ impl Default for BackOff {
 }
 
 impl BackOff {
-    pub(super) fn wait(&mut self) -> impl Future<Output = ()> + use<> {
+    pub(crate) fn wait(&mut self) -> impl Future<Output = ()> + use<> {
         let half = self.next / 2;
         let drawn = self.entropy.next_u64() % (half.as_micros() as u64 + 1);
         self.next = (self.next * 2).min(PAUSE_MAX);

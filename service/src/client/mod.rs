@@ -30,7 +30,7 @@ mod answers;
 mod error;
 mod event_stream;
 mod follow;
-mod http;
+pub(crate) mod http;
 mod services;
 mod targets;
 

@@ -25,6 +25,7 @@ pub(crate) use connect::NO_HTTP;
 pub use connect::{CONNECT_DEADLINE, Connect, TcpConnect};
 pub use http::{HTTP_REQUESTS_MAX, POSITION_HEADER};
 pub use points::{identity_of_request, point_of};
+pub(crate) use run::run_woken;
 pub use run::{DriverError, run};
 #[cfg(feature = "tls")]
 pub use tls::{BusConnect, BusStream, TlsError, TlsRoots};

@@ -18,7 +18,7 @@ use dacapo_core::{
 use dacapo_http::{Deadlines, FairWatch, serve_connection};
 use hyper_util::service::TowerToHyperService;
 use tokio::{
-    sync::{mpsc, oneshot, watch},
+    sync::{Notify, mpsc, oneshot, watch},
     task::{JoinHandle, JoinSet},
     time::{sleep, timeout},
 };
@@ -64,7 +64,24 @@ pub async fn run<C, L>(
     connector: C,
     http: Option<L>,
     world: World,
+    shutdown: watch::Receiver<bool>,
+) -> Result<(), DriverError>
+where
+    C: Connect,
+    L: Listener,
+    L::Addr: Debug,
+{
+    run_woken(machine, connector, http, world, shutdown, &Notify::new()).await
+}
+
+/// The same for a machine that waits for other tasks, too. It gets [`Input::Timeout`] when one of them wakes it.
+pub(crate) async fn run_woken<C, L>(
+    machine: Box<dyn Machine>,
+    connector: C,
+    http: Option<L>,
+    world: World,
     mut shutdown: watch::Receiver<bool>,
+    wake: &Notify,
 ) -> Result<(), DriverError>
 where
     C: Connect,
@@ -77,6 +94,7 @@ where
     let mut driver = Driver {
         machine,
         connector: &connector,
+        wake,
         world,
         http_state,
         inbox,
@@ -153,6 +171,7 @@ type Opening<'a, Io> = Pin<Box<dyn Future<Output = Result<WebSocketStream<Io>, S
 struct Driver<'a, C: Connect> {
     machine: Box<dyn Machine>,
     connector: &'a C,
+    wake: &'a Notify,
     world: World,
     http_state: Arc<HttpState>,
     inbox: mpsc::UnboundedReceiver<FromHttp>,
@@ -172,6 +191,7 @@ enum Happened<Io> {
     Heard(Heard),
     Opened(Result<WebSocketStream<Io>, String>),
     Http(FromHttp),
+    Woken,
     Timeout,
 }
 
@@ -212,6 +232,7 @@ impl<C: Connect> Driver<'_, C> {
             heard = hear(&mut self.socket) => Happened::Heard(heard),
             opened = opened(&mut self.connecting) => Happened::Opened(opened),
             Some(http) = self.inbox.recv() => Happened::Http(http),
+            () = self.wake.notified() => Happened::Woken,
             () = elapse(left) => Happened::Timeout,
         };
         match happened {
@@ -250,6 +271,7 @@ impl<C: Connect> Driver<'_, C> {
                 self.asked.remove(&id);
                 self.tell(Input::RequestGone { id }).await
             }
+            Happened::Woken => self.tell(Input::Timeout).await,
             Happened::Timeout => {
                 let now = self.world.clock.now().monotonic;
                 if self.machine.poll_timeout().is_some_and(|due| due <= now) {

@@ -10,12 +10,16 @@ use std::{
 };
 
 use dacapo_core::{
-    CorrelationId, Data, Event, EventType, Expectation, Key, Now, Position, Version, planted::Planted, trace::What,
+    CorrelationId, Data, Event, EventType, Expectation, Key, Now, Position, ServiceName, Version, planted::Planted,
+    trace::What,
 };
 use serde::Serialize;
 
-use super::{queries::Queries, states::States, views::View};
-use crate::service::Interrupt;
+use super::{Instance, queries::Queries, states::States, views::View};
+use crate::{
+    outside::Call,
+    service::{Interrupt, Service},
+};
 
 /// An event that a run wants in the log.
 #[derive(Debug, Clone, PartialEq)]
@@ -41,6 +45,7 @@ impl Hash for Emitted {
 
 /// What a run leaves behind.
 #[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(super) struct HandlerRun {
     /// The keys whose states were read, and as of which version.
     pub(super) reads: BTreeMap<Key, Version>,
@@ -59,6 +64,8 @@ pub(super) struct HandlerRun {
     pub(super) guarded: BTreeSet<Key>,
     /// Keys whose events were asked for.
     pub(super) queried: BTreeSet<Key>,
+    /// See [`Context::defer`].
+    pub(super) deferred: bool,
     /// For the trace.
     pub(super) records: Vec<What>,
 }
@@ -66,6 +73,9 @@ pub(super) struct HandlerRun {
 /// What a handler or route may do.
 #[derive(Debug)]
 pub struct Context<'a, State> {
+    name: &'a ServiceName,
+    types: &'a [EventType],
+    outsides: &'a [ServiceName],
     states: &'a States<State>,
     view: &'a View,
     queries: &'a Queries,
@@ -75,14 +85,29 @@ pub struct Context<'a, State> {
 }
 
 impl<'a, State: Default> Context<'a, State> {
-    pub(super) fn new(
-        states: &'a States<State>,
-        view: &'a View,
-        queries: &'a Queries,
-        planted: Planted,
-        now: Now,
-    ) -> Self {
-        Self { states, view, queries, planted, now, ran: HandlerRun::default() }
+    pub(super) fn new<S: Service<State = State>>(instance: &'a Instance<S>) -> Self {
+        let Instance { name, types, outsides, states, view, queries, config, now, .. } = instance;
+        Self {
+            name,
+            types,
+            outsides,
+            states,
+            view,
+            queries,
+            planted: config.planted,
+            now: *now,
+            ran: HandlerRun::default(),
+        }
+    }
+
+    /// Whether the service takes events of this type.
+    pub(crate) fn takes(&self, event_type: &EventType) -> bool {
+        self.types.contains(event_type)
+    }
+
+    /// The handler has nothing to decide yet. Its delivery is kept until [`Instance::go_on`].
+    pub(crate) fn defer(&mut self) {
+        self.ran.deferred = true;
     }
 
     pub(super) fn finish(self) -> HandlerRun {
@@ -124,6 +149,14 @@ impl<'a, State: Default> Context<'a, State> {
     /// Emits the first event of a key: the key must have none.
     pub fn emit_first<T: Serialize + ?Sized>(&mut self, event_type: EventType, key: Key, data: &T) {
         self.ran.emitted.push(Emitted { event_type, key, data: Data::of(data), first: true, as_said: None });
+    }
+
+    /// Asks for an HTTP call, which is made when this decision is in the log. Its [`Outcome`](crate::outside::Outcome)
+    /// comes back as one event of the type `answer` on this key. See [`outside`](crate::outside).
+    pub fn call(&mut self, key: Key, call: Call, answer: EventType) -> Result<(), Interrupt> {
+        let (event_type, data) = call.requested(self.name, self.outsides, answer).map_err(Interrupt::Failed)?;
+        self.emit(event_type, key, &data);
+        Ok(())
     }
 
     /// Emits an event with its own expectation, for hosts of other languages. Without a correlation, it gets that of

@@ -43,6 +43,8 @@ pub(super) struct Deliveries {
     decided: usize,
     /// First ones of their lanes that wait for completions to be answered.
     held: BTreeSet<Position>,
+    /// Those whose handler waits for something outside of the instance.
+    pub(super) deferred: BTreeSet<Position>,
 }
 
 impl Deliveries {
@@ -73,6 +75,7 @@ impl Deliveries {
     pub(super) fn end(&mut self, position: Position) -> Option<Delivery> {
         let ended = self.open.remove(&position)?;
         self.held.remove(&position);
+        self.deferred.remove(&position);
         self.decided -= usize::from(ended.decided.is_some());
         if let Some(lane) = self.lanes.get_mut(&ended.event.key) {
             lane.remove(&position);
@@ -121,6 +124,10 @@ impl Deliveries {
         }
     }
 
+    pub(super) fn defer(&mut self, position: Position) {
+        self.deferred.insert(position);
+    }
+
     pub(super) fn hold(&mut self, position: Position) {
         self.held.insert(position);
     }
@@ -161,6 +168,6 @@ impl Deliveries {
             assert!(self.lanes.get(&delivery.event.key).is_some_and(|lane| lane.contains(position)));
             assert!(!delivery.of_former_session || delivery.decided.is_some(), "{position} outlived its session");
         }
-        assert!(self.held.iter().all(|position| self.open.contains_key(position)));
+        assert!(self.held.union(&self.deferred).all(|position| self.open.contains_key(position)));
     }
 }

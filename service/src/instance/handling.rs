@@ -140,6 +140,10 @@ impl<S: Service> Instance<S> {
                 self.nack(position, token, &reason);
                 format!("failed: {reason}")
             }
+            Ok(()) if ran.deferred => {
+                self.deliveries.defer(position);
+                "waits".to_owned()
+            }
             Ok(()) => {
                 let ids = (0..).map(|ordinal| ids::produced(&self.name, &event.id, ordinal));
                 match Batch::of(&ran, ids, self.config.planted).that_fits() {

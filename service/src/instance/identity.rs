@@ -172,6 +172,7 @@ impl<S: Service> Instance<S> {
         self.queries = Queries::default();
         self.deliveries = Deliveries::default();
         self.requests.begin_anew();
+        self.timers.begin_anew();
         self.view = View::default();
         self.view.position = self.service.followed();
         self.rebuild = Rebuild::default();

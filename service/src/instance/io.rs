@@ -1,12 +1,15 @@
 //! What goes into an instance and what comes out of it, and the trait by which drivers and engines hold one.
 
 use dacapo_core::{
-    Now, Timestamp,
+    Now, ServiceName, Timestamp,
     trace::What,
     wire::{FromBus, ToBus},
 };
 
-use crate::service::{Request, Response, Route};
+use crate::{
+    service::{Request, Response, Route},
+    timer::Timer,
+};
 
 /// What happened to an instance.
 #[derive(Debug, Clone, PartialEq)]
@@ -69,6 +72,14 @@ pub trait Machine: Send {
     fn poll_timeout(&self) -> Option<Timestamp>;
     /// The routes that [`Input::Request`] may name.
     fn routes(&self) -> Vec<Route>;
+    /// The timers that it runs.
+    fn timers(&self) -> Vec<Timer> {
+        Vec::new()
+    }
+    /// The outsides that it asks calls of. Each needs a [`Courier`](crate::outside::Courier).
+    fn outsides(&self) -> Vec<ServiceName> {
+        Vec::new()
+    }
     /// Which life of the instance this is.
     fn incarnation(&self) -> u64;
     /// How often it has found another log than before: a backup was restored, or the store was replaced.

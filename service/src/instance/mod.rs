@@ -17,6 +17,8 @@
 //! | `context`, `decision`, `ids` | what a handler sees; what becomes of what it read and emitted; derived ids |
 //! | `deliveries`, `handling` | what is open; handling it and taking the bus's answer |
 //! | `requests` | routes: idempotent publishing, answers |
+//! | `timers` | requests that the instance sends to itself |
+//! | `deferred` | deliveries that wait for something outside of the instance |
 //! | `views`, `rebuild`, `reconcile` | following the log, playing the past, comparing all heads |
 //!
 //! Deliberately absent: IO, clocks, chance; and any memory of what was answered, since the log has it.
@@ -24,6 +26,7 @@
 mod config;
 mod context;
 mod decision;
+mod deferred;
 mod deliveries;
 mod fetches;
 mod handling;
@@ -39,6 +42,7 @@ mod session;
 mod states;
 #[cfg(test)]
 mod tests;
+mod timers;
 mod views;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -71,9 +75,13 @@ use self::{
     requests::Requests,
     session::{Connection, Link},
     states::States,
+    timers::Timers,
     views::View,
 };
-use crate::service::{Interrupt, Response, Route, Service};
+use crate::{
+    service::{Interrupt, Response, Route, Service},
+    timer::Timer,
+};
 
 /// How many inputs pass between two looks at every state, in builds that look at all.
 const STATES_CHECKED_EVERY: u64 = 64;
@@ -102,6 +110,9 @@ pub struct Instance<S: Service> {
     queries: Queries,
     deliveries: Deliveries,
     requests: Requests,
+    timers: Timers,
+    /// What the service may call.
+    outsides: Vec<ServiceName>,
     view: View,
     rebuild: Rebuild,
     reconcile: Reconcile,
@@ -124,6 +135,8 @@ impl<S: Service> Instance<S> {
             name: service.name(),
             types: sorted(service.types()),
             view_types: sorted(service.view_types()),
+            timers: Timers::of(service.timers()),
+            outsides: service.outsides(),
             service,
             config,
             now: Now::default(),
@@ -175,7 +188,7 @@ impl<S: Service> Instance<S> {
         &self,
         body: impl FnOnce(&S, &mut Context<'_, S::State>) -> Result<T, Interrupt>,
     ) -> (Result<T, Interrupt>, HandlerRun) {
-        let mut context = Context::new(&self.states, &self.view, &self.queries, self.config.planted, self.now);
+        let mut context = Context::new(self);
         let result = body(&self.service, &mut context);
         (result, context.finish())
     }
@@ -354,6 +367,7 @@ impl<S: Service> Machine for Instance<S> {
             Input::Timeout => self.tick(),
         }
         self.work();
+        self.run_timers();
         self.forget_surplus_states();
         if cfg!(debug_assertions) {
             self.check_work();
@@ -377,6 +391,7 @@ impl<S: Service> Machine for Instance<S> {
             self.connection.due(self.questions.oldest()),
             self.deliveries.due().filter(|_| up),
             self.requests.due(),
+            self.timers.due(self.now),
             self.view.due(),
             self.reconcile.due().filter(|_| up),
         ]
@@ -387,6 +402,14 @@ impl<S: Service> Machine for Instance<S> {
 
     fn routes(&self) -> Vec<Route> {
         self.service.routes()
+    }
+
+    fn timers(&self) -> Vec<Timer> {
+        self.service.timers()
+    }
+
+    fn outsides(&self) -> Vec<ServiceName> {
+        self.outsides.clone()
     }
 
     fn incarnation(&self) -> u64 {

@@ -182,7 +182,9 @@ impl<S: Service> Instance<S> {
 
     fn respond(&mut self, id: u64, response: Response) {
         self.requests.end(id);
-        self.outputs.push_back(Output::Respond { id, response });
+        if !self.timer_takes(id, &response) {
+            self.outputs.push_back(Output::Respond { id, response });
+        }
     }
 
     pub(super) fn answer_error(&mut self, id: u64, status: u16, sentence: &str) {
@@ -256,7 +258,10 @@ impl<S: Service> Instance<S> {
                 let inconsistent = Inconsistent { request: &request, events: &events };
                 service.inconsistent(&inconsistent, context).map(|()| response)
             }
-            None => underway::calling(doing, || service.request(&request, context)),
+            None => underway::calling(doing, || match self.timers.tick(id, &request) {
+                Some(tick) => service.tick(&tick, context).map(|()| Response::json(200, &())),
+                None => service.request(&request, context),
+            }),
         });
         ran.reads.keys().for_each(|key| self.states.touch(key));
         if let Some(open) = self.requests.open.get_mut(&id) {

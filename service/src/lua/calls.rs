@@ -9,13 +9,13 @@ use serde_json::{Value, json};
 use super::{
     LuaService, LuaState,
     ground::Ground,
-    machine::TIMER,
     registered::Handler,
     run::{Doing, Run, Sent},
     value,
     vm::{CallError, Called, Look},
 };
 use crate::service::{Context, Inconsistent, Interrupt, Method, Request, Response, Route};
+use crate::timer::TIMER;
 
 /// What a call wants of the bus.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
@@ -29,6 +28,8 @@ pub(super) struct Registered {
     pub(super) routes: Vec<(Route, Handler)>,
     pub(super) timers: BTreeMap<String, (Duration, Handler)>,
     pub(super) invariants: BTreeMap<String, Handler>,
+    /// What a service calls; in a workload, with the function that stands in for it.
+    pub(super) outsides: BTreeMap<ServiceName, Option<Handler>>,
     /// Of a workload: what must happen in some run.
     pub(super) situations: BTreeMap<String, Handler>,
     /// Of a workload: what must hold when a run is over.
@@ -80,16 +81,4 @@ impl Registered {
             self.listeners.keys().chain(self.rebuilds.keys()).chain(self.receipts.keys()).collect();
         all.into_iter().cloned().collect()
     }
-}
-
-/// A route's path outlives everything that holds it: there are as many as the scripts of a process name, ever.
-pub(super) fn intern(path: &str) -> &'static str {
-    static PATHS: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
-    let mut paths = PATHS.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(known) = paths.get(path) {
-        return known;
-    }
-    let path: &'static str = Box::leak(path.to_owned().into_boxed_str());
-    paths.insert(path);
-    path
 }

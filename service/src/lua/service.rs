@@ -13,7 +13,6 @@ use std::{
     collections::BTreeMap,
     fmt,
     sync::{Arc, Mutex, PoisonError},
-    time::Duration,
 };
 
 use dacapo_core::{Event, EventType, Key, Position, ServiceName, digest::digest_of, trace::Check, underway::repeating};
@@ -34,6 +33,7 @@ use super::{
 };
 use crate::instance::ids::RequestIdentity;
 use crate::service::{Checkpoint, Context, Inconsistent, Interrupt, Request, Response, Route, Service};
+use crate::timer::{Tick, Timer};
 
 /// How a script is run.
 #[derive(Debug, Clone, Default)]
@@ -137,12 +137,6 @@ impl LuaService {
         self.settings.compares
             || registered.listeners.contains_key(event_type)
             || registered.receipts.contains_key(event_type)
-    }
-
-    /// Its timers, how often each is due, and where it is set.
-    pub(super) fn timers(&self) -> Vec<(String, Duration, String)> {
-        let timers = self.vm.registered.timers.iter();
-        timers.map(|(name, (every, handler))| (name.clone(), *every, handler.line.clone())).collect()
     }
 
     /// Holds a call against the rebuild handler, and against itself.
@@ -359,6 +353,19 @@ impl Service for LuaService {
             self.send(left, &self.cause_of(request), context)?;
         }
         Ok(response)
+    }
+
+    fn timers(&self) -> Vec<Timer> {
+        let timers = self.vm.registered.timers.iter();
+        timers.map(|(name, (every, set))| Timer { place: set.line.clone(), ..Timer::every(*every, name) }).collect()
+    }
+
+    fn tick(&self, tick: &Tick<'_>, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
+        self.request(tick.request, context).map(drop)
+    }
+
+    fn outsides(&self) -> Vec<ServiceName> {
+        self.vm.registered.outsides.keys().cloned().collect()
     }
 
     fn hears_of(&self, event_type: &EventType) -> bool {

@@ -10,7 +10,10 @@
 
 use std::fmt;
 
-use dacapo_core::{Event, EventType, Key, Position, ServiceName, WallTime};
+use dacapo_core::{
+    Event, EventType, Key, Position, ServiceName, WallTime,
+    call::{CallRequest, Served},
+};
 use mlua::{IntoLuaMulti as _, Lua, MultiValue, Value as LuaValue};
 use serde::Deserialize;
 use serde_json::Value;
@@ -147,6 +150,31 @@ impl LuaWorkload {
     pub fn publishers(&self) -> Vec<Script> {
         let script = |name: &ServiceName| Script::of("bus:publisher", &PUBLISHER.replace("NAME", name.as_str()));
         self.vm.registered.publishers.iter().map(script).collect()
+    }
+
+    /// The outsides that it stands in for (`bus:outside`).
+    pub fn outsides(&self) -> Vec<ServiceName> {
+        self.vm.registered.outsides.keys().cloned().collect()
+    }
+
+    /// What one of them does with a request. An error of its function is an objection.
+    pub fn serve(&self, outside: &ServiceName, request: &CallRequest) -> Served {
+        let Some(Some(handler)) = self.vm.registered.outsides.get(outside) else { return Served::Not };
+        let mut shown = serde_json::json!(request);
+        if let Ok(json) = request.json() {
+            shown["json"] = json;
+        }
+        let returned = call(&self.vm, handler, WallTime(0), |lua| value::to_lua(lua, &shown)?.into_lua_multi(lua));
+        let answered = returned.and_then(|mut returned| {
+            let Some(LuaValue::Integer(status @ 200..600)) = returned.pop_front() else {
+                return Err(format!("{}: the function returns no status; return one such as HTTP_OK", handler.line));
+            };
+            let body = returned.front().map(|body| value::of_lua(self.vm.lua(), body)).transpose();
+            let body = body.map_err(|error| format!("{}: {}", handler.line, sentence(&error)))?;
+            let text = |body: Value| body.as_str().map_or_else(|| body.to_string(), str::to_owned);
+            Ok(Served::Answered(status as u16, body.map(text).unwrap_or_default()))
+        });
+        answered.unwrap_or_else(Served::Objected)
     }
 
     /// Types and paths that it leaves out on purpose (`bus:untested`).

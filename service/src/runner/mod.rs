@@ -16,19 +16,22 @@
 //! }
 //! ```
 
+mod couriers;
 mod logged;
 mod names;
 
-use std::{future::Future, io, pin::Pin};
+use std::{collections::BTreeMap, future::Future, io, pin::Pin};
 
 use axum::serve::ListenerExt as _;
 use dacapo_core::{InstanceName, NameError, NodeName, ServiceName, system};
+use futures_util::future::{try_join, try_join_all};
 use tokio::{net::TcpListener, sync::watch};
 
 use self::{logged::Logged, names::Claimed};
 use crate::{
     driver::{self, Connect as _, DriverError},
     instance::{Instance, InstanceConfig, Machine},
+    outside::{Address, OutsideError},
     reach::{Reach, ReachError},
     service::Service,
 };
@@ -43,6 +46,9 @@ pub enum RunError {
     /// The name of the instance is not valid.
     #[error("invalid name of the instance: {0}")]
     Instance(#[from] NameError),
+    /// An outside of the service cannot be called.
+    #[error(transparent)]
+    Outside(#[from] OutsideError),
     /// The port for the HTTP routes cannot be opened.
     #[error("cannot listen at {address}: {error}; stop what uses the port, or choose another address")]
     Listen {
@@ -99,6 +105,7 @@ pub struct ServiceRunner {
     make: Box<dyn FnOnce(InstanceConfig) -> Box<dyn Machine> + Send>,
     reach: Reach,
     listen: Option<Listen>,
+    outsides: BTreeMap<String, Address>,
     instance: Option<String>,
     configure: Vec<Box<dyn FnOnce(InstanceConfig) -> InstanceConfig + Send>>,
     shutdown: Option<Asked>,
@@ -130,6 +137,7 @@ impl ServiceRunner {
             make: Box::new(make),
             reach: Reach::new(url),
             listen: None,
+            outsides: BTreeMap::new(),
             instance: None,
             configure: Vec::new(),
             shutdown: None,
@@ -157,6 +165,13 @@ impl ServiceRunner {
     #[must_use]
     pub fn instance(mut self, name: impl Into<String>) -> Self {
         self.instance = Some(name.into());
+        self
+    }
+
+    /// Where one of the service's [`outsides`](Service::outsides) is. It does not start without all of them.
+    #[must_use]
+    pub fn outside(mut self, name: &str, address: Address) -> Self {
+        self.outsides.insert(name.to_owned(), address);
         self
     }
 
@@ -217,11 +232,19 @@ impl ServiceRunner {
         let world = system::world(NodeName::of(name.as_str()));
         let config = InstanceConfig { bearer, ..InstanceConfig::new(name, world.entropy.next_u64()) };
         let config = self.configure.into_iter().fold(config, |config, change| change(config));
-        let machine = Box::new(Logged::new((self.make)(config)));
+        let machine = (self.make)(config.clone());
+        let couriers = couriers::of(&self.service, &machine.outsides(), self.outsides, &config)?;
+        let machine = Box::new(Logged::new(machine));
         // Answers are small, so they are sent without delay. If a socket refuses that, it is only slower.
         let listener = listener.map(|listener| listener.tap_io(|stream| drop(stream.set_nodelay(true))));
         let (shutdown, told) = watch::channel(false);
-        let mut running = std::pin::pin!(driver::run(machine, connector, listener, world, told));
+        let couriers = try_join_all(couriers.into_iter().map(|(courier, wake)| {
+            let (courier, connector) = (Box::new(Logged::new(courier)), connector.clone());
+            let (world, told) = (world.clone(), told.clone());
+            async move { driver::run_woken(courier, connector, None::<TcpListener>, world, told, &wake).await }
+        }));
+        let running = try_join(driver::run(machine, connector, listener, world, told), couriers);
+        let mut running = std::pin::pin!(async { running.await.map(drop) });
         tokio::select! {
             biased;
             ended = &mut running => return Ok(ended?),

@@ -20,12 +20,17 @@ use dacapo_harness::{
     lua::{self, intern},
     simulation::planned,
 };
-use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
+use dacapo_properties::{
+    Operation, Property, Scenario, ServiceSpec,
+    scenario::{Draw, StandIn},
+};
 use dacapo_service::{
     InstanceConfig, Machine, Service as _,
     lua::{LuaLimits, LuaMachine, LuaService, LuaSettings, LuaWatch, LuaWorkload, Script, ScriptError, SentFrom},
 };
 use serde_json::Value;
+
+use crate::outside;
 
 /// How the name of every such scenario begins.
 pub const PREFIX: &str = "lua:";
@@ -76,6 +81,7 @@ pub enum LuaScenarioError {
 pub struct LuaScenario {
     name: &'static str,
     scripts: Vec<(Script, ServiceSpecOf)>,
+    calls: Vec<(ServiceName, ServiceName)>,
     workload: LuaWorkload,
     settings: LuaSettings,
 }
@@ -142,7 +148,8 @@ impl LuaScenario {
             let watch = LuaWatch::load(&script, &settings)?;
             loaded.push((script, ServiceSpecOf { name, watch }));
         }
-        let scenario = Self { name: intern(name), scripts: loaded, workload, settings };
+        let mut scenario = Self { name: intern(name), scripts: loaded, calls: Vec::new(), workload, settings };
+        scenario.calls = outside::calls(&scenario.services());
         // What is wrong with the workload is told before a campaign begins.
         planned::check(&scenario.planned()).map_err(LuaScenarioError::Workload)?;
         scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaScenarioError::Workload)?;
@@ -189,7 +196,17 @@ impl Scenario for LuaScenario {
             let workload = self.workload.clone();
             spec.failing(move |event, attempt| workload.fails(event, attempt))
         };
-        self.scripts.iter().map(spec).collect()
+        outside::with_couriers(self.scripts.iter().map(spec).collect(), &self.calls)
+    }
+
+    fn calls(&self) -> Vec<(ServiceName, ServiceName)> {
+        self.calls.clone()
+    }
+
+    fn stand_in(&self, outside: &ServiceName) -> Option<StandIn> {
+        let outside = self.workload.outsides().into_iter().find(|name| name == outside)?;
+        let workload = self.workload.clone();
+        Some(Box::new(move |request| workload.serve(&outside, request)))
     }
 
     fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
@@ -208,7 +225,8 @@ impl Scenario for LuaScenario {
         let watches = self.scripts.iter().map(|(script, spec)| (script, &spec.watch));
         // Another run has sent what it has sent.
         self.settings.sent_from.clear();
-        properties::of(&self.workload, &self.settings.sent_from, watches)
+        let of_scripts = properties::of(&self.workload, &self.settings.sent_from, watches);
+        of_scripts.into_iter().chain(outside::property(&self.calls)).collect()
     }
 
     fn planned(&self) -> Vec<Value> {

@@ -21,14 +21,14 @@ use std::{
 
 use dacapo_core::{Event, Key, Limits};
 pub use dacapo_harness::simulation::{
-    Always, Answer, CheckError, Checked, Eventually, Failure, Faults, Planned, Promise, Seen, SetupError, Shape,
-    Situation, Sometimes, Which, at, mark, plan, promise, seed, seeds, situation,
+    Always, Answer, CheckError, Checked, Eventually, Failure, Faults, Outside, Planned, Promise, Seen, SetupError,
+    Shape, Situation, Sometimes, Which, at, mark, outside, plan, promise, seed, seeds, situation,
 };
 use dacapo_harness::simulation::{Check, Demands, Environment, planned};
 use dacapo_properties::{Operation, ServiceSpec, scenario::Draw};
 use dacapo_service::Service;
 
-use self::scenario::{Composed, Inspections, Words, Workload};
+use self::scenario::{Composed, Inspections, StandIns, Words, Workload};
 use crate::{engine::Engine, plan::Plan, profile::Profile, run::Simulator};
 
 /// A service with a number of instances, for [`Simulation::of`].
@@ -63,6 +63,7 @@ pub struct Simulation {
     failing: Option<Failing>,
     untested: Vec<String>,
     words: Words,
+    stand_ins: StandIns,
     engine: Option<Engine>,
     shrink_within: Duration,
     twice: bool,
@@ -85,6 +86,7 @@ impl Simulation {
             failing: None,
             untested: Vec::new(),
             words: Words::default(),
+            stand_ins: StandIns::new(),
             engine: None,
             shrink_within: SHRINK_WITHIN,
             twice: false,
@@ -114,6 +116,13 @@ impl Simulation {
     /// the plan.
     pub fn inspect(mut self, inspect: impl Fn(&[Operation]) -> Vec<Operation> + Send + Sync + 'static) -> Self {
         self.inspections = Some(Arc::new(inspect));
+        self
+    }
+
+    /// Another system that the services call, made by [`outside`]. Faults make it slow, fail, lose answers and get
+    /// requests twice. [`Promise::outside`] judges its state.
+    pub fn outside<S: Clone + Send + Sync + 'static>(mut self, outside: Outside<S>) -> Self {
+        self.stand_ins.insert(outside.name().clone(), Arc::new(move || outside.stand_in()));
         self
     }
 
@@ -301,6 +310,9 @@ impl Simulation {
             services: self.services.iter().map(|spec| self.with_failures(spec)).collect(),
             untested: self.untested.clone(),
             words: self.words.clone(),
+            calls: crate::outside::calls(&self.services),
+            stand_ins: self.stand_ins.clone(),
+            has_timers: self.services.iter().any(|spec| !spec.sample().timers().is_empty()),
             workload: self.workload.clone(),
             inspections: self.inspections.clone(),
             demands: self.demands.clone(),

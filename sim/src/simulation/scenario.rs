@@ -1,17 +1,23 @@
 //! A simulation as a [`Scenario`], which is what an engine takes.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
-use dacapo_core::{Event, Key};
+use dacapo_core::{Event, Key, ServiceName};
 use dacapo_harness::simulation::{Demands, INSPECTIONS_FROM};
-use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
+use dacapo_properties::{
+    Operation, Property, Scenario, ServiceSpec, handlers,
+    scenario::{Draw, StandIn},
+};
 
 use super::Shape;
+use crate::outside;
 
 /// What customers do.
 pub(super) type Workload = Arc<dyn Fn(&mut dyn Draw, Shape) -> Vec<Operation> + Send + Sync>;
 /// What is asked at the end.
 pub(super) type Inspections = Arc<dyn Fn(&[Operation]) -> Vec<Operation> + Send + Sync>;
+/// What makes each outside for a run.
+pub(super) type StandIns = BTreeMap<ServiceName, Arc<dyn Fn() -> StandIn + Send + Sync>>;
 
 type EventWords = Arc<dyn Fn(&Event) -> Option<String> + Send + Sync>;
 type StateWords = Arc<dyn Fn(&Key, &[&Event]) -> Option<String> + Send + Sync>;
@@ -33,6 +39,9 @@ pub(super) struct Composed {
     pub(super) demands: Demands,
     pub(super) untested: Vec<String>,
     pub(super) words: Words,
+    pub(super) calls: Vec<(ServiceName, ServiceName)>,
+    pub(super) stand_ins: StandIns,
+    pub(super) has_timers: bool,
 }
 
 /// Gives a number to each that has none: its place in the list.
@@ -55,7 +64,15 @@ impl Scenario for Composed {
     }
 
     fn services(&self) -> Vec<ServiceSpec> {
-        self.services.clone()
+        outside::with_couriers(self.services.clone(), &self.calls)
+    }
+
+    fn calls(&self) -> Vec<(ServiceName, ServiceName)> {
+        self.calls.clone()
+    }
+
+    fn stand_in(&self, outside: &ServiceName) -> Option<StandIn> {
+        self.stand_ins.get(outside).map(|make| make())
     }
 
     fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
@@ -86,6 +103,7 @@ impl Scenario for Composed {
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
-        self.demands.properties()
+        let of_timers = self.has_timers.then(handlers::of_timers);
+        self.demands.properties().into_iter().chain(of_timers).chain(outside::property(&self.calls)).collect()
     }
 }

@@ -2,6 +2,7 @@
 
 mod blame;
 mod bugbase;
+mod calls;
 mod determinism;
 mod disk;
 mod event;

@@ -14,9 +14,10 @@ use super::{
     redis::{EVENTS_OF, look},
 };
 use crate::{
+    intern::intern,
     lua::{
         limits::LuaLimits,
-        registered::{Handler, Registered, intern},
+        registered::{Handler, Registered},
         run::{Doing, Sent, Stop},
         value,
         vm::Shared,
@@ -219,6 +220,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         shared.lock().stop.get_or_insert(Stop::Later(format!("{LATER}{reason} ({})", line(lua))));
         fail(lua, reason)
     })?;
+    super::outside::install(lua, &bus, host)?;
     Ok(bus)
 }
 

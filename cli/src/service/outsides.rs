@@ -1,0 +1,67 @@
+//! Where the systems are that a script calls.
+
+use std::{collections::BTreeMap, fs};
+
+use clap::Args;
+use dacapo_core::text_file;
+use dacapo_service::{Service, outside::Address};
+
+use crate::exit::Usage;
+
+/// The flags for it.
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct OutsideArguments {
+    /// Where a system is that the script calls, such as payments=URL; see docs/CALLS.md
+    #[arg(long = "outside", value_name = "NAME=URL", value_parser = named)]
+    urls: Vec<(String, String)>,
+    /// A file with headers for every call to that system, one `Name: value` a line
+    #[arg(long = "outside-headers", value_name = "NAME=FILE", value_parser = named)]
+    headers: Vec<(String, String)>,
+    /// Trust only the certificates in this PEM file for that system
+    #[arg(long = "outside-ca", value_name = "NAME=FILE", value_parser = named)]
+    certificates: Vec<(String, String)>,
+}
+
+impl OutsideArguments {
+    /// The addresses, by name.
+    pub(super) fn addresses(&self) -> anyhow::Result<BTreeMap<&str, Address>> {
+        let mut all: BTreeMap<_, _> = self.urls.iter().map(|(name, url)| (name.as_str(), Address::new(url))).collect();
+        for (name, file) in &self.headers {
+            let address = all.remove(name.as_str()).ok_or_else(|| unknown(name))?;
+            let address = with_headers(address, file).map_err(|why| Usage::error(format!("{file}: {why}")))?;
+            all.insert(name, address);
+        }
+        for (name, file) in &self.certificates {
+            let address = all.remove(name.as_str()).ok_or_else(|| unknown(name))?;
+            all.insert(name, address.tls_ca(file));
+        }
+        Ok(all)
+    }
+
+    /// Checks that every outside of a service has an address.
+    pub(super) fn cover(&self, service: &impl Service) -> anyhow::Result<()> {
+        let lacking = service.outsides().into_iter().find(|it| self.urls.iter().all(|(name, _)| name != it.as_str()));
+        lacking.map_or(Ok(()), |outside| Err(unknown(outside.as_str())))
+    }
+}
+
+fn unknown(name: &str) -> anyhow::Error {
+    Usage::error(format!("the outside {name} has no address; start the service with --outside {name}=URL"))
+}
+
+fn named(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("write the name of the outside first, such as payments=…")?;
+    Ok((name.trim().to_owned(), value.trim().to_owned()))
+}
+
+/// The error shows no line, which may hold a secret.
+fn with_headers(address: Address, file: &str) -> Result<Address, String> {
+    let bytes = fs::read(file).map_err(|error| error.to_string())?;
+    let text = text_file::decode(&bytes).map_err(|error| error.to_string())?;
+    let mut lines =
+        (1..).zip(text.lines().map(str::trim)).filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
+    lines.try_fold(address, |address, (number, line)| {
+        let (name, value) = line.split_once(':').ok_or(format!("line {number} is no header; write Name: value"))?;
+        Ok(address.header(name.trim(), value.trim()))
+    })
+}

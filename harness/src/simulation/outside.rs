@@ -1,0 +1,95 @@
+//! Stand-ins for the systems that services call, and promises about them.
+
+use std::sync::Arc;
+
+use dacapo_core::{
+    Event, ServiceName,
+    call::{CallRequest, Served},
+};
+use dacapo_properties::scenario::StandIn;
+use dacapo_service::Response;
+
+use super::{Always, Eventually, Promise, Sight};
+
+type Serve<S> = Arc<dyn Fn(&mut S, &CallRequest) -> Response + Send + Sync>;
+
+/// Another system in a simulation; made by [`outside`].
+#[derive(Clone)]
+pub struct Outside<S> {
+    name: ServiceName,
+    start: S,
+    serve: Serve<S>,
+}
+
+/// A stand-in for another system: its name, its state when a run begins, and what it does with a request. The closure
+/// must depend on nothing else. It never fails or is slow by itself: faults see to that.
+///
+/// # Panics
+/// When the name is no name.
+#[track_caller]
+pub fn outside<S>(
+    name: &str,
+    start: S,
+    serve: impl Fn(&mut S, &CallRequest) -> Response + Send + Sync + 'static,
+) -> Outside<S> {
+    Outside { name: ServiceName::of(name), start, serve: Arc::new(serve) }
+}
+
+impl<S: Clone + Send + 'static> Outside<S> {
+    /// Its name.
+    pub fn name(&self) -> &ServiceName {
+        &self.name
+    }
+
+    /// It, for one run.
+    pub fn stand_in(&self) -> StandIn {
+        let Self { start: mut state, serve, .. } = self.clone();
+        Box::new(move |request| {
+            let Response { status, body, .. } = serve(&mut state, request);
+            Served::Answered(status, body)
+        })
+    }
+
+    /// Does to a copy of its state what it has done in the run; whether that was anything.
+    fn follow(&self, state: &mut S, sight: Sight<'_>) -> bool {
+        let Sight::Called(called) = sight else { return false };
+        let is_done = called.outside == self.name && called.served != Served::Not;
+        if is_done {
+            (self.serve)(state, &called.request);
+        }
+        is_done
+    }
+}
+
+impl Promise {
+    /// Checks the state of an outside after each request that it has carried out.
+    pub fn outside<S: Clone + Send + Sync + 'static>(
+        self,
+        outside: Outside<S>,
+        judge: impl Fn(&S) -> Result<(), String> + Send + Sync + 'static,
+    ) -> Always {
+        let start = outside.start.clone();
+        self.all_sights(start, move |state, sight| if outside.follow(state, sight) { judge(state) } else { Ok(()) })
+    }
+
+    /// Compares the state of an outside with the log, when everything is completed.
+    pub fn outside_at_the_end<S: Clone + Send + Sync + 'static>(
+        self,
+        outside: Outside<S>,
+        judge: impl Fn(&S, &[Event]) -> Result<(), String> + Send + Sync + 'static,
+    ) -> Eventually {
+        self.all_sights_at_the_end(
+            (outside.start.clone(), Vec::<Event>::new()),
+            move |(state, log), sight| {
+                outside.follow(state, sight);
+                // What was proved durable later comes once more.
+                if let Sight::Event(event) = sight
+                    && log.last().is_none_or(|last| last.position < event.position)
+                {
+                    log.push(event.clone());
+                }
+            },
+            move |(state, log)| judge(state, log),
+        )
+    }
+}

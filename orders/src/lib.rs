@@ -1,0 +1,156 @@
+//! An order service with a timer and a call to the outside.
+//!
+//! `PUT /orders/{id}` with an amount in pence places an order. `POST /orders/{id}/pay` has it charged by a payment
+//! provider. A timer cancels orders that nobody pays for. `docs/CALLS.md` walks through it.
+
+use std::time::Duration;
+
+use dacapo_service::{
+    Tick, Timer,
+    outside::{Call, Outcome},
+    prelude::*,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+/// Orders that one interval cancels: a decision is one commit, of a limited size.
+const CANCELLED_MAX: usize = 50;
+
+/// The service.
+#[derive(Debug, Clone)]
+pub struct Orders {
+    /// How long an order waits for its customer to pay.
+    pub pay_within: Duration,
+    /// How long one call to the provider is repeated.
+    pub charge_within: Duration,
+    /// The mistake that the tests find: it takes "no answer" for "not charged", and charges under a new key.
+    pub with_the_mistake: bool,
+}
+
+impl Default for Orders {
+    fn default() -> Self {
+        Self { pay_within: Duration::from_secs(30), charge_within: Duration::from_secs(60), with_the_mistake: false }
+    }
+}
+
+/// The state of an order.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Order {
+    /// Nobody has placed it.
+    #[default]
+    Unknown,
+    /// It waits for so many pence.
+    Placed(u64),
+    /// The provider is asked for them. It may have taken them, so the order cannot be cancelled.
+    Charging(u64),
+    /// The provider has taken them.
+    Paid,
+    /// The provider has declined, or the time to pay is over.
+    Cancelled,
+}
+
+impl Orders {
+    fn charge(&self, order: Key, pence: u64, context: &mut Context<'_, Order>) -> Result<(), Interrupt> {
+        let call = Call::post("payments", "/charges").json(&json!({ "order": order, "amount": pence }));
+        let call = call.deadline(self.charge_within).timeout(self.charge_within / 4);
+        // Every charge of one order is the same charge.
+        let call = if self.with_the_mistake { call } else { call.idempotency_key(order.as_str()) };
+        context.call(order, call, EventType::of("ChargeAnswered"))
+    }
+
+    fn charged(&self, answer: &Event, context: &mut Context<'_, Order>) -> Result<(), Interrupt> {
+        let order = answer.key.clone();
+        let Order::Charging(pence) = *context.state(&order)? else { return Ok(()) };
+        match answer.data.to::<Outcome>()?.status {
+            Some(200..300) => context.emit(EventType::of("OrderPaid"), order, &pence),
+            Some(_) => context.emit(EventType::of("OrderCancelled"), order, "declined"),
+            // It may be charged or not.
+            None => self.charge(order, pence, context)?,
+        }
+        Ok(())
+    }
+}
+
+impl Service for Orders {
+    type State = Order;
+
+    fn name(&self) -> ServiceName {
+        ServiceName::of("orders")
+    }
+
+    fn types(&self) -> Vec<EventType> {
+        ["OrderPlaced", "PaymentBegun", "ChargeAnswered", "OrderPaid", "OrderCancelled"].map(EventType::of).into()
+    }
+
+    fn outsides(&self) -> Vec<ServiceName> {
+        vec![ServiceName::of("payments")]
+    }
+
+    fn apply(&self, _: &Key, order: &mut Order, event: &Event) {
+        *order = match (event.event_type.as_str(), event.data.to()) {
+            ("OrderPlaced", Ok(pence)) => Order::Placed(pence),
+            ("PaymentBegun", Ok(pence)) => Order::Charging(pence),
+            ("OrderPaid", _) => Order::Paid,
+            ("OrderCancelled", _) => Order::Cancelled,
+            _ => *order,
+        };
+    }
+
+    fn handle(&self, event: &Event, context: &mut Context<'_, Order>) -> Result<(), Interrupt> {
+        if event.event_type.as_str() == "ChargeAnswered" { self.charged(event, context) } else { Ok(()) }
+    }
+
+    fn routes(&self) -> Vec<Route> {
+        let routes = [(Method::Put, "/orders/{id}"), (Method::Post, "/orders/{id}/pay"), (Method::Get, "/orders/{id}")];
+        routes.map(|(method, path)| Route { method, path }).into()
+    }
+
+    fn request(&self, request: &Request, context: &mut Context<'_, Order>) -> Result<Response, Interrupt> {
+        let Ok(order) = Key::new(format!("order-{}", request.parameter("id"))) else {
+            return Ok(Response::error(400, "this is no id of an order"));
+        };
+        Ok(match (request.method, *context.state(&order)?) {
+            (Method::Put, Order::Unknown) => match serde_json::from_str(&request.body) {
+                Ok(pence) => {
+                    context.emit(EventType::of("OrderPlaced"), order, &pence);
+                    Response::json(201, &Order::Placed(pence))
+                }
+                Err(_) => Response::error(400, "send the amount as a number of pence"),
+            },
+            (Method::Post, Order::Placed(pence)) => {
+                context.emit(EventType::of("PaymentBegun"), order.clone(), &pence);
+                self.charge(order, pence, context)?;
+                Response::json(202, &Order::Charging(pence))
+            }
+            (_, Order::Unknown) => Response::error(404, "there is no such order"),
+            (Method::Get, state) => Response::json(200, &state),
+            (_, state) => Response::json(409, &state),
+        })
+    }
+
+    fn view_types(&self) -> Vec<EventType> {
+        ["OrderPlaced", "PaymentBegun", "OrderCancelled"].map(EventType::of).into()
+    }
+
+    /// Orders by their last event, each with its time.
+    fn contribute(&self, event: &Event) -> Option<Contribution> {
+        Some(Contribution { gather: Key::of(event.event_type.as_str()), value: event.time.0.to_string() })
+    }
+
+    fn timers(&self) -> Vec<Timer> {
+        vec![Timer::every(Duration::from_secs(1), "cancel")]
+    }
+
+    fn tick(&self, tick: &Tick<'_>, context: &mut Context<'_, Order>) -> Result<(), Interrupt> {
+        let is_late = |placed_us: u64| Duration::from_micros(tick.time.0.saturating_sub(placed_us)) >= self.pay_within;
+        let placed = context.view(&Key::of("OrderPlaced")).into_iter();
+        for (order, _) in placed.filter(|(_, at)| at.parse().is_ok_and(is_late)).take(CANCELLED_MAX) {
+            // The view may be behind a payment. The state is guarded.
+            if let Order::Placed(_) = context.state(&order)? {
+                context.emit(EventType::of("OrderCancelled"), order, "not paid in time");
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,96 @@
+//! The orders and their payment provider, under faults.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use dacapo_example_orders::Orders;
+use dacapo_sim::prelude::*;
+use serde::Deserialize;
+
+#[derive(Deserialize)]
+struct Charge {
+    order: Key,
+    amount: u64,
+}
+
+/// Keeps the order of each charge under its idempotency key.
+fn provider() -> Outside<BTreeMap<String, Key>> {
+    outside("payments", BTreeMap::new(), |charges, request| match request.json() {
+        Ok(Charge { order, amount: ..5_000 }) => {
+            charges.insert(request.idempotency_key.clone(), order);
+            Response::json(201, "charged")
+        }
+        _ => Response::json(402, "declined"),
+    })
+}
+
+fn charged_once() -> Always {
+    promise("charged_once", "no order is charged twice").outside(provider(), |charges| {
+        let is_twice = |order: &&Key| charges.values().filter(|other| other == order).count() > 1;
+        charges.values().find(is_twice).map_or(Ok(()), |order| Err(format!("{order} is charged twice")))
+    })
+}
+
+fn paid_is_charged() -> Eventually {
+    let sentence = "the orders that are paid are those that are charged, and none of them is cancelled";
+    promise("paid_is_charged", sentence).outside_at_the_end(provider(), |charges, log| {
+        let has = |order: &Key, what: &str| log.iter().any(|it| it.key == *order && it.event_type.as_str() == what);
+        for order in log.iter().map(|event| &event.key) {
+            let charged = charges.values().any(|other| other == order);
+            let (paid, cancelled) = (has(order, "OrderPaid"), has(order, "OrderCancelled"));
+            if charged != paid || (charged && cancelled) {
+                return Err(format!("{order} is charged: {charged}, paid: {paid}, cancelled: {cancelled}"));
+            }
+        }
+        Ok(())
+    })
+}
+
+fn simulation(with_the_mistake: bool) -> Simulation {
+    // Short enough for a run of a few seconds to outlast them.
+    let (pay_within, charge_within) = (Duration::from_millis(300), Duration::from_millis(800));
+    Simulation::of([service(Orders { pay_within, charge_within, with_the_mistake }, 2)])
+        .named("orders")
+        .outside(provider())
+        .workload(|draw, shape| {
+            shape.stories(draw, |draw, _| {
+                let order = format!("/orders/{}", draw.below(100));
+                let place = Operation::put("orders", &order).body(&(1 + draw.below(6_000)));
+                if draw.chance(70) { vec![place, Operation::post("orders", order + "/pay")] } else { vec![place] }
+            })
+        })
+        .operations(30)
+        .always(charged_once())
+}
+
+#[test]
+fn orders_are_paid_once_or_cancelled() {
+    let is_late = |(): &mut (), event: &Event| event.data.as_str().contains("not paid in time");
+    let checked = simulation(false)
+        // A backup forgets payments that the provider remembers.
+        .faults(Faults::swarm().without([Family::Restore]))
+        .eventually(paid_is_charged())
+        .sometimes(situation("cancelled_by_the_timer").events((), is_late))
+        .check(seeds(30));
+    println!("{checked}");
+    assert!(checked.checks["calls_are_answered"] > 100, "{checked}");
+}
+
+#[test]
+fn the_mistake_is_found_among_all_faults() {
+    let error = simulation(true).shrink_within(Duration::ZERO).try_check(seeds(50)).expect_err("it charges twice");
+    assert_eq!(error.broken().expect("a promise is broken").property, "charged_once", "{error}");
+}
+
+#[test]
+fn a_second_charge_after_a_lost_answer_is_shrunk_and_told() {
+    let faults = Faults::only([Family::OutsideAnswerLost, Family::CrashInstance, Family::Partition]);
+    let simulation = simulation(true).faults(faults).shrink_within(Duration::from_secs(300));
+    let error = simulation.try_check(seeds(50)).expect_err("it charges twice");
+    println!("{error}");
+    let failure = error.broken().expect("a promise is broken");
+    assert_eq!((failure.plan.operations.len(), failure.plan.faults.len()), (2, 1), "{error}");
+    let story = failure.told.join(" ");
+    for words in ["that answer is lost", "the deadline has passed", "under another idempotency key"] {
+        assert!(story.contains(words), "{words}: {story}");
+    }
+}

@@ -1,0 +1,103 @@
+//! What holds for calls to other systems.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    EventId, Key, Position,
+    call::Served,
+    trace::{Record, What},
+};
+use dacapo_service::outside::CALL_REQUESTED;
+
+use crate::{
+    kinds::Kinds,
+    property::{Promise, Property, Verdict},
+};
+
+const ANSWERED: Promise = Promise {
+    name: "calls_are_answered",
+    sentence: "a call is made only after its commit, its outside does not object to it, and it gets one answer on its key",
+    source: "docs/CALLS.md",
+};
+
+/// Judges that promise.
+#[derive(Debug, Default)]
+pub struct CallsAreAnswered {
+    position: Position,
+    /// Calls without an answer.
+    open: BTreeMap<EventId, Key>,
+    /// The couriers that calls were committed for, with their keys.
+    asked: BTreeSet<(String, Key)>,
+    /// A courier may go on with a call of a former log, until it notices.
+    was_replaced: bool,
+    checks: u64,
+}
+
+impl Property for CallsAreAnswered {
+    fn name(&self) -> &'static str {
+        ANSWERED.name
+    }
+
+    fn sentence(&self) -> &'static str {
+        ANSWERED.sentence
+    }
+
+    fn source(&self) -> &'static str {
+        ANSWERED.source
+    }
+
+    fn looks_at(&self) -> Kinds {
+        Kinds::COMMIT_DURABLE.and(Kinds::CALLED).and(Kinds::LOG_REPLACED)
+    }
+
+    fn observe(&mut self, record: &Record) -> Verdict {
+        match &record.what {
+            What::LogReplaced { .. } => self.was_replaced = true,
+            What::Called { called } => {
+                self.checks += 1;
+                let (outside, key) = (&called.outside, &called.key);
+                if let Served::Objected(why) = &called.served {
+                    return ANSWERED.broken(record, format!("{outside} objects to a call for {key}: {why}"), &[]);
+                }
+                let courier = record.node.as_str().rsplit_once('-').unwrap_or_default().0;
+                if !self.was_replaced && !self.asked.contains(&(courier.to_owned(), key.clone())) {
+                    return ANSWERED.broken(
+                        record,
+                        format!("{outside} is called for {key} before any commit asks for it"),
+                        &[],
+                    );
+                }
+            }
+            What::CommitDurable { commit } => {
+                // What was proved durable later comes once more.
+                let known = self.position;
+                for event in commit.events.iter().filter(|event| event.position > known) {
+                    self.position = event.position;
+                    if let Some(courier) = event.event_type.as_str().strip_prefix(CALL_REQUESTED) {
+                        self.asked.insert((courier.to_owned(), event.key.clone()));
+                        self.open.insert(event.id.clone(), event.key.clone());
+                    } else if self.asked.contains(&(event.source.to_string(), event.key.clone()))
+                        && event.causation.as_ref().and_then(|call| self.open.remove(call)).as_ref() != Some(&event.key)
+                    {
+                        return ANSWERED.broken(
+                            record,
+                            format!("{}@{} answers no open call", event.key, event.version),
+                            &[],
+                        );
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self) -> Verdict {
+        let open = self.open.values().next();
+        open.map_or(Ok(()), |key| ANSWERED.broken_at_end(format!("a call for {key} has no answer"), &[]))
+    }
+
+    fn checks(&self) -> u64 {
+        self.checks
+    }
+}

@@ -1,0 +1,121 @@
+//! Timers: each is a request that the instance sends to itself.
+//!
+//! Its idempotency key is the number of the interval, so each interval takes effect once, whatever the number of
+//! instances and restarts. The request is repeated until its outcome is known. The wall clock is looked at after every
+//! input, so that a jump is noticed within a heartbeat.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use dacapo_core::{
+    Now, Position, Timestamp, WallTime,
+    trace::{Check, What},
+};
+
+use super::{Instance, session::Link};
+use crate::{
+    service::{Method, Request, Response, Service},
+    timer::{Tick, Timer},
+};
+
+/// The status of a request whose outcome is not known.
+const UNKNOWN: u16 = 503;
+
+/// The wait before such an interval is asked for again.
+const AGAIN_AFTER: Duration = Duration::from_secs(1);
+
+/// Requests of the instance's own are numbered from here.
+const OWN_FROM: u64 = 1 << 62;
+
+#[derive(Debug, Clone)]
+struct Running {
+    timer: Timer,
+    /// The interval that was asked for last.
+    interval: Option<u64>,
+    /// The request under way.
+    asked: Option<u64>,
+    again_at: Option<Timestamp>,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Timers {
+    all: Vec<Running>,
+    requests: u64,
+}
+
+impl Timers {
+    pub(super) fn of(timers: Vec<Timer>) -> Self {
+        for (place, timer) in timers.iter().enumerate() {
+            let is_new = timers[..place].iter().all(|other| other.route != timer.route);
+            assert!(is_new, "two timers have the name {}; rename one of them", timer.name());
+        }
+        let running = |timer| Running { timer, interval: None, asked: None, again_at: None };
+        Self { all: timers.into_iter().map(running).collect(), requests: OWN_FROM }
+    }
+
+    pub(super) fn due(&self, now: Now) -> Option<Timestamp> {
+        let idle = self.all.iter().filter(|it| it.interval.is_some() && it.asked.is_none());
+        let next = |every_us: u64| Timestamp(now.monotonic.0.saturating_add(every_us - now.wall.0 % every_us));
+        idle.flat_map(|it| it.again_at.into_iter().chain([next(it.timer.every_us)])).min()
+    }
+
+    /// What a request stands for, if it is a timer's.
+    pub(super) fn tick<'a>(&self, id: u64, request: &'a Request) -> Option<Tick<'a>> {
+        let Running { timer, interval, .. } = self.all.iter().find(|it| it.asked == Some(id))?;
+        Some(Tick { timer: timer.name(), time: WallTime((*interval)? * timer.every_us), request })
+    }
+
+    /// What took effect in the current intervals may have gone with a former log.
+    pub(super) fn begin_anew(&mut self) {
+        self.all.iter_mut().filter(|it| it.asked.is_none()).for_each(|it| it.interval = None);
+    }
+
+    /// The request of a timer whose time has come.
+    fn next(&mut self, now: Now) -> Option<(u64, Request)> {
+        let interval = |it: &Running| now.wall.0 / it.timer.every_us;
+        let is_due =
+            |it: &Running| it.interval != Some(interval(it)) || it.again_at.is_some_and(|at| at <= now.monotonic);
+        let running = self.all.iter_mut().find(|it| it.asked.is_none() && is_due(it))?;
+        let interval = interval(running);
+        self.requests += 1;
+        (running.interval, running.asked, running.again_at) = (Some(interval), Some(self.requests), None);
+        let request = Request {
+            method: Method::Post,
+            route: running.timer.route,
+            parameters: BTreeMap::new(),
+            idempotency_key: Some(interval.to_string()),
+            caller: None,
+            at_least: None,
+            body: String::new(),
+        };
+        Some((self.requests, request))
+    }
+}
+
+impl<S: Service> Instance<S> {
+    pub(super) fn run_timers(&mut self) {
+        while !matches!(self.connection.link, Link::Idle | Link::Ended)
+            && let Some((id, request)) = self.timers.next(self.now)
+        {
+            self.requested(id, request);
+            self.work();
+        }
+    }
+
+    /// Takes the answer to a request, if it is a timer's. Nobody waits for it, so a failure is logged and recorded.
+    pub(super) fn timer_takes(&mut self, id: u64, Response { status, body, .. }: &Response) -> bool {
+        let Some(running) = self.timers.all.iter_mut().find(|it| it.asked == Some(id)) else { return false };
+        running.asked = None;
+        let (timer, place) = (running.timer.name(), &running.timer.place);
+        if *status == UNKNOWN {
+            tracing::info!(timer, "the outcome of a timer is not known, so it is called again: {body}");
+            running.again_at = Some(self.now.monotonic + AGAIN_AFTER);
+            return true;
+        }
+        let flaw = (*status >= 400).then(|| format!("{place}: the timer {timer} fails with {status}: {body}"));
+        if let Some(flaw) = &flaw {
+            tracing::error!(timer, "{flaw}; it is called again in its next interval");
+        }
+        self.record(What::HandlerChecked { position: Position::ZERO, check: Check::Errors, flaw });
+        true
+    }
+}

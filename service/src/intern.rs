@@ -1,0 +1,18 @@
+//! Texts that last as long as the process.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Mutex, PoisonError},
+};
+
+/// A route's path outlives everything that holds it: there are as many as the scripts and timers of a process name, ever.
+pub(crate) fn intern(path: &str) -> &'static str {
+    static PATHS: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
+    let mut paths = PATHS.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(known) = paths.get(path) {
+        return known;
+    }
+    let path: &'static str = Box::leak(path.to_owned().into_boxed_str());
+    paths.insert(path);
+    path
+}

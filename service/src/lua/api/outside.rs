@@ -1,0 +1,123 @@
+//! `bus:outside` and `bus:call`: calls to other systems.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use dacapo_core::{EventType, Key, ServiceName};
+use mlua::{Lua, Table, Value as LuaValue};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::{Host, fail, line, method};
+use crate::{
+    lua::{
+        registered::Handler,
+        run::{Doing, Sent},
+    },
+    outside::{Call, courier_name},
+};
+
+/// A call, as a script writes it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Written {
+    answer: EventType,
+    method: Option<String>,
+    path: String,
+    #[serde(default)]
+    segments: Vec<Value>,
+    #[serde(default)]
+    query: BTreeMap<String, Value>,
+    #[serde(default)]
+    headers: BTreeMap<String, Value>,
+    json: Option<Value>,
+    form: Option<BTreeMap<String, Value>>,
+    body: Option<String>,
+    idempotency_key: Option<Value>,
+    deadline: Option<f64>,
+    timeout: Option<f64>,
+    #[serde(default)]
+    retry_on: Vec<u16>,
+    #[serde(default)]
+    about: Value,
+}
+
+/// Adds both to the table.
+pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
+    // The service and its outsides; what a script registers is taken away when it has loaded.
+    let declared = Arc::new(Mutex::new(None));
+    let (at, noted) = (host.clone(), Arc::clone(&declared));
+    method(lua, bus, "bus:outside(name)", move |lua, arguments| {
+        if at.shared.lock().doing != Doing::Loading {
+            return fail(lua, "bus:outside must be called at the top of the script, not in a handler");
+        }
+        let name = arguments.name(ServiceName::new)?;
+        let mut registered = at.registered.lock().unwrap_or_else(PoisonError::into_inner);
+        let stand_in = match (arguments.value(), &registered.name) {
+            (LuaValue::Function(function), None) => Some(Handler { function, line: line(lua) }),
+            (LuaValue::Nil, Some(service)) => {
+                courier_name(service, &name).map_or_else(|no| fail(lua, no), |_| Ok(None))?
+            }
+            _ => {
+                let how = "a service calls bus:outside(name) after bus:register; a workload calls bus:outside(name, function)";
+                return fail(lua, how);
+            }
+        };
+        registered.outsides.insert(name, stand_in);
+        let outsides: Vec<ServiceName> = registered.outsides.keys().cloned().collect();
+        *noted.lock().unwrap_or_else(PoisonError::into_inner) = registered.name.clone().zip(Some(outsides));
+        Ok(())
+    })?;
+    let at = host.clone();
+    method(lua, bus, "bus:call(outside, key, request)", move |lua, arguments| {
+        if !at.shared.lock().doing.may_send() {
+            return fail(lua, "bus:call works in listeners, routes and timers only");
+        }
+        let (outside, key, written) = (arguments.text()?, arguments.name(Key::new)?, arguments.json()?);
+        let Some((service, outsides)) = declared.lock().unwrap_or_else(PoisonError::into_inner).clone() else {
+            return fail(lua, format!("this script has no outsides; write bus:outside({outside:?}) at its top"));
+        };
+        let requested = read(&outside, written).and_then(|(call, answer)| call.requested(&service, &outsides, answer));
+        let (event_type, data) = requested.or_else(|why| fail(lua, format!("{}: {why}", arguments.usage)))?;
+        if at.shared.lock().sends.len() >= at.limits.sends {
+            return fail(lua, format!("a handler sends at most {} events and calls; send fewer", at.limits.sends));
+        }
+        let sent = Sent { event_type, key, implicit: false, correlation: None, data, line: line(lua) };
+        at.shared.lock().sends.push(sent);
+        Ok(())
+    })
+}
+
+fn read(outside: &str, written: Value) -> Result<(Call, EventType), String> {
+    let it: Written = serde_json::from_value(written).map_err(|error| error.to_string())?;
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let time = |seconds| Duration::try_from_secs_f64(seconds).map_err(|_| format!("{seconds} is no number of seconds"));
+    let mut call = Call::new(outside, it.method.as_deref().unwrap_or("POST"), it.path).about(&it.about);
+    call = match (it.json, it.form, it.body) {
+        (None, None, None) => call,
+        (Some(json), None, None) => call.json(&json),
+        (None, Some(form), None) => {
+            let fields: Vec<_> = form.iter().map(|(name, value)| (name.as_str(), text(value))).collect();
+            call.form(fields.iter().map(|(name, value)| (*name, value.as_str())))
+        }
+        (None, None, Some(body)) => call.body("text/plain; charset=utf-8", body),
+        _ => return Err("a request has one body; give one of json, form and body".to_owned()),
+    };
+    call = it.segments.iter().fold(call, |call, segment| call.segment(&text(segment)));
+    call = it.query.iter().fold(call, |call, (name, value)| call.query(name, &text(value)));
+    call = it.headers.iter().fold(call, |call, (name, value)| call.header(name, text(value)));
+    call = it.retry_on.into_iter().fold(call, Call::retry_on);
+    if let Some(key) = &it.idempotency_key {
+        call = call.idempotency_key(text(key));
+    }
+    if let Some(seconds) = it.deadline {
+        call = call.deadline(time(seconds)?);
+    }
+    if let Some(seconds) = it.timeout {
+        call = call.timeout(time(seconds)?);
+    }
+    Ok((call, it.answer))
+}

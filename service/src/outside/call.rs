@@ -1,0 +1,271 @@
+//! What is asked of an outside, and what comes of it: the data of the two events of a call.
+
+use std::time::Duration;
+
+use dacapo_core::{Data, EventType, ServiceName, call::CallRequest, uri::encoded};
+use hyper::{
+    Method,
+    header::{HeaderName, HeaderValue},
+    http::uri::PathAndQuery,
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+/// How the type of a requested call begins. The service and the outside follow: `CallRequested.orders.payments`.
+pub const CALL_REQUESTED: &str = "CallRequested.";
+
+/// The most bytes of an answer's body, and of what a call is [about](Call::about). Both fit into one event, however
+/// much has to be escaped.
+pub const BODY_BYTES_MAX: usize = 128 << 10;
+
+/// No longer wait is of use, and sums of times stay far from overflowing.
+const WAIT_MS_MAX: u64 = 30 * 24 * 3_600_000;
+
+/// Headers that frame the request, or have a method of their own.
+const RESERVED_HEADERS: [&str; 5] = ["host", "content-length", "transfer-encoding", "connection", "idempotency-key"];
+
+/// An HTTP request that is to be made. All of it is in the log, so secrets belong into the [`Address`](super::Address).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[must_use = "nothing is called before `Context::call`"]
+pub struct Call {
+    pub(super) to: String,
+    pub(super) request: CallRequest,
+    pub(super) deadline_ms: u64,
+    pub(super) timeout_ms: u64,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    retry_on: Vec<u16>,
+    #[serde(default)]
+    pub(super) about: Data,
+}
+
+/// The data of the event that asks for a call.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Requested {
+    pub(super) call: Call,
+    pub(super) answer: EventType,
+}
+
+impl Call {
+    /// A request with any method. Add what users have typed by [`segment`](Self::segment) and [`query`](Self::query).
+    pub fn new(outside: &str, method: &str, path: impl Into<String>) -> Self {
+        Self {
+            to: outside.to_owned(),
+            request: CallRequest { method: method.to_ascii_uppercase(), path: path.into(), ..CallRequest::default() },
+            deadline_ms: 600_000,
+            timeout_ms: 10_000,
+            retry_on: Vec::new(),
+            about: Data::null(),
+        }
+    }
+
+    /// A GET.
+    pub fn get(outside: &str, path: impl Into<String>) -> Self {
+        Self::new(outside, "GET", path)
+    }
+
+    /// A POST.
+    pub fn post(outside: &str, path: impl Into<String>) -> Self {
+        Self::new(outside, "POST", path)
+    }
+
+    /// Adds any text to the path, as one segment.
+    pub fn segment(mut self, text: &str) -> Self {
+        let path = &self.request.path;
+        let (path, query) = path.split_at(path.find('?').unwrap_or(path.len()));
+        self.request.path = format!("{}/{}{query}", path.strip_suffix('/').unwrap_or(path), encoded(text));
+        self
+    }
+
+    /// Adds a field to the query.
+    pub fn query(mut self, name: &str, value: &str) -> Self {
+        let path = &mut self.request.path;
+        path.push(if path.contains('?') { '&' } else { '?' });
+        path.push_str(&field((name, value)));
+        self
+    }
+
+    /// Sets a header.
+    pub fn header(mut self, name: &str, value: impl Into<String>) -> Self {
+        self.request.headers.insert(name.to_ascii_lowercase(), value.into());
+        self
+    }
+
+    /// Sends this text.
+    pub fn body(mut self, content_type: &str, body: impl Into<String>) -> Self {
+        self.request.body = body.into();
+        self.header("content-type", content_type)
+    }
+
+    /// Sends this as JSON.
+    pub fn json<T: Serialize + ?Sized>(self, body: &T) -> Self {
+        self.body("application/json", Data::of(body).as_str())
+    }
+
+    /// Sends these fields as a form.
+    pub fn form<'a>(self, fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
+        self.body("application/x-www-form-urlencoded", fields.into_iter().map(field).collect::<Vec<_>>().join("&"))
+    }
+
+    /// The `Idempotency-Key`. By default each call has its own. Give the same to calls that ask for the same effect.
+    pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
+        self.request.idempotency_key = key.into();
+        self
+    }
+
+    /// For how long after its commit the call is repeated; the default is 10 minutes. One attempt is always made.
+    pub fn deadline(self, deadline: Duration) -> Self {
+        Self { deadline_ms: u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX), ..self }
+    }
+
+    /// How long one attempt waits for its answer; the default is 10 seconds.
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX), ..self }
+    }
+
+    /// Repeats the call after this status, too. It is repeated after 408, 425, 429 and from 500 on anyway.
+    pub fn retry_on(mut self, status: u16) -> Self {
+        self.retry_on.push(status);
+        self
+    }
+
+    /// Data that is not sent, and comes back in [`Outcome::about`].
+    pub fn about<T: Serialize + ?Sized>(self, about: &T) -> Self {
+        Self { about: Data::of(about), ..self }
+    }
+
+    pub(super) fn is_final(&self, status: u16) -> bool {
+        !matches!(status, 408 | 425 | 429 | 500..) && !self.retry_on.contains(&status)
+    }
+
+    /// Type and data of the event by which a service with these outsides asks for it.
+    pub(crate) fn requested(
+        self,
+        service: &ServiceName,
+        outsides: &[ServiceName],
+        answer: EventType,
+    ) -> Result<(EventType, Data), String> {
+        let to = &self.to;
+        let Some(outside) = outsides.iter().find(|outside| outside.as_str() == to) else {
+            return Err(format!(
+                "{service} calls {to:?}, which is none of its outsides; name it in `outsides`, or by bus:outside in Lua"
+            ));
+        };
+        if answer.is_reserved() {
+            return Err(format!("the type {answer} is reserved for the bus; choose another one for the answer"));
+        }
+        self.check().map_err(|why| format!("the call to {to} cannot be made: {why}"))?;
+        Ok((type_of(service, outside), Data::of(&Requested { call: self, answer })))
+    }
+
+    /// Whether it can be sent as it is, and stays below the address of its outside.
+    pub(super) fn check(&self) -> Result<(), String> {
+        let CallRequest { method, path, headers, idempotency_key, .. } = &self.request;
+        if method.parse::<Method>().is_err() || method == "CONNECT" {
+            return Err(format!("{method:?} is not a method; use one such as POST"));
+        }
+        let is_plain = path.bytes().all(|byte| byte.is_ascii_graphic() && !matches!(byte, b'#' | b'\\'));
+        let mut segments = path.split('?').take(1).flat_map(|path| path.split('/'));
+        let climbs = segments.any(|it| matches!(it.to_ascii_lowercase().replace("%2e", ".").as_str(), "." | ".."));
+        if !path.starts_with('/') || !is_plain || climbs || path.parse::<PathAndQuery>().is_err() {
+            return Err(format!(
+                "{path:?} is not a path; begin with a slash, and add other text as segments or a query"
+            ));
+        }
+        headers.iter().try_for_each(|(name, value)| header(name, value).map(drop))?;
+        if HeaderValue::from_str(idempotency_key).is_err() {
+            return Err("its idempotency key has a control character; remove it".to_owned());
+        }
+        if self.timeout_ms == 0 || self.timeout_ms.max(self.deadline_ms) > WAIT_MS_MAX {
+            return Err("its timeout or deadline is out of range; choose between 1 ms and 30 days".to_owned());
+        }
+        match self.about.as_str().len() {
+            0..=BODY_BYTES_MAX => Ok(()),
+            bytes => Err(format!("it keeps {bytes} bytes for its answer, the limit is {BODY_BYTES_MAX}; keep less")),
+        }
+    }
+}
+
+/// What came of a call: the data of its answer's event.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Outcome {
+    /// The status of the final answer. None if there was none before the deadline: the call may have taken effect all
+    /// the same.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<u16>,
+    /// The body of that answer.
+    pub body: String,
+    /// Why there is no status, or no body.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// What [`Call::about`] was given.
+    #[serde(default, skip_serializing_if = "is_null")]
+    pub about: Data,
+}
+
+impl Outcome {
+    /// Whether the status is a 2xx.
+    pub fn succeeded(&self) -> bool {
+        matches!(self.status, Some(200..300))
+    }
+
+    /// The body as a `T`.
+    pub fn json<T: DeserializeOwned>(&self) -> serde_json::Result<T> {
+        serde_json::from_str(&self.body)
+    }
+}
+
+pub(super) fn type_of(service: &ServiceName, outside: &ServiceName) -> EventType {
+    EventType::of(format!("{CALL_REQUESTED}{service}.{outside}"))
+}
+
+/// A header that may be set. The error never shows its value, which may be a secret.
+pub(super) fn header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), String> {
+    let name: HeaderName = name.parse().map_err(|_| "a header has an invalid name; use letters, digits and dashes")?;
+    if RESERVED_HEADERS.contains(&name.as_str()) {
+        return Err(format!("the header {name} is set when the call is made; leave it out"));
+    }
+    let value = value.parse().map_err(|_| format!("the header {name} has a control character; remove it"))?;
+    Ok((name, value))
+}
+
+fn field((name, value): (&str, &str)) -> String {
+    format!("{}={}", encoded(name), encoded(value))
+}
+
+fn is_null(data: &Data) -> bool {
+    data.as_str() == "null"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_users_type_stays_text() {
+        let call = Call::get("mail", "/to").query("a&b", "c=d #").segment("../é?x").form([("k", "1&2")]);
+        assert_eq!(call.request.path, "/to/..%2F%C3%A9%3Fx?a%26b=c%3Dd%20%23");
+        assert_eq!((call.request.body.as_str(), call.check()), ("k=1%262", Ok(())));
+    }
+
+    #[test]
+    fn a_call_that_cannot_be_made_fails_its_handler() {
+        let to = |path: &str| Call::post("mail", path);
+        for (call, words) in [
+            (Call::post("male", "/"), "none of its outsides"),
+            (Call::new("mail", "PO ST", "/"), "not a method"),
+            (to("http://elsewhere/"), "not a path"),
+            (to("/a b"), "not a path"),
+            (to("/a/%2E%2e/b"), "not a path"),
+            (to("/a").segment(".."), "not a path"),
+            (to("/").header("X-Name", "a\r\nX-Other: b"), "control character"),
+            (to("/").header("Host", "elsewhere"), "leave it out"),
+            (to("/").idempotency_key("a\n"), "control character"),
+            (to("/").deadline(Duration::MAX), "out of range"),
+            (to("/").about(&"x".repeat(BODY_BYTES_MAX)), "keep less"),
+        ] {
+            let requested = call.requested(&ServiceName::of("shop"), &[ServiceName::of("mail")], EventType::of("Sent"));
+            let error = requested.expect_err(words);
+            assert!(error.contains(words), "{error}");
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! Async handlers.
+//!
+//! No future is kept. When a handler awaits a call, what it has seen so far goes with the call, and comes back in the
+//! answer. The handler then runs from its beginning, is shown the same, and goes on behind the call.
+
+use std::{
+    cell::Cell,
+    future::pending,
+    pin::pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    task::{self, Poll, Wake, Waker},
+};
+
+use dacapo_core::{Data, Event, EventType, Key};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use super::{Call, Outcome};
+use crate::service::{Context, Interrupt};
+
+/// How often a handler may yield and wake itself.
+const POLLS_MAX: usize = 10_000;
+
+/// What a handler has seen.
+#[derive(Debug, Serialize, Deserialize)]
+struct Past {
+    event: Event,
+    steps: Vec<Step>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Step {
+    /// What it asked for, in words.
+    did: String,
+    got: Data,
+}
+
+/// What an async handler may do; see [`Context::flow`].
+#[derive(Debug)]
+pub struct Flow<'f, 'a, State> {
+    context: &'f mut Context<'a, State>,
+    answers: EventType,
+    past: Past,
+    /// Steps of the past that it has taken.
+    taken: usize,
+    is_calling: &'f Cell<bool>,
+}
+
+impl<State: Clone + Default + Serialize + DeserializeOwned> Context<'_, State> {
+    /// Runs an async handler. Call it for the event that begins it, and for events of the type `answers`, which go on
+    /// with it. What it does between two calls is one decision, so it survives crashes and moves between instances.
+    ///
+    /// It may await [`Flow::call`], and futures that are ready. If it waits for anything else, such as a socket or a
+    /// sleep, it fails with a sentence that says so.
+    ///
+    /// ```
+    /// use dacapo_service::{outside::Call, prelude::*};
+    ///
+    /// // For `Ordered` and `CheckoutAnswered`.
+    /// fn handle(event: &Event, context: &mut Context<'_, ()>) -> Result<(), Interrupt> {
+    ///     context.flow(event, EventType::of("CheckoutAnswered"), async |ordered, flow| {
+    ///         if flow.call(Call::post("payments", "/charges").json(&ordered.data)).await?.succeeded() {
+    ///             flow.emit(EventType::of("Paid"), ordered.key.clone(), &());
+    ///             flow.call(Call::post("mail", "/receipts").json(&ordered.data)).await?;
+    ///         }
+    ///         Ok(())
+    ///     })
+    /// }
+    /// ```
+    pub fn flow(
+        &mut self,
+        event: &Event,
+        answers: EventType,
+        handler: impl AsyncFnOnce(&Event, &mut Flow<'_, '_, State>) -> Result<(), Interrupt>,
+    ) -> Result<(), Interrupt> {
+        if !self.takes(&answers) {
+            return Err(Interrupt::Failed(format!("an async handler would never go on; add {answers} to `types`")));
+        }
+        let past = if event.event_type == answers {
+            let mut outcome: Outcome = event.data.to()?;
+            let mut past: Past = std::mem::take(&mut outcome.about).to()?;
+            if let Some(call) = past.steps.last_mut() {
+                call.got = Data::of(&outcome);
+            }
+            past
+        } else {
+            Past { event: event.clone(), steps: Vec::new() }
+        };
+        let (first, is_calling) = (past.event.clone(), &Cell::new(false));
+        let mut flow = Flow { context: self, answers, past, taken: 0, is_calling };
+        run(handler(&first, &mut flow), is_calling)?;
+        flow.replayed("ends").map(drop)
+    }
+}
+
+impl<State: Clone + Default + Serialize + DeserializeOwned> Flow<'_, '_, State> {
+    /// As [`Context::state`]. It is guarded up to the next call: read it again after that.
+    pub fn state(&mut self, key: &Key) -> Result<State, Interrupt> {
+        let did = format!("reads {key}");
+        if let Some(got) = self.replayed(&did)? {
+            return Ok(got.to()?);
+        }
+        let state = self.context.state(key)?;
+        self.note(did, Data::of(&serde_json::value::to_raw_value(state)?));
+        Ok(state.clone())
+    }
+
+    /// As [`Context::emit`]. It is committed with the next call, or when the handler ends.
+    pub fn emit<T: Serialize + ?Sized>(&mut self, event_type: EventType, key: Key, data: &T) {
+        if self.taken == self.past.steps.len() {
+            self.context.emit(event_type, key, data);
+        }
+    }
+
+    /// Makes a call on the key of the event, and waits for its outcome. Other events of the key are handled meanwhile.
+    pub async fn call(&mut self, call: Call) -> Result<Outcome, Interrupt> {
+        if self.is_calling.get() {
+            return Err(abandoned());
+        }
+        let did = format!("calls {} {} of {}", call.request.method, call.request.path, call.to);
+        if let Some(got) = self.replayed(&did)? {
+            return Ok(Outcome { about: call.about, ..got.to()? });
+        }
+        self.note(did, Data::null());
+        self.context.call(self.past.event.key.clone(), call.about(&self.past), self.answers.clone())?;
+        self.is_calling.set(true);
+        pending().await
+    }
+
+    /// What it got when it took this step before, if it did.
+    fn replayed(&mut self, does: &str) -> Result<Option<&Data>, Interrupt> {
+        let Some(Step { did, got }) = self.past.steps.get(self.taken) else { return Ok(None) };
+        if did != does {
+            return Err(Interrupt::Failed(format!(
+                "an async handler that goes on {does}, where its former run {did}; let it depend on its event, states \
+                 and outcomes alone, and give a changed handler another type of answers"
+            )));
+        }
+        self.taken += 1;
+        Ok(Some(got))
+    }
+
+    fn note(&mut self, did: String, got: Data) {
+        self.past.steps.push(Step { did, got });
+        self.taken += 1;
+    }
+}
+
+fn abandoned() -> Interrupt {
+    Interrupt::Failed("an async handler has dropped a call; await it, and limit it by `Call::deadline`".to_owned())
+}
+
+/// Runs a handler up to its end or its next call.
+fn run(handler: impl Future<Output = Result<(), Interrupt>>, is_calling: &Cell<bool>) -> Result<(), Interrupt> {
+    let woken = Arc::new(Woken::default());
+    let (mut handler, waker) = (pin!(handler), Waker::from(Arc::clone(&woken)));
+    for _ in 0..POLLS_MAX {
+        match handler.as_mut().poll(&mut task::Context::from_waker(&waker)) {
+            Poll::Ready(_) if is_calling.get() => return Err(abandoned()),
+            Poll::Ready(result) => return result,
+            Poll::Pending if is_calling.get() => return Ok(()),
+            Poll::Pending if woken.0.swap(false, Ordering::Relaxed) => {}
+            Poll::Pending => break,
+        }
+    }
+    Err(Interrupt::Failed(
+        "an async handler waits for something that is not in the log, such as a socket, a channel or a sleep; await \
+         `Flow::call` alone, and leave waiting to a timer"
+            .to_owned(),
+    ))
+}
+
+#[derive(Default)]
+struct Woken(AtomicBool);
+
+impl Wake for Woken {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}

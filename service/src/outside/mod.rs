@@ -1,0 +1,37 @@
+//! Calls to other systems over HTTP, such as a payment provider. Such a system is an *outside*.
+//!
+//! A handler has no effect but its events. So it asks for a [`Call`] by [`Context::call`](crate::Context::call), which
+//! is an event in the commit of its decision. A [`Courier`] makes the call, at least once and always under the same
+//! `Idempotency-Key`, and writes the [`Outcome`] to the same key, exactly once.
+//!
+//! ```
+//! use dacapo_service::{outside::{Call, Outcome}, prelude::*};
+//!
+//! fn handle(event: &Event, context: &mut Context<'_, ()>) -> Result<(), Interrupt> {
+//!     let key = event.key.clone();
+//!     if event.event_type.as_str() == "Ordered" {
+//!         let charge = Call::post("payments", "/charges").json(&event.data);
+//!         context.call(key, charge, EventType::of("ChargeAnswered"))?;
+//!     } else if event.data.to::<Outcome>()?.succeeded() {
+//!         context.emit(EventType::of("Paid"), key, &());
+//!     }
+//!     Ok(())
+//! }
+//! ```
+//!
+//! [`Flow`] does the same with `.await`. [`Address`] says where an outside is.
+
+mod call;
+mod courier;
+mod flow;
+mod http;
+
+pub use dacapo_core::call::CallRequest;
+
+pub(crate) use self::http::OverHttp;
+pub use self::{
+    call::{BODY_BYTES_MAX, CALL_REQUESTED, Call, Outcome},
+    courier::{Attempt, Courier, Heard, Reply, Transport, courier_name},
+    flow::Flow,
+    http::{Address, OutsideError},
+};

@@ -1,0 +1,39 @@
+//! The couriers that run beside an instance.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dacapo_core::ServiceName;
+use tokio::sync::Notify;
+
+use crate::{
+    instance::{InstanceConfig, Machine},
+    outside::{Address, Courier, OutsideError, OverHttp, courier_name},
+};
+
+/// A machine, and what wakes its driver.
+pub(super) type Woken = (Box<dyn Machine>, Arc<Notify>);
+
+/// One for each outside of the service. Each must have an address.
+pub(super) fn of(
+    service: &ServiceName,
+    outsides: &[ServiceName],
+    mut addresses: BTreeMap<String, Address>,
+    config: &InstanceConfig,
+) -> Result<Vec<Woken>, OutsideError> {
+    if let Some(name) = addresses.keys().find(|name| outsides.iter().all(|outside| outside.as_str() != *name)) {
+        tracing::warn!("the outside {name} has an address, but {service} does not call it");
+    }
+    let courier = |outside: &ServiceName| {
+        courier_name(service, outside)?;
+        let missing = format!("it has no address; give one by `ServiceRunner::outside`, or by --outside {outside}=URL");
+        let wake = Arc::new(Notify::new());
+        let transport =
+            addresses.remove(outside.as_str()).ok_or(missing).and_then(|at| OverHttp::new(at, wake.clone()));
+        let transport = transport.map_err(|why| OutsideError::new(outside.as_str(), why))?;
+        // It has no states to rebuild or to compare.
+        let config = InstanceConfig { rebuild_at_start: false, reconcile_every: None, ..config.clone() };
+        let machine: Box<dyn Machine> = Box::new(Courier::new(service, outside, transport, config));
+        Ok((machine, wake))
+    };
+    outsides.iter().map(courier).collect()
+}

@@ -1,0 +1,108 @@
+//! Other systems in a run: the couriers that call them, and the stand-ins that answer.
+//!
+//! Engines know nothing of them. To an engine a courier is a service like any other, and the outsides learn from the
+//! records which faults are on.
+
+mod transport;
+
+use std::sync::Arc;
+
+use dacapo_core::{Event, EventType, Key, ServiceName, trace::Record};
+use dacapo_properties::{
+    Operation, Property, Scenario, ServiceSpec,
+    calls::CallsAreAnswered,
+    scenario::{Draw, StandIn},
+};
+use dacapo_service::{
+    InstanceConfig, Machine,
+    outside::{Courier, courier_name},
+};
+
+use self::transport::{Outsides, Simulated};
+use crate::{plan::Plan, run::RunOptions};
+
+/// Which of these services calls which outside.
+pub(crate) fn calls(services: &[ServiceSpec]) -> Vec<(ServiceName, ServiceName)> {
+    services.iter().flat_map(|spec| spec.sample().outsides().into_iter().map(|it| (spec.name.clone(), it))).collect()
+}
+
+/// The services and their couriers, which reach nothing before they are [`Connected`].
+pub(crate) fn with_couriers(services: Vec<ServiceSpec>, calls: &[(ServiceName, ServiceName)]) -> Vec<ServiceSpec> {
+    connect(services, calls, &Outsides::none())
+}
+
+/// What is judged of these calls.
+pub(crate) fn property(calls: &[(ServiceName, ServiceName)]) -> Option<Box<dyn Property>> {
+    (!calls.is_empty()).then(|| -> Box<dyn Property> { Box::<CallsAreAnswered>::default() })
+}
+
+fn connect(mut services: Vec<ServiceSpec>, calls: &[(ServiceName, ServiceName)], to: &Outsides) -> Vec<ServiceSpec> {
+    for (service, outside) in calls.iter().cloned() {
+        let name = courier_name(&service, &outside).unwrap_or_else(|error| panic!("{error}"));
+        let instances = services.iter().find(|spec| spec.name == service).map_or(1, |spec| spec.instances);
+        let transport = Simulated::new(to.clone(), outside.clone());
+        let make = move |config: InstanceConfig| -> Box<dyn Machine> {
+            Box::new(Courier::new(&service, &outside, transport.clone(), config))
+        };
+        services.retain(|spec| spec.name != name);
+        services.push(ServiceSpec { name, instances, make: Arc::new(make) });
+    }
+    services
+}
+
+/// A scenario whose couriers reach the outsides of one run.
+pub(crate) struct Connected<'a> {
+    scenario: &'a dyn Scenario,
+    outsides: Outsides,
+}
+
+impl<'a> Connected<'a> {
+    /// With the options that the run needs; none if nothing is called.
+    pub(crate) fn of(scenario: &'a dyn Scenario, plan: &Plan, options: &RunOptions) -> Option<(Self, RunOptions)> {
+        if scenario.calls().is_empty() {
+            return None;
+        }
+        let outsides = Outsides::of(scenario, plan, options.branch);
+        let (watching, other) = (outsides.clone(), options.tap.clone());
+        let tap = move |record: &Record| {
+            watching.observe(record);
+            if let Some(tap) = &other {
+                tap(record);
+            }
+        };
+        Some((Self { scenario, outsides }, RunOptions { tap: Some(Arc::new(tap)), ..options.clone() }))
+    }
+}
+
+macro_rules! unchanged {
+    ($($method:ident($($argument:ident: $kind:ty),*) -> $result:ty;)*) => {$(
+        fn $method(&self, $($argument: $kind),*) -> $result {
+            self.scenario.$method($($argument),*)
+        }
+    )*};
+}
+
+#[warn(clippy::missing_trait_methods, reason = "a default would hide what the scenario says")]
+impl Scenario for Connected<'_> {
+    fn services(&self) -> Vec<ServiceSpec> {
+        connect(self.scenario.services(), &self.calls(), &self.outsides)
+    }
+
+    unchanged! {
+        name() -> &'static str;
+        describe() -> &'static str;
+        cast() -> Vec<(ServiceName, usize)>;
+        calls() -> Vec<(ServiceName, ServiceName)>;
+        stand_in(outside: &ServiceName) -> Option<StandIn>;
+        workload(draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation>;
+        inspections(operations: &[Operation], first_id: u64) -> Vec<Operation>;
+        may_be_skipped() -> Vec<(ServiceName, EventType)>;
+        leads_everywhere() -> bool;
+        situations() -> Vec<&'static str>;
+        planned() -> Vec<serde_json::Value>;
+        untested() -> Vec<String>;
+        tell(event: &Event, together: &[&Event]) -> Option<String>;
+        tell_state(key: &Key, events: &[&Event]) -> Option<String>;
+        properties() -> Vec<Box<dyn Property>>;
+    }
+}
