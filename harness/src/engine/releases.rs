@@ -2,7 +2,7 @@
 //!
 //! The hosts of an update share its time equally. Each is down for the first quarter of its turn.
 
-use dacapo_core::{EventType, InstanceName, NodeName, Now, ServiceName, Timestamp, WallTime, wire::ToBus};
+use dacapo_core::{EventType, NodeName, Now, ServiceName, Timestamp, WallTime, wire::ToBus};
 use dacapo_properties::{Scenario, ServiceSpec, releases::of_former_release};
 use dacapo_service::{Input, InstanceConfig, Machine, Output};
 
@@ -112,7 +112,7 @@ fn updated_hosts(scenario: &dyn Scenario) -> Vec<NodeName> {
 
 /// What a release declares in its `hello`.
 fn types_of(release: &ServiceSpec) -> Vec<EventType> {
-    let mut machine = (release.make)(InstanceConfig::new(InstanceName::of("asked"), 1));
+    let mut machine = release.sample();
     for input in [Input::Started, Input::Connected] {
         machine.handle_input(Now { monotonic: Timestamp::ZERO, wall: WallTime(0) }, input);
         while let Some(output) = machine.poll_output() {

@@ -18,7 +18,7 @@ use dacapo_core::{
 use dacapo_http::{Deadlines, FairWatch, serve_connection};
 use hyper_util::service::TowerToHyperService;
 use tokio::{
-    sync::{mpsc, oneshot, watch},
+    sync::{Notify, mpsc, oneshot, watch},
     task::{JoinHandle, JoinSet},
     time::{sleep, timeout},
 };
@@ -76,16 +76,18 @@ where
     L: Listener,
     L::Addr: Debug,
 {
-    drive(machine, connector, http, world, shutdown, false).await
+    run_woken(machine, connector, http, world, shutdown, &Notify::new(), false).await
 }
 
-/// The same; if it `gives_up`, also until the bus refuses the instance for good.
-pub(crate) async fn drive<C, L>(
+/// The same for a machine that waits for other tasks, too. It gets [`Input::Timeout`] when one of them wakes it.
+/// If it `gives_up`, it also ends when the bus refuses the instance for good.
+pub(crate) async fn run_woken<C, L>(
     machine: Box<dyn Machine>,
     connector: C,
     http: Option<L>,
     world: World,
     mut shutdown: watch::Receiver<bool>,
+    wake: &Notify,
     gives_up: bool,
 ) -> Result<(), DriverError>
 where
@@ -99,6 +101,7 @@ where
     let mut driver = Driver {
         machine,
         connector: &connector,
+        wake,
         world,
         http_state,
         inbox,
@@ -177,6 +180,7 @@ type Opening<'a, Io> = Pin<Box<dyn Future<Output = Result<WebSocketStream<Io>, O
 struct Driver<'a, C: Connect> {
     machine: Box<dyn Machine>,
     connector: &'a C,
+    wake: &'a Notify,
     world: World,
     http_state: Arc<HttpState>,
     inbox: mpsc::UnboundedReceiver<FromHttp>,
@@ -198,6 +202,7 @@ enum Happened<Io> {
     Heard(Heard),
     Opened(Result<WebSocketStream<Io>, Obstacle>),
     Http(FromHttp),
+    Woken,
     Timeout,
 }
 
@@ -238,6 +243,7 @@ impl<C: Connect> Driver<'_, C> {
             heard = hear(&mut self.socket) => Happened::Heard(heard),
             opened = opened(&mut self.connecting) => Happened::Opened(opened),
             Some(http) = self.inbox.recv() => Happened::Http(http),
+            () = self.wake.notified() => Happened::Woken,
             () = elapse(left) => Happened::Timeout,
         };
         match happened {
@@ -276,6 +282,7 @@ impl<C: Connect> Driver<'_, C> {
                 self.asked.remove(&id);
                 self.tell(Input::RequestGone { id }).await
             }
+            Happened::Woken => self.tell(Input::Timeout).await,
             Happened::Timeout => {
                 let now = self.world.clock.now().monotonic;
                 if self.machine.poll_timeout().is_some_and(|due| due <= now) {
