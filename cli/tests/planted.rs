@@ -73,10 +73,8 @@ fn planted_bugs_are_found_and_replayed_in_the_same_step() {
 fn a_bus_that_ignores_releases_is_found_in_a_rolling_update() {
     let scratch = Scratch::new("planted-update");
     let bug = Bug::OldReleaseGetsNewType.name();
-    let output = run(
-        scratch.path(),
-        &["sim", "--scenario", "rolling-update", "--seeds", "20", "--bug", bug, "--no-shrink", "--json"],
-    );
+    let output =
+        run(scratch.path(), &["sim", "rolling-update", "--seeds", "20", "--bug", bug, "--no-shrink", "--json"]);
     assert_eq!(code(&output), 1, "{}", stdout(&output));
     assert_eq!(violation(&stdout(&output)).0, "releases_work_side_by_side");
 }

@@ -27,11 +27,12 @@ impl Notice {
         let data: Value = event.data.to().ok()?;
         let field = |name: &str| words(&data[name]);
         let (service, key) = (field("service"), field("key"));
+        let lane = format!("{} {}", quoted(&service), quoted(&key));
         let id = event.causation.as_ref().map_or("", |id| id.as_str());
         let sentence = match event_type {
             "$Parked" => format!(
                 "the key {key} of {service} is parked at event {id}, after {} failures: {}; its later events wait; fix the \
-                 cause and run `dacapo retry {service} {key}`, or pass the event over with `dacapo skip {service} {key}`",
+                 cause and run `dacapo retry {lane}`, or pass the event over with `dacapo skip {lane}`",
                 field("failures"),
                 field("reason")
             ),
@@ -60,5 +61,19 @@ fn words(value: &Value) -> String {
         Value::String(text) => text.replace(char::is_control, " "),
         Value::Array(items) => items.iter().map(words).collect::<Vec<_>>().join(", "),
         other => other.to_string(),
+    }
+}
+
+/// As one word for a shell: people paste the commands, and publishers choose the keys.
+fn quoted(name: &str) -> String {
+    let is_plain = name.chars().all(|it| it.is_alphanumeric() || "-_./:@".contains(it));
+    if is_plain { name.to_owned() } else { format!("'{}'", name.replace('\'', r"'\''")) }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_key_in_a_command_is_one_word() {
+        assert_eq!(["acc-3", "ada's cart"].map(super::quoted), ["acc-3", r"'ada'\''s cart'"]);
     }
 }

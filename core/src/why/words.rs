@@ -86,7 +86,7 @@ fn cause(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) {
              by it."
         );
         let help = "Fix what makes the handler fail, then retry the lane; or skip its first event, which is for ever \
-                    (dacapo retry|skip {service} {key}; POST /v1/services/{service}/lanes/{key}/retry or …/skip)."
+                    (`dacapo retry` or `dacapo skip`; POST /v1/services/{service}/lanes/{key}/retry or …/skip)."
             .replace("{service}", service.as_str())
             .replace("{key}", key.as_str());
         return (Cause::Parked, why, help);
