@@ -101,3 +101,37 @@ impl Property for CallsAreAnswered {
         self.checks
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use dacapo_core::{
+        Event, EventType, ServiceName, Source,
+        call::{CallRequest, Called},
+    };
+
+    use super::*;
+    use crate::testing::{Run, caused, event};
+
+    /// Judges a run with one attempt, and so many answers.
+    fn judge(is_committed: bool, answers: u64) -> Result<(), String> {
+        let mut run = Run::new();
+        let event_type = EventType::of("CallRequested.shop.mail");
+        run.commit_events(is_committed.then(|| Event { event_type, ..event("call", "k", 1, 1) }));
+        let (outside, key, request) = (ServiceName::of("mail"), Key::of("k"), CallRequest::default());
+        let called = Box::new(Called { outside, key, request, served: Served::Not, mishap: None });
+        run.node("shop.mail-0", What::Called { called });
+        let answer = |n| Event { source: Source::of("shop.mail"), ..caused(event("answer", "k", n, n), "call") };
+        run.commit_events((2..2 + answers).map(answer));
+        let mut property = CallsAreAnswered::default();
+        let observed = run.records().iter().try_for_each(|record| property.observe(record));
+        observed.and_then(|()| property.finish()).map_err(|violation| violation.message)
+    }
+
+    #[test]
+    fn a_call_needs_its_commit_and_one_answer() {
+        assert_eq!(judge(true, 1), Ok(()));
+        assert_eq!(judge(false, 0).unwrap_err(), "mail is called for k before any commit asks for it");
+        assert_eq!(judge(true, 0).unwrap_err(), "a call for k has no answer");
+        assert_eq!(judge(true, 2).unwrap_err(), "k@3 answers no open call");
+    }
+}

@@ -117,6 +117,21 @@ pub(super) fn with_fault_lowered(plan: &Plan, which: usize) -> impl Iterator<Ite
     })
 }
 
+/// Plans in which a fault that strikes a share strikes all, in the place of another of its family.
+pub(super) fn with_faults_joined(plan: &Plan) -> impl Iterator<Item = Plan> {
+    let pairs = plan.faults.iter().enumerate().flat_map(|kept| plan.faults.iter().map(move |other| (kept, other)));
+    let pairs = pairs.filter(|((_, kept), other)| kept.id != other.id && kept.family == other.family);
+    pairs.filter_map(|((which, kept), other)| {
+        let mut what = serde_json::to_value(&kept.what).ok()?;
+        *what.get_mut("share_permille")? = 1_000.into();
+        let mut plan = plan.clone();
+        plan.faults[which].what = serde_json::from_value(what).ok()?;
+        plan.faults.retain(|fault| fault.id != other.id);
+        super::items::adjust_mask(&mut plan);
+        Some(plan)
+    })
+}
+
 /// What is asked, with one of its numbers replaced by smaller ones; nothing if it is no JSON. Switches and lists stay
 /// as they are, since they say what is asked rather than how much of it.
 fn lower_bodies(body: &str, smaller: &dyn Fn(u64) -> Vec<u64>) -> Vec<String> {

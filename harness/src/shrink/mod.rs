@@ -257,6 +257,7 @@ impl Shrinking<'_> {
         if self.plan.faults.len() + self.plan.operations.len() > LOWERED_ITEMS_MAX {
             return Ok(());
         }
+        while self.try_these(lower::with_faults_joined(&self.plan.clone()))? {}
         for which in 0..self.plan.faults.len() {
             while self.try_these(lower::with_fault_lowered(&self.plan.clone(), which))? {}
         }
