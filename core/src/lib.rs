@@ -51,6 +51,7 @@ pub mod access;
 pub mod attributes;
 pub mod bus;
 pub mod calendar;
+mod correlation;
 pub mod digest;
 pub mod duration;
 pub mod event;
