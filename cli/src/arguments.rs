@@ -17,6 +17,7 @@ use crate::{
     programs::{ProgramArguments, ProgramScenario},
     restore::RestoreArguments,
     seed::Seed,
+    service::serviced::{self, ServicedArguments},
     settings::SettingArguments,
     sim_command::ShapeArguments,
     token::TokenArguments,
@@ -63,6 +64,8 @@ pub(crate) enum Verb {
     Token(TokenArguments),
     /// Run a service written in Lua, connected to a bus
     Service(ServiceArguments),
+    /// Run a script of the old platform, with the flags of its host
+    Serviced(ServicedArguments),
     /// Create a service from a template
     New(NewArguments),
     /// Measure the throughput and latency of a bus
@@ -405,6 +408,9 @@ pub(crate) struct ServiceArguments {
     /// Where to keep the state: memory, sqlite:FILE or redis://HOST:PORT [default: a SQLite file beside the script]
     #[arg(long, value_name = "PLACE")]
     pub(crate) state: Option<StateAt>,
+    /// The script is one of the old platform; see docs/OLD-SCRIPTS.md
+    #[arg(long)]
+    pub(crate) old: bool,
     /// How many states to keep in memory; others are rebuilt when needed [default: 65536]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) states_max: Option<u32>,
@@ -608,7 +614,7 @@ impl Arguments {
             Some(term) if is_term(term) => OsString::from(format!("!{term}")),
             _ => argument,
         };
-        let matches = Self::command_in_groups().get_matches_from(std::env::args_os().map(respell));
+        let matches = Self::command_in_groups().get_matches_from(serviced::command_line().map(respell));
         Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
     }
 

@@ -31,7 +31,13 @@ const LAYOUT_STEPS: &[&str] = &[
 
 /// Starts logging: `info` and above, or what `RUST_LOG` says, but nothing that could contain a secret.
 pub(crate) fn start() {
-    let asked = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
+    start_at(None);
+}
+
+/// The same, or from this level on.
+pub(crate) fn start_at(level: Option<&str>) {
+    let asked = level.map(EnvFilter::new).or_else(|| EnvFilter::try_from_default_env().ok());
+    let asked = asked.unwrap_or_else(|| EnvFilter::new("info"));
     let quiet = LOGS_PAYLOADS.iter().filter_map(|library| format!("{library}=info").parse::<Directive>().ok());
     let filter = quiet.fold(asked, EnvFilter::add_directive);
     let steps = LAYOUT_STEPS.iter().map(|step| (*step, LevelFilter::WARN));

@@ -75,6 +75,7 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Token(arguments) => token::run(terminal, &arguments),
         Verb::Verify(arguments) => verify::run(terminal, &arguments),
         Verb::Service(arguments) => service::run(terminal, &arguments),
+        Verb::Serviced(arguments) => service::serviced::run(terminal, arguments),
         Verb::New(arguments) => new_service::run(terminal, &arguments),
         Verb::Bench(arguments) => bench::run(terminal, &arguments),
         Verb::Events(arguments) => events::run(terminal, &arguments),

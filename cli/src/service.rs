@@ -4,6 +4,7 @@
 //! is rebuilt from the log; a script that does not load is ignored, and the running one continues.
 
 mod rust;
+pub(crate) mod serviced;
 
 use std::{
     net::TcpListener,
@@ -17,7 +18,7 @@ use dacapo_core::{InstanceName, ServiceName};
 use dacapo_service::{
     InstanceConfig, Machine, Service as _, ServiceRunner,
     driver::{BusConnect, Connect as _},
-    lua::{LuaLimits, LuaMachine, LuaService, LuaSettings, Script, ScriptError, StateAt},
+    lua::{LuaLimits, LuaMachine, LuaService, LuaSettings, Meaning, Script, ScriptError, StateAt},
 };
 use serde::Serialize;
 use tokio::{sync::oneshot, time::sleep};
@@ -54,24 +55,48 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServiceArguments) -> anyhow::
     if let Some(service) = arguments.script.to_str().and_then(|name| name.strip_prefix(rust::PREFIX)) {
         return rust::run(terminal, arguments, service);
     }
-    let connector = arguments.client.connector(&arguments.bus)?;
     logging::start();
-    let interrupt = Interrupt::listen()?;
     let listener = arguments.listen.map(bind).transpose()?;
-    let mut script = Script::read(&arguments.script).map_err(usage)?;
+    let meaning = arguments.old.then(|| Meaning::old("--old was given"));
+    run_script(terminal, arguments, listener.as_ref(), &ScriptFile { path: arguments.script.clone(), meaning })
+}
+
+/// Where a script is, and the meaning that the command line gives it.
+#[derive(Clone)]
+struct ScriptFile {
+    path: PathBuf,
+    meaning: Option<Meaning>,
+}
+
+impl ScriptFile {
+    fn read(&self) -> Result<Script, ScriptError> {
+        Ok(self.meaning.iter().cloned().fold(Script::read(&self.path)?, Script::with_meaning))
+    }
+}
+
+fn run_script(
+    terminal: &Terminal,
+    arguments: &ServiceArguments,
+    listener: Option<&TcpListener>,
+    file: &ScriptFile,
+) -> anyhow::Result<Exit> {
+    let connector = arguments.client.connector(&arguments.bus)?;
+    let interrupt = Interrupt::listen()?;
+    let mut script = file.read().map_err(usage)?;
     let mut former = None;
     loop {
         let instance = ScriptInstance::of(arguments, &script, &connector)?;
         let name = instance.service.name();
+        tracing::info!("{}: {}", script.file(), instance.service.meaning());
         match former.replace(name.clone()) {
-            None => instance.announce(terminal, listener.as_ref())?,
+            None => instance.announce(terminal, listener)?,
             Some(former) if former != name => tracing::warn!(
                 "the script registers as {name} now, and no longer as {former}; to the bus {name} is another service, so \
                  its listeners are called for every event of the log, also for those that {former} has handled"
             ),
             Some(_) => {}
         }
-        match instance.run(arguments, listener.as_ref(), &interrupt)? {
+        match instance.run(file, arguments, listener, &interrupt)? {
             Some(changed) => {
                 tracing::info!("the script has changed; rebuilding its state from the log");
                 script = changed;
@@ -167,13 +192,17 @@ impl ScriptInstance {
     /// Runs until Ctrl-C, or until there is a new version of the script that loads.
     fn run(
         self,
+        file: &ScriptFile,
         arguments: &ServiceArguments,
         listener: Option<&TcpListener>,
         interrupt: &Interrupt,
     ) -> anyhow::Result<Option<Script>> {
         let Self { service, name, state, .. } = self;
-        let code = service.code();
-        let opened = state.open(service.name().as_str(), name.as_str(), code)?;
+        let (code, is_old) = (service.script().code(), service.meaning().is_old());
+        if let StateAt::Sqlite(path) = &state {
+            check_writable(path)?;
+        }
+        let opened = state.open(service.name().as_str(), name.as_str(), service.code())?;
         let service = match opened {
             Some(opened) => service.kept_in(opened.snapshot, opened.store),
             None => service,
@@ -182,13 +211,13 @@ impl ScriptInstance {
         let make = move |config| -> Box<dyn Machine> { Box::new(LuaMachine::new(service, config)) };
         let runner = runner(arguments, service_name, &name, make, listener)?;
         let (found, mut changed_script) = oneshot::channel();
-        let (interrupt, file) = (interrupt.clone(), arguments.script.clone());
+        let (interrupt, file) = (interrupt.clone(), file.clone());
         let asked = async move {
             tokio::select! {
                 biased;
                 () = interrupt.wait() => {}
                 // Whoever started this waits for it.
-                script = changed(&file, code) => drop(found.send(script)),
+                script = changed(&file, code, is_old) => drop(found.send(script)),
             }
         };
         let runtime =
@@ -198,12 +227,28 @@ impl ScriptInstance {
     }
 }
 
+/// SQLite does not say why it cannot open a file, and it needs the folder too.
+fn check_writable(file: &Path) -> anyhow::Result<()> {
+    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    for path in [folder].into_iter().chain(file.exists().then_some(file)) {
+        if let Err(error) = rustix::fs::access(path, rustix::fs::Access::WRITE_OK) {
+            anyhow::bail!(
+                "cannot keep the state in {}, since {} cannot be written: {error}; choose another place with --state \
+                 sqlite:FILE, or --state memory",
+                file.display(),
+                path.display()
+            );
+        }
+    }
+    Ok(())
+}
+
 /// Waits for a new version of the script that loads.
-async fn changed(file: &Path, code: u32) -> Script {
+async fn changed(file: &ScriptFile, code: u32, is_old: bool) -> Script {
     let (mut refused, mut unreadable) = (code, 0);
     loop {
         sleep(CHECK_SCRIPT_EVERY).await;
-        let script = match Script::read(file) {
+        let script = match file.read() {
             Ok(script) => script,
             Err(error) => {
                 unreadable += 1;
@@ -218,6 +263,14 @@ async fn changed(file: &Path, code: u32) -> Script {
             continue;
         }
         match LuaService::load(&script, &LuaSettings::default()) {
+            Ok(service) if service.meaning().is_old() != is_old => {
+                refused = script.code();
+                tracing::error!(
+                    "in the changed script {}; the running version has the other one, and continues; restart the service \
+                     if that is intended",
+                    service.meaning()
+                );
+            }
             Ok(_) => return script,
             Err(error) => {
                 refused = script.code();

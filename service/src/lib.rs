@@ -51,6 +51,7 @@
 //! expectations and guards, runs a handler again if one of them does not hold any more, answers HTTP requests
 //! idempotently, and reconnects when the bus was away.
 
+pub mod bookkeeping;
 pub mod client;
 pub mod driver;
 pub mod instance;

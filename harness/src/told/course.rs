@@ -14,7 +14,7 @@ use dacapo_picture::{
     words::clipped,
 };
 use dacapo_properties::always::deadlines_are_kept;
-use dacapo_service::instance::REQUEST_ANSWERED;
+use dacapo_service::bookkeeping;
 
 use super::{
     FAULTS_MAX, Past, steps,
@@ -106,7 +106,7 @@ fn epoch(Token { epoch, term, .. }: Token) -> String {
 
 /// Whether the bus or an instance wrote it for itself.
 fn is_bookkeeping(event: &Event) -> bool {
-    event.event_type.is_reserved() || event.event_type.as_str() == REQUEST_ANSWERED
+    bookkeeping::is_bookkeeping(&event.event_type)
 }
 
 /// The steps of the answers to the requests among these steps.

@@ -57,6 +57,10 @@ pub(super) struct HandlerRun {
     pub(super) unguarded: bool,
     /// But for these.
     pub(super) guarded: BTreeSet<Key>,
+    /// Keys that it writes in turn, with their versions; none where the view is behind.
+    pub(super) turns: BTreeMap<Key, Option<Version>>,
+    /// What a route emits beside a refusal is published.
+    pub(super) despite_the_status: bool,
     /// Keys whose events were asked for.
     pub(super) queried: BTreeSet<Key>,
     /// For the trace.
@@ -66,12 +70,12 @@ pub(super) struct HandlerRun {
 /// What a handler or route may do.
 #[derive(Debug)]
 pub struct Context<'a, State> {
-    states: &'a States<State>,
-    view: &'a View,
+    pub(super) states: &'a States<State>,
+    pub(super) view: &'a View,
     queries: &'a Queries,
     planted: Planted,
     now: Now,
-    ran: HandlerRun,
+    pub(super) ran: HandlerRun,
 }
 
 impl<'a, State: Default> Context<'a, State> {

@@ -127,6 +127,7 @@ impl<S: Service> Instance<S> {
                 "waits".to_owned()
             }
             _ if ran.viewed && !self.view_suffices(waiter, ran.at_least) => "waits".to_owned(),
+            _ if self.waits_its_turn(waiter, &ran) => "waits".to_owned(),
             Err(Interrupt::Unread(key)) => {
                 self.query(&key, waiter);
                 "waits".to_owned()

@@ -17,6 +17,7 @@
 //! | `context`, `decision`, `ids` | what a handler sees; what becomes of what it read and emitted; derived ids |
 //! | `deliveries`, `handling` | what is open; handling it and taking the bus's answer |
 //! | `requests` | routes: idempotent publishing, answers |
+//! | `turns` | runs that write the same key, one after the other |
 //! | `views`, `rebuild`, `reconcile` | following the log, playing the past, comparing all heads |
 //!
 //! Deliberately absent: IO, clocks, chance; and any memory of what was answered, since the log has it.
@@ -39,6 +40,7 @@ mod session;
 mod states;
 #[cfg(test)]
 mod tests;
+mod turns;
 mod views;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -103,6 +105,9 @@ pub struct Instance<S: Service> {
     deliveries: Deliveries,
     requests: Requests,
     view: View,
+    turns: turns::Turns,
+    /// Whose turn it is while it runs.
+    called: Option<Waiter>,
     rebuild: Rebuild,
     reconcile: Reconcile,
     sizes_told: SizesTold<4>,
@@ -139,6 +144,8 @@ impl<S: Service> Instance<S> {
             deliveries: Deliveries::default(),
             requests: Requests::default(),
             view,
+            turns: turns::Turns::new(),
+            called: None,
             rebuild: Rebuild::default(),
             reconcile: Reconcile::default(),
             sizes_told: SizesTold::default(),
@@ -263,7 +270,7 @@ impl<S: Service> Instance<S> {
 
     /// Goes on with whatever can go on.
     fn work(&mut self) {
-        while let Some(waiter) = self.runnable.pop_front() {
+        while let Some(waiter) = self.next_to_run() {
             match waiter {
                 Waiter::Delivery(position) => self.step_delivery(position),
                 Waiter::Request(id) => self.step_request(id),

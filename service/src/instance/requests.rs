@@ -137,6 +137,14 @@ impl Requests {
         self.open.values().flat_map(|open| &open.needs)
     }
 
+    /// The events that are being published.
+    pub(super) fn under_way(&self) -> impl Iterator<Item = &NewEvent> {
+        self.open.values().flat_map(|open| match &open.phase {
+            Phase::Publish { batch, .. } => batch.events.as_slice(),
+            Phase::LookUp { .. } | Phase::Run => &[],
+        })
+    }
+
     /// What rests on versions that are not known any more is decided anew: whether it took effect is asked of the log.
     pub(super) fn take_back(&mut self, is_known: impl Fn(&Key, Version) -> bool) {
         for open in self.open.values_mut() {
@@ -264,6 +272,7 @@ impl<S: Service> Instance<S> {
         }
         let response = match (ran.missing.clone(), result) {
             (Some(key), _) | (None, Err(Interrupt::Missing(key))) => return self.want(&key, id),
+            _ if self.waits_its_turn(Waiter::Request(id), &ran) => return,
             (None, Err(Interrupt::Unread(key))) => return self.query(&key, Waiter::Request(id)),
             (None, Err(Interrupt::Behind)) => return self.view_moves(Waiter::Request(id)),
             (None, Err(Interrupt::Failed(reason))) => Response::error(500, &reason),
@@ -275,7 +284,7 @@ impl<S: Service> Instance<S> {
             return;
         }
         let records = std::mem::take(&mut ran.records);
-        if response.status < 400 && !ran.emitted.is_empty() {
+        if (response.status < 400 || ran.despite_the_status) && !ran.emitted.is_empty() {
             self.record_all(records);
             return self.publish(id, ran, response);
         }
@@ -383,7 +392,9 @@ impl<S: Service> Instance<S> {
             }
             Some(Receipt::Inconsistent { key, head, .. }) => {
                 let hears = |event: &NewEvent| self.service.hears_of(&event.event_type);
-                if batch.events.iter().any(hears) {
+                // An answer cannot stand if its number has gone to another request.
+                let counts = |event: &NewEvent| event.event_type.as_str() == crate::bookkeeping::SCRIPT_COUNTED;
+                if batch.events.iter().any(hears) && !batch.events.iter().any(counts) {
                     // The last one is the answer's.
                     let events = batch.events[..batch.events.len().saturating_sub(1)].to_vec();
                     open.refused = Some((events, response.clone()));

@@ -28,6 +28,8 @@ pub(super) struct Entry<State> {
     pub(super) compared: Option<Moment>,
     /// Where the log ended when the head was last told: what is known of it beyond the folded events rests on that.
     told_at: Position,
+    /// The head that was told then.
+    told: Version,
     used: u64,
 }
 
@@ -55,6 +57,12 @@ impl<State: Default> States<State> {
 
     pub(super) fn version(&self, key: &Key) -> Option<Version> {
         self.entries.get(key).map(|entry| entry.version)
+    }
+
+    /// Where the log ended when the bus told the version that this state has; none if it came another way.
+    #[cfg(feature = "lua")]
+    pub(super) fn head_told_at(&self, key: &Key) -> Option<Position> {
+        self.get(key).filter(|entry| entry.compared.is_some() && entry.told == entry.version).map(|entry| entry.told_at)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&Key, &Entry<State>)> {
@@ -86,6 +94,7 @@ impl<State: Default> States<State> {
                 folded: Version::ZERO,
                 compared: None,
                 told_at: Position::ZERO,
+                told: Version::ZERO,
                 used: *uses,
             }
         })
@@ -110,7 +119,7 @@ impl<State: Default> States<State> {
     pub(super) fn compared(&mut self, key: &Key, head: Version, position: Position, moment: Moment) {
         self.advance(key, head);
         let entry = self.ensure(key);
-        (entry.compared, entry.told_at) = (Some(moment), position);
+        (entry.compared, entry.told_at, entry.told) = (Some(moment), position, head);
     }
 
     /// Forgets which heads were told when the log went beyond `position`. What was folded stays.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_core::{CorrelationId, Event, Key, WallTime, digest::digest_of};
+use dacapo_core::{CorrelationId, Event, Key, WallTime, digest::digest_of, uri};
 use mlua::{IntoLuaMulti as _, Lua, MultiValue, Value as LuaValue};
 use serde_json::{Value, json};
 
@@ -10,10 +10,11 @@ use super::{
     LuaService, LuaState,
     ground::Ground,
     machine::TIMER,
+    numbers::Counted,
     registered::Handler,
     run::{Doing, Run, Sent},
     value,
-    vm::{CallError, Called, Look},
+    vm::{CallError, Called, Look, is_old},
 };
 use crate::service::{Context, Inconsistent, Interrupt, Method, Request, Response, Route};
 
@@ -22,11 +23,12 @@ use crate::service::{Context, Inconsistent, Interrupt, Method, Request, Response
 pub(super) struct Left {
     pub(super) sends: Vec<Sent>,
     pub(super) guards: BTreeSet<Key>,
+    pub(super) numbers: Vec<Counted>,
 }
 
-impl From<Run> for Left {
-    fn from(run: Run) -> Self {
-        Self { sends: run.sends, guards: run.guards }
+impl Left {
+    pub(super) fn of(run: &Run) -> Self {
+        Self { sends: run.sends.clone(), guards: run.guards.clone(), numbers: run.numbers.values().cloned().collect() }
     }
 }
 
@@ -52,23 +54,42 @@ impl LuaService {
         ground: &Ground,
         context: &mut Context<'_, LuaState>,
     ) -> Result<Run, Interrupt> {
+        self.listen_after(Run::idle(), event, ground, context)
+    }
+
+    /// The same on top of what another call wrote.
+    pub(super) fn listen_after(
+        &self,
+        former: Run,
+        event: &Event,
+        ground: &Ground,
+        context: &mut Context<'_, LuaState>,
+    ) -> Result<Run, Interrupt> {
+        self.call_listeners(former, event, &mut |asked| self.look_at(context, Some(ground), asked))
+    }
+
+    pub(super) fn call_listeners(
+        &self,
+        mut gathered: Run,
+        event: &Event,
+        look: &mut Look<'_>,
+    ) -> Result<Run, Interrupt> {
         let registered = &self.vm.registered;
         let listener = registered.listeners.get(&event.event_type).map(|handler| (handler, None));
         let own = event.source.as_str() == self.name.as_str();
         let receipt = registered.receipts.get(&event.event_type).filter(|_| own).map(|it| (it, Some("success")));
-        let mut gathered = Run::idle();
-        for (handler, status) in listener.into_iter().chain(receipt) {
+        // On the old platform a receipt came before its event.
+        let in_order = if self.is_old { [receipt, listener] } else { [listener, receipt] };
+        for (handler, status) in in_order.into_iter().flatten() {
             let mut look = |asked: &str| {
                 if let Some(written) = gathered.writes.get(asked) {
                     return Ok(written.value.clone());
                 }
-                self.look_at(context, Some(ground), asked)
+                look(asked)
             };
             let called = self.call_about(event, Doing::Listening, handler, &mut look, status);
             called.result.map_err(interrupt_of)?;
-            gathered.writes.extend(called.run.writes);
-            gathered.sends.extend(called.run.sends);
-            gathered.guards.extend(called.run.guards);
+            gathered.extend(called.run);
         }
         Ok(gathered)
     }
@@ -78,36 +99,47 @@ impl LuaService {
         request: &Request,
         context: &mut Context<'_, LuaState>,
     ) -> Result<(Response, Left), Interrupt> {
+        let (response, mut run) =
+            self.call_route(request, context.now().wall, &mut |asked| self.look_at(context, None, asked))?;
+        run.take_numbers();
+        Ok((response, Left::of(&run)))
+    }
+
+    /// Calls a route or a timer.
+    pub(super) fn call_route(
+        &self,
+        request: &Request,
+        now: WallTime,
+        look: &mut Look<'_>,
+    ) -> Result<(Response, Run), Interrupt> {
         let registered = &self.vm.registered;
         if let Some(timer) = request.route.strip_prefix(TIMER) {
             let Some((every, handler)) = registered.timers.get(timer) else {
-                return Ok((Response::error(404, "there is no such timer"), Left::default()));
+                return Ok((Response::error(404, "there is no such timer"), Run::idle()));
             };
             // The time is that of the span, whenever the call is made.
             let span: u64 = request.idempotency_key.as_deref().and_then(|key| key.parse().ok()).unwrap_or_default();
             let time = WallTime(span.saturating_mul(every.as_micros() as u64));
             let run = Run::new(Doing::Answering, digest_of(0, &(timer, span)), time);
-            let called =
-                self.vm.invoke(run, &mut |asked| self.look_at(context, None, asked), &handler.function, |lua| {
-                    timer.into_lua_multi(lua)
-                });
+            let called = self.vm.invoke(run, look, &handler.function, |lua| timer.into_lua_multi(lua));
             called.result.map_err(|ended| match interrupt_of(ended) {
                 Interrupt::Failed(sentence) => Interrupt::Failed(format!("{sentence} (in the timer {timer})")),
                 other => other,
             })?;
-            return Ok((Response { status: 200, body: String::new(), position: None }, called.run.into()));
+            return Ok((Response { status: 200, body: String::new(), position: None }, called.run));
         }
         let matches = |route: &Route| route.method == request.method && route.path == request.route;
         let Some((_, handler)) = registered.routes.iter().find(|(route, _)| matches(route)) else {
-            return Ok((Response::error(404, "there is no such route"), Left::default()));
+            return Ok((Response::error(404, "there is no such route"), Run::idle()));
         };
         let data: Value = match request.body.trim() {
             "" => Value::Null,
             body => match serde_json::from_str(body) {
                 Ok(data) => data,
+                Err(_) if self.is_old => Value::Null,
                 Err(error) => {
                     let sentence = format!("the body is not valid JSON: {error}; send one JSON value");
-                    return Ok((Response::error(400, &sentence), Left::default()));
+                    return Ok((Response::error(400, &sentence), Run::idle()));
                 }
             },
         };
@@ -115,9 +147,9 @@ impl LuaService {
             Some(key) => digest_of(0, key),
             None => digest_of(0, request),
         };
-        let mut run = Run::new(Doing::Answering, seed, context.now().wall);
+        let mut run = Run::new(Doing::Answering, seed, now);
         run.idempotency_key.clone_from(&request.idempotency_key);
-        let called = self.vm.invoke(run, &mut |asked| self.look_at(context, None, asked), &handler.function, |lua| {
+        let called = self.vm.invoke(run, look, &handler.function, |lua| {
             let arguments = lua.create_table()?;
             for (name, text) in &request.parameters {
                 arguments.raw_set(name.as_str(), text.as_str())?;
@@ -128,7 +160,8 @@ impl LuaService {
                 Method::Put => "PUT",
                 Method::Delete => "DELETE",
             };
-            (method, request.route, arguments, value::to_lua(lua, &data)?).into_lua_multi(lua)
+            let route = if self.is_old { uri_of(request) } else { request.route.to_owned() };
+            (method, route, arguments, value::to_lua(lua, &data)?).into_lua_multi(lua)
         });
         let mut returned = called.result.map_err(interrupt_of)?;
         let status = returned.pop_front().unwrap_or(LuaValue::Nil);
@@ -150,7 +183,7 @@ impl LuaService {
                 .map_err(|error| wrong(&format!("a body that cannot be sent: {}", super::vm::sentence(&error))))?
                 .to_string(),
         };
-        Ok((Response { status, body, position: None }, called.run.into()))
+        Ok((Response { status, body, position: None }, called.run))
     }
 
     /// Calls the receipt listeners for events of a request that were inconsistent.
@@ -159,11 +192,12 @@ impl LuaService {
         inconsistent: &Inconsistent<'_>,
         context: &mut Context<'_, LuaState>,
     ) -> Result<Left, Interrupt> {
-        let mut left = Left::default();
+        let mut all = Run::idle();
         for event in inconsistent.events {
             let Some(handler) = self.vm.registered.receipts.get(&event.event_type) else { continue };
             let mut run = Run::new(Doing::Answering, digest_of(0, event.id.as_str()), context.now().wall);
             run.idempotency_key.clone_from(&inconsistent.request.idempotency_key);
+            run.writes.clone_from(&all.writes);
             let called =
                 self.vm.invoke(run, &mut |asked| self.look_at(context, None, asked), &handler.function, |lua| {
                     let data: Value = event.data.to().map_err(mlua::Error::external)?;
@@ -172,10 +206,10 @@ impl LuaService {
                     ("inconsistent", event_type, key, correlation, value::to_lua(lua, &data)?).into_lua_multi(lua)
                 });
             called.result.map_err(interrupt_of)?;
-            left.sends.extend(called.run.sends);
-            left.guards.extend(called.run.guards);
+            all.extend(called.run);
         }
-        Ok(left)
+        all.take_numbers();
+        Ok(Left::of(&all))
     }
 }
 
@@ -188,13 +222,32 @@ pub(super) fn told(event: &Event) -> Value {
     })
 }
 
+/// The path and the query that were asked for.
+fn uri_of(request: &Request) -> String {
+    let (mut path, mut query) = (request.route.to_owned(), Vec::new());
+    for (name, value) in &request.parameters {
+        let place = format!("{{{name}}}");
+        if path.contains(&place) {
+            path = path.replace(&place, &uri::encoded(value));
+        } else {
+            query.push(format!("{}={}", uri::encoded(name), uri::encoded(value)));
+        }
+    }
+    if query.is_empty() { path } else { format!("{path}?{}", query.join("&")) }
+}
+
 fn arguments_of(lua: &Lua, event: &Event, status: Option<&'static str>) -> mlua::Result<MultiValue> {
     let data: Value = event.data.to().map_err(|error| mlua::Error::RuntimeError(error.to_string()))?;
     let (event_type, key) = (event.event_type.as_str(), event.key.as_str());
-    let (correlation, data) = (event.correlation.as_str(), value::to_lua(lua, &data)?);
+    let data = value::to_lua(lua, &data)?;
+    let (correlation, timestamp) = if is_old(lua) {
+        (lua.pack(event.correlation.number())?, event.time.0 / 1_000_000)
+    } else {
+        (lua.pack(event.correlation.as_str())?, event.time.0 / 1_000)
+    };
     match status {
         Some(status) => (status, event_type, key, correlation, data).into_lua_multi(lua),
-        None => (event_type, key, correlation, data, (event.time.0 / 1_000) as i64).into_lua_multi(lua),
+        None => (event_type, key, correlation, data, timestamp as i64).into_lua_multi(lua),
     }
 }
 

@@ -52,7 +52,7 @@ impl Warned {
     }
 }
 
-fn shown(value: Option<&Arc<Value>>) -> String {
+pub(super) fn shown(value: Option<&Arc<Value>>) -> String {
     const CHARS_MAX: usize = 200;
     let text = value.map_or_else(|| "nothing".to_owned(), ToString::to_string);
     if text.chars().count() > CHARS_MAX {
@@ -65,7 +65,7 @@ fn shown(value: Option<&Arc<Value>>) -> String {
 /// How the rebuild handler fails, or what it does otherwise in a second call on the same ground; no flaw if it does
 /// neither.
 pub(super) fn of_rebuild(service: &LuaService, event: &Event, ground: &Ground) -> (Check, Option<String>) {
-    let base = |key: &str| if key == ground.key { ground.own.clone() } else { service.gathered_value(ground, key) };
+    let base = |key: &str| service.on_ground(ground, key);
     let call = || service.rebuild(event, &mut |asked| Ok(base(asked)));
     let (Some(first), Some(again)) = (call(), call()) else { return (Check::Errors, None) };
     if let Err(CallError::Failed(sentence)) = first.result {
@@ -79,11 +79,11 @@ pub(super) fn of_rebuild(service: &LuaService, event: &Event, ground: &Ground) -
 /// What the rebuild handler makes otherwise than the listener did; none if they agree.
 pub(super) fn against_rebuild(service: &LuaService, event: &Event, ground: &Ground, run: &Run) -> Option<String> {
     // Who writes in the rebuild handler alone has said it once.
-    run.writes.first_key_value()?;
-    let base = |key: &str| if key == ground.key { ground.own.clone() } else { service.gathered_value(ground, key) };
+    run.writes.keys().find(|key| !run.has_taken(key))?;
+    let base = |key: &str| service.on_ground(ground, key);
     let Some(called) = service.rebuild(event, &mut |asked| Ok(base(asked))) else {
         let (first, Written { value, line }) =
-            run.writes.iter().find(|(key, _)| !service.is_sent_on(key, event, run))?;
+            run.writes.iter().find(|(key, _)| !run.has_taken(key) && !service.is_sent_on(key, event, run))?;
         return Some(format!(
             "{line}: the listener for {} writes {first} = {}, but no rebuild handler does for this event, so this write is \
              lost in a rebuild; \
@@ -102,7 +102,7 @@ pub(super) fn against_rebuild(service: &LuaService, event: &Event, ground: &Grou
         None => base(key),
     };
     let keys: BTreeSet<&String> = run.writes.keys().chain(rebuilt.keys()).collect();
-    let key = keys.into_iter().find(|key| after(&run.writes, key) != after(&rebuilt, key))?;
+    let key = keys.into_iter().find(|key| !run.has_taken(key) && after(&run.writes, key) != after(&rebuilt, key))?;
     let told = |who: &str, writes: &Writes| match writes.get(key) {
         Some(written) => format!("{who} changes it to {} ({})", shown(written.value.as_ref()), written.line),
         None => format!("{who} does not change it"),

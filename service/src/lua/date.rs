@@ -22,5 +22,24 @@ pub(super) fn seconds_of(date: &Table) -> mlua::Result<i64> {
     let number = calendar::day_number((year + cycles * CYCLE_YEARS) as u64, month as u64, 1).unwrap_or_default();
     let days = number as i64 - cycles * CYCLE_DAYS + field("day", None)? - 1;
     let of_day = field("hour", Some(12))? * 3_600 + field("min", Some(0))? * 60 + field("sec", Some(0))?;
-    Ok(days * DAY_SECONDS as i64 + of_day)
+    let seconds = days * DAY_SECONDS as i64 + of_day;
+    fill(date, seconds)?;
+    Ok(seconds)
+}
+
+/// Writes the date of a time into a table, each field within its range, as Lua's `os.time` does.
+fn fill(date: &Table, seconds: i64) -> mlua::Result<()> {
+    let (days, of_day) = (seconds.div_euclid(DAY_SECONDS as i64), seconds.rem_euclid(DAY_SECONDS as i64));
+    let in_cycle = days.rem_euclid(CYCLE_DAYS) as u64;
+    let (year, month, day) = calendar::date(in_cycle);
+    date.set("year", year as i64 + days.div_euclid(CYCLE_DAYS) * CYCLE_YEARS)?;
+    date.set("month", month)?;
+    date.set("day", day)?;
+    date.set("hour", of_day / 3_600)?;
+    date.set("min", of_day / 60 % 60)?;
+    date.set("sec", of_day % 60)?;
+    date.set("yday", in_cycle - calendar::day_number(year, 1, 1).unwrap_or_default() + 1)?;
+    // 1970 began on a Thursday, and Sunday is 1.
+    date.set("wday", (days + 4).rem_euclid(7) + 1)?;
+    date.set("isdst", false)
 }

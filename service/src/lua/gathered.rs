@@ -11,6 +11,7 @@ use std::{
 };
 
 use dacapo_core::{Event, Key, Position, Version};
+use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::{
@@ -21,7 +22,35 @@ use super::{
 /// Events whose effect can be taken back: a listener is shown the state without its own event, and comes soon after it.
 const RECENT_MAX: usize = 1_024;
 
-type Writes = BTreeMap<String, Option<Arc<Value>>>;
+/// Events of which it is saved what their rebuild handlers found in counters. A listener that is later than that takes a
+/// new number.
+const FOUND_MAX: usize = 65_536;
+
+/// Larger values are no counters.
+const FOUND_FIELDS_MAX: usize = 8;
+
+/// Values by name; none: it is deleted.
+pub(super) type Writes = BTreeMap<String, Option<Arc<Value>>>;
+
+/// The name of a value that the host keeps beside those of the script, whose names have no control character.
+pub(super) fn hidden(what: &str, of: &str) -> String {
+    format!("\u{2}{what} {of}")
+}
+
+pub(super) fn is_hidden(name: &str) -> bool {
+    name.starts_with('\u{2}')
+}
+
+fn name_of_found(position: Position) -> String {
+    hidden("found", &format!("{:020}", position.0))
+}
+
+fn is_like_a_counter(value: &Value) -> bool {
+    match value {
+        Value::Object(fields) => fields.len() <= FOUND_FIELDS_MAX && fields.values().all(Value::is_number),
+        other => other.is_number(),
+    }
+}
 
 /// An event that was followed, and what was there before it.
 #[derive(Debug, Clone)]
@@ -45,12 +74,15 @@ pub(super) struct Gathered {
     live: BTreeMap<String, Live>,
     /// Up to here the log is followed a second time: what listeners wrote is newer than what it tells.
     again_until: Position,
+    /// Of how many events it is saved what they found.
+    found: usize,
 }
 
 impl Gathered {
     pub(super) fn of(snapshot: Snapshot) -> Self {
         let Snapshot { position, values, foreign, versions, live } = snapshot;
-        Self { values, foreign, versions, position, live, ..Self::default() }
+        let found = values.range(name_of_found(Position::ZERO)..name_of_found(Position(u64::MAX))).count();
+        Self { values, foreign, versions, position, live, found, ..Self::default() }
     }
 
     /// What is left of a snapshot if all that the log can tell is made again from it.
@@ -95,16 +127,20 @@ impl Gathered {
 
     pub(super) fn keys(&self) -> impl Iterator<Item = &String> {
         let live = self.live.iter().filter(|(_, live)| **live != Live::Deleted).map(|(key, _)| key);
-        self.values.keys().filter(|key| !self.live.contains_key(*key)).chain(live)
+        self.values.keys().filter(|key| !is_hidden(key) && !self.live.contains_key(*key)).chain(live)
     }
 
     /// Takes in what an event makes.
     pub(super) fn take(&mut self, event: &Event, writes: BTreeMap<String, Written>) -> Change {
+        self.take_values(event, writes.into_iter().map(|(key, written)| (key, written.value)).collect())
+    }
+
+    pub(super) fn take_values(&mut self, event: &Event, writes: Writes) -> Change {
         let mut before = Writes::new();
         let mut change =
             Change { position: event.position, version: Some((event.key.clone(), event.version)), ..Change::default() };
-        for (key, Written { value, .. }) in writes {
-            if key != event.key.as_str() && self.foreign.insert(key.clone()) {
+        for (key, value) in writes {
+            if key != event.key.as_str() && !is_hidden(&key) && self.foreign.insert(key.clone()) {
                 change.foreign.push(key.clone());
             }
             if event.position > self.again_until && self.live.remove(&key).is_some() {
@@ -127,6 +163,41 @@ impl Gathered {
         self.versions.insert(event.key.clone(), event.version);
         self.position = event.position;
         change
+    }
+
+    /// From now on, reads of this key are answered from here.
+    pub(super) fn make_foreign(&mut self, key: &Key, change: &mut Change) {
+        if self.foreign.insert(key.to_string()) {
+            change.foreign.push(key.to_string());
+        }
+    }
+
+    /// Saves what the latest event found under these names, for a listener that is called much later.
+    pub(super) fn save_found(&mut self, names: &BTreeSet<String>, change: &mut Change) {
+        let Some(latest) = self.recent.back().filter(|recent| recent.position == self.position) else { return };
+        let counters = names.iter().filter(|name| self.values.get(*name).is_some_and(|value| is_like_a_counter(value)));
+        let found: Vec<_> = counters.filter_map(|name| latest.before.get_key_value(name)).collect();
+        if found.is_empty() {
+            return;
+        }
+        let (name, found) = (name_of_found(self.position), Arc::new(serde_json::json!(found)));
+        self.values.insert(name.clone(), Arc::clone(&found));
+        change.values.push((name, Some(found)));
+        if self.found < FOUND_MAX {
+            self.found += 1;
+        } else if let Some(oldest) = self.values.range(name_of_found(Position::ZERO)..).next().map(|it| it.0.clone()) {
+            self.values.remove(&oldest);
+            change.values.push((oldest, None));
+        }
+    }
+
+    /// What the values that an event changed were before it, as far as that is known.
+    pub(super) fn found_by(&self, position: Position) -> Writes {
+        if let Ok(place) = self.recent.binary_search_by_key(&position, |recent| recent.position) {
+            return self.recent[place].before.clone();
+        }
+        let saved = self.values.get(&name_of_found(position));
+        saved.and_then(|found| Vec::<(_, _)>::deserialize(&**found).ok()).into_iter().flatten().collect()
     }
 
     /// What the values were before an event, and the events that changed one of them afterwards.

@@ -14,14 +14,17 @@ use super::{
     LuaService, LuaState,
     api::{EVENTS_OF, KEYS_OF},
     calls::{Left, told},
-    gathered::Gathered,
+    gathered::{Gathered, Writes},
     memo::After,
     run::{Doing, Run, Sent, Written},
     sent_from,
     store::Change,
     vm::{CallError, Called, Look},
 };
-use crate::service::{Context, Interrupt};
+use crate::{
+    bookkeeping::SCRIPT_COUNTED,
+    service::{Context, Interrupt},
+};
 
 /// What a call finds there: every event's effect but that of the one it is about.
 pub(super) struct Ground {
@@ -30,7 +33,27 @@ pub(super) struct Ground {
     pub(super) overlay: BTreeMap<String, Option<Arc<Value>>>,
 }
 
+impl Ground {
+    /// Shows these values from now on; whether one of them is news.
+    pub(super) fn show(&mut self, values: Writes) -> bool {
+        let mut is_news = false;
+        for (name, value) in values {
+            if name == self.key {
+                is_news |= std::mem::replace(&mut self.own, value.clone()) != value;
+            }
+            is_news |= self.overlay.insert(name, value.clone()) != Some(value);
+        }
+        is_news
+    }
+}
+
 impl LuaService {
+    /// What a rebuild handler finds on the ground of a listener.
+    pub(super) fn on_ground(&self, ground: &Ground, asked: &str) -> Option<Arc<Value>> {
+        let is_own = asked == ground.key && !self.gathered().is_foreign(asked);
+        if is_own { ground.own.clone() } else { self.gathered_value(ground, asked) }
+    }
+
     /// What the rebuild handler makes of an event, where it finds these values.
     pub(super) fn rebuild(&self, event: &Event, look: &mut Look<'_>) -> Option<Called<MultiValue>> {
         let handler = self.vm.registered.rebuilds.get(&event.event_type)?;
@@ -83,6 +106,9 @@ impl LuaService {
         if let Some(why) = &state.broken {
             return Err(Interrupt::Failed(format!("the state of {} cannot be used: {why}", event.key)));
         }
+        if state.counted_at > dacapo_core::Position::ZERO {
+            context.must_have_seen(state.counted_at);
+        }
         let folds = self.vm.registered.rebuilds.contains_key(&event.event_type);
         let own = if folds && state.has_forgotten(event.version) {
             self.folded_without(context.events(&event.key)?, event)
@@ -119,6 +145,14 @@ impl LuaService {
 
     /// Takes the next event of the log into what gathers over keys.
     pub(super) fn gather(&self, event: &Event) -> Change {
+        if self.is_old {
+            let mut last = Change::default();
+            self.follow_journal(event, |change, _| last = change);
+            return last;
+        }
+        if event.event_type.as_str() == SCRIPT_COUNTED {
+            return self.gather_number(event);
+        }
         let own = self.gathered().value(event.key.as_str());
         if let Some(After(value)) = self.remembered(event, own.as_ref()) {
             let written = Written { value, line: String::new() };
@@ -132,16 +166,35 @@ impl LuaService {
         if let Some(called) = &called {
             self.remember(event, own.as_ref(), called, looked_elsewhere);
         }
-        let writes = match called {
-            Some(Called { result: Ok(_), run }) => run.writes,
+        let run = match called {
+            Some(Called { result: Ok(_), run }) => run,
             // What it would have made is missing from then on, at every instance alike.
             Some(Called { result: Err(CallError::Failed(sentence)), .. }) => {
                 tracing::error!(target: "lua", key = %event.key, "{sentence}");
-                BTreeMap::new()
+                Run::idle()
             }
-            _ => BTreeMap::new(),
+            _ => Run::idle(),
         };
-        self.gathered().take(event, writes)
+        // A number in the value of the event's key cannot be made from that key's events alone.
+        let key = event.key.as_str();
+        let holds_a_number = looked_elsewhere
+            && !run.counted.is_empty()
+            && run.writes.contains_key(key)
+            && self
+                .rebuild_own(own.as_ref(), event)
+                .is_some_and(|(alone, _)| alone.run.writes.get(key) != run.writes.get(key));
+        let (changed, registered) = (run.changed(&event.key), &self.vm.registered);
+        let mut gathered = self.gathered();
+        let mut change = gathered.take(event, run.writes);
+        if holds_a_number {
+            gathered.make_foreign(&event.key, &mut change);
+        }
+        let is_heard =
+            registered.listeners.contains_key(&event.event_type) || registered.receipts.contains_key(&event.event_type);
+        if is_heard && !registered.only_folds(&event.event_type) {
+            gathered.save_found(&changed, &mut change);
+        }
+        change
     }
 
     /// What the handler made of the event's key, if it was asked before.
@@ -158,7 +211,12 @@ impl LuaService {
         looked_elsewhere: bool,
     ) {
         let writes = &called.run.writes;
-        if self.settings.compares || looked_elsewhere || called.result.is_err() || writes.len() != 1 {
+        if self.settings.compares
+            || looked_elsewhere
+            || called.result.is_err()
+            || writes.len() != 1
+            || !called.run.counted.is_empty()
+        {
             return;
         }
         if let Some(written) = writes.get(event.key.as_str()) {
@@ -220,6 +278,7 @@ impl LuaService {
             return Err(Interrupt::Missing(key));
         }
         let state = context.state(&key)?;
+        context.must_have_seen(state.counted_at);
         match &state.broken {
             Some(why) => Err(Interrupt::Failed(format!("the state of {key} cannot be used: {why}"))),
             None => Ok(state.value.clone()),
@@ -228,7 +287,7 @@ impl LuaService {
 
     /// Puts what was sent into the batch: with the version that the state has, where that is demanded.
     pub(super) fn send(&self, left: Left, cause: &str, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
-        let Left { sends, guards } = left;
+        let Left { sends, guards, numbers } = left;
         for key in guards {
             // The version is that of the key's own state; what was followed of it must be as new.
             self.version(&key, context)?;
@@ -247,7 +306,8 @@ impl LuaService {
             let expectation = versions.get(&key).map_or(Expectation::Any, |version| Expectation::Version(*version));
             context.emit_as(event_type, key, data, expectation, correlation);
         }
-        Ok(())
+        // They come last, since a rebuild handler of what is sent may count the same number.
+        numbers.iter().try_for_each(|number| self.emit_number(number, context))
     }
 
     /// The version of a key that the state had. Where values were read that the log was followed for, they must be as

@@ -18,7 +18,7 @@ pub struct LuaLimits {
     pub time: Option<(Arc<dyn Clock>, Duration)>,
     /// What one call may send.
     pub sends: usize,
-    /// The steps that matching one pattern may take, as far as they can be told before.
+    /// The steps that matching one pattern may take; they are counted before.
     pub pattern_steps: f64,
 }
 

@@ -14,7 +14,7 @@ use dacapo_core::{
     trace::{Check, What},
 };
 
-use super::{LuaService, registered::intern};
+use super::{LuaService, old::Beginning, registered::intern};
 use crate::{
     instance::{Input, Instance, InstanceConfig, Machine, Output},
     service::{Method, Request, Response, Route},
@@ -48,6 +48,8 @@ struct Timer {
 #[derive(Clone)]
 pub struct LuaMachine {
     instance: Instance<LuaService>,
+    /// Of an old script.
+    beginning: Option<Beginning>,
     timers: Vec<Timer>,
     own: u64,
     incarnation: u64,
@@ -66,8 +68,9 @@ impl LuaMachine {
         let timers = service.timers().into_iter().map(timer).collect();
         let (incarnation, records) = (config.incarnation, config.record && service.settings.compares);
         let now = Timestamp(0);
+        let beginning = service.is_old.then(Beginning::default);
         let instance = Instance::new(service, config);
-        Self { instance, timers, own: OWN_FROM, incarnation, now, logs_replaced: 0, records }
+        Self { instance, beginning, timers, own: OWN_FROM, incarnation, now, logs_replaced: 0, records }
     }
 
     fn tick(&mut self, now: Now) {
@@ -138,7 +141,10 @@ impl Machine for LuaMachine {
             }
             other => other,
         };
-        self.instance.handle_input(now, input);
+        match &mut self.beginning {
+            Some(beginning) => beginning.handle_input(&mut self.instance, now, input),
+            None => self.instance.handle_input(now, input),
+        }
         if self.logs_replaced != self.instance.logs_replaced() {
             self.logs_replaced = self.instance.logs_replaced();
             // What took effect in this span may have gone with the former log.
@@ -155,6 +161,7 @@ impl Machine for LuaMachine {
                         return Some(record);
                     }
                 }
+                output if self.beginning.as_mut().is_some_and(|beginning| beginning.takes(&output)) => {}
                 output => return Some(output),
             }
         }
@@ -163,7 +170,8 @@ impl Machine for LuaMachine {
     fn poll_timeout(&self) -> Option<Timestamp> {
         // Before the instance has started, and after it has ended, it waits for nothing.
         let instance = self.instance.poll_timeout();
-        let timers = self.timers.iter().filter_map(|timer| timer.due);
+        let timers =
+            self.timers.iter().filter_map(|timer| timer.due).chain(self.beginning.as_ref().and_then(Beginning::due));
         instance.map(|due| timers.fold(due, Timestamp::min))
     }
 

@@ -10,6 +10,8 @@
 //! | `state`, `gathered`, `store` | the state of a key; state over several keys; saving state |
 //! | `calls`, `ground` | the arguments of calls; the state that a call sees |
 //! | `service`, `machine` | the script as a [`Service`](crate::Service); timers |
+//! | `numbers` | counting, so that each number is given once |
+//! | `old` | scripts of the old platform, whose listeners and routes write the state |
 //! | `checks`, `sent_from` | checks of a script's determinism; the line that sent an event |
 //! | `watch`, `workload` | invariants of a script's state; the requests of customers in a simulation |
 //!
@@ -35,6 +37,8 @@ mod http;
 mod limits;
 mod machine;
 mod memo;
+mod numbers;
+mod old;
 mod registered;
 mod run;
 mod script;
@@ -52,6 +56,7 @@ mod workload;
 pub use api::LATER;
 pub use limits::{INSTRUCTIONS_STEP, LuaLimits};
 pub use machine::LuaMachine;
+pub use old::Meaning;
 pub use script::{Script, ScriptError};
 pub use sent_from::SentFrom;
 pub use service::{LuaService, LuaSettings};

@@ -1,12 +1,12 @@
 -- The part of the sandbox that is easier said in Lua. It runs before any script and takes away what differs from run to
 -- run: the order of `pairs`, addresses in texts, the order of equal elements in `table.sort`.
 local host = ...
-local error, getmetatable, type, select = error, getmetatable, type, select
-local raw_pcall, raw_xpcall, raw_next, raw_tostring = pcall, xpcall, next, tostring
+local error, getmetatable, type, rawget = error, getmetatable, type, rawget
+local raw_pcall, raw_xpcall, raw_tostring = pcall, xpcall, tostring
 local raw_resume, raw_close = coroutine.resume, coroutine.close
 -- Errors of the interpreter name these functions as they are called here.
 local format, find, match, gmatch, gsub = string.format, string.find, string.match, string.gmatch, string.gsub
-local unpack, pack = table.unpack, table.pack
+local unpack, pack, move, ordered_keys = table.unpack, table.pack, table.move, host.keys
 
 -- What a script catches is its own error; the end of its means, or a state that must be fetched first, goes through. Errors of
 -- the host are objects, and handed on as texts, like those of Lua: scripts answer with them, and log them.
@@ -79,45 +79,75 @@ local function expect_table(t, level)
   end
 end
 
-local function ordered_keys(t)
-  expect_table(t, 3)
-  local keys, n = {}, 0
-  for key in raw_next, t do
-    if not ranks[type(key)] then
-      error("a table whose keys are tables or functions has no order to walk it in; use texts or numbers as keys", 3)
-    end
-    n = n + 1
-    keys[n] = key
-  end
-  merge_sort(keys, n, less)
-  return keys
-end
-
 function pairs(t)
   local metatable = getmetatable(t)
   if type(metatable) == "table" and metatable.__pairs then return metatable.__pairs(t) end
+  expect_table(t, 2)
   local keys, at = ordered_keys(t), 0
   return function()
     while true do
       at = at + 1
       local key = keys[at]
       if key == nil then return nil end
-      local value = t[key]
+      local value = rawget(t, key)
       if value ~= nil then return key, value end
     end
   end, t, nil
 end
 
+-- `next` remembers the keys of a table and where it is in them, so that a step does not look at all of them. A new walk
+-- looks anew. But a large table keeps its first key while it has it: loops ask again and again whether it is empty.
+local SMALL, LARGE = 16, 2000
+local walks = setmetatable({}, { __mode = "k" })
+
+local function step(t, walk, from)
+  local keys = walk.keys
+  for at = from, #keys do
+    local value = rawget(t, keys[at])
+    if value ~= nil then
+      walk.at = at
+      return keys[at], value
+    end
+  end
+  return nil
+end
+
+-- A walk that stands at `after`; `first` goes before all other keys.
+local function walk_after(t, after, first)
+  local keys, at, has_first = ordered_keys(t), 0, false
+  for place = 1, first ~= nil and #keys or 0 do
+    if keys[place] == first then
+      move(keys, 1, place - 1, 2)
+      keys[1], at, has_first = first, 1, true
+      break
+    end
+  end
+  if after ~= nil and after ~= first then
+    while at < #keys and not less(after, keys[at + 1]) do at = at + 1 end
+  end
+  local walk = { keys = keys, at = at, start = 1, first = first }
+  walks[t] = (#keys > SMALL or has_first) and walk or nil
+  return walk
+end
+
 function next(t, after)
   expect_table(t, 2)
-  local found
-  for key in raw_next, t do
-    if not ranks[type(key)] then
-      error("a table whose keys are tables or functions has no order to walk it in; use texts or numbers as keys", 2)
+  local walk = walks[t]
+  if after == nil then
+    if walk and #walk.keys > LARGE then
+      local key, value = step(t, walk, walk.start)
+      if key ~= nil then
+        walk.start, walk.first, walk.is_old = walk.at, key, true
+        return key, value
+      end
     end
-    if (after == nil or less(after, key)) and (found == nil or less(key, found)) then found = key end
+    walk = walk_after(t)
+  elseif not walk then
+    walk = walk_after(t, after)
+  elseif walk.is_old or walk.keys[walk.at] ~= after then
+    walk = walk_after(t, after, walk.first)
   end
-  if found ~= nil then return found, t[found] end
+  return step(t, walk, walk.at + 1)
 end
 
 function tostring(value)
@@ -132,7 +162,9 @@ function tostring(value)
 end
 
 function string.format(form, ...)
-  if form:find("%p", 1, true) then error("%p shows an address, which differs from run to run", 2) end
+  for letter in gmatch(type(form) == "string" and form or "", "%%[-+ #.%d]*(.)") do
+    if letter == "p" then error("%p shows an address, which differs from run to run", 2) end
+  end
   local given = pack(...)
   for place = 1, given.n do
     local kind = type(given[place])
@@ -153,22 +185,24 @@ end
 
 -- Patterns are matched inside the interpreter, where nothing counts its steps: what they may cost is bounded before.
 function string.find(subject, pattern, ...)
-  if select(2, ...) ~= true then host.bound(subject, pattern) end
+  local from, plain = ...
+  if not plain then host.bound(subject, pattern, from, 1, true) end
   return find(subject, pattern, ...)
 end
 
 function string.match(subject, pattern, ...)
-  host.bound(subject, pattern)
+  host.bound(subject, pattern, (...), 1, true)
   return match(subject, pattern, ...)
 end
 
 function string.gmatch(subject, pattern, ...)
-  host.bound(subject, pattern)
+  host.bound(subject, pattern, (...), nil, false)
   return gmatch(subject, pattern, ...)
 end
 
 function string.gsub(subject, pattern, ...)
-  host.bound(subject, pattern)
+  local _, most = ...
+  host.bound(subject, pattern, 1, most, true)
   return gsub(subject, pattern, ...)
 end
 

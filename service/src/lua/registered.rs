@@ -61,6 +61,12 @@ impl Registered {
             && self.timers.is_empty()
     }
 
+    /// Whether all that listens to a type is its rebuild handler, which sends nothing.
+    pub(super) fn only_folds(&self, event_type: &EventType) -> bool {
+        let both = self.listeners.get(event_type).zip(self.rebuilds.get(event_type));
+        both.is_some_and(|(one, other)| one.function == other.function) && !self.receipts.contains_key(event_type)
+    }
+
     /// The first function of a service that it has called, as scripts call it.
     pub(super) fn of_a_service(&self) -> Option<&'static str> {
         let calls = [

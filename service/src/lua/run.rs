@@ -12,6 +12,7 @@ use std::{
 use dacapo_core::{CorrelationId, Data, EventType, Key, WallTime, digest::digest_of};
 use serde_json::Value;
 
+use super::{gathered::Writes, numbers::Counted};
 use crate::service::Interrupt;
 
 /// What is being called.
@@ -73,6 +74,12 @@ pub(super) struct Run {
     /// The handled event's correlation, in a listener.
     pub(super) correlation: Option<CorrelationId>,
     pub(super) writes: BTreeMap<String, Written>,
+    /// What it read before it wrote it, if at all.
+    pub(super) reads: BTreeSet<String>,
+    /// The counters that it raised, and from which number.
+    pub(super) counted: BTreeMap<String, i64>,
+    /// Those of them that go into its commit.
+    pub(super) numbers: BTreeMap<String, Counted>,
     pub(super) sends: Vec<Sent>,
     /// Keys that must still be as they were read.
     pub(super) guards: BTreeSet<Key>,
@@ -99,6 +106,9 @@ impl Run {
             doing,
             correlation: None,
             writes: BTreeMap::new(),
+            reads: BTreeSet::new(),
+            counted: BTreeMap::new(),
+            numbers: BTreeMap::new(),
             sends: Vec::new(),
             guards: BTreeSet::new(),
             idempotency_key: None,
@@ -109,6 +119,27 @@ impl Run {
             random: seed,
             time,
         }
+    }
+
+    /// Goes on with what a later call of the same transaction did.
+    pub(super) fn extend(&mut self, later: Self) {
+        self.reads.extend(later.reads.into_iter().filter(|name| !self.writes.contains_key(name)));
+        for (counter, from) in later.counted {
+            self.counted.entry(counter).or_insert(from);
+        }
+        self.writes.extend(later.writes);
+        self.sends.extend(later.sends);
+        self.guards.extend(later.guards);
+    }
+
+    /// What it wrote, without the lines.
+    pub(super) fn values(&self) -> Writes {
+        self.writes.iter().map(|(name, written)| (name.clone(), written.value.clone())).collect()
+    }
+
+    /// The keys whose versions it demands.
+    pub(super) fn demanded(&self) -> impl Iterator<Item = &Key> {
+        self.sends.iter().filter(|sent| !sent.implicit).map(|sent| &sent.key).chain(&self.guards)
     }
 
     /// Whole seconds since 1970.

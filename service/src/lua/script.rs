@@ -4,10 +4,12 @@ use std::{
     collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, OnceLock},
 };
 
 use dacapo_core::{digest::digest_of, text_file};
+
+use super::{LuaLimits, Meaning};
 
 /// Files that a script's folder may hold: a service is a handful of them.
 const MODULES_MAX: usize = 256;
@@ -58,19 +60,38 @@ pub struct Script {
     text: Arc<str>,
     /// By the name that `require` takes: `money`, `lib.money`.
     modules: Arc<BTreeMap<String, String>>,
+    /// Once it is given or found out. Clones share it, since finding out takes many calls.
+    meaning: Arc<OnceLock<Meaning>>,
 }
 
 impl Script {
     /// A script of this text, without modules.
     pub fn of(file: &str, text: &str) -> Self {
-        Self { file: file.into(), text: text.into(), modules: Arc::default() }
+        Self { file: file.into(), text: text.into(), modules: Arc::default(), meaning: Arc::default() }
     }
 
     /// The same with a module.
     #[must_use]
     pub fn with_module(mut self, name: &str, text: &str) -> Self {
         Arc::make_mut(&mut self.modules).insert(name.to_owned(), text.to_owned());
+        self.meaning = Arc::default();
         self
+    }
+
+    /// The same with this meaning, whatever it says and does. Add its modules before.
+    #[must_use]
+    pub fn with_meaning(self, meaning: Meaning) -> Self {
+        Self { meaning: Arc::new(meaning.into()), ..self }
+    }
+
+    pub(super) fn meaning(&self, limits: &LuaLimits) -> &Meaning {
+        self.meaning.get_or_init(|| Meaning::of(self, limits))
+    }
+
+    /// Whether it may call `redis:incr`.
+    pub(super) fn may_count(&self) -> bool {
+        let counts = |text: &str| text.split(|letter: char| !letter.is_alphanumeric()).any(|word| word == "incr");
+        counts(&self.text) || (self.text.contains("require") && self.modules.values().any(|text| counts(text)))
     }
 
     /// Reads the file, and every other `.lua` in its folder and below: those are its modules.
@@ -84,7 +105,7 @@ impl Script {
             _ => PathBuf::from("."),
         };
         gather(&folder, "", &mut modules)?;
-        Ok(Self { file: file.into(), text: text.into(), modules: Arc::new(modules) })
+        Ok(Self { file: file.into(), text: text.into(), modules: Arc::new(modules), meaning: Arc::default() })
     }
 
     /// As messages call it.
@@ -137,7 +158,11 @@ fn gather(folder: &Path, prefix: &str, found: &mut BTreeMap<String, String>) -> 
         };
         let name = format!("{prefix}{name}");
         if kind.is_dir() {
-            gather(&path, &format!("{name}."), found)?;
+            match gather(&path, &format!("{name}."), found) {
+                // Such as `lost+found`. Whoever requires a module of it is told that there is none.
+                Err(ScriptError::Unreadable { path: closed, .. }) if closed == path => {}
+                gathered => gathered?,
+            }
         } else if kind.is_file() && path.extension().is_some_and(|extension| extension == "lua") {
             found.insert(name, read(&path)?);
         }

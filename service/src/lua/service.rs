@@ -12,7 +12,7 @@
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -20,11 +20,13 @@ use dacapo_core::{Event, EventType, Key, Position, ServiceName, digest::digest_o
 
 use super::{
     api::LATER,
+    calls::Left,
     checks::{self, Warned},
-    gathered::Gathered,
+    gathered::{Gathered, is_hidden},
     ground::Ground,
     limits::LuaLimits,
     memo::{After, Memo},
+    old::{self, Journal, Meaning},
     run::{Doing, Run},
     script::{Script, ScriptError},
     sent_from::SentFrom,
@@ -32,6 +34,7 @@ use super::{
     store::{Change, Live, Snapshot, StateStore},
     vm::{CallError, Vm},
 };
+use crate::bookkeeping::SCRIPT_COUNTED;
 use crate::instance::ids::RequestIdentity;
 use crate::service::{Checkpoint, Context, Inconsistent, Interrupt, Request, Response, Route, Service};
 
@@ -52,6 +55,9 @@ pub struct LuaService {
     pub(super) settings: LuaSettings,
     pub(super) name: ServiceName,
     pub(super) vm: Vm,
+    pub(super) is_old: bool,
+    may_count: bool,
+    journal: Mutex<Journal>,
     warned: Mutex<Warned>,
     pub(super) gathered: Mutex<Gathered>,
     pub(super) memo: Mutex<Memo>,
@@ -71,7 +77,8 @@ const NAMES_TOLD: usize = 10;
 impl LuaService {
     /// Loads a script.
     pub fn load(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
-        let vm = Vm::load(script, &settings.limits)?;
+        let is_old = script.meaning(&settings.limits).is_old();
+        let vm = Vm::load_as(script, &settings.limits, is_old)?;
         let Some(name) = vm.registered.name.clone() else {
             return Err(ScriptError::Nameless(script.file().to_owned()));
         };
@@ -83,6 +90,9 @@ impl LuaService {
             settings: settings.clone(),
             name,
             vm,
+            is_old,
+            may_count: script.may_count(),
+            journal: Mutex::default(),
             warned: Mutex::default(),
             gathered: Mutex::default(),
             memo: Mutex::default(),
@@ -120,6 +130,15 @@ impl LuaService {
         &self.script
     }
 
+    /// Which meaning its script has.
+    pub fn meaning(&self) -> &Meaning {
+        self.script.meaning(&self.settings.limits)
+    }
+
+    pub(super) fn journal(&self) -> MutexGuard<'_, Journal> {
+        self.journal.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Calls the listener for an event where there is no state, and tells how many events it would send.
     pub fn rehearse(&self, event: &Event) -> Result<usize, String> {
         let Some(handler) = self.vm.registered.listeners.get(&event.event_type) else { return Ok(0) };
@@ -154,7 +173,7 @@ impl LuaService {
                 && let Some(words) = checks::against_rebuild(self, event, ground, first)
                 && warned.is_news(event_type)
             {
-                tracing::warn!(target: "lua", script = self.script.file(), "{words}");
+                tracing::warn!(target: "lua", script = self.script.file(), "{words}; {}", old::HINT);
             }
             return;
         }
@@ -174,7 +193,7 @@ impl LuaService {
     }
 
     /// What the events of a request have in common, where the lines that send them are noted.
-    fn cause_of(&self, request: &Request) -> String {
+    pub(super) fn cause_of(&self, request: &Request) -> String {
         let identity = self.settings.compares.then(|| RequestIdentity::of(&self.name, request)).flatten();
         identity.map(|identity| identity.correlation.to_string()).unwrap_or_default()
     }
@@ -198,7 +217,8 @@ impl LuaService {
         if run.writes.is_empty() || self.vm.registered.rebuilds.contains_key(&event.event_type) {
             return;
         }
-        let writes = run.writes.iter().filter(|(key, _)| !repeating(|| self.is_sent_on(key, event, run)));
+        let writes =
+            run.writes.iter().filter(|(key, _)| !run.has_taken(key) && !repeating(|| self.is_sent_on(key, event, run)));
         let writes = writes.map(|(key, written)| (key.clone(), written.value.clone().into())).collect();
         let mut pending = self.pending.lock().unwrap_or_else(PoisonError::into_inner);
         pending.insert(event.position, writes);
@@ -237,7 +257,8 @@ impl Service for LuaService {
     }
 
     fn code(&self) -> u32 {
-        self.script.code()
+        // The two meanings make different states of one text.
+        self.script.code() ^ u32::from(self.is_old)
     }
 
     fn types(&self) -> Vec<EventType> {
@@ -245,6 +266,9 @@ impl Service for LuaService {
     }
 
     fn apply(&self, key: &Key, state: &mut LuaState, event: &Event) {
+        if self.is_old {
+            return self.note_unhandled(&mut state.unhandled, event);
+        }
         if state.broken.is_some() {
             return;
         }
@@ -260,11 +284,17 @@ impl Service for LuaService {
             return;
         }
         if let Some(written) = called.run.writes.get(key.as_str()) {
+            if looked_elsewhere && !called.run.counted.is_empty() {
+                state.counted_at = event.position;
+            }
             state.step(event, written.value.clone(), self.is_handled(&event.event_type));
         }
     }
 
     fn handle(&self, event: &Event, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
+        if self.is_old {
+            return self.handle_old(event, context).inspect_err(|error| self.tell(error, Some(event), context));
+        }
         let registered = &self.vm.registered;
         let (listened, received) = (&registered.listeners, &registered.receipts);
         if !listened.contains_key(&event.event_type) && !received.contains_key(&event.event_type) {
@@ -282,13 +312,15 @@ impl Service for LuaService {
             // What the lane's earlier events gathered must be seen, and this one told apart.
             context.must_have_seen(event.position);
         }
-        let ground = self.ground_or_tell(event, context)?;
-        let run = self.listen(event, &ground, context).inspect_err(|error| self.tell(error, Some(event), context))?;
+        let mut ground = self.ground_or_tell(event, context)?;
+        let run = self
+            .listen_and_count(event, &mut ground, context)
+            .inspect_err(|error| self.tell(error, Some(event), context))?;
         if self.settings.compares || !run.writes.is_empty() {
             repeating(|| self.compare(event, &ground, &run, context));
         }
         self.keep(event, &run);
-        self.send(run.into(), event.id.as_str(), context)
+        self.send(Left::of(&run), event.id.as_str(), context)
     }
 
     fn settled(&self, position: Position) {
@@ -300,16 +332,31 @@ impl Service for LuaService {
     }
 
     fn view_types(&self) -> Vec<EventType> {
-        if self.vm.registered.rebuilds.is_empty() { Vec::new() } else { self.types() }
+        let of_the_host: &[&str] = match (self.is_old, self.may_count) {
+            (true, _) => &old::FOLLOWED,
+            (false, true) => &[SCRIPT_COUNTED],
+            (false, false) if self.vm.registered.rebuilds.is_empty() => return Vec::new(),
+            (false, false) => &[],
+        };
+        self.types().into_iter().chain(of_the_host.iter().copied().map(EventType::of)).collect()
     }
 
     fn follow(&self, event: &Event) -> Option<u64> {
-        let change = self.gather(event);
-        // A digest walks all that was written; only a simulation looks at it.
-        let is_told = self.settings.compares && !change.values.is_empty();
-        let digest = is_told.then(|| digest_of(0, &change.values));
-        if let Some(store) = &self.store {
-            store.follow(change, event);
+        let mut digest = None;
+        let mut changed = |change: Change, event: &Event| {
+            // A digest walks all that was written; only a simulation looks at it.
+            if self.settings.compares {
+                let values: Vec<_> = change.values.iter().filter(|(name, _)| !is_hidden(name)).collect();
+                digest = (!values.is_empty()).then(|| digest_of(0, &values));
+            }
+            if let Some(store) = &self.store {
+                store.follow(change, event);
+            }
+        };
+        if self.is_old {
+            self.follow_journal(event, changed);
+        } else {
+            changed(self.gather(event), event);
         }
         digest
     }
@@ -325,6 +372,7 @@ impl Service for LuaService {
     fn log_replaced(&self) {
         self.memo.lock().unwrap_or_else(PoisonError::into_inner).forget();
         self.pending.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        *self.journal() = Journal::default();
         let kept = self.gathered().begin_anew();
         if let Some(store) = &self.store {
             store.clear();
@@ -348,6 +396,9 @@ impl Service for LuaService {
 
     fn request(&self, request: &Request, context: &mut Context<'_, LuaState>) -> Result<Response, Interrupt> {
         context.unguarded();
+        if self.is_old {
+            return self.request_old(request, context).inspect_err(|error| self.tell(error, None, context));
+        }
         let answered = self.answer(request, context).inspect_err(|error| self.tell(error, None, context))?;
         if self.settings.compares {
             let again = repeating(|| self.answer(request, context));
@@ -362,7 +413,8 @@ impl Service for LuaService {
     }
 
     fn hears_of(&self, event_type: &EventType) -> bool {
-        self.vm.registered.receipts.contains_key(event_type)
+        // An old script would send the same again, and overdraw; its route decides anew instead.
+        !self.is_old && self.vm.registered.receipts.contains_key(event_type)
     }
 
     fn inconsistent(

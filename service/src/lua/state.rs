@@ -11,7 +11,7 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_core::{Event, Version};
+use dacapo_core::{Event, Position, Version};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -34,6 +34,12 @@ pub struct LuaState {
     /// The latest steps, oldest first. They are no part of the state: how it was reached makes no difference to it.
     #[serde(skip)]
     steps: VecDeque<Step>,
+    /// The latest event whose rebuild handler has counted: only what gathers over keys knows its number.
+    #[serde(skip)]
+    pub(super) counted_at: Position,
+    /// Of an old script.
+    #[serde(skip)]
+    pub(super) unhandled: super::old::Unhandled,
 }
 
 impl LuaState {

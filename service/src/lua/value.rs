@@ -1,16 +1,18 @@
 //! Conversion between Lua values and JSON. Integers stay integers, and floats stay floats.
 //!
 //! A table is a list if its keys are 1 to n, and an object if they are texts; other tables are refused, since a part of
-//! them would be lost. An empty list that was read from JSON stays a list: it has a mark. One with nulls keeps its
+//! them would be lost. A list that was read from JSON stays one when it is empty: it has a mark. One with nulls keeps its
 //! length and them.
 
 use dacapo_core::limits::DATA_DEPTH_MAX;
 use mlua::{Error, Lua, Table, Value as LuaValue};
 use serde_json::{Map, Number, Value};
 
+use super::vm::is_old;
+
 /// Deeper tables are mistakes, or lead to themselves. What a script saves may hold the data of an event, which may be
 /// as deep as the bus allows, a few levels down; readers of JSON give up at 128.
-const DEPTH_MAX: usize = DATA_DEPTH_MAX + 16;
+pub(super) const DEPTH_MAX: usize = DATA_DEPTH_MAX + 16;
 
 /// Where the mark of lists is kept.
 const LIST_MARK: &str = "dacapo.list";
@@ -30,6 +32,17 @@ pub(super) fn install(lua: &Lua) -> mlua::Result<()> {
     let mark = lua.create_table()?;
     mark.raw_set("__name", "list")?;
     lua.set_named_registry_value(LIST_MARK, mark)
+}
+
+/// Makes a table a list also while it is empty.
+pub(super) fn mark_as_list(lua: &Lua, table: &Table) -> mlua::Result<()> {
+    table.set_metatable(Some(lua.named_registry_value(LIST_MARK)?))
+}
+
+/// A float as the old platform wrote it: with 14 digits, and without a fraction of zero.
+fn with_14_digits(float: f64) -> Value {
+    let float = format!("{float:.13e}").parse().unwrap_or(float);
+    if float.fract() == 0.0 && float.abs() < 1e14 { (float as i64).into() } else { float.into() }
 }
 
 /// As Lua sees it; JSON's null is nil.
@@ -67,9 +80,7 @@ fn made(lua: &Lua, value: &Value) -> mlua::Result<LuaValue> {
             for (index, item) in (1..).zip(items) {
                 list.raw_set(index, made(lua, item)?)?;
             }
-            if items.is_empty() {
-                list.set_metatable(Some(lua.named_registry_value(LIST_MARK)?))?;
-            } else if items.contains(&Value::Null) {
+            if items.contains(&Value::Null) {
                 // A table does not tell nil from nothing, so the length stands beside it.
                 let beside = lua.create_table()?;
                 beside.raw_set("__name", "list")?;
@@ -77,6 +88,8 @@ fn made(lua: &Lua, value: &Value) -> mlua::Result<LuaValue> {
                 beside.raw_set(VALUES, items.iter().filter(|item| !item.is_null()).count())?;
                 beside.set_metatable(Some(lua.named_registry_value(LIST_MARK)?))?;
                 list.set_metatable(Some(beside))?;
+            } else {
+                mark_as_list(lua, &list)?;
             }
             LuaValue::Table(list)
         }
@@ -128,6 +141,8 @@ fn convert(lua: &Lua, value: &LuaValue, depth: usize) -> Result<Value, Unfit> {
     }
     match value {
         LuaValue::Nil => Ok(Value::Null),
+        null if null.is_null() => Ok(Value::Null),
+        LuaValue::Number(float) if float.is_finite() && is_old(lua) => Ok(with_14_digits(*float)),
         LuaValue::Boolean(truth) => Ok(Value::Bool(*truth)),
         LuaValue::Integer(integer) => Ok(Value::Number((*integer).into())),
         LuaValue::Number(float) => Number::from_f64(*float)
@@ -219,7 +234,7 @@ fn convert_table(lua: &Lua, table: &Table, depth: usize) -> Result<Value, Unfit>
         (0, true) => {
             let is_marked =
                 |metatable| lua.named_registry_value::<Table>(LIST_MARK).is_ok_and(|mark| mark == metatable);
-            let is_list = with_nulls.is_some() || table.metatable().is_some_and(is_marked);
+            let is_list = is_old(lua) || with_nulls.is_some() || table.metatable().is_some_and(is_marked);
             Ok(if is_list { Value::Array(Vec::new()) } else { Value::Object(fields) })
         }
         (0, false) => Ok(Value::Object(fields)),

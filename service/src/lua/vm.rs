@@ -54,15 +54,33 @@ pub(super) struct Vm {
     /// Holds, while a call is made, the function that looks at states.
     look: Table,
     pub(super) registered: Registered,
-    limits: LuaLimits,
+    pub(super) limits: LuaLimits,
+    /// What an old script wrote and sent while it was loaded.
+    pub(super) initial: Run,
+}
+
+/// Marks the interpreter of an old script.
+struct Old;
+
+/// Whether the script has the meaning of the old platform.
+pub(super) fn is_old(lua: &Lua) -> bool {
+    lua.app_data_ref::<Old>().is_some()
 }
 
 impl Vm {
     /// Loads the script, which registers what it does.
     pub(super) fn load(script: &Script, limits: &LuaLimits) -> Result<Self, ScriptError> {
+        Self::load_as(script, limits, false)
+    }
+
+    /// The same with one of the two meanings.
+    pub(super) fn load_as(script: &Script, limits: &LuaLimits, is_old: bool) -> Result<Self, ScriptError> {
         let broken = |error: Error| ScriptError::Broken(sentence(&error));
         let libraries = StdLib::COROUTINE | StdLib::TABLE | StdLib::STRING | StdLib::UTF8 | StdLib::MATH;
         let lua = Lua::new_with(libraries, LuaOptions::default()).map_err(broken)?;
+        if is_old {
+            lua.set_app_data(Old);
+        }
         let shared = Shared(Arc::new(Mutex::new(Run::idle())));
         let look = lua.create_table().map_err(broken)?;
         let registered = Arc::new(Mutex::new(Registered::default()));
@@ -79,9 +97,15 @@ impl Vm {
         .map_err(broken)?;
         lua.set_memory_limit(limits.memory_bytes).map_err(broken)?;
         watch(&lua, &shared, limits).map_err(broken)?;
-        let vm = Self { lua, shared, look, registered: Registered::default(), limits: limits.clone() };
-        let chunk =
-            vm.lua.load(script.text()).set_name(format!("@{}", script.file())).set_mode(mlua::chunk::ChunkMode::Text);
+        let vm =
+            Self { lua, shared, look, registered: Registered::default(), limits: limits.clone(), initial: Run::idle() };
+        // As in a file that Lua itself runs, the first line may name the interpreter.
+        let comment = if script.text().starts_with('#') { "--" } else { "" };
+        let chunk = vm
+            .lua
+            .load([comment, script.text()].concat())
+            .set_name(format!("@{}", script.file()))
+            .set_mode(mlua::chunk::ChunkMode::Text);
         let main = chunk.into_function().map_err(broken)?;
         let loading = Run::new(Doing::Loading, 0, dacapo_core::WallTime(0));
         let called = vm.call::<()>(loading, &mut |_| Ok(None), |_| main.call(()));
@@ -92,7 +116,7 @@ impl Vm {
             }));
         }
         let registered = std::mem::take(&mut *registered.lock().unwrap_or_else(PoisonError::into_inner));
-        Ok(Self { registered, ..vm })
+        Ok(Self { registered, initial: called.run, ..vm })
     }
 
     /// Makes one call: `body` makes the arguments and calls a function.
@@ -246,6 +270,11 @@ fn split_place<'a>(text: &'a str, end: &str) -> Option<(&'a str, &'a str)> {
     let (place, rest) = text.split_once(end)?;
     let (_, line) = place.rsplit_once(':')?;
     (!line.is_empty() && line.bytes().all(|byte| byte.is_ascii_digit())).then_some((place, rest))
+}
+
+/// A text without the place in the prelude that it begins with; none if it has another beginning.
+pub(super) fn after_prelude(text: &str) -> Option<&str> {
+    split_place(text, ": ").filter(|(place, _)| is_prelude(place)).map(|(_, said)| said)
 }
 
 fn is_prelude(place: &str) -> bool {

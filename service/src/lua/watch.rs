@@ -36,7 +36,7 @@ impl LuaWatch {
     /// Takes the next event of the log; what is broken of this invariant, in a sentence.
     pub fn observe(&mut self, name: &str, event: &Event) -> Result<(), String> {
         // What was proved durable later comes once more.
-        if event.position <= self.position || !self.service.types().contains(&event.event_type) {
+        if event.position <= self.position || !self.service.view_types().contains(&event.event_type) {
             return Ok(());
         }
         self.position = event.position;
@@ -44,7 +44,7 @@ impl LuaWatch {
         let vm = &self.service.vm;
         let Some(handler) = vm.registered.invariants.get(name) else { return Ok(()) };
         for (key, value) in change.values {
-            let Some(value) = value else { continue };
+            let Some(value) = value.filter(|_| !super::gathered::is_hidden(&key)) else { continue };
             let verdict =
                 ask(vm, handler, event.time, |lua| (key.as_str(), value::to_lua(lua, &value)?).into_lua_multi(lua));
             verdict.map_err(|why| {

@@ -213,9 +213,7 @@ impl LuaWorkload {
 
     /// An event as the functions of a workload see it; none if the bus or the host wrote it for themselves.
     pub fn shown(event: &Event) -> Option<Value> {
-        let of_the_host =
-            event.event_type.is_reserved() || event.event_type.as_str() == crate::instance::REQUEST_ANSWERED;
-        (!of_the_host).then(|| told(event))
+        (!crate::bookkeeping::is_bookkeeping(&event.event_type)).then(|| told(event))
     }
 
     /// What customers do, drawn from this number.

@@ -23,7 +23,9 @@ use dacapo_harness::{
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
 use dacapo_service::{
     InstanceConfig, Machine, Service as _,
-    lua::{LuaLimits, LuaMachine, LuaService, LuaSettings, LuaWatch, LuaWorkload, Script, ScriptError, SentFrom},
+    lua::{
+        LuaLimits, LuaMachine, LuaService, LuaSettings, LuaWatch, LuaWorkload, Meaning, Script, ScriptError, SentFrom,
+    },
 };
 use serde_json::Value;
 
@@ -132,8 +134,14 @@ impl LuaScenario {
         let settings = LuaSettings { limits: LuaLimits::default(), compares: true, sent_from: SentFrom::default() };
         let mut files: BTreeMap<String, String> = BTreeMap::new();
         let mut loaded = Vec::new();
+        // A comment in the workload speaks for the scripts that have none.
+        let for_all = Meaning::said_by(workload);
+        let scripts = scripts.into_iter().map(|script| match Meaning::said_by(&script).or_else(|| for_all.clone()) {
+            Some(meaning) => script.with_meaning(meaning),
+            None => script,
+        });
         let workload = LuaWorkload::load(workload, &settings)?;
-        for script in scripts.into_iter().chain(workload.publishers()) {
+        for script in scripts.chain(workload.publishers()) {
             let name = LuaService::load(&script, &settings)?.name();
             if let Some(one) = files.insert(name.to_string(), script.file().to_owned()) {
                 let (other, name) = (script.file().to_owned(), name.to_string());

@@ -16,10 +16,11 @@ use super::{
 use crate::{
     lua::{
         limits::LuaLimits,
+        old::HINT,
         registered::{Handler, Registered, intern},
         run::{Doing, Sent, Stop},
         value,
-        vm::Shared,
+        vm::{Shared, is_old},
     },
     service::{Method, Route},
 };
@@ -237,6 +238,7 @@ fn add(
     let handler = Handler { function, line: line(lua) };
     match handlers(registered).insert(event_type.clone(), handler) {
         None => Ok(()),
+        Some(_) if is_old(lua) => Ok(()),
         Some(former) => {
             fail(lua, format!("{event_type} has such a function already, set at {}; combine them", former.line))
         }
@@ -277,8 +279,13 @@ fn add_route(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Register
         return fail(lua, format!("{path} is reserved; choose another path"));
     }
     let function = arguments.function()?;
-    if let Some((_, former)) = registered.routes.iter().find(|(route, _)| route.method == method && route.path == path)
+    if let Some((_, former)) =
+        registered.routes.iter_mut().find(|(route, _)| route.method == method && route.path == path)
     {
+        if is_old(lua) {
+            *former = Handler { function, line: line(lua) };
+            return Ok(());
+        }
         return fail(
             lua,
             format!("there is a route {text} {path} already, set at {}; choose another path", former.line),
@@ -290,7 +297,7 @@ fn add_route(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Register
 
 fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &Shared, limits: &LuaLimits) -> mlua::Result<()> {
     let doing = shared.lock().doing;
-    if !doing.may_send() {
+    if !(doing.may_send() || (doing == Doing::Loading && is_old(lua))) {
         return fail(
             lua,
             match doing {
@@ -307,11 +314,16 @@ fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &Shared, limits: &LuaL
     let implicit = arguments.truth()?;
     let correlation = match arguments.value() {
         LuaValue::Nil => None,
+        LuaValue::Integer(_) if !is_old(lua) => {
+            return fail(lua, format!("the correlation of bus:send is a text or nil, not an integer; {HINT}"));
+        }
+        // The bus gives what a listener sends the correlation of the handled event.
+        LuaValue::Integer(number) => (doing != Doing::Listening).then(|| CorrelationId::of_number(number as u32)),
         LuaValue::String(text) => match CorrelationId::new(text.to_str()?.to_owned()) {
             Ok(correlation) => Some(correlation),
             Err(error) => return fail(lua, format!("{}: {error}", arguments.usage)),
         },
-        other => return arguments.wrong("a text or nil", &other),
+        other => return arguments.wrong(if is_old(lua) { "an integer or nil" } else { "a text or nil" }, &other),
     };
     if event_type.is_reserved() || key.is_reserved() {
         return fail(

@@ -4,6 +4,8 @@
 //! The error for a wrong call contains the file and line, the name of the function, and its arguments.
 
 mod bus;
+mod order;
+mod patterns;
 mod redis;
 mod sandbox;
 
@@ -31,7 +33,8 @@ pub(super) struct Host {
 
 /// Puts everything in place.
 pub(super) fn install(lua: &Lua, host: &Host) -> mlua::Result<()> {
-    vm::prelude(lua, sandbox::sandbox(lua, host)?)?;
+    let sandbox = sandbox::sandbox(lua, host)?;
+    vm::prelude(lua, sandbox.clone())?;
     let globals = lua.globals();
     globals.set("bus", bus::bus(lua, host)?)?;
     globals.set("redis", redis::redis(lua, host)?)?;
@@ -52,6 +55,9 @@ pub(super) fn install(lua: &Lua, host: &Host) -> mlua::Result<()> {
     }
     for (name, status) in super::http::STATUSES {
         globals.set(format!("HTTP_{name}"), *status)?;
+    }
+    if vm::is_old(lua) {
+        lua.load(super::old::LUA_53).set_name("=prelude").call::<()>(sandbox)?;
     }
     Ok(())
 }
@@ -111,6 +117,7 @@ impl<'a> Arguments<'a> {
                 Err(_) => self.wrong("a text in UTF-8", &LuaValue::Nil),
             },
             LuaValue::Integer(number) => Ok(number.to_string()),
+            float @ LuaValue::Number(_) if vm::is_old(self.lua) => Ok(self.lua.unpack(float)?),
             other => self.wrong("a text", &other),
         }
     }
@@ -118,6 +125,7 @@ impl<'a> Arguments<'a> {
     fn truth(&mut self) -> mlua::Result<bool> {
         match self.value() {
             LuaValue::Boolean(truth) => Ok(truth),
+            other if vm::is_old(self.lua) => Ok(!other.is_nil()),
             other => self.wrong("true or false", &other),
         }
     }
@@ -183,6 +191,19 @@ fn log(lua: &Lua, host: &Host) -> mlua::Result<Table> {
 
 fn json(lua: &Lua) -> mlua::Result<Table> {
     let json = lua.create_table()?;
+    if !vm::is_old(lua) {
+        json.set("null", LuaValue::NULL)?;
+    }
+    json.set(
+        "list",
+        lua.create_function(|lua, list: Option<Table>| {
+            let list = list.map_or_else(|| lua.create_table(), Ok)?;
+            if list.metatable().is_none() {
+                value::mark_as_list(lua, &list)?;
+            }
+            Ok(list)
+        })?,
+    )?;
     json.set(
         "encode",
         lua.create_function(|lua, value: LuaValue| match value::of_lua(lua, &value) {

@@ -8,8 +8,11 @@ use serde_json::Value;
 
 use super::{Host, fail, line, method};
 use crate::lua::{
+    gathered::is_hidden,
+    old::HINT,
     run::{Doing, Written},
     value,
+    vm::is_old,
 };
 
 /// The table.
@@ -48,7 +51,8 @@ pub(super) fn redis(lua: &Lua, host: &Host) -> mlua::Result<Table> {
                 format!("redis:incr needs a whole number, but {key} holds {}", former.unwrap_or_default()),
             );
         };
-        set(lua, &at, key, Some(Arc::new(Value::from(number))))?;
+        write(lua, &at, key.clone(), Some(Arc::new(Value::from(number))))?;
+        at.shared.lock().counted.entry(key).or_insert(number - 1);
         Ok(number)
     })?;
     let at = host.clone();
@@ -66,7 +70,8 @@ pub(super) fn redis(lua: &Lua, host: &Host) -> mlua::Result<Table> {
                 keys.insert(key.clone());
             }
         }
-        lua.create_sequence_from(keys)
+        let keys = lua.create_sequence_from(keys)?;
+        value::mark_as_list(lua, &keys).map(|()| keys)
     })?;
     Ok(redis)
 }
@@ -81,12 +86,16 @@ fn get(lua: &Lua, host: &Host, key: &str) -> mlua::Result<Option<Arc<Value>>> {
     if let Some(written) = host.shared.lock().writes.get(key) {
         return Ok(written.value.clone());
     }
+    if is_hidden(key) {
+        return Ok(None);
+    }
+    host.shared.lock().reads.insert(key.to_owned());
     look(lua, host, key)
 }
 
 /// Looks at what the call finds at hand.
 pub(super) fn look(lua: &Lua, host: &Host, key: &str) -> mlua::Result<Option<Arc<Value>>> {
-    if matches!(host.shared.lock().doing, Doing::Idle | Doing::Loading) {
+    if matches!(host.shared.lock().doing, Doing::Idle | Doing::Loading) && !is_old(lua) {
         return fail(
             lua,
             "state cannot be read before the service runs; read it in a listener, rebuild handler or route",
@@ -97,9 +106,22 @@ pub(super) fn look(lua: &Lua, host: &Host, key: &str) -> mlua::Result<Option<Arc
 }
 
 fn set(lua: &Lua, host: &Host, key: String, value: Option<Arc<Value>>) -> mlua::Result<()> {
+    if host.shared.lock().doing == Doing::Answering && !is_old(lua) {
+        return fail(
+            lua,
+            format!(
+                "a route or timer cannot write {key}; it changes state by sending an event, whose rebuild handler writes it; {HINT}"
+            ),
+        );
+    }
+    write(lua, host, key, value)
+}
+
+fn write(lua: &Lua, host: &Host, key: String, value: Option<Arc<Value>>) -> mlua::Result<()> {
     let doing = host.shared.lock().doing;
     match doing {
         Doing::Listening | Doing::Rebuilding | Doing::Answering => {}
+        Doing::Loading if is_old(lua) => {}
         Doing::Idle | Doing::Loading => {
             return fail(
                 lua,
@@ -110,11 +132,6 @@ fn set(lua: &Lua, host: &Host, key: String, value: Option<Arc<Value>>) -> mlua::
     }
     if let Err(error) = Key::new(key.clone()) {
         return fail(lua, format!("redis: {error}"));
-    }
-    if doing == Doing::Answering {
-        let sentence = "a route or timer changes state by sending an event, whose listener and rebuild handler write it: \
-                        what it wrote itself would be in no log, and gone with the process";
-        return fail(lua, sentence);
     }
     let line = line(lua);
     host.shared.lock().writes.insert(key, Written { value, line });

@@ -1,9 +1,9 @@
 //! The functions of the host that the prelude uses: random numbers, ending a call, the text of an error, the cost of a
 //! pattern.
 
-use mlua::{Error, Lua, Table, Value as LuaValue};
+use mlua::{Error, Lua, LuaString, Table, Value as LuaValue};
 
-use super::{Host, fail};
+use super::{Host, fail, order, patterns::Search};
 use crate::lua::{run::Stop, vm};
 
 /// What the prelude needs of the host.
@@ -22,6 +22,10 @@ pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         "said",
         lua.create_function(|lua, why: LuaValue| match why {
             LuaValue::Error(error) => lua.create_string(vm::sentence(&error)).map(LuaValue::String),
+            LuaValue::String(text) => match text.to_str().ok().as_deref().and_then(vm::after_prelude) {
+                Some(said) => lua.create_string(said).map(LuaValue::String),
+                None => Ok(LuaValue::String(text)),
+            },
             other => Ok(other),
         })?,
     )?;
@@ -32,6 +36,7 @@ pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
             let drawn = shared.lock().draw();
             let (low, high) = match (low, high) {
                 (None, _) => return Ok(LuaValue::Number((drawn >> 11) as f64 / (1_u64 << 53) as f64)),
+                (Some(0), None) => return Ok(LuaValue::Integer(drawn as i64)),
                 (Some(high), None) => (1, high),
                 (Some(low), Some(high)) => (low, high),
             };
@@ -50,21 +55,42 @@ pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
             Ok(())
         })?,
     )?;
+    table.set("load", lua.globals().get::<LuaValue>("load")?)?;
+    let shared = host.shared.clone();
+    table.set(
+        "keys",
+        lua.create_function(move |lua, table: Table| {
+            order::keys(lua, &table).inspect(|keys| shared.lock().instructions += keys.raw_len() as u64)
+        })?,
+    )?;
     let most = host.limits.pattern_steps;
-    table.set("bound", lua.create_function(move |lua, (subject, pattern): (LuaValue, LuaValue)| {
-        let (LuaValue::String(subject), LuaValue::String(pattern)) = (&subject, &pattern) else { return Ok(()) };
-        let pattern = pattern.as_bytes();
-        let repeats = pattern.iter().filter(|byte| matches!(byte, b'*' | b'+' | b'-')).count();
-        let starts = i32::from(pattern.first() != Some(&b'^'));
-        let length = subject.as_bytes().len() as f64;
-        // Repeats never nest, so each of them tries at most every length at every place.
-        if repeats > 0 && length.powi(repeats as i32 + starts) > most {
-            return fail(lua, format!(
-                "matching {length} bytes with {repeats} repeats may take too long; match a shorter text, or with fewer \
-                 of * + - in the pattern, or begin it with ^"
-            ));
-        }
-        Ok(())
-    })?)?;
+    let bound =
+        move |lua: &Lua, (subject, pattern, from, matches, anchors): (LuaValue, LuaValue, LuaValue, LuaValue, bool)| {
+            // What is of a wrong kind, the interpreter tells.
+            let (Ok(subject), Ok(pattern)) = (lua.unpack::<LuaString>(subject), lua.unpack::<LuaString>(pattern))
+            else {
+                return Ok(());
+            };
+            let (subject, pattern) = (subject.as_bytes(), pattern.as_bytes());
+            let from = match lua.coerce_integer(from)?.unwrap_or(1) {
+                back @ ..0 => subject.len().saturating_sub(back.unsigned_abs() as usize),
+                from => (from as usize).saturating_sub(1),
+            };
+            let matches = lua.coerce_integer(matches)?.map_or(usize::MAX, |matches| matches.max(0) as usize);
+            let is_anchored = anchors && pattern.starts_with(b"^");
+            let pattern = &pattern[usize::from(is_anchored)..];
+            if (Search { subject: &subject, pattern, from, is_anchored, matches }).fits(most) {
+                return Ok(());
+            }
+            fail(
+                lua,
+                format!(
+                    "matching {} bytes with this pattern may take too long, more than {most} steps; match a shorter text, or with \
+             fewer of * + - in the pattern, or begin it with ^",
+                    subject.len()
+                ),
+            )
+        };
+    table.set("bound", lua.create_function(bound)?)?;
     Ok(table)
 }

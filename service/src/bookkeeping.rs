@@ -1,0 +1,16 @@
+//! Events that an instance writes for itself, beside those of its service.
+
+use dacapo_core::EventType;
+
+use crate::instance::REQUEST_ANSWERED;
+
+/// The type of the event that keeps a number which `redis:incr` gave.
+pub const SCRIPT_COUNTED: &str = "ScriptCounted";
+
+/// The type of the event that keeps what a call of an old script wrote to its state.
+pub const SCRIPT_WROTE: &str = "ScriptWrote";
+
+/// Whether the bus or an instance writes events of this type for itself.
+pub fn is_bookkeeping(event_type: &EventType) -> bool {
+    event_type.is_reserved() || [REQUEST_ANSWERED, SCRIPT_COUNTED, SCRIPT_WROTE].contains(&event_type.as_str())
+}

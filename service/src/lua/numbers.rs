@@ -1,0 +1,201 @@
+//! Numbers that are given once: what becomes of `redis:incr`, and of other gathered values that a listener changes.
+//!
+//! * Where the rebuild handler of the event changes the value too, the log's order decides: the listener is shown the
+//!   value as it was just before its event. So both get the same number, whenever they are called.
+//! * Any other number is *taken*: an event on the counter's own key is in the same commit, and expects that key's version.
+//!
+//! A number that is sent in the first way is noted on that key too. So the two ways never give the same one.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dacapo_core::{Data, Event, EventType, Expectation, Key, Version, digest::digest_of, underway::repeating};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{
+    LuaService, LuaState,
+    gathered::{Writes, hidden},
+    ground::Ground,
+    run::Run,
+    store::Change,
+};
+use crate::{
+    bookkeeping::SCRIPT_COUNTED,
+    service::{Context, Interrupt},
+};
+
+/// What a `ScriptCounted` event says.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Counted {
+    counter: String,
+    from: i64,
+    to: Value,
+    /// If not, the rebuild handler has counted it.
+    pub(super) taken: bool,
+}
+
+impl Run {
+    /// Puts what this call did to a counter into its commit.
+    fn note(&mut self, counter: &str, taken: bool) {
+        let (Some(from), Some(written)) = (self.counted.get(counter), self.writes.get(counter)) else { return };
+        let to = written.value.as_deref().cloned().unwrap_or_default();
+        self.numbers.insert(counter.to_owned(), Counted { counter: counter.to_owned(), from: *from, to, taken });
+    }
+
+    /// A route or timer takes every number that it has counted.
+    pub(super) fn take_numbers(&mut self) {
+        for counter in self.counted.clone().keys() {
+            self.note(counter, true);
+        }
+    }
+
+    /// Whether the log gets this write as a taken number.
+    pub(super) fn has_taken(&self, name: &str) -> bool {
+        self.numbers.get(name).is_some_and(|number| number.taken)
+    }
+
+    /// The counters, and the values of other keys, that it has read and then written.
+    pub(super) fn changed(&self, own: &Key) -> BTreeSet<String> {
+        let is_shared = |name: &String| name != own.as_str() || self.counted.contains_key(name);
+        self.writes.keys().filter(|name| self.reads.contains(*name) && is_shared(name)).cloned().collect()
+    }
+}
+
+impl LuaService {
+    /// Calls what listens to an event, so that no other call gets its numbers. Leaves the ground as the call saw it.
+    pub(super) fn listen_and_count(
+        &self,
+        event: &Event,
+        ground: &mut Ground,
+        context: &mut Context<'_, LuaState>,
+    ) -> Result<Run, Interrupt> {
+        let mut run = self.listen(event, ground, context)?;
+        let registered = &self.vm.registered;
+        if run.changed(&event.key).is_empty() || registered.only_folds(&event.event_type) {
+            return Ok(run);
+        }
+        let folds = registered.rebuilds.contains_key(&event.event_type);
+        if folds {
+            context.must_have_seen(event.position);
+        }
+        let before = self.gathered().found_by(event.position);
+        // With another number a listener may go another way, and change other values.
+        let mut in_order: BTreeMap<String, bool> = BTreeMap::new();
+        loop {
+            let mut shown = Writes::new();
+            for name in run.changed(&event.key) {
+                let Some(value) = before.get(&name).filter(|_| !in_order.contains_key(&name)) else { continue };
+                let is_taken = self.gathered().value(&hidden("taken", &name)).is_some();
+                in_order.insert(name.clone(), !is_taken);
+                if is_taken {
+                    shown.insert(name.clone(), self.gathered().value(&name));
+                } else if run.counted.contains_key(&name) || !self.is_guarded(&run) {
+                    shown.insert(name, value.clone());
+                }
+            }
+            if !ground.show(shown) {
+                break;
+            }
+            run = self.listen(event, ground, context)?;
+        }
+        for name in run.changed(&event.key) {
+            if !run.counted.contains_key(&name) {
+                if !folds && !repeating(|| self.is_sent_on(&name, event, &run)) {
+                    self.refuse_if_decisive(&name, event, ground, &run, context)?;
+                }
+            } else if in_order.get(&name) == Some(&true) {
+                if self.decides(&name, event, ground, &run, context)? {
+                    run.note(&name, false);
+                }
+            } else if !folds || !run.sends.is_empty() {
+                let is_folded = folds
+                    && repeating(|| self.rebuild(event, &mut |asked| Ok(self.on_ground(ground, asked))))
+                        .is_some_and(|called| called.run.writes.contains_key(&name));
+                // A count that only the rebuild handler needs must not be made twice.
+                if !is_folded || self.decides(&name, event, ground, &run, context)? {
+                    run.note(&name, true);
+                }
+            }
+        }
+        Ok(run)
+    }
+
+    /// Whether a call demands the version of a key with events. It must then see what those have gathered.
+    fn is_guarded(&self, run: &Run) -> bool {
+        run.demanded().any(|key| self.gathered().version(key) > Version::ZERO)
+    }
+
+    /// Whether the listener would send something else if another call had just made the same change to this value.
+    fn decides(
+        &self,
+        name: &str,
+        event: &Event,
+        ground: &Ground,
+        run: &Run,
+        context: &mut Context<'_, LuaState>,
+    ) -> Result<bool, Interrupt> {
+        if run.sends.is_empty() {
+            return Ok(false);
+        }
+        let mut changed = Run::idle();
+        changed.writes.extend(run.writes.get(name).map(|written| (name.to_owned(), written.clone())));
+        match repeating(|| self.listen_after(changed, event, ground, context)) {
+            Ok(again) => Ok(again.sends != run.sends),
+            Err(Interrupt::Failed(_)) => Ok(true),
+            Err(waits) => Err(waits),
+        }
+    }
+
+    fn refuse_if_decisive(
+        &self,
+        name: &str,
+        event: &Event,
+        ground: &Ground,
+        run: &Run,
+        context: &mut Context<'_, LuaState>,
+    ) -> Result<(), Interrupt> {
+        // What a rebuild handler writes is of the log, and a guard may vouch for it.
+        let is_vouched_for = self.gathered().value(name).is_some() && self.is_guarded(run);
+        if is_vouched_for || !self.decides(name, event, ground, run, context)? {
+            return Ok(());
+        }
+        Err(Interrupt::Failed(format!(
+            "{}: the listener for {} changes {name} and sends by what it held, which cannot be one transaction: other \
+             handlings would find the same value; count with redis:incr, change it in a rebuild handler too, or run the \
+             script with --old",
+            run.writes[name].line, event.event_type
+        )))
+    }
+
+    /// Puts a number into the batch.
+    pub(super) fn emit_number(&self, number: &Counted, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
+        let key = self.key_of_counter(&number.counter);
+        let version = context.in_turn(&key, self.gathered().version(&key))?;
+        context.emit_as(EventType::of(SCRIPT_COUNTED), key, Data::of(number), Expectation::Version(version), None);
+        Ok(())
+    }
+
+    /// Takes in a `ScriptCounted`, which may be another service's.
+    pub(super) fn gather_number(&self, event: &Event) -> Change {
+        let mut gathered = self.gathered();
+        let mut writes = Writes::new();
+        if let Ok(Counted { counter, from, to, taken: true }) = event.data.to()
+            && event.key == self.key_of_counter(&counter)
+        {
+            let folded = gathered.value(&counter).and_then(|value| value.as_i64());
+            // A rebuild handler may have counted further meanwhile.
+            let to = to.as_i64().filter(|to| *to > from).map_or(to, |to| folded.unwrap_or(to).max(to).into());
+            writes.insert(hidden("taken", &counter), Some(Arc::new(true.into())));
+            writes.insert(counter, (!to.is_null()).then(|| Arc::new(to)));
+        }
+        gathered.take_values(event, writes)
+    }
+
+    fn key_of_counter(&self, counter: &str) -> Key {
+        let key = |counter: &str| format!("script/{}/{counter}", self.name);
+        Key::new(key(counter)).unwrap_or_else(|_| Key::of(key(&format!("{:016x}", digest_of(0, counter)))))
+    }
+}

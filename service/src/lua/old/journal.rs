@@ -1,0 +1,201 @@
+//! The journal of an old script: the events on `script/SERVICE`, and the state that they make.
+//!
+//! Its first entry says where the past ends. The rebuild handlers fold the past; after it, only entries change the state.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
+
+use dacapo_core::{Event, EventType, Key, Position, ServiceName, glob};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::edits::{self, Edit};
+use crate::{
+    bookkeeping::{SCRIPT_COUNTED, SCRIPT_WROTE},
+    lua::{
+        LuaService,
+        api::KEYS_OF,
+        gathered::{Writes, hidden},
+        store::Change,
+        vm::{CallError, Called},
+    },
+};
+
+/// How many events are held back until the first entry tells whether they are past. It is written within moments of the
+/// first start; what is this much older is past in any case.
+const UNDECIDED_MAX: usize = 10_000;
+
+/// The bus's event for a delivery that an administrator has skipped.
+pub(super) const SKIPPED: &str = "$Skipped";
+
+/// What an instance knows of the journal beside the state.
+#[derive(Debug, Default)]
+pub(in crate::lua) struct Journal {
+    undecided: VecDeque<Event>,
+    /// Where the log ended when this instance came.
+    pub(super) started_at: Position,
+}
+
+/// What a `ScriptWrote` event says.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Entry {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) begins: Option<Begins>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) handled: Option<Handled>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) writes: BTreeMap<String, Vec<Edit>>,
+}
+
+/// The script listens to these types after this position.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Begins {
+    pub(super) after: Position,
+    pub(super) types: Vec<EventType>,
+}
+
+/// The lane of this key is done up to this position.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Handled {
+    pub(super) key: Key,
+    pub(super) position: Position,
+}
+
+#[derive(Deserialize)]
+struct Skipped {
+    service: ServiceName,
+    key: Key,
+    position: Position,
+}
+
+impl LuaService {
+    pub(super) fn journal_key(&self) -> Key {
+        Key::of(format!("script/{}", self.name))
+    }
+
+    /// Where the past ends; none before the first entry.
+    pub(super) fn end_of_past(&self) -> Option<Position> {
+        self.noted("past", "")
+    }
+
+    /// After which position the script listens to a type.
+    pub(super) fn listens_after(&self, event_type: &EventType) -> Option<Position> {
+        self.noted("listens", event_type.as_str())
+    }
+
+    /// Up to which position a key's lane is done.
+    pub(super) fn done(&self, key: &Key) -> Position {
+        self.noted("done", key.as_str()).max(self.end_of_past()).unwrap_or_default()
+    }
+
+    fn noted(&self, what: &str, of: &str) -> Option<Position> {
+        self.gathered().value(&hidden(what, of))?.as_u64().map(Position)
+    }
+
+    /// A value, or the keys of a pattern, with these writes on top of the state.
+    pub(super) fn value_under(&self, over: &Writes, asked: &str) -> Option<Arc<Value>> {
+        let (gathered, initial) = (self.gathered(), &self.vm.initial.writes);
+        if let Some(pattern) = asked.strip_prefix(KEYS_OF) {
+            let all = gathered.keys().chain(over.keys()).chain(initial.keys());
+            let found = all.filter(|key| over.get(*key) != Some(&None) && glob::matches_redis(pattern, key));
+            return Some(Arc::new(json!(found.collect::<Vec<_>>())));
+        }
+        match over.get(asked) {
+            Some(value) => value.clone(),
+            None => gathered.value(asked).or_else(|| initial.get(asked)?.value.clone()),
+        }
+    }
+
+    /// These writes as an entry has them.
+    pub(super) fn edits_of(&self, writes: Writes) -> BTreeMap<String, Vec<Edit>> {
+        let gathered = self.gathered();
+        let edits = writes.into_iter().map(|(name, value)| {
+            // What rebuild handlers made changes with the script, so no entry builds on it.
+            let edits = match gathered.value(&hidden("rebuilt", &name)) {
+                Some(_) => vec![Edit::whole(value.as_deref())],
+                None => edits::between(gathered.value(&name).as_deref(), value.as_deref()),
+            };
+            (name, edits)
+        });
+        edits.filter(|(_, edits)| !edits.is_empty()).collect()
+    }
+
+    /// Takes the next event of the log, and tells each change with the event that made it.
+    pub(in crate::lua) fn follow_journal(&self, event: &Event, mut changed: impl FnMut(Change, &Event)) {
+        let entry = self.entry_of(event);
+        let mut writes = Writes::new();
+        let mut note = |what, of: &str, at: Position| writes.insert(hidden(what, of), Some(Arc::new(at.0.into())));
+        if self.end_of_past().is_none() {
+            let mut journal = self.journal();
+            let Some(begins) = &entry.begins else {
+                journal.undecided.push_back(event.clone());
+                if journal.undecided.len() > UNDECIDED_MAX
+                    && let Some(past) = journal.undecided.pop_front()
+                {
+                    changed(self.fold_past(&past), &past);
+                }
+                return;
+            };
+            let end = begins.after.min(event.position).max(self.gathered().position());
+            for past in std::mem::take(&mut journal.undecided).iter().filter(|held| held.position <= end) {
+                changed(self.fold_past(past), past);
+            }
+            note("past", "", end);
+        }
+        if let Some(Begins { after, types }) = entry.begins {
+            for event_type in types {
+                note("listens", event_type.as_str(), after.min(event.position));
+            }
+        }
+        if let Some(Handled { key, position }) = entry.handled {
+            note("done", key.as_str(), position.max(self.done(&key)));
+        }
+        let mut gathered = self.gathered();
+        for (name, edits) in entry.writes {
+            let rebuilt = hidden("rebuilt", &name);
+            writes.extend(gathered.value(&rebuilt).map(|_| (rebuilt, None)));
+            let value = edits::applied(gathered.value(&name).as_deref(), edits);
+            writes.insert(name, value.map(Arc::new));
+        }
+        let change = gathered.take_values(event, writes);
+        drop(gathered);
+        changed(change, event);
+    }
+
+    /// An empty one for what is not about this service's journal.
+    fn entry_of(&self, event: &Event) -> Entry {
+        match event.event_type.as_str() {
+            SCRIPT_WROTE if event.key == self.journal_key() => event.data.to().unwrap_or_else(|error| {
+                tracing::error!(target: "lua", position = %event.position, %error, "no script wrote this {SCRIPT_WROTE}; it is left out");
+                Entry::default()
+            }),
+            SKIPPED => {
+                let own = event.data.to::<Skipped>().ok().filter(|skipped| skipped.service == self.name);
+                Entry { handled: own.map(|Skipped { key, position, .. }| Handled { key, position }), ..Entry::default() }
+            }
+            _ => Entry::default(),
+        }
+    }
+
+    fn fold_past(&self, event: &Event) -> Change {
+        // The script may have given numbers while it had today's meaning.
+        if event.event_type.as_str() == SCRIPT_COUNTED {
+            return self.gather_number(event);
+        }
+        let mut writes = Writes::new();
+        match self.rebuild(event, &mut |asked| Ok(self.value_under(&Writes::new(), asked))) {
+            Some(Called { result: Ok(_), run }) => {
+                writes.extend(run.writes.keys().map(|name| (hidden("rebuilt", name), Some(Arc::new(true.into())))));
+                writes.extend(run.values());
+            }
+            Some(Called { result: Err(CallError::Failed(sentence)), .. }) => {
+                tracing::error!(target: "lua", event_type = %event.event_type, key = %event.key, "{sentence}");
+            }
+            _ => {}
+        }
+        self.gathered().take_values(event, writes)
+    }
+}

@@ -1,0 +1,208 @@
+//! The meaning that scripts had on the old platform; docs/OLD-SCRIPTS.md is the manual.
+//!
+//! There, listeners and routes wrote to one Redis server, and rebuild handlers were for the past only. Here, what a call
+//! writes is an entry of the service's journal, in the same commit as what it sends. An entry expects the journal's
+//! version, so the calls of all instances take effect one after the other, each on the state that it saw.
+//!
+//! | file | content |
+//! |---|---|
+//! | `meaning`, `reading`, `trial` | which meaning a script has: by its text, and by trying its functions |
+//! | `journal`, `edits`, `beginning` | entries, and the state that they make; the first entry |
+//! | `unhandled` | deciding on events that are in the log and not yet in the state |
+//! | `lua53.lua` | Lua 5.3, where it differs |
+
+mod beginning;
+mod edits;
+mod journal;
+mod meaning;
+mod reading;
+mod trial;
+mod unhandled;
+
+use std::sync::Arc;
+
+use dacapo_core::{Data, Event, EventType, Expectation, Position, trace::Check, underway::repeating};
+use serde_json::Value;
+
+use self::journal::{Begins, Entry, Handled, SKIPPED};
+pub use self::meaning::Meaning;
+pub(super) use self::{beginning::Beginning, journal::Journal, meaning::HINT, unhandled::Unhandled};
+use super::{
+    LuaService, LuaState,
+    api::EVENTS_OF,
+    calls::{Left, interrupt_of},
+    checks,
+    gathered::Writes,
+    run::Run,
+};
+use crate::{
+    bookkeeping::{SCRIPT_COUNTED, SCRIPT_WROTE},
+    service::{Context, Interrupt, Method, Request, Response},
+};
+
+/// What follows the prelude for an old script.
+pub(super) const LUA_53: &str = include_str!("lua53.lua");
+
+/// What the view follows beside the script's own types.
+pub(super) const FOLLOWED: [&str; 3] = [SCRIPT_WROTE, SKIPPED, SCRIPT_COUNTED];
+
+impl LuaService {
+    pub(super) fn handle_old(&self, event: &Event, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
+        context.unguarded();
+        context.must_have_seen(event.position);
+        let registered = &self.vm.registered;
+        let is_own = event.source.as_str() == self.name.as_str();
+        let is_heard = registered.listeners.contains_key(&event.event_type)
+            || (is_own && registered.receipts.contains_key(&event.event_type));
+        // The call that sent an event has written what its rebuild handler would.
+        let is_missed = !is_own && event.position <= self.journal().started_at;
+        let is_past = event.position <= self.end_of_past().ok_or(Interrupt::Behind)?;
+        // An administrator may have events delivered again.
+        let was_handled = event.position <= self.done(&event.key)
+            && self.listens_after(&event.event_type).is_none_or(|after| after < event.position);
+        if is_past || was_handled || !(is_heard || is_missed) {
+            return Ok(());
+        }
+        self.take_turn(context)?;
+        let call = |over: &Writes, context: &mut Context<'_, LuaState>| {
+            let run = if is_heard { self.listen_old(event, over, context) } else { self.rebuild_old(event, over) };
+            run.map(|run| ((), run))
+        };
+        let first = call(&Writes::new(), context)?;
+        if self.settings.compares {
+            let again = repeating(|| call(&Writes::new(), context)).map(|((), run)| run);
+            let found = [
+                (Check::SecondCall, checks::against_again(&first.1, &again)),
+                (Check::RebuildHandler, repeating(|| self.contradiction(event, &first.1))),
+                (Check::Errors, None),
+            ];
+            checks::record(context, event.position, found);
+        }
+        let ((), run) = self.with_unhandled(first, Some(event), call, context)?;
+        let handled = Some(Handled { key: event.key.clone(), position: event.position });
+        let entry = Entry { handled, writes: self.edits_of(run.values()), ..Entry::default() };
+        self.commit(&entry, Left::of(&run), event.id.as_str(), context)
+    }
+
+    pub(super) fn request_old(
+        &self,
+        request: &Request,
+        context: &mut Context<'_, LuaState>,
+    ) -> Result<Response, Interrupt> {
+        context.unguarded();
+        context.viewing();
+        if let Some(position) = Beginning::position_in(request) {
+            return self.begin(position, context).map(|()| Response::json(200, &()));
+        }
+        self.end_of_past().ok_or(Interrupt::Behind)?;
+        if request.method == Method::Get {
+            let key = self.journal_key();
+            context.followed(&key, self.gathered().version(&key))?;
+        } else {
+            self.take_turn(context)?;
+        }
+        let call = |over: &Writes, context: &mut Context<'_, LuaState>| {
+            self.call_route(request, context.now().wall, &mut |asked| self.look_old(over, asked, context))
+        };
+        let first = call(&Writes::new(), context)?;
+        if self.settings.compares {
+            let again = repeating(|| call(&Writes::new(), context));
+            let told = |(response, run): &(Response, Run)| (response.clone(), Left::of(run));
+            let answer =
+                checks::answer_again(request.route, &told(&first), &again.as_ref().map(told).map_err(Clone::clone));
+            let flaw = checks::against_again(&first.1, &again.map(|(_, run)| run)).or(answer);
+            checks::record(context, Position::ZERO, [(Check::SecondCall, flaw), (Check::Errors, None)]);
+        }
+        let (response, run) = self.with_unhandled(first, None, call, context)?;
+        let (entry, left) = (Entry { writes: self.edits_of(run.values()), ..Entry::default() }, Left::of(&run));
+        if !entry.writes.is_empty() || left != Left::default() {
+            self.commit(&entry, left, &self.cause_of(request), context)?;
+            context.despite_the_status();
+        }
+        Ok(response)
+    }
+
+    /// Writes the first entry, or one for the listeners that the journal does not know.
+    fn begin(&self, end_of_log: Position, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
+        self.journal().started_at = end_of_log;
+        let listened = self.vm.registered.listeners.keys();
+        let types: Vec<EventType> = listened.filter(|it| self.listens_after(it).is_none()).cloned().collect();
+        let is_first = self.end_of_past().is_none();
+        if !is_first && types.is_empty() {
+            return Ok(());
+        }
+        // In a simulation all services are there from the beginning, however late a fault lets them connect.
+        let after = if self.settings.compares { Position::ZERO } else { end_of_log };
+        let left = if is_first { Left::of(&self.vm.initial) } else { Left::default() };
+        self.commit(&Entry { begins: Some(Begins { after, types }), ..Entry::default() }, left, "", context)
+    }
+
+    fn take_turn(&self, context: &mut Context<'_, LuaState>) -> Result<Expectation, Interrupt> {
+        let key = self.journal_key();
+        context.in_turn(&key, self.gathered().version(&key)).map(Expectation::Version)
+    }
+
+    fn commit(
+        &self,
+        entry: &Entry,
+        left: Left,
+        cause: &str,
+        context: &mut Context<'_, LuaState>,
+    ) -> Result<(), Interrupt> {
+        let expectation = self.take_turn(context)?;
+        self.send(left, cause, context)?;
+        context.emit_as(EventType::of(SCRIPT_WROTE), self.journal_key(), Data::of(entry), expectation, None);
+        Ok(())
+    }
+
+    fn look_old(
+        &self,
+        over: &Writes,
+        asked: &str,
+        context: &mut Context<'_, LuaState>,
+    ) -> Result<Option<Arc<Value>>, Interrupt> {
+        if asked.starts_with(EVENTS_OF) {
+            self.look_at(context, None, asked)
+        } else {
+            Ok(self.value_under(over, asked))
+        }
+    }
+
+    fn listen_old(&self, event: &Event, over: &Writes, context: &mut Context<'_, LuaState>) -> Result<Run, Interrupt> {
+        self.call_listeners(Run::idle(), event, &mut |asked| self.look_old(over, asked, context))
+    }
+
+    fn rebuild_old(&self, event: &Event, over: &Writes) -> Result<Run, Interrupt> {
+        let called = self.rebuild(event, &mut |asked| Ok(self.value_under(over, asked)));
+        called.map_or_else(|| Ok(Run::idle()), |called| called.result.map(|_| called.run).map_err(interrupt_of))
+    }
+
+    /// A listener and its rebuild handler may differ. But if one adds to a number what the other takes from it, the
+    /// script cannot be rebuilt from its past.
+    fn contradiction(&self, event: &Event, run: &Run) -> Option<String> {
+        let rebuilt = self.rebuild_old(event, &Writes::new()).ok()?;
+        run.writes.iter().find_map(|(name, live)| {
+            let (past, before) = (rebuilt.writes.get(name)?, self.value_under(&Writes::new(), name).unwrap_or_default());
+            let (one, other) = (live.value.as_deref()?, past.value.as_deref()?);
+            are_opposed(&before, one, other).then(|| {
+                format!(
+                    "{name} was {} before {}: the listener changes it to {} ({}), the rebuild handler the other way, to {} ({})",
+                    checks::shown(Some(&before).filter(|before| !before.is_null())),
+                    event.event_type,
+                    checks::shown(live.value.as_ref()),
+                    live.line,
+                    checks::shown(past.value.as_ref()),
+                    past.line,
+                )
+            })
+        })
+    }
+}
+
+fn are_opposed(before: &Value, one: &Value, other: &Value) -> bool {
+    if let Value::Object(fields) = one {
+        return fields.iter().any(|(name, one)| are_opposed(&before[name], one, &other[name]));
+    }
+    let before = before.as_f64().unwrap_or_default();
+    one.as_f64().zip(other.as_f64()).is_some_and(|(one, other)| (one - before) * (other - before) < 0.0)
+}
