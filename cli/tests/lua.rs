@@ -1,7 +1,15 @@
 //! `dacapo service`, `new` and `sim --services`, as somebody with a script uses them.
 
+#[path = "lua/language.rs"]
+mod language;
+#[path = "lua/numbers.rs"]
+mod numbers;
+#[path = "lua/old.rs"]
+mod old;
 #[path = "lua/process.rs"]
 mod process;
+#[path = "lua/recipes.rs"]
+mod recipes;
 mod support;
 
 use std::{fs, path::Path, thread, time::Duration};

@@ -6,6 +6,7 @@ use std::{
     io::{Read as _, Write as _},
     net::TcpStream,
     path::Path,
+    sync::atomic::{AtomicU64, Ordering},
     thread,
     time::Duration,
 };
@@ -27,9 +28,23 @@ pub(crate) struct Bus {
 
 /// Starts one.
 pub(crate) fn bus(directory: &Path) -> Bus {
-    let mut running = Running::start(directory, &["serve", "--db", "bus.db", "--listen", "127.0.0.1:0"]);
+    bus_with(directory, &[])
+}
+
+/// One that parks a failing key at once.
+pub(crate) fn impatient_bus(directory: &Path) -> Bus {
+    bus_with(directory, &["--set", "backoff_first=5", "--set", "backoff_max=10"])
+}
+
+fn bus_with(directory: &Path, more: &[&str]) -> Bus {
+    let mut running =
+        Running::start(directory, &[&["serve", "--db", "bus.db", "--listen", "127.0.0.1:0"], more].concat());
     let url = running.line()["bus"].as_str().expect("says where").to_owned();
-    Bus { _running: running, url }
+    let bus = Bus { _running: running, url };
+    for _ in (0..LOOKS).take_while(|_| bus.ask("GET", "/readyz", "").0 != 200) {
+        thread::park_timeout(LOOK_EVERY);
+    }
+    bus
 }
 
 /// An instance, and where its routes are.
@@ -41,7 +56,20 @@ pub(crate) struct Service {
 /// Starts one, and waits until it is connected.
 pub(crate) fn service(directory: &Path, bus: &Bus, script: &str, more: &[&str]) -> Service {
     let arguments = [&["service", script, "--bus", &bus.url, "--listen", "127.0.0.1:0"], more].concat();
-    let mut running = Running::start(directory, &arguments);
+    connected(Running::start(directory, &arguments))
+}
+
+/// Makes so many calls at once.
+pub(crate) fn at_once<T: Send>(count: usize, call: impl Fn(usize) -> T + Sync) -> Vec<T> {
+    thread::scope(|scope| {
+        let call = &call;
+        let threads: Vec<_> = (0..count).map(|place| scope.spawn(move || call(place))).collect();
+        threads.into_iter().map(|thread| thread.join().expect("does not fail")).collect()
+    })
+}
+
+/// Waits until an instance is connected.
+pub(crate) fn connected(mut running: Running) -> Service {
     let http =
         running.line()["http"].as_str().expect("says where").strip_prefix("http://").expect("is a link").to_owned();
     let service = Service { running, http };
@@ -53,6 +81,13 @@ impl Service {
     /// Asks one of its routes: the status, and the body as JSON.
     pub(crate) fn ask(&self, method: &str, path: &str, body: &str) -> (u16, Value) {
         ask(&self.http, method, path, body)
+    }
+
+    /// Asks with an idempotency key, and again while the outcome is unknown, as a client does.
+    pub(crate) fn ask_once(&self, key: &str, method: &str, path: &str, body: &str) -> (u16, Value) {
+        let header = format!("idempotency-key: {key}\r\n");
+        let mut answers = (0..4).map(|_| ask_with(&self.http, method, path, &header, body));
+        answers.find(|(status, _)| *status != 503).expect("is answered")
     }
 
     /// Asks until it is so; others are at work meanwhile.
@@ -77,6 +112,22 @@ impl Bus {
         ask(authority, method, path, body)
     }
 
+    /// Publishes an event of a type on each of these keys, in one commit.
+    pub(crate) fn publish(&self, event_type: &str, keys: &[impl AsRef<str>], data: &Value) {
+        static IDS: AtomicU64 = AtomicU64::new(0);
+        let events = keys.iter().map(|key| {
+            let id = format!("e-{}", IDS.fetch_add(1, Ordering::Relaxed));
+            serde_json::json!({"id": id, "type": event_type, "key": key.as_ref(), "source": "test", "data": data})
+        });
+        assert_eq!(self.ask("POST", "/v1/events", &events.collect::<Value>().to_string()).0, 200);
+    }
+
+    /// Waits until a lane of this service is parked; what the bus says of it.
+    pub(crate) fn parked(&self, service: &str) -> String {
+        self.until(&format!("$service/{service}"), |events| events.iter().any(|event| event["type"] == "$Parked"));
+        self.ask("GET", &format!("/v1/services/{service}/lanes?parked=true"), "").1.to_string()
+    }
+
     /// Looks at the events of a key until they are so; others are at work meanwhile.
     #[track_caller]
     pub(crate) fn until(&self, key: &str, is_so: impl Fn(&[Value]) -> bool) -> Vec<Value> {
@@ -99,10 +150,14 @@ impl Bus {
 
 /// One request; status 0 if nobody is there to answer it.
 fn ask(authority: &str, method: &str, path: &str, body: &str) -> (u16, Value) {
+    ask_with(authority, method, path, "", body)
+}
+
+fn ask_with(authority: &str, method: &str, path: &str, headers: &str, body: &str) -> (u16, Value) {
     let Ok(mut stream) = TcpStream::connect(authority) else { return (0, Value::Null) };
     let length = body.len();
     let head = format!(
-        "{method} {path} HTTP/1.1\r\nhost: {authority}\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n"
+        "{method} {path} HTTP/1.1\r\nhost: {authority}\r\n{headers}content-length: {length}\r\nconnection: close\r\n\r\n"
     );
     // Whoever finds the body too large may answer and close before all of it is sent.
     let _ = stream.write_all(head.as_bytes()).and_then(|()| stream.write_all(body.as_bytes()));

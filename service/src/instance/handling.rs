@@ -256,6 +256,7 @@ impl<S: Service> Instance<S> {
     pub(super) fn apply_produced(&mut self, event: Event) {
         let event = Arc::new(event);
         self.identity.sent(&event);
+        self.turns.wrote(&event, self.now.monotonic);
         let Some(version) = self.states.version(&event.key) else { return };
         let taken = self.types.binary_search(&event.event_type).is_ok();
         if self.config.planted.is(Bug::DebitTwice) && taken {

@@ -106,8 +106,6 @@ pub struct Instance<S: Service> {
     requests: Requests,
     view: View,
     turns: turns::Turns,
-    /// Whose turn it is while it runs.
-    called: Option<Waiter>,
     rebuild: Rebuild,
     reconcile: Reconcile,
     sizes_told: SizesTold<4>,
@@ -144,8 +142,7 @@ impl<S: Service> Instance<S> {
             deliveries: Deliveries::default(),
             requests: Requests::default(),
             view,
-            turns: turns::Turns::new(),
-            called: None,
+            turns: turns::Turns::default(),
             rebuild: Rebuild::default(),
             reconcile: Reconcile::default(),
             sizes_told: SizesTold::default(),
@@ -385,6 +382,7 @@ impl<S: Service> Machine for Instance<S> {
             self.deliveries.due().filter(|_| up),
             self.requests.due(),
             self.view.due(),
+            self.turns.due(),
             self.reconcile.due().filter(|_| up),
         ]
         .into_iter()

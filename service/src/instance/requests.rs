@@ -137,6 +137,10 @@ impl Requests {
         self.open.values().flat_map(|open| &open.needs)
     }
 
+    pub(super) fn came(&self, id: u64) -> Option<Moment> {
+        self.open.get(&id).map(|open| open.came)
+    }
+
     /// The events that are being published.
     pub(super) fn under_way(&self) -> impl Iterator<Item = &NewEvent> {
         self.open.values().flat_map(|open| match &open.phase {

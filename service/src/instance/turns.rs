@@ -2,46 +2,98 @@
 //!
 //! Of all batches that expect one version of a key, the bus takes one. So an instance has one such batch under way, and
 //! the other runs wait in the order in which they came. What the key holds is read from the view.
+//!
+//! The instance that wrote last learns of it first, and would win for as long as it has work. So it pauses for the others.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
-use dacapo_core::{Key, Position};
+use dacapo_core::{Event, Key, Position, Timestamp, Version};
 
 use super::{Instance, Waiter, context::HandlerRun};
 use crate::service::Service;
 
+/// After so many commits a busy instance pauses, also if it knows of no other that waits.
+const PAUSE_EVERY: u64 = 24;
+
+/// A pause lasts as long as this many commits: a request that was refused reads twice before it tries again.
+const PAUSE_COMMITS: u32 = 4;
+const PAUSE_MAX: Duration = Duration::from_millis(250);
+
 /// Who waits for which key. Each open delivery or request is in a queue once at most.
-pub(super) type Turns = BTreeMap<Key, Queue>;
+#[derive(Debug, Clone, Default)]
+pub(super) struct Turns {
+    queues: BTreeMap<Key, Queue>,
+    /// Whose turn it is while it runs.
+    called: Option<Waiter>,
+}
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Queue {
-    waiters: VecDeque<Waiter>,
+struct Queue {
+    /// With the input at which each came.
+    waiters: BTreeSet<(u64, Waiter)>,
     /// Where the view was when it lacked an event of the key.
     behind_at: Option<Position>,
+    /// When the latest turn began.
+    began: Timestamp,
+    /// How often this instance wrote the key, and the latest version that it made.
+    commits: u64,
+    written: Version,
+    paused_until: Option<Timestamp>,
+}
+
+impl Turns {
+    pub(super) fn due(&self) -> Option<Timestamp> {
+        self.queues.values().filter_map(|queue| queue.paused_until).min()
+    }
+
+    /// An event of this instance is in the log.
+    pub(super) fn wrote(&mut self, event: &Event, now: Timestamp) {
+        let Some(queue) = self.queues.get_mut(&event.key) else { return };
+        let another_wrote = queue.commits > 0 && queue.written.next() != event.version;
+        (queue.commits, queue.written) = (queue.commits + 1, event.version);
+        if another_wrote || queue.commits.is_multiple_of(PAUSE_EVERY) {
+            let commit = Duration::from_micros(now.0.saturating_sub(queue.began.0));
+            queue.paused_until = Some(now + (commit * PAUSE_COMMITS).min(PAUSE_MAX));
+        }
+    }
+
+    /// Another's event ends a pause, but for the regular one: two must not shut out a third.
+    pub(super) fn followed(&mut self, event: &Event) {
+        if let Some(queue) = self.queues.get_mut(&event.key)
+            && event.version > queue.written
+            && !queue.commits.is_multiple_of(PAUSE_EVERY)
+        {
+            queue.paused_until = None;
+        }
+    }
 }
 
 impl<S: Service> Instance<S> {
     /// Whether this run is void, and made again when it is its turn.
     pub(super) fn waits_its_turn(&mut self, waiter: Waiter, ran: &HandlerRun) -> bool {
-        let is_called = self.called == Some(waiter);
         for (key, version) in &ran.turns {
-            if let Some(version) = version {
-                self.states.advance(key, *version);
-                let first = self.turns.get(key).and_then(|queue| queue.waiters.front());
-                if (is_called || first.is_none_or(|first| *first == waiter)) && !self.is_being_written(key) {
-                    continue;
-                }
-            }
-            let queue = self.turns.entry(key.clone()).or_default();
+            let is_free = version.is_some() && !self.is_being_written(key);
+            self.states.advance(key, version.unwrap_or_default());
+            let came = |waiter: Waiter| match waiter {
+                Waiter::Request(id) => self.requests.came(id),
+                Waiter::Delivery(position) => self.deliveries.get(position).map(|open| open.came),
+            };
+            let place = (came(waiter).unwrap_or_default().input, waiter);
+            let queue = self.turns.queues.entry(key.clone()).or_default();
+            let is_first =
+                self.turns.called == Some(waiter) || queue.waiters.first().is_none_or(|first| *first >= place);
             queue.behind_at = version.is_none().then_some(self.view.position);
-            queue.waiters.retain(|other| match other {
-                Waiter::Request(id) => self.requests.contains(*id),
-                Waiter::Delivery(position) => self.deliveries.get(*position).is_some(),
-            });
-            if !queue.waiters.contains(&waiter) {
-                queue.waiters.insert(if is_called { 0 } else { queue.waiters.len() }, waiter);
+            if is_first && is_free && queue.paused_until.is_none() {
+                queue.waiters.remove(&place);
+                queue.began = self.now.monotonic;
+                continue;
             }
-            if version.is_none() && queue.waiters.front() == Some(&waiter) {
+            queue.waiters.retain(|(input, other)| came(*other).is_some_and(|came| came.input == *input));
+            queue.waiters.insert(place);
+            if is_first && version.is_none() {
                 self.view_moves(waiter);
             }
             return true;
@@ -51,15 +103,20 @@ impl<S: Service> Instance<S> {
 
     /// Who runs next: whoever was woken, then whoever is first at a key that is free.
     pub(super) fn next_to_run(&mut self) -> Option<Waiter> {
-        self.called = None;
+        self.turns.called = None;
         if let Some(woken) = self.runnable.pop_front() {
             return Some(woken);
         }
-        self.turns.retain(|_, queue| !queue.waiters.is_empty());
-        let mut current = self.turns.iter().filter(|(_, queue)| queue.behind_at != Some(self.view.position));
-        let key = current.find(|(key, _)| !self.is_being_written(key))?.0.clone();
-        self.called = self.turns.get_mut(&key)?.waiters.pop_front();
-        self.called
+        self.turns.queues.retain(|_, queue| {
+            queue.paused_until.take_if(|until| *until <= self.now.monotonic);
+            !queue.waiters.is_empty()
+        });
+        let (key, _) = self.turns.queues.iter().find(|(key, queue)| {
+            queue.paused_until.is_none() && queue.behind_at != Some(self.view.position) && !self.is_being_written(key)
+        })?;
+        let key = key.clone();
+        self.turns.called = self.turns.queues.get_mut(&key)?.waiters.pop_first().map(|(_, waiter)| waiter);
+        self.turns.called
     }
 
     fn is_being_written(&self, key: &Key) -> bool {

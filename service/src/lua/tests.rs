@@ -17,7 +17,7 @@ use super::{
 use crate::service::Service as _;
 
 fn limits() -> LuaLimits {
-    LuaLimits { instructions: 200_000, memory_bytes: 16 << 20, ..LuaLimits::default() }
+    LuaLimits { instructions: 200_000, memory_bytes: 16 << 20, pattern_steps: 1e6, ..LuaLimits::default() }
 }
 
 /// What this code returns inside of a handler.
@@ -79,6 +79,9 @@ fn what_never_ends_is_ended_whatever_it_catches() {
 #[test]
 fn a_pattern_that_would_take_for_ever_is_refused_before() {
     refused("return (('a'):rep(5000)):find('.-.-.-.-b')", "may take too long");
+    refused("return (('a'):rep(40)):find(('a?'):rep(40) .. ('a'):rep(40))", "may take too long");
+    refused("return (('('):rep(5000)):gsub('%b()', '')", "may take too long");
+    refused("return ('b' .. ('a'):rep(5000)):gmatch('([^]%d]*)%1b')", "may take too long");
     assert_eq!(evaluated("return ('  x  '):match('^%s*(.-)%s*$')"), Ok(json!("x")));
     assert_eq!(evaluated("return (('a'):rep(5000)):find('*', 1, true) == nil"), Ok(json!(true)));
 }
