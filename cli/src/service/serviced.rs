@@ -45,6 +45,8 @@ pub(crate) struct ServicedArguments {
     instance: Option<String>,
     #[command(flatten)]
     client: ClientArguments,
+    #[command(flatten)]
+    outsides: super::outsides::OutsideArguments,
 }
 
 /// The arguments of this process, with the verb that the name of the binary stands for.
@@ -58,7 +60,7 @@ pub(crate) fn command_line() -> impl Iterator<Item = OsString> {
 
 /// Runs the script.
 pub(crate) fn run(terminal: &Terminal, arguments: ServicedArguments) -> anyhow::Result<Exit> {
-    let ServicedArguments { script, log_level, bind: address, redis, server, instance, client } = arguments;
+    let ServicedArguments { script, log_level, bind: address, redis, server, instance, client, outsides } = arguments;
     logging::start_at(log_level.as_deref());
     // The address may hold a password, so the error does not repeat it.
     let state = redis.map_or(Ok(StateAt::Memory), |url| url.parse());
@@ -75,6 +77,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: ServicedArguments) -> anyhow::
         old: true,
         states_max: None,
         client,
+        outsides,
     };
     run_script(terminal, &arguments, Some(&listener), &file)
 }

@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 use super::{
     LuaService, LuaState,
     ground::Ground,
-    machine::TIMER,
     numbers::Counted,
     registered::Handler,
     run::{Doing, Run, Sent},
@@ -17,6 +16,7 @@ use super::{
     vm::{CallError, Called, Look, is_old},
 };
 use crate::service::{Context, Inconsistent, Interrupt, Method, Request, Response, Route};
+use crate::timer::TIMER;
 
 /// What a call wants of the bus.
 #[derive(Debug, Clone, Default, PartialEq)]

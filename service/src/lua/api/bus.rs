@@ -14,10 +14,11 @@ use super::{
     redis::{EVENTS_OF, look},
 };
 use crate::{
+    intern::intern,
     lua::{
         limits::LuaLimits,
         old::HINT,
-        registered::{Handler, Registered, intern},
+        registered::{Handler, Registered},
         run::{Doing, Sent, Stop},
         value,
         vm::{Shared, is_old},
@@ -220,6 +221,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         shared.lock().stop.get_or_insert(Stop::Later(format!("{LATER}{reason} ({})", line(lua))));
         fail(lua, reason)
     })?;
+    super::outside::install(lua, &bus, host)?;
     Ok(bus)
 }
 

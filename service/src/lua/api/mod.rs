@@ -5,6 +5,7 @@
 
 mod bus;
 mod order;
+mod outside;
 mod patterns;
 mod redis;
 mod sandbox;
