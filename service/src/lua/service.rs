@@ -193,7 +193,7 @@ impl LuaService {
     }
 
     /// Tells of a call that failed by itself, and of the event that it was about.
-    fn tell(&self, error: &Interrupt, event: Option<&Event>, context: &mut Context<'_, LuaState>) {
+    pub(super) fn tell(&self, error: &Interrupt, event: Option<&Event>, context: &mut Context<'_, LuaState>) {
         let Interrupt::Failed(sentence) = error else { return };
         if sentence.starts_with(LATER) {
             return;
@@ -287,7 +287,7 @@ impl Service for LuaService {
 
     fn handle(&self, event: &Event, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
         if self.is_old {
-            return self.handle_old(event, context).inspect_err(|error| self.tell(error, Some(event), context));
+            return self.handle_old(event, context);
         }
         let registered = &self.vm.registered;
         let (listened, received) = (&registered.listeners, &registered.receipts);

@@ -48,6 +48,16 @@ pub(super) const FOLLOWED: [&str; 3] = [SCRIPT_WROTE, SKIPPED, SCRIPT_COUNTED];
 
 impl LuaService {
     pub(super) fn handle_old(&self, event: &Event, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
+        // An instance that has lost the lane may find the event's own effect, and fail by no fault of the script.
+        let is_open = event.position > self.done(&event.key);
+        self.decide(event, context).inspect_err(|error| {
+            if is_open {
+                self.tell(error, Some(event), context);
+            }
+        })
+    }
+
+    fn decide(&self, event: &Event, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
         context.unguarded();
         context.must_have_seen(event.position);
         let registered = &self.vm.registered;
@@ -57,11 +67,11 @@ impl LuaService {
         // The call that sent an event has written what its rebuild handler would.
         let is_missed = !is_own && event.position <= self.journal().started_at;
         let is_past = event.position <= self.end_of_past().ok_or(Interrupt::Behind)?;
-        // An administrator may have events delivered again.
-        let was_handled = event.position <= self.done(&event.key)
-            && self.listens_after(&event.event_type).is_none_or(|after| after < event.position);
-        if is_past || was_handled || !(is_heard || is_missed) {
+        if is_past || !(is_heard || is_missed) {
             return Ok(());
+        }
+        if self.gathered().position() < event.position {
+            return Err(Interrupt::Behind);
         }
         self.take_turn(context)?;
         let call = |over: &Writes, context: &mut Context<'_, LuaState>| {
