@@ -402,7 +402,8 @@ pub(crate) struct ServiceArguments {
     /// The name of this instance, unique within the service [default: SERVICE-1]
     #[arg(long, value_name = "NAME")]
     pub(crate) instance: Option<String>,
-    /// Where to keep the state: memory, sqlite:FILE or redis://HOST:PORT [default: a SQLite file beside the script]
+    /// Where to keep the state: memory, sqlite:FILE, redis://HOST:PORT, or rediss://HOST:PORT with TLS [default: a
+    /// SQLite file beside the script]
     #[arg(long, value_name = "PLACE")]
     pub(crate) state: Option<StateAt>,
     /// How many states to keep in memory; others are rebuilt when needed [default: 65536]

@@ -173,7 +173,8 @@ impl ScriptInstance {
     ) -> anyhow::Result<Option<Script>> {
         let Self { service, name, state, .. } = self;
         let code = service.code();
-        let opened = state.open(service.name().as_str(), name.as_str(), code)?;
+        let opened =
+            state.open_trusting(service.name().as_str(), name.as_str(), code, arguments.client.tls_ca.as_deref())?;
         let service = match opened {
             Some(opened) => service.kept_in(opened.snapshot, opened.store),
             None => service,

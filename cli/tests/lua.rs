@@ -2,6 +2,8 @@
 
 #[path = "lua/process.rs"]
 mod process;
+#[path = "lua/redis.rs"]
+mod redis;
 mod support;
 
 use std::{fs, path::Path, thread, time::Duration};

@@ -147,6 +147,7 @@ fn a_redis_server_keeps_a_state_for_its_instance_and_its_code() {
     let mut command = Command::new("redis-server");
     command.args(["--port", &port.to_string(), "--save", "", "--appendonly", "no"]);
     let Ok(server) = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn() else {
+        assert!(std::env::var_os("DACAPO_DEMAND_REDIS").is_none(), "there is no redis-server, and one is demanded");
         println!("skipped: there is no redis-server here; install Debian's package redis-server");
         return;
     };

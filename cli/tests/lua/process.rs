@@ -41,7 +41,11 @@ pub(crate) struct Service {
 /// Starts one, and waits until it is connected.
 pub(crate) fn service(directory: &Path, bus: &Bus, script: &str, more: &[&str]) -> Service {
     let arguments = [&["service", script, "--bus", &bus.url, "--listen", "127.0.0.1:0"], more].concat();
-    let mut running = Running::start(directory, &arguments);
+    connected(Running::start(directory, &arguments))
+}
+
+/// Waits until one that was started is connected.
+pub(crate) fn connected(mut running: Running) -> Service {
     let http =
         running.line()["http"].as_str().expect("says where").strip_prefix("http://").expect("is a link").to_owned();
     let service = Service { running, http };

@@ -70,6 +70,16 @@ pub enum TlsRoots {
 }
 
 impl TlsRoots {
+    /// For a client that trusts these.
+    pub(crate) fn client_config(&self) -> Result<Arc<ClientConfig>, TlsError> {
+        let config = ClientConfig::builder_with_provider(trust::provider())
+            .with_safe_default_protocol_versions()?
+            .dangerous()
+            .with_custom_certificate_verifier(self.verifier()?)
+            .with_no_client_auth();
+        Ok(Arc::new(config))
+    }
+
     fn read(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let path = match self {
             Self::File(path) => path.as_path(),
@@ -132,12 +142,7 @@ impl BusConnect {
         let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
         let host = host.trim_start_matches('[').trim_end_matches(']').trim_end_matches('.').to_owned();
         let name = ServerName::try_from(host.clone()).map_err(|_| TlsError::Name { host })?;
-        let config = ClientConfig::builder_with_provider(trust::provider())
-            .with_safe_default_protocol_versions()?
-            .dangerous()
-            .with_custom_certificate_verifier(roots.verifier()?)
-            .with_no_client_auth();
-        let tls = Some((name, TlsConnector::from(Arc::new(config))));
+        let tls = Some((name, TlsConnector::from(roots.client_config()?)));
         Ok(Self { host: without_port(&address, ":443"), address, tls })
     }
 }

@@ -8,7 +8,13 @@ mod redis;
 mod sqlite;
 mod writer;
 
-use std::{collections::BTreeMap, fmt, io, path::PathBuf, str::FromStr, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    fmt, io,
+    path::{Path, PathBuf},
+    str::FromStr,
+    sync::Arc,
+};
 
 use dacapo_core::{Event, Key, NameError, Position, Version};
 use serde_json::Value;
@@ -112,8 +118,8 @@ pub trait StateStore: Send + Sync {
     fn clear(&self) {}
 }
 
-/// Where a state is kept, as the command line says it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// Where a state is kept, as the command line says it. It is shown without a password.
+#[derive(Clone, PartialEq, Eq)]
 pub enum StateAt {
     /// Nowhere: each life begins from the log.
     Memory,
@@ -157,10 +163,21 @@ pub enum StoreError {
 impl StateAt {
     /// Opens it for an instance of a service, whose code has this version; none for memory.
     pub fn open(&self, service: &str, instance: &str, code: u32) -> Result<Option<Opened>, StoreError> {
+        self.open_trusting(service, instance, code, None)
+    }
+
+    /// The same; for `rediss://`, the certificates in this file are trusted besides the system's.
+    pub fn open_trusting(
+        &self,
+        service: &str,
+        instance: &str,
+        code: u32,
+        tls_ca: Option<&Path>,
+    ) -> Result<Option<Opened>, StoreError> {
         match self {
             Self::Memory => Ok(None),
             Self::Sqlite(path) => sqlite::open(path, code).map(Some),
-            Self::Redis(url) => redis::open(url, service, instance, code).map(Some),
+            Self::Redis(url) => redis::open(url, tls_ca, service, instance, code).map(Some),
         }
     }
 }
@@ -173,6 +190,10 @@ impl FromStr for StateAt {
             None if text == "memory" => Ok(Self::Memory),
             Some(("sqlite", path)) if !path.is_empty() => Ok(Self::Sqlite(path.into())),
             Some(("redis" | "rediss", _)) => Ok(Self::Redis(text.to_owned())),
+            // Refused when it is opened: a parser of command lines would repeat it, with its password.
+            Some((scheme, rest)) if scheme.starts_with("redis") || rest.contains('@') => {
+                Ok(Self::Redis(text.to_owned()))
+            }
             _ => Err(format!("{text:?} is not a state store; use memory, sqlite:FILE or redis://HOST")),
         }
     }
@@ -183,7 +204,13 @@ impl fmt::Display for StateAt {
         match self {
             Self::Memory => f.write_str("memory"),
             Self::Sqlite(path) => write!(f, "sqlite:{}", path.display()),
-            Self::Redis(url) => f.write_str(url),
+            Self::Redis(url) => f.write_str(&redis::without_password(url)),
         }
+    }
+}
+
+impl fmt::Debug for StateAt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
     }
 }

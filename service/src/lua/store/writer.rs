@@ -6,7 +6,10 @@
 use std::{
     collections::VecDeque,
     io,
-    sync::mpsc::{Receiver, Sender, TryRecvError, channel},
+    sync::{
+        Mutex,
+        mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel},
+    },
     thread::{self, JoinHandle},
     time::Duration,
 };
@@ -20,14 +23,24 @@ use crate::service::Checkpoint;
 const BATCH_MAX: usize = 1_024;
 /// How long it is waited before a failed transaction is tried again.
 const AGAIN_AFTER: Duration = Duration::from_millis(500);
+/// The longest wait until a keeper tries to catch up again; the wait doubles, since an attempt may write the whole state.
+const CATCH_UP_AFTER_MAX: Duration = Duration::from_secs(4);
 
 /// Something that keeps changes durably, in order.
 pub(super) trait Keeper: Send + 'static {
+    /// How long its last changes are waited for; none: until they are written.
+    const END_WITHIN: Option<Duration> = None;
+
     /// Writes them in one transaction, with the checkpoint that the last of them leaves, if there is a new one.
     fn keep(&mut self, changes: &[Change], checkpoint: Option<&Checkpoint>) -> Result<(), StoreError>;
 
     /// Throws everything away, in one transaction, but what no rebuild handler rebuilds.
     fn clear(&mut self) -> Result<(), StoreError>;
+
+    /// Writes what it has taken and put off. It is called whenever nothing waits.
+    fn catch_up(&mut self) -> Result<(), StoreError> {
+        Ok(())
+    }
 }
 
 /// What the thread has to do.
@@ -36,20 +49,34 @@ enum Message {
     Clear,
 }
 
-/// A store behind its thread. Dropping it waits until everything is written, or the last attempt has failed.
+/// A store behind its thread. Dropping it waits until everything is written, the last attempt has failed, or the
+/// keeper's time to end is over.
 pub(super) struct Writer {
     sender: Option<Sender<Message>>,
     thread: Option<JoinHandle<()>>,
+    /// Disconnected when the thread is done.
+    done: Mutex<Receiver<()>>,
+    end_within: Option<Duration>,
     /// What was found.
     checkpoint: Option<Checkpoint>,
 }
 
 impl Writer {
-    pub(super) fn start(keeper: impl Keeper, checkpoint: Option<Checkpoint>) -> io::Result<Self> {
+    pub(super) fn start<K: Keeper>(keeper: K, checkpoint: Option<Checkpoint>) -> io::Result<Self> {
         let (sender, inbox) = channel();
-        let mut work = Work { keeper, inbox, waiting: VecDeque::new(), ended: false };
-        let thread = thread::Builder::new().name("lua-state".to_owned()).spawn(move || work.run())?;
-        Ok(Self { sender: Some(sender), thread: Some(thread), checkpoint })
+        let mut work = Work { keeper, inbox, waiting: VecDeque::new(), ended: false, catch_up_after: AGAIN_AFTER };
+        let (working, done) = channel();
+        let thread = thread::Builder::new().name("lua-state".to_owned()).spawn(move || {
+            work.run();
+            drop(working);
+        })?;
+        Ok(Self {
+            sender: Some(sender),
+            thread: Some(thread),
+            done: Mutex::new(done),
+            end_within: K::END_WITHIN,
+            checkpoint,
+        })
     }
 
     fn tell(&self, message: Message) {
@@ -81,9 +108,15 @@ impl StateStore for Writer {
 impl Drop for Writer {
     fn drop(&mut self) {
         self.sender = None;
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
+        let Some(thread) = self.thread.take() else { return };
+        thread.thread().unpark();
+        if let (Some(time), Ok(done)) = (self.end_within, self.done.get_mut())
+            && done.recv_timeout(time) == Err(RecvTimeoutError::Timeout)
+        {
+            tracing::warn!("the state was not saved in time; the next start rebuilds the missing part from the log");
+            return;
         }
+        let _ = thread.join();
     }
 }
 
@@ -95,6 +128,7 @@ struct Work<K> {
     waiting: VecDeque<Message>,
     /// Nothing more will come.
     ended: bool,
+    catch_up_after: Duration,
 }
 
 impl<K: Keeper> Work<K> {
@@ -128,7 +162,17 @@ impl<K: Keeper> Work<K> {
     }
 
     fn next(&mut self) -> Option<Message> {
-        self.waiting.pop_front().or_else(|| self.inbox.recv().ok())
+        while self.waiting.is_empty() {
+            let Err(error) = self.keeper.catch_up() else {
+                self.catch_up_after = AGAIN_AFTER;
+                return self.inbox.recv().ok();
+            };
+            if !self.wait_after(&error, self.catch_up_after) {
+                return None;
+            }
+            self.catch_up_after = (self.catch_up_after * 2).min(CATCH_UP_AFTER_MAX);
+        }
+        self.waiting.pop_front()
     }
 
     fn take_what_came(&mut self) {
@@ -147,14 +191,22 @@ impl<K: Keeper> Work<K> {
     /// Tries until it succeeds, or has failed after the store was dropped.
     fn until_done(&mut self, mut attempt: impl FnMut(&mut K) -> Result<(), StoreError>) -> bool {
         while let Err(error) = attempt(&mut self.keeper) {
-            if self.ended {
-                tracing::warn!(%error, "cannot save the state; the next start rebuilds the missing part from the log");
+            if !self.wait_after(&error, AGAIN_AFTER) {
                 return false;
             }
-            tracing::warn!(%error, "cannot save the state; trying again");
-            thread::park_timeout(AGAIN_AFTER);
-            self.take_what_came();
         }
+        true
+    }
+
+    /// Tells of a failure; whether to try again.
+    fn wait_after(&mut self, error: &StoreError, time: Duration) -> bool {
+        if self.ended {
+            tracing::warn!(%error, "cannot save the state; the next start rebuilds the missing part from the log");
+            return false;
+        }
+        tracing::warn!(%error, "cannot save the state; trying again");
+        thread::park_timeout(time);
+        self.take_what_came();
         true
     }
 }

@@ -1,0 +1,111 @@
+//! A state as the texts that a Redis server holds of it, and the seal that shows whether they belong together.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dacapo_core::{Key, Position, Version, digest::digest_of};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::lua::store::{Change, Live, Snapshot};
+
+/// The parts of a [`Snapshot`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Part {
+    Values,
+    Foreign,
+    Versions,
+    Live,
+}
+
+impl Part {
+    /// Those that the log can tell again.
+    pub(super) const FOLDED: [Self; 3] = [Self::Values, Self::Foreign, Self::Versions];
+}
+
+/// Written with every transaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Seal {
+    pub(super) position: Position,
+    /// Over the folded parts, the code and the checkpoint.
+    folded: u64,
+    /// Over what only listeners write, which is worth keeping when the rest is not whole.
+    pub(super) live: u64,
+}
+
+#[derive(Default)]
+struct Texts {
+    by_key: BTreeMap<String, String>,
+    /// Of the hashes of all entries, so that a change costs what it changes.
+    sum: u64,
+}
+
+/// What a server holds, or should hold.
+#[derive(Default)]
+pub(super) struct Image {
+    pub(super) code: u32,
+    pub(super) position: Position,
+    /// As JSON.
+    pub(super) checkpoint: Option<String>,
+    parts: [Texts; 4],
+}
+
+impl Image {
+    pub(super) fn empty(code: u32) -> Self {
+        Self { code, ..Self::default() }
+    }
+
+    pub(super) fn texts(&self, part: Part) -> &BTreeMap<String, String> {
+        &self.parts[part as usize].by_key
+    }
+
+    /// Sets or removes an entry.
+    pub(super) fn put(&mut self, part: Part, key: &str, text: Option<String>) {
+        let hash = |text: Option<&str>| text.map_or(0, |text| digest_of(digest_of(0, key), text));
+        let Texts { by_key, sum } = &mut self.parts[part as usize];
+        *sum = sum.wrapping_add(hash(text.as_deref()));
+        let former = match text {
+            Some(text) => by_key.insert(key.to_owned(), text),
+            None => by_key.remove(key),
+        };
+        *sum = sum.wrapping_sub(hash(former.as_deref()));
+    }
+
+    pub(super) fn clear(&mut self, parts: &[Part]) {
+        for part in parts {
+            self.parts[*part as usize] = Texts::default();
+        }
+    }
+
+    pub(super) fn seal(&self) -> Seal {
+        let about = digest_of(u64::from(self.code), self.checkpoint.as_deref().unwrap_or_default());
+        let folded = Part::FOLDED.iter().fold(about, |hash, part| digest_of(hash, &self.parts[*part as usize].sum));
+        Seal { position: self.position, folded, live: self.parts[Part::Live as usize].sum }
+    }
+
+    /// None if a text is not what its part holds.
+    pub(super) fn snapshot(&self) -> Option<Snapshot> {
+        let mut snapshot = Snapshot { position: self.position, ..Snapshot::default() };
+        for (key, text) in self.texts(Part::Values) {
+            snapshot.values.insert(key.clone(), Arc::new(serde_json::from_str(text).ok()?));
+        }
+        snapshot.foreign = self.texts(Part::Foreign).keys().cloned().collect();
+        for (key, text) in self.texts(Part::Versions) {
+            snapshot.versions.insert(Key::new(key.as_str()).ok()?, Version(text.parse().ok()?));
+        }
+        for (key, text) in self.texts(Part::Live) {
+            let value: Option<Value> = serde_json::from_str(text).ok()?;
+            snapshot.live.insert(key.clone(), value.map(Arc::new).into());
+        }
+        Some(snapshot)
+    }
+}
+
+/// The entries that a change sets or removes.
+pub(super) fn entries(change: &Change) -> impl Iterator<Item = (Part, &str, Option<String>)> {
+    let text_of = |live: &Live| live.value().unwrap_or_default().to_string();
+    let values = change.values.iter().map(|(key, it)| (Part::Values, key.as_str(), it.as_ref().map(Arc::to_string)));
+    let foreign = change.foreign.iter().map(|key| (Part::Foreign, key.as_str(), Some(String::new())));
+    let version = change.version.iter().map(|(key, it)| (Part::Versions, key.as_str(), Some(it.to_string())));
+    let live = change.live.iter().map(move |(key, it)| (Part::Live, key.as_str(), it.as_ref().map(text_of)));
+    values.chain(foreign).chain(version).chain(live)
+}
