@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use axum::serve::Listener;
 use dacapo_backends::{
     SqliteStore,
-    server::{self, Parts, ServerConfig, Shutdown},
+    server::{self, OldClients, Parts, ServerConfig, Shutdown},
     sqlite::Options,
     threaded::ThreadedStore,
 };
@@ -60,13 +60,18 @@ pub(crate) fn world(node: &str) -> World {
 }
 
 /// Serves until the shutdown is triggered, or an error ends the bus.
-pub(crate) async fn serve<L: Listener>(
+pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
     listener: L,
     store: ThreadedStore,
     config: ServerConfig,
     shutdown: Shutdown,
+    old_clients: Option<OldClients>,
 ) -> anyhow::Result<()> {
-    server::serve(Parts { listener, port: Arc::new(store), world: world("bus"), config, shutdown }).await?;
+    let parts = Parts { listener, port: Arc::new(store), world: world("bus"), config, shutdown };
+    match old_clients {
+        None => server::serve(parts).await?,
+        Some(old_clients) => server::serve_with_old_clients(parts, old_clients).await?,
+    }
     Ok(())
 }
 

@@ -63,15 +63,19 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
         let scheme = if certificate.is_some() { "https" } else { "http" };
         terminal.object("listening", &Listening { bus: format!("{scheme}://{address}"), db: shown.clone() });
         terminal.line(format_args!("{} {scheme}://{address}  store {shown}  (Ctrl-C stops it)", strong("bus")));
+        let old_clients = settings.old_clients;
+        if old_clients.is_some() {
+            tracing::info!("clients of the old protocol may connect to {}://{address}/", scheme.replace("http", "ws"));
+        }
         let plain = server::tcp(listener);
         let serving = async move {
             match certificate {
-                None => production::serve(plain, store, config, shutdown).await,
+                None => production::serve(plain, store, config, shutdown, old_clients).await,
                 Some(certificate) => {
                     let following = std::sync::Arc::clone(&certificate);
                     let follow = tokio::spawn(async move { following.follow().await });
                     let listener = TlsListener::new(plain, certificate)?;
-                    let served = production::serve(listener, store, config, shutdown).await;
+                    let served = production::serve(listener, store, config, shutdown, old_clients).await;
                     follow.abort();
                     served
                 }

@@ -1,5 +1,7 @@
 //! The long-running verbs from start to end: what they say, what others see of them, how they end.
 
+#[path = "serve/old_clients.rs"]
+mod old_clients;
 mod support;
 
 use std::{

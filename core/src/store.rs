@@ -97,6 +97,21 @@ pub struct Taken {
     pub since: Position,
 }
 
+/// Among the types of a service or an instance, this stands for every type that is not listed and not the bus's own.
+pub const EVERY_TYPE: &str = "$*";
+
+impl Taken {
+    /// The entry that counts for a type: its own, or that of [`EVERY_TYPE`]. The entries are sorted.
+    pub fn find<'a>(types: &'a [Self], event_type: &EventType) -> Option<&'a Self> {
+        let index = match types.binary_search_by(|taken| taken.event_type.cmp(event_type)) {
+            Ok(index) => index,
+            Err(_) if event_type.is_reserved() => return None,
+            Err(_) => types.binary_search_by(|taken| taken.event_type.as_str().cmp(EVERY_TYPE)).ok()?,
+        };
+        Some(&types[index])
+    }
+}
+
 /// A registered service. Its frontier is F: every event at or before F that it takes is done, or is in a lane on the
 /// list of lanes behind.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -200,7 +215,7 @@ impl KeyHead {
 
     /// The last version among these types (sorted); 0 if there is none.
     pub fn last_of(&self, types: &[Taken]) -> Version {
-        let taken = |event_type: &EventType| types.binary_search_by(|taken| taken.event_type.cmp(event_type)).is_ok();
+        let taken = |event_type: &EventType| Taken::find(types, event_type).is_some();
         self.by_type
             .iter()
             .filter(|(event_type, _)| taken(event_type))

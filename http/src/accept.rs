@@ -32,20 +32,29 @@ pub struct Deadlines {
 /// Accepts connections until `stopped` returns, and gives each to `spawn`, which serves it on a task of the set. Then
 /// lets all tasks finish. Dropping the future drops the connections.
 pub async fn accept<L: Listener>(
-    mut listener: L,
+    listener: L,
     stopped: impl Future<Output = ()>,
     mut spawn: impl FnMut(L::Io, &mut JoinSet<()>),
+) {
+    accept_from(listener, stopped, move |io, _, connections| spawn(io, connections)).await;
+}
+
+/// The same as [`accept()`], with the address that each connection comes from.
+pub async fn accept_from<L: Listener>(
+    mut listener: L,
+    stopped: impl Future<Output = ()>,
+    mut spawn: impl FnMut(L::Io, L::Addr, &mut JoinSet<()>),
 ) {
     let mut connections = JoinSet::new();
     pin!(stopped);
     loop {
-        let io = tokio::select! {
+        let (io, peer) = tokio::select! {
             biased;
             () = &mut stopped => break,
             Some(_) = connections.join_next() => continue,
-            (io, _) = listener.accept() => io,
+            accepted = listener.accept() => accepted,
         };
-        spawn(io, &mut connections);
+        spawn(io, peer, &mut connections);
         // A connection that was aborted to make room is closed before another one is accepted.
         yield_now().await;
     }

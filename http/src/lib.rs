@@ -13,5 +13,5 @@ mod fair_watch;
 pub mod names;
 mod write_timeout;
 
-pub use accept::{Deadlines, accept, serve_connection};
+pub use accept::{Deadlines, accept, accept_from, serve_connection};
 pub use fair_watch::FairWatch;

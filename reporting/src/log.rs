@@ -13,7 +13,7 @@ use dacapo_backends::{SqliteReader, Standing};
 use dacapo_core::{
     CorrelationId, Event, EventId, Key, Position, Version, WallTime,
     limits::PAGE_EVENTS_MAX,
-    store::{Completion, LaneRecord, LookUp, Query, QueryPage, Reader as _, StoreError},
+    store::{Completion, LaneRecord, LookUp, Query, QueryPage, Reader as _, StoreError, Taken},
 };
 
 use crate::{
@@ -294,10 +294,8 @@ impl Log {
             let mut handlings = Vec::new();
             for service in &standing.services {
                 let completion = ended.remove(&(event.position, service.name.to_string()));
-                let takes = service
-                    .types
-                    .iter()
-                    .any(|taken| taken.event_type == event.event_type && taken.since < event.position);
+                let takes =
+                    Taken::find(&service.types, &event.event_type).is_some_and(|taken| taken.since < event.position);
                 if completion.is_some() || takes {
                     handlings.push(Handling::of(
                         service,

@@ -90,8 +90,10 @@ impl MemoryLog {
         limit: usize,
     ) -> Page {
         let mut room = Room::new(limit);
-        let taken =
-            |event: &Event| types.iter().any(|it| it.event_type == event.event_type && event.position > it.since);
+        let mut types = types.to_vec();
+        types.sort();
+        let types = &types[..];
+        let taken = |event: &Event| Taken::find(types, &event.event_type).is_some_and(|it| event.position > it.since);
         let ended = |event: &Event| self.completions.contains_key(&(service.clone(), event.position));
         let events: Vec<_> = room
             .fill(events.filter(|event| taken(event) && !ended(event)))
@@ -107,7 +109,7 @@ impl MemoryLog {
     fn previous(&self, event: &Event, types: &[Taken]) -> Version {
         self.of_key(&event.key, Version::ZERO)
             .take_while(|earlier| earlier.version < event.version)
-            .filter(|earlier| types.iter().any(|taken| taken.event_type == earlier.event_type))
+            .filter(|earlier| Taken::find(types, &earlier.event_type).is_some())
             .last()
             .map(|earlier| earlier.version)
             .unwrap_or_default()

@@ -3,7 +3,13 @@
 //! Axum's own accept loop has neither a limit nor a deadline for headers. Here a connection beyond the limit is
 //! answered with 503, and one that sends nothing, or reads nothing, is closed.
 
-use std::{collections::VecDeque, convert::Infallible, io, net::SocketAddr, sync::Arc};
+use std::{
+    collections::VecDeque,
+    convert::Infallible,
+    io,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
 
 use axum::{
     Router,
@@ -63,13 +69,19 @@ impl Listener for Tcp {
 }
 
 /// Accepts until the server closes, then lets every request finish.
-pub(super) async fn run<L: Listener>(listener: L, router: Router, shared: Arc<Shared>) {
+pub(super) async fn run<L: Listener>(
+    listener: L,
+    router: Router,
+    shared: Arc<Shared>,
+    ip_of: fn(L::Addr) -> Option<IpAddr>,
+) {
     let Room { connections: connections_max, refusals: refusals_max, .. } = room(&shared);
     let permits = Arc::new(Semaphore::new(connections_max.min(Semaphore::MAX_PERMITS)));
     let mut refused: VecDeque<AbortHandle> = VecDeque::new();
-    let spawn = |io, connections: &mut JoinSet<()>| {
+    let spawn = |io, peer, connections: &mut JoinSet<()>| {
         if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
-            let service = Admitted { router: TowerToHyperService::new(router.clone()), permit: Permit::new(permit) };
+            let permit = Permit::new(permit, ip_of(peer));
+            let service = Admitted { router: TowerToHyperService::new(router.clone()), permit };
             connections.spawn(serve(io, service, Arc::clone(&shared)));
         } else {
             shared.metrics.connections_refused.add(1);
@@ -81,7 +93,7 @@ pub(super) async fn run<L: Listener>(listener: L, router: Router, shared: Arc<Sh
             refused.push_back(connections.spawn(serve(io, Refused { connections_max }, Arc::clone(&shared))));
         }
     };
-    dacapo_http::accept(listener, shared.closing(), spawn).await;
+    dacapo_http::accept_from(listener, shared.closing(), spawn).await;
 }
 
 async fn serve<I, S>(io: I, service: S, shared: Arc<Shared>)

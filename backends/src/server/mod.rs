@@ -1,6 +1,6 @@
 //! The production server: the bus machine, driven over axum on any listener, store, clock, entropy and hooks.
 //!
-//! [`serve`] is the only start-up function. `dacapo serve` and the simulator both run it, with different parts.
+//! [`serve`] starts it. `dacapo serve` and the simulator both run it, with different parts.
 //!
 //! | module | what lives there |
 //! |---|---|
@@ -9,6 +9,7 @@
 //! | `descriptors` | how many connections fit into the files that a process may have open |
 //! | `access` | tokens, and what they allow |
 //! | `socket` | one WebSocket: frames in, frames out |
+//! | `old` | the protocol of the platform that Dacapo succeeds |
 //! | `outbox` | frames that wait to be sent on a connection |
 //! | `full_disk` | what is answered while the disk is full |
 //! | `permit` | a connection's share of the limit, and its user |
@@ -29,6 +30,7 @@ mod driver;
 mod full_disk;
 mod http;
 mod metrics;
+mod old;
 mod outbox;
 mod permit;
 pub mod points;
@@ -38,7 +40,10 @@ mod shutdown;
 mod socket;
 pub mod spans;
 
-use std::sync::Arc;
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
 
 use axum::serve::Listener;
 use dacapo_core::{
@@ -62,6 +67,7 @@ pub use dacapo_http::names;
 pub use descriptors::Room;
 pub use full_disk::{answer_while_full, closing_while_full};
 pub use http::{structured, understood};
+pub use old::{AddressRights, AddressRightsError, OldClients};
 pub use outbox::{queued_weight, weight_of};
 pub use shutdown::{Shutdown, Trigger};
 
@@ -107,6 +113,22 @@ pub enum ServeError {
 /// says `closing` to everyone and returns. When a hook says [`Verdict::Die`] it returns at once and does nothing more
 /// at all. Dropping the future ends the server the same way, like a kill.
 pub async fn serve<L: Listener>(parts: Parts<L>) -> Result<(), ServeError> {
+    run(parts, None, |_| None).await
+}
+
+/// The same as [`serve`]; a WebSocket on any path outside of `/v1/` speaks the protocol of the old platform.
+pub async fn serve_with_old_clients<L: Listener<Addr = SocketAddr>>(
+    parts: Parts<L>,
+    old_clients: OldClients,
+) -> Result<(), ServeError> {
+    run(parts, Some(old_clients), |peer| Some(peer.ip())).await
+}
+
+async fn run<L: Listener>(
+    parts: Parts<L>,
+    old_clients: Option<OldClients>,
+    ip_of: fn(L::Addr) -> Option<IpAddr>,
+) -> Result<(), ServeError> {
     let Parts { listener, port, world, config, mut shutdown } = parts;
     if world.hooks.recording() {
         world.record(What::Started { incarnation: world.entropy.next_u64() });
@@ -118,7 +140,11 @@ pub async fn serve<L: Listener>(parts: Parts<L>) -> Result<(), ServeError> {
     // other's word everything else.
     let _presence = Presence(Arc::clone(&shared));
     let mut accepting = JoinSet::new();
-    accepting.spawn(accept::run(listener, http::router(Arc::clone(&shared)), Arc::clone(&shared)));
+    let mut router = http::router(Arc::clone(&shared));
+    if let Some(old_clients) = old_clients {
+        router = http::old_clients::beside(router, &shared, old_clients);
+    }
+    accepting.spawn(accept::run(listener, router, Arc::clone(&shared), ip_of));
 
     let mut back_off = BackOff::new(&shared.config);
     // There while the disk is full.

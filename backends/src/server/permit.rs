@@ -1,6 +1,6 @@
 //! What the accept loop hands out with each connection.
 
-use std::sync::Arc;
+use std::{net::IpAddr, sync::Arc};
 
 use dacapo_core::access::Speaker;
 use tokio::sync::OwnedSemaphorePermit;
@@ -14,11 +14,13 @@ pub(super) struct Permit {
     pub(super) speaker: Speaker,
     /// Its share of what the token may have open.
     pub(super) of_token: Option<Arc<TokenShare>>,
+    /// Where it comes from, if rights may depend on that.
+    pub(super) peer: Option<IpAddr>,
 }
 
 impl Permit {
     /// Of one that has not shown a token yet.
-    pub(super) fn new(share: OwnedSemaphorePermit) -> Self {
-        Self { _share: Arc::new(share), speaker: Speaker::Nobody, of_token: None }
+    pub(super) fn new(share: OwnedSemaphorePermit, peer: Option<IpAddr>) -> Self {
+        Self { _share: Arc::new(share), speaker: Speaker::Nobody, of_token: None, peer }
     }
 }

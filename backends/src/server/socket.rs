@@ -211,7 +211,13 @@ fn token_of(shared: &Shared, frames: &[ToBus]) -> Result<Option<Arc<TokenShare>>
 }
 
 /// Waits until the rate limits allow more: a client that is too fast is read more slowly, and loses nothing.
-async fn wait_for_rate(shared: &Shared, pace: &RateLimits, of_token: Option<&TokenShare>, frames: usize, bytes: usize) {
+pub(super) async fn wait_for_rate(
+    shared: &Shared,
+    pace: &RateLimits,
+    of_token: Option<&TokenShare>,
+    frames: usize,
+    bytes: usize,
+) {
     let now = shared.world.clock.now().monotonic;
     let mut wait = pace.take(now, frames as u64, bytes as u64);
     if let Some(of_token) = of_token {

@@ -77,6 +77,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Res
             store,
             ServerConfig { limits: settings.limits, hosts: Some(settings.hosts), ..ServerConfig::default() },
             shutdown,
+            None,
         ));
         let ready = Client::builder(&bus.to_string()).deadline(Duration::MAX).build()?;
         tokio::select! {

@@ -65,6 +65,8 @@ pub(super) const KEYS: &[Key] = &[
     Key { name: "otlp", kind: Kind::Text(None) },
     Key { name: "cors", kind: Kind::Texts },
     Key { name: "hosts", kind: Kind::Texts },
+    Key { name: "old_clients", kind: Kind::Flag },
+    Key { name: "old_client_addresses", kind: Kind::Texts },
     Key { name: "store_cache_kib", kind: Kind::Number(8 << 10) },
 ];
 

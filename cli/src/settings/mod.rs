@@ -17,6 +17,7 @@ use std::{
 
 use anyhow::Context as _;
 use clap::Args;
+use dacapo_backends::server::OldClients;
 use dacapo_core::Limits;
 use serde::Serialize;
 use toml::{Table, Value};
@@ -66,6 +67,13 @@ pub(crate) struct SettingArguments {
     /// Without --auth, accept requests for this host name besides localhost, such as `bus.example`; repeatable
     #[arg(long = "host", value_name = "NAME")]
     pub(crate) hosts: Vec<String>,
+    /// Also speak the old platform's protocol, on `/`; see docs/OLD-CLIENTS.md
+    #[arg(long)]
+    pub(crate) old_clients: bool,
+    /// With --auth, give old clients from these addresses the rights of the token of this name, such as
+    /// `10.1.0.0/16=accounts`; repeatable
+    #[arg(long = "old-client-address", value_name = "RANGE=NAME")]
+    pub(crate) old_client_addresses: Vec<String>,
     /// The cache of each of the store's six connections, in kibibytes [default: 8192]
     #[arg(long, value_name = "KIB")]
     pub(crate) store_cache_kib: Option<u32>,
@@ -127,6 +135,8 @@ pub(crate) struct Settings {
     pub(crate) cors: Vec<String>,
     /// Host names of the bus besides its addresses and `localhost`.
     pub(crate) hosts: Vec<String>,
+    /// How clients of the old protocol are treated, if they may connect.
+    pub(crate) old_clients: Option<OldClients>,
     /// The page cache of each connection of the store.
     pub(crate) store_cache_kib: u32,
     /// The limits of the bus.
@@ -259,7 +269,8 @@ impl Values {
 
     fn take_flags(&mut self, arguments: &SettingArguments) -> anyhow::Result<()> {
         let SettingArguments { config: _, db, listen, auth, tls_cert, tls_key, insecure_plain_text, .. } = arguments;
-        let SettingArguments { otlp, cors, hosts, store_cache_kib, set, .. } = arguments;
+        let SettingArguments { otlp, cors, hosts, old_clients, old_client_addresses, store_cache_kib, set, .. } =
+            arguments;
         let path = |path: &Option<PathBuf>, flag: &str| {
             path.as_ref().map(|path| text_of(path.as_os_str(), flag).map(str::to_owned)).transpose()
         };
@@ -275,7 +286,9 @@ impl Values {
                 self.put(name, Value::String(text), Origin::Flag(format!("--{}", name.replace('_', "-"))))?;
             }
         }
-        for (name, given) in [("auth", auth), ("insecure_plain_text", insecure_plain_text)] {
+        for (name, given) in
+            [("auth", auth), ("insecure_plain_text", insecure_plain_text), ("old_clients", old_clients)]
+        {
             if *given {
                 self.put(name, Value::Boolean(true), Origin::Flag(format!("--{}", name.replace('_', "-"))))?;
             }
@@ -283,7 +296,11 @@ impl Values {
         if let Some(kib) = store_cache_kib {
             self.put("store_cache_kib", Value::Integer(i64::from(*kib)), Origin::Flag("--store-cache-kib".to_owned()))?;
         }
-        for (name, flag, texts) in [("cors", "--cors", cors), ("hosts", "--host", hosts)] {
+        for (name, flag, texts) in [
+            ("cors", "--cors", cors),
+            ("hosts", "--host", hosts),
+            ("old_client_addresses", "--old-client-address", old_client_addresses),
+        ] {
             if !texts.is_empty() {
                 let texts = texts.iter().cloned().map(Value::String).collect();
                 self.put(name, Value::Array(texts), Origin::Flag(flag.to_owned()))?;
@@ -329,6 +346,15 @@ impl Values {
         let number = |name: &str| self.0.get(name).and_then(|setting| u32::try_from(setting.value.as_integer()?).ok());
         let store_cache_kib = number("store_cache_kib").unwrap_or_default();
         let (otlp, cors, hosts) = (text("otlp").map(str::to_owned), texts("cors"), texts("hosts"));
+        let addresses: Result<Vec<_>, _> = texts("old_client_addresses").iter().map(|text| text.parse()).collect();
+        let origin = self.0.get("old_client_addresses").map_or(&Origin::Default, |setting| &setting.origin);
+        let addresses = addresses.map_err(|help| Usage::error(format!("{origin}: old_client_addresses: {help}")))?;
+        if !(addresses.is_empty() || (auth && flag("old_clients"))) {
+            return Err(Usage::error(format!(
+                "{origin}: old_client_addresses has no effect without --old-clients and --auth; add them"
+            )));
+        }
+        let old_clients = flag("old_clients").then(|| OldClients::new(addresses, hosts.clone()));
         let limits: Table = self
             .0
             .iter()
@@ -349,6 +375,7 @@ impl Values {
             otlp,
             cors,
             hosts,
+            old_clients,
             store_cache_kib,
             limits,
             shown: self.0,

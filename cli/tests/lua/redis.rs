@@ -39,6 +39,7 @@ struct Site {
 
 impl Site {
     /// Without a running server yet; none if none is installed.
+    #[expect(clippy::print_stdout, reason = "a skipped test says so")]
     fn new(test: &str) -> Option<Self> {
         if Command::new("redis-server").arg("--version").output().is_err() {
             assert!(std::env::var_os("DACAPO_DEMAND_REDIS").is_none(), "there is no redis-server, and one is demanded");

@@ -64,6 +64,11 @@ impl Running {
         Self { child, lines }
     }
 
+    /// The number of its process.
+    pub(crate) fn id(&self) -> u32 {
+        self.child.id()
+    }
+
     /// The next line that it prints.
     pub(crate) fn line(&mut self) -> serde_json::Value {
         let mut line = String::new();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{AccessToken, Rights, SecretHash, TokenBook};
 use crate::{
     event::{NewEvent, Receipt, Refusal},
-    names::TokenName,
+    names::{ServiceName, TokenName},
     time::WallTime,
     trace::What,
     wire::{Error, ErrorCode, FromBus, Hello, Receipts, Rejected, ToBus},
@@ -136,6 +136,11 @@ impl Speaker {
         self.demand(now, "administering", |rights| rights.administer)
     }
 
+    /// Whether it may be an instance of this service.
+    pub fn may_be(&self, now: WallTime, service: &ServiceName) -> Result<(), Denied> {
+        self.demand(now, &format!("being an instance of {service}"), |rights| rights.may_be(service))
+    }
+
     /// Whether it may publish these events.
     pub fn may_publish(&self, now: WallTime, events: &[NewEvent]) -> Result<(), Denied> {
         let Some((_, rights)) = self.rights(now)? else { return Ok(()) };
@@ -172,13 +177,10 @@ impl Speaker {
             return Judgement::End(denied.to_frame(None));
         }
         match frame {
-            ToBus::Hello(hello) => {
-                let what = format!("being an instance of {}", hello.service);
-                match self.demand(now, &what, |rights| rights.may_be(&hello.service)) {
-                    Ok(()) => Judgement::Pass,
-                    Err(denied) => Judgement::End(denied.to_frame(None)),
-                }
-            }
+            ToBus::Hello(hello) => match self.may_be(now, &hello.service) {
+                Ok(()) => Judgement::Pass,
+                Err(denied) => Judgement::End(denied.to_frame(None)),
+            },
             ToBus::Publish(publish) => match self.may_publish(now, &publish.events) {
                 Ok(()) => Judgement::Pass,
                 Err(denied) => {

@@ -16,7 +16,7 @@ use crate::{
     limits::Limits,
     names::{EventType, InstanceName, Key, Position, ServiceName, Version},
     sizes::SizesTold,
-    store::{KeyHead, LaneRecord, ServiceRecord, Taken},
+    store::{EVERY_TYPE, KeyHead, LaneRecord, ServiceRecord, Taken},
     time::Timestamp,
     wire::{Head, Token},
 };
@@ -93,8 +93,7 @@ impl Service {
 
     /// After which position it takes a type; none if it does not.
     pub(super) fn since(&self, event_type: &EventType) -> Option<Position> {
-        let index = self.types.binary_search_by(|taken| taken.event_type.cmp(event_type)).ok()?;
-        Some(self.types[index].since)
+        Taken::find(&self.types, event_type).map(|taken| taken.since)
     }
 
     pub(super) fn type_names(&self) -> Vec<&EventType> {
@@ -164,6 +163,7 @@ pub(super) struct Instance {
 impl Instance {
     pub(super) fn takes(&self, event_type: &EventType) -> bool {
         self.types.binary_search(event_type).is_ok()
+            || (!event_type.is_reserved() && self.types.iter().any(|it| it.as_str() == EVERY_TYPE))
     }
 
     pub(super) fn takes_work(&self) -> bool {

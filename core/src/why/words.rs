@@ -103,7 +103,10 @@ fn cause(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) {
 fn nothing_waits(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) {
     let LaneFacts { service, key, types, .. } = facts;
     let on_key: Vec<&str> = ground.head.by_type.iter().map(|(event_type, _)| event_type.as_str()).collect();
-    let taken = types.iter().filter(|taken| on_key.contains(&taken.event_type.as_str())).collect::<Vec<_>>();
+    let taken = types
+        .iter()
+        .filter(|it| on_key.contains(&it.event_type.as_str()) || it.event_type.as_str() == crate::store::EVERY_TYPE)
+        .collect::<Vec<_>>();
     if taken.is_empty() {
         let takes: Vec<&str> = types.iter().map(|taken| taken.event_type.as_str()).collect();
         let why = format!(

@@ -96,7 +96,7 @@ fn only_publishes(query: Option<&str>) -> bool {
 }
 
 /// The token that a request shows, in one of three ways.
-fn token_of(request: &Request) -> Result<Option<Secret>, Denied> {
+pub(super) fn token_of(request: &Request) -> Result<Option<Secret>, Denied> {
     let headers = request.headers();
     let text = if let Some(value) = headers.get(header::AUTHORIZATION) {
         value.to_str().ok().and_then(|value| {

@@ -20,11 +20,12 @@ mod fields;
 mod follow;
 mod identify;
 mod keys;
+pub(super) mod old_clients;
 mod place;
 mod publish;
 mod services;
 mod tokens;
-mod wall_time;
+pub(super) mod wall_time;
 mod why;
 
 use std::sync::Arc;
@@ -223,7 +224,11 @@ async fn open_socket(
         .on_upgrade(move |socket| socket::run(socket, shared, permit)))
 }
 
-async fn unknown_route(uri: Uri) -> HttpError {
+async fn unknown_route(uri: Uri, request: Request) -> HttpError {
+    if old_clients::asks(&request) {
+        let help = "open /v1/bus; for clients of the old protocol, start the bus with --old-clients";
+        return HttpError::not_found("there is no WebSocket on this path", help);
+    }
     let help = format!("the routes are: {}", ROUTES.join(", "));
     HttpError::new(StatusCode::NOT_FOUND, format!("there is no route {}", uri.path()), help)
 }

@@ -8,7 +8,7 @@ use dacapo_core::{
 pub(super) use dacapo_core::calendar::rfc3339_micros as show;
 
 /// Reads a time; none if it is neither.
-pub(super) fn parse(text: &str) -> Option<WallTime> {
+pub(in crate::server) fn parse(text: &str) -> Option<WallTime> {
     if text.bytes().all(|byte| byte.is_ascii_digit()) {
         return text.parse().ok().map(WallTime);
     }

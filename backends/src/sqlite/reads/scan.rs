@@ -2,7 +2,7 @@
 
 use dacapo_core::{
     EventType, Position,
-    store::{StoreError, Taken},
+    store::{EVERY_TYPE, StoreError, Taken},
 };
 use rusqlite::{params_from_iter, types::Value};
 
@@ -105,7 +105,28 @@ impl Snapshot<'_> {
 
     /// The numbers of types that a service takes.
     pub(in crate::sqlite) fn taken(&mut self, types: &[Taken]) -> Result<Types, StoreError> {
-        self.numbers(types.iter().map(|taken| (&taken.event_type, taken.since)))
+        let Types(mut numbers) = self.numbers(types.iter().map(|taken| (&taken.event_type, taken.since)))?;
+        if let Some(every) = types.iter().find(|taken| taken.event_type.as_str() == EVERY_TYPE) {
+            let mut others = self.types_in_log()?;
+            others.retain(|other| numbers.iter().all(|(listed, _)| listed != other));
+            numbers.extend(others.into_iter().map(|number| (number, every.since)));
+        }
+        Ok(Types(numbers))
+    }
+
+    /// The numbers of all types that events have, without the bus's own. It takes one step in the index for each.
+    fn types_in_log(&self) -> Result<Vec<i64>, StoreError> {
+        self.connection
+            .prepare_cached(
+                "WITH RECURSIVE used (number) AS (
+                     SELECT min(type) FROM events
+                     UNION ALL
+                     SELECT (SELECT min(type) FROM events WHERE type > number) FROM used WHERE number IS NOT NULL
+                 )
+                 SELECT number FROM used CROSS JOIN names ON names.id = number WHERE substr(name, 1, 1) <> '$'",
+            )
+            .and_then(|mut statement| statement.query_map([], |row| row.get(0))?.collect())
+            .map_err(error::map)
     }
 
     fn numbers<'a>(&mut self, types: impl Iterator<Item = (&'a EventType, Position)>) -> Result<Types, StoreError> {

@@ -8,7 +8,10 @@
 mod connection;
 mod image;
 mod layout;
-#[cfg_attr(not(feature = "tls"), path = "no_tls.rs")]
+#[cfg(feature = "tls")]
+mod tls;
+#[cfg(not(feature = "tls"))]
+#[path = "no_tls.rs"]
 mod tls;
 
 use std::{path::Path, sync::Arc, time::Duration};

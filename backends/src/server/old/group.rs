@@ -1,0 +1,416 @@
+//! The clients of one type, as one instance of a service. A machine without IO.
+//!
+//! An acknowledgement completes a delivery. A delivery that its client ignores stays open while that holds nothing up.
+//! Then it is completed, so that later events come, and [`Members`] keeps it for the next client.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    time::Duration,
+};
+
+use dacapo_core::{
+    EventType, InstanceName, Key, Limits, Position, ServiceName, Timestamp,
+    bus::{Admin, AdminAnswer, ServiceStatus, TypesStatus},
+    store::EVERY_TYPE,
+    wire::{
+        Bye, Complete, Credit, Deliver, Error, ErrorCode, Extend, FromBus, Hello, Ping, Ready, Start, ToBus, Token,
+    },
+};
+
+use super::{
+    members::{Client, Members, PATIENCE},
+    messages::Types,
+};
+
+/// The name of every group's instance.
+const INSTANCE: &str = "old-clients";
+
+/// How often time is looked at, and how long it takes to connect again after a failure.
+const TICK: Duration = Duration::from_millis(100);
+
+/// How often the bus is asked whether more is pending, while a registration waits for that.
+const ASK_EVERY: Duration = Duration::from_millis(10);
+
+/// A registration waits no longer after the last pending event: the rest may be parked, or with another instance.
+const QUIET: Duration = PATIENCE.saturating_mul(2);
+
+/// How long after a window was full the bus is taken to have more.
+const PRESSURE_LASTS: Duration = Duration::from_secs(10);
+
+/// What a group wants done on its connection to the bus.
+#[derive(Debug)]
+pub(super) enum Output {
+    Connect,
+    Frame(ToBus),
+    Admin(Admin),
+    /// Nothing of that connection may be handed in afterwards.
+    Disconnect,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Link {
+    Down {
+        until: Timestamp,
+    },
+    /// The service's types are being read and changed.
+    Preparing,
+    Greeting,
+    Up,
+    /// It waits for the answers to its completions, which a `bye` would overtake.
+    Leaving,
+}
+
+struct Open {
+    position: Position,
+    token: Token,
+    since: Timestamp,
+}
+
+/// What was pending at the `welcome` is still coming.
+struct Backlog {
+    last_came: Timestamp,
+    /// None while the bus is being asked.
+    ask_at: Option<Timestamp>,
+}
+
+pub(super) struct Group {
+    pub(super) members: Members,
+    name: ServiceName,
+    limits: Limits,
+    link: Link,
+    outputs: Vec<Output>,
+    /// The types of this connection.
+    declared: BTreeSet<EventType>,
+    /// Those of the service's types that old clients have declared. Only they are ever given up.
+    registered: BTreeSet<EventType>,
+    /// The end of the log at the `welcome`.
+    welcomed_at: Position,
+    backlog: Option<Backlog>,
+    /// Clients that wait for their registration, with the reason if it was refused.
+    registering: BTreeMap<Client, Option<String>>,
+    lanes: BTreeMap<Key, VecDeque<Open>>,
+    /// Offered to the members, and not known to be completed: they do not get it again after a reconnect.
+    offered: BTreeSet<Position>,
+    /// Completions without an answer.
+    completing: usize,
+    pressed_until: Timestamp,
+    renew_at: Timestamp,
+    is_ending: bool,
+    has_forgotten: bool,
+}
+
+impl Group {
+    pub(super) fn new(name: ServiceName, limits: Limits) -> Self {
+        Self {
+            members: Members::new(limits.clone()),
+            name,
+            limits,
+            link: Link::Down { until: Timestamp::ZERO },
+            outputs: Vec::new(),
+            declared: BTreeSet::new(),
+            registered: BTreeSet::new(),
+            welcomed_at: Position::ZERO,
+            backlog: None,
+            registering: BTreeMap::new(),
+            lanes: BTreeMap::new(),
+            offered: BTreeSet::new(),
+            completing: 0,
+            pressed_until: Timestamp::ZERO,
+            renew_at: Timestamp::ZERO,
+            is_ending: false,
+            has_forgotten: false,
+        }
+    }
+
+    /// A client registers, or registers again.
+    pub(super) fn join(&mut self, client: Client, types: Types) {
+        if !self.members.has_room_for(client) {
+            let sentence = format!("{} has reached its limit of clients; raise instances_per_service_max", self.name);
+            self.registering.insert(client, Some(sentence));
+            return;
+        }
+        self.registering.insert(client, None);
+        self.members.join(client, types);
+        if self.members.declared() != self.declared {
+            self.begin_leaving();
+        }
+    }
+
+    pub(super) fn leave(&mut self, client: Client) {
+        self.registering.remove(&client);
+        self.members.leave(client);
+        if self.members.is_empty() {
+            self.begin_leaving();
+        }
+    }
+
+    /// The answer to a client's `register`, once it has taken what was pending.
+    pub(super) fn registration(&mut self, client: Client) -> Option<Result<(), String>> {
+        let has_all = self.link == Link::Up
+            && self.backlog.is_none()
+            && self.members.peek(client).is_none_or(|next| next.position > self.welcomed_at);
+        if !has_all && self.registering.get(&client)?.is_none() {
+            return None;
+        }
+        Some(self.registering.remove(&client)?.map_or(Ok(()), Err))
+    }
+
+    /// The server ends, and should not wait for acknowledgements that will not come.
+    pub(super) fn end(&mut self) {
+        self.is_ending = true;
+    }
+
+    /// Whether the bus has ever welcomed it.
+    pub(super) fn is_registered(&self) -> bool {
+        self.welcomed_at > Position::ZERO
+    }
+
+    pub(super) fn frame(&mut self, now: Timestamp, frame: FromBus) {
+        match frame {
+            FromBus::Welcome(welcome) => {
+                self.link = Link::Up;
+                self.welcomed_at = welcome.position;
+                self.backlog = Some(Backlog { last_came: now, ask_at: Some(now) });
+                if self.members.is_empty() || self.members.declared() != self.declared {
+                    self.begin_leaving();
+                } else {
+                    self.send(Ready {});
+                }
+            }
+            FromBus::Deliver(deliver) if self.link == Link::Up => self.deliver(now, deliver),
+            FromBus::Completed(completed) => {
+                self.completing = self.completing.saturating_sub(1);
+                self.offered.remove(&completed.position);
+            }
+            FromBus::Error(error) if self.link == Link::Greeting => self.refused(now, &error),
+            FromBus::Error(_) | FromBus::Fenced(_) | FromBus::Closing(_) => self.closed(now),
+            _ => {}
+        }
+    }
+
+    pub(super) fn answer(&mut self, now: Timestamp, answer: AdminAnswer) {
+        match (self.link, answer) {
+            (Link::Preparing, AdminAnswer::Types(status)) => self.prepare(&status),
+            (Link::Preparing, AdminAnswer::Done(_)) => self.greet(),
+            (Link::Preparing, AdminAnswer::Error(Error { code: ErrorCode::NotFound, .. })) => {
+                self.registered = self.declared.clone();
+                self.greet();
+            }
+            (Link::Preparing, AdminAnswer::Error(error)) => self.refused(now, &error),
+            (_, AdminAnswer::Services(services)) => {
+                if services.iter().any(|service| service.name == self.name && self.has_delivered_backlog(service)) {
+                    self.backlog = None;
+                } else if let Some(backlog) = &mut self.backlog {
+                    backlog.ask_at = Some(now + ASK_EVERY);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The connection to the bus is lost. The clients do not notice.
+    pub(super) fn closed(&mut self, now: Timestamp) {
+        self.disconnect(now + TICK);
+    }
+
+    /// What is to be done now. It is called after every input, and within [`Self::timeout`].
+    pub(super) fn poll(&mut self, now: Timestamp) -> Vec<Output> {
+        self.members.pass_time(now);
+        self.complete(now);
+        if self.is_ending && self.lanes.values().flatten().all(|open| self.members.is_ignored(now, open.position)) {
+            self.begin_leaving();
+        }
+        if self.link == Link::Leaving && self.completing == 0 {
+            self.disconnect(now);
+        }
+        match self.link {
+            Link::Down { until } if until <= now && !self.members.is_empty() && !self.is_ending => {
+                self.link = Link::Preparing;
+                self.declared = self.members.declared();
+                self.outputs.extend([Output::Connect, Output::Admin(Admin::Types { service: self.name.clone() })]);
+            }
+            Link::Down { .. } => {}
+            _ => self.renew(now),
+        }
+        self.backlog.take_if(|backlog| backlog.ask_at.is_some() && now.since(backlog.last_came) >= QUIET);
+        if self.backlog.as_mut().and_then(|backlog| backlog.ask_at.take_if(|at| *at <= now)).is_some() {
+            self.outputs.push(Output::Admin(Admin::Services));
+        }
+        self.forget();
+        std::mem::take(&mut self.outputs)
+    }
+
+    /// None while it has neither a client nor a connection.
+    pub(super) fn timeout(&self) -> Option<Duration> {
+        let is_idle = self.members.is_empty() && self.registering.is_empty() && matches!(self.link, Link::Down { .. });
+        (!is_idle).then(|| self.renew_every().min(if self.backlog.is_some() { ASK_EVERY } else { TICK }))
+    }
+
+    /// Entries of all that grows with events.
+    #[cfg(test)]
+    pub(super) fn size(&self) -> usize {
+        self.members.size() + self.offered.len() + self.lanes.values().map(|lane| 1 + lane.len()).sum::<usize>()
+    }
+
+    /// A registration replaces the former one. Types of other instances stay, also while those are away.
+    fn prepare(&mut self, status: &TypesStatus) {
+        self.registered.retain(|it| status.types.iter().any(|taken| taken.event_type == *it));
+        let mut types = self.declared.clone();
+        let mut must_change = status.given_up.iter().any(|it| types.contains(it));
+        for taken in &status.types {
+            let (client_type, event_type) = (&self.name, &taken.event_type);
+            if !covers(&self.declared, event_type) && taken.instances.is_empty() {
+                if event_type.as_str() == EVERY_TYPE || self.registered.contains(event_type) {
+                    must_change = true;
+                    continue;
+                }
+                tracing::warn!(
+                    "{client_type} takes {event_type}, and its old clients do not; keys wait at such events until an \
+                     instance takes them, or until: dacapo types {client_type} --give-up '{event_type}'"
+                );
+            }
+            types.insert(event_type.clone());
+        }
+        self.registered.extend(self.declared.iter().cloned());
+        if !must_change {
+            return self.greet();
+        }
+        let (service, types) = (self.name.clone(), types.into_iter().collect());
+        self.outputs.push(Output::Admin(Admin::ChangeTypes { service, types, start: Start::Now }));
+    }
+
+    fn greet(&mut self) {
+        self.link = Link::Greeting;
+        self.send(Hello {
+            service: self.name.clone(),
+            instance: InstanceName::of(INSTANCE),
+            // It never outlives its bus.
+            incarnation: 1,
+            types: self.declared.iter().cloned().collect(),
+            start: Start::Now,
+            credit: self.limits.credit_max,
+            bearer: None,
+        });
+    }
+
+    fn refused(&mut self, now: Timestamp, error: &Error) {
+        if !matches!(error.code, ErrorCode::Unavailable | ErrorCode::Silent) {
+            for (client, refusal) in &mut self.registering {
+                *refusal = Some(format!("{}; {}", error.message, error.help));
+                self.members.leave(*client);
+            }
+        }
+        self.closed(now);
+    }
+
+    fn has_delivered_backlog(&self, service: &ServiceStatus) -> bool {
+        let all_are_open = service.loaded >= self.welcomed_at && service.pending == service.open;
+        service.lanes_behind == service.lanes_parked && (all_are_open || service.frontier >= self.welcomed_at)
+    }
+
+    fn deliver(&mut self, now: Timestamp, Deliver { token, event, .. }: Deliver) {
+        let (position, key, event_type) = (event.position, event.key.clone(), event.event_type.clone());
+        if self.offered.contains(&position) || self.members.has(position) {
+            self.members.reopen(position);
+        } else if !self.members.offer(event) && !covers(&self.members.declared(), &event_type) {
+            // The last client of this type has left. Another instance may want the event.
+            return self.begin_leaving();
+        }
+        self.offered.insert(position);
+        self.lanes.entry(key).or_default().push_back(Open { position, token, since: now });
+        if let Some(backlog) = self.backlog.as_mut().filter(|_| position <= self.welcomed_at) {
+            backlog.last_came = now;
+        }
+    }
+
+    /// Whether the open deliveries may keep the bus from delivering more.
+    fn is_window_full(&self) -> bool {
+        let limits = &self.limits;
+        let open_max = (limits.credit_max as usize).min(limits.service_pending_max / 2).max(1);
+        let lane_max = limits.lane_open_max.min(limits.lane_pending_max).min(limits.read_page_events);
+        // A suspect is delivered alone.
+        let is_full = |lane: &VecDeque<Open>| lane.len() >= lane_max || lane[0].token.attempt > limits.suspect_after();
+        self.lanes.values().any(is_full) || self.lanes.values().map(VecDeque::len).sum::<usize>() >= open_max
+    }
+
+    /// Completes each lane from its front, as far as it is acknowledged, or ignored and in the way.
+    fn complete(&mut self, now: Timestamp) {
+        if self.is_window_full() {
+            self.pressed_until = now + PRESSURE_LASTS;
+        }
+        self.lanes.retain(|_, lane| {
+            while let Some(&Open { position, token, since }) = lane.front() {
+                let is_in_the_way = now < self.pressed_until || now.since(since) >= self.limits.delivery_deadline;
+                if self.members.has(position) && !(is_in_the_way && self.members.is_ignored(now, position)) {
+                    return true;
+                }
+                lane.pop_front();
+                self.members.keep(position);
+                self.completing += 1;
+                let complete = Complete { position, token, events: Vec::new(), guards: Vec::new() };
+                self.outputs.push(Output::Frame(complete.into()));
+            }
+            false
+        });
+    }
+
+    /// Keeps within the limits. What is forgotten and was not completed after all comes again.
+    fn forget(&mut self) {
+        while let Some(position) = self.members.forget_one() {
+            self.offered.remove(&position);
+            if !std::mem::replace(&mut self.has_forgotten, true) {
+                tracing::warn!(
+                    client_type = %self.name,
+                    "old clients leave more events unacknowledged than are kept (service_pending_max, \
+                     send_queue_bytes_max); the oldest count as acknowledged"
+                );
+            }
+        }
+        // Those that another instance has completed are never answered.
+        while self.offered.len() > self.limits.service_pending_max + 2 * self.limits.credit_max as usize {
+            self.offered.pop_first();
+        }
+    }
+
+    fn renew_every(&self) -> Duration {
+        self.limits.heartbeat_deadline.min(self.limits.delivery_deadline) / 4
+    }
+
+    /// The old protocol has no deadline for an event; a client that hangs is found by its socket.
+    fn renew(&mut self, now: Timestamp) {
+        if now >= self.renew_at {
+            self.renew_at = now + self.renew_every();
+            self.send(Ping { nonce: 0 });
+            let extend = |open: &Open| Output::Frame(Extend { position: open.position, token: open.token }.into());
+            self.outputs.extend(self.lanes.values().filter_map(VecDeque::front).map(extend));
+        }
+    }
+
+    fn begin_leaving(&mut self) {
+        if self.link == Link::Up {
+            self.link = Link::Leaving;
+            self.send(Credit { request: None, credit: 0 });
+        }
+    }
+
+    fn disconnect(&mut self, until: Timestamp) {
+        if matches!(self.link, Link::Down { .. }) {
+            return;
+        }
+        self.outputs.extend([Output::Frame(Bye {}.into()), Output::Disconnect]);
+        (self.link, self.backlog, self.completing) = (Link::Down { until }, None, 0);
+        for open in std::mem::take(&mut self.lanes).into_values().flatten() {
+            if self.members.withdraw(open.position) {
+                self.offered.remove(&open.position);
+            }
+        }
+    }
+
+    fn send(&mut self, frame: impl Into<ToBus>) {
+        self.outputs.push(Output::Frame(frame.into()));
+    }
+}
+
+fn covers(declared: &BTreeSet<EventType>, event_type: &EventType) -> bool {
+    declared.contains(event_type) || (declared.contains(EVERY_TYPE) && !event_type.is_reserved())
+}

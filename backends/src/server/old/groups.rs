@@ -1,0 +1,227 @@
+//! The groups of a server. Each has a task that connects it to the bus, and is shared with the sockets of its clients.
+
+use std::{
+    collections::BTreeMap,
+    future::pending,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use dacapo_core::{Event, Key, ServiceName, Timestamp, TokenName, Version, access::Speaker, bus::ConnId};
+use tokio::{sync::Notify, time::sleep};
+
+use super::{
+    group::{Group, Output},
+    members::Client,
+    messages::Register,
+};
+use crate::server::{
+    outbox::{Item, Outbox},
+    shared::{Arrival, DriverGone, Phase, Shared},
+};
+
+/// By client type. One that the bus has registered stays, so `services_max` bounds them.
+#[derive(Default)]
+pub(in crate::server) struct Groups(Mutex<BTreeMap<ServiceName, Arc<Running>>>);
+
+struct Running {
+    name: ServiceName,
+    state: Mutex<State>,
+    /// Wakes the task.
+    changed: Notify,
+    /// The task has taken a step.
+    stepped: Notify,
+}
+
+struct State {
+    group: Group,
+    /// Wake the writers of the clients.
+    writers: BTreeMap<Client, Arc<Notify>>,
+    /// The token of the last registration, for the record of a change of types.
+    by: Option<TokenName>,
+}
+
+impl Running {
+    fn change(&self, change: impl FnOnce(&mut State)) {
+        change(&mut lock(&self.state));
+        self.changed.notify_one();
+    }
+}
+
+/// A client's place in a group, once it has registered.
+pub(super) struct Membership {
+    client: Client,
+    groups: Arc<Groups>,
+    joined: Mutex<Option<Arc<Running>>>,
+    has_events: Arc<Notify>,
+}
+
+impl Membership {
+    pub(super) fn new(client: Client, groups: Arc<Groups>) -> Self {
+        Self { client, groups, joined: Mutex::default(), has_events: Arc::default() }
+    }
+
+    /// Returns when the client has taken what was pending, or has left. The caller has checked its rights.
+    pub(super) async fn register(
+        &self,
+        shared: &Arc<Shared>,
+        register: &Register,
+        by: Option<TokenName>,
+    ) -> Result<(), String> {
+        if self.joined().is_some_and(|running| running.name != register.client_type) {
+            self.leave();
+        }
+        let running = {
+            let mut groups = lock(&self.groups.0);
+            let running =
+                groups.entry(register.client_type.clone()).or_insert_with_key(|name| self.start(shared, name));
+            running.change(|state| {
+                state.group.join(self.client, register.event_types.clone());
+                state.writers.insert(self.client, Arc::clone(&self.has_events));
+                state.by = by;
+            });
+            Arc::clone(running)
+        };
+        *lock(&self.joined) = Some(Arc::clone(&running));
+        while self.joined().is_some() {
+            let stepped = running.stepped.notified();
+            if let Some(answer) = lock(&running.state).group.registration(self.client) {
+                return answer;
+            }
+            stepped.await;
+        }
+        Ok(())
+    }
+
+    pub(super) fn leave(&self) {
+        if let Some(running) = lock(&self.joined).take() {
+            running.change(|state| {
+                state.group.leave(self.client);
+                state.writers.remove(&self.client);
+            });
+            running.stepped.notify_waiters();
+        }
+    }
+
+    pub(super) fn acknowledge(&self, now: Timestamp, key: Key, version: Version) {
+        if let Some(running) = self.joined() {
+            running.change(|state| state.group.members.acknowledge(now, key, version));
+        }
+    }
+
+    /// The client's next event, if there is one and it may be sent.
+    pub(super) fn take(&self, now: Timestamp, may_be_sent: impl Fn(&Event) -> bool) -> Option<Arc<Event>> {
+        let running = self.joined()?;
+        let members = &mut lock(&running.state).group.members;
+        members.peek(self.client).filter(|event| may_be_sent(event))?;
+        running.changed.notify_one();
+        members.take(now, self.client)
+    }
+
+    /// Returns when there may be an event to take.
+    pub(super) async fn has_events(&self) {
+        self.has_events.notified().await;
+    }
+
+    fn joined(&self) -> Option<Arc<Running>> {
+        lock(&self.joined).clone()
+    }
+
+    fn start(&self, shared: &Arc<Shared>, name: &ServiceName) -> Arc<Running> {
+        let group = Group::new(name.clone(), shared.config.limits.clone());
+        let state = Mutex::new(State { group, writers: BTreeMap::new(), by: None });
+        let running = Arc::new(Running { name: name.clone(), state, changed: Notify::new(), stepped: Notify::new() });
+        let (shared, groups, driven) = (Arc::clone(shared), Arc::clone(&self.groups), Arc::clone(&running));
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                () = shared.dead() => {}
+                _ = drive(&shared, &groups, &driven) => {}
+            }
+        });
+        running
+    }
+}
+
+impl Drop for Membership {
+    fn drop(&mut self) {
+        self.leave();
+    }
+}
+
+/// A group's connection to the bus.
+type Link = Option<(ConnId, Arc<Outbox>)>;
+
+async fn drive(shared: &Shared, groups: &Groups, running: &Running) -> Result<(), DriverGone> {
+    let mut link: Link = None;
+    let now = || shared.world.clock.now().monotonic;
+    loop {
+        tokio::task::consume_budget().await;
+        let (outputs, timeout, by) = {
+            let State { group, writers, by } = &mut *lock(&running.state);
+            if shared.phase() == Phase::Draining {
+                group.end();
+            }
+            let outputs = group.poll(now());
+            for (_, writer) in writers.iter().filter(|(client, _)| group.members.peek(**client).is_some()) {
+                writer.notify_one();
+            }
+            (outputs, group.timeout(), by.clone())
+        };
+        running.stepped.notify_waiters();
+        for output in outputs {
+            shared.hand_in(arrival(shared, &mut link, output, by.as_ref())).await?;
+        }
+        if timeout.is_none() && remove_if_unused(groups, running) {
+            return Ok(());
+        }
+        let heard = async {
+            match &link {
+                Some((_, outbox)) => outbox.next(usize::MAX).await,
+                None => pending().await,
+            }
+        };
+        let items = tokio::select! {
+            biased;
+            items = heard => items,
+            () = running.changed.notified() => continue,
+            () = sleep(timeout.unwrap_or_default()), if timeout.is_some() => continue,
+        };
+        let group = &mut lock(&running.state).group;
+        if items.is_none() {
+            group.closed(now());
+        }
+        for item in items.into_iter().flatten() {
+            match item {
+                Item::Frame(frame) => group.frame(now(), frame),
+                Item::Refused(refused) => group.frame(now(), refused.error.into()),
+                Item::Answer(answer) => group.answer(now(), answer),
+            }
+        }
+    }
+}
+
+fn arrival(shared: &Shared, link: &mut Link, output: Output, by: Option<&TokenName>) -> Arrival {
+    // Credit bounds what waits in the outbox.
+    let (conn, outbox) = link.get_or_insert_with(|| (shared.next_conn(), Arc::new(Outbox::new(usize::MAX))));
+    let conn = *conn;
+    match output {
+        // Each client's rights are checked on its own socket; a group publishes nothing.
+        Output::Connect => Arrival::Connected { conn, outbox: Arc::clone(outbox), speaker: Speaker::Anyone },
+        Output::Frame(frame) => Arrival::Frame { conn, frame, room: None },
+        Output::Admin(admin) => Arrival::Admin { conn, admin, by: by.cloned() },
+        Output::Disconnect => {
+            *link = None;
+            Arrival::Disconnected { conn }
+        }
+    }
+}
+
+fn remove_if_unused(groups: &Groups, running: &Running) -> bool {
+    let mut groups = lock(&groups.0);
+    let state = lock(&running.state);
+    !state.group.is_registered() && state.writers.is_empty() && groups.remove(&running.name).is_some()
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

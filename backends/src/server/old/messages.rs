@@ -1,0 +1,285 @@
+//! The messages of the old protocol. Its values of a key count from 0, so a value is one less than the version.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::{
+    CorrelationId, Data, Event, EventId, EventType, Expectation, Key, NewEvent, ServiceName, Source, Version, WallTime,
+    calendar::{DAY_SECONDS, date},
+    json,
+    limits::{BATCH_EVENTS_MAX, DATA_BYTES_MAX, TYPES_PER_SERVICE_MAX},
+    store::EVERY_TYPE,
+};
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+use sha1::{Digest as _, Sha1};
+
+use crate::server::http::wall_time;
+
+const MICROS: u64 = 1_000_000;
+
+/// Types that the hosts of services write for themselves; one that ends in a dot is a prefix. The old platform had none
+/// of them, so `*` leaves them out.
+const BOOKKEEPING: [&str; 4] = ["RequestAnswered", "ScriptCounted", "ScriptWrote", "CallRequested."];
+
+/// What a client says.
+#[derive(Debug)]
+pub(super) enum FromClient {
+    Request(Request),
+    Ack(Key, Version),
+}
+
+/// What a client wants an answer to.
+#[derive(Debug)]
+pub(super) enum Request {
+    Register(Register),
+    New(Vec<NewEvent>),
+    Query(Query),
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct Register {
+    pub(super) client_type: ServiceName,
+    pub(super) event_types: Types,
+}
+
+#[derive(Debug)]
+pub(super) struct Query {
+    pub(super) types: Types,
+    /// Inclusive.
+    pub(super) from: Option<WallTime>,
+}
+
+/// Types of events, as a client listed them.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(try_from = "Vec<EventType>")]
+pub(super) struct Types(pub(super) Vec<EventType>);
+
+impl TryFrom<Vec<EventType>> for Types {
+    type Error = String;
+
+    fn try_from(types: Vec<EventType>) -> Result<Self, String> {
+        if types.len() > TYPES_PER_SERVICE_MAX {
+            return Err(format!("{} types are listed, the limit is {TYPES_PER_SERVICE_MAX}", types.len()));
+        }
+        Ok(Self(types))
+    }
+}
+
+impl Types {
+    pub(super) fn is_all(&self) -> bool {
+        matches!(&self.0[..], [only] if only.as_str() == "*")
+    }
+
+    pub(super) fn has(&self, event_type: &EventType) -> bool {
+        let name = event_type.as_str();
+        let is_it = |own: &&str| if own.ends_with('.') { name.starts_with(own) } else { name == *own };
+        if self.is_all() {
+            !event_type.is_reserved() && !BOOKKEEPING.iter().any(is_it)
+        } else {
+            self.0.contains(event_type)
+        }
+    }
+
+    /// As a `hello` says them.
+    pub(super) fn declared(&self) -> BTreeSet<EventType> {
+        if self.is_all() { [EventType::of(EVERY_TYPE)].into() } else { self.0.iter().cloned().collect() }
+    }
+}
+
+/// The parts of an id that an event of an old client gets: its connection, and its number there.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Serial {
+    pub(super) session: u64,
+    pub(super) number: u64,
+}
+
+impl Serial {
+    pub(super) fn of(id: &EventId) -> Option<Self> {
+        let (session, number) = id.as_str().strip_prefix("old-")?.split_once('-')?;
+        Some(Self { session: u64::from_str_radix(session, 16).ok()?, number: number.parse().ok()? })
+    }
+
+    fn next_id(&mut self) -> EventId {
+        self.number += 1;
+        EventId::of(format!("old-{:016x}-{}", self.session, self.number))
+    }
+}
+
+#[derive(Deserialize)]
+struct Consistency {
+    key: Key,
+    #[serde(default)]
+    value: Value,
+}
+
+impl Consistency {
+    /// None for the next one.
+    fn value(&self) -> Result<Option<u64>, String> {
+        let number = match &self.value {
+            Value::Null => return Ok(None),
+            Value::String(text) if text == "*" => return Ok(None),
+            Value::String(text) => text.parse().ok(),
+            other => other.as_u64(),
+        };
+        number.map(Some).ok_or_else(|| format!("the consistency value of {} is neither a count nor \"*\"", self.key))
+    }
+}
+
+#[derive(Deserialize)]
+struct Draft {
+    event_type: EventType,
+    correlation_id: u32,
+    consistency: Consistency,
+    data: Data,
+}
+
+impl Draft {
+    /// Refuses here what the bus would: a receipt has no word for it, and one bad event drops its whole batch.
+    fn checked(self, id: EventId) -> Result<NewEvent, String> {
+        let expectation = self.consistency.value()?.map_or(Expectation::Any, |it| Expectation::Version(Version(it)));
+        let Self { event_type, correlation_id, consistency: Consistency { key, .. }, data } = self;
+        if event_type.is_reserved() || key.is_reserved() {
+            return Err(format!(
+                "{event_type} on {key} has a name that begins with `$`, which is reserved for the bus"
+            ));
+        }
+        if data.as_str().len() > DATA_BYTES_MAX {
+            return Err(format!("the data of {event_type} on {key} has more than {DATA_BYTES_MAX} bytes"));
+        }
+        if let Some(flaw) = data.flaw() {
+            return Err(format!("the data of {event_type} on {key} {flaw}"));
+        }
+        let event = NewEvent::new(id, event_type, key, data).with_expectation(expectation);
+        Ok(event.with_correlation(CorrelationId::of_number(correlation_id)))
+    }
+}
+
+/// Reads a message, or says what is wrong with it. New events get the next ids.
+pub(super) fn decode(message: &[u8], ids: &mut Serial) -> Result<FromClient, String> {
+    #[derive(Deserialize)]
+    #[serde(expecting = "an object with a `message_type`")]
+    struct Head {
+        message_type: String,
+    }
+    #[derive(Deserialize)]
+    struct New {
+        events: Vec<Draft>,
+    }
+    #[derive(Deserialize)]
+    struct Since {
+        event_types: Types,
+        since: String,
+    }
+    #[derive(Deserialize)]
+    struct Ack {
+        consistency: Consistency,
+    }
+    let request = match read::<Head>(message)?.message_type.as_str() {
+        "ack" => {
+            let Ack { consistency } = read(message)?;
+            let value = consistency.value()?.ok_or("an `ack` needs the consistency value of its event")?;
+            return Ok(FromClient::Ack(consistency.key, Version(value.saturating_add(1))));
+        }
+        "register" => Request::Register(read(message)?),
+        "new" => {
+            let New { events } = read(message)?;
+            if events.len() > BATCH_EVENTS_MAX {
+                return Err(format!("the batch has {} events, the limit is {BATCH_EVENTS_MAX}", events.len()));
+            }
+            Request::New(events.into_iter().map(|draft| draft.checked(ids.next_id())).collect::<Result<_, _>>()?)
+        }
+        "query" => {
+            let Since { event_types, since } = read(message)?;
+            Request::Query(Query { types: event_types, from: second_after(&since)? })
+        }
+        other => return Err(format!("the message types are register, new, query and ack, and not {other:?}")),
+    };
+    Ok(FromClient::Request(request))
+}
+
+fn read<T: DeserializeOwned>(message: &[u8]) -> Result<T, String> {
+    serde_json::from_slice(message).map_err(|error| error.to_string())
+}
+
+/// None for the beginning.
+fn second_after(since: &str) -> Result<Option<WallTime>, String> {
+    let year = since.split_once('-').and_then(|(year, _)| year.parse::<u16>().ok().filter(|_| year.len() == 4));
+    match (year, wall_time::parse(since)) {
+        (Some(_), Some(time)) => Ok(Some(WallTime((time.0 / MICROS + 1) * MICROS))),
+        // Before the clock began.
+        (Some(..=1970), None) => Ok(None),
+        _ if since == "*" => Ok(None),
+        _ => Err("`since` is neither a time of RFC 3339 nor \"*\"".to_owned()),
+    }
+}
+
+pub(super) fn registration(register: &Register) -> String {
+    let Register { client_type, event_types: Types(types) } = register;
+    json!({"message_type": "registration", "client_type": client_type, "event_types": types}).to_string()
+}
+
+/// For events, each with whether it was accepted.
+pub(super) fn receipt<'a>(
+    sender: &Source,
+    now: WallTime,
+    events: impl Iterator<Item = (&'a NewEvent, bool)>,
+) -> String {
+    let status = |accepted| if accepted { "success" } else { "inconsistent" };
+    let receipts: Vec<Value> = events
+        .map(|(event, accepted)| json!({"checksum": checksum(&event.data), "status": status(accepted)}))
+        .collect();
+    json!({"message_type": "receipt", "sender": sender, "timestamp": rfc2822(now), "receipts": receipts}).to_string()
+}
+
+/// An event as a message of this type.
+pub(super) fn event(message_type: &str, event: &Event) -> String {
+    let mut text = json!({
+        "message_type": message_type,
+        "event_type": event.event_type,
+        "correlation_id": event.correlation.number(),
+        "consistency": {"key": event.key, "value": event.version.0 - 1},
+        "sender": event.source,
+        // 31 bits fit the integers of every language.
+        "session_id": Serial::of(&event.id).map_or(0, |serial| serial.session >> 33),
+        "timestamp": rfc2822(event.time),
+        "timestamp_raw": event.time.0 / MICROS,
+    })
+    .to_string();
+    // The data goes in as text, so that its numbers and the order of its keys stay.
+    text.pop();
+    text + r#","data":"# + &json::readable(event.data.as_str()) + "}"
+}
+
+/// No part of the old protocol; its clients log it as a message of an unknown type.
+pub(super) fn error(sentence: &str) -> String {
+    json!({"message_type": "error", "message": sentence}).to_string()
+}
+
+/// The SHA-1 of the compact JSON: no spaces, no needless escapes; keys and numbers as they came.
+pub(super) fn checksum(data: &Data) -> String {
+    let mut hash = Sha1::new();
+    let mut rest = data.as_str();
+    loop {
+        let (tokens, quoted) = rest.split_at(rest.find('"').unwrap_or(rest.len()));
+        tokens.split_ascii_whitespace().for_each(|token| hash.update(token));
+        let mut texts = serde_json::Deserializer::from_str(quoted).into_iter::<Value>();
+        let Some(Ok(text)) = texts.next() else { return format!("{:x}", hash.finalize()) };
+        hash.update(text.to_string());
+        rest = &quoted[texts.byte_offset()..];
+    }
+}
+
+/// `Tue, 29 Feb 2000 08:15:30 +0000`
+pub(super) fn rfc2822(time: WallTime) -> String {
+    const DAYS: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];
+    const MONTHS: [&str; 12] = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
+    let (days, seconds) = (time.0 / MICROS / DAY_SECONDS, time.0 / MICROS % DAY_SECONDS);
+    let (year, month, day) = date(days);
+    let (weekday, month) = (DAYS[(days % 7) as usize], MONTHS[month as usize - 1]);
+    format!(
+        "{weekday}, {day:02} {month} {year} {:02}:{:02}:{:02} +0000",
+        seconds / 3_600,
+        seconds / 60 % 60,
+        seconds % 60
+    )
+}

@@ -1,0 +1,159 @@
+//! What is sent to one old client: answers in their order, its events, and pings.
+
+use std::{convert::Infallible, sync::atomic::Ordering, time::Duration};
+
+use dacapo_core::{Event, Position, Timestamp, limits::PAGE_BYTES_MAX, store};
+use futures_util::{sink::SinkExt as _, stream::SplitSink};
+use tokio::time::{sleep, timeout};
+use tokio_tungstenite::tungstenite::{
+    Bytes, Message,
+    protocol::frame::{
+        Frame,
+        coding::{CloseCode, Data, OpCode},
+    },
+};
+
+use super::{
+    messages::{self, Query, Serial},
+    socket::{Ending, Items, Session, Socket},
+};
+
+/// A ping follows so many events: a client that works through a full buffer finds one now and then.
+const EVENTS_PER_PING: u32 = 32;
+
+/// How often the token of an idle connection is checked. Otherwise it is checked with every message.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+pub(super) enum Answer {
+    Text(String),
+    /// With the number of the last event that it is about.
+    Receipt(String, u64),
+    /// With the end of the log when it was asked for.
+    Rebuild(Query, Position),
+    End(Ending),
+}
+
+impl Answer {
+    pub(super) fn bytes(&self) -> usize {
+        match self {
+            Self::Text(text) | Self::Receipt(text, _) | Self::End(Ending(_, text)) => text.len(),
+            Self::Rebuild(query, _) => query.types.0.iter().map(|it| size_of_val(it) + it.as_str().len()).sum(),
+        }
+    }
+}
+
+/// Why writing ends; none if the socket is broken.
+type Stop = Option<Ending>;
+
+pub(super) async fn run(sink: &mut SplitSink<Socket, Message>, session: &Session, answers: Items<Answer>) -> Stop {
+    let mut writer = Writer { sink, session, pinged: session.now().monotonic, events_since_ping: 0, receipted: 0 };
+    let Err(stop) = writer.write_all(answers).await;
+    stop
+}
+
+struct Writer<'a> {
+    sink: &'a mut SplitSink<Socket, Message>,
+    session: &'a Session,
+    pinged: Timestamp,
+    events_since_ping: u32,
+    /// The client's own events up to this number have their receipts.
+    receipted: u64,
+}
+
+impl Writer<'_> {
+    async fn write_all(&mut self, mut answers: Items<Answer>) -> Result<Infallible, Stop> {
+        let session = self.session;
+        loop {
+            self.check().await?;
+            let mut answer = answers.try_recv().ok();
+            if answer.is_none() {
+                if let Some(event) = session.membership.take(session.now().monotonic, |it| self.may_send(it)) {
+                    self.events_since_ping += 1;
+                    session.unheard.fetch_add(1, Ordering::Relaxed);
+                    self.send(Message::text(messages::event("event", &event))).await?;
+                    continue;
+                }
+                answer = tokio::select! {
+                    biased;
+                    answer = answers.recv() => answer,
+                    () = session.membership.has_events() => None,
+                    () = sleep(CHECK_EVERY.min(self.ping_every())) => None,
+                };
+            }
+            let Some((answer, _room)) = answer else { continue };
+            match answer {
+                Answer::Text(text) => self.send(Message::text(text)).await?,
+                Answer::Receipt(text, through) => {
+                    self.receipted = self.receipted.max(through);
+                    self.send(Message::text(text)).await?;
+                }
+                Answer::Rebuild(query, end) => self.rebuild(&query, end).await?,
+                Answer::End(ending) => return Err(Some(ending)),
+            }
+        }
+    }
+
+    /// A client that hangs must not get more events into its buffers than are kept for the next one.
+    fn may_send(&self, event: &Event) -> bool {
+        let unheard_max =
+            (self.session.shared.config.limits.service_pending_max as u64 / 2).max(EVENTS_PER_PING.into());
+        self.session.unheard.load(Ordering::Relaxed) < unheard_max && !self.awaits_receipt(event)
+    }
+
+    fn awaits_receipt(&self, event: &Event) -> bool {
+        let awaited = self.receipted + 1..=self.session.published.load(Ordering::Relaxed);
+        Serial::of(&event.id).is_some_and(|it| it.session == self.session.id && awaited.contains(&it.number))
+    }
+
+    /// One message, however long the log is. A large one goes in fragments, so that only a page is in memory.
+    async fn rebuild(&mut self, Query { types, from }: &Query, end: Position) -> Result<(), Stop> {
+        let mut text = r#"{"message_type":"rebuild","events":["#.to_owned();
+        let (mut kind, mut separator) = (Data::Text, "");
+        let listed = if types.is_all() { Vec::new() } else { types.0.clone() };
+        // To the store, no types would mean all.
+        let mut cursor = (!types.0.is_empty()).then_some(Position::ZERO);
+        while cursor.is_some_and(|cursor| cursor < end) {
+            let query = store::Query { cursor, types: listed.clone(), from: *from, ..store::Query::default() };
+            let page = self.session.shared.port.query(query).await;
+            let page = page.map_err(|error| Ending(CloseCode::Error, error.to_string()))?;
+            self.check().await?;
+            for event in page.events.iter().filter(|event| event.position <= end && types.has(&event.event_type)) {
+                text += std::mem::replace(&mut separator, ",");
+                text += &messages::event("rebuild", event);
+            }
+            if text.len() >= PAGE_BYTES_MAX {
+                let opcode = OpCode::Data(std::mem::replace(&mut kind, Data::Continue));
+                self.send(Message::Frame(Frame::message(std::mem::take(&mut text), opcode, false))).await?;
+            }
+            cursor = page.next;
+        }
+        self.send(Message::Frame(Frame::message(text + "]}", OpCode::Data(kind), true))).await
+    }
+
+    fn ping_every(&self) -> Duration {
+        self.session.silence_max() / 6
+    }
+
+    /// Pings if it is time, and stops if the token counts no more.
+    async fn check(&mut self) -> Result<(), Stop> {
+        let now = self.session.now().monotonic;
+        if now.since(self.pinged) >= self.ping_every() || self.events_since_ping >= EVENTS_PER_PING {
+            (self.pinged, self.events_since_ping) = (now, 0);
+            self.send(Message::Ping(Bytes::new())).await?;
+        }
+        self.session.check_token().map_err(|denied| Some(Ending(CloseCode::Policy, denied.to_string())))
+    }
+
+    async fn send(&mut self, message: Message) -> Result<(), Stop> {
+        use tokio_tungstenite::tungstenite::Error;
+        let shared = &self.session.shared;
+        match timeout(shared.config.write_deadline, self.sink.send(message)).await {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(Error::Io(error))) if error.kind() == std::io::ErrorKind::TimedOut => {}
+            Ok(Err(_)) => return Err(None),
+            Err(_) => {}
+        }
+        shared.metrics.readers_slow.add(1);
+        Err(Some(Ending(CloseCode::Policy, "it does not read what is sent to it".to_owned())))
+    }
+}
