@@ -9,6 +9,7 @@ use dacapo_service::lua::StateAt;
 use dacapo_sim::{Engine, Engines};
 
 use crate::{
+    administer::{RetryArguments, SkipArguments, TypesArguments},
     bench::BenchArguments,
     bugs::{self, BugsArguments},
     client::ClientArguments,
@@ -74,6 +75,12 @@ pub(crate) enum Verb {
     Events(EventsArguments),
     /// Explain why a lane makes no progress, and what to do
     Why(WhyArguments),
+    /// List or change the types of events that a service takes
+    Types(TypesArguments),
+    /// Deliver parked keys of a service again
+    Retry(RetryArguments),
+    /// Pass over the event at which a key is parked, for ever
+    Skip(SkipArguments),
     /// Back up a store, also while a bus is using it
     Backup(BackupArguments),
     /// Replace a store by a backup
@@ -405,7 +412,8 @@ pub(crate) struct ServiceArguments {
     /// The name of this instance, unique within the service [default: SERVICE-1]
     #[arg(long, value_name = "NAME")]
     pub(crate) instance: Option<String>,
-    /// Where to keep the state: memory, sqlite:FILE or redis://HOST:PORT [default: a SQLite file beside the script]
+    /// Where to keep the state: memory, sqlite:FILE, redis://HOST:PORT, or rediss://HOST:PORT with TLS [default: a
+    /// SQLite file beside the script]
     #[arg(long, value_name = "PLACE")]
     pub(crate) state: Option<StateAt>,
     /// The script is one of the old platform; see docs/OLD-SCRIPTS.md

@@ -207,7 +207,12 @@ impl ScriptInstance {
         if let StateAt::Sqlite(path) = &state {
             check_writable(path)?;
         }
-        let opened = state.open(service.name().as_str(), name.as_str(), service.code())?;
+        let opened = state.open_trusting(
+            service.name().as_str(),
+            name.as_str(),
+            service.code(),
+            arguments.client.tls_ca.as_deref(),
+        )?;
         let service = match opened {
             Some(opened) => service.kept_in(opened.snapshot, opened.store),
             None => service,

@@ -12,6 +12,8 @@ mod old;
 mod process;
 #[path = "lua/recipes.rs"]
 mod recipes;
+#[path = "lua/redis.rs"]
+mod redis;
 mod support;
 
 use std::{fs, path::Path, thread, time::Duration};

@@ -20,11 +20,12 @@ mod fields;
 mod follow;
 mod identify;
 mod keys;
+pub(super) mod old_clients;
 mod place;
 mod publish;
 mod services;
 mod tokens;
-mod wall_time;
+pub(super) mod wall_time;
 mod why;
 
 use std::sync::Arc;
@@ -83,6 +84,8 @@ const ROUTES: &[&str] = &[
     "GET /v1/services/{service}/lanes/{key}/why",
     "POST /v1/services/{service}/lanes/{key}/retry",
     "POST /v1/services/{service}/lanes/{key}/skip",
+    "GET /v1/services/{service}/types",
+    "POST /v1/services/{service}/types",
     "PUT /v1/services/{service}/types",
     "GET /v1/tokens",
     "POST /v1/tokens",
@@ -106,7 +109,10 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .route("/v1/services/{service}/lanes/{key}/why", get(why::why))
         .route("/v1/services/{service}/lanes/{key}/retry", post(services::retry))
         .route("/v1/services/{service}/lanes/{key}/skip", post(services::skip))
-        .route("/v1/services/{service}/types", put(services::change_types))
+        .route(
+            "/v1/services/{service}/types",
+            get(services::types).post(services::edit_types).put(services::change_types),
+        )
         .route("/v1/tokens", get(tokens::list).post(tokens::make))
         .route("/v1/tokens/{name}", delete(tokens::revoke))
         .route("/v1/cookie", put(cookie::keep).delete(cookie::forget))
@@ -218,7 +224,11 @@ async fn open_socket(
         .on_upgrade(move |socket| socket::run(socket, shared, permit)))
 }
 
-async fn unknown_route(uri: Uri) -> HttpError {
+async fn unknown_route(uri: Uri, request: Request) -> HttpError {
+    if old_clients::asks(&request) {
+        let help = "open /v1/bus; for clients of the old protocol, start the bus with --old-clients";
+        return HttpError::not_found("there is no WebSocket on this path", help);
+    }
     let help = format!("the routes are: {}", ROUTES.join(", "));
     HttpError::new(StatusCode::NOT_FOUND, format!("there is no route {}", uri.path()), help)
 }
