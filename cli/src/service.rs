@@ -5,6 +5,7 @@
 
 pub(crate) mod outsides;
 mod rust;
+pub(crate) mod serviced;
 
 use std::{
     net::TcpListener,
@@ -18,7 +19,7 @@ use dacapo_core::{InstanceName, ServiceName};
 use dacapo_service::{
     InstanceConfig, Machine, Service as _, ServiceRunner,
     driver::{BusConnect, Connect as _},
-    lua::{LuaLimits, LuaMachine, LuaService, LuaSettings, Script, ScriptError, StateAt},
+    lua::{LuaLimits, LuaMachine, LuaService, LuaSettings, Meaning, Script, ScriptError, StateAt},
 };
 use serde::Serialize;
 use tokio::{sync::oneshot, time::sleep};
@@ -55,24 +56,48 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServiceArguments) -> anyhow::
     if let Some(service) = arguments.script.to_str().and_then(|name| name.strip_prefix(rust::PREFIX)) {
         return rust::run(terminal, arguments, service);
     }
-    let connector = arguments.client.connector(&arguments.bus)?;
     logging::start();
-    let interrupt = Interrupt::listen()?;
     let listener = arguments.listen.map(bind).transpose()?;
-    let mut script = Script::read(&arguments.script).map_err(usage)?;
+    let meaning = arguments.old.then(|| Meaning::old("--old was given"));
+    run_script(terminal, arguments, listener.as_ref(), &ScriptFile { path: arguments.script.clone(), meaning })
+}
+
+/// Where a script is, and the meaning that the command line gives it.
+#[derive(Clone)]
+struct ScriptFile {
+    path: PathBuf,
+    meaning: Option<Meaning>,
+}
+
+impl ScriptFile {
+    fn read(&self) -> Result<Script, ScriptError> {
+        Ok(self.meaning.iter().cloned().fold(Script::read(&self.path)?, Script::with_meaning))
+    }
+}
+
+fn run_script(
+    terminal: &Terminal,
+    arguments: &ServiceArguments,
+    listener: Option<&TcpListener>,
+    file: &ScriptFile,
+) -> anyhow::Result<Exit> {
+    let connector = arguments.client.connector(&arguments.bus)?;
+    let interrupt = Interrupt::listen()?;
+    let mut script = file.read().map_err(usage)?;
     let mut former = None;
     loop {
         let instance = ScriptInstance::of(arguments, &script, &connector)?;
         let name = instance.service.name();
+        tracing::info!("{}: {}", script.file(), instance.service.meaning());
         match former.replace(name.clone()) {
-            None => instance.announce(terminal, listener.as_ref())?,
+            None => instance.announce(terminal, listener)?,
             Some(former) if former != name => tracing::warn!(
                 "the script registers as {name} now, and no longer as {former}; to the bus {name} is another service, so \
                  its listeners are called for every event of the log, also for those that {former} has handled"
             ),
             Some(_) => {}
         }
-        match instance.run(arguments, listener.as_ref(), &interrupt)? {
+        match instance.run(file, arguments, listener, &interrupt)? {
             Some(changed) => {
                 tracing::info!("the script has changed; rebuilding its state from the log");
                 script = changed;
@@ -172,13 +197,22 @@ impl ScriptInstance {
     /// Runs until Ctrl-C, or until there is a new version of the script that loads.
     fn run(
         self,
+        file: &ScriptFile,
         arguments: &ServiceArguments,
         listener: Option<&TcpListener>,
         interrupt: &Interrupt,
     ) -> anyhow::Result<Option<Script>> {
         let Self { service, name, state, .. } = self;
-        let code = service.code();
-        let opened = state.open(service.name().as_str(), name.as_str(), code)?;
+        let (code, is_old) = (service.script().code(), service.meaning().is_old());
+        if let StateAt::Sqlite(path) = &state {
+            check_writable(path)?;
+        }
+        let opened = state.open_trusting(
+            service.name().as_str(),
+            name.as_str(),
+            service.code(),
+            arguments.client.tls_ca.as_deref(),
+        )?;
         let service = match opened {
             Some(opened) => service.kept_in(opened.snapshot, opened.store),
             None => service,
@@ -187,14 +221,14 @@ impl ScriptInstance {
         let make = move |config| -> Box<dyn Machine> { Box::new(LuaMachine::new(service, config)) };
         let runner = runner(arguments, service_name, &name, make, listener)?;
         let (found, mut changed_script) = oneshot::channel();
-        let (interrupt, file) = (interrupt.clone(), arguments.script.clone());
+        let (interrupt, file) = (interrupt.clone(), file.clone());
         let outsides = arguments.outsides.clone();
         let asked = async move {
             tokio::select! {
                 biased;
                 () = interrupt.wait() => {}
                 // Whoever started this waits for it.
-                script = changed(&file, code, &outsides) => drop(found.send(script)),
+                script = changed(&file, code, is_old, &outsides) => drop(found.send(script)),
             }
         };
         let runtime =
@@ -204,12 +238,28 @@ impl ScriptInstance {
     }
 }
 
+/// SQLite does not say why it cannot open a file, and it needs the folder too.
+fn check_writable(file: &Path) -> anyhow::Result<()> {
+    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    for path in [folder].into_iter().chain(file.exists().then_some(file)) {
+        if let Err(error) = rustix::fs::access(path, rustix::fs::Access::WRITE_OK) {
+            anyhow::bail!(
+                "cannot keep the state in {}, since {} cannot be written: {error}; choose another place with --state \
+                 sqlite:FILE, or --state memory",
+                file.display(),
+                path.display()
+            );
+        }
+    }
+    Ok(())
+}
+
 /// Waits for a new version of the script that loads.
-async fn changed(file: &Path, code: u32, outsides: &outsides::OutsideArguments) -> Script {
+async fn changed(file: &ScriptFile, code: u32, is_old: bool, outsides: &outsides::OutsideArguments) -> Script {
     let (mut refused, mut unreadable) = (code, 0);
     loop {
         sleep(CHECK_SCRIPT_EVERY).await;
-        let script = match Script::read(file) {
+        let script = match file.read() {
             Ok(script) => script,
             Err(error) => {
                 unreadable += 1;
@@ -223,8 +273,17 @@ async fn changed(file: &Path, code: u32, outsides: &outsides::OutsideArguments) 
         if script.code() == code || script.code() == refused {
             continue;
         }
-        match LuaService::load(&script, &LuaSettings::default()).map_err(usage).and_then(|it| outsides.cover(&it)) {
-            Ok(()) => return script,
+        let loaded = LuaService::load(&script, &LuaSettings::default()).map_err(usage);
+        match loaded.and_then(|service| outsides.cover(&service).map(|()| service)) {
+            Ok(service) if service.meaning().is_old() != is_old => {
+                refused = script.code();
+                tracing::error!(
+                    "in the changed script {}; the running version has the other one, and continues; restart the service \
+                     if that is intended",
+                    service.meaning()
+                );
+            }
+            Ok(_) => return script,
             Err(error) => {
                 refused = script.code();
                 tracing::error!(%error, "the changed script does not load; the old version continues");

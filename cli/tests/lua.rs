@@ -2,8 +2,18 @@
 
 #[path = "lua/calls.rs"]
 mod calls;
+#[path = "lua/language.rs"]
+mod language;
+#[path = "lua/numbers.rs"]
+mod numbers;
+#[path = "lua/old.rs"]
+mod old;
 #[path = "lua/process.rs"]
 mod process;
+#[path = "lua/recipes.rs"]
+mod recipes;
+#[path = "lua/redis.rs"]
+mod redis;
 #[path = "lua/releases.rs"]
 mod releases;
 mod support;

@@ -52,6 +52,7 @@ pub mod attributes;
 pub mod bus;
 pub mod calendar;
 pub mod call;
+mod correlation;
 pub mod digest;
 pub mod duration;
 pub mod event;

@@ -62,6 +62,10 @@ pub(super) struct HandlerRun {
     pub(super) unguarded: bool,
     /// But for these.
     pub(super) guarded: BTreeSet<Key>,
+    /// Keys that it writes in turn, with their versions; none where the view is behind.
+    pub(super) turns: BTreeMap<Key, Option<Version>>,
+    /// What a route emits beside a refusal is published.
+    pub(super) despite_the_status: bool,
     /// Keys whose events were asked for.
     pub(super) queried: BTreeSet<Key>,
     /// See [`Context::defer`].
@@ -76,12 +80,12 @@ pub struct Context<'a, State> {
     name: &'a ServiceName,
     types: &'a [EventType],
     outsides: &'a [ServiceName],
-    states: &'a States<State>,
-    view: &'a View,
+    pub(super) states: &'a States<State>,
+    pub(super) view: &'a View,
     queries: &'a Queries,
     planted: Planted,
     now: Now,
-    ran: HandlerRun,
+    pub(super) ran: HandlerRun,
 }
 
 impl<'a, State: Default> Context<'a, State> {

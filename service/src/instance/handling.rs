@@ -127,6 +127,7 @@ impl<S: Service> Instance<S> {
                 "waits".to_owned()
             }
             _ if ran.viewed && !self.view_suffices(waiter, ran.at_least) => "waits".to_owned(),
+            _ if self.waits_its_turn(waiter, &ran) => "waits".to_owned(),
             Err(Interrupt::Unread(key)) => {
                 self.query(&key, waiter);
                 "waits".to_owned()
@@ -259,6 +260,7 @@ impl<S: Service> Instance<S> {
     pub(super) fn apply_produced(&mut self, event: Event) {
         let event = Arc::new(event);
         self.identity.sent(&event);
+        self.turns.wrote(&event, self.now.monotonic);
         let Some(version) = self.states.version(&event.key) else { return };
         let taken = self.types.binary_search(&event.event_type).is_ok();
         if self.config.planted.is(Bug::DebitTwice) && taken {

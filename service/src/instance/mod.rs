@@ -17,6 +17,7 @@
 //! | `context`, `decision`, `ids` | what a handler sees; what becomes of what it read and emitted; derived ids |
 //! | `deliveries`, `handling` | what is open; handling it and taking the bus's answer |
 //! | `requests` | routes: idempotent publishing, answers |
+//! | `turns` | runs that write the same key, one after the other |
 //! | `timers` | requests that the instance sends to itself |
 //! | `deferred` | deliveries that wait for something outside of the instance |
 //! | `views`, `rebuild`, `reconcile` | following the log, playing the past, comparing all heads |
@@ -43,6 +44,7 @@ mod states;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod turns;
 mod views;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -115,6 +117,7 @@ pub struct Instance<S: Service> {
     /// What the service may call.
     outsides: Vec<ServiceName>,
     view: View,
+    turns: turns::Turns,
     rebuild: Rebuild,
     reconcile: Reconcile,
     sizes_told: SizesTold<4>,
@@ -153,6 +156,7 @@ impl<S: Service> Instance<S> {
             deliveries: Deliveries::default(),
             requests: Requests::default(),
             view,
+            turns: turns::Turns::default(),
             rebuild: Rebuild::default(),
             reconcile: Reconcile::default(),
             sizes_told: SizesTold::default(),
@@ -277,7 +281,7 @@ impl<S: Service> Instance<S> {
 
     /// Goes on with whatever can go on.
     fn work(&mut self) {
-        while let Some(waiter) = self.runnable.pop_front() {
+        while let Some(waiter) = self.next_to_run() {
             match waiter {
                 Waiter::Delivery(position) => self.step_delivery(position),
                 Waiter::Request(id) => self.step_request(id),
@@ -394,6 +398,7 @@ impl<S: Service> Machine for Instance<S> {
             self.requests.due(),
             self.timers.due(self.now),
             self.view.due(),
+            self.turns.due(),
             self.reconcile.due().filter(|_| up),
         ]
         .into_iter()

@@ -4,7 +4,7 @@
 
 use dacapo_core::{Now, ServiceName, Timestamp};
 
-use super::LuaService;
+use super::{LuaService, old::Beginning};
 use crate::{
     instance::{Input, Instance, InstanceConfig, Machine, Output},
     service::Route,
@@ -15,12 +15,14 @@ use crate::{
 #[derive(Clone)]
 pub struct LuaMachine {
     instance: Instance<LuaService>,
+    /// Of an old script.
+    beginning: Option<Beginning>,
 }
 
 impl LuaMachine {
     /// An instance of a loaded script that has not started.
     pub fn new(service: LuaService, config: InstanceConfig) -> Self {
-        Self { instance: Instance::new(service, config) }
+        Self { beginning: service.is_old.then(Beginning::default), instance: Instance::new(service, config) }
     }
 }
 
@@ -34,15 +36,21 @@ impl Machine for LuaMachine {
             }
             other => other,
         };
-        self.instance.handle_input(now, input);
+        match &mut self.beginning {
+            Some(beginning) => beginning.handle_input(&mut self.instance, now, input),
+            None => self.instance.handle_input(now, input),
+        }
     }
 
     fn poll_output(&mut self) -> Option<Output> {
-        self.instance.poll_output()
+        let mut outputs = std::iter::from_fn(|| self.instance.poll_output());
+        outputs.find(|output| !self.beginning.as_mut().is_some_and(|beginning| beginning.takes(output)))
     }
 
     fn poll_timeout(&self) -> Option<Timestamp> {
-        self.instance.poll_timeout()
+        // Before the instance has started, and after it has ended, it waits for nothing.
+        let due = self.instance.poll_timeout()?;
+        Some(self.beginning.iter().filter_map(Beginning::due).fold(due, Timestamp::min))
     }
 
     fn timers(&self) -> Vec<Timer> {
