@@ -166,7 +166,7 @@ mod tests {
         assert_eq!(promised, observed, "in the order of their numbers");
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
         // 12 and 13 are the bank's.
-        let numbers: Vec<usize> = (1..=11).chain(14..=20).collect();
+        let numbers: Vec<usize> = (1..=11).chain(14..=21).collect();
         for (index, promise) in PROMISES.iter().enumerate() {
             let (folder, written) = match numbers.get(index) {
                 Some(number) => ("always", format!("ARCHITECTURE.md, promise {number}")),
