@@ -64,6 +64,7 @@ struct Open {
     position: Position,
     token: Token,
     since: Timestamp,
+    extended: Timestamp,
 }
 
 /// What was pending at the `welcome` is still coming.
@@ -317,7 +318,7 @@ impl Group {
             return self.begin_leaving();
         }
         self.offered.insert(position);
-        self.lanes.entry(key).or_default().push_back(Open { position, token, since: now });
+        self.lanes.entry(key).or_default().push_back(Open { position, token, since: now, extended: now });
         if let Some(backlog) = self.backlog.as_mut().filter(|_| position <= self.welcomed_at) {
             backlog.last_came = now;
         }
@@ -339,7 +340,7 @@ impl Group {
             self.pressed_until = now + PRESSURE_LASTS;
         }
         self.lanes.retain(|_, lane| {
-            while let Some(&Open { position, token, since }) = lane.front() {
+            while let Some(&Open { position, token, since, .. }) = lane.front() {
                 let is_in_the_way = now < self.pressed_until || now.since(since) >= self.limits.delivery_deadline;
                 if self.members.has(position) && !(is_in_the_way && self.members.is_ignored(now, position)) {
                     return true;
@@ -381,8 +382,12 @@ impl Group {
         if now >= self.renew_at {
             self.renew_at = now + self.renew_every();
             self.send(Ping { nonce: 0 });
-            let extend = |open: &Open| Output::Frame(Extend { position: open.position, token: open.token }.into());
-            self.outputs.extend(self.lanes.values().filter_map(VecDeque::front).map(extend));
+            for first in self.lanes.values_mut().filter_map(VecDeque::front_mut) {
+                if now.since(first.extended) >= self.limits.delivery_deadline / 3 {
+                    first.extended = now;
+                    self.outputs.push(Output::Frame(Extend { position: first.position, token: first.token }.into()));
+                }
+            }
         }
     }
 

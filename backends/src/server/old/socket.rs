@@ -205,7 +205,10 @@ async fn read(stream: &mut SplitStream<Socket>, session: &Session, requests: Que
             Err(tungstenite::Error::Capacity(_)) => {
                 return Some(Ending(CloseCode::Size, format!("a message has more than {FRAME_BYTES_MAX} bytes")));
             }
-            Err(_) => return None,
+            Err(error) => {
+                tracing::debug!(%error, "the connection of an old client is broken");
+                return None;
+            }
         };
         wait_for_rate(shared, &pace, permit.of_token.as_deref(), 1, message.len()).await;
         if let Err(denied) = session.check_token() {

@@ -215,7 +215,7 @@ fn judged(event: &Arc<Event>) -> Option<(Key, Version)> {
 
 #[test]
 fn every_event_comes_in_order_to_one_client_until_it_is_acknowledged() {
-    let seeds = std::env::var("DACAPO_CASES").map_or(60, |cases| cases.parse().unwrap());
+    let seeds = std::env::var("DACAPO_OLD_CASES").map_or(60, |cases| cases.parse().unwrap());
     for seed in 0..seeds {
         println!("seed {seed}");
         let mut dice = Dice(seed);
