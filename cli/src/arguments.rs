@@ -18,6 +18,7 @@ use crate::{
     programs::{ProgramArguments, ProgramScenario},
     restore::RestoreArguments,
     seed::Seed,
+    service::serviced::{self, ServicedArguments},
     settings::SettingArguments,
     sim_command::ShapeArguments,
     token::TokenArguments,
@@ -64,6 +65,8 @@ pub(crate) enum Verb {
     Token(TokenArguments),
     /// Run a service written in Lua, connected to a bus
     Service(ServiceArguments),
+    /// Run a script of the old platform, with the flags of its host
+    Serviced(ServicedArguments),
     /// Create a service from a template
     New(NewArguments),
     /// Measure the throughput and latency of a bus
@@ -413,9 +416,14 @@ pub(crate) struct ServiceArguments {
     /// SQLite file beside the script]
     #[arg(long, value_name = "PLACE")]
     pub(crate) state: Option<StateAt>,
+    /// The script is one of the old platform; see docs/OLD-SCRIPTS.md
+    #[arg(long)]
+    pub(crate) old: bool,
     /// How many states to keep in memory; others are rebuilt when needed [default: 65536]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) states_max: Option<u32>,
+    #[command(flatten)]
+    pub(crate) outsides: crate::service::outsides::OutsideArguments,
     #[command(flatten)]
     pub(crate) client: ClientArguments,
 }
@@ -616,7 +624,7 @@ impl Arguments {
             Some(term) if is_term(term) => OsString::from(format!("!{term}")),
             _ => argument,
         };
-        let matches = Self::command_in_groups().get_matches_from(std::env::args_os().map(respell));
+        let matches = Self::command_in_groups().get_matches_from(serviced::command_line().map(respell));
         Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
     }
 

@@ -27,6 +27,7 @@ mod production;
 mod programs;
 mod provenance;
 mod restore;
+mod rolling_update;
 mod scenario_files;
 mod scenarios;
 mod search;
@@ -76,6 +77,7 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Token(arguments) => token::run(terminal, &arguments),
         Verb::Verify(arguments) => verify::run(terminal, &arguments),
         Verb::Service(arguments) => service::run(terminal, &arguments),
+        Verb::Serviced(arguments) => service::serviced::run(terminal, arguments),
         Verb::New(arguments) => new_service::run(terminal, &arguments),
         Verb::Bench(arguments) => bench::run(terminal, &arguments),
         Verb::Events(arguments) => events::run(terminal, &arguments),

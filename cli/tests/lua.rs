@@ -1,9 +1,21 @@
 //! `dacapo service`, `new` and `sim --services`, as somebody with a script uses them.
 
+#[path = "lua/calls.rs"]
+mod calls;
+#[path = "lua/language.rs"]
+mod language;
+#[path = "lua/numbers.rs"]
+mod numbers;
+#[path = "lua/old.rs"]
+mod old;
 #[path = "lua/process.rs"]
 mod process;
+#[path = "lua/recipes.rs"]
+mod recipes;
 #[path = "lua/redis.rs"]
 mod redis;
+#[path = "lua/releases.rs"]
+mod releases;
 mod support;
 
 use std::{fs, path::Path, thread, time::Duration};

@@ -328,6 +328,14 @@ pub enum Harm {
         /// How long each is away, in microseconds.
         each_us: u64,
     },
+    /// The hosts run the former release of their service from the beginning of the run. While the fault lasts they are
+    /// replaced by the present one, one after the other.
+    RollingUpdate {
+        /// The hosts.
+        hosts: Vec<NodeName>,
+        /// They are killed; else they are asked to end.
+        killed: bool,
+    },
     /// The hosts die at once and are started again at the end.
     CrashSeveral {
         /// The hosts.
@@ -367,6 +375,28 @@ pub enum Harm {
         extra_us: u64,
         /// No name is found.
         fails: bool,
+    },
+    /// Calls to other systems take longer: half of it on the way there, half on the way back.
+    OutsideSlow {
+        /// Microseconds.
+        extra_us: u64,
+    },
+    /// Calls to other systems are answered with 500.
+    OutsideFails {
+        /// Which share of the attempts, in thousandths.
+        share_permille: u32,
+        /// They are carried out all the same; else they are not.
+        applied: bool,
+    },
+    /// Calls to other systems are carried out, and their answers are lost.
+    OutsideAnswerLost {
+        /// Which share of the attempts, in thousandths.
+        share_permille: u32,
+    },
+    /// Requests reach other systems twice.
+    OutsideTwice {
+        /// Which share of the attempts, in thousandths.
+        share_permille: u32,
     },
 }
 
@@ -449,6 +479,8 @@ impl Harm {
             Self::RollingRestart { hosts, each_us } => {
                 format!("{} are asked to end one after the other, {} each", list(hosts), seconds(*each_us))
             }
+            Self::RollingUpdate { hosts, killed: false } => format!("rolling update of {}", list(hosts)),
+            Self::RollingUpdate { hosts, killed: true } => format!("rolling update that kills {}", list(hosts)),
             Self::CrashSeveral { hosts, silent: false } => format!("crash of {} at once", list(hosts)),
             Self::CrashSeveral { hosts, silent: true } => format!("power cut of {} at once", list(hosts)),
             Self::CompletionTwice { host, share_permille } => {
@@ -456,6 +488,11 @@ impl Harm {
             }
             Self::Lookup { host, fails: true, .. } => format!("{host} finds no other host by its name"),
             Self::Lookup { host, extra_us, .. } => format!("{host} looks up names {} longer", seconds(*extra_us)),
+            Self::OutsideSlow { extra_us } => format!("calls slower by {}", seconds(*extra_us)),
+            Self::OutsideFails { share_permille, applied: false } => format!("{share_permille} in 1000 calls get 500"),
+            Self::OutsideFails { share_permille, .. } => format!("{share_permille} in 1000 calls are done and get 500"),
+            Self::OutsideAnswerLost { share_permille } => format!("{share_permille} in 1000 answers to calls lost"),
+            Self::OutsideTwice { share_permille } => format!("{share_permille} in 1000 calls arrive twice"),
             Self::Hostile {} => "hostile client".to_owned(),
             Self::Backup { room_bytes, syncs_fail_permille, reads_fail_permille } => {
                 let room = room_bytes.map_or_else(String::new, |bytes| format!(" with {bytes} bytes of free space"));
@@ -498,9 +535,10 @@ impl Harm {
             | Self::PacketLoss { a, b, .. }
             | Self::HalfOpen { unaware: a, other: b } => vec![a, b],
             Self::Swizzle { links, .. } => links.iter().flat_map(|(a, b)| [a, b]).collect(),
-            Self::RollingRestart { hosts, .. } | Self::CrashSeveral { hosts, .. } | Self::StatesDestroyed { hosts } => {
-                hosts.iter().collect()
-            }
+            Self::RollingRestart { hosts, .. }
+            | Self::RollingUpdate { hosts, .. }
+            | Self::CrashSeveral { hosts, .. }
+            | Self::StatesDestroyed { hosts } => hosts.iter().collect(),
             Self::Partition { a, b } => a.iter().chain(b).collect(),
             Self::PartitionOneWay { from, to } => from.iter().chain(to).collect(),
             Self::Isolate { host }
@@ -532,6 +570,10 @@ impl Harm {
             | Self::BitRot { .. }
             | Self::SlowDisk { .. }
             | Self::DuplicateAttempt { .. }
+            | Self::OutsideSlow { .. }
+            | Self::OutsideFails { .. }
+            | Self::OutsideAnswerLost { .. }
+            | Self::OutsideTwice { .. }
             | Self::Hostile {}
             | Self::Backup { .. }
             | Self::Restore { .. } => Vec::new(),

@@ -329,6 +329,14 @@ pub enum PlanError {
         /// What it may be.
         range: &'static str,
     },
+    /// A rolling update cannot be carried out.
+    #[error("the rolling update of fault {fault} {why}")]
+    Update {
+        /// Its id.
+        fault: u32,
+        /// What is wrong, and what to do.
+        why: &'static str,
+    },
     /// It plants a bug that this program does not carry.
     #[error(
         "the plan has the planted bug `{0}`, which this build does not contain; build with `--features planted-bugs`"
@@ -351,6 +359,7 @@ impl Plan {
         settings.store = if on_disk { StoreKind::Disk } else { StoreKind::Memory };
         let mut mask = swarm::mask(seed, profile);
         mask.retain(|family, _| on_disk || !family.is_of_disk());
+        mask.retain(|family, _| !family.is_of_outsides() || !scenario.calls().is_empty());
         settings.older = on_disk.then(|| older_schema(seed)).flatten();
         mask.retain(|family, _| settings.older.is_some() || *family != Family::MigrationCutShort);
         // A bus that demands tokens is the better place for a stranger.
@@ -370,6 +379,7 @@ impl Plan {
             faults,
             bug: None,
         };
+        crate::engine::releases::fit(&mut plan, scenario);
         planned::add(&mut plan, &planned);
         plan
     }
@@ -458,6 +468,7 @@ impl Plan {
         self.check_settings()?;
         let cast = Cast::of(scenario, self.settings.customers);
         self.check_operations(&cast)?;
+        crate::engine::releases::check(self, scenario)?;
         self.check_faults(&cast)
     }
 

@@ -12,6 +12,7 @@
 
 pub mod always;
 #[cfg(feature = "testing")]
+pub mod calls;
 pub mod conformance;
 pub mod connections;
 mod cursors;
@@ -27,6 +28,7 @@ mod members;
 pub mod model;
 pub mod observer;
 pub mod property;
+pub mod releases;
 mod renewal;
 pub mod scenario;
 pub mod sometimes;

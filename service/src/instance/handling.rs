@@ -127,6 +127,7 @@ impl<S: Service> Instance<S> {
                 "waits".to_owned()
             }
             _ if ran.viewed && !self.view_suffices(waiter, ran.at_least) => "waits".to_owned(),
+            _ if self.waits_its_turn(waiter, &ran) => "waits".to_owned(),
             Err(Interrupt::Unread(key)) => {
                 self.query(&key, waiter);
                 "waits".to_owned()
@@ -139,6 +140,10 @@ impl<S: Service> Instance<S> {
             Err(Interrupt::Failed(reason)) => {
                 self.nack(position, token, &reason);
                 format!("failed: {reason}")
+            }
+            Ok(()) if ran.deferred => {
+                self.deliveries.defer(position);
+                "waits".to_owned()
             }
             Ok(()) => {
                 let ids = (0..).map(|ordinal| ids::produced(&self.name, &event.id, ordinal));
@@ -255,6 +260,7 @@ impl<S: Service> Instance<S> {
     pub(super) fn apply_produced(&mut self, event: Event) {
         let event = Arc::new(event);
         self.identity.sent(&event);
+        self.turns.wrote(&event, self.now.monotonic);
         let Some(version) = self.states.version(&event.key) else { return };
         let taken = self.types.binary_search(&event.event_type).is_ok();
         if self.config.planted.is(Bug::DebitTwice) && taken {

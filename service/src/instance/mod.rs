@@ -17,6 +17,9 @@
 //! | `context`, `decision`, `ids` | what a handler sees; what becomes of what it read and emitted; derived ids |
 //! | `deliveries`, `handling` | what is open; handling it and taking the bus's answer |
 //! | `requests` | routes: idempotent publishing, answers |
+//! | `turns` | runs that write the same key, one after the other |
+//! | `timers` | requests that the instance sends to itself |
+//! | `deferred` | deliveries that wait for something outside of the instance |
 //! | `views`, `rebuild`, `reconcile` | following the log, playing the past, comparing all heads |
 //!
 //! Deliberately absent: IO, clocks, chance; and any memory of what was answered, since the log has it.
@@ -24,6 +27,7 @@
 mod config;
 mod context;
 mod decision;
+mod deferred;
 mod deliveries;
 mod fetches;
 mod handling;
@@ -39,6 +43,8 @@ mod session;
 mod states;
 #[cfg(test)]
 mod tests;
+mod timers;
+mod turns;
 mod views;
 
 use std::collections::{BTreeSet, VecDeque};
@@ -53,6 +59,7 @@ use dacapo_core::{
     wire::{Events, FromBus, ToBus},
 };
 
+pub(crate) use self::session::is_lasting;
 pub use self::{
     config::{HandlerFaults, InstanceConfig},
     context::Context,
@@ -71,9 +78,13 @@ use self::{
     requests::Requests,
     session::{Connection, Link},
     states::States,
+    timers::Timers,
     views::View,
 };
-use crate::service::{Interrupt, Response, Route, Service};
+use crate::{
+    service::{Interrupt, Response, Route, Service},
+    timer::Timer,
+};
 
 /// How many inputs pass between two looks at every state, in builds that look at all.
 const STATES_CHECKED_EVERY: u64 = 64;
@@ -102,7 +113,11 @@ pub struct Instance<S: Service> {
     queries: Queries,
     deliveries: Deliveries,
     requests: Requests,
+    timers: Timers,
+    /// What the service may call.
+    outsides: Vec<ServiceName>,
     view: View,
+    turns: turns::Turns,
     rebuild: Rebuild,
     reconcile: Reconcile,
     sizes_told: SizesTold<4>,
@@ -124,6 +139,8 @@ impl<S: Service> Instance<S> {
             name: service.name(),
             types: sorted(service.types()),
             view_types: sorted(service.view_types()),
+            timers: Timers::of(service.timers()),
+            outsides: service.outsides(),
             service,
             config,
             now: Now::default(),
@@ -139,6 +156,7 @@ impl<S: Service> Instance<S> {
             deliveries: Deliveries::default(),
             requests: Requests::default(),
             view,
+            turns: turns::Turns::default(),
             rebuild: Rebuild::default(),
             reconcile: Reconcile::default(),
             sizes_told: SizesTold::default(),
@@ -175,7 +193,7 @@ impl<S: Service> Instance<S> {
         &self,
         body: impl FnOnce(&S, &mut Context<'_, S::State>) -> Result<T, Interrupt>,
     ) -> (Result<T, Interrupt>, HandlerRun) {
-        let mut context = Context::new(&self.states, &self.view, &self.queries, self.config.planted, self.now);
+        let mut context = Context::new(self);
         let result = body(&self.service, &mut context);
         (result, context.finish())
     }
@@ -263,7 +281,7 @@ impl<S: Service> Instance<S> {
 
     /// Goes on with whatever can go on.
     fn work(&mut self) {
-        while let Some(waiter) = self.runnable.pop_front() {
+        while let Some(waiter) = self.next_to_run() {
             match waiter {
                 Waiter::Delivery(position) => self.step_delivery(position),
                 Waiter::Request(id) => self.step_request(id),
@@ -354,6 +372,7 @@ impl<S: Service> Machine for Instance<S> {
             Input::Timeout => self.tick(),
         }
         self.work();
+        self.run_timers();
         self.forget_surplus_states();
         if cfg!(debug_assertions) {
             self.check_work();
@@ -377,7 +396,9 @@ impl<S: Service> Machine for Instance<S> {
             self.connection.due(self.questions.oldest()),
             self.deliveries.due().filter(|_| up),
             self.requests.due(),
+            self.timers.due(self.now),
             self.view.due(),
+            self.turns.due(),
             self.reconcile.due().filter(|_| up),
         ]
         .into_iter()
@@ -387,6 +408,14 @@ impl<S: Service> Machine for Instance<S> {
 
     fn routes(&self) -> Vec<Route> {
         self.service.routes()
+    }
+
+    fn timers(&self) -> Vec<Timer> {
+        self.service.timers()
+    }
+
+    fn outsides(&self) -> Vec<ServiceName> {
+        self.outsides.clone()
     }
 
     fn incarnation(&self) -> u64 {

@@ -16,19 +16,23 @@
 //! }
 //! ```
 
+mod couriers;
 mod logged;
 mod names;
+mod notices;
 
-use std::{future::Future, io, pin::Pin};
+use std::{collections::BTreeMap, future::Future, io, pin::Pin};
 
 use axum::serve::ListenerExt as _;
 use dacapo_core::{InstanceName, NameError, NodeName, ServiceName, system};
+use futures_util::future::{try_join, try_join_all};
 use tokio::{net::TcpListener, sync::watch};
 
 use self::{logged::Logged, names::Claimed};
 use crate::{
     driver::{self, Connect as _, DriverError},
     instance::{Instance, InstanceConfig, Machine},
+    outside::{Address, OutsideError},
     reach::{Reach, ReachError},
     service::Service,
 };
@@ -43,6 +47,9 @@ pub enum RunError {
     /// The name of the instance is not valid.
     #[error("invalid name of the instance: {0}")]
     Instance(#[from] NameError),
+    /// An outside of the service cannot be called.
+    #[error(transparent)]
+    Outside(#[from] OutsideError),
     /// The port for the HTTP routes cannot be opened.
     #[error("cannot listen at {address}: {error}; stop what uses the port, or choose another address")]
     Listen {
@@ -55,9 +62,19 @@ pub enum RunError {
     /// The signals cannot be received.
     #[error("cannot listen for Ctrl-C and SIGTERM: {0}; use `ServiceRunner::shutdown` instead")]
     Signals(#[source] io::Error),
-    /// The driver stopped.
+    /// The driver stopped, for instance at a [refusal](Self::refusal).
     #[error(transparent)]
     Driver(#[from] DriverError),
+}
+
+impl RunError {
+    /// Why the bus refuses the instance, if that has ended it. Starting it again unchanged does not help.
+    pub fn refusal(&self) -> Option<&driver::Refusal> {
+        match self {
+            Self::Driver(DriverError::Refused(refusal)) => Some(refusal),
+            _ => None,
+        }
+    }
 }
 
 /// Runs a service on the bus at this address, until Ctrl-C or SIGTERM.
@@ -99,9 +116,11 @@ pub struct ServiceRunner {
     make: Box<dyn FnOnce(InstanceConfig) -> Box<dyn Machine> + Send>,
     reach: Reach,
     listen: Option<Listen>,
+    outsides: BTreeMap<String, Address>,
     instance: Option<String>,
     configure: Vec<Box<dyn FnOnce(InstanceConfig) -> InstanceConfig + Send>>,
     shutdown: Option<Asked>,
+    gives_up: bool,
 }
 
 /// Completes when the service is to be shut down.
@@ -130,9 +149,11 @@ impl ServiceRunner {
             make: Box::new(make),
             reach: Reach::new(url),
             listen: None,
+            outsides: BTreeMap::new(),
             instance: None,
             configure: Vec::new(),
             shutdown: None,
+            gives_up: true,
         }
     }
 
@@ -157,6 +178,13 @@ impl ServiceRunner {
     #[must_use]
     pub fn instance(mut self, name: impl Into<String>) -> Self {
         self.instance = Some(name.into());
+        self
+    }
+
+    /// Where one of the service's [`outsides`](Service::outsides) is. It does not start without all of them.
+    #[must_use]
+    pub fn outside(mut self, name: &str, address: Address) -> Self {
+        self.outsides.insert(name.to_owned(), address);
         self
     }
 
@@ -195,7 +223,14 @@ impl ServiceRunner {
         self
     }
 
-    /// Runs the service until it is shut down.
+    /// Goes on trying when the bus refuses the instance, such as a standby that waits for its name.
+    #[must_use]
+    pub fn keep_trying(mut self) -> Self {
+        self.gives_up = false;
+        self
+    }
+
+    /// Runs the service until it is shut down, or until the bus [refuses](RunError::refusal) it for good.
     pub async fn run(self) -> Result<(), RunError> {
         let connector = self.reach.connector()?;
         let bearer = self.reach.secret()?;
@@ -217,11 +252,26 @@ impl ServiceRunner {
         let world = system::world(NodeName::of(name.as_str()));
         let config = InstanceConfig { bearer, ..InstanceConfig::new(name, world.entropy.next_u64()) };
         let config = self.configure.into_iter().fold(config, |config, change| change(config));
-        let machine = Box::new(Logged::new((self.make)(config)));
+        let machine = (self.make)(config.clone());
+        let couriers = couriers::of(&self.service, &machine.outsides(), self.outsides, &config)?;
+        let machine = Box::new(Logged::new(machine));
         // Answers are small, so they are sent without delay. If a socket refuses that, it is only slower.
         let listener = listener.map(|listener| listener.tap_io(|stream| drop(stream.set_nodelay(true))));
         let (shutdown, told) = watch::channel(false);
-        let mut running = std::pin::pin!(driver::run(machine, connector, listener, world, told));
+        let (gives_up, never) = (self.gives_up, tokio::sync::Notify::new());
+        let couriers =
+            try_join_all(
+                couriers.into_iter().map(|(courier, wake)| {
+                    let (courier, connector) = (Box::new(Logged::new(courier)), connector.clone());
+                    let (world, told) = (world.clone(), told.clone());
+                    async move {
+                        driver::run_woken(courier, connector, None::<TcpListener>, world, told, &wake, gives_up).await
+                    }
+                }),
+            );
+        let running =
+            try_join(driver::run_woken(machine, connector, listener, world, told, &never, gives_up), couriers);
+        let mut running = std::pin::pin!(async { running.await.map(drop) });
         tokio::select! {
             biased;
             ended = &mut running => return Ok(ended?),

@@ -21,14 +21,14 @@ use std::{
 
 use dacapo_core::{Event, Key, Limits};
 pub use dacapo_harness::simulation::{
-    Always, Answer, CheckError, Checked, Eventually, Failure, Faults, Planned, Promise, Seen, SetupError, Shape,
-    Situation, Sometimes, Which, at, mark, plan, promise, seed, seeds, situation,
+    Always, Answer, CheckError, Checked, Eventually, Failure, Faults, Outside, Planned, Promise, Seen, SetupError,
+    Shape, Situation, Sometimes, Which, at, mark, outside, plan, promise, seed, seeds, situation,
 };
 use dacapo_harness::simulation::{Check, Demands, Environment, planned};
 use dacapo_properties::{Operation, ServiceSpec, scenario::Draw};
 use dacapo_service::Service;
 
-use self::scenario::{Composed, Inspections, Words, Workload};
+use self::scenario::{Composed, Inspections, StandIns, Words, Workload};
 use crate::{engine::Engine, plan::Plan, profile::Profile, run::Simulator};
 
 /// A service with a number of instances, for [`Simulation::of`].
@@ -54,6 +54,7 @@ type Failing = Arc<dyn Fn(&Event, u32) -> Option<String> + Send + Sync>;
 pub struct Simulation {
     name: &'static str,
     services: Vec<ServiceSpec>,
+    former: Vec<ServiceSpec>,
     workload: Option<Workload>,
     inspections: Option<Inspections>,
     demands: Demands,
@@ -63,6 +64,7 @@ pub struct Simulation {
     failing: Option<Failing>,
     untested: Vec<String>,
     words: Words,
+    stand_ins: StandIns,
     engine: Option<Engine>,
     shrink_within: Duration,
     twice: bool,
@@ -76,6 +78,7 @@ impl Simulation {
         Self {
             name: "simulation",
             services: services.into_iter().collect(),
+            former: Vec::new(),
             workload: None,
             inspections: None,
             demands: Demands::default(),
@@ -85,6 +88,7 @@ impl Simulation {
             failing: None,
             untested: Vec::new(),
             words: Words::default(),
+            stand_ins: StandIns::new(),
             engine: None,
             shrink_within: SHRINK_WITHIN,
             twice: false,
@@ -117,6 +121,13 @@ impl Simulation {
         self
     }
 
+    /// Another system that the services call, made by [`outside`]. Faults make it slow, fail, lose answers and get
+    /// requests twice. [`Promise::outside`] judges its state.
+    pub fn outside<S: Clone + Send + Sync + 'static>(mut self, outside: Outside<S>) -> Self {
+        self.stand_ins.insert(outside.name().clone(), Arc::new(move || outside.stand_in()));
+        self
+    }
+
     /// A property that must hold at every step: a [`promise`], or a function that creates a
     /// [`Property`](dacapo_properties::Property), such as `NoOverdraft::default`.
     pub fn always(mut self, promise: impl Into<Always>) -> Self {
@@ -133,6 +144,14 @@ impl Simulation {
     /// A situation that must happen with at least one seed; otherwise the check is inconclusive, and fails.
     pub fn sometimes(mut self, situation: Sometimes) -> Self {
         self.demands.sometimes(situation);
+        self
+    }
+
+    /// The release before the present one, of one of the services. Runs with the fault `rolling-update` begin with it,
+    /// and replace its instances one by one. In the end, an administrator gives up the types that only it takes.
+    pub fn updated_from<S: Service>(mut self, former: S) -> Self {
+        self.former.retain(|other| other.name != former.name());
+        self.former.push(service(former, 1));
         self
     }
 
@@ -300,7 +319,11 @@ impl Simulation {
             name: self.name,
             services: self.services.iter().map(|spec| self.with_failures(spec)).collect(),
             untested: self.untested.clone(),
+            former: self.former.iter().map(|spec| self.with_failures(spec)).collect(),
             words: self.words.clone(),
+            calls: crate::outside::calls(&self.services),
+            stand_ins: self.stand_ins.clone(),
+            has_timers: self.services.iter().any(|spec| !spec.sample().timers().is_empty()),
             workload: self.workload.clone(),
             inspections: self.inspections.clone(),
             demands: self.demands.clone(),
@@ -316,6 +339,9 @@ impl Simulation {
     fn check_services(&self) -> Result<(), SetupError> {
         if self.services.is_empty() {
             return Err(SetupError::NoServices);
+        }
+        if let Some(former) = self.former.iter().find(|former| self.services.iter().all(|it| it.name != former.name)) {
+            return Err(SetupError::OnlyFormer(former.name.to_string()));
         }
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         for spec in &self.services {

@@ -2,6 +2,7 @@
 
 mod blame;
 mod bugbase;
+mod calls;
 mod determinism;
 mod disk;
 mod event;
@@ -10,6 +11,7 @@ mod full_stack;
 mod guarded;
 mod lua;
 mod operations;
+mod releases;
 mod restore;
 mod search;
 mod shrink;
