@@ -14,6 +14,8 @@ mod process;
 mod recipes;
 #[path = "lua/redis.rs"]
 mod redis;
+#[path = "lua/releases.rs"]
+mod releases;
 mod support;
 
 use std::{fs, path::Path, thread, time::Duration};

@@ -149,7 +149,7 @@ impl Bus {
 }
 
 /// One request; status 0 if nobody is there to answer it.
-fn ask(authority: &str, method: &str, path: &str, body: &str) -> (u16, Value) {
+pub(crate) fn ask(authority: &str, method: &str, path: &str, body: &str) -> (u16, Value) {
     ask_with(authority, method, path, "", body)
 }
 

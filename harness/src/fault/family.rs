@@ -151,6 +151,8 @@ families! {
     OutsideAnswerLost = "outside-answer-lost",
     /// Requests reach other systems twice.
     OutsideTwice = "outside-twice",
+    /// The instances of a former release are replaced, one after the other. Only for services that have one.
+    RollingUpdate = "rolling-update",
 }
 
 impl Family {

@@ -19,6 +19,7 @@
 mod couriers;
 mod logged;
 mod names;
+mod notices;
 
 use std::{collections::BTreeMap, future::Future, io, pin::Pin};
 
@@ -61,9 +62,19 @@ pub enum RunError {
     /// The signals cannot be received.
     #[error("cannot listen for Ctrl-C and SIGTERM: {0}; use `ServiceRunner::shutdown` instead")]
     Signals(#[source] io::Error),
-    /// The driver stopped.
+    /// The driver stopped, for instance at a [refusal](Self::refusal).
     #[error(transparent)]
     Driver(#[from] DriverError),
+}
+
+impl RunError {
+    /// Why the bus refuses the instance, if that has ended it. Starting it again unchanged does not help.
+    pub fn refusal(&self) -> Option<&driver::Refusal> {
+        match self {
+            Self::Driver(DriverError::Refused(refusal)) => Some(refusal),
+            _ => None,
+        }
+    }
 }
 
 /// Runs a service on the bus at this address, until Ctrl-C or SIGTERM.
@@ -109,6 +120,7 @@ pub struct ServiceRunner {
     instance: Option<String>,
     configure: Vec<Box<dyn FnOnce(InstanceConfig) -> InstanceConfig + Send>>,
     shutdown: Option<Asked>,
+    gives_up: bool,
 }
 
 /// Completes when the service is to be shut down.
@@ -141,6 +153,7 @@ impl ServiceRunner {
             instance: None,
             configure: Vec::new(),
             shutdown: None,
+            gives_up: true,
         }
     }
 
@@ -210,7 +223,14 @@ impl ServiceRunner {
         self
     }
 
-    /// Runs the service until it is shut down.
+    /// Goes on trying when the bus refuses the instance, such as a standby that waits for its name.
+    #[must_use]
+    pub fn keep_trying(mut self) -> Self {
+        self.gives_up = false;
+        self
+    }
+
+    /// Runs the service until it is shut down, or until the bus [refuses](RunError::refusal) it for good.
     pub async fn run(self) -> Result<(), RunError> {
         let connector = self.reach.connector()?;
         let bearer = self.reach.secret()?;
@@ -238,12 +258,19 @@ impl ServiceRunner {
         // Answers are small, so they are sent without delay. If a socket refuses that, it is only slower.
         let listener = listener.map(|listener| listener.tap_io(|stream| drop(stream.set_nodelay(true))));
         let (shutdown, told) = watch::channel(false);
-        let couriers = try_join_all(couriers.into_iter().map(|(courier, wake)| {
-            let (courier, connector) = (Box::new(Logged::new(courier)), connector.clone());
-            let (world, told) = (world.clone(), told.clone());
-            async move { driver::run_woken(courier, connector, None::<TcpListener>, world, told, &wake).await }
-        }));
-        let running = try_join(driver::run(machine, connector, listener, world, told), couriers);
+        let (gives_up, never) = (self.gives_up, tokio::sync::Notify::new());
+        let couriers =
+            try_join_all(
+                couriers.into_iter().map(|(courier, wake)| {
+                    let (courier, connector) = (Box::new(Logged::new(courier)), connector.clone());
+                    let (world, told) = (world.clone(), told.clone());
+                    async move {
+                        driver::run_woken(courier, connector, None::<TcpListener>, world, told, &wake, gives_up).await
+                    }
+                }),
+            );
+        let running =
+            try_join(driver::run_woken(machine, connector, listener, world, told, &never, gives_up), couriers);
         let mut running = std::pin::pin!(async { running.await.map(drop) });
         tokio::select! {
             biased;

@@ -67,6 +67,9 @@ pub enum LuaScenarioError {
         /// The service.
         name: String,
     },
+    /// A former release of none of the services.
+    #[error("a script in `former` registers as {0}, which is none of the services; both releases need the same name")]
+    OnlyFormer(ServiceName),
     /// A path has a colon.
     #[error("the path {0} contains a colon, which separates the parts of a scenario's name; rename it")]
     Colon(PathBuf),
@@ -85,6 +88,9 @@ pub struct LuaScenario {
     scripts: Vec<(Script, ServiceSpecOf)>,
     calls: Vec<(ServiceName, ServiceName)>,
     workload: LuaWorkload,
+    former: BTreeMap<ServiceName, Script>,
+    /// What a comment in the workload says.
+    meaning: Option<Meaning>,
     settings: LuaSettings,
 }
 
@@ -113,26 +119,44 @@ impl LuaScenario {
         Self::read(Path::new(services), Path::new(workload))
     }
 
-    /// Reads a folder of scripts, those that register a service, and a workload.
+    /// Reads a folder of scripts, those that register a service, and a workload. Scripts in the folder `former` below
+    /// it are [former releases](Self::updated_from).
     pub fn read(services: &Path, workload: &Path) -> Result<Self, LuaScenarioError> {
-        let unreadable = |error| LuaScenarioError::Folder { path: services.to_owned(), error };
-        let mut files = Vec::new();
-        for entry in fs::read_dir(services).map_err(unreadable)? {
-            files.push(entry.map_err(unreadable)?.path());
-        }
-        files.sort();
-        let mut scripts = Vec::new();
-        for file in files {
-            if file.extension().is_some_and(|extension| extension == "lua") && !is_same(&file, workload) {
-                scripts.push(Script::read(&file)?);
-            }
-        }
-        // Modules lie beside the services that require them, and register nothing.
-        scripts.retain(|script| script.text().contains("register"));
+        let scripts = scripts_in(services, workload)?;
         if scripts.is_empty() {
             return Err(LuaScenarioError::NoServices(services.to_owned()));
         }
-        Self::of(&name_of(services, workload)?, scripts, &Script::read(workload)?)
+        let scenario = Self::of(&name_of(services, workload)?, scripts, &Script::read(workload)?)?;
+        let former = services.join("former");
+        if !former.is_dir() {
+            return Ok(scenario);
+        }
+        scripts_in(&former, workload)?.into_iter().try_fold(scenario, Self::updated_from)
+    }
+
+    /// The same with the former release of one of its services, for the fault `rolling-update`.
+    pub fn updated_from(mut self, former: Script) -> Result<Self, LuaScenarioError> {
+        let former = meant(former, self.meaning.as_ref());
+        let name = LuaService::load(&former, &self.settings)?.name();
+        if self.scripts.iter().all(|(_, spec)| spec.name != name) {
+            return Err(LuaScenarioError::OnlyFormer(name));
+        }
+        self.former.insert(name, former);
+        Ok(self)
+    }
+
+    fn spec(&self, script: &Script, name: &ServiceName) -> ServiceSpec {
+        let (script, settings) = (script.clone(), self.settings.clone());
+        let make = move |config: InstanceConfig| -> Box<dyn Machine> {
+            let service = LuaService::load(&script, &settings).expect("a script that was loaded once loads again");
+            Box::new(LuaMachine::new(service, config))
+        };
+        let spec = ServiceSpec { name: name.clone(), instances: INSTANCES, make: Arc::new(make) };
+        if !self.workload.has_failing() {
+            return spec;
+        }
+        let workload = self.workload.clone();
+        spec.failing(move |event, attempt| workload.fails(event, attempt))
     }
 
     /// The scenario of these scripts, under a name.
@@ -140,12 +164,8 @@ impl LuaScenario {
         let settings = LuaSettings { limits: LuaLimits::default(), compares: true, sent_from: SentFrom::default() };
         let mut files: BTreeMap<String, String> = BTreeMap::new();
         let mut loaded = Vec::new();
-        // A comment in the workload speaks for the scripts that have none.
-        let for_all = Meaning::said_by(workload);
-        let scripts = scripts.into_iter().map(|script| match Meaning::said_by(&script).or_else(|| for_all.clone()) {
-            Some(meaning) => script.with_meaning(meaning),
-            None => script,
-        });
+        let meaning = Meaning::said_by(workload);
+        let scripts = scripts.into_iter().map(|script| meant(script, meaning.as_ref()));
         let workload = LuaWorkload::load(workload, &settings)?;
         for script in scripts.chain(workload.publishers()) {
             let name = LuaService::load(&script, &settings)?.name();
@@ -156,7 +176,15 @@ impl LuaScenario {
             let watch = LuaWatch::load(&script, &settings)?;
             loaded.push((script, ServiceSpecOf { name, watch }));
         }
-        let mut scenario = Self { name: intern(name), scripts: loaded, calls: Vec::new(), workload, settings };
+        let mut scenario = Self {
+            name: intern(name),
+            scripts: loaded,
+            calls: Vec::new(),
+            workload,
+            former: BTreeMap::new(),
+            meaning,
+            settings,
+        };
         scenario.calls = outside::calls(&scenario.services());
         // What is wrong with the workload is told before a campaign begins.
         planned::check(&scenario.planned()).map_err(LuaScenarioError::Workload)?;
@@ -177,6 +205,33 @@ impl LuaScenario {
     }
 }
 
+/// The scripts of a folder that register a service.
+fn scripts_in(services: &Path, workload: &Path) -> Result<Vec<Script>, LuaScenarioError> {
+    let unreadable = |error| LuaScenarioError::Folder { path: services.to_owned(), error };
+    let mut files = Vec::new();
+    for entry in fs::read_dir(services).map_err(unreadable)? {
+        files.push(entry.map_err(unreadable)?.path());
+    }
+    files.sort();
+    let mut scripts = Vec::new();
+    for file in files {
+        if file.extension().is_some_and(|extension| extension == "lua") && !is_same(&file, workload) {
+            scripts.push(Script::read(&file)?);
+        }
+    }
+    // Modules lie beside the services that require them, and register nothing.
+    scripts.retain(|script| script.text().contains("register"));
+    Ok(scripts)
+}
+
+/// A comment in the workload speaks for the scripts that have none.
+fn meant(script: Script, by_workload: Option<&Meaning>) -> Script {
+    match by_workload {
+        Some(meaning) if Meaning::said_by(&script).is_none() => script.with_meaning(meaning.clone()),
+        _ => script,
+    }
+}
+
 fn is_same(one: &Path, other: &Path) -> bool {
     matches!((one.canonicalize(), other.canonicalize()), (Ok(one), Ok(other)) if one == other)
 }
@@ -191,19 +246,7 @@ impl Scenario for LuaScenario {
     }
 
     fn services(&self) -> Vec<ServiceSpec> {
-        let spec = |(script, spec): &(Script, ServiceSpecOf)| {
-            let (script, settings) = (script.clone(), self.settings.clone());
-            let make = move |config: InstanceConfig| -> Box<dyn Machine> {
-                let service = LuaService::load(&script, &settings).expect("a script that was loaded once loads again");
-                Box::new(LuaMachine::new(service, config))
-            };
-            let spec = ServiceSpec { name: spec.name.clone(), instances: INSTANCES, make: Arc::new(make) };
-            if !self.workload.has_failing() {
-                return spec;
-            }
-            let workload = self.workload.clone();
-            spec.failing(move |event, attempt| workload.fails(event, attempt))
-        };
+        let spec = |(script, spec): &(Script, ServiceSpecOf)| self.spec(script, &spec.name);
         outside::with_couriers(self.scripts.iter().map(spec).collect(), &self.calls)
     }
 
@@ -243,6 +286,10 @@ impl Scenario for LuaScenario {
 
     fn situations(&self) -> Vec<&'static str> {
         self.workload.situations().iter().map(|name| intern(name)).collect()
+    }
+
+    fn former_releases(&self) -> Vec<ServiceSpec> {
+        self.former.iter().map(|(name, script)| self.spec(script, name)).collect()
     }
 
     fn untested(&self) -> Vec<String> {

@@ -100,6 +100,7 @@ impl Scenario for Connected<'_> {
         leads_everywhere() -> bool;
         situations() -> Vec<&'static str>;
         planned() -> Vec<serde_json::Value>;
+        former_releases() -> Vec<ServiceSpec>;
         untested() -> Vec<String>;
         tell(event: &Event, together: &[&Event]) -> Option<String>;
         tell_state(key: &Key, events: &[&Event]) -> Option<String>;
