@@ -89,6 +89,8 @@ pub struct LuaScenario {
     calls: Vec<(ServiceName, ServiceName)>,
     workload: LuaWorkload,
     former: BTreeMap<ServiceName, Script>,
+    /// What a comment in the workload says.
+    meaning: Option<Meaning>,
     settings: LuaSettings,
 }
 
@@ -134,6 +136,7 @@ impl LuaScenario {
 
     /// The same with the former release of one of its services, for the fault `rolling-update`.
     pub fn updated_from(mut self, former: Script) -> Result<Self, LuaScenarioError> {
+        let former = meant(former, self.meaning.as_ref());
         let name = LuaService::load(&former, &self.settings)?.name();
         if self.scripts.iter().all(|(_, spec)| spec.name != name) {
             return Err(LuaScenarioError::OnlyFormer(name));
@@ -161,12 +164,8 @@ impl LuaScenario {
         let settings = LuaSettings { limits: LuaLimits::default(), compares: true, sent_from: SentFrom::default() };
         let mut files: BTreeMap<String, String> = BTreeMap::new();
         let mut loaded = Vec::new();
-        // A comment in the workload speaks for the scripts that have none.
-        let for_all = Meaning::said_by(workload);
-        let scripts = scripts.into_iter().map(|script| match Meaning::said_by(&script).or_else(|| for_all.clone()) {
-            Some(meaning) => script.with_meaning(meaning),
-            None => script,
-        });
+        let meaning = Meaning::said_by(workload);
+        let scripts = scripts.into_iter().map(|script| meant(script, meaning.as_ref()));
         let workload = LuaWorkload::load(workload, &settings)?;
         for script in scripts.chain(workload.publishers()) {
             let name = LuaService::load(&script, &settings)?.name();
@@ -183,6 +182,7 @@ impl LuaScenario {
             calls: Vec::new(),
             workload,
             former: BTreeMap::new(),
+            meaning,
             settings,
         };
         scenario.calls = outside::calls(&scenario.services());
@@ -222,6 +222,14 @@ fn scripts_in(services: &Path, workload: &Path) -> Result<Vec<Script>, LuaScenar
     // Modules lie beside the services that require them, and register nothing.
     scripts.retain(|script| script.text().contains("register"));
     Ok(scripts)
+}
+
+/// A comment in the workload speaks for the scripts that have none.
+fn meant(script: Script, by_workload: Option<&Meaning>) -> Script {
+    match by_workload {
+        Some(meaning) if Meaning::said_by(&script).is_none() => script.with_meaning(meaning.clone()),
+        _ => script,
+    }
 }
 
 fn is_same(one: &Path, other: &Path) -> bool {
