@@ -207,6 +207,9 @@ fn a_wrong_message_drops_its_batch_and_leaves_the_connection_open() {
         client.next("error");
     }
     assert_eq!(client.publish(&[at(0)]), [true]);
+    assert_eq!(client.publish(&(1..64).map(|n| event(&format!("T{n}"), "k")).collect::<Vec<_>>()), [true; 63]);
+    client.send(&new(&[event("OneTooMany", "k")]));
+    client.next("error");
     // The head of a frame of 16 MiB.
     std::io::Write::write_all(client.0.get_mut(), &[0x81, 0xFF, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0]).expect("is sent");
     assert_eq!(client.read(), Err("a message has more than 4194304 bytes".to_owned()));
@@ -271,6 +274,25 @@ fn registering_again_replaces_the_types_and_the_client_type() {
         expected.for_each(|value| client.ack("k", value));
     }
     assert_eq!(values(&bus.client().register("one", &["A"])), [8]);
+}
+
+#[test]
+fn a_script_goes_on_where_old_clients_stopped_and_its_bookkeeping_is_not_shown() {
+    let (scratch, bus) = started("old-replaced", "");
+    let (mut till, mut all) = (bus.member("tills", &["Paid"]), bus.member("audit", &["*"]));
+    till.publish(&[at(0), with(at(1), "correlation_id", 8.into())]);
+    till.gets("k", 0..2);
+    till.ack("k", 0);
+    till.leave();
+    let script = r#"
+        bus:register("tills")
+        bus:add_event_listener("Paid", function() bus:send("Billed", "bills", true, nil, { n = redis:incr("n") }) end)"#;
+    fs::write(scratch.path().join("tills.lua"), script).expect("writes");
+    let _service = Running::start(scratch.path(), &["service", "tills.lua", "--bus", &bus.url]);
+    all.gets("k", 0..2);
+    let billed = all.next("event");
+    assert_eq!((&billed["correlation_id"], &billed["data"]), (&json!(8), &json!({"n": 1})));
+    assert_eq!((all.query(&["*"], "*").len(), all.query(&["ScriptCounted"], "*").len()), (3, 1));
 }
 
 #[test]
