@@ -327,7 +327,7 @@ fn a_client_that_never_acknowledges_gets_everything_and_the_bus_does_not_grow() 
     let (early, late) = (after(0..10), after(10..60));
     assert!(late < early + (12 << 10), "31 MiB of events let the bus grow from {early} KiB to {late} KiB");
     // It is larger than any frame or queue.
-    assert_eq!(values(&client.query(&["Paid"], "*")), Vec::from_iter(0..2_400));
+    assert_eq!(values(&client.query(&["Paid"], "*")), (0..2_400).collect::<Vec<_>>());
 }
 
 #[test]
@@ -344,7 +344,9 @@ fn the_limits_of_the_bus_hold() {
     }
     let mut clients = [bus.client(), bus.client(), bus.client()];
     for _ in 0..80 {
-        clients.iter_mut().for_each(|client| client.send(&new(&[at("*")])));
+        for client in &mut clients {
+            client.send(&new(&[at("*")]));
+        }
     }
     for client in &mut clients {
         assert!((0..80).all(|_| client.next("receipt")["receipts"][0]["status"] == "success"));

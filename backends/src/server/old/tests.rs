@@ -238,7 +238,7 @@ fn every_event_comes_in_order_to_one_client_until_it_is_acknowledged() {
                 5 if dice.below(3) == 0 => bench.recover(),
                 6..12 => bench.settle(dice.below(900) as u64),
                 12..22 => {
-                    bench.publish(["Paid", "Paid", "Paid", "Noted", "ScriptCounted"][dice.below(5)], dice.below(keys))
+                    bench.publish(["Paid", "Paid", "Paid", "Noted", "ScriptCounted"][dice.below(5)], dice.below(keys));
                 }
                 22..45 => drop(bench.take(client)),
                 45..60 if bench.held.contains_key(&client) && (client as usize) < eagerness => {
