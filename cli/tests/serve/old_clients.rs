@@ -207,6 +207,9 @@ fn a_wrong_message_drops_its_batch_and_leaves_the_connection_open() {
         client.next("error");
     }
     assert_eq!(client.publish(&[at(0)]), [true]);
+    assert_eq!(client.publish(&(1..64).map(|n| event(&format!("T{n}"), "k")).collect::<Vec<_>>()), [true; 63]);
+    client.send(&new(&[event("OneTooMany", "k")]));
+    client.next("error");
     // The head of a frame of 16 MiB.
     std::io::Write::write_all(client.0.get_mut(), &[0x81, 0xFF, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0]).expect("is sent");
     assert_eq!(client.read(), Err("a message has more than 4194304 bytes".to_owned()));
@@ -274,6 +277,25 @@ fn registering_again_replaces_the_types_and_the_client_type() {
 }
 
 #[test]
+fn a_script_goes_on_where_old_clients_stopped_and_its_bookkeeping_is_not_shown() {
+    let (scratch, bus) = started("old-replaced", "");
+    let (mut till, mut all) = (bus.member("tills", &["Paid"]), bus.member("audit", &["*"]));
+    till.publish(&[at(0), with(at(1), "correlation_id", 8.into())]);
+    till.gets("k", 0..2);
+    till.ack("k", 0);
+    till.leave();
+    let script = r#"
+        bus:register("tills")
+        bus:add_event_listener("Paid", function() bus:send("Billed", "bills", true, nil, { n = redis:incr("n") }) end)"#;
+    fs::write(scratch.path().join("tills.lua"), script).expect("writes");
+    let _service = Running::start(scratch.path(), &["service", "tills.lua", "--bus", &bus.url]);
+    all.gets("k", 0..2);
+    let billed = all.next("event");
+    assert_eq!((&billed["correlation_id"], &billed["data"]), (&json!(8), &json!({"n": 1})));
+    assert_eq!((all.query(&["*"], "*").len(), all.query(&["ScriptCounted"], "*").len()), (3, 1));
+}
+
+#[test]
 fn a_client_that_hangs_loses_its_events_to_another_however_many_there_are() {
     let limits = "--set heartbeat_deadline=3000 --set delivery_deadline=3000 --set service_pending_max=100";
     let (_scratch, bus) = started("old-hangs", limits);
@@ -305,7 +327,7 @@ fn a_client_that_never_acknowledges_gets_everything_and_the_bus_does_not_grow() 
     let (early, late) = (after(0..10), after(10..60));
     assert!(late < early + (12 << 10), "31 MiB of events let the bus grow from {early} KiB to {late} KiB");
     // It is larger than any frame or queue.
-    assert_eq!(values(&client.query(&["Paid"], "*")), Vec::from_iter(0..2_400));
+    assert_eq!(values(&client.query(&["Paid"], "*")), (0..2_400).collect::<Vec<_>>());
 }
 
 #[test]
@@ -322,7 +344,9 @@ fn the_limits_of_the_bus_hold() {
     }
     let mut clients = [bus.client(), bus.client(), bus.client()];
     for _ in 0..80 {
-        clients.iter_mut().for_each(|client| client.send(&new(&[at("*")])));
+        for client in &mut clients {
+            client.send(&new(&[at("*")]));
+        }
     }
     for client in &mut clients {
         assert!((0..80).all(|_| client.next("receipt")["receipts"][0]["status"] == "success"));

@@ -50,6 +50,12 @@ impl Seen {
                 notices.read_failed(self.now);
                 return false;
             }
+            // Credit for the last page of a stream may come after its end.
+            (FromBus::Error(error), _)
+                if error.code == dacapo_core::wire::ErrorCode::NotFound && error.request.is_some() =>
+            {
+                tracing::debug!("{}", error.message);
+            }
             (FromBus::Welcome(welcome), _) => {
                 tracing::info!(position = %welcome.position, "connected to the bus");
                 self.delivered.clear();
