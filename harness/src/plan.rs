@@ -329,14 +329,6 @@ pub enum PlanError {
         /// What it may be.
         range: &'static str,
     },
-    /// A rolling update cannot be carried out.
-    #[error("the rolling update of fault {fault} {why}")]
-    Update {
-        /// Its id.
-        fault: u32,
-        /// What is wrong, and what to do.
-        why: &'static str,
-    },
     /// It plants a bug that this program does not carry.
     #[error(
         "the plan has the planted bug `{0}`, which this build does not contain; build with `--features planted-bugs`"

@@ -92,7 +92,7 @@ pub(crate) fn check(plan: &Plan, scenario: &dyn Scenario) -> Result<(), PlanErro
         } else {
             continue;
         };
-        return Err(PlanError::Update { fault: fault.id, why });
+        return Err(PlanError::Malformed(format!("the rolling update of fault {} {why}", fault.id)));
     }
     Ok(())
 }

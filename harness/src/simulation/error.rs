@@ -13,9 +13,6 @@ pub enum SetupError {
     /// Two services of one name.
     #[error("two services have the name `{0}`; rename one of them")]
     ServiceTwice(String),
-    /// A former release of none of the services.
-    #[error("`{0}` has a former release, but is none of the services; both releases need the same name")]
-    OnlyFormer(String),
     /// A service has no instances.
     #[error("the service `{0}` has no instances; it needs at least one")]
     NoInstances(String),

@@ -56,10 +56,6 @@ pub enum DriverError {
         /// Where.
         point: Point,
     },
-    /// The bus refuses the instance, and only a person can help. This ends a [`ServiceRunner`](crate::ServiceRunner);
-    /// [`run`] goes on trying.
-    #[error(transparent)]
-    Refused(Refusal),
 }
 
 /// Runs an instance until it is asked to end (`true` on `shutdown`) and has said goodbye. With a listener, the
@@ -76,11 +72,11 @@ where
     L: Listener,
     L::Addr: Debug,
 {
-    run_woken(machine, connector, http, world, shutdown, &Notify::new(), false).await
+    run_woken(machine, connector, http, world, shutdown, &Notify::new(), false).await.map(drop)
 }
 
 /// The same for a machine that waits for other tasks, too. It gets [`Input::Timeout`] when one of them wakes it.
-/// If it `gives_up`, it also ends when the bus refuses the instance for good.
+/// If it `gives_up`, it also ends when the bus refuses the instance for good, and returns why.
 pub(crate) async fn run_woken<C, L>(
     machine: Box<dyn Machine>,
     connector: C,
@@ -89,7 +85,7 @@ pub(crate) async fn run_woken<C, L>(
     mut shutdown: watch::Receiver<bool>,
     wake: &Notify,
     gives_up: bool,
-) -> Result<(), DriverError>
+) -> Result<Option<Refusal>, DriverError>
 where
     C: Connect,
     L: Listener,
@@ -114,14 +110,16 @@ where
         logs_replaced: 0,
         obstacles: Obstacles::default(),
         gives_up,
+        refused: None,
     };
-    let ended = driver.run(&mut shutdown).await;
+    let ended = driver.run(&mut shutdown).await.map(|()| driver.refused.take());
     let reason = match &ended {
-        Ok(()) => "it was asked to end".to_owned(),
+        Ok(Some(refusal)) => refusal.to_string(),
+        Ok(None) => "it was asked to end".to_owned(),
         Err(error) => error.to_string(),
     };
     driver.world.record(What::Stopped { reason });
-    if let (Ok(()) | Err(DriverError::Refused(_)), Some(served)) = (&ended, served) {
+    if let (Ok(_), Some(served)) = (&ended, served) {
         served.finish().await;
     }
     ended
@@ -194,6 +192,7 @@ struct Driver<'a, C: Connect> {
     logs_replaced: u64,
     obstacles: Obstacles,
     gives_up: bool,
+    refused: Option<Refusal>,
 }
 
 /// What the loop waited for.
@@ -344,9 +343,9 @@ impl<C: Connect> Driver<'_, C> {
         self.http_state.set_obstacle(Some(obstacle.clone()));
         let refusal = self.obstacles.meet(obstacle, self.world.clock.now().monotonic);
         let Some(refusal) = refusal.filter(|_| self.gives_up) else { return Ok(()) };
+        self.refused = Some(refusal);
         // Requests that wait get their answer.
-        self.tell(Input::Shutdown).await?;
-        Err(DriverError::Refused(refusal))
+        self.tell(Input::Shutdown).await
     }
 
     async fn disconnected(&mut self, reason: &str) -> Result<(), DriverError> {

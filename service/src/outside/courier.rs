@@ -229,7 +229,7 @@ impl<T: Transport> Machine for Courier<T> {
             self.instance.service_mut().outcomes.remove(&completed.position);
         }
         if input == Input::Shutdown {
-            self.ends_at = Some(now.monotonic + DRAIN_DEADLINE);
+            self.ends_at.get_or_insert(now.monotonic + DRAIN_DEADLINE);
         } else {
             self.instance.handle_input(now, input);
         }

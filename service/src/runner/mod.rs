@@ -21,11 +21,11 @@ mod logged;
 mod names;
 mod notices;
 
-use std::{collections::BTreeMap, future::Future, io, pin::Pin};
+use std::{collections::BTreeMap, future::Future, io, pin::Pin, sync::Arc};
 
 use axum::serve::ListenerExt as _;
 use dacapo_core::{InstanceName, NameError, NodeName, ServiceName, system};
-use futures_util::future::{try_join, try_join_all};
+use futures_util::future::try_join_all;
 use tokio::{net::TcpListener, sync::watch};
 
 use self::{logged::Logged, names::Claimed};
@@ -71,7 +71,7 @@ impl RunError {
     /// Why the bus refuses the instance, if that has ended it. Starting it again unchanged does not help.
     pub fn refusal(&self) -> Option<&driver::Refusal> {
         match self {
-            Self::Driver(DriverError::Refused(refusal)) => Some(refusal),
+            Self::Refused(refusal) => Some(refusal),
             _ => None,
         }
     }
@@ -254,32 +254,27 @@ impl ServiceRunner {
         let config = self.configure.into_iter().fold(config, |config, change| change(config));
         let machine = (self.make)(config.clone());
         let couriers = couriers::of(&self.service, &machine.outsides(), self.outsides, &config)?;
-        let machine = Box::new(Logged::new(machine));
         // Answers are small, so they are sent without delay. If a socket refuses that, it is only slower.
-        let listener = listener.map(|listener| listener.tap_io(|stream| drop(stream.set_nodelay(true))));
+        let mut listener = listener.map(|listener| listener.tap_io(|stream| drop(stream.set_nodelay(true))));
         let (shutdown, told) = watch::channel(false);
-        let (gives_up, never) = (self.gives_up, tokio::sync::Notify::new());
-        let couriers =
-            try_join_all(
-                couriers.into_iter().map(|(courier, wake)| {
-                    let (courier, connector) = (Box::new(Logged::new(courier)), connector.clone());
-                    let (world, told) = (world.clone(), told.clone());
-                    async move {
-                        driver::run_woken(courier, connector, None::<TcpListener>, world, told, &wake, gives_up).await
-                    }
-                }),
-            );
-        let running =
-            try_join(driver::run_woken(machine, connector, listener, world, told, &never, gives_up), couriers);
-        let mut running = std::pin::pin!(async { running.await.map(drop) });
+        // The first one serves HTTP.
+        let drivers = [(machine, Arc::default())].into_iter().chain(couriers).map(|(machine, wake)| {
+            let (machine, listener, gives_up) = (Box::new(Logged::new(machine)), listener.take(), self.gives_up);
+            let (connector, world, told) = (connector.clone(), world.clone(), told.clone());
+            async move {
+                let refused = driver::run_woken(machine, connector, listener, world, told, &wake, gives_up).await?;
+                refused.map_or(Ok(()), |refusal| Err(RunError::Refused(refusal)))
+            }
+        });
+        let mut running = try_join_all(drivers);
         tokio::select! {
             biased;
-            ended = &mut running => return Ok(ended?),
+            ended = &mut running => return ended.map(drop),
             () = asked => {}
         }
         tracing::info!(service = %self.service, "the service is shutting down");
         shutdown.send_replace(true);
-        Ok(running.await?)
+        running.await.map(drop)
     }
 }
 

@@ -67,9 +67,6 @@ pub enum LuaScenarioError {
         /// The service.
         name: String,
     },
-    /// A former release of none of the services.
-    #[error("a script in `former` registers as {0}, which is none of the services; both releases need the same name")]
-    OnlyFormer(ServiceName),
     /// A path has a colon.
     #[error("the path {0} contains a colon, which separates the parts of a scenario's name; rename it")]
     Colon(PathBuf),
@@ -139,9 +136,11 @@ impl LuaScenario {
         let former = meant(former, self.meaning.as_ref());
         let name = LuaService::load(&former, &self.settings)?.name();
         if self.scripts.iter().all(|(_, spec)| spec.name != name) {
-            return Err(LuaScenarioError::OnlyFormer(name));
+            let why = format!("a script in `former` registers as {name}, which is none of the services; rename it");
+            return Err(ScriptError::Broken(why).into());
         }
         self.former.insert(name, former);
+        self.calls = outside::calls(&[self.services(), self.former_releases()].concat());
         Ok(self)
     }
 

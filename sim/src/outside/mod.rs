@@ -5,7 +5,7 @@
 
 mod transport;
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_core::{Event, EventType, Key, ServiceName, trace::Record};
 use dacapo_properties::{
@@ -23,7 +23,8 @@ use crate::{plan::Plan, run::RunOptions};
 
 /// Which of these services calls which outside.
 pub(crate) fn calls(services: &[ServiceSpec]) -> Vec<(ServiceName, ServiceName)> {
-    services.iter().flat_map(|spec| spec.sample().outsides().into_iter().map(|it| (spec.name.clone(), it))).collect()
+    let calls = services.iter().flat_map(|spec| spec.sample().outsides().into_iter().map(|it| (spec.name.clone(), it)));
+    calls.collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// The services and their couriers, which reach nothing before they are [`Connected`].

@@ -149,8 +149,15 @@ impl Simulation {
 
     /// The release before the present one, of one of the services. Runs with the fault `rolling-update` begin with it,
     /// and replace its instances one by one. In the end, an administrator gives up the types that only it takes.
+    ///
+    /// # Panics
+    /// When no service has its name.
+    #[track_caller]
     pub fn updated_from<S: Service>(mut self, former: S) -> Self {
-        self.former.retain(|other| other.name != former.name());
+        let name = former.name();
+        let is_known = self.services.iter().any(|spec| spec.name == name);
+        assert!(is_known, "`{name}` is none of the services; both releases need the same name");
+        self.former.retain(|other| other.name != name);
         self.former.push(service(former, 1));
         self
     }
@@ -321,7 +328,7 @@ impl Simulation {
             untested: self.untested.clone(),
             former: self.former.iter().map(|spec| self.with_failures(spec)).collect(),
             words: self.words.clone(),
-            calls: crate::outside::calls(&self.services),
+            calls: crate::outside::calls(&[&self.services[..], &self.former].concat()),
             stand_ins: self.stand_ins.clone(),
             has_timers: self.services.iter().any(|spec| !spec.sample().timers().is_empty()),
             workload: self.workload.clone(),
@@ -339,9 +346,6 @@ impl Simulation {
     fn check_services(&self) -> Result<(), SetupError> {
         if self.services.is_empty() {
             return Err(SetupError::NoServices);
-        }
-        if let Some(former) = self.former.iter().find(|former| self.services.iter().all(|it| it.name != former.name)) {
-            return Err(SetupError::OnlyFormer(former.name.to_string()));
         }
         let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
         for spec in &self.services {
