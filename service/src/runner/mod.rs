@@ -62,7 +62,10 @@ pub enum RunError {
     /// The signals cannot be received.
     #[error("cannot listen for Ctrl-C and SIGTERM: {0}; use `ServiceRunner::shutdown` instead")]
     Signals(#[source] io::Error),
-    /// The driver stopped, for instance at a [refusal](Self::refusal).
+    /// The bus refuses the instance, and only a person can help.
+    #[error(transparent)]
+    Refused(driver::Refusal),
+    /// The driver stopped.
     #[error(transparent)]
     Driver(#[from] DriverError),
 }
