@@ -49,6 +49,7 @@
 
 pub mod access;
 pub mod attributes;
+pub mod bookkeeping;
 pub mod bus;
 pub mod calendar;
 pub mod call;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
     EventId, Key, Position,
+    bookkeeping::CALL_REQUESTED,
     call::Served,
     trace::{Record, What},
 };
-use dacapo_service::outside::CALL_REQUESTED;
 
 use crate::{
     kinds::Kinds,

@@ -52,7 +52,6 @@
 //! expectations and guards, runs a handler again if one of them does not hold any more, answers HTTP requests
 //! idempotently, and reconnects when the bus was away.
 
-pub mod bookkeeping;
 pub mod client;
 pub mod driver;
 pub mod instance;
@@ -67,7 +66,7 @@ pub mod service;
 mod timer;
 
 pub use client::{Client, ClientError, ServiceClient};
-pub use dacapo_core::{Data, Event, EventType, Key, Position, ServiceName, Version, system};
+pub use dacapo_core::{Data, Event, EventType, Key, Position, ServiceName, Version, bookkeeping, system};
 pub use instance::{Context, Input, Instance, InstanceConfig, Machine, Output};
 pub use reach::{ReachError, TOKEN_VARIABLE};
 pub use runner::{RunError, ServiceRunner, serve};

@@ -4,7 +4,10 @@
 use std::{sync::Arc, time::Duration};
 
 use dacapo_backends::clock::SystemClock;
-use dacapo_core::{Timestamp, trace::Record};
+use dacapo_core::{
+    Timestamp, narrate,
+    trace::{Record, What},
+};
 use dacapo_harness::blame as blame_plan;
 use dacapo_reporting::run::Blamed;
 use dacapo_sim::{
@@ -140,10 +143,16 @@ pub(crate) fn briefly(bug: &KnownBug) -> anyhow::Result<Option<Blamed>> {
     Ok(match blame_plan(&*scenarios::runner(&plan.scenario)?, plan, &options) {
         Ok(blame) if blame.certainty == Certainty::Located => record_of(&blame).map(|record| {
             let Record { step, at, node, .. } = record;
-            let (what, Blame { before, after, .. }) = (dacapo_core::narrate::line(record).text, &blame);
+            let Blame { before, after, .. } = &blame;
+            let fault = plan.faults.iter().find(|fault| record.what == What::FaultBegun { fault: fault.id });
+            let what = match (&record.what, fault) {
+                (_, Some(fault)) => format!("by a fault: {}", fault.what.describe()),
+                (What::Mark { name }, _) => format!("on {node}: {name}"),
+                _ => format!("on {node}: {}", narrate::line(record).text),
+            };
             let text = format!(
-                "at step {step} ({at}), on {node}: {what}. Of random continuations from before it, {before} fail; from \
-                 after it, {after}"
+                "at step {step} ({at}), {what}. Of random continuations from before it, {before} fail; from after it, \
+                 {after}"
             );
             Blamed { step: *step, text }
         }),

@@ -2,10 +2,11 @@
 
 use dacapo_core::{
     Event, Key,
+    bookkeeping::CALL_REQUESTED,
     call::Called,
     trace::{Record, What},
 };
-use dacapo_service::outside::{CALL_REQUESTED, Outcome};
+use dacapo_service::outside::Outcome;
 
 use super::{FAULTS_MAX, Past};
 use crate::plan::Plan;

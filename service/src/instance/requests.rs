@@ -15,6 +15,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use dacapo_core::bookkeeping::REQUEST_ANSWERED;
 use dacapo_core::{
     Event, EventType, Key, NewEvent, Position, Receipt, Timestamp, Version,
     marks::instance as marks,
@@ -37,9 +38,6 @@ use crate::service::{Inconsistent, Interrupt, Method, Request, Response, Service
 /// Look-ups asked of the bus at once; further ones wait their turn here. With the reads of states they stay below what
 /// a bus lets one connection ask by default.
 const LOOK_UPS_OPEN_MAX: usize = 64;
-
-/// The type of the event that keeps a request's answer.
-pub const REQUEST_ANSWERED: &str = "RequestAnswered";
 
 /// What a `RequestAnswered` event says.
 #[derive(Debug, Serialize, Deserialize)]

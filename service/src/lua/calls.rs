@@ -1,8 +1,8 @@
 //! The calls that a script's functions get: their arguments, and what is made of what they return.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::PoisonError};
 
-use dacapo_core::{CorrelationId, Event, Key, WallTime, digest::digest_of, uri};
+use dacapo_core::{CorrelationId, Event, Key, NewEvent, WallTime, digest::digest_of, uri};
 use mlua::{IntoLuaMulti as _, Lua, MultiValue, Value as LuaValue};
 use serde_json::{Value, json};
 
@@ -10,6 +10,7 @@ use super::{
     LuaService, LuaState,
     ground::Ground,
     numbers::Counted,
+    old::HINT,
     registered::Handler,
     run::{Doing, Run, Sent},
     value,
@@ -206,10 +207,25 @@ impl LuaService {
                     ("inconsistent", event_type, key, correlation, value::to_lua(lua, &data)?).into_lua_multi(lua)
                 });
             called.result.map_err(interrupt_of)?;
+            self.warn_if_sent_blindly(event, &called.run);
             all.extend(called.run);
         }
         all.take_numbers();
         Ok(Left::of(&all))
+    }
+
+    /// A receipt listener that repeats a refused event, and has read nothing, takes the guard from its route.
+    fn warn_if_sent_blindly(&self, refused: &NewEvent, run: &Run) {
+        let NewEvent { event_type, key, .. } = refused;
+        let again = run.sends.iter().find(|sent| sent.event_type == *event_type && sent.key == *key);
+        let Some(Sent { line, .. }) = again.filter(|_| run.reads.is_empty()) else { return };
+        if self.warned.lock().unwrap_or_else(PoisonError::into_inner).is_news(&format!("{line} {event_type}")) {
+            tracing::warn!(
+                target: "lua",
+                "{line}: the receipt listener sends a refused {event_type} again without looking at {key}, so what the \
+                 route has checked, such as a balance, may not hold; leave the listener out, or decide again in it; {HINT}"
+            );
+        }
     }
 }
 

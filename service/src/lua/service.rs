@@ -58,7 +58,7 @@ pub struct LuaService {
     pub(super) is_old: bool,
     may_count: bool,
     journal: Mutex<Journal>,
-    warned: Mutex<Warned>,
+    pub(super) warned: Mutex<Warned>,
     pub(super) gathered: Mutex<Gathered>,
     pub(super) memo: Mutex<Memo>,
     /// What listeners wrote that nothing rebuilds, until their completion is committed.

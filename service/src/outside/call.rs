@@ -2,16 +2,13 @@
 
 use std::time::Duration;
 
-use dacapo_core::{Data, EventType, ServiceName, call::CallRequest, uri::encoded};
+use dacapo_core::{Data, EventType, ServiceName, bookkeeping::CALL_REQUESTED, call::CallRequest, uri::encoded};
 use hyper::{
     Method,
     header::{HeaderName, HeaderValue},
     http::uri::PathAndQuery,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-
-/// How the type of a requested call begins. The service and the outside follow: `CallRequested.orders.payments`.
-pub const CALL_REQUESTED: &str = "CallRequested.";
 
 /// The most bytes of an answer's body, and of what a call is [about](Call::about). Both fit into one event, however
 /// much has to be escaped.

@@ -10,7 +10,7 @@ use std::{
 use dacapo_core::{Now, call::CallRequest};
 use hyper::{
     HeaderMap, Uri,
-    header::{HeaderValue, RETRY_AFTER, USER_AGENT},
+    header::{CONTENT_LENGTH, HeaderValue, RETRY_AFTER, USER_AGENT},
 };
 use tokio::{sync::Notify, time::timeout};
 
@@ -112,6 +112,10 @@ impl Shared {
         headers.extend(self.headers.clone());
         headers.entry(USER_AGENT).or_insert(HeaderValue::from_static(concat!("dacapo/", env!("CARGO_PKG_VERSION"))));
         headers.insert("idempotency-key", request.idempotency_key.parse().map_err(|_| "invalid idempotency key")?);
+        // Some servers demand the length of an empty body, too.
+        if matches!(request.method.as_str(), "POST" | "PUT" | "PATCH") {
+            headers.insert(CONTENT_LENGTH, request.body.len().into());
+        }
         // The path `/` is the address itself, such as that of a webhook.
         let target = match request.path.strip_prefix('/') {
             Some(rest) if rest.is_empty() || rest.starts_with('?') => format!("{}{rest}", self.base),

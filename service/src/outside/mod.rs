@@ -30,7 +30,7 @@ pub use dacapo_core::call::CallRequest;
 
 pub(crate) use self::http::OverHttp;
 pub use self::{
-    call::{BODY_BYTES_MAX, CALL_REQUESTED, Call, Outcome},
+    call::{BODY_BYTES_MAX, Call, Outcome},
     courier::{Attempt, Courier, Heard, Reply, Transport, courier_name},
     flow::Flow,
     http::{Address, OutsideError},

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use dacapo_core::{
     CorrelationId, Data, Event, EventId, EventType, Expectation, Key, NewEvent, ServiceName, Source, Version, WallTime,
+    bookkeeping::{CALL_REQUESTED, is_bookkeeping},
     calendar::{DAY_SECONDS, date},
     json,
     limits::{BATCH_EVENTS_MAX, DATA_BYTES_MAX, TYPES_PER_SERVICE_MAX},
@@ -16,10 +17,6 @@ use sha1::{Digest as _, Sha1};
 use crate::server::http::wall_time;
 
 const MICROS: u64 = 1_000_000;
-
-/// Types that the hosts of services write for themselves; one that ends in a dot is a prefix. The old platform had none
-/// of them, so `*` leaves them out.
-const BOOKKEEPING: [&str; 4] = ["RequestAnswered", "ScriptCounted", "ScriptWrote", "CallRequested."];
 
 /// What a client says.
 #[derive(Debug)]
@@ -71,10 +68,9 @@ impl Types {
     }
 
     pub(super) fn has(&self, event_type: &EventType) -> bool {
-        let name = event_type.as_str();
-        let is_it = |own: &&str| if own.ends_with('.') { name.starts_with(own) } else { name == *own };
         if self.is_all() {
-            !event_type.is_reserved() && !BOOKKEEPING.iter().any(is_it)
+            // The old platform had none of these.
+            !is_bookkeeping(event_type) && !event_type.as_str().starts_with(CALL_REQUESTED)
         } else {
             self.0.contains(event_type)
         }

@@ -9,7 +9,7 @@ use std::{
 use dacapo_core::{EventType, Key, ServiceName};
 use mlua::{Lua, Table, Value as LuaValue};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Host, fail, line, method};
 use crate::{
@@ -91,7 +91,11 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
     })
 }
 
-fn read(outside: &str, written: Value) -> Result<(Call, EventType), String> {
+fn read(outside: &str, mut written: Value) -> Result<(Call, EventType), String> {
+    // An empty table is no list by itself.
+    if let Value::Object(fields) = &mut written {
+        fields.retain(|name, value| !matches!(name.as_str(), "segments" | "retry_on") || *value != json!({}));
+    }
     let it: Written = serde_json::from_value(written).map_err(|error| error.to_string())?;
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let time = |seconds| Duration::try_from_secs_f64(seconds).map_err(|_| format!("{seconds} is no number of seconds"));
@@ -120,4 +124,21 @@ fn read(outside: &str, written: Value) -> Result<(Call, EventType), String> {
         call = call.timeout(time(seconds)?);
     }
     Ok((call, it.answer))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_of_a_script_is_the_same_call_as_in_rust() {
+        let written = json!({
+            "answer": "Sent", "method": "patch", "path": "/to", "segments": ["a b", 7], "query": { "n": 1 },
+            "form": { "urgent": true }, "idempotency_key": 7, "deadline": 1.5, "retry_on": {},
+        });
+        let call = Call::new("mail", "PATCH", "/to/a%20b/7?n=1").form([("urgent", "true")]).idempotency_key("7");
+        assert_eq!(read("mail", written), Ok((call.deadline(Duration::from_millis(1_500)), EventType::of("Sent"))));
+        let misspelt = read("mail", json!({ "answer": "Sent", "path": "/", "jsno": 1 }));
+        assert!(misspelt.is_err_and(|why| why.contains("unknown field `jsno`")));
+    }
 }

@@ -1,8 +1,12 @@
 //! Events that an instance writes for itself, beside those of its service.
 
-use dacapo_core::EventType;
+use crate::names::EventType;
 
-use crate::instance::REQUEST_ANSWERED;
+/// The type of the event that keeps a request's answer.
+pub const REQUEST_ANSWERED: &str = "RequestAnswered";
+
+/// How the type of a requested call begins. The service and the outside follow: `CallRequested.orders.payments`.
+pub const CALL_REQUESTED: &str = "CallRequested.";
 
 /// The type of the event that keeps a number which `redis:incr` gave.
 pub const SCRIPT_COUNTED: &str = "ScriptCounted";
@@ -10,7 +14,7 @@ pub const SCRIPT_COUNTED: &str = "ScriptCounted";
 /// The type of the event that keeps what a call of an old script wrote to its state.
 pub const SCRIPT_WROTE: &str = "ScriptWrote";
 
-/// Whether the bus or an instance writes events of this type for itself.
+/// Whether the bus or an instance writes events of this type for itself. A call is a decision of its service.
 pub fn is_bookkeeping(event_type: &EventType) -> bool {
     event_type.is_reserved() || [REQUEST_ANSWERED, SCRIPT_COUNTED, SCRIPT_WROTE].contains(&event_type.as_str())
 }
