@@ -140,7 +140,7 @@ pub(crate) struct RunStore {
     backup_dies_at: Option<u64>,
     backing_up: bool,
     broken: Option<Accusation>,
-    /// What is in the file of a former schema that the run began with, until a bus has found it so.
+    /// What is in the file of a former schema and what was committed since, until a bus has found it so.
     older: Option<Expected>,
     /// What was made durable, as long as nothing of it was seen to be gone; only where the disk may lose something.
     expected: Option<Expected>,
@@ -383,12 +383,14 @@ impl RunStore {
         }
         let recovered = recovered.inspect_err(|error| self.hear(error))?;
         self.term = recovered.term;
-        self.look_at_older(&recovered);
         if let Some(commit) = self.doubtful.take() {
             let store = self.open()?;
             match is_in(&commit, &recovered, store) {
                 Ok(true) => {
                     self.marks.push(crate::marks::DOUBT_PROVED);
+                    if let Some(older) = &mut self.older {
+                        older.apply(&commit);
+                    }
                     self.proved.push(commit);
                 }
                 Ok(false) => self.marks.push(crate::marks::DOUBT_DISPROVED),
@@ -398,6 +400,7 @@ impl RunStore {
                 }
             }
         }
+        self.look_at_older(&recovered);
         self.compare(&recovered);
         Ok(recovered)
     }
@@ -466,7 +469,7 @@ impl RunStore {
         let durable = made.is_ok();
         match &made {
             Ok(()) => {
-                if let Some(expected) = &mut self.expected {
+                for expected in self.expected.iter_mut().chain(&mut self.older) {
                     expected.apply(commit);
                 }
                 if let Some(made) = &mut self.made {
