@@ -36,6 +36,7 @@
 //! records what it did, and `sqlite::former`, which writes files of older versions.
 
 pub mod clock;
+pub mod cluster;
 pub mod memory;
 mod page;
 pub mod port;

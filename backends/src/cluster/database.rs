@@ -1,0 +1,112 @@
+//! What a cluster asks of its database. An implementation holds the SQL, and no rule of leadership.
+
+use std::sync::Arc;
+
+use dacapo_core::{
+    Position, Term,
+    store::{Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Recovered},
+};
+use serde::Serialize;
+
+use super::row::{Acknowledged, Row};
+use crate::port::Pending;
+
+/// One log in a replicated database, as one process reaches it.
+///
+/// A call may take for ever: the caller keeps the deadline and drops the future. A write may still take effect after
+/// that, and later calls must not wait behind it on the same connection. No call cancels or repeats a write, or leaves a
+/// transaction open, since a paused process would keep its locks.
+pub trait Database: Send + Sync + 'static {
+    /// The row on the primary.
+    fn row(&self) -> Pending<Row>;
+    /// Replaces the row if it is still `seen`, and applies the commit with it: all or nothing. If the tenure changes,
+    /// `seen` is kept for [`last_row`](Self::last_row). After [`StoreError::Io`](dacapo_core::store::StoreError::Io)
+    /// the outcome is unknown.
+    fn write(&self, seen: Row, next: Row, commit: Option<Arc<Commit>>) -> Pending<Written>;
+    /// Sets [`Row::lost`], if the row has none, has the tenure of `seen`, and does not [cover](Row::covers) `lost`.
+    /// So it also stops a leader that writes all the time.
+    fn halt(&self, seen: Row, lost: Acknowledged) -> Pending<Written>;
+    /// The row with which a term ended, on the primary.
+    fn last_row(&self, term: Term) -> Pending<Snapshot<Option<Row>>>;
+    /// What a bus begins with, on the primary.
+    fn recovered(&self) -> Pending<Snapshot<Recovered>>;
+    /// Answers a look-up.
+    fn look_up(&self, sight: Sight, look_up: Arc<LookUp>) -> Pending<Snapshot<Found>>;
+    /// Reads a page.
+    fn read(&self, sight: Sight, read: Arc<Read>) -> Pending<Snapshot<Page>>;
+    /// Answers a question from outside. Many of them must not delay the other calls.
+    fn query(&self, sight: Sight, query: Query) -> Pending<Snapshot<QueryPage>>;
+    /// How the services ended these events.
+    fn completions(&self, sight: Sight, positions: Vec<Position>) -> Pending<Snapshot<Vec<Completion>>>;
+    /// How the primary replicates.
+    fn replication(&self) -> Pending<Replication>;
+}
+
+/// Where a read is answered, and where the log ends for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Sight {
+    /// On the primary, up to [`Row::end`]: for the leader.
+    End,
+    /// On the primary, with events, heads and completions as they were at [`Row::shown`].
+    Shown,
+    /// The same on a replica; on the primary if there is none.
+    Replica,
+}
+
+/// An answer, and the row at the same moment on the same server.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Snapshot<T> {
+    /// The row.
+    pub row: Row,
+    /// The answer.
+    pub answer: T,
+}
+
+/// What became of a write.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Written {
+    /// It is durable, on every replica that the database waits for.
+    Acknowledged,
+    /// The database reported success with this warning, as it does when the wait for a replica is cancelled.
+    Warned(String),
+    /// The row was another one; nothing was written.
+    TooLate,
+}
+
+/// How a primary replicates.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+pub struct Replication {
+    /// For how many replicas a commit waits.
+    pub awaited: usize,
+    /// Those that are connected.
+    pub replicas: Vec<Replica>,
+    /// A setting by which even a restart loses commits, such as `fsync = off`.
+    pub unsafe_setting: Option<String>,
+}
+
+/// A replica, as its primary sees it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Replica {
+    /// Its name.
+    pub name: String,
+    /// Whether it is one of those that commits wait for.
+    pub is_synchronous: bool,
+    /// How much it has not replayed yet; none if the database does not tell.
+    pub lag_bytes: Option<u64>,
+}
+
+impl Replication {
+    /// How many synchronous replicas are missing. Commits hang while one is.
+    pub fn missing(&self) -> usize {
+        self.awaited.saturating_sub(self.replicas.iter().filter(|replica| replica.is_synchronous).count())
+    }
+
+    /// Why acknowledged events could be lost, if they could.
+    pub fn risk(&self) -> Option<String> {
+        if let Some(setting) = &self.unsafe_setting {
+            return Some(format!("the database runs with {setting}, so a crash can lose acknowledged events"));
+        }
+        let replica = self.replicas.first().filter(|_| self.awaited == 0)?;
+        Some(format!("the replica {:?} is asynchronous, so a failover can lose acknowledged events", replica.name))
+    }
+}
