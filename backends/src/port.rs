@@ -16,6 +16,8 @@ use dacapo_core::{
 };
 use futures_util::stream::BoxStream;
 
+use crate::cluster::Member;
+
 /// An answer of the store that is still to come.
 pub type Pending<T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + Send + 'static>>;
 
@@ -50,6 +52,10 @@ pub trait StorePort: Send + Sync + 'static {
     fn current_term(&self) -> Pending<Term>;
     /// How large the store is on disk; none if it is nowhere. Told at once, whatever the store is doing.
     fn size(&self) -> Option<Size> {
+        None
+    }
+    /// The member of a cluster that this port is, if it is one. Then the server stands by while it recovers.
+    fn member(&self) -> Option<&Member> {
         None
     }
     /// Makes a backup beside the store. It may be stopped, and is not kept, once the future was dropped.

@@ -1,7 +1,26 @@
 //! Several buses on one log in a replicated database: one leads, the others stand by.
+//!
+//! A [`Member`] is a store port over a [`Database`]. A server that is given one leads or stands by. The rules:
+//!
+//! 1. One [`Row`] decides who may write. Every write replaces it, on condition that it is as the writer saw it.
+//! 2. The lease only says when to try a takeover, so a wrong one costs time, never events. No clocks are compared.
+//! 3. What was found by reading counts only once a later write is acknowledged. So a standby shows the log up to
+//!    [`Row::shown`], and the leader holds an answer back until the row that came with it is acknowledged.
+//! 4. An error, a warning or a missing answer means that the outcome is unknown. The tenure ends; nothing is repeated.
+//! 5. Each process remembers what was acknowledged. If the database lacks that, nobody leads until [`accept_loss`].
+//!
+//! All of it is deterministic on a paused single-threaded runtime.
 
 mod database;
+mod leader;
+mod loss;
+mod member;
+mod reads;
 mod row;
+mod standby;
 
 pub use database::{Database, Replica, Replication, Sight, Snapshot, Written};
+pub use loss::{Loss, accept_loss};
+pub use member::{Config, HEARTBEAT_DEADLINE, Member};
+pub(crate) use member::{Node, Role};
 pub use row::{Acknowledged, Extent, Row, Tenure};

@@ -14,7 +14,7 @@ use dacapo_core::{
     event::Event,
     hooks::World,
     limits::Limits,
-    names::TokenName,
+    names::{Position, TokenName},
     store::{Query, StoreError},
     wire::ToBus,
 };
@@ -46,8 +46,13 @@ impl Access {
         self.book.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads all tokens from the log.
-    pub(super) async fn load(&self, port: &dyn StorePort) -> Result<(), StoreError> {
+    /// Reads the tokens from the log up to a position: all of them anew, or what has changed after another one.
+    pub(super) async fn load(
+        &self,
+        port: &dyn StorePort,
+        after: Option<Position>,
+        through: Position,
+    ) -> Result<(), StoreError> {
         match &self.tokens {
             Tokens::Ignored => return Ok(()),
             Tokens::Fixed(book) => {
@@ -56,12 +61,12 @@ impl Access {
             }
             Tokens::Kept | Tokens::Demanded => {}
         }
-        let mut book = TokenBook::default();
-        let mut cursor = None;
+        let mut book = after.map(|_| self.book().clone()).unwrap_or_default();
+        let mut cursor = after;
         loop {
             let query = Query { cursor, types: TokenBook::types(), ..Query::default() };
             let answer = port.query(query).await?;
-            for event in &answer.events {
+            for event in answer.events.iter().filter(|event| event.position <= through) {
                 book.apply(event);
             }
             cursor = answer.next;

@@ -32,6 +32,7 @@ use super::{
     shared::{Arrival, Phase, Shared},
     shutdown::Shutdown,
     spans::Watch,
+    standby,
 };
 
 /// How one life of a bus ended.
@@ -62,6 +63,8 @@ pub(super) struct Driver<'a> {
     /// A commit found no space.
     found_no_space: bool,
     watch: Watch,
+    /// On a standby: up to where its bus shows the log.
+    shown: Option<Position>,
 }
 
 /// Who is at the other end.
@@ -89,30 +92,47 @@ impl<'a> Driver<'a> {
             taken_over: None,
             found_no_space: false,
             watch: Watch::new(shared.config.spans.clone()),
+            shown: None,
+        }
+    }
+
+    /// For a bus that only answers reads.
+    pub(super) fn of_standby(shared: &'a Arc<Shared>, bus: Bus) -> Self {
+        Self { shown: Some(Position::ZERO), ..Self::new(shared, bus, Term::default()) }
+    }
+
+    /// Runs the bus of a standby, and tells it how the log grows.
+    pub(super) async fn answer_reads(&mut self, inbox: &mut mpsc::Receiver<Arrival>) -> DriverEnd {
+        let (shared, mut never) = (self.shared, Shutdown::never());
+        loop {
+            let shown = self.shown;
+            let grown = async {
+                shared.phase.wait_until(|phase| *phase == Phase::Standby).await;
+                shared.position.wait_until(|position| Some(*position) > shown).await
+            };
+            let input = tokio::select! {
+                biased;
+                position = grown => {
+                    self.shown = Some(position);
+                    self.cut_the_revoked();
+                    self.bus.log_has_grown(position);
+                    Input::Timeout
+                }
+                Some(input) = self.next_input(inbox, &mut never) => input,
+            };
+            if let Err(ended) = self.turn(input).await {
+                return ended;
+            }
         }
     }
 
     /// Runs the bus to its end. On the way out everyone who is connected has been told, unless the process died.
     pub(super) async fn run(mut self, inbox: &mut mpsc::Receiver<Arrival>, shutdown: &mut Shutdown) -> DriverEnd {
-        let ended = match self.drain().await {
-            Ok(()) => loop {
-                // A machine whose time-out is always due must not starve the other tasks of this thread.
-                tokio::task::consume_budget().await;
-                let Some(input) = self.next_input(inbox, shutdown).await else {
-                    if let Err(ended) = self.finish_deliveries(inbox).await {
-                        break ended;
-                    }
-                    self.shared.phase.set(Phase::Closing);
-                    break match self.finish_commits().await {
-                        Ok(()) => DriverEnd::ShutDown,
-                        Err(ended) => ended,
-                    };
-                };
-                if let Err(ended) = self.turn(input).await {
-                    break ended;
-                }
-            },
-            Err(ended) => ended,
+        let shared = self.shared;
+        let ended = tokio::select! {
+            biased;
+            ended = self.work(inbox, shutdown) => ended.err().unwrap_or(DriverEnd::ShutDown),
+            error = shared.deposed() => self.deposed(error),
         };
         let reason = match &ended {
             DriverEnd::Died => return ended,
@@ -124,6 +144,30 @@ impl<'a> Driver<'a> {
             Ok(()) => ended,
             Err(died) => died,
         }
+    }
+
+    /// Works until it is asked to end, or must.
+    async fn work(&mut self, inbox: &mut mpsc::Receiver<Arrival>, shutdown: &mut Shutdown) -> Result<(), DriverEnd> {
+        self.drain().await?;
+        loop {
+            // A machine whose time-out is always due must not starve the other tasks of this thread.
+            tokio::task::consume_budget().await;
+            let Some(input) = self.next_input(inbox, shutdown).await else { break };
+            self.turn(input).await?;
+        }
+        self.finish_deliveries(inbox).await?;
+        self.shared.phase.set(Phase::Closing);
+        self.finish_commits().await
+    }
+
+    /// In a cluster a bus that may not write any more stands by; alone it ends.
+    fn deposed(&self, error: StoreError) -> DriverEnd {
+        let reason = match error {
+            _ if self.shared.node().is_none() => return DriverEnd::TakenOver(error),
+            StoreError::Fenced { current, .. } => format!("another bus leads, in term {current}"),
+            error => error.to_string(),
+        };
+        DriverEnd::Stopped { reason, by_full_disk: false }
     }
 
     /// The next input; none if the server is to end.
@@ -179,12 +223,20 @@ impl<'a> Driver<'a> {
                     let frame = Frame::from(frame.clone());
                     self.shared.world.record(What::FrameReceived { connection: conn.0, frame });
                 }
+                if let Some(error) = self.shown.and_then(|shown| standby::refusal(&frame, shown)) {
+                    self.turn_away(conn, asked.answer(error));
+                    return None;
+                }
                 match verdict {
                     Judgement::Pass => return Some(Input::Frame { conn, frame }),
                     Judgement::Answer(frame) => self.send(conn, frame, None),
                     Judgement::End(error) => self.turn_away(conn, asked.answer(error)),
                 }
                 self.shared.metrics.denied.add(1);
+                None
+            }
+            Arrival::Admin { conn, .. } if self.shown.is_some() => {
+                self.answer(conn, AdminAnswer::Error(standby::leader_only()));
                 None
             }
             Arrival::Admin { conn, admin, by } => {
@@ -222,7 +274,9 @@ impl<'a> Driver<'a> {
             let dropped = self.watch.committed(&commit, now.wall);
             self.shared.metrics.spans_dropped.add(dropped);
             if let Some(last) = commit.events.last() {
-                self.cut_the_revoked(&commit);
+                if self.shared.access.learn(&commit.events) {
+                    self.cut_the_revoked();
+                }
                 self.shared.position.set(last.position);
             }
         }
@@ -296,6 +350,7 @@ impl<'a> Driver<'a> {
                 let pending = port.read(read);
                 self.ask(async move { Input::ReadDone { id, page: pending.await } });
             }
+            Output::CheckTerm if self.shown.is_some() => {}
             Output::CheckTerm => {
                 let pending = port.current_term();
                 self.ask(async move { Input::TermIs { term: pending.await } });
@@ -303,7 +358,7 @@ impl<'a> Driver<'a> {
             Output::Record(what) => self.shared.world.record(what),
             Output::Stop { reason } => {
                 return Err(match self.taken_over.take() {
-                    Some(error) => DriverEnd::TakenOver(error),
+                    Some(error) => self.deposed(error),
                     None => DriverEnd::Stopped { reason, by_full_disk: self.found_no_space },
                 });
             }
@@ -369,10 +424,7 @@ impl<'a> Driver<'a> {
     }
 
     /// A token that was revoked counts no more from the moment at which that is durable.
-    fn cut_the_revoked(&mut self, commit: &Commit) {
-        if !self.shared.access.learn(&commit.events) {
-            return;
-        }
+    fn cut_the_revoked(&mut self) {
         let stale: Vec<ConnId> = self
             .conns
             .iter()
@@ -429,7 +481,7 @@ impl<'a> Driver<'a> {
     }
 
     /// Tells everyone why, and closes.
-    async fn close_all(&mut self, reason: &str) -> Result<(), DriverEnd> {
+    pub(super) async fn close_all(&mut self, reason: &str) -> Result<(), DriverEnd> {
         let conns: Vec<ConnId> = self.conns.keys().copied().collect();
         for conn in conns {
             let frame = FromBus::from(Closing { reason: reason.to_owned() });

@@ -12,6 +12,7 @@
 //! | `old` | the protocol of the platform that Dacapo succeeds |
 //! | `outbox` | frames that wait to be sent on a connection |
 //! | `full_disk` | what is answered while the disk is full |
+//! | `standby` | what is answered while another bus leads |
 //! | `permit` | a connection's share of the limit, and its user |
 //! | `rate` | how much a connection, and all of a token, may send in a second |
 //! | `http` | the routes |
@@ -39,6 +40,7 @@ mod shared;
 mod shutdown;
 mod socket;
 pub mod spans;
+mod standby;
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -112,6 +114,8 @@ pub enum ServeError {
 /// meanwhile `/readyz` says 503. When asked to end, the server takes nothing new, waits for the commits under way,
 /// says `closing` to everyone and returns. When a hook says [`Verdict::Die`] it returns at once and does nothing more
 /// at all. Dropping the future ends the server the same way, like a kill.
+///
+/// With a [`Member`](crate::cluster::Member) as its port the server stands by whenever it does not lead.
 pub async fn serve<L: Listener>(parts: Parts<L>) -> Result<(), ServeError> {
     run(parts, None, |_| None).await
 }
@@ -146,18 +150,30 @@ async fn run<L: Listener>(
     }
     accepting.spawn(accept::run(listener, router, Arc::clone(&shared), ip_of));
 
+    let mut writing = JoinSet::new();
+    if let Some(member) = shared.port.member() {
+        writing.spawn(member.work());
+    }
+
     let mut back_off = BackOff::new(&shared.config);
     // There while the disk is full.
     let mut full_disk: Option<FullDisk<'_>> = None;
     let result = loop {
         shared.phase.set(if full_disk.is_some() { Phase::Full } else { Phase::Recovering });
-        let recovered = tokio::select! {
-            biased;
-            () = shutdown.requested() => break Ok(()),
-            recovered = recover(&shared) => recovered,
+        let recovering = async {
+            tokio::select! {
+                biased;
+                () = shutdown.requested() => Ok(None),
+                recovered = recover(&shared) => recovered.map(Some),
+            }
+        };
+        let recovered = match shared.node() {
+            Some(node) => Box::pin(standby::stand_by(&shared, node, &mut inbox, recovering)).await,
+            None => recovering.await,
         };
         let recovered = match recovered {
-            Ok(recovered) => recovered,
+            Ok(Some(recovered)) => recovered,
+            Ok(None) => break Ok(()),
             Err(ServeError::Store(error @ StoreError::Full(_))) => {
                 if full_disk.is_none() {
                     tracing::warn!(%error, "the disk is full: no event is accepted until there is space");
@@ -182,11 +198,12 @@ async fn run<L: Listener>(
             tracing::warn!("there is space again: the bus continues");
             full_disk.disconnect_all();
         }
-        match shared.access.load(&*shared.port).await {
+        match shared.access.load(&*shared.port, None, recovered.position).await {
             Ok(()) => {}
             Err(error) => {
                 tracing::warn!(%error, "the tokens cannot be read yet; the bus tries again");
-                if back_off.wait(&mut shutdown).await {
+                // A leader that waited would keep the lead from the others.
+                if shared.node().is_some() || back_off.wait(&mut shutdown).await {
                     continue;
                 }
                 break Ok(());
@@ -200,6 +217,10 @@ async fn run<L: Listener>(
         let bus = Bus::new(shared.bus_config(), recovered, began);
         shared.phase.set(Phase::Ready { term });
         match Driver::new(&shared, bus, term).run(&mut inbox, &mut shutdown).await {
+            DriverEnd::Stopped { reason, .. } if shared.node().is_some() => {
+                tracing::warn!(%reason, "this bus has stopped leading, and stands by");
+                shared.metrics.restarts.add(1);
+            }
             DriverEnd::Stopped { reason, by_full_disk } => {
                 tracing::warn!(%reason, "the bus has stopped and recovers");
                 shared.metrics.restarts.add(1);
@@ -227,6 +248,9 @@ async fn run<L: Listener>(
     }
     if !matches!(result, Err(ServeError::Died)) {
         shared.phase.set(Phase::Closing);
+        if let Some(member) = shared.port.member() {
+            member.give_up().await;
+        }
         close_connections(&shared, inbox, accepting).await;
         let reason = result.as_ref().map_or_else(ToString::to_string, |()| "it was asked to".to_owned());
         shared.world.record(What::Stopped { reason });

@@ -15,7 +15,7 @@ use dacapo_core::{
 use dacapo_http::FairWatch;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot},
-    time::{sleep, timeout},
+    time::timeout,
 };
 
 use super::{
@@ -34,6 +34,8 @@ pub(super) enum Phase {
     Recovering,
     /// There is no bus, since the disk is full: questions about the log are answered, and nothing is accepted.
     Full,
+    /// Another bus leads: questions about the log are answered, and writers are redirected.
+    Standby,
     /// The bus runs.
     Ready {
         /// Its term.
@@ -167,18 +169,17 @@ impl Shared {
 
     /// Returns at once unless the hooks have stopped this process; then when it goes on.
     pub(super) async fn pause(&self) {
-        while let Some(until) = self.world.hooks.paused_until() {
-            let left = until.since(self.world.clock.now().monotonic);
-            if left.is_zero() {
-                return;
-            }
-            sleep(left).await;
-        }
+        crate::clock::pause(&self.world).await;
     }
 
     /// Returns when the server takes nothing new; never if it died without a word.
     pub(super) async fn closing(&self) {
         self.phase.wait_until(|phase| *phase == Phase::Closing).await;
+    }
+
+    /// Returns when writers must go elsewhere: the server ends, or another bus leads.
+    pub(super) async fn closing_to_writers(&self) {
+        self.phase.wait_until(|phase| matches!(phase, Phase::Closing | Phase::Standby)).await;
     }
 
     /// Returns when the server is dead: it was dropped, and nothing may be said any more.

@@ -265,6 +265,16 @@ impl Bus {
         }
     }
 
+    /// For a bus that only answers reads while another one writes: the log is durable up to here. Drain
+    /// [`poll_output`](Self::poll_output) afterwards.
+    pub fn log_has_grown(&mut self, position: Position) {
+        assert!(self.services.is_empty() && self.knowledge.durable_sequence == 0, "this bus writes the log itself");
+        (self.knowledge.position, self.knowledge.durable) = (position, position);
+        for (conn, request) in self.streams.keys().copied().collect::<Vec<_>>() {
+            self.stream_on(conn, request);
+        }
+    }
+
     /// Hands the events of a durable commit to the streams that have come so far.
     pub(super) fn follow_commit(&mut self, commit: &Commit, durable_before: Position) {
         let Some(last) = existing(commit.events.last(), "the last event of a commit with events") else { return };

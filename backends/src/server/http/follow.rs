@@ -32,6 +32,8 @@ pub(super) struct Follower {
     /// When something was last said.
     told: Timestamp,
     failed: bool,
+    /// [`Shared::losses`] when it began.
+    losses: u64,
 }
 
 /// What a follower comes upon.
@@ -63,6 +65,7 @@ impl Follower {
             None | Some("") => fields.place("cursor")?,
             Some(id) => Some(Place::read("Last-Event-ID", id)?),
         };
+        let losses = shared.losses();
         // The store is asked, since a page may have told of its end before the driver has.
         let other = match resumed {
             Some(place) => place.missing_in(shared).await?,
@@ -81,6 +84,7 @@ impl Follower {
             page: VecDeque::new(),
             told: shared.world.clock.now().monotonic,
             failed: false,
+            losses,
         };
         Ok((follower, other))
     }
@@ -108,6 +112,7 @@ impl Follower {
             tokio::select! {
                 biased;
                 () = self.shared.closing() => return None,
+                () = self.shared.lost_since(self.losses) => return None,
                 _ = self.shared.position.wait_until(|position| *position > after) => {}
             }
             let query = Query { cursor: Some(after), limit: PAGE_EVENTS, ..self.query.clone() };

@@ -23,6 +23,7 @@ mod keys;
 pub(super) mod old_clients;
 mod place;
 mod publish;
+mod role;
 mod services;
 mod tokens;
 pub(super) mod wall_time;
@@ -38,7 +39,7 @@ use axum::{
         ws::rejection::WebSocketUpgradeRejection,
     },
     http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header},
-    middleware::{self, Next},
+    middleware,
     response::{IntoResponse, Response},
     routing::{delete, get, options, post, put},
 };
@@ -48,12 +49,7 @@ use tokio::time::timeout;
 
 use self::error::HttpError;
 pub use self::{cloudevents::structured, publish::understood};
-use super::{
-    metrics,
-    permit::Permit,
-    shared::{Phase, Shared},
-    socket,
-};
+use super::{metrics, permit::Permit, shared::Shared, socket};
 
 /// The read buffer of a WebSocket. Tungstenite's own default of 128 KiB costs 2 GiB at the limit of connections.
 const SOCKET_BUFFER_BYTES: usize = 4 << 10;
@@ -119,13 +115,13 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), content::read))
         .route_layer(middleware::from_fn(conditional::tag))
         .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), identify::identify))
-        .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), gate));
+        .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), role::gate));
     let told = Router::new()
         .route("/metrics", get(metrics))
         .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), identify::identify));
     Router::new()
         .route("/healthz", get(async || json(StatusCode::OK, &Health { status: "ok" })))
-        .route("/readyz", get(ready))
+        .route("/readyz", get(role::ready))
         .route("/openapi.json", get(documents::openapi))
         .route("/asyncapi.json", get(documents::asyncapi))
         .route("/try", get(documents::page))
@@ -145,53 +141,9 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .with_state(shared)
 }
 
-/// Lets a request in while the bus runs, and not while the process is stopped.
-async fn gate(State(shared): State<Arc<Shared>>, request: Request, next: Next) -> Response {
-    shared.pause().await;
-    if event_source::asks(&request) {
-        let recovered = shared.phase.wait_until(|phase| *phase != Phase::Recovering);
-        // In vain, if it takes longer; then it is told to come again.
-        let _ = timeout(shared.config.request_deadline, recovered).await;
-    }
-    if let Err(error) = running(&shared) {
-        return error.into_response();
-    }
-    let response = next.run(request).await;
-    shared.pause().await;
-    response
-}
-
-fn running(shared: &Shared) -> Result<(), HttpError> {
-    match shared.phase() {
-        Phase::Ready { .. } | Phase::Draining | Phase::Full => Ok(()),
-        Phase::Recovering => Err(HttpError::unavailable(wire::RECOVERING)),
-        Phase::Closing | Phase::Dead => Err(HttpError::unavailable("the bus is shutting down")),
-    }
-}
-
 #[derive(Serialize)]
 struct Health {
     status: &'static str,
-}
-
-async fn ready(State(shared): State<Arc<Shared>>) -> Result<Response, HttpError> {
-    #[derive(Serialize)]
-    struct Ready {
-        status: &'static str,
-        term: dacapo_core::Term,
-        position: dacapo_core::Position,
-    }
-    shared.pause().await;
-    running(&shared)?;
-    match shared.phase() {
-        Phase::Ready { term } => {
-            let position = shared.position.get();
-            Ok(json(StatusCode::OK, &Ready { status: "ready", term, position }))
-        }
-        Phase::Full => Err(HttpError::unavailable("the disk is full; free some space")),
-        Phase::Draining => Err(HttpError::unavailable("the bus is shutting down and takes no new work")),
-        Phase::Recovering | Phase::Closing | Phase::Dead => Err(HttpError::unavailable("the bus is not running")),
-    }
 }
 
 async fn metrics(State(shared): State<Arc<Shared>>, Extension(permit): Extension<Permit>) -> Response {

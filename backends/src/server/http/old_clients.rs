@@ -25,7 +25,7 @@ use tokio_tungstenite::tungstenite::{
     protocol::{Role, WebSocketConfig},
 };
 
-use super::{HttpError, SOCKET_BUFFER_BYTES, browsers, identify, running};
+use super::{HttpError, SOCKET_BUFFER_BYTES, browsers, identify, role::running};
 use crate::server::{
     old::{Groups, OldClients, socket},
     permit::Permit,

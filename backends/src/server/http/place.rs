@@ -101,6 +101,7 @@ pub(super) async fn place_at(shared: &Shared, position: Position) -> Result<Stri
 
 /// The event at a position, if the log is long enough, and where the log ends.
 pub(super) async fn event_at(shared: &Shared, position: Position) -> Result<(Option<Arc<Event>>, Position), HttpError> {
+    super::role::catch_up(shared, position).await?;
     let before = position.0.checked_sub(1).map(Position);
     let answer = shared.port.query(Query { cursor: before, limit: 1, ..Query::default() }).await?;
     Ok((answer.events.into_iter().find(|event| event.position == position), answer.read_at))

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use dacapo_core::bus::{Admin, AdminAnswer, ServiceStatus};
 
 use super::{Metrics, SYSTEM_EVENTS, page::MetricsPage};
+use crate::cluster::{Node, Role};
 use crate::server::{
     permit::Permit,
     shared::{Phase, Shared},
@@ -18,10 +19,13 @@ pub(in crate::server) async fn text(shared: &Arc<Shared>, permit: Permit) -> Str
             Ok(AdminAnswer::Services(services)) => services,
             _ => Vec::new(),
         },
-        Phase::Recovering | Phase::Full | Phase::Closing | Phase::Dead => Vec::new(),
+        Phase::Recovering | Phase::Standby | Phase::Full | Phase::Closing | Phase::Dead => Vec::new(),
     };
     let mut page = MetricsPage::new();
     of_process(shared, &mut page);
+    if let Some(node) = shared.node() {
+        of_cluster(shared, node, &mut page);
+    }
     of_bus(&shared.metrics, &mut page);
     let spans_lost = shared.metrics.spans_dropped.get() + shared.config.spans.as_ref().map_or(0, Spans::lost);
     let help = "Spans that are lost: too many waited for the collector, or it refused them.";
@@ -35,11 +39,12 @@ fn of_process(shared: &Shared, page: &mut MetricsPage) {
     page.labelled("dacapo_build_info", "version", env!("CARGO_PKG_VERSION"), 1);
     let (ready, term) = match shared.phase() {
         Phase::Ready { term } => (1, term.0),
+        Phase::Standby => (0, shared.node().map_or(0, |node| node.knowledge.get().row.tenure.term.0)),
         Phase::Recovering | Phase::Full | Phase::Draining | Phase::Closing | Phase::Dead => (0, 0),
     };
     let full = u64::from(shared.phase() == Phase::Full);
     page.gauge("dacapo_disk_full", "1 while nothing is accepted because the disk is full.", full);
-    page.gauge("dacapo_ready", "1 while the bus runs, 0 while it recovers or ends.", ready);
+    page.gauge("dacapo_ready", "1 while the bus runs, 0 while it recovers, stands by or ends.", ready);
     page.gauge("dacapo_term", "Counts the starts and recoveries of the bus on this store; 0 while it recovers.", term);
     page.gauge("dacapo_position", "The end of the log.", shared.position.get().0);
     page.gauge("dacapo_connections", "WebSocket connections that are open.", shared.sockets() as u64);
@@ -51,6 +56,28 @@ fn of_process(shared: &Shared, page: &mut MetricsPage) {
         page.header("dacapo_store_bytes", "The store's size on disk.", "gauge");
         page.labelled("dacapo_store_bytes", "file", "store", size.store_bytes);
         page.labelled("dacapo_store_bytes", "file", "wal", size.wal_bytes);
+    }
+}
+
+fn of_cluster(shared: &Shared, node: &Node, page: &mut MetricsPage) {
+    let (role, knowledge) = (node.role.get(), node.knowledge.get());
+    page.header("dacapo_role", "1 for the role of this bus; halted means that the database has lost commits.", "gauge");
+    page.labelled("dacapo_role", "role", "leader", u64::from(matches!(role, Role::Leader(_))));
+    page.labelled("dacapo_role", "role", "standby", u64::from(role == Role::Standby && knowledge.trouble.is_none()));
+    page.labelled("dacapo_role", "role", "halted", u64::from(matches!(role, Role::Halted(_))));
+    let lag = knowledge.row.end.position.0.saturating_sub(shared.position.get().0);
+    page.gauge("dacapo_standby_lag_events", "Events of the log that this bus does not show yet.", lag);
+    let replication = node.replication.get();
+    page.gauge("dacapo_database_up", "1 if the primary answers.", u64::from(replication.is_some()));
+    let Some(replication) = replication else { return };
+    let help = "Synchronous replicas that commits wait for in vain.";
+    page.gauge("dacapo_replicas_missing", help, replication.missing() as u64);
+    let help = "1 if the database can lose acknowledged events.";
+    page.gauge("dacapo_replication_asynchronous", help, u64::from(replication.risk().is_some()));
+    let lag = replication.replicas.iter().filter_map(|replica| replica.lag_bytes).max();
+    page.gauge("dacapo_replicas", "Replicas that are connected to the primary.", replication.replicas.len() as u64);
+    if let Some(lag) = lag {
+        page.gauge("dacapo_replica_lag_bytes", "What the slowest replica has not replayed yet.", lag);
     }
 }
 

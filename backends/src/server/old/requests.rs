@@ -40,7 +40,7 @@ async fn answer_all(session: &Session, mut requests: Items<Request>) -> Result<(
         let mut waiting = Vec::new();
         tokio::select! {
             biased;
-            () = session.shared.closing() => return Err(shutdown()),
+            () = session.shared.closing_to_writers() => return Err(shutdown()),
             count = requests.recv_many(&mut waiting, BATCH_EVENTS_MAX) => if count == 0 { return Ok(()) },
         }
         let (waiting, _room): (Vec<_>, Vec<_>) = waiting.into_iter().unzip();
@@ -76,7 +76,7 @@ async fn register(session: &Session, register: &Register) -> Result<(), Ending> 
     if answer.is_ok() && !session.is_gone.load(Ordering::Relaxed) {
         answer = tokio::select! {
             biased;
-            () = session.shared.closing() => return Err(shutdown()),
+            () = session.shared.closing_to_writers() => return Err(shutdown()),
             answer = session.membership.register(&session.shared, register, speaker.name().cloned()) => answer,
         };
     }

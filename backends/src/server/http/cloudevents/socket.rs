@@ -109,6 +109,7 @@ async fn run(
             biased;
             () = shared.dead() => return None,
             () = shared.closing() => return Some((1_001, "the bus is shutting down".to_owned())),
+            () = shared.closing_to_writers() => return Some((1_001, "another bus leads now".to_owned())),
             message = socket.recv() => match message {
                 Some(Ok(Message::Text(text))) => {
                     if let Err(end) = publish(shared, permit, &text).await {

@@ -1,0 +1,331 @@
+//! One process of a cluster: what it knows, and the one task that writes for it.
+
+use std::{
+    fmt,
+    future::ready,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use dacapo_core::{
+    Position, Term,
+    hooks::World,
+    planted::Planted,
+    store::{BackedUp, Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Recovered, StoreError},
+    time::Timestamp,
+};
+use dacapo_http::FairWatch;
+use tokio::{
+    sync::{mpsc, oneshot},
+    time::{sleep, timeout},
+};
+
+use super::{Acknowledged, Database, Extent, Replication, Row, Tenure, Written};
+use crate::{
+    clock::pause,
+    port::{Pending, StorePort},
+};
+
+/// The default of `heartbeat_deadline` in a cluster: after so long, instances give up on a paused leader.
+pub const HEARTBEAT_DEADLINE: Duration = Duration::from_millis(1_500);
+
+/// How often a member asks how the database replicates.
+const REPLICATION_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How a member behaves.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Config {
+    /// Where clients reach this bus, such as `https://bus-1:7171`.
+    pub address: String,
+    /// A standby takes over when the row has not changed for so long.
+    pub lease: Duration,
+    /// How often a standby reads the row; also how long a commit that no other follows stays hidden from standbys.
+    pub poll: Duration,
+    /// How often an idle leader writes.
+    pub beat: Duration,
+    /// A write or a look-up without an answer for so long has failed.
+    pub call_deadline: Duration,
+    /// The same for pages and queries, which may have much to look through.
+    pub read_deadline: Duration,
+    /// Whether to lead on a database that can lose acknowledged commits.
+    pub allow_asynchronous: bool,
+    /// A planted bug, for the harness's own test.
+    pub planted: Planted,
+}
+
+impl Config {
+    /// The defaults, for a bus that clients reach at this address.
+    pub fn new(address: impl Into<String>) -> Self {
+        Self::with_lease(address, Duration::from_secs(1))
+    }
+
+    /// The same with another lease, and the times that follow from it.
+    pub fn with_lease(address: impl Into<String>, lease: Duration) -> Self {
+        Self {
+            address: address.into(),
+            lease,
+            poll: (lease / 20).min(Duration::from_millis(50)),
+            beat: lease / 5,
+            call_deadline: lease * 3 / 2,
+            read_deadline: lease * 10,
+            allow_asynchronous: false,
+            planted: Planted::NONE,
+        }
+    }
+}
+
+/// What a member is doing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// It has not read the row yet.
+    Starting,
+    Standby,
+    Leader(Tenure),
+    /// Its tenure has ended for this reason, and its bus may not know yet.
+    Deposed(StoreError),
+    /// The database has lost commits; the sentence says which.
+    Halted(String),
+}
+
+/// What a member knows of the log.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Knowledge {
+    /// The latest row that was written and acknowledged, or read and found to hold all that is `known`.
+    pub(crate) row: Row,
+    /// When that row was first seen.
+    pub(super) since: Option<Timestamp>,
+    /// How many different rows were seen.
+    pub(super) rows: u64,
+    pub(super) known: Option<Acknowledged>,
+    /// Why this member could not take over now.
+    pub(crate) trouble: Option<String>,
+}
+
+impl Knowledge {
+    /// No answer of this member may end before this.
+    pub(crate) fn shown(&self) -> Extent {
+        self.known.map_or(self.row.shown, |known| known.extent.max(self.row.shown))
+    }
+
+    /// Takes note of a row that continues all that is known.
+    pub(super) fn follow(&mut self, row: Row, acknowledged: Option<Acknowledged>, now: Timestamp) {
+        self.known = self.known.filter(|known| known.generation == row.generation);
+        self.learn(acknowledged);
+        (self.row, self.since, self.rows) = (row, Some(now), self.rows + 1);
+    }
+
+    pub(super) fn learn(&mut self, acknowledged: Option<Acknowledged>) {
+        let rank = |known: &Acknowledged| (known.generation, known.tenure.term, known.extent);
+        self.known = self.known.into_iter().chain(acknowledged).max_by_key(rank);
+    }
+}
+
+pub(super) type Reply<T> = oneshot::Sender<Result<T, StoreError>>;
+
+/// What the server asks of the task that writes. It waits for each answer, so they never pile up.
+pub(super) enum Order {
+    Lead(Reply<Recovered>),
+    Commit(Arc<Commit>, Reply<()>),
+    GiveUp(Reply<()>),
+}
+
+/// The store port of a bus in a cluster. It works only while [`serve`](crate::server::serve) runs with it.
+pub struct Member {
+    pub(crate) node: Arc<Node>,
+    orders: mpsc::UnboundedSender<Order>,
+    ordered: Mutex<Option<mpsc::UnboundedReceiver<Order>>>,
+}
+
+/// What the task that writes shares with those that read.
+pub(crate) struct Node {
+    pub(super) database: Arc<dyn Database>,
+    pub(super) world: World,
+    pub(crate) config: Config,
+    pub(crate) role: FairWatch<Role>,
+    pub(crate) knowledge: FairWatch<Knowledge>,
+    /// How often the log was found to be another one than before.
+    pub(crate) losses: FairWatch<u64>,
+    /// None while the database does not tell.
+    pub(crate) replication: FairWatch<Option<Replication>>,
+}
+
+impl Member {
+    /// A member that knows nothing yet.
+    pub fn new(database: Arc<dyn Database>, world: World, config: Config) -> Self {
+        let node = Node {
+            database,
+            world,
+            config,
+            role: FairWatch::new(Role::Starting),
+            knowledge: FairWatch::new(Knowledge::default()),
+            losses: FairWatch::new(0),
+            replication: FairWatch::new(None),
+        };
+        let (orders, ordered) = mpsc::unbounded_channel();
+        Self { node: Arc::new(node), orders, ordered: Mutex::new(Some(ordered)) }
+    }
+
+    /// The task that writes. Dropping it is like a kill.
+    pub(crate) fn work(&self) -> impl Future<Output = ()> + use<> {
+        let orders = self.ordered.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let (node, orders) = (Arc::clone(&self.node), orders.expect("a member has one server"));
+        async move {
+            tokio::select! {
+                biased;
+                () = node.obey(orders) => {}
+                () = node.watch_replication() => {}
+            }
+        }
+    }
+
+    /// Frees the lead, so that a standby takes over at once. If that fails, the lease runs out instead.
+    pub(crate) async fn give_up(&self) {
+        let _ = timeout(self.node.config.call_deadline, self.order(Order::GiveUp)).await;
+    }
+
+    fn order<T: Send + 'static>(&self, order: impl FnOnce(Reply<T>) -> Order) -> Pending<T> {
+        let (reply, answer) = oneshot::channel();
+        // If the task is gone, so is the reply.
+        let _ = self.orders.send(order(reply));
+        Box::pin(async move { answer.await.expect("the task that writes outlives the bus") })
+    }
+}
+
+impl Node {
+    async fn obey(&self, mut orders: mpsc::UnboundedReceiver<Order>) {
+        let mut own = None;
+        while let Some(order) = orders.recv().await {
+            match order {
+                Order::Lead(reply) => match self.stand_by(&mut own, || !reply.is_closed()).await {
+                    Ok(Some((row, recovered))) => {
+                        self.role.set(Role::Leader(row.tenure));
+                        // A server that does not wait any more is ending, and gives up next.
+                        let _ = reply.send(Ok(recovered));
+                        self.lead(row, &mut orders).await;
+                    }
+                    Ok(None) => {}
+                    Err(error) => drop(reply.send(Err(error))),
+                },
+                Order::Commit(_, reply) => drop(reply.send(Err(self.deposed().await))),
+                Order::GiveUp(reply) => drop(reply.send(Ok(()))),
+            }
+        }
+    }
+
+    async fn watch_replication(&self) {
+        let mut told = None;
+        loop {
+            let replication = self.call(Database::replication).await.ok();
+            let missing = "a synchronous replica is missing: commits wait until it is back";
+            let concern = replication
+                .as_ref()
+                .and_then(|it| it.risk().or_else(|| (it.missing() > 0).then(|| missing.to_owned())));
+            if let Some(concern) = concern.as_ref().filter(|_| concern != told) {
+                tracing::warn!("{concern}");
+            }
+            told = concern;
+            self.replication.set(replication);
+            sleep(REPLICATION_INTERVAL).await;
+        }
+    }
+
+    /// Returns once this member does not lead, with the reason.
+    pub(crate) async fn deposed(&self) -> StoreError {
+        match self.role.wait_until(|role| !matches!(role, Role::Leader(_))).await {
+            Role::Deposed(error) => error,
+            _ => not_leading(),
+        }
+    }
+
+    pub(super) fn now(&self) -> Timestamp {
+        self.world.clock.now().monotonic
+    }
+
+    pub(super) async fn call<T>(&self, call: impl FnOnce(&dyn Database) -> Pending<T>) -> Result<T, StoreError> {
+        self.call_within(self.config.call_deadline, call).await
+    }
+
+    pub(super) async fn call_within<T>(
+        &self,
+        deadline: Duration,
+        call: impl FnOnce(&dyn Database) -> Pending<T>,
+    ) -> Result<T, StoreError> {
+        pause(&self.world).await;
+        let answer = timeout(deadline, call(&*self.database)).await;
+        pause(&self.world).await;
+        answer.unwrap_or_else(|_| Err(StoreError::Io(format!("the database did not answer within {deadline:?}"))))
+    }
+
+    /// Replaces the row; whether it was still `seen`.
+    pub(super) async fn write(&self, seen: &Row, next: &Row, commit: Option<Arc<Commit>>) -> Result<bool, StoreError> {
+        let is_written = self.call(|database| database.write(seen.clone(), next.clone(), commit)).await?.is_done()?;
+        if is_written {
+            self.knowledge.update(|knowledge| knowledge.follow(next.clone(), Some(next.known_to_writer()), self.now()));
+        }
+        Ok(is_written)
+    }
+}
+
+impl Written {
+    /// Whether the row was replaced. A warning leaves that unknown.
+    pub(super) fn is_done(&self) -> Result<bool, StoreError> {
+        match self {
+            Self::Acknowledged => Ok(true),
+            Self::TooLate => Ok(false),
+            Self::Warned(warning) => Err(StoreError::Io(format!("a write may not be replicated: {warning}"))),
+        }
+    }
+}
+
+pub(super) fn not_leading() -> StoreError {
+    StoreError::Io("this bus does not lead any more".to_owned())
+}
+
+impl StorePort for Member {
+    /// Stands by until it leads.
+    fn recover(&self) -> Pending<Recovered> {
+        drop(self.order(Order::GiveUp));
+        self.order(Order::Lead)
+    }
+
+    fn commit(&self, commit: Arc<Commit>) -> Pending<()> {
+        self.order(|reply| Order::Commit(commit, reply))
+    }
+
+    fn look_up(&self, look_up: Arc<LookUp>) -> Pending<Found> {
+        self.node.ask(self.node.config.call_deadline, move |database, sight| database.look_up(sight, look_up.clone()))
+    }
+
+    fn read(&self, read: Arc<Read>) -> Pending<Page> {
+        self.node.ask(self.node.config.read_deadline, move |database, sight| database.read(sight, read.clone()))
+    }
+
+    fn query(&self, query: Query) -> Pending<QueryPage> {
+        self.node.ask(self.node.config.read_deadline, move |database, sight| database.query(sight, query.clone()))
+    }
+
+    fn completions(&self, of: Vec<Position>) -> Pending<Vec<Completion>> {
+        self.node.ask(self.node.config.read_deadline, move |database, sight| database.completions(sight, of.clone()))
+    }
+
+    /// The database is not asked: a beat finds a takeover sooner.
+    fn current_term(&self) -> Pending<Term> {
+        Box::pin(ready(Ok(self.node.knowledge.get().row.tenure.term)))
+    }
+
+    fn back_up(&self, _: Option<u64>) -> Pending<BackedUp> {
+        let sentence = "this log is in a database; back it up with the database's own tools, or with `dacapo copy`";
+        Box::pin(ready(Err(StoreError::NotAStore(sentence.to_owned()))))
+    }
+
+    fn member(&self) -> Option<&Member> {
+        Some(self)
+    }
+}
+
+impl fmt::Debug for Member {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Member").field("role", &self.node.role.get()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,96 @@
+//! Reading: no answer holds what a failover could lose, and none ends before an earlier one.
+
+use std::{sync::Arc, time::Duration};
+
+use dacapo_core::{Position, store::StoreError};
+use tokio::time::timeout;
+
+use super::{
+    Database, Row, Sight, Snapshot, Tenure,
+    member::{Knowledge, Node, Role, not_leading},
+};
+use crate::port::Pending;
+
+/// After so many new rows a standby shows all that was acknowledged when it began to count: the first may have been
+/// on its way, and the second does not show its own commit.
+const ROWS_TO_CATCH_UP: u64 = 3;
+
+impl Node {
+    pub(super) fn ask<T: Send + 'static>(
+        self: &Arc<Self>,
+        deadline: Duration,
+        question: impl Fn(&dyn Database, Sight) -> Pending<Snapshot<T>> + Send + Sync + 'static,
+    ) -> Pending<T> {
+        let (node, role, before) = (Arc::clone(self), self.role.get(), self.knowledge.get());
+        Box::pin(async move {
+            let question = &question;
+            let ask = |deadline, sight| node.call_within(deadline, move |database| question(database, sight));
+            match role {
+                Role::Leader(tenure) => tokio::select! {
+                    biased;
+                    error = node.deposed() => Err(error),
+                    answer = node.once_acknowledged(tenure, &before.row, ask(deadline, Sight::End)) => answer,
+                },
+                Role::Standby => {
+                    if let Ok(Snapshot { row, answer }) = ask(node.config.call_deadline, Sight::Replica).await
+                        && node.may_show(&before, &row)
+                    {
+                        return Ok(answer);
+                    }
+                    let Snapshot { row, answer } = ask(deadline, Sight::Shown).await?;
+                    // A new tenure is shown once a poll has found that it continues the log.
+                    let polled = node.knowledge.wait_until(|knowledge| knowledge.row.tenure.term >= row.tenure.term);
+                    let _ = timeout(node.config.call_deadline, polled).await;
+                    if node.may_show(&before, &row) { Ok(answer) } else { Err(behind(before.shown().position)) }
+                }
+                Role::Starting => Err(StoreError::Io("the database has not answered yet".to_owned())),
+                Role::Deposed(error) => Err(error),
+                Role::Halted(sentence) => Err(StoreError::Io(sentence)),
+            }
+        })
+    }
+
+    /// The primary may show a commit that is under way, and not replicated.
+    async fn once_acknowledged<T>(
+        &self,
+        tenure: Tenure,
+        before: &Row,
+        asked: impl Future<Output = Result<Snapshot<T>, StoreError>>,
+    ) -> Result<T, StoreError> {
+        let Snapshot { row, answer } = asked.await?;
+        if row.tenure != tenure || row.end < before.end || row.lost.is_some() {
+            return Err(not_leading());
+        }
+        let now = self.knowledge.wait_until(|now| now.row.tenure != tenure || now.row.end >= row.end).await;
+        if now.row.tenure == tenure { Ok(answer) } else { Err(not_leading()) }
+    }
+
+    /// Whether a standby may show what came with this row. If so, it is remembered, so that its loss is noticed.
+    fn may_show(&self, before: &Knowledge, row: &Row) -> bool {
+        let now = self.knowledge.get();
+        let is_checked = row.tenure == now.row.tenure || row.tenure == before.row.tenure;
+        let is_same_log = row.lost.is_none() && before.row.generation == now.row.generation;
+        let may_show = is_checked && is_same_log && row.shown >= before.shown();
+        if may_show && row.shown > now.shown() {
+            self.knowledge.update(|knowledge| knowledge.learn(row.known_to_reader()));
+        }
+        may_show
+    }
+
+    /// Waits until reads reach this position, or until it is certain that the log had not come so far. False if
+    /// neither happens in time.
+    pub(crate) async fn catch_up(&self, position: Position) -> bool {
+        if matches!(self.role.get(), Role::Leader(_)) {
+            return true;
+        }
+        let rows = self.knowledge.get().rows + ROWS_TO_CATCH_UP;
+        let caught_up = self
+            .knowledge
+            .wait_until(|now| now.shown().position >= position || (now.rows >= rows && now.row.writes > 0));
+        timeout(self.config.call_deadline, caught_up).await.is_ok()
+    }
+}
+
+fn behind(position: Position) -> StoreError {
+    StoreError::Io(format!("this standby cannot show position {position} yet"))
+}

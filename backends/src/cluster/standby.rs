@@ -1,0 +1,116 @@
+//! Standing by: watching the row, and taking over when it stands still.
+
+use dacapo_core::store::{Recovered, StoreError};
+use tokio::time::sleep;
+
+use super::{
+    Database, Loss, Row, Tenure,
+    member::{Knowledge, Node, Role},
+};
+
+/// The acknowledged row of a takeover, and what the bus begins with.
+type Lead = (Row, Recovered);
+
+impl Node {
+    /// Returns when this member leads, or when that is not wanted any more. `own` is its latest attempt to lead.
+    pub(super) async fn stand_by(
+        &self,
+        own: &mut Option<Tenure>,
+        is_wanted: impl Fn() -> bool,
+    ) -> Result<Option<Lead>, StoreError> {
+        if matches!(self.role.get(), Role::Deposed(_)) {
+            self.role.set(Role::Standby);
+        }
+        while is_wanted() {
+            match self.poll(own).await {
+                Ok(lead) => {
+                    self.note_trouble(None);
+                    if lead.is_some() {
+                        return Ok(lead);
+                    }
+                }
+                Err(StoreError::Io(trouble) | StoreError::Full(trouble)) => self.note_trouble(Some(trouble)),
+                Err(error) => return Err(error),
+            }
+            sleep(self.config.poll).await;
+        }
+        Ok(None)
+    }
+
+    /// Where the leader is, if it is another bus and its next beat is not overdue.
+    pub(crate) fn living_leader(&self, knowledge: &Knowledge) -> Option<String> {
+        let is_alive = self.now().since(knowledge.since?) <= self.config.beat * 2;
+        knowledge.row.leader.clone().filter(|leader| is_alive && *leader != self.config.address)
+    }
+
+    async fn poll(&self, own: &mut Option<Tenure>) -> Result<Option<Lead>, StoreError> {
+        // Taken first: the row must hold what was known before it was read, not what readers learn meanwhile.
+        let (before, asked) = (self.knowledge.get(), self.now());
+        let row = self.call(Database::row).await?;
+        if let Some(loss) = Loss::of(&row) {
+            self.halt(&loss);
+            return Ok(None);
+        }
+        if let Some(known) = before.known {
+            self.check_for_loss(&row, known).await?;
+        }
+        let since = before.since.filter(|_| before.row == row);
+        if since.is_none() {
+            self.knowledge.update(|knowledge| knowledge.follow(row.clone(), row.known_to_reader(), self.now()));
+        }
+        if before.since.is_some() && before.row.generation != row.generation {
+            self.losses.update(|losses| *losses += 1);
+        }
+        if self.role.get() != Role::Standby {
+            self.role.set(Role::Standby);
+        }
+        let is_expired = since.is_some_and(|since| asked.since(since) >= self.config.lease);
+        if is_expired || row.leader.is_none() || Some(row.tenure) == *own {
+            return self.take_over(&row, own).await;
+        }
+        if let Some(leader) = row.leader.as_ref().filter(|_| row.tenure != before.row.tenure) {
+            tracing::info!(term = %row.tenure.term, leader, "this bus stands by");
+        }
+        Ok(None)
+    }
+
+    async fn take_over(&self, seen: &Row, own: &mut Option<Tenure>) -> Result<Option<Lead>, StoreError> {
+        if !self.config.allow_asynchronous
+            && let Some(risk) = self.call(Database::replication).await?.risk()
+        {
+            return Err(StoreError::Io(format!("{risk}; change that, or start the bus with --allow-asynchronous")));
+        }
+        let row = seen.taken_over(self.world.entropy.next_u64(), &self.config.address);
+        *own = Some(row.tenure);
+        if !self.write(seen, &row, None).await? {
+            return Ok(None);
+        }
+        // Read after the write, not with it: a statement does not see the commit whose lock it has waited for.
+        self.recover(row).await
+    }
+
+    /// Reads what the bus begins with. That may take longer than the lease, so the beats go on.
+    async fn recover(&self, mut row: Row) -> Result<Option<Lead>, StoreError> {
+        let mut reading = std::pin::pin!(self.call_within(self.config.read_deadline, Database::recovered));
+        loop {
+            if let Ok(recovered) = tokio::time::timeout(self.config.beat, &mut reading).await {
+                let recovered = recovered?;
+                return Ok((recovered.row.tenure == row.tenure).then_some((row, recovered.answer)));
+            }
+            let next = row.beaten();
+            if !self.write(&row, &next, None).await? {
+                return Ok(None);
+            }
+            row = next;
+        }
+    }
+
+    fn note_trouble(&self, trouble: Option<String>) {
+        if self.knowledge.get().trouble != trouble {
+            if let Some(reason) = &trouble {
+                tracing::warn!(reason, "this bus could not take over now, and keeps trying");
+            }
+            self.knowledge.update(|knowledge| knowledge.trouble = trouble);
+        }
+    }
+}
