@@ -39,6 +39,7 @@ pub mod clock;
 pub mod cluster;
 pub mod memory;
 mod page;
+pub mod personal;
 pub mod port;
 #[cfg(feature = "testing")]
 pub mod recording;

@@ -12,7 +12,9 @@ use std::{future::Future, io, pin::Pin, sync::Arc};
 use axum::body::Bytes;
 use dacapo_core::{
     names::{Position, Term},
-    store::{BackedUp, Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Recovered, StoreError},
+    store::{
+        BackedUp, Cleaning, Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Recovered, StoreError,
+    },
 };
 use futures_util::stream::BoxStream;
 
@@ -50,6 +52,11 @@ pub trait StorePort: Send + Sync + 'static {
     fn completions(&self, positions: Vec<Position>) -> Pending<Vec<Completion>>;
     /// The newest term that was handed out.
     fn current_term(&self) -> Pending<Term>;
+    /// Removes what is left of forgotten values.
+    fn clean(&self) -> Pending<Cleaning> {
+        Box::pin(std::future::ready(Err(Cleaning::unsupported())))
+    }
+
     /// How large the store is on disk; none if it is nowhere. Told at once, whatever the store is doing.
     fn size(&self) -> Option<Size> {
         None

@@ -6,7 +6,9 @@
 use dacapo_core::{
     hooks::World,
     names::{Position, Term},
-    store::{Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, Recovered, Store, StoreError},
+    store::{
+        Cleaning, Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, Recovered, Store, StoreError,
+    },
     trace::What,
 };
 use std::sync::Arc;
@@ -56,6 +58,10 @@ impl<S: Store> Store for RecordingStore<S> {
             });
         }
         result
+    }
+
+    fn clean(&mut self) -> Result<Cleaning, StoreError> {
+        self.inner.clean()
     }
 
     fn reader(&self) -> Result<Box<dyn Reader>, StoreError> {

@@ -23,7 +23,7 @@ use axum::body::Bytes;
 use dacapo_core::{
     names::{Position, Term},
     store::{
-        BackedUp, Commit, Completion, Found, GoOn, LookUp, Page, Query, QueryPage, QuickLookUp, Read, Reader,
+        BackedUp, Cleaning, Commit, Completion, Found, GoOn, LookUp, Page, Query, QueryPage, QuickLookUp, Read, Reader,
         Recovered, Store, StoreError,
     },
 };
@@ -188,6 +188,10 @@ impl StorePort for ThreadedStore {
 
     fn current_term(&self) -> Pending<Term> {
         self.inside.ask(Reader::current_term)
+    }
+
+    fn clean(&self) -> Pending<Cleaning> {
+        self.writer.ask(Store::clean)
     }
 
     fn size(&self) -> Option<Size> {

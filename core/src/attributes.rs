@@ -157,6 +157,16 @@ impl Attributes {
         })
     }
 
+    /// The same with this value under a name, or without the name. Nothing is checked.
+    pub(crate) fn set(&self, name: &str, value: Option<&str>) -> Self {
+        if self.get(name) == value {
+            return self.clone();
+        }
+        let all = self.iter().filter(|(other, _)| *other != name).chain(value.map(|value| (name, value)));
+        let all: BTreeMap<_, _> = all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        Self((!all.is_empty()).then(|| Arc::new(all)))
+    }
+
     /// How many bytes they take.
     pub fn bytes(&self) -> usize {
         self.iter().map(|(name, value)| name.len() + value.len()).sum()

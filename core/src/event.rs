@@ -16,17 +16,25 @@ use crate::{
     attributes::Attributes,
     json,
     names::{CorrelationId, EventId, EventType, Key, Position, Source, Version},
+    personal::Separated,
     time::WallTime,
 };
 
 /// An event's payload: any JSON value, kept as the text it came as, so that nothing of it is lost or reformatted.
 #[derive(Clone)]
-pub struct Data(Arc<RawValue>);
+pub struct Data(Text);
+
+#[derive(Clone)]
+enum Text {
+    Plain(Arc<RawValue>),
+    /// With [personal](crate::personal) fields.
+    Separated(Arc<Separated>),
+}
 
 impl Data {
     /// The payload `null`.
     pub fn null() -> Self {
-        Self(RawValue::NULL.to_owned().into())
+        Self::of_raw(RawValue::NULL.to_owned())
     }
 
     /// Serializes a value.
@@ -36,14 +44,14 @@ impl Data {
     #[track_caller]
     pub fn of<T: Serialize + ?Sized>(value: &T) -> Self {
         match serde_json::value::to_raw_value(value) {
-            Ok(raw) => Self(raw.into()),
+            Ok(raw) => Self::of_raw(raw),
             Err(error) => panic!("the payload cannot be JSON: {error}"),
         }
     }
 
     /// Takes a JSON text as it is.
     pub fn from_text(text: impl Into<String>) -> Result<Self, serde_json::Error> {
-        RawValue::from_string(text.into()).map(|raw| Self(raw.into()))
+        RawValue::from_string(text.into()).map(Self::of_raw)
     }
 
     /// Reads the payload as a `T`, by what it says: `100.0` is a whole number, too, and of fields of the same name the
@@ -90,7 +98,34 @@ impl Data {
 
     /// The JSON text.
     pub fn as_str(&self) -> &str {
-        self.0.get()
+        self.raw().get()
+    }
+
+    pub(crate) fn of_separated(separated: Separated) -> Self {
+        Self(Text::Separated(Arc::new(separated)))
+    }
+
+    pub(crate) fn separated(&self) -> Option<&Separated> {
+        match &self.0 {
+            Text::Plain(_) => None,
+            Text::Separated(separated) => Some(separated),
+        }
+    }
+
+    /// The text alone, as it would come over the wire.
+    pub(crate) fn plain(&self) -> Self {
+        self.separated().map_or_else(|| self.clone(), |separated| Self::of_raw(separated.shown.clone()))
+    }
+
+    fn of_raw(raw: Box<RawValue>) -> Self {
+        Self(Text::Plain(raw.into()))
+    }
+
+    fn raw(&self) -> &RawValue {
+        match &self.0 {
+            Text::Plain(raw) => raw,
+            Text::Separated(separated) => &separated.shown,
+        }
     }
 }
 
@@ -135,13 +170,13 @@ impl Hash for Data {
 
 impl Serialize for Data {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        (*self.0).serialize(serializer)
+        self.raw().serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for Data {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Box::<RawValue>::deserialize(deserializer).map(|raw| Self(raw.into()))
+        Box::<RawValue>::deserialize(deserializer).map(Self::of_raw)
     }
 }
 

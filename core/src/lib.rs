@@ -30,6 +30,7 @@
 //! | [`store`] | what the bus asks of a store, and what it commits |
 //! | [`bus`] | the machine itself |
 //! | [`access`] | tokens, what they allow, and judging frames by them |
+//! | [`personal`] | personal values, and forgetting them |
 //! | [`sizes`] | which sizes a machine records |
 //! | [`narrate`] | records as sentences |
 //! | [`readable`] | what programs wrote, without codes of terminals |
@@ -66,6 +67,7 @@ pub mod marks;
 pub mod names;
 pub mod narrate;
 pub mod notice;
+pub mod personal;
 pub mod planted;
 pub mod readable;
 pub mod sizes;

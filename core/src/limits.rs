@@ -55,6 +55,30 @@ pub const PAGE_BYTES_MAX: usize = 2 << 20;
 /// again.
 pub const TOKENS_MAX: usize = 10_000;
 
+/// Declarations of personal fields in a log: all go to each instance in one frame.
+pub const PERSONAL_RULES_MAX: usize = 256;
+
+/// Bytes of one of them, for the same reason.
+pub const PERSONAL_RULE_BYTES_MAX: usize = 8 << 10;
+
+/// Fields of one declaration.
+pub const PERSONAL_FIELDS_MAX: usize = 32;
+
+/// Bytes of a personal field's name, which is stored with each of its events.
+pub const PERSONAL_FIELD_BYTES_MAX: usize = 100;
+
+/// Persons that are forgotten in one commit: one event names them all.
+pub const PERSONS_AT_ONCE_MAX: usize = 1_000;
+
+/// Persons that were ever forgotten: a bus has their keys in memory, and reads them when it starts.
+pub const FORGOTTEN_PERSONS_MAX: usize = 1_000_000;
+
+/// Values that one search for personal values compares with every event.
+pub const VALUES_SEARCHED_MAX: usize = 10_000;
+
+/// Places that such a search names; further ones are counted.
+pub const PLACES_NAMED_MAX: usize = 1_000;
+
 /// An event is a suspect once it was open at this share of [`disconnects_max`](Limits::disconnects_max) in a row:
 /// early, so that those beside it are soon out of danger, and late enough that a rolling restart slows nothing down.
 const SUSPECTS_SHARE: u32 = 8;

@@ -163,7 +163,8 @@ pub struct Recovered {
     pub position: Position,
     /// All services, by name.
     pub services: Vec<ServiceRecord>,
-    /// The heads of the services' own keys ([`service_key`]), for those that have one.
+    /// The heads of the services' own keys ([`service_key`]), for those that have one; then that of
+    /// [`personal::key`](crate::personal::key), if it has one.
     pub service_heads: Vec<(Key, KeyHead)>,
     /// The list of lanes behind, by service and key.
     pub lanes: Vec<LaneRecord>,
@@ -432,6 +433,22 @@ pub struct BackedUp {
     pub bytes: u64,
 }
 
+/// How far [`Store::clean`] has come.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Cleaning {
+    /// It is done. These places, in words, are out of the store's reach and may still hold values.
+    Done(Vec<String>),
+    /// A reader holds an older state of the store; ask again.
+    Waits,
+}
+
+impl Cleaning {
+    /// The error of a store that cannot forget.
+    pub fn unsupported() -> StoreError {
+        StoreError::NotAStore("this kind of store cannot forget personal values; use SQLite or PostgreSQL".to_owned())
+    }
+}
+
 /// Why a store could not do it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StoreError {
@@ -511,6 +528,12 @@ pub trait Store: Reader {
     fn commit(&mut self, commit: &Commit) -> Result<(), StoreError>;
     /// A reader on a connection of its own; it sees every commit that has returned.
     fn reader(&self) -> Result<Box<dyn Reader>, StoreError>;
+    /// Removes what is left of [forgotten](crate::personal) values, if that is due. The default refuses, since such a
+    /// store keeps personal values inside of its events.
+    fn clean(&mut self) -> Result<Cleaning, StoreError> {
+        Err(Cleaning::unsupported())
+    }
+
     /// Answers look-ups without reading the disk; none if the store cannot.
     fn glance(&self) -> Option<Arc<dyn QuickLookUp>> {
         None

@@ -289,6 +289,10 @@ impl StorePort for Member {
         self.order(Order::Lead)
     }
 
+    fn clean(&self) -> Pending<dacapo_core::store::Cleaning> {
+        Box::pin(std::future::ready(Ok(crate::personal::left_to_the_database())))
+    }
+
     fn commit(&self, commit: Arc<Commit>) -> Pending<()> {
         self.order(|reply| Order::Commit(commit, reply))
     }

@@ -8,6 +8,7 @@ use std::{
 use dacapo_core::{
     Event, EventId, Key, Position, ServiceName, Term, Version,
     digest::digest_of,
+    personal::{self, Change},
     store::{Commit, Completion, KeyHead, LaneChange, LaneRecord, ServiceRecord, StoreError},
 };
 
@@ -125,6 +126,13 @@ impl MemoryLog {
             chain.positions.push(event.position);
             self.ids.insert(event.id.clone(), event.position);
             self.events.push(Arc::clone(event));
+            if let Some(Change::Forgotten(persons)) = Change::of(event) {
+                for earlier in &mut self.events {
+                    if let Some(left) = personal::without(earlier, |person| persons.contains(person)) {
+                        *earlier = Arc::new(left);
+                    }
+                }
+            }
         }
         for completion in &commit.completions {
             self.completions.insert((completion.service.clone(), completion.position), completion.clone());

@@ -11,8 +11,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use dacapo_core::{
     Position, Term,
     store::{
-        Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, Recovered, Store, StoreError,
-        service_key,
+        Cleaning, Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, Recovered, Store,
+        StoreError, service_key,
     },
 };
 
@@ -77,6 +77,7 @@ impl Store for MemoryStore {
             .services
             .keys()
             .map(service_key)
+            .chain([dacapo_core::personal::key()])
             .filter_map(|key| log.keys.get(&key).map(|chain| (key, chain.head.clone())))
             .collect();
         Ok(Recovered {
@@ -93,6 +94,10 @@ impl Store for MemoryStore {
         log.check(commit)?;
         log.apply(commit);
         Ok(())
+    }
+
+    fn clean(&mut self) -> Result<Cleaning, StoreError> {
+        Ok(Cleaning::Done(Vec::new()))
     }
 
     fn reader(&self) -> Result<Box<dyn Reader>, StoreError> {

@@ -214,7 +214,11 @@ async fn run<L: Listener>(
         shared.position.set(recovered.position);
         let term = recovered.term;
         let began = shared.world.clock.now();
-        let bus = Bus::new(shared.bus_config(), recovered, began);
+        let mut bus = Bus::new(shared.bus_config(), recovered, began);
+        // A simulation must write the same bytes each time.
+        if !shared.world.hooks.recording() {
+            bus = bus.with_salts(crate::personal::salts());
+        }
         shared.phase.set(Phase::Ready { term });
         match Driver::new(&shared, bus, term).run(&mut inbox, &mut shutdown).await {
             DriverEnd::Stopped { reason, .. } if shared.node().is_some() => {

@@ -44,10 +44,10 @@ struct Counts {
     lanes: u64,
 }
 
-/// Makes a backup of the store behind this connection, for as long as `go_on` says so.
+/// Makes a backup of the store behind this connection, for as long as `go_on` says so; with personal values `apart`.
 pub(super) fn back_up(
     from: &mut Db,
-    to: &Path,
+    (to, apart): (&Path, bool),
     options: &Options,
     bytes_per_second: Option<u64>,
     go_on: &GoOn,
@@ -57,12 +57,12 @@ pub(super) fn back_up(
         return Err(stopped());
     }
     // SQLite tells of an interruption in many ways.
-    make(from, to, options, bytes_per_second, go_on).map_err(|error| if go_on() { error } else { stopped() })
+    make(from, (to, apart), options, bytes_per_second, go_on).map_err(|error| if go_on() { error } else { stopped() })
 }
 
 fn make(
     from: &mut Db,
-    to: &Path,
+    (to, apart): (&Path, bool),
     options: &Options,
     bytes_per_second: Option<u64>,
     go_on: &GoOn,
@@ -83,6 +83,9 @@ fn make(
     between(before, copy_counts, after)?;
     same_end(from, &mut copied, copy_counts.end)?;
     drop(copied);
+    if apart {
+        super::move_values_out(&partial.path, to, options)?;
+    }
     files.sync(&partial.path).map_err(|error| io_error(to, &error))?;
     let bytes = files.size(&partial.path).map_err(|error| io_error(to, &error))?;
     partial.name(to)?;
@@ -208,13 +211,13 @@ fn counts(snapshot: &mut Snapshot<'_>) -> Result<Counts, StoreError> {
 }
 
 /// A file that is not finished; gone unless it got its name.
-struct Partial {
-    path: PathBuf,
+pub(super) struct Partial {
+    pub(super) path: PathBuf,
     files: Arc<dyn Files>,
 }
 
 impl Partial {
-    fn beside(to: &Path, options: &Options) -> Result<Self, StoreError> {
+    pub(super) fn beside(to: &Path, options: &Options) -> Result<Self, StoreError> {
         let mut name = to.as_os_str().to_owned();
         if options.vfs.is_none() {
             let directory = files::directory_of(to);
@@ -240,7 +243,7 @@ impl Partial {
     }
 
     /// Gives it its name, if no file has it. Told only once that is durable; else the name is taken back.
-    fn name(self, to: &Path) -> Result<(), StoreError> {
+    pub(super) fn name(self, to: &Path) -> Result<(), StoreError> {
         match self.files.link(&self.path, to) {
             Ok(()) => {}
             Err(error) if error.kind() == ErrorKind::AlreadyExists => return Err(taken(to)),

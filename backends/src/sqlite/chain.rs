@@ -90,6 +90,7 @@ pub struct Altered {
 
 /// The hash of an event that follows the one with this hash; the first one follows 32 bytes of zero.
 pub fn follow(before: &[u8; 32], event: &Event) -> [u8; 32] {
+    let event = dacapo_core::personal::stored(event);
     let mut hasher = Sha256::new_with_prefix(before);
     for number in [event.position.0, event.version.0, event.time.0] {
         hasher.update(number.to_le_bytes());

@@ -111,8 +111,10 @@ impl Writer<'_> {
                 Entry::Occupied(entry) => entry.into_mut(),
                 Entry::Vacant(entry) => entry.insert(correlation::of(self.connection, event, &mut begun)?),
             };
-            hash = chain::follow(&hash, event);
-            self.append_event(event, *correlation, &hash)?;
+            let stored = dacapo_core::personal::stored(event);
+            hash = chain::follow(&hash, &stored);
+            self.append_event(&stored, *correlation, &hash)?;
+            super::personal::write(self.connection, event)?;
         }
         self.heads.put(self.connection, commit)?;
         correlation::count(self.connection, begun)

@@ -10,8 +10,8 @@ use rusqlite::OpenFlags;
 
 use super::{Options, error, open, schema};
 
-/// The schema of this build.
-pub const SCHEMA: i32 = schema::VERSION;
+/// The newest schema of this build.
+pub const SCHEMA: i32 = schema::PERSONAL;
 
 /// Writes what is in a store, which is on the same file system, into a new file of a former schema.
 ///

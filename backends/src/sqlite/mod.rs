@@ -22,6 +22,7 @@
 //! | `reads` | look-ups, pages and queries |
 //! | `rows` | what a row holds, and its checksum |
 //! | `chain` | tamper evidence: each event's hash over itself and the one before |
+//! | `personal` | personal values: their tables, cleaning, their file beside a backup |
 //! | `verify` | checking a whole file |
 //!
 //! This module caches no events (the log is the truth; only that an id is new is known from memory), never retries a
@@ -42,6 +43,7 @@ mod moved;
 mod older;
 mod open;
 mod page_one;
+mod personal;
 mod reads;
 mod recover;
 mod restore;
@@ -62,7 +64,7 @@ use std::{
 use dacapo_core::{
     Position, Term,
     store::{
-        BackedUp, Commit, Completion, Found, GoOn, LookUp, Page, Query, QueryPage, QuickLookUp, Read, Reader,
+        BackedUp, Cleaning, Commit, Completion, Found, GoOn, LookUp, Page, Query, QueryPage, QuickLookUp, Read, Reader,
         Recovered, Store, StoreError,
     },
 };
@@ -74,11 +76,15 @@ use ending::Ending;
 use files::SystemFiles;
 pub use files::{Files, Held, Pace, Vfs};
 use moved::{OpenFiles, Watched};
+pub use personal::backup::{RestoreOptions, move_values_out, values_beside};
 pub use reads::standing::Standing;
-pub use restore::{After, Former, Restored, lacks_log, restore};
+pub use restore::{After, Former, Restored, lacks_log, restore, restore_with};
 use rows::{head::Heads, ids::Ids, row::Names};
 use unwritable::Still;
 use wal::{checkpoint::LogLength, spare::Spare};
+
+/// After so many commits a cleaning that readers have put off is tried again.
+const CLEANING_EVERY: u64 = 1_024;
 
 /// How far a commit has come when it returns.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -154,6 +160,8 @@ struct Db {
     heads: Heads,
     /// Why commits are refused until the next recovery: the outcome of an earlier one is unknown.
     unknown_ground: Option<String>,
+    /// The last attempt at cleaning did not come to its end.
+    is_cleaning_due: bool,
     /// Of the connection that writes to a file.
     log: Option<LogLength>,
     /// The same one's.
@@ -173,6 +181,7 @@ impl Db {
             names: Names::default(),
             heads: Heads::default(),
             unknown_ground: None,
+            is_cleaning_due: false,
             log: None,
             ids: None,
             still: None,
@@ -332,6 +341,7 @@ impl Store for SqliteStore {
         if let Place::File { path, options: Options { vfs: None, .. } } = &self.place {
             open::sync_directory(path)?;
         }
+        self.clean()?;
         Ok(recovered)
     }
 
@@ -339,7 +349,23 @@ impl Store for SqliteStore {
         if let Some(files) = &self.files {
             files.are_there()?;
         }
-        self.db.lock().commit(commit)
+        let mut db = self.db.lock();
+        db.commit(commit)?;
+        let cleans = (db.is_cleaning_due && commit.sequence.is_multiple_of(CLEANING_EVERY))
+            || commit.events.iter().any(|event| event.key.as_str() == dacapo_core::personal::KEY);
+        drop(db);
+        // The commit stands, whatever becomes of this.
+        if cleans && let Err(error) = self.clean() {
+            tracing::warn!(%error, "the store's files are not cleaned of forgotten values yet");
+        }
+        Ok(())
+    }
+
+    fn clean(&mut self) -> Result<Cleaning, StoreError> {
+        match &self.place {
+            Place::Memory => Ok(Cleaning::Done(Vec::new())),
+            Place::File { path, options } => self.db.lock().clean(path, options),
+        }
     }
 
     fn reader(&self) -> Result<Box<dyn Reader>, StoreError> {
@@ -447,8 +473,10 @@ macro_rules! reads {
                 {
                     backup::check_name(to)?;
                 }
+                // One that is sent is one file: its receiver moves the values out.
+                let apart = to.is_some();
                 let to = to.map_or_else(|| backup::name_beside(path, options), Path::to_path_buf);
-                backup::back_up(&mut self.db.lock(), &to, options, bytes_per_second, go_on)
+                backup::back_up(&mut self.db.lock(), (&to, apart), options, bytes_per_second, go_on)
             }
         }
     )*};

@@ -14,7 +14,7 @@ use super::{
     Db, Options, Synchronous, error,
     files::{self, directory_of},
     page_one::MAGIC,
-    schema::{self, APPLICATION_ID, VERSION},
+    schema::{self, APPLICATION_ID, PERSONAL, VERSION},
     unwritable::Still,
     wal::{
         checkpoint,
@@ -249,11 +249,11 @@ fn marks(connection: &Connection, path: &Path) -> Result<Marks, StoreError> {
 }
 
 fn refuse_newer(path: &Path, version: i32) -> Result<(), StoreError> {
-    if version <= VERSION {
+    if version <= PERSONAL {
         return Ok(());
     }
     not_a_store(format!(
-        "{} was written by a newer Dacapo (schema {version}, this one knows up to {VERSION}); \
+        "{} was written by a newer Dacapo (schema {version}, this one knows up to {PERSONAL}); \
          open it with that version, or a later one",
         path.display()
     ))

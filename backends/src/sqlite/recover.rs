@@ -35,8 +35,8 @@ impl Db {
         let services = services(&transaction)?;
         let mut snapshot = Snapshot { connection: &transaction, names: &mut self.names };
         let mut service_heads = Vec::new();
-        for service in &services {
-            let key = service_key(&service.name);
+        let personal = super::personal::has_tables(&transaction)?.then(dacapo_core::personal::key);
+        for key in services.iter().map(|service| service_key(&service.name)).chain(personal) {
             let head = snapshot.head(&key)?;
             if head.version > Version::ZERO {
                 service_heads.push((key, head));

@@ -24,6 +24,7 @@ use super::{
     moved::free_name,
     open,
     page_one::{self, PageOne},
+    personal::backup::{RestoreOptions, apply_lists, move_values_in},
     rows::seal,
     wal::spare::{BESIDE, Spare, beside, io_error},
 };
@@ -44,6 +45,8 @@ pub struct Restored {
     pub term: Term,
     /// What was there before; none if nothing was.
     pub former: Option<Former>,
+    /// How many persons were forgotten again, since that had happened after the backup.
+    pub forgotten: usize,
 }
 
 /// A store that was put aside.
@@ -79,9 +82,18 @@ pub struct After {
 /// [`StoreError::NotAStore`] if one of them may not be used for this, [`StoreError::Damaged`] if the backup is, and
 /// [`StoreError::Io`] or [`StoreError::Full`] from the file system. Then the former store is where it was.
 pub fn restore(backup: impl AsRef<Path>, store: impl AsRef<Path>, without_log: bool) -> Result<Restored, StoreError> {
+    restore_with(backup, store, &RestoreOptions { without_log, ..RestoreOptions::default() })
+}
+
+/// The same as [`restore`](restore()), with a say about personal values.
+pub fn restore_with(
+    backup: impl AsRef<Path>,
+    store: impl AsRef<Path>,
+    how: &RestoreOptions,
+) -> Result<Restored, StoreError> {
     let (backup, store) = (files::resolved(backup.as_ref()), files::resolved(store.as_ref()));
     check_names(&backup, &store)?;
-    check_log(&backup, without_log)?;
+    check_log(&backup, how.without_log)?;
     let spare = Spare::of(&store, Options::default().files());
     let (held, was_held) = (beside(&store, "-spare"), beside(&store, "-spare").exists());
     let alone = spare.alone()?.ok_or_else(|| {
@@ -90,7 +102,7 @@ pub fn restore(backup: impl AsRef<Path>, store: impl AsRef<Path>, without_log: b
             store.display()
         ))
     })?;
-    let restored = put_in_place(&backup, &store);
+    let restored = put_in_place(&backup, &store, how);
     if restored.is_ok() {
         spare.remove(alone)?;
     } else if !was_held {
@@ -101,9 +113,9 @@ pub fn restore(backup: impl AsRef<Path>, store: impl AsRef<Path>, without_log: b
 }
 
 /// The same while no other process can open the store.
-fn put_in_place(backup: &Path, store: &Path) -> Result<Restored, StoreError> {
+fn put_in_place(backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Restored, StoreError> {
     let copy = Restoring::of(backup, store)?;
-    let copied = copy.open(backup)?;
+    let mut copied = copy.open(backup, how)?;
     let former = LogEnd::of_file(store);
     let (position, term, after) = {
         let db = copied.db.lock();
@@ -119,6 +131,7 @@ fn put_in_place(backup: &Path, store: &Path) -> Result<Restored, StoreError> {
         (Position(log.end), Term(term), after)
     };
     copied.db.lock().go_on_after(term)?;
+    let forgotten = apply_lists(&mut copied, store, how)?;
     copied.close_in_order()?;
     SystemFiles.sync(&copy.path).map_err(|error| io_error(&copy.path, &error))?;
     let aside = copy.replace(store)?;
@@ -126,7 +139,7 @@ fn put_in_place(backup: &Path, store: &Path) -> Result<Restored, StoreError> {
         path,
         after: after.unwrap_or_else(|| Err("its file was missing, and only its write-ahead log was left".to_owned())),
     });
-    Ok(Restored { path: store.to_owned(), position, term, former })
+    Ok(Restored { path: store.to_owned(), position, term, former, forgotten })
 }
 
 fn refusal(sentence: String) -> StoreError {
@@ -285,10 +298,11 @@ impl Restoring {
     }
 
     /// Opens it like any store, which brings it up to date, and checks all of it. Errors name the backup.
-    fn open(&self, backup: &Path) -> Result<SqliteStore, StoreError> {
+    fn open(&self, backup: &Path, how: &RestoreOptions) -> Result<SqliteStore, StoreError> {
         let checked = || {
             let options = Options { check_kib_max: 0, alone: true, ..Options::default() };
             let store = SqliteStore::open_with(&self.path, options)?;
+            move_values_in(&store.db.lock().connection, backup, how)?;
             store.check()?;
             if let Some(altered) = store.db.lock().verify_chain(None)?.altered {
                 return Err(StoreError::Damaged(format!("position {}: {}", altered.position, altered.why)));
@@ -358,7 +372,7 @@ impl Restoring {
     }
 
     fn remove(&self) -> std::io::Result<()> {
-        for ending in [""].iter().chain(BESIDE) {
+        for ending in ["", ".forgotten"].iter().chain(BESIDE) {
             match fs::remove_file(beside(&self.path, ending)) {
                 Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
                 _ => {}

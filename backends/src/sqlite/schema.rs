@@ -159,7 +159,11 @@ const MIGRATIONS: &[&str] = &[
 /// yet; its row is computed, not written in SQL.
 pub(super) const CHAIN: i32 = 3;
 
-/// The schema of this build.
+/// The newest schema. A file takes this step in the commit of its first personal field, so that older versions can open
+/// it until then; they would show hashes in the place of values.
+pub(super) const PERSONAL: i32 = VERSION + 1;
+
+/// The schema that every file is brought to when it is opened.
 pub(super) const VERSION: i32 = MIGRATIONS.len() as i32;
 
 /// Takes the steps that the file has not taken, each in a transaction of its own. Another process may be doing the

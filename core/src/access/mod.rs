@@ -23,6 +23,7 @@ mod speaker;
 pub use crate::glob::Glob;
 pub use book::{AccessToken, TokenBook, made, revoked, token_key};
 pub use rights::{PublishRight, RightError, Rights};
+pub(crate) use secret::hex;
 pub use secret::{Secret, SecretError, SecretHash};
 pub use speaker::{Denied, Judgement, Speaker};
 

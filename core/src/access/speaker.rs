@@ -144,7 +144,12 @@ impl Speaker {
     /// Whether it may publish these events.
     pub fn may_publish(&self, now: WallTime, events: &[NewEvent]) -> Result<(), Denied> {
         let Some((_, rights)) = self.rights(now)? else { return Ok(()) };
-        match events.iter().find(|event| !rights.may_publish(&event.event_type, &event.key)) {
+        // Who may publish a type may say which of its fields are personal.
+        let allows = |event: &NewEvent| match crate::personal::Rule::published(event) {
+            Some(rule) => rights.publish.iter().any(|right| right.types.matches(rule.event_type.as_str())),
+            None => rights.may_publish(&event.event_type, &event.key),
+        };
+        match events.iter().find(|event| !allows(event)) {
             Some(event) => self.demand(now, &format!("publishing {} on {}", event.event_type, event.key), |_| false),
             None => Ok(()),
         }

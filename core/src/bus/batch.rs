@@ -127,7 +127,7 @@ impl Bus {
                 causation,
                 time: self.now.wall,
                 source,
-                data: event.data.clone(),
+                data: event.data.plain(),
                 attributes: event.attributes.clone().caused_by(&origin.attributes),
             });
             let before = Arc::clone(&head.by_type);
@@ -136,6 +136,7 @@ impl Bus {
             let key = &events[accepted.len() - 1].key;
             heads.insert(key, head);
         }
+        self.separate(accepted.iter_mut().map(|(event, ..)| event), facts);
         Outcome::Accepted(accepted.into_iter().map(|(event, before, head)| self.append(event, before, head)).collect())
     }
 
@@ -151,6 +152,7 @@ impl Bus {
         };
         self.gather.commit.events.push(event);
         self.gather.before.push(before);
+        self.follow_book();
         produced
     }
 
@@ -165,7 +167,10 @@ impl Bus {
         let mut settled: Vec<(Source, CorrelationId, Option<EventId>)> = Vec::with_capacity(events.len());
         let mut earlier: BTreeMap<&EventId, usize> = BTreeMap::new();
         for (index, event) in events.iter().enumerate() {
-            if !origin.is_bus && (event.id.is_reserved() || event.key.is_reserved() || event.event_type.is_reserved()) {
+            if (event.id.is_reserved() || event.key.is_reserved() || event.event_type.is_reserved())
+                && !self.changes_book(events, origin.is_bus, origin.service.is_some() && origin.cause.is_none())?
+                && !origin.is_bus
+            {
                 let message = format!(
                     "{} ({} on {}) has a name that begins with `$`, which is reserved for the bus; choose another",
                     event.id, event.event_type, event.key
@@ -280,7 +285,7 @@ impl Bus {
                 ("another source", *source != known.source),
                 ("another causation", *causation != known.causation),
                 ("another correlation", *correlation != known.correlation),
-                ("other data", event.data != known.data),
+                ("other data", !self.repeats(event, known)),
             ];
             if let Some((what, _)) = differing.into_iter().find(|(_, differs)| *differs) {
                 let message = format!(

@@ -388,6 +388,8 @@ impl Bus {
         let cause = lane.pending.front().map(|first| (first.event.id.clone(), first.event.correlation.clone()));
         let position = lane.pending.front().map(|first| first.event.position);
         let failures = lane.failures;
+        let redacted = lane.pending.front().map(|first| crate::personal::redacted(reason, &first.event));
+        let reason = redacted.as_deref().unwrap_or(reason);
         if self.config.planted.is(Bug::ParkedLaneLeaks) {
             // The first event is set aside, and those behind it go on.
             lane.failures = 0;

@@ -60,6 +60,7 @@ impl Bus {
             gather,
             knowledge,
             inbox,
+            personal,
             conns,
             throttled,
             streams,
@@ -83,6 +84,7 @@ impl Bus {
         let mut hasher = StableHasher::new(0);
         let to = &mut hasher;
         (term, stopped, draining, session, system_events, throttled, dirty, apart).hash(to);
+        (personal.book.version(), &personal.waiting).hash(to);
         outbox_digest(outbox, &base, to);
         gather_digest(gather, &base, to);
         let tight = knowledge_digest(knowledge, &base, to);

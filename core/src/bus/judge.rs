@@ -210,7 +210,8 @@ impl Bus {
     /// Judges what can be judged now. Says whether it judged anything.
     pub(super) fn judge(&mut self) -> bool {
         let mut any = false;
-        while self.gather.commit.events.len() < self.config.limits.commit_events_max {
+        while self.personal.waiting.is_none() && self.gather.commit.events.len() < self.config.limits.commit_events_max
+        {
             let Some(Waiting { conn, message, facts, .. }) = self.inbox.pop_ready() else { break };
             any = true;
             match message {

@@ -25,6 +25,7 @@ mod deliver;
 mod digest;
 mod existing;
 mod feed;
+mod forgetting;
 mod group_commit;
 mod invariants;
 mod io;
@@ -97,6 +98,7 @@ pub struct Bus {
     gather: GroupCommit,
     knowledge: Knowledge,
     inbox: Inbox,
+    personal: forgetting::Personal,
     conns: BTreeMap<ConnId, Conn>,
     /// Connections whose publishes are throttled until `resume`.
     throttled: BTreeSet<ConnId>,
@@ -140,6 +142,7 @@ impl Bus {
             gather: GroupCommit::new(recovered.term),
             knowledge: Knowledge::new(recovered.position),
             inbox: Inbox::default(),
+            personal: forgetting::Personal::default(),
             conns: BTreeMap::new(),
             throttled: BTreeSet::new(),
             streams: BTreeMap::new(),
@@ -154,6 +157,9 @@ impl Bus {
             apart: Vec::new(),
             sizes_told: SizesTold::default(),
         };
+        if heads.contains_key(&crate::personal::key()) {
+            bus.read_book(crate::Version::ZERO);
+        }
         if !recovered.lanes.is_empty() {
             bus.mark(marks::RECOVERED_WITH_LANES_BEHIND);
         }
@@ -387,7 +393,8 @@ impl Bus {
 
     /// Says a frame once everything decided so far is durable.
     fn send(&mut self, conn: ConnId, frame: impl Into<FromBus>) {
-        self.outbox.push(self.gather.barrier(), Output::Send { conn, frame: frame.into() });
+        let frame = self.presentable(frame.into());
+        self.outbox.push(self.gather.barrier(), Output::Send { conn, frame });
     }
 
     fn error(&mut self, conn: ConnId, code: ErrorCode, message: &str, help: &str, request: Option<u64>) {

@@ -25,6 +25,8 @@ use crate::{
 pub(super) enum Purpose {
     /// A service that is behind.
     Service(ServiceName),
+    /// What is personal, when the bus starts.
+    Book,
     /// A lane that has spilled.
     Lane(ServiceName, Key),
     /// A page that an instance asked for.
@@ -83,8 +85,14 @@ impl Bus {
     }
 
     pub(super) fn read_done(&mut self, id: u64, page: Page) {
+        if let Some(waiting) = &mut self.personal.waiting
+            && self.reads.get(&id).is_some_and(|read| read.purpose != Purpose::Book)
+        {
+            return waiting.push((id, page));
+        }
         let Some(OpenRead { purpose, .. }) = self.reads.remove(&id) else { panic!("read {id} is not open") };
         match purpose {
+            Purpose::Book => self.book_read(page),
             Purpose::Service(name) => self.service_read(&name, id, page),
             Purpose::LastChange(name) => self.last_change_read(&name, Some(page)),
             Purpose::Lane(name, key) => self.lane_read(&name, &key, id, page),

@@ -175,6 +175,7 @@ impl Bus {
             credit,
         };
         self.send(conn, welcome);
+        self.notify(conn);
     }
 
     fn join(

@@ -21,6 +21,7 @@ mod follow;
 mod identify;
 mod keys;
 pub(super) mod old_clients;
+mod personal;
 mod place;
 mod publish;
 mod role;
@@ -86,6 +87,10 @@ const ROUTES: &[&str] = &[
     "GET /v1/tokens",
     "POST /v1/tokens",
     "DELETE /v1/tokens/{name}",
+    "GET /v1/personal",
+    "POST /v1/personal",
+    "POST /v1/forgotten",
+    "DELETE /v1/forgotten/{person}",
     "PUT /v1/cookie",
     "DELETE /v1/cookie",
 ];
@@ -111,6 +116,9 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         )
         .route("/v1/tokens", get(tokens::list).post(tokens::make))
         .route("/v1/tokens/{name}", delete(tokens::revoke))
+        .route("/v1/personal", get(personal::list).post(personal::declare))
+        .route("/v1/forgotten", post(personal::forget))
+        .route("/v1/forgotten/{person}", delete(personal::lift))
         .route("/v1/cookie", put(cookie::keep).delete(cookie::forget))
         .route_layer(middleware::from_fn_with_state(Arc::clone(&shared), content::read))
         .route_layer(middleware::from_fn(conditional::tag))

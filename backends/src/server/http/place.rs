@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use axum::http::StatusCode;
-use dacapo_core::{digest::checksum, event::Event, names::Position, store::Query};
+use dacapo_core::{digest::checksum, event::Event, names::Position, personal::stored, store::Query};
 
 use super::HttpError;
 use crate::server::shared::Shared;
@@ -54,7 +54,7 @@ impl Place {
         let (event, end) = event_at(shared, position).await?;
         Ok(match event {
             None => Some(OtherLog(format!("the log ends at {end}, before the position {position}"))),
-            Some(event) if mark.is_some_and(|mark| mark != checksum(&event)) => {
+            Some(event) if mark.is_some_and(|mark| mark != checksum(&stored(&event))) => {
                 Some(OtherLog(format!("the event at position {position} is not the same as before")))
             }
             Some(_) => None,
@@ -84,7 +84,7 @@ impl From<OtherLog> for HttpError {
 
 /// The place of an event.
 pub(super) fn place_of(event: &Event) -> String {
-    format!("{}-{:016x}", event.position, checksum(event))
+    format!("{}-{:016x}", event.position, checksum(&stored(event)))
 }
 
 /// The place at a position that the log has been read up to.

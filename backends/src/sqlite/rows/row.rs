@@ -9,7 +9,7 @@ use dacapo_core::{
 use rusqlite::{Connection, OptionalExtension, Row};
 
 use super::seal;
-use crate::sqlite::{Snapshot, error};
+use crate::sqlite::{Snapshot, error, personal};
 
 /// Names remembered per connection; beyond it they are read again.
 const NAMES_MAX: usize = 4_096;
@@ -171,7 +171,7 @@ impl Snapshot<'_> {
         if digest::checksum(&event) as i64 != checksum {
             return Err(damaged(position, &"does not match its checksum"));
         }
-        Ok(Arc::new(event))
+        personal::shown(self.connection, event).map(Arc::new)
     }
 
     /// A key's head; version 0 if the key has no event.
@@ -249,7 +249,7 @@ impl EventRow {
             source: Source::new(Arc::clone(source)).map_err(told)?,
             data: Data::from_text(self.data).map_err(told)?,
             attributes: match self.attributes {
-                Some(text) => serde_json::from_str(&text).map_err(told)?,
+                Some(text) => dacapo_core::personal::stored_attributes(&text)?,
                 None => Attributes::default(),
             },
         })

@@ -56,10 +56,17 @@ impl LogLength {
 
     /// Brings as much of the log into the file as readers allow, if it is time. All of the log must be on the disk.
     pub(in crate::sqlite) fn checkpoint_if_due(&self, connection: &Connection) -> Result<(), StoreError> {
+        if self.pages() < self.checkpoint_pages { Ok(()) } else { self.checkpoint(connection) }
+    }
+
+    /// Brings all of the log into the file and empties it; says no if readers are in the way.
+    pub(in crate::sqlite) fn empty(&self, connection: &Connection) -> Result<bool, StoreError> {
+        self.checkpoint(connection)?;
+        truncate(connection)
+    }
+
+    fn checkpoint(&self, connection: &Connection) -> Result<(), StoreError> {
         let pages = self.pages();
-        if pages < self.checkpoint_pages {
-            return Ok(());
-        }
         let begun = self.mark.as_ref().map(|mark| mark.begin(u64::from(pages))).transpose()?;
         let (there, taken): (i64, i64) = connection
             .query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |row| Ok((row.get(1)?, row.get(2)?)))
@@ -74,10 +81,14 @@ impl LogLength {
 
 /// Brings the whole log into the file, syncs both, and empties the log.
 pub(in crate::sqlite) fn all(connection: &Connection) -> Result<(), StoreError> {
-    let busy: i64 =
-        connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0)).map_err(error::map)?;
-    if busy == 0 {
+    if truncate(connection)? {
         return Ok(());
     }
     Err(StoreError::Io("another process has been reading an old state of the file for too long; end it".to_owned()))
+}
+
+fn truncate(connection: &Connection) -> Result<bool, StoreError> {
+    let busy: i64 =
+        connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0)).map_err(error::map)?;
+    Ok(busy == 0)
 }

@@ -147,6 +147,13 @@ impl Spare {
         self.mark.clear()
     }
 
+    /// The same, and overwrites the copy of an earlier log. The file stays, since it bears the locks.
+    pub(in crate::sqlite) fn wipe(&self) -> Result<(), StoreError> {
+        self.log_is_empty()?;
+        let length = self.read(&self.copy)?.map_or(0, |copy| copy.len());
+        self.overwrite(&self.copy, &vec![0; length])
+    }
+
     /// Removes what lies beside a store that was closed in order.
     pub(in crate::sqlite) fn remove(&self, alone: Held) -> Result<(), StoreError> {
         for path in [self.mark.path(), &self.seal, &self.copy] {

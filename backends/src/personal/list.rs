@@ -1,0 +1,68 @@
+//! The list outside of a store: what was declared and who was forgotten, when, without any value.
+//!
+//! A backup does not know who was forgotten after it was made; a restore learns it here. Each line is a JSON object.
+
+use std::path::{Path, PathBuf};
+
+use dacapo_core::{
+    Data, Event, WallTime,
+    personal::{Book, Change},
+    store::{Query, QueryPage, StoreError},
+    text_file,
+};
+use serde::{Deserialize, Serialize};
+
+/// A line of the list.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// Which log it is about: the time of its first event. `user-7` of another log is another person.
+    pub log: WallTime,
+    /// When it happened.
+    pub time: WallTime,
+    /// What happened.
+    #[serde(flatten)]
+    pub change: Change,
+}
+
+impl Entry {
+    /// The entry for an event, if it needs one, in the log that begins with `first`.
+    pub fn of(event: &Event, first: &Event) -> Option<Self> {
+        Some(Self { log: first.time, time: event.time, change: Change::of(event)? })
+    }
+
+    /// As it is written, with its line break.
+    pub fn line(&self) -> String {
+        format!("{}\n", Data::of(self).as_str())
+    }
+}
+
+/// Where the list of a store in a file is.
+pub fn beside(store: &Path) -> PathBuf {
+    let mut path = store.as_os_str().to_owned();
+    path.push(".forgotten");
+    path.into()
+}
+
+/// The entries that a log holds, and its [`Entry::log`] unless it is empty.
+pub fn of_log(
+    mut ask: impl FnMut(&Query) -> Result<QueryPage, StoreError>,
+) -> Result<(Vec<Entry>, Option<WallTime>), StoreError> {
+    let Some(first) = ask(&Query { limit: 1, ..Query::default() })?.events.pop() else { return Ok((Vec::new(), None)) };
+    let (mut entries, mut query) = (Vec::new(), Book::query());
+    loop {
+        let page = ask(&query)?;
+        entries.extend(page.events.iter().filter_map(|event| Entry::of(event, &first)));
+        query.cursor = page.next;
+        if query.cursor.is_none() {
+            return Ok((entries, Some(first.time)));
+        }
+    }
+}
+
+/// The entries of a file; in the place of a line that is none, its number.
+pub fn read(content: &[u8]) -> Vec<Result<Entry, usize>> {
+    let text = text_file::decode(content).unwrap_or_else(|_| String::from_utf8_lossy(content).into_owned());
+    let lines = text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty());
+    let entry = |line| serde_json::from_str(line).ok().filter(|entry: &Entry| entry.change.check().is_ok());
+    lines.map(|(line, number)| entry(line).ok_or(number)).collect()
+}

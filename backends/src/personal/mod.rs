@@ -1,0 +1,64 @@
+//! Forgetting, beside what [`dacapo_core::personal`] does: salts, the list outside of the store, and changes without a bus.
+
+pub mod list;
+
+use std::sync::Arc;
+
+use dacapo_core::{
+    EventId, NewEvent, Position, Source, WallTime,
+    personal::{self, Change, Findings, Salts},
+    store::{Cleaning, Commit, Store, StoreError, SystemEvent},
+};
+use serde::{Deserialize, Serialize};
+
+/// What came of declaring, forgetting or lifting.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outcome {
+    /// What the search found, if there was one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub found: Option<Findings>,
+    /// Where the event stands; none after a dry run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<Position>,
+    /// Its line for a list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub entry: Option<list::Entry>,
+    /// What may still hold values, in words.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_reached: Vec<String>,
+}
+
+/// What no forgetting reaches.
+pub const NEVER_REACHED: &str = "earlier backups, forks, exports, logs of programs, mails and other systems";
+
+/// Salts that nobody can foresee.
+pub fn salts() -> Salts {
+    let mut random = [0; 32];
+    getrandom::fill(&mut random).expect("the system has random numbers");
+    Salts::of(random)
+}
+
+/// A database server cleans its files by itself.
+pub(crate) fn left_to_the_database() -> Cleaning {
+    Cleaning::Done(vec!["the database's dead rows, write-ahead log, archives and replicas".to_owned()])
+}
+
+/// Commits changes, each with its time, to a store that no bus is using. Returns where the log ends.
+pub fn write(
+    store: &mut dyn Store,
+    changes: impl IntoIterator<Item = (WallTime, Change)>,
+    by: &str,
+) -> Result<Position, StoreError> {
+    let recovered = store.recover()?;
+    let head = recovered.service_heads.iter().find(|(key, _)| key.as_str() == personal::KEY);
+    let (mut position, mut version) = (recovered.position, head.map(|(_, head)| head.version).unwrap_or_default());
+    let mut commit = Commit { sequence: 1, term: recovered.term, ..Commit::default() };
+    for (time, change) in changes {
+        (position, version) = (position.next(), version.next());
+        let SystemEvent { key, event_type, data, .. } = change.event(Some(by));
+        let id = EventId::of(format!("$bus/{}/{}", commit.term, commit.events.len() + 1));
+        let event = NewEvent::new(id, event_type, key, data).with_source(Source::of("$bus"));
+        commit.events.push(Arc::new(event.accepted(position, version, time)));
+    }
+    store.commit(&commit).map(|()| position)
+}

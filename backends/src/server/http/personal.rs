@@ -1,0 +1,137 @@
+//! `/v1/personal` and `/v1/forgotten`: declaring personal fields, and forgetting persons.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::{
+    Extension,
+    extract::{Request, State},
+    http::StatusCode,
+    response::Response,
+};
+use dacapo_core::{
+    Key, Position, TokenName,
+    bus::{Admin, AdminAnswer},
+    personal::{Book, Change, Search},
+    store::{Cleaning, StoreError},
+};
+use serde::Deserialize;
+use tokio::time::{sleep, timeout};
+
+use super::{HttpError, Permit, body, json, name, parse, path, place::event_at, services::Parts};
+use crate::{
+    personal::{NEVER_REACHED, Outcome, list::Entry},
+    server::shared::Shared,
+};
+
+/// Between two attempts at cleaning, each of which holds commits up for a moment.
+const CLEANING_PAUSE: Duration = Duration::from_millis(250);
+
+pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Result<Response, HttpError> {
+    let book = book(&shared).await?;
+    let rules: Vec<_> = book.rules().collect();
+    Ok(json(StatusCode::OK, &serde_json::json!({ "personal": rules, "forgotten": book.forgotten().count() })))
+}
+
+pub(super) async fn declare(
+    State(shared): State<Arc<Shared>>,
+    Extension(permit): Extension<Permit>,
+    request: Request,
+) -> Result<Response, HttpError> {
+    let help = r#"send {"type": "UserCreated", "fields": ["name", "email"], "about": "user"}"#;
+    let change = Change::Declared(parse(&body(&shared, request).await?, help)?);
+    checked(&shared, &change).await?;
+    Ok(json(StatusCode::OK, &commit(&shared, permit, &change).await?))
+}
+
+/// Answers when the files are clean.
+pub(super) async fn forget(
+    State(shared): State<Arc<Shared>>,
+    Extension(permit): Extension<Permit>,
+    request: Request,
+) -> Result<Response, HttpError> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields, expecting = "an object with persons")]
+    struct Asked {
+        persons: Vec<Key>,
+        search: Option<bool>,
+        #[serde(default)]
+        dry_run: bool,
+    }
+    let asked: Asked = parse(&body(&shared, request).await?, r#"send {"persons": ["user-7"]}"#)?;
+    let change = Change::Forgotten(asked.persons.clone());
+    let mut search = Search::new(checked(&shared, &change).await?, &asked.persons);
+    let mut outcome = Outcome::default();
+    if asked.search != Some(false) {
+        while let Some(query) = search.query() {
+            search.take(&shared.port.query(query).await?);
+        }
+        outcome.found = Some(search.findings());
+    }
+    if !asked.dry_run {
+        outcome = Outcome { found: outcome.found, ..commit(&shared, permit, &change).await? };
+        outcome.not_reached = timeout(shared.config.request_deadline, cleaned(&shared)).await.map_err(|_| {
+            let detail = "the values are deleted, but the files are not clean yet: a backup or another process still \
+                          reads an older state of the store";
+            HttpError::new(StatusCode::SERVICE_UNAVAILABLE, detail, "forget again when it has ended")
+        })??;
+        outcome.not_reached.push(NEVER_REACHED.to_owned());
+    }
+    Ok(json(StatusCode::OK, &outcome))
+}
+
+pub(super) async fn lift(
+    State(shared): State<Arc<Shared>>,
+    Extension(permit): Extension<Permit>,
+    person: Parts<String>,
+) -> Result<Response, HttpError> {
+    let change = Change::Lifted(vec![name(path(person)?)?]);
+    checked(&shared, &change).await?;
+    Ok(json(StatusCode::OK, &commit(&shared, permit, &change).await?))
+}
+
+async fn book(shared: &Shared) -> Result<Book, HttpError> {
+    let (mut book, mut query) = (Book::default(), Book::query());
+    loop {
+        let page = shared.port.query(query.clone()).await?;
+        book.extend(&page.events);
+        query.cursor = page.next;
+        if query.cursor.is_none() {
+            return Ok(book);
+        }
+    }
+}
+
+/// The book, if the store can forget and the change can come next. The bus checks it again.
+async fn checked(shared: &Shared, change: &Change) -> Result<Book, HttpError> {
+    let refusal = |status, sentence: String| {
+        let (detail, help) = sentence.rsplit_once("; ").unwrap_or((&sentence, "see /openapi.json"));
+        HttpError::new(status, detail, help)
+    };
+    if let Err(StoreError::NotAStore(sentence)) = shared.port.clean().await {
+        return Err(refusal(StatusCode::NOT_IMPLEMENTED, sentence));
+    }
+    let book = book(shared).await?;
+    book.check(change).map_err(|sentence| refusal(StatusCode::BAD_REQUEST, sentence))?;
+    Ok(book)
+}
+
+async fn commit(shared: &Arc<Shared>, permit: Permit, change: &Change) -> Result<Outcome, HttpError> {
+    let event = change.event(permit.speaker.name().map(TokenName::as_str));
+    let position = match shared.admin(permit, Admin::Audit(event)).await? {
+        AdminAnswer::Done(position) => position,
+        AdminAnswer::Error(error) => return Err(error.into()),
+        _ => return Err(HttpError::unavailable("the bus answered with something else than was asked")),
+    };
+    let events = event_at(shared, position).await?.0.zip(event_at(shared, Position(1)).await?.0);
+    let entry = events.and_then(|(event, first)| Entry::of(&event, &first));
+    Ok(Outcome { position: Some(position), entry, ..Outcome::default() })
+}
+
+async fn cleaned(shared: &Shared) -> Result<Vec<String>, StoreError> {
+    loop {
+        match shared.port.clean().await? {
+            Cleaning::Done(not_reached) => return Ok(not_reached),
+            Cleaning::Waits => sleep(CLEANING_PAUSE).await,
+        }
+    }
+}

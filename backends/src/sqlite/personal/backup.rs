@@ -1,0 +1,181 @@
+//! Personal values in backups: they go into a file of their own, and a restore brings back none that was forgotten since.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    io::ErrorKind,
+    path::{Path, PathBuf},
+};
+
+use dacapo_core::{
+    personal::Change,
+    store::{Reader as _, Store as _, StoreError},
+};
+use rusqlite::{Connection, OpenFlags};
+
+use super::{delete_securely, has_tables};
+use crate::{
+    personal::list::{self, Entry},
+    sqlite::{
+        Options, SqliteStore,
+        backup::Partial,
+        error, files, open,
+        rows::row,
+        wal::spare::{beside, io_error},
+    },
+};
+
+/// How a backup is restored. The default refuses whatever might lose data, or bring forgotten values back.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct RestoreOptions {
+    /// Takes a file that was copied while it was in use, without its write-ahead log.
+    pub without_log: bool,
+    /// The personal values of this backup, or of a later one; none: [`values_beside`] the backup.
+    pub values: Option<PathBuf>,
+    /// Does without them: they are all forgotten.
+    pub without_values: bool,
+    /// Lists of the forgotten, besides the one beside the store.
+    pub lists: Vec<PathBuf>,
+    /// Goes on if no list is about this log.
+    pub without_list: bool,
+}
+
+/// Where the personal values of a backup are.
+pub fn values_beside(backup: &Path) -> PathBuf {
+    beside(backup, ".personal")
+}
+
+/// Moves the personal values out of a finished copy that nobody has open, to their place beside the backup that the copy
+/// is about to become. A store without personal fields gets no such file.
+pub fn move_values_out(copy: &Path, backup: &Path, options: &Options) -> Result<(), StoreError> {
+    let (copy, to) = (crate::sqlite::resolved(copy, options), values_beside(backup));
+    let from = open::connect(&copy, options, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+    // This reads the schema, with an error if it cannot.
+    let end = row::end(&from)?;
+    if !has_tables(&from)? {
+        return Ok(());
+    }
+    let partial = Partial::beside(&to, options)?;
+    let values =
+        open::connect(&partial.path, options, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE)?;
+    let moved = move || {
+        // A journal would be one more copy, and neither file has its name yet.
+        open::set_journal_mode(&from, "off")?;
+        open::set_journal_mode(&values, "off")?;
+        values.execute_batch(
+            "BEGIN;
+             CREATE TABLE backup (position INTEGER NOT NULL, log INTEGER NOT NULL) STRICT;
+             CREATE TABLE personal_values (id INTEGER PRIMARY KEY, salted BLOB NOT NULL) STRICT;",
+        )?;
+        values.execute("INSERT INTO backup VALUES (?1, ?2)", [end.0 as i64, log_of(&from)?])?;
+        copy_values(&from, &values, i64::MAX)?;
+        values.execute_batch("COMMIT")?;
+        delete_securely(&from)?;
+        from.execute_batch("DELETE FROM personal_values")
+    };
+    moved().map_err(error::map)?;
+    for path in [&copy, &partial.path] {
+        options.files().sync(path).map_err(|error| io_error(path, &error))?;
+    }
+    partial.name(&to)
+}
+
+/// Puts the values back into the copy of a backup, if they were moved out.
+pub(in crate::sqlite) fn move_values_in(
+    copy: &Connection,
+    backup: &Path,
+    how: &RestoreOptions,
+) -> Result<(), StoreError> {
+    let lacks = "SELECT EXISTS (SELECT 1 FROM personal_about) AND NOT EXISTS (SELECT 1 FROM personal_values)";
+    if !has_tables(copy)? || !copy.query_row(lacks, [], |row| row.get::<_, bool>(0)).map_err(error::map)? {
+        return Ok(());
+    }
+    if how.without_values {
+        return copy.execute_batch("DELETE FROM personal_about").map_err(error::map);
+    }
+    let path = files::resolved(&how.values.clone().unwrap_or_else(|| values_beside(backup)));
+    let refusal = |why: &str| {
+        StoreError::NotAStore(format!(
+            "the backup's personal values are in a file of their own, and {} {why}; give that of this backup or of a \
+             later one with --personal FILE, or forget them all with --without-personal",
+            path.display()
+        ))
+    };
+    let values = open::reader(&path, &Options::default()).map_err(|_| refusal("is missing or cannot be read"))?;
+    let told = values.query_row("SELECT position, log FROM backup", [], |row| row.try_into());
+    let (position, log): (i64, i64) = told.map_err(|_| refusal("is no such file"))?;
+    let end = row::end(copy)?;
+    if log != log_of(copy).map_err(error::map)? {
+        return Err(refusal("belongs to another log"));
+    }
+    if position < end.0 as i64 {
+        return Err(refusal("is older than the backup"));
+    }
+    let moved = || {
+        delete_securely(copy)?;
+        let transaction = copy.unchecked_transaction()?;
+        copy_values(&values, &transaction, super::id(end, u16::MAX))?;
+        transaction.commit()
+    };
+    moved().map_err(error::map)
+}
+
+/// Repeats in the copy of a backup what the lists say has happened since. Returns how many persons that forgot.
+pub(in crate::sqlite) fn apply_lists(
+    copy: &mut SqliteStore,
+    store: &Path,
+    how: &RestoreOptions,
+) -> Result<usize, StoreError> {
+    let (own, log) = list::of_log(|query| copy.query(query))?;
+    let (usual, mut listed) = (list::beside(store), Vec::new());
+    for path in [&usual].into_iter().chain(&how.lists) {
+        let refusal = |why: String| StoreError::NotAStore(format!("the list {} {why}", path.display()));
+        let content = match fs::read(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound && *path == usual => continue,
+            read => read.map_err(|error| refusal(format!("cannot be read: {error}; check its path")))?,
+        };
+        for entry in list::read(&content) {
+            listed
+                .push(entry.map_err(|line| refusal(format!("has no entry in line {line}; mend or remove the line")))?);
+        }
+    }
+    listed.retain(|entry| Some(entry.log) == log);
+    if listed.is_empty() && !own.is_empty() && !how.without_list {
+        return Err(StoreError::NotAStore(format!(
+            "the backup has personal fields, and {} is missing or about another log, so forgotten values could come \
+             back; give the list with --forgotten FILE, or do without it with --without-forgotten",
+            usual.display()
+        )));
+    }
+    if !how.lists.is_empty() {
+        listed.sort_by_key(|entry| entry.time);
+    }
+    let mut known: BTreeSet<String> = own.iter().map(Entry::line).collect();
+    listed.retain(|entry| known.insert(entry.line()));
+    let forgotten =
+        listed.iter().map(|it| if let Change::Forgotten(persons) = &it.change { persons.len() } else { 0 }).sum();
+    if !listed.is_empty() {
+        crate::personal::write(copy, listed.into_iter().map(|entry| (entry.time, entry.change)), "$restore")?;
+        copy.clean()?;
+        // The list beside the store follows when a bus starts.
+        copy.db
+            .lock()
+            .connection
+            .execute("INSERT OR IGNORE INTO personal_cleaning VALUES (1)", [])
+            .map_err(error::map)?;
+    }
+    Ok(forgotten)
+}
+
+/// As in [`Entry::log`].
+fn log_of(store: &Connection) -> rusqlite::Result<i64> {
+    store.query_row("SELECT time FROM events WHERE position = 1", [], |row| row.get(0))
+}
+
+fn copy_values(from: &Connection, to: &Connection, last: i64) -> rusqlite::Result<()> {
+    let mut insert = to.prepare("INSERT INTO personal_values VALUES (?1, ?2)")?;
+    let mut select = from.prepare("SELECT id, salted FROM personal_values WHERE id <= ?1 ORDER BY id")?;
+    let mut rows = select.query_map([last], |row| <(i64, Vec<u8>)>::try_from(row))?;
+    rows.try_for_each(|row| insert.execute(row?).map(drop))
+}

@@ -1,0 +1,96 @@
+//! Personal values in a SQLite store. A store gets their tables with its first declaration or value.
+//!
+//! SQLite may leave a copy of a row behind when it moves it to another page, also with `secure_delete`. So values are only
+//! appended, and a forgotten one is overwritten by as many zeros: neither moves a row.
+
+pub(super) mod backup;
+pub(super) mod cleaning;
+
+use dacapo_core::{
+    Event, Position,
+    personal::{self, Change},
+    store::StoreError,
+};
+use rusqlite::Connection;
+
+use super::{error, schema};
+
+const TABLES: &str = "
+-- The id is 65536 times the event's position, plus the number of the value in it. Zeros fill up salt and value.
+CREATE TABLE personal_values (id INTEGER PRIMARY KEY, salted BLOB NOT NULL) STRICT;
+
+-- Whose the values are that are not forgotten.
+CREATE TABLE personal_about (person TEXT NOT NULL, id INTEGER NOT NULL, PRIMARY KEY (person, id)) STRICT, WITHOUT ROWID;
+
+-- One row while the files beside the store have not followed the last event on `$personal`.
+CREATE TABLE personal_cleaning (due INTEGER PRIMARY KEY CHECK (due = 1)) STRICT;
+";
+
+/// A row's length is a multiple of this, so that its zeros do not tell how long a name was.
+const BLOCK_BYTES: usize = 128;
+
+/// Whether the store has the tables. SQLite knows it without reading.
+pub(super) fn has_tables(connection: &Connection) -> Result<bool, StoreError> {
+    connection.table_exists(Some("main"), "personal_values").map_err(error::map)
+}
+
+/// Writes what belongs to an event besides its row.
+pub(super) fn write(connection: &Connection, event: &Event) -> Result<(), StoreError> {
+    let change = Change::of(event);
+    if change.is_none() && personal::parts(event).is_empty() {
+        return Ok(());
+    }
+    if !has_tables(connection)? {
+        connection.execute_batch(TABLES).map_err(error::map)?;
+        connection.pragma_update(None, "user_version", schema::PERSONAL).map_err(error::map)?;
+    }
+    write_rows(connection, event, change.as_ref()).map_err(error::map)
+}
+
+/// The event of a row with its values.
+pub(super) fn shown(connection: &Connection, stored: Event) -> Result<Event, StoreError> {
+    if !personal::has_parts(&stored) {
+        return Ok(stored);
+    }
+    let ids = [id(stored.position, 0), id(stored.position, u16::MAX)];
+    let rows: Vec<(i64, Vec<u8>)> = connection
+        .prepare_cached("SELECT id, salted FROM personal_values WHERE id BETWEEN ?1 AND ?2")
+        .and_then(|mut statement| statement.query_map(ids, |row| row.try_into())?.collect())
+        .map_err(error::map)?;
+    let values =
+        rows.iter().map(|(id, row)| (*id as u16, String::from_utf8_lossy(row).trim_end_matches('\0').to_owned()));
+    personal::shown(stored, values.filter(|(_, salted)| !salted.is_empty()))
+}
+
+fn write_rows(connection: &Connection, event: &Event, change: Option<&Change>) -> rusqlite::Result<()> {
+    delete_securely(connection)?;
+    for value in personal::values(event) {
+        let (id, mut row) = (id(event.position, value.part), value.salted.as_bytes().to_vec());
+        row.resize(row.len().next_multiple_of(BLOCK_BYTES), 0);
+        connection.prepare_cached("INSERT INTO personal_values VALUES (?1, ?2)")?.execute((id, row))?;
+        for person in value.about {
+            connection.prepare_cached("INSERT INTO personal_about VALUES (?1, ?2)")?.execute((person.as_str(), id))?;
+        }
+    }
+    if let Some(Change::Forgotten(persons)) = change {
+        let overwrite = "UPDATE personal_values SET salted = zeroblob(length(salted))
+                         WHERE id IN (SELECT id FROM personal_about WHERE person = ?1)";
+        for person in persons {
+            connection.prepare_cached(overwrite)?.execute([person.as_str()])?;
+            connection.prepare_cached("DELETE FROM personal_about WHERE person = ?1")?.execute([person.as_str()])?;
+        }
+    }
+    if change.is_some() {
+        connection.execute("INSERT OR IGNORE INTO personal_cleaning VALUES (1)", [])?;
+    }
+    Ok(())
+}
+
+/// From now on SQLite overwrites what it frees, such as a table's first page when the table outgrows it.
+fn delete_securely(connection: &Connection) -> rusqlite::Result<()> {
+    connection.pragma_update(None, "secure_delete", true)
+}
+
+fn id(position: Position, part: u16) -> i64 {
+    (position.0 << 16 | u64::from(part)) as i64
+}

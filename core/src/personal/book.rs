@@ -1,0 +1,216 @@
+//! The fold over the key `$personal`: which fields are personal, and who is forgotten.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use super::{Change, Rule, Salts, fields, parts};
+use crate::{
+    bookkeeping::REQUEST_ANSWERED,
+    event::Event,
+    limits::{FORGOTTEN_PERSONS_MAX, PERSONAL_RULES_MAX},
+    names::{EventType, Key, Position, Version},
+    store::{Query, Reader, StoreError},
+};
+
+/// The fields of a kept answer that may repeat personal values, or are a digest of them.
+pub(super) const OF_ANSWERS: &[&str] =
+    &["hash", "body", "request.parameters", "request.body", "request.caller", "request.key"];
+
+/// Which fields are personal, and who is forgotten.
+#[derive(Debug, Clone, Default)]
+pub struct Book {
+    /// Those that added something, with their events.
+    rules: Vec<(Rule, Arc<Event>)>,
+    persons: BTreeMap<Key, Forgotten>,
+    last_forgetting: Option<Arc<Event>>,
+    version: Version,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Forgotten {
+    at: Position,
+    is_lifted: bool,
+}
+
+impl Book {
+    /// The book of a store.
+    pub fn read(store: &mut (impl Reader + ?Sized)) -> Result<Self, StoreError> {
+        let (mut book, mut query) = (Self::default(), Self::query());
+        loop {
+            let page = store.query(&query)?;
+            book.extend(&page.events);
+            query.cursor = page.next;
+            if query.cursor.is_none() {
+                return Ok(book);
+            }
+        }
+    }
+
+    /// Asks for the events that it is made of.
+    pub fn query() -> Query {
+        Query { key: Some(super::key()), ..Query::default() }
+    }
+
+    /// Takes in the next event, and returns what that says.
+    pub fn apply(&mut self, event: &Arc<Event>) -> Option<Change> {
+        let change = Change::of(event)?;
+        self.version = event.version;
+        match &change {
+            Change::Declared(rule) if self.covers(rule) => {}
+            Change::Declared(rule) => self.rules.push((rule.clone(), Arc::clone(event))),
+            Change::Forgotten(persons) => {
+                let forgotten = Forgotten { at: event.position, is_lifted: false };
+                self.persons.extend(persons.iter().map(|person| (person.clone(), forgotten)));
+                self.last_forgetting = Some(Arc::clone(event));
+            }
+            Change::Lifted(persons) => {
+                for person in persons {
+                    self.persons.entry(person.clone()).and_modify(|forgotten| forgotten.is_lifted = true);
+                }
+            }
+        }
+        Some(change)
+    }
+
+    /// Says in a sentence why this cannot come next.
+    pub fn check(&self, change: &Change) -> Result<(), String> {
+        change.check()?;
+        match change {
+            Change::Declared(rule) if self.covers(rule) => Ok(()),
+            Change::Declared(_) if self.rules.len() >= PERSONAL_RULES_MAX => {
+                Err(format!("the log has {PERSONAL_RULES_MAX} declarations, which is the limit; use a declared type"))
+            }
+            Change::Declared(rule) => {
+                self.rules().try_for_each(|other| rule.leaves_person_of(other).and(other.leaves_person_of(rule)))
+            }
+            Change::Forgotten(_) if self.is_empty() => Err("no field of this log is personal; name them with \
+                 `dacapo personal`, and move those of earlier events out with `dacapo fork --personal`"
+                .to_owned()),
+            Change::Forgotten(_) if self.persons.len() >= FORGOTTEN_PERSONS_MAX => Err(format!(
+                "{FORGOTTEN_PERSONS_MAX} persons are forgotten, which is the limit of a log; begin another"
+            )),
+            Change::Forgotten(_) => Ok(()),
+            Change::Lifted(persons) => match persons.iter().find(|person| !self.persons.contains_key(*person)) {
+                Some(person) => Err(format!("{person} was never forgotten; check the name")),
+                None => Ok(()),
+            },
+        }
+    }
+
+    /// Whether no field is personal.
+    pub fn is_empty(&self) -> bool {
+        self.rules.is_empty()
+    }
+
+    /// The version of the last event that was taken in.
+    pub fn version(&self) -> Version {
+        self.version
+    }
+
+    /// The declarations, in their order.
+    pub fn rules(&self) -> impl Iterator<Item = &Rule> {
+        self.rules.iter().map(|(rule, _)| rule)
+    }
+
+    /// Whether a type has personal fields.
+    pub fn declares(&self, event_type: &EventType) -> bool {
+        self.rules().any(|rule| rule.event_type == *event_type)
+    }
+
+    /// Whether all that a rule says is declared.
+    pub fn covers(&self, rule: &Rule) -> bool {
+        let alike = || self.rules().filter(|other| other.event_type == rule.event_type && other.about == rule.about);
+        rule.fields.iter().all(|field| alike().any(|other| other.fields.contains(field)))
+    }
+
+    /// The persons whose new values are not stored.
+    pub fn forgotten(&self) -> impl Iterator<Item = &Key> {
+        self.persons.iter().filter(|(_, forgotten)| !forgotten.is_lifted).map(|(person, _)| person)
+    }
+
+    /// The latest event that forgot somebody.
+    pub fn last_forgetting(&self) -> Option<&Arc<Event>> {
+        self.last_forgetting.as_ref()
+    }
+
+    /// The event without the values of those who are forgotten; none if it has none of them.
+    pub fn hidden(&self, event: &Event) -> Option<Event> {
+        parts::without(event, |person| {
+            self.persons.get(person).is_some_and(|it| !it.is_lifted || event.position < it.at)
+        })
+    }
+
+    /// Moves the personal fields out of events that follow each other in a log.
+    pub fn separate_all(&self, events: &mut [Arc<Event>], salts: &mut Salts) {
+        for batch in events.chunk_by_mut(|one, next| one.correlation == next.correlation) {
+            self.separate(batch, BTreeSet::new(), salts);
+        }
+    }
+
+    /// The same for one batch. A kept answer is about all persons of its batch, and about these.
+    pub(crate) fn separate<'a>(
+        &self,
+        batch: impl IntoIterator<Item = &'a mut Arc<Event>>,
+        mut persons: BTreeSet<Key>,
+        salts: &mut Salts,
+    ) {
+        for event in batch {
+            let mut wanted = self.fields_of(event);
+            persons.extend(wanted.iter().flat_map(|(_, about)| about).cloned());
+            persons.extend(self.is_person(&event.key).then(|| event.key.clone()));
+            if event.event_type.as_str() == REQUEST_ANSWERED {
+                persons.extend(keys_read(event).filter(|key| self.is_person(key)));
+                if persons.is_empty() {
+                    continue;
+                }
+                wanted.extend(OF_ANSWERS.iter().map(|field| (*field, persons.iter().cloned().collect())));
+            }
+            if !wanted.is_empty()
+                && let Some(separated) = parts::separated(event, &wanted, salts)
+            {
+                *event = Arc::new(self.hidden(&separated).unwrap_or(separated));
+            }
+        }
+    }
+
+    /// Whether a key is named like the persons of some rule.
+    pub(crate) fn is_person(&self, key: &Key) -> bool {
+        let mut kinds = self.rules().filter_map(|rule| rule.about.as_deref());
+        kinds.any(|kind| key.as_str().strip_prefix(kind).is_some_and(|rest| rest.starts_with('-')))
+    }
+
+    /// What instances are told, in the order of the log.
+    pub(crate) fn notice(&self) -> Vec<Arc<Event>> {
+        let mut events: Vec<_> =
+            self.rules.iter().map(|(_, event)| event).chain(&self.last_forgetting).cloned().collect();
+        events.sort_by_key(|event| event.position);
+        events
+    }
+
+    /// The declared fields of an event's type, each with its person.
+    pub(super) fn fields_of(&self, event: &Event) -> Vec<(&str, Vec<Key>)> {
+        let mut fields = Vec::new();
+        for rule in self.rules().filter(|rule| rule.event_type == event.event_type) {
+            let persons = rule.persons(event);
+            fields.extend(rule.fields.iter().map(|field| (field.as_str(), persons.clone())));
+        }
+        fields
+    }
+}
+
+impl<'a> Extend<&'a Arc<Event>> for Book {
+    fn extend<I: IntoIterator<Item = &'a Arc<Event>>>(&mut self, events: I) {
+        for event in events {
+            self.apply(event);
+        }
+    }
+}
+
+/// The keys that a recorded request has read.
+fn keys_read(answer: &Event) -> impl Iterator<Item = Key> {
+    let text = answer.data.as_str();
+    let read = fields::find(text, "request.read").and_then(|range| serde_json::from_str(&text[range]).ok());
+    read.into_iter().flat_map(BTreeMap::<Key, Version>::into_keys)
+}

@@ -1,0 +1,169 @@
+//! The events on the key `$personal`: declarations, forgettings, and their lifting.
+
+use serde::{Deserialize, Serialize};
+
+use super::{KEY, fields};
+use crate::{
+    bookkeeping::REQUEST_ANSWERED,
+    event::{Data, Event, Expectation, NewEvent},
+    limits::{PERSONAL_FIELD_BYTES_MAX, PERSONAL_FIELDS_MAX, PERSONS_AT_ONCE_MAX},
+    names::{EventType, Key},
+    store::SystemEvent,
+};
+
+const DECLARED: &str = "$PersonalDeclared";
+const FORGOTTEN: &str = "$Forgotten";
+const LIFTED: &str = "$ForgettingLifted";
+
+/// Which fields of a type of events are personal, and whose they are.
+///
+/// ```
+/// use dacapo_core::{EventType, personal::Rule};
+///
+/// let rule = Rule::new(EventType::of("OrderPlaced"), ["name", "address.street"]).about("user");
+/// ```
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with type, fields and about")]
+#[non_exhaustive]
+pub struct Rule {
+    /// The type.
+    #[serde(rename = "type")]
+    pub event_type: EventType,
+    /// Names of members; a dot leads into an object.
+    pub fields: Vec<String>,
+    /// The field that names the person. Without it, and in events that lack it, the person is the event's key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub about: Option<String>,
+}
+
+impl Rule {
+    /// These fields are about the event's key.
+    pub fn new(event_type: EventType, fields: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        Self { event_type, fields: fields.into_iter().map(Into::into).collect(), about: None }
+    }
+
+    /// They are about the person whom this field names: with `"user": 7` that is `user-7`, also known as `7`.
+    #[must_use]
+    pub fn about(self, field: impl Into<String>) -> Self {
+        Self { about: Some(field.into()), ..self }
+    }
+
+    /// Says in a sentence why it cannot be declared.
+    pub fn check(&self) -> Result<(), String> {
+        let Self { event_type, fields, about } = self;
+        if event_type.is_reserved() || event_type.as_str() == REQUEST_ANSWERED {
+            return Err(format!("Dacapo writes {event_type} for itself; name a type of your own"));
+        }
+        if !(1..=PERSONAL_FIELDS_MAX).contains(&fields.len()) {
+            return Err(format!("{} fields are named; name 1 to {PERSONAL_FIELDS_MAX} at once", fields.len()));
+        }
+        let is_wrong = |field: &&String| {
+            field.len() > PERSONAL_FIELD_BYTES_MAX
+                || field.split('.').any(str::is_empty)
+                || field.contains(|letter: char| letter.is_control() || ",*[".contains(letter))
+        };
+        match fields.iter().chain(about).find(is_wrong) {
+            Some(field) => Err(format!(
+                "{field:?} is not a field; name each by itself, such as email or address.street, in at most \
+                 {PERSONAL_FIELD_BYTES_MAX} bytes"
+            )),
+            None => self.leaves_person_of(self),
+        }
+    }
+
+    /// The name of a person stays in clear, so the field that it is taken from cannot be personal.
+    pub(super) fn leaves_person_of(&self, other: &Self) -> Result<(), String> {
+        let Some(about) = other.about.as_ref().filter(|_| self.event_type == other.event_type) else { return Ok(()) };
+        if self.fields.iter().any(|field| format!("{about}.").starts_with(&format!("{field}."))) {
+            return Err(format!(
+                "{about} names the person, so it cannot be forgotten itself; name the person by an id"
+            ));
+        }
+        Ok(())
+    }
+
+    /// The rule that a service declares by publishing this.
+    pub(crate) fn published(event: &NewEvent) -> Option<Self> {
+        match Change::read(&event.key, &event.event_type, &event.data)? {
+            Change::Declared(rule) => Some(rule),
+            Change::Forgotten(_) | Change::Lifted(_) => None,
+        }
+    }
+
+    /// How the keys of its persons begin.
+    pub(super) fn prefix(&self) -> Option<String> {
+        self.about.as_ref().map(|about| format!("{about}-"))
+    }
+
+    /// The names of the person whom this event is about.
+    pub(super) fn persons(&self, event: &Event) -> Vec<Key> {
+        let text = event.data.as_str();
+        let named = || {
+            let (value, prefix) = (&text[fields::find(text, self.about.as_ref()?)?], self.prefix()?);
+            let is_number = value.starts_with(|first: char| first.is_ascii_digit() || first == '-');
+            let id: String =
+                if is_number { value.trim_end_matches(".0").to_owned() } else { serde_json::from_str(value).ok()? };
+            let long = Key::new(format!("{prefix}{id}")).ok().filter(|_| !id.starts_with(&prefix));
+            Some(long.into_iter().chain([Key::new(id).ok()?]).collect())
+        };
+        named().unwrap_or_else(|| vec![event.key.clone()])
+    }
+}
+
+/// What an event on the key `$personal` says.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Change {
+    /// Fields are personal from now on.
+    Declared(Rule),
+    /// The values of these persons are deleted, and those that arrive later are not stored.
+    Forgotten(Vec<Key>),
+    /// New values of these persons are stored again.
+    Lifted(Vec<Key>),
+}
+
+impl Change {
+    /// What this event says, if it is on that key.
+    pub fn of(event: &Event) -> Option<Self> {
+        Self::read(&event.key, &event.event_type, &event.data)
+    }
+
+    pub(crate) fn read(key: &Key, event_type: &EventType, data: &Data) -> Option<Self> {
+        #[derive(Deserialize)]
+        struct Said {
+            #[serde(flatten)]
+            change: Change,
+        }
+        let Said { change } = (key.as_str() == KEY).then(|| data.to().ok())??;
+        (change.event_type() == event_type.as_str()).then_some(change)
+    }
+
+    /// The event that says it, and who did it.
+    pub fn event(&self, by: Option<&str>) -> SystemEvent {
+        let mut data = serde_json::json!(self);
+        if let Some(by) = by {
+            data["by"] = by.into();
+        }
+        let event_type = EventType::of(self.event_type());
+        SystemEvent { key: super::key(), event_type, expectation: Expectation::Any, data: Data::of(&data) }
+    }
+
+    /// Says in a sentence why no log takes it.
+    pub fn check(&self) -> Result<(), String> {
+        match self {
+            Self::Declared(rule) => rule.check(),
+            Self::Forgotten(persons) | Self::Lifted(persons) => match persons.len() {
+                1..=PERSONS_AT_ONCE_MAX => Ok(()),
+                named => Err(format!("{named} persons are named; name 1 to {PERSONS_AT_ONCE_MAX} at once")),
+            },
+        }
+    }
+
+    fn event_type(&self) -> &'static str {
+        match self {
+            Self::Declared(_) => DECLARED,
+            Self::Forgotten(_) => FORGOTTEN,
+            Self::Lifted(_) => LIFTED,
+        }
+    }
+}

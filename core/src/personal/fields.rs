@@ -1,0 +1,131 @@
+//! Finding and replacing fields in a JSON text, so that every other byte stays as it is.
+
+use std::{fmt, ops::Range};
+
+use serde::{
+    Deserialize, Deserializer as _, Serialize,
+    de::{MapAccess, Visitor},
+};
+use serde_json::value::RawValue;
+
+/// The JSON type of a personal value. `null` tells nothing, and is never one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Kind {
+    String,
+    Number,
+    Boolean,
+    Array,
+    Object,
+}
+
+impl Kind {
+    pub(super) fn of(value: &str) -> Self {
+        match value.as_bytes().first() {
+            Some(b'"') => Self::String,
+            Some(b't' | b'f') => Self::Boolean,
+            Some(b'[') => Self::Array,
+            Some(b'{') => Self::Object,
+            _ => Self::Number,
+        }
+    }
+
+    pub(super) fn stand_in(self) -> &'static str {
+        match self {
+            Self::String => "\"(forgotten)\"",
+            Self::Number => "0",
+            Self::Boolean => "false",
+            Self::Array => "[]",
+            Self::Object => "{}",
+        }
+    }
+}
+
+/// Where the value of a field stands. A path that meets something else than an object ends there: all of it counts.
+pub(super) fn find(text: &str, field: &str) -> Option<Range<usize>> {
+    descend(text, field, &mut |_| ()).map(|value| range(text, value))
+}
+
+/// The text with `null` in those members on the way to a field that a later member of the same name overrides. No reader
+/// sees them, and they would stay in clear.
+pub(super) fn without_overridden(text: String, field: &str) -> String {
+    let mut overridden = Vec::new();
+    descend(&text, field, &mut |value| overridden.push(range(&text, value)));
+    if overridden.is_empty() {
+        return text;
+    }
+    overridden.sort_by_key(|range| range.start);
+    spliced(&text, overridden.into_iter().map(|range| (range, "null")))
+}
+
+/// The text with something else in a field, if it has the field.
+pub(super) fn replaced(text: String, field: &str, with: impl FnOnce(&str) -> &'static str) -> String {
+    match find(&text, field) {
+        Some(range) => spliced(&text, [(range.clone(), with(&text[range]))]),
+        None => text,
+    }
+}
+
+/// The text with other pieces in these places, which ascend.
+pub(super) fn spliced<'a>(text: &str, pieces: impl IntoIterator<Item = (Range<usize>, &'a str)>) -> String {
+    let (mut whole, mut end) = (String::with_capacity(text.len()), 0);
+    for (range, piece) in pieces {
+        whole.extend([&text[end..range.start], piece]);
+        end = range.end;
+    }
+    whole + &text[end..]
+}
+
+/// The texts and numbers in a value that are long enough to be recognised elsewhere.
+pub(super) fn leaves(value: &str) -> Vec<String> {
+    use serde_json::Value;
+    const TEXT_BYTES_MIN: usize = 3;
+    const DIGITS_MIN: usize = 6;
+    let (mut open, mut leaves) = (vec![serde_json::from_str(value).unwrap_or(Value::Null)], Vec::new());
+    while let Some(value) = open.pop() {
+        match value {
+            Value::String(text) if text.len() >= TEXT_BYTES_MIN && text != super::STAND_IN => leaves.push(text),
+            Value::Number(number) => leaves.extend(Some(number.to_string()).filter(|it| it.len() >= DIGITS_MIN)),
+            Value::Array(items) => open.extend(items),
+            Value::Object(members) => open.extend(members.into_iter().map(|(_, value)| value)),
+            _ => {}
+        }
+    }
+    leaves
+}
+
+fn descend<'a>(value: &'a str, path: &str, overridden: &mut dyn FnMut(&'a str)) -> Option<&'a str> {
+    let Ok(members) = serde_json::Deserializer::from_str(value).deserialize_map(Members) else {
+        return (value != "null").then_some(value);
+    };
+    // A member's own name may have a dot.
+    let split = path.split_once('.').filter(|_| members.iter().all(|(name, _)| name != path));
+    let first = split.map_or(path, |(first, _)| first);
+    let mut values = members.into_iter().filter(|(name, _)| name == first).map(|(_, value)| value.get());
+    let last = values.next_back()?;
+    values.for_each(&mut *overridden);
+    match split {
+        Some((_, rest)) => descend(last, rest, overridden),
+        None => (last != "null").then_some(last),
+    }
+}
+
+fn range(text: &str, slice: &str) -> Range<usize> {
+    let start = slice.as_ptr().addr() - text.as_ptr().addr();
+    start..start + slice.len()
+}
+
+/// Reads all members of an object, also several of one name.
+struct Members;
+
+impl<'a> Visitor<'a> for Members {
+    type Value = Vec<(String, &'a RawValue)>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'a>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        std::iter::from_fn(|| map.next_entry().transpose()).collect()
+    }
+}

@@ -1,0 +1,88 @@
+//! A log without its personal values, for simulations that begin with it.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::{
+    Book, STAND_IN,
+    book::OF_ANSWERS,
+    fields::{self, Kind},
+};
+use crate::{
+    bookkeeping::REQUEST_ANSWERED,
+    event::{Data, Event},
+    names::CorrelationId,
+};
+
+/// Puts stand-ins in the place of everybody's personal values, also in events that are older than their declaration.
+///
+/// A recorded request keeps its shape, so that it can be sent again. It loses the members that are named like a personal
+/// field, and the personal values of the events that it made.
+#[derive(Debug, Clone)]
+pub struct LeaveOut {
+    book: Book,
+    correlation: Option<CorrelationId>,
+    /// Of that correlation.
+    values: BTreeSet<String>,
+}
+
+impl LeaveOut {
+    /// For the log of this book.
+    pub fn new(book: Book) -> Self {
+        Self { book, correlation: None, values: BTreeSet::new() }
+    }
+
+    /// The next event of the log.
+    pub fn event(&mut self, event: &Event) -> Event {
+        if self.correlation.replace(event.correlation.clone()).as_ref() != Some(&event.correlation) {
+            self.values.clear();
+        }
+        let mut text = event.data.as_str().to_owned();
+        for (field, _) in self.book.fields_of(event) {
+            text = fields::replaced(fields::without_overridden(text, field), field, |value| {
+                self.values.extend(fields::leaves(value));
+                Kind::of(value).stand_in()
+            });
+        }
+        if event.event_type.as_str() == REQUEST_ANSWERED && !self.book.is_empty() {
+            for field in OF_ANSWERS {
+                let Some(range) = fields::find(&text, field) else { continue };
+                let value = self.text(&text[range.clone()]);
+                text = fields::spliced(&text, [(range, value.as_str())]);
+            }
+            if text != event.data.as_str() {
+                text = fields::replaced(text, "hash", |_| Kind::String.stand_in());
+            }
+        }
+        Event { data: Data::from_text(text).expect("values took the places of values"), ..event.clone() }
+    }
+
+    /// JSON stays JSON.
+    fn text(&self, text: &str) -> String {
+        let Ok(before) = serde_json::from_str::<Value>(text) else {
+            let has = self.values.iter().any(|value| text.contains(value));
+            return if has { STAND_IN } else { text }.to_owned();
+        };
+        let mut value = before.clone();
+        self.value(&mut value, false);
+        if value == before { text.to_owned() } else { value.to_string() }
+    }
+
+    fn value(&self, value: &mut Value, is_personal: bool) {
+        match value {
+            Value::String(text) if is_personal || self.values.contains(text) => STAND_IN.clone_into(text),
+            Value::String(text) => *text = self.text(text),
+            Value::Number(number) if is_personal || self.values.contains(&number.to_string()) => *number = 0.into(),
+            Value::Bool(truth) if is_personal => *truth = false,
+            Value::Array(items) => items.iter_mut().for_each(|item| self.value(item, is_personal)),
+            Value::Object(members) => {
+                for (name, member) in members {
+                    let mut declared = self.book.rules().flat_map(|rule| &rule.fields);
+                    self.value(member, is_personal || declared.any(|field| field.rsplit('.').next() == Some(name)));
+                }
+            }
+            _ => {}
+        }
+    }
+}

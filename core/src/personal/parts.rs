@@ -1,0 +1,236 @@
+//! The two forms of an event with personal values, and the way from each to the other.
+
+use std::{borrow::Cow, cmp::Reverse, collections::BTreeMap, fmt, ops::Range};
+
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use sha2::{Digest as _, Sha256};
+
+use super::{
+    FORGOTTEN,
+    fields::{self, Kind},
+};
+use crate::{
+    access::hex,
+    attributes::Attributes,
+    event::{Data, Event},
+    json,
+    names::Key,
+    store::StoreError,
+};
+
+/// The attribute of the stored form that lists its parts. No publisher can set one of this name.
+const PARTS: &str = "$personal";
+
+/// Hexadecimal digits of a salt.
+const SALT_DIGITS: usize = 32;
+
+/// Bytes of `"personal:…"`, which stands in the place of a value.
+const HASH_BYTES: usize = 75;
+
+/// A personal field of one event.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Part {
+    /// As it was declared.
+    pub field: String,
+    /// It is forgotten with any of these.
+    pub about: Vec<Key>,
+    /// Where its hash begins in the stored text.
+    at: usize,
+    kind: Kind,
+    #[serde(skip)]
+    salted: Option<String>,
+}
+
+impl Part {
+    /// Its JSON text; none if it is forgotten.
+    pub fn value(&self) -> Option<&str> {
+        self.salted.as_ref()?.get(SALT_DIGITS..)
+    }
+
+    fn range(&self) -> Range<usize> {
+        self.at..self.at.saturating_add(HASH_BYTES)
+    }
+}
+
+/// A row of a store's table of values.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct Value<'a> {
+    /// Its number within its event.
+    pub part: u16,
+    /// It is deleted when any of these is forgotten.
+    pub about: &'a [Key],
+    /// The salt, then the value's JSON text.
+    pub salted: &'a str,
+}
+
+/// What the data of the shown form carries.
+pub(crate) struct Separated {
+    pub(crate) shown: Box<RawValue>,
+    stored: Data,
+    parts: Vec<Part>,
+}
+
+/// Where salts come from. Its state does not tell the earlier ones. The default is predictable: for simulations.
+#[derive(Clone, Default)]
+pub struct Salts([u8; 32]);
+
+impl Salts {
+    /// Of random bytes, which must come from an unpredictable source, and be kept nowhere.
+    pub fn of(random: [u8; 32]) -> Self {
+        Self(random)
+    }
+
+    fn draw(&mut self) -> String {
+        let salt = Sha256::new_with_prefix("salt").chain_update(self.0).finalize();
+        self.0 = Sha256::digest(self.0).into();
+        hex(&salt[..SALT_DIGITS / 2])
+    }
+}
+
+impl fmt::Debug for Salts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Salts(hidden)")
+    }
+}
+
+/// The personal fields of an event that was read from a store; none of one that came over the wire.
+pub fn parts(event: &Event) -> &[Part] {
+    event.data.separated().map_or(&[], |separated| &separated.parts)
+}
+
+/// The event as its row has it, and as checksum and chain cover it.
+pub fn stored(event: &Event) -> Cow<'_, Event> {
+    let Some(Separated { stored, parts, .. }) = event.data.separated() else { return Cow::Borrowed(event) };
+    let attributes = event.attributes.set(FORGOTTEN, None).set(PARTS, Some(Data::of(parts).as_str()));
+    Cow::Owned(Event { data: stored.clone(), attributes, ..event.clone() })
+}
+
+/// What is stored beside the event's row.
+pub fn values(event: &Event) -> impl Iterator<Item = Value<'_>> {
+    let numbered = parts(event).iter().zip(0..);
+    numbered.filter_map(|(it, part)| Some(Value { part, about: &it.about, salted: it.salted.as_ref()? }))
+}
+
+/// Reads the attributes of a row from JSON.
+pub fn stored_attributes(text: &str) -> Result<Attributes, String> {
+    let mut all: BTreeMap<String, String> = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let parts = all.remove(PARTS);
+    Ok(Attributes::of(all).map_err(|error| error.to_string())?.set(PARTS, parts.as_deref()))
+}
+
+/// Whether the event of a row must go through [`shown`].
+pub fn has_parts(stored: &Event) -> bool {
+    stored.attributes.get(PARTS).is_some()
+}
+
+/// The event of a row with those of its values that are there, by [`Value::part`].
+///
+/// # Errors
+/// [`StoreError::Damaged`] if a value does not match its hash.
+pub fn shown(stored: Event, values: impl IntoIterator<Item = (u16, String)>) -> Result<Event, StoreError> {
+    let Some(listed) = stored.attributes.get(PARTS) else { return Ok(stored) };
+    let damaged = |why: &str| StoreError::Damaged(format!("the event at position {} {why}", stored.position));
+    let unreadable = || damaged("has personal fields that cannot be decoded");
+    let mut parts: Vec<Part> = serde_json::from_str(listed).map_err(|_| unreadable())?;
+    let text = stored.data.as_str();
+    if !parts.is_sorted_by(|one, next| one.range().end <= next.at)
+        || parts.iter().any(|it| text.get(it.range()).is_none())
+    {
+        return Err(unreadable());
+    }
+    for (number, salted) in values {
+        let part = parts.get_mut(usize::from(number)).filter(|part| text[part.range()] == hash(&salted));
+        part.ok_or_else(|| damaged("has a personal value that does not match its hash"))?.salted = Some(salted);
+    }
+    assembled(&stored, stored.data.clone(), parts).ok_or_else(unreadable)
+}
+
+/// The event without the values of some persons; none if it has none of them.
+pub fn without(event: &Event, is_forgotten: impl Fn(&Key) -> bool) -> Option<Event> {
+    let goes = |part: &Part| part.salted.is_some() && part.about.iter().any(&is_forgotten);
+    let Separated { stored, parts, .. } = event.data.separated().filter(|it| it.parts.iter().any(goes))?;
+    let mut parts = parts.clone();
+    parts.iter_mut().filter(|part| goes(part)).for_each(|part| part.salted = None);
+    Some(assembled(event, stored.clone(), parts).expect("a value took the place of a value"))
+}
+
+/// The event with these fields moved out, besides those that are already; none if it has none of them.
+pub(super) fn separated(event: &Event, wanted: &[(&str, Vec<Key>)], salts: &mut Salts) -> Option<Event> {
+    let text = event.data.as_str().to_owned();
+    let text = wanted.iter().fold(text, |text, (field, _)| fields::without_overridden(text, field));
+    let former = parts(event).iter().map(|part| (part.field.as_str(), &part.about, part.salted.is_some()));
+    let all = former.chain(wanted.iter().map(|(field, about)| (*field, about, true)));
+    let mut found: Vec<_> = all.filter_map(|it| Some((fields::find(&text, it.0)?, it))).collect();
+    if found.is_empty() && text == event.data.as_str() {
+        return None;
+    }
+    found.sort_by_key(|(range, _)| (range.start, Reverse(range.end)));
+
+    let (mut stored, mut end, mut parts) = (String::new(), 0, Vec::<Part>::new());
+    for (range, (field, about, is_kept)) in found {
+        if let Some(outer) = parts.last_mut().filter(|_| range.start < end) {
+            outer.about.extend_from_slice(about);
+            outer.about.sort_unstable();
+            outer.about.dedup();
+            continue;
+        }
+        stored.push_str(&text[end..range.start]);
+        end = range.end;
+        let (at, value) = (stored.len(), &text[range]);
+        let salted = salts.draw() + value;
+        stored.push_str(&hash(&salted));
+        let (field, about) = (field.to_owned(), about.clone());
+        parts.push(Part { field, about, at, kind: Kind::of(value), salted: is_kept.then_some(salted) });
+    }
+    let made = Data::from_text(stored + &text[end..]).ok().and_then(|stored| assembled(event, stored, parts));
+    Some(made.expect("values took the places of values"))
+}
+
+/// Whether data that is sent again is that of this event. Forgotten fields are left out of the comparison.
+pub(crate) fn is_repeated(known: &Event, sent: &Data) -> bool {
+    let mut text = Cow::Borrowed(sent.as_str());
+    for part in parts(known).iter().filter(|part| part.salted.is_none()) {
+        text = fields::replaced(text.into_owned(), &part.field, |_| part.kind.stand_in()).into();
+    }
+    json::same(&text, known.data.as_str())
+}
+
+/// A text about an event, such as a handler's error, with the names of its personal fields in the place of their values.
+pub(crate) fn redacted(text: &str, event: &Event) -> String {
+    let mut leaves = Vec::new();
+    for part in parts(event) {
+        leaves.extend(fields::leaves(part.value().unwrap_or_default()).into_iter().map(|leaf| (leaf, &part.field)));
+    }
+    leaves.retain(|(leaf, _)| text.contains(leaf));
+    leaves.sort_by_key(|(leaf, _)| Reverse(leaf.len()));
+    let (mut redacted, mut rest) = (String::new(), text);
+    while let Some(letter) = rest.chars().next() {
+        if let Some((leaf, field)) = leaves.iter().find(|(leaf, _)| rest.starts_with(leaf)) {
+            redacted.extend(["<", field, ">"]);
+            rest = &rest[leaf.len()..];
+        } else {
+            redacted.push(letter);
+            rest = &rest[letter.len_utf8()..];
+        }
+    }
+    redacted
+}
+
+fn hash(salted: &str) -> String {
+    format!("\"personal:{}\"", hex(&Sha256::digest(salted)))
+}
+
+/// The shown form; none if it would not be JSON.
+fn assembled(event: &Event, stored: Data, parts: Vec<Part>) -> Option<Event> {
+    let pieces = parts.iter().map(|part| (part.range(), part.value().unwrap_or(part.kind.stand_in())));
+    let shown = RawValue::from_string(fields::spliced(stored.as_str(), pieces)).ok()?;
+    let gone: Vec<&str> = parts.iter().filter(|part| part.salted.is_none()).map(|part| part.field.as_str()).collect();
+    let mut attributes = event.attributes.set(PARTS, None).set(FORGOTTEN, None);
+    if !gone.is_empty() {
+        // Beyond the limit of attributes no client could read the event.
+        attributes = attributes.clone().with(FORGOTTEN, &gone.join(",")).unwrap_or(attributes);
+    }
+    Some(Event { data: Data::of_separated(Separated { shown, stored, parts }), attributes, ..event.clone() })
+}
