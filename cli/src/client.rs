@@ -2,11 +2,12 @@
 
 use std::path::PathBuf;
 
+use anyhow::Context as _;
 use clap::Args;
 use dacapo_core::access::Secret;
 use dacapo_service::{
     Client, TOKEN_VARIABLE,
-    driver::{BusAddress, BusConnect, TlsRoots},
+    driver::{BusAddress, BusConnect, Connect as _, TlsRoots, find_leader},
 };
 
 use crate::{exit::Usage, files};
@@ -37,12 +38,23 @@ impl ClientArguments {
         Ok(Some(secret))
     }
 
-    /// How to connect to the bus at this address: `ws://`, `http://` or nothing before `host:port` for plain text,
-    /// `wss://` or `https://` for TLS.
-    pub(crate) fn connector(&self, url: &str) -> anyhow::Result<BusConnect> {
-        let address: BusAddress = url.parse().map_err(usage)?;
+    /// How to connect to the buses at these addresses, which have commas between them: `ws://`, `http://` or nothing
+    /// before `host:port` for plain text, `wss://` or `https://` for TLS.
+    fn connectors(&self, urls: &str) -> anyhow::Result<Vec<BusConnect>> {
         let roots = self.tls_ca.clone().map_or(TlsRoots::System, TlsRoots::File);
-        BusConnect::at(&address, &roots).map_err(usage)
+        BusAddress::list(urls).map_err(usage)?.iter().map(|at| BusConnect::at(at, &roots).map_err(usage)).collect()
+    }
+
+    /// Checks addresses and certificates, and returns the hosts as they are printed.
+    pub(crate) fn hosts(&self, urls: &str) -> anyhow::Result<String> {
+        Ok(self.connectors(urls)?.iter().map(BusConnect::host).collect::<Vec<_>>().join(","))
+    }
+
+    /// How to connect to the bus that leads now.
+    pub(crate) fn connector(&self, urls: &str) -> anyhow::Result<BusConnect> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let leader = runtime.block_on(find_leader(self.connectors(urls)?));
+        leader.with_context(|| format!("none of the buses at {urls} leads; check the addresses, and the buses' logs"))
     }
 
     /// The bus at this address, asked over HTTP.

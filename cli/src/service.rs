@@ -18,7 +18,6 @@ use anyhow::Context as _;
 use dacapo_core::{InstanceName, ServiceName};
 use dacapo_service::{
     InstanceConfig, Machine, Service as _, ServiceRunner,
-    driver::{BusConnect, Connect as _},
     lua::{LuaLimits, LuaMachine, LuaService, LuaSettings, Meaning, Script, ScriptError, StateAt},
 };
 use serde::Serialize;
@@ -81,12 +80,12 @@ fn run_script(
     listener: Option<&TcpListener>,
     file: &ScriptFile,
 ) -> anyhow::Result<Exit> {
-    let connector = arguments.client.connector(&arguments.bus)?;
+    let bus = arguments.client.hosts(&arguments.bus)?;
     let interrupt = Interrupt::listen()?;
     let mut script = file.read().map_err(usage)?;
     let mut former = None;
     loop {
-        let instance = ScriptInstance::of(arguments, &script, &connector)?;
+        let instance = ScriptInstance::of(arguments, &script, &bus)?;
         let name = instance.service.name();
         tracing::info!("{}: {}", script.file(), instance.service.meaning());
         match former.replace(name.clone()) {
@@ -152,11 +151,11 @@ struct ScriptInstance {
     service: LuaService,
     name: InstanceName,
     state: StateAt,
-    bus: BusConnect,
+    bus: String,
 }
 
 impl ScriptInstance {
-    fn of(arguments: &ServiceArguments, script: &Script, bus: &BusConnect) -> anyhow::Result<Self> {
+    fn of(arguments: &ServiceArguments, script: &Script, bus: &str) -> anyhow::Result<Self> {
         let world = production::world("service");
         let limits = LuaLimits { time: Some((Arc::clone(&world.clock), CALL_MAX)), ..LuaLimits::default() };
         let settings = LuaSettings { limits, ..LuaSettings::default() };
@@ -168,7 +167,7 @@ impl ScriptInstance {
             let file: PathBuf = arguments.script.with_file_name(format!("{name}.state.db"));
             StateAt::Sqlite(file)
         });
-        Ok(Self { service, name, state, bus: bus.clone() })
+        Ok(Self { service, name, state, bus: bus.to_owned() })
     }
 
     fn announce(&self, terminal: &Terminal, listener: Option<&TcpListener>) -> anyhow::Result<()> {
@@ -177,7 +176,7 @@ impl ScriptInstance {
             service: self.service.name().to_string(),
             instance: self.name.to_string(),
             script: self.service.script().file().to_owned(),
-            bus: self.bus.host().to_owned(),
+            bus: self.bus.clone(),
             http: http.clone(),
             state: self.state.to_string(),
         };
@@ -187,7 +186,7 @@ impl ScriptInstance {
             strong("service"),
             self.name,
             running.script,
-            self.bus.host(),
+            self.bus,
             http.unwrap_or_else(|| "no HTTP".to_owned()),
             self.state,
         ));

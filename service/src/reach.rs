@@ -2,7 +2,7 @@
 
 use dacapo_core::access::{Secret, SecretError};
 
-use crate::driver::{BusAddress, BusAddressError};
+use crate::driver::{BusAddress, BusAddressError, buses::Buses};
 #[cfg(feature = "tls")]
 use crate::driver::{BusConnect, TlsError, TlsRoots};
 
@@ -62,9 +62,18 @@ impl Reach {
     }
 
     pub(crate) fn connector(&self) -> Result<Connector, ReachError> {
-        let address: BusAddress = self.url.parse()?;
+        self.connector_at(&self.url.parse()?)
+    }
+
+    /// For an address that may name several buses.
+    pub(crate) fn buses(&self) -> Result<Buses<Connector>, ReachError> {
+        BusAddress::list(&self.url)?.iter().map(|at| self.connector_at(at)).collect::<Result<_, _>>().map(Buses::new)
+    }
+
+    #[cfg_attr(not(feature = "tls"), expect(clippy::unused_self, reason = "only TLS has settings"))]
+    fn connector_at(&self, address: &BusAddress) -> Result<Connector, ReachError> {
         #[cfg(feature = "tls")]
-        let connector = BusConnect::at(&address, &self.roots)?;
+        let connector = BusConnect::at(address, &self.roots)?;
         #[cfg(not(feature = "tls"))]
         let connector = if address.is_tls() {
             return Err(ReachError::NoTls { authority: address.authority().to_owned() });

@@ -25,7 +25,7 @@ pub struct ServiceAddresses {
     pub accounts: String,
     /// The transactions service.
     pub transactions: String,
-    /// The bus, from which old entries are read.
+    /// The bus, from which old entries are read; or several, with commas between them.
     pub bus: String,
 }
 
@@ -78,7 +78,7 @@ pub(crate) async fn send(request: &ServiceRequest<'_>) -> Option<ServiceResponse
 
 /// Reads a page of the log; none if that fails.
 pub(crate) async fn query(bus: &str, query: &Query) -> Option<Page> {
-    let page = match Client::builder(&format!("http://{bus}")).deadline(QUERY_MAX).build() {
+    let page = match Client::builder(bus).deadline(QUERY_MAX).build() {
         Ok(bus) => bus.query(query).await,
         Err(error) => Err(error),
     };

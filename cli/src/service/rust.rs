@@ -6,7 +6,6 @@ use std::{net::TcpListener, sync::Arc};
 use anyhow::Context as _;
 use dacapo_core::InstanceName;
 use dacapo_properties::Scenario as _;
-use dacapo_service::driver::Connect as _;
 
 use super::{Running, bind, runner};
 use crate::{
@@ -31,7 +30,7 @@ pub(super) fn run(terminal: &Terminal, arguments: &ServiceArguments, service: &s
     if arguments.state.is_some() {
         return Err(Usage::error("--state works for scripts only: a service in Rust keeps its state in memory"));
     }
-    let bus = arguments.client.connector(&arguments.bus)?;
+    let bus = arguments.client.hosts(&arguments.bus)?;
     logging::start();
     let interrupt = Interrupt::listen()?;
     let listener = arguments.listen.map(bind).transpose()?;
@@ -44,15 +43,14 @@ pub(super) fn run(terminal: &Terminal, arguments: &ServiceArguments, service: &s
             service: service.to_owned(),
             instance: name.to_string(),
             script: format!("{PREFIX}{service}"),
-            bus: bus.host().to_owned(),
+            bus: bus.clone(),
             http: http.clone(),
             state: "memory".to_owned(),
         },
     );
     terminal.line(format_args!(
-        "{} {name} in Rust  bus {}  {}  (Ctrl-C stops it)",
+        "{} {name} in Rust  bus {bus}  {}  (Ctrl-C stops it)",
         strong("service"),
-        bus.host(),
         http.unwrap_or_else(|| "no HTTP".to_owned()),
     ));
     let make = Arc::clone(&spec.make);

@@ -66,6 +66,10 @@ impl Place {
         Self(text)
     }
 
+    pub(super) fn position(&self) -> Option<Position> {
+        self.0.split('-').next()?.parse().ok().map(Position)
+    }
+
     /// The text.
     pub fn as_str(&self) -> &str {
         &self.0

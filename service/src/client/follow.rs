@@ -2,7 +2,7 @@
 //!
 //! A task of its own reads the stream, so that waiting for the next event can be cancelled at any moment.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use dacapo_core::{Event, store::Query};
 use futures_util::{Stream, stream};
@@ -15,7 +15,7 @@ use tokio::{sync::mpsc, task::JoinSet, time::timeout};
 use super::{
     Client, ClientError, Place,
     event_stream::{EventStream, Message},
-    http::{Ask, BackOff, Streaming, said},
+    http::{Ask, BackOff, MIN_POSITION, Streaming, TAKEN_OVER, said},
     targets,
 };
 
@@ -142,7 +142,7 @@ impl Reader {
                     }
                     continue;
                 }
-                None => match timeout(SILENCE_MAX, streaming.piece()).await {
+                None => match timeout(SILENCE_MAX, piece(&self.client, streaming)).await {
                     Ok(Ok(Some(piece))) => {
                         messages.take(&piece);
                         continue;
@@ -153,9 +153,20 @@ impl Reader {
                 },
             };
             tracing::info!(bus = self.client.http.server(), why, "the stream of events has ended; reconnecting");
+            self.client.http.buses.leave(&streaming.from);
             self.open = None;
-            self.back_off.wait().await;
+            self.back_off.wait(self.client.http.buses.are_several()).await;
         }
+    }
+}
+
+/// The next piece of the stream, unless another bus takes over: a frozen one is as silent as an idle one.
+async fn piece(client: &Client, streaming: &mut Streaming) -> Result<Option<bytes::Bytes>, String> {
+    let from = Arc::clone(&streaming.from);
+    tokio::select! {
+        biased;
+        piece = streaming.piece() => piece,
+        () = client.http.buses.replaced(&from) => Err(TAKEN_OVER.to_owned()),
     }
 }
 
@@ -163,10 +174,14 @@ impl Reader {
 fn update_of(client: &Client, former: Option<&Place>, message: Message) -> Result<Option<Update>, ClientError> {
     let followed = match (message.event.as_deref(), message.data) {
         (None, Some(data)) => {
-            let event = serde_json::from_str(&data).map_err(|error| client.not_a_bus(&error))?;
+            let event: Event = serde_json::from_str(&data).map_err(|error| client.not_a_bus(&error))?;
+            client.http.saw(event.position);
             Some(Followed::Event(event))
         }
-        (Some("reset"), _) => Some(Followed::LogReplaced),
+        (Some("reset"), _) => {
+            client.http.forget_seen();
+            Some(Followed::LogReplaced)
+        }
         _ => None,
     };
     let place = message.id.map(Place::of).or_else(|| former.cloned());
@@ -185,6 +200,10 @@ async fn open(
     ask.headers.insert(ACCEPT, HeaderValue::from_static("text/event-stream"));
     if let Some(place) = place {
         ask = ask.with(LAST_EVENT_ID, place.as_str()).map_err(|why| client.not_a_bus(&why))?;
+        // A standby that is behind this place would take it for one of another log.
+        if let Some(position) = place.position() {
+            ask.headers.insert(MIN_POSITION, position.0.into());
+        }
     }
     loop {
         let why = match http.send(&ask, http.deadlines.attempt).await {
@@ -195,7 +214,9 @@ async fn open(
                     StatusCode::OK if is_stream => return Ok((streaming, EventStream::default())),
                     StatusCode::OK => return Err(client.not_a_bus(&"the answer is not a stream of events")),
                     status if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS => {
-                        format!("it answered {}: {}", status.as_u16(), said(&streaming.rest().await).0)
+                        let (from, body) = (Arc::clone(&streaming.from), streaming.rest().await);
+                        http.heed(&from, status, &body).await;
+                        format!("it answered {}: {}", status.as_u16(), said(&body).0)
                     }
                     status => return Err(client.answered(status, &streaming.rest().await)),
                 }
@@ -204,6 +225,6 @@ async fn open(
             Err(failure) => failure.why,
         };
         tracing::debug!(bus = http.server(), why, "cannot open the stream of events; retrying");
-        back_off.wait().await;
+        back_off.wait(http.buses.are_several()).await;
     }
 }

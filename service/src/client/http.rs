@@ -4,14 +4,14 @@ use std::{
     future::Future,
     io,
     sync::{
-        Mutex, PoisonError,
-        atomic::{AtomicBool, Ordering},
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
 };
 
 use bytes::Bytes;
-use dacapo_core::{access::Secret, hooks::Entropy as _, system::SystemEntropy, wire::RECOVERING};
+use dacapo_core::{Position, access::Secret, hooks::Entropy as _, system::SystemEntropy, wire::RECOVERING};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::{
     HeaderMap, Method, Request, Response, StatusCode,
@@ -27,7 +27,10 @@ use tokio::{
 
 use super::ClientError;
 use crate::{
-    driver::{CONNECT_DEADLINE, Connect as _, NO_HTTP},
+    driver::{
+        CONNECT_DEADLINE, Connect as _, NO_HTTP,
+        buses::{Buses, Choice, Miss, Missed, SAME_SCHEME, pause_after, redirect_of},
+    },
     reach::Connector,
     service,
 };
@@ -41,6 +44,15 @@ const IDLE_MAX: usize = 8;
 /// The first and the longest pause between two attempts.
 const PAUSE_FIRST: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+/// A standby answers only when it has the log up to this position.
+pub(super) const MIN_POSITION: HeaderName = HeaderName::from_static("dacapo-min-position");
+
+/// How long a request that cannot be repeated waits for a leader before it is sent: longer than a takeover.
+const LEADER_DEADLINE: Duration = Duration::from_secs(3);
+
+/// Why an answer is no longer awaited.
+pub(super) const TAKEN_OVER: &str = "another bus has taken over";
 
 /// A request.
 #[derive(Debug, Clone)]
@@ -98,6 +110,7 @@ pub(crate) struct Reply {
 pub(crate) struct Streaming {
     pub(crate) response: Response<Incoming>,
     connection: Connection,
+    pub(super) from: Arc<Choice<Connector>>,
 }
 
 /// Why an attempt got no answer.
@@ -108,29 +121,36 @@ pub(crate) struct Failure {
     may_have_arrived: bool,
     /// The server is there, but the two sides do not agree on TLS or HTTP.
     is_protocol_error: bool,
+    /// Only a person can help.
+    is_lasting: bool,
 }
 
 impl Failure {
+    fn new(why: String, may_have_arrived: bool) -> Self {
+        Self { why, may_have_arrived, is_protocol_error: false, is_lasting: false }
+    }
+
     fn before(error: &io::Error) -> Self {
         let is_protocol_error = error.kind() == io::ErrorKind::InvalidData;
-        Self { why: error.to_string(), may_have_arrived: false, is_protocol_error }
+        Self { is_protocol_error, ..Self::new(error.to_string(), false) }
     }
 
     /// hyper reports a request as cancelled if the connection was closed before anything was sent on it.
     fn during(error: &hyper::Error) -> Self {
         let is_protocol_error = error.is_parse() && !error.is_parse_too_large();
         let why = if is_protocol_error { format!("{error}; {NO_HTTP}") } else { error.to_string() };
-        Self { why, may_have_arrived: !error.is_canceled(), is_protocol_error }
+        Self { is_protocol_error, ..Self::new(why, !error.is_canceled()) }
     }
 
     fn late(within: Duration, may_have_arrived: bool) -> Self {
         let why = format!("no answer within {} s", within.as_secs());
-        Self { why, may_have_arrived, is_protocol_error: false }
+        Self::new(why, may_have_arrived)
     }
 }
 
 /// An open connection, and the task that drives it.
 struct Connection {
+    to: Arc<Connector>,
     sender: SendRequest<Full<Bytes>>,
     _task: JoinSet<()>,
 }
@@ -144,9 +164,13 @@ pub(crate) struct Deadlines {
     pub(crate) altogether: Duration,
 }
 
-/// A client of one HTTP server.
+/// A client of one HTTP server, or of the buses of one log.
 pub(crate) struct Http {
-    connector: Connector,
+    pub(super) buses: Buses<Connector>,
+    /// Only the redirects of buses are followed.
+    is_of_buses: bool,
+    /// The highest position that an answer has shown.
+    seen: AtomicU64,
     bearer: Option<HeaderValue>,
     pub(crate) deadlines: Deadlines,
     idle: Mutex<Vec<Connection>>,
@@ -156,13 +180,25 @@ pub(crate) struct Http {
 }
 
 impl Http {
-    pub(crate) fn new(connector: Connector, secret: Option<&Secret>, deadlines: Deadlines) -> Self {
+    pub(crate) fn new(connector: Connector, deadlines: Deadlines) -> Self {
+        Self { is_of_buses: false, ..Self::of_buses(Buses::new(vec![connector]), None, deadlines) }
+    }
+
+    pub(super) fn of_buses(buses: Buses<Connector>, secret: Option<&Secret>, deadlines: Deadlines) -> Self {
         let bearer = secret.map(|secret| {
             let mut value = HeaderValue::from_str(&format!("Bearer {}", secret.reveal())).expect("tokens are ASCII");
             value.set_sensitive(true);
             value
         });
-        Self { connector, bearer, deadlines, idle: Mutex::default(), reached: AtomicBool::new(false) }
+        Self {
+            buses,
+            is_of_buses: true,
+            seen: AtomicU64::new(0),
+            bearer,
+            deadlines,
+            idle: Mutex::default(),
+            reached: AtomicBool::new(false),
+        }
     }
 
     /// For a server that may be started later: a failed connection is retried from the beginning.
@@ -170,9 +206,35 @@ impl Http {
         Self { reached: AtomicBool::new(true), ..self }
     }
 
-    /// The server, as `host:port`.
+    /// The server, as `host:port`; several with commas.
     pub(crate) fn server(&self) -> &str {
-        self.connector.host()
+        self.buses.names()
+    }
+
+    pub(super) fn seen(&self) -> Position {
+        Position(self.seen.load(Ordering::Relaxed))
+    }
+
+    /// Later reads include this position.
+    pub(super) fn saw(&self, position: Position) {
+        self.seen.fetch_max(position.0, Ordering::Relaxed);
+    }
+
+    /// The log was replaced, so what was seen of it cannot be demanded.
+    pub(super) fn forget_seen(&self) {
+        self.seen.store(0, Ordering::Relaxed);
+    }
+
+    /// Turns away from a bus whose answer says that it cannot serve now.
+    pub(super) async fn heed(&self, from: &Choice<Connector>, status: StatusCode, body: &[u8]) {
+        if !self.is_of_buses || !status.is_server_error() {
+            return;
+        }
+        if self.buses.are_several() {
+            self.buses.leave(from);
+        } else if status == StatusCode::SERVICE_UNAVAILABLE && said(body).0 != RECOVERING {
+            self.buses.ask_for_leader(from).await;
+        }
     }
 
     /// Sends a request and reads the answer; retries until the deadline, as far as this is safe.
@@ -181,14 +243,16 @@ impl Http {
         let attempts = async {
             let mut back_off = BackOff::default();
             loop {
-                match self.reply(ask).await {
+                let replied = self.reply(ask).await;
+                let is_throttled = replied.as_ref().is_ok_and(|reply| reply.status == StatusCode::TOO_MANY_REQUESTS);
+                match replied {
                     Ok(reply) if !is_temporary(ask, &reply) => return Ok(reply),
                     Ok(reply) => why = format!("it answered {}: {}", reply.status.as_u16(), said(&reply.body).0),
                     Err(failure) if !self.may_retry(ask, &failure) => return Err(self.error(ask, failure)),
                     Err(failure) => why = failure.why,
                 }
                 tracing::debug!(server = self.server(), target = ask.target, why, "retrying a request");
-                back_off.wait().await;
+                back_off.wait(self.buses.are_several() && !is_throttled).await;
             }
         };
         let ended = timeout(self.deadlines.altogether, attempts).await;
@@ -197,7 +261,7 @@ impl Http {
 
     /// Whether a retry is safe and may help.
     pub(crate) fn may_retry(&self, ask: &Ask, failure: &Failure) -> bool {
-        self.reached.load(Ordering::Relaxed) && (ask.is_idempotent || !failure.may_have_arrived)
+        self.reached.load(Ordering::Relaxed) && !failure.is_lasting && (ask.is_idempotent || !failure.may_have_arrived)
     }
 
     pub(crate) fn error(&self, ask: &Ask, failure: Failure) -> ClientError {
@@ -226,33 +290,67 @@ impl Http {
 
     /// One attempt.
     pub(crate) async fn reply(&self, ask: &Ask) -> Result<Reply, Failure> {
-        let Streaming { response, connection } = self.send(ask, self.deadlines.attempt).await?;
+        let Streaming { response, connection, from } = self.send(ask, self.deadlines.attempt).await?;
         let (head, body) = response.into_parts();
-        let body = Limited::new(body, BODY_BYTES_MAX).collect().await.map_err(|error| Failure {
-            why: format!("the answer broke off: {error}"),
-            may_have_arrived: true,
-            is_protocol_error: false,
-        })?;
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        if idle.len() < IDLE_MAX {
-            idle.push(connection);
-        }
-        Ok(Reply { status: head.status, headers: head.headers, body: body.to_bytes() })
+        let body = tokio::select! {
+            biased;
+            body = Limited::new(body, BODY_BYTES_MAX).collect() => body.map_err(|error| error.to_string()),
+            () = self.buses.replaced(&from) => Err(TAKEN_OVER.to_owned()),
+        };
+        let body = body.map_err(|why| Failure::new(format!("the answer broke off: {why}"), true))?.to_bytes();
+        self.keep(connection);
+        self.heed(&from, head.status, &body).await;
+        Ok(Reply { status: head.status, headers: head.headers, body })
     }
 
     /// One attempt, up to the head of the answer, for which it waits this long.
     pub(crate) async fn send(&self, ask: &Ask, within: Duration) -> Result<Streaming, Failure> {
-        let mut connection = self.connection(ask).await?;
+        let may_repeat = ask.is_idempotent || ask.method == Method::GET;
+        if !may_repeat && self.buses.are_several() {
+            // Sent to a frozen bus, its outcome would be unknown. If none leads, the attempt tells why.
+            let _ = timeout(LEADER_DEADLINE, self.buses.find_leader()).await;
+        }
+        let attempt = |bus| async move {
+            match self.send_to(bus, ask, within).await {
+                Ok((response, connection)) => match redirect_of(response.status(), response.headers()) {
+                    Some(leader) if self.is_of_buses => Err(Miss::Redirect(leader)),
+                    _ => Ok((response, connection)),
+                },
+                Err(failure) if may_repeat || !failure.may_have_arrived => Err(Miss::Away(failure)),
+                Err(failure) => Err(Miss::Final(failure)),
+            }
+        };
+        let overtaken = || if may_repeat { Ok(()) } else { Err(Failure::new(TAKEN_OVER.to_owned(), true)) };
+        match Box::pin(self.buses.reach(attempt, overtaken)).await {
+            Ok(((response, connection), from)) => Ok(Streaming { response, connection, from: Arc::new(from) }),
+            Err(Missed::Failed(failure)) => Err(failure),
+            Err(Missed::Unsettled(why)) => Err(Failure::new(why, false)),
+            Err(Missed::Misdirected(why)) => {
+                let why = format!("{why}; {SAME_SCHEME}");
+                Err(Failure { is_protocol_error: true, is_lasting: true, ..Failure::new(why, false) })
+            }
+        }
+    }
+
+    async fn send_to(
+        &self,
+        bus: Arc<Connector>,
+        ask: &Ask,
+        within: Duration,
+    ) -> Result<(Response<Incoming>, Connection), Failure> {
+        let mut connection = self.connection(&bus, ask).await?;
         let mut request = Request::new(Full::new(ask.body.clone()));
         *request.method_mut() = ask.method.clone();
         *request.uri_mut() = ask.target.parse().map_err(|error| Failure {
-            why: format!("{:?} is not a valid path: {error}", ask.target),
-            may_have_arrived: false,
             is_protocol_error: true,
+            ..Failure::new(format!("{:?} is not a valid path: {error}", ask.target), false)
         })?;
         *request.headers_mut() = ask.headers.clone();
-        let host = HeaderValue::from_str(self.server()).expect("an address that was read is a header");
+        let host = HeaderValue::from_str(bus.host()).expect("an address that was read is a header");
         request.headers_mut().insert(HOST, host);
+        if ask.method == Method::GET && self.seen() > Position::ZERO {
+            request.headers_mut().entry(MIN_POSITION).or_insert(self.seen().0.into());
+        }
         if let Some(bearer) = &self.bearer {
             request.headers_mut().insert(AUTHORIZATION, bearer.clone());
         }
@@ -261,26 +359,35 @@ impl Http {
             Err(_) => return Err(Failure::late(within, true)),
         };
         self.reached.store(true, Ordering::Relaxed);
-        Ok(Streaming { response, connection })
+        Ok((response, connection))
     }
 
-    /// An idle connection from the pool.
-    fn kept(&self) -> Option<Connection> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner).pop()
+    fn keep(&self, connection: Connection) {
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        if idle.len() < IDLE_MAX {
+            idle.push(connection);
+        }
+    }
+
+    /// An idle connection from the pool. Those to other buses are closed.
+    fn kept(&self, bus: &Connector) -> Option<Connection> {
+        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        idle.retain(|connection| connection.to.host() == bus.host());
+        idle.pop()
     }
 
     /// A connection from the pool, or a new one. The server may close an idle connection at any moment, so a request
     /// that cannot be retried gets a new one.
-    async fn connection(&self, ask: &Ask) -> Result<Connection, Failure> {
+    async fn connection(&self, bus: &Arc<Connector>, ask: &Ask) -> Result<Connection, Failure> {
         if ask.is_idempotent {
-            while let Some(mut connection) = self.kept() {
+            while let Some(mut connection) = self.kept(bus) {
                 if connection.sender.ready().await.is_ok() {
                     return Ok(connection);
                 }
             }
         }
         let open = async {
-            let stream = self.connector.connect().await.map_err(|error| Failure::before(&error))?;
+            let stream = bus.connect().await.map_err(|error| Failure::before(&error))?;
             http1::handshake(TokioIo::new(stream)).await.map_err(|error| Failure::during(&error))
         };
         let opened = timeout(CONNECT_DEADLINE, open).await;
@@ -291,7 +398,7 @@ impl Http {
                 tracing::debug!(%error, "a connection ended with an error");
             }
         });
-        Ok(Connection { sender, _task: task })
+        Ok(Connection { to: Arc::clone(bus), sender, _task: task })
     }
 }
 
@@ -340,18 +447,21 @@ pub(crate) fn said(body: &[u8]) -> (String, String) {
 /// Exponential back-off with jitter.
 pub(crate) struct BackOff {
     next: Duration,
+    rounds: u32,
     entropy: SystemEntropy,
 }
 
 impl Default for BackOff {
     fn default() -> Self {
-        Self { next: PAUSE_FIRST, entropy: SystemEntropy::new() }
+        Self { next: PAUSE_FIRST, rounds: 0, entropy: SystemEntropy::new() }
     }
 }
 
 impl BackOff {
-    pub(crate) fn wait(&mut self) -> impl Future<Output = ()> + use<> {
-        let half = self.next / 2;
+    /// It stays short while another bus `may_take_over`.
+    pub(crate) fn wait(&mut self, may_take_over: bool) -> impl Future<Output = ()> + use<> {
+        self.rounds = self.rounds.saturating_add(1);
+        let half = if may_take_over { pause_after(self.rounds) } else { self.next } / 2;
         let drawn = self.entropy.next_u64() % (half.as_micros() as u64 + 1);
         self.next = (self.next * 2).min(PAUSE_MAX);
         sleep(half + Duration::from_micros(drawn))

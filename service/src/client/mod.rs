@@ -37,7 +37,7 @@ mod targets;
 use std::{fmt, io, sync::Arc, time::Duration};
 
 use dacapo_core::{
-    Data, Key, Receipt, Term, Version,
+    Data, Key, Position, Receipt, Term, Version,
     hooks::{Clock as _, Entropy as _},
     store::BackedUp,
     system::{SystemClock, SystemEntropy},
@@ -47,7 +47,7 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use self::http::{Ask, Deadlines, Http, said};
-use crate::{reach::Reach, service::Method};
+use crate::{driver::ANY_ROLE, reach::Reach, service::Method};
 
 pub use dacapo_core::{EventId, Guard, NewEvent, Source, store::Query};
 
@@ -67,6 +67,9 @@ const DEADLINE: Duration = Duration::from_secs(30);
 /// It reconnects, and retries a call until its deadline, which is 30 seconds if [`ClientBuilder::deadline`] sets no
 /// other. Retrying is safe: events keep their ids, so that each enters the log once. Only the first connection fails at
 /// once, since the address is probably wrong.
+///
+/// The address may name several buses of one log, with commas between them. The client finds the one that leads, and
+/// the next after a takeover. Whichever bus answers, a read includes what this client has published or read before.
 #[derive(Clone)]
 pub struct Client {
     http: Arc<Http>,
@@ -113,7 +116,7 @@ impl ClientBuilder {
     /// Makes a client that connects with its first call.
     pub fn build(self) -> Result<Client, ClientError> {
         let deadlines = Deadlines { attempt: ATTEMPT, altogether: self.deadline };
-        let http = Http::new(self.reach.connector()?, self.reach.secret()?.as_ref(), deadlines);
+        let http = Http::of_buses(self.reach.buses()?, self.reach.secret()?.as_ref(), deadlines);
         Ok(Client { http: Arc::new(http) })
     }
 }
@@ -142,7 +145,7 @@ impl Client {
             #[serde(rename = "term")]
             _term: Term,
         }
-        let ask = Ask { is_idempotent: false, ..Ask::get(targets::path(&["readyz"])) };
+        let ask = Ask { is_idempotent: false, ..Ask::get(ANY_ROLE.to_owned()) };
         let reply = self.http.ask(&ask).await?;
         match reply.status {
             StatusCode::OK => {
@@ -187,6 +190,9 @@ impl Client {
     }
 
     fn published(&self, receipt: Receipt) -> Result<Published, ClientError> {
+        if let Receipt::Accepted { position, .. } | Receipt::Duplicate { position, .. } = receipt {
+            self.http.saw(position);
+        }
         match receipt {
             Receipt::Accepted { position, version, time } => {
                 Ok(Published { position, version, time, is_duplicate: false })
@@ -203,7 +209,7 @@ impl Client {
 
     /// A page of the events that match the query. For the next page, set its `cursor` to [`Page::next`].
     pub async fn query(&self, query: &Query) -> Result<Page, ClientError> {
-        self.read_as(targets::events(query)).await
+        self.page(targets::events(query), |page: &Page| page.position).await
     }
 
     /// A page of the events of one key after this version, oldest first.
@@ -211,7 +217,7 @@ impl Client {
     /// To publish something that depends on them, read to the end, and let the new event [expect](NewEvent::expecting)
     /// [`KeyPage::version`].
     pub async fn read(&self, key: &Key, after: Version) -> Result<KeyPage, ClientError> {
-        match self.read_as(targets::key(key, after)).await {
+        match self.page(targets::key(key, after), |page: &KeyPage| page.position).await {
             Err(ClientError::Answered { status: 404, .. }) => {
                 // The key has no event. The answer does not say where the log ends.
                 let position = self.query(&Query { limit: 1, newest_first: true, ..Query::default() }).await?.position;
@@ -223,7 +229,7 @@ impl Client {
 
     /// A page of all keys in order, after this one.
     pub async fn keys(&self, after: Option<&Key>) -> Result<KeysPage, ClientError> {
-        self.read_as(targets::keys(after)).await
+        self.page(targets::keys(after), |page: &KeysPage| page.position).await
     }
 
     /// Follows the events that match the query, in order, without gap or repetition, also when the connection is lost.
@@ -308,6 +314,18 @@ impl Client {
                 return Ok(keys);
             }
         }
+    }
+
+    /// Reads a page, and notes where the log ended.
+    async fn page<T: DeserializeOwned>(&self, target: String, end: fn(&T) -> Position) -> Result<T, ClientError> {
+        let demanded = self.http.seen();
+        let page = self.read_as(target).await?;
+        // Only a leader answers with less than was demanded, and only if its log is another one.
+        if end(&page) < demanded {
+            self.http.forget_seen();
+        }
+        self.http.saw(end(&page));
+        Ok(page)
     }
 
     async fn read_as<T: DeserializeOwned>(&self, target: String) -> Result<T, ClientError> {

@@ -91,8 +91,7 @@ impl ServiceClient {
     /// For the service at this address, such as `http://127.0.0.1:8080`. It may be started later.
     pub fn new(url: &str) -> Result<Self, ClientError> {
         let deadlines = Deadlines { attempt: ATTEMPT, altogether: DEADLINE };
-        // The token is for the bus, not for services.
-        let http = Http::new(Reach::new(url).connector()?, None, deadlines).that_may_start_later();
+        let http = Http::new(Reach::new(url).connector()?, deadlines).that_may_start_later();
         Ok(Self { http: Arc::new(http) })
     }
 

@@ -1,6 +1,8 @@
 //! The address of a bus, as people type and copy it.
 
-use std::{net::Ipv6Addr, str::FromStr};
+use std::{io, net::Ipv6Addr, str::FromStr};
+
+const HAS_PASSWORD: &str = "it holds a name or a password; a bus takes a token, which is given by itself";
 
 /// Where a bus listens: `ws://`, `http://` or nothing before `host:port` for plain text, `wss://` or `https://` for
 /// TLS.
@@ -19,6 +21,35 @@ pub struct BusAddressError {
 }
 
 impl BusAddress {
+    /// Reads one address, or those of several buses of one log with commas between them.
+    pub fn list(text: &str) -> Result<Vec<Self>, BusAddressError> {
+        // Not split, so that no part of a password is shown.
+        if text.contains('@') {
+            return Ok(vec![text.parse().map_err(|error| BusAddressError { why: HAS_PASSWORD, ..error })?]);
+        }
+        let mut list: Vec<Self> = Vec::new();
+        for part in text.split(',').filter(|part| !part.trim().is_empty()) {
+            let address: Self = part.parse()?;
+            if list.first().is_some_and(|first| first.is_tls != address.is_tls) {
+                let why = "of several addresses, either all or none begin with https or wss";
+                return Err(BusAddressError { text: text.to_owned(), why });
+            }
+            if !list.contains(&address) {
+                list.push(address);
+            }
+        }
+        if list.is_empty() { Ok(vec![text.parse()?]) } else { Ok(list) }
+    }
+
+    /// A redirect keeps to TLS, or to plain text.
+    pub(super) fn check_redirect(&self, from_tls: bool) -> io::Result<()> {
+        match (from_tls, self.is_tls) {
+            (true, false) => Err(io::Error::other("without TLS, which would expose the token and the events")),
+            (false, true) => Err(io::Error::other("with TLS, which this client was not told to use")),
+            _ => Ok(()),
+        }
+    }
+
     /// Whether to use TLS.
     pub fn is_tls(&self) -> bool {
         self.is_tls
@@ -63,7 +94,7 @@ fn parse(url: &str) -> Result<(bool, String), &'static str> {
         return Err("a bus has no such path");
     }
     if authority.contains('@') {
-        return Err("it holds a name or a password; a bus takes a token, which is given by itself");
+        return Err(HAS_PASSWORD);
     }
     // The colons of an IPv6 address stand in brackets.
     let (host, port) = match authority.rsplit_once(':') {

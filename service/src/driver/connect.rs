@@ -1,6 +1,6 @@
 //! Opening a connection to the bus: the stream by a [`Connect`], the WebSocket over it here.
 
-use std::{future::Future, io, time::Duration};
+use std::{future::Future, io, sync::Arc, time::Duration};
 
 use dacapo_core::{limits, wire};
 use tokio::{
@@ -18,7 +18,11 @@ use tokio_tungstenite::{
     },
 };
 
-use super::refusal::{Obstacle, Refusal};
+use super::{
+    BusAddress,
+    buses::{Buses, Choice, Miss, Missed, SAME_SCHEME, redirect_of},
+    refusal::{Obstacle, Refusal},
+};
 
 /// How long connecting may take, the WebSocket's greeting included: a host that swallows packets never says no.
 pub const CONNECT_DEADLINE: Duration = Duration::from_secs(5);
@@ -41,6 +45,14 @@ pub trait Connect: Send + Sync {
 
     /// What stands in the `Host` header: `name` or `name:port`.
     fn host(&self) -> &str;
+
+    /// The same for the bus that a standby names as its leader. By default, redirects are not followed.
+    fn redirected(&self, _to: &BusAddress) -> io::Result<Self>
+    where
+        Self: Sized,
+    {
+        Err(io::Error::new(io::ErrorKind::Unsupported, "this connector follows no redirects"))
+    }
 }
 
 /// Reaches the bus over TCP.
@@ -69,14 +81,48 @@ impl Connect for TcpConnect {
     fn host(&self) -> &str {
         &self.address
     }
+
+    fn redirected(&self, to: &BusAddress) -> io::Result<Self> {
+        to.check_redirect(false).map(|()| Self::new(to.authority()))
+    }
+}
+
+/// The bus that leads, among these and those that they name; none if it is not found within [`CONNECT_DEADLINE`]. For
+/// programs that open their connections themselves.
+///
+/// # Panics
+/// When there are no buses.
+pub async fn find_leader<C: Connect + Clone>(buses: Vec<C>) -> Option<C> {
+    let buses = Buses::new(buses);
+    if buses.are_several() {
+        tokio::time::timeout(CONNECT_DEADLINE, buses.find_leader()).await.ok()?;
+    } else {
+        buses.ask_for_leader(&buses.choose()).await;
+    }
+    Some(C::clone(&buses.choose().bus))
+}
+
+/// A WebSocket, and the bus at its other end.
+pub(super) type Opened<C> = Result<(WebSocketStream<<C as Connect>::Io>, Choice<C>), Obstacle>;
+
+/// Opens a WebSocket to the bus that leads.
+pub(super) async fn open<C: Connect>(buses: &Buses<C>) -> Opened<C> {
+    buses.reach(open_at, || Ok(())).await.map_err(|missed| match missed {
+        Missed::Failed(obstacle) => obstacle,
+        Missed::Unsettled(why) => Obstacle::Away(why),
+        Missed::Misdirected(message) => {
+            Obstacle::NoBus(Refusal { code: wire::ErrorCode::Malformed, message, help: SAME_SCHEME.to_owned() })
+        }
+    })
 }
 
 /// Opens the stream and the WebSocket within [`CONNECT_DEADLINE`]; says in a sentence why not.
-pub(super) async fn open<C: Connect>(connector: &C) -> Result<WebSocketStream<C::Io>, Obstacle> {
+async fn open_at<C: Connect>(connector: Arc<C>) -> Result<WebSocketStream<C::Io>, Miss<Obstacle>> {
+    let away = |why| Miss::Away(Obstacle::Away(why));
     let greet = async {
-        let io = connector.connect().await.map_err(|error| Obstacle::Away(error.to_string()))?;
+        let io = connector.connect().await.map_err(|error| away(error.to_string()))?;
         let url = format!("ws://{}{}", connector.host(), wire::PATH);
-        let mut request = url.into_client_request().map_err(|error| Obstacle::Away(error.to_string()))?;
+        let mut request = url.into_client_request().map_err(|error| away(error.to_string()))?;
         request.headers_mut().insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(wire::SUBPROTOCOL));
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_BUFFER_BYTES)
@@ -84,7 +130,12 @@ pub(super) async fn open<C: Connect>(connector: &C) -> Result<WebSocketStream<C:
             .max_message_size(Some(limits::FRAME_BYTES_MAX))
             .max_frame_size(Some(limits::FRAME_BYTES_MAX));
         let greeted = client_async_with_config(request, io, Some(config)).await;
-        greeted.map(|(socket, _)| socket).map_err(|error| match error {
+        if let Err(Error::Http(answer)) = &greeted
+            && let Some(leader) = redirect_of(answer.status(), answer.headers())
+        {
+            return Err(Miss::Redirect(leader));
+        }
+        let greeted = greeted.map(|(socket, _)| socket).map_err(|error| match error {
             Error::Protocol(ProtocolError::HttparseError(_)) => Obstacle::NoBus(Refusal {
                 code: wire::ErrorCode::Malformed,
                 message: error.to_string(),
@@ -95,11 +146,15 @@ pub(super) async fn open<C: Connect>(connector: &C) -> Result<WebSocketStream<C:
                 Obstacle::of_answer(answer.status().as_u16(), answer.body().as_deref().unwrap_or_default())
             }
             _ => Obstacle::Away(error.to_string()),
+        });
+        greeted.map_err(|obstacle| match obstacle {
+            Obstacle::Refused(_) => Miss::Final(obstacle),
+            Obstacle::Away(_) | Obstacle::NoBus(_) => Miss::Away(obstacle),
         })
     };
     match tokio::time::timeout(CONNECT_DEADLINE, greet).await {
         Ok(result) => result,
-        Err(_) => Err(Obstacle::Away(format!("no answer within {} s", CONNECT_DEADLINE.as_secs()))),
+        Err(_) => Err(away(format!("no answer within {} s", CONNECT_DEADLINE.as_secs()))),
     }
 }
 
@@ -122,9 +177,9 @@ mod tests {
             // As rustls answers: an alert, `decode_error`.
             stream.write_all(&[0x15, 3, 3, 0, 2, 2, 50]).await.expect("is sent");
         };
-        let connector = TcpConnect::new(address);
-        let (opened, ()) = tokio::join!(open(&connector), bus);
-        let why = opened.expect_err("is no HTTP").to_string();
+        let buses = Buses::new(vec![TcpConnect::new(address)]);
+        let (opened, ()) = tokio::join!(open(&buses), bus);
+        let why = opened.map(drop).expect_err("is no HTTP").to_string();
         assert!(why.ends_with("if it uses TLS, try https:// instead of http://"), "{why}");
     }
 }

@@ -7,10 +7,12 @@
 //! runtime two runs of it are the same.
 
 mod address;
+pub(crate) mod buses;
 mod connect;
 mod http;
 mod points;
 mod refusal;
+mod roles;
 pub mod routing;
 mod run;
 mod socket;
@@ -23,11 +25,12 @@ mod trust;
 
 pub use address::{BusAddress, BusAddressError};
 pub(crate) use connect::NO_HTTP;
-pub use connect::{CONNECT_DEADLINE, Connect, TcpConnect};
+pub use connect::{CONNECT_DEADLINE, Connect, TcpConnect, find_leader};
 pub use http::{HTTP_REQUESTS_MAX, POSITION_HEADER};
 pub use points::{identity_of_request, point_of};
 pub use refusal::Refusal;
+pub(crate) use roles::ANY_ROLE;
 pub(crate) use run::run_woken;
-pub use run::{DriverError, run};
+pub use run::{DriverError, run, run_among};
 #[cfg(feature = "tls")]
 pub use tls::{BusConnect, BusStream, TlsError, TlsRoots};

@@ -22,10 +22,11 @@ use tokio::{
     task::{JoinHandle, JoinSet},
     time::{sleep, timeout},
 };
-use tokio_tungstenite::{WebSocketStream, tungstenite::Utf8Bytes};
+use tokio_tungstenite::tungstenite::Utf8Bytes;
 
 use super::{
-    connect::{Connect, open},
+    buses::{Buses, Choice, pause_after},
+    connect::{Connect, Opened, open},
     http::{FromHttp, HttpState},
     points::{identity_of_request, point_of},
     refusal::{Obstacle, Obstacles, Refusal},
@@ -44,6 +45,9 @@ const DEADLINES: Deadlines = Deadlines { headers: Duration::from_secs(10), readi
 
 /// Frames taken in a row before requests and timers get their turn: a bus that never pauses starves nobody.
 const FRAMES_IN_A_ROW_MAX: u32 = 64;
+
+/// While none of several buses can be reached, that is logged about every five seconds.
+const ROUNDS_PER_NOTE: u32 = 25;
 
 /// Why a driver ended before it was asked to.
 ///
@@ -72,14 +76,34 @@ where
     L: Listener,
     L::Addr: Debug,
 {
-    run_woken(machine, connector, http, world, shutdown, &Notify::new(), false).await.map(drop)
+    run_among(machine, vec![connector], http, world, shutdown).await
+}
+
+/// The same for several buses of one log: the instance connects to the one that leads. Each must have a
+/// [`host`](Connect::host) of its own.
+///
+/// # Panics
+/// When there are no buses.
+pub async fn run_among<C, L>(
+    machine: Box<dyn Machine>,
+    buses: Vec<C>,
+    http: Option<L>,
+    world: World,
+    shutdown: watch::Receiver<bool>,
+) -> Result<(), DriverError>
+where
+    C: Connect,
+    L: Listener,
+    L::Addr: Debug,
+{
+    run_woken(machine, &Buses::new(buses), http, world, shutdown, &Notify::new(), false).await.map(drop)
 }
 
 /// The same for a machine that waits for other tasks, too. It gets [`Input::Timeout`] when one of them wakes it.
 /// If it `gives_up`, it also ends when the bus refuses the instance for good, and returns why.
 pub(crate) async fn run_woken<C, L>(
     machine: Box<dyn Machine>,
-    connector: C,
+    buses: &Buses<C>,
     http: Option<L>,
     world: World,
     mut shutdown: watch::Receiver<bool>,
@@ -96,7 +120,10 @@ where
     let served = http.map(|listener| Served::start(listener, &http_state, !world.hooks.recording()));
     let mut driver = Driver {
         machine,
-        connector: &connector,
+        buses,
+        chosen: None,
+        replaced: None,
+        rounds: 0,
         wake,
         world,
         http_state,
@@ -173,17 +200,23 @@ struct Asked {
     identity: Identity,
 }
 
-type Opening<'a, Io> = Pin<Box<dyn Future<Output = Result<WebSocketStream<Io>, Obstacle>> + Send + 'a>>;
+type Awaited<'a, T> = Option<Pin<Box<dyn Future<Output = T> + Send + 'a>>>;
 
 struct Driver<'a, C: Connect> {
     machine: Box<dyn Machine>,
-    connector: &'a C,
+    buses: &'a Buses<C>,
+    /// The bus at the other end of the socket.
+    chosen: Option<Arc<Choice<C>>>,
+    /// Completes if another bus takes over before the `welcome`. After it, heartbeats notice a frozen bus.
+    replaced: Awaited<'a, ()>,
+    /// How often in a row none of several buses could be reached.
+    rounds: u32,
     wake: &'a Notify,
     world: World,
     http_state: Arc<HttpState>,
     inbox: mpsc::UnboundedReceiver<FromHttp>,
     socket: Option<Socket<C::Io>>,
-    connecting: Option<Opening<'a, C::Io>>,
+    connecting: Awaited<'a, Opened<C>>,
     connections: u64,
     asked: BTreeMap<u64, Asked>,
     exit: bool,
@@ -196,10 +229,11 @@ struct Driver<'a, C: Connect> {
 }
 
 /// What the loop waited for.
-enum Happened<Io> {
+enum Happened<C: Connect> {
     Shutdown,
     Heard(Heard),
-    Opened(Result<WebSocketStream<Io>, Obstacle>),
+    Opened(Opened<C>),
+    Replaced,
     Http(FromHttp),
     Woken,
     Timeout,
@@ -225,7 +259,7 @@ impl<C: Connect> Driver<'_, C> {
 
     /// Waits for whatever comes first. The bus before HTTP before timers: what lies in the socket may show that a
     /// deadline was kept.
-    async fn wait(&mut self, shutdown: &mut watch::Receiver<bool>, told: bool) -> Happened<C::Io> {
+    async fn wait(&mut self, shutdown: &mut watch::Receiver<bool>, told: bool) -> Happened<C> {
         if self.frames_in_a_row >= FRAMES_IN_A_ROW_MAX {
             self.frames_in_a_row = 0;
             if self.time_left().is_some_and(|left| left.is_zero()) {
@@ -240,7 +274,8 @@ impl<C: Connect> Driver<'_, C> {
             biased;
             () = asked_to_end(shutdown), if !told => Happened::Shutdown,
             heard = hear(&mut self.socket) => Happened::Heard(heard),
-            opened = opened(&mut self.connecting) => Happened::Opened(opened),
+            opened = awaited(&mut self.connecting) => Happened::Opened(opened),
+            () = awaited(&mut self.replaced) => Happened::Replaced,
             Some(http) = self.inbox.recv() => Happened::Http(http),
             () = self.wake.notified() => Happened::Woken,
             () = elapse(left) => Happened::Timeout,
@@ -256,17 +291,32 @@ impl<C: Connect> Driver<'_, C> {
         Some(self.machine.poll_timeout()?.since(self.world.clock.now().monotonic))
     }
 
-    async fn take(&mut self, happened: Happened<C::Io>) -> Result<(), DriverError> {
+    async fn take(&mut self, happened: Happened<C>) -> Result<(), DriverError> {
         match happened {
             Happened::Shutdown => self.tell(Input::Shutdown).await,
             Happened::Heard(Heard::Text(text)) => self.take_text(&text).await,
             Happened::Heard(Heard::Ended(reason)) => self.disconnected(&reason).await,
-            Happened::Opened(Ok(stream)) => {
+            Happened::Replaced => self.disconnected("another bus has taken over").await,
+            Happened::Opened(Ok((stream, choice))) => {
+                let (buses, choice) = (self.buses, Arc::new(choice));
+                self.chosen = Some(Arc::clone(&choice));
+                self.replaced = Some(Box::pin(async move { buses.replaced(&choice).await }));
+                self.rounds = 0;
                 self.connecting = None;
                 self.connections += 1;
                 self.socket = Some(Socket::new(stream, self.connections));
                 self.world.record(What::Connected { connection: self.connections });
                 self.tell(Input::Connected).await
+            }
+            // For the machine this is still one attempt: its back-off would outlast a takeover.
+            Happened::Opened(Err(obstacle @ Obstacle::Away(_))) if self.buses.are_several() => {
+                self.rounds = self.rounds.saturating_add(1);
+                let (buses, pause) = (self.buses, pause_after(self.rounds));
+                self.connecting = Some(Box::pin(async move {
+                    sleep(pause).await;
+                    open(buses).await
+                }));
+                if self.rounds % ROUNDS_PER_NOTE == 1 { self.meet(obstacle).await } else { Ok(()) }
             }
             Happened::Opened(Err(obstacle)) => {
                 self.connecting = None;
@@ -330,6 +380,7 @@ impl<C: Connect> Driver<'_, C> {
                 welcomed.store(true, Ordering::Relaxed);
                 self.http_state.set_obstacle(None);
                 self.obstacles.welcomed();
+                self.replaced = None;
             }
             FromBus::Error(error) if !welcomed.load(Ordering::Relaxed) || error.code == ErrorCode::Unauthorized => {
                 self.meet(Obstacle::of_error(error)).await?;
@@ -357,6 +408,10 @@ impl<C: Connect> Driver<'_, C> {
     /// Forgets the connection; returns it for a goodbye.
     fn drop_socket(&mut self) -> Option<Socket<C::Io>> {
         self.http_state.welcomed.store(false, Ordering::Relaxed);
+        self.replaced = None;
+        if let Some(chosen) = self.chosen.take() {
+            self.buses.leave(&chosen);
+        }
         let socket = self.socket.take()?;
         self.world.record(What::Disconnected { connection: socket.connection });
         Some(socket)
@@ -389,7 +444,7 @@ impl<C: Connect> Driver<'_, C> {
             }
         }
         match output {
-            Output::Connect => self.connecting = Some(Box::pin(open(self.connector))),
+            Output::Connect => self.connecting = Some(Box::pin(open(self.buses))),
             Output::Send(frame) => self.send(frame).await,
             Output::Close => {
                 self.connecting = None;
@@ -453,9 +508,9 @@ where
     }
 }
 
-async fn opened<Io>(connecting: &mut Option<Opening<'_, Io>>) -> Result<WebSocketStream<Io>, Obstacle> {
-    match connecting {
-        Some(opening) => opening.await,
+async fn awaited<T>(future: &mut Awaited<'_, T>) -> T {
+    match future {
+        Some(future) => future.await,
         None => pending().await,
     }
 }

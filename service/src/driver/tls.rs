@@ -139,12 +139,15 @@ impl BusConnect {
     /// The bus at this `host:port`, whose certificate bears the host and is signed by one of these.
     pub fn tls(address: impl Into<String>, roots: &TlsRoots) -> Result<Self, TlsError> {
         let address = address.into();
-        let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
-        let host = host.trim_start_matches('[').trim_end_matches(']').trim_end_matches('.').to_owned();
-        let name = ServerName::try_from(host.clone()).map_err(|_| TlsError::Name { host })?;
-        let tls = Some((name, TlsConnector::from(roots.client_config()?)));
+        let tls = Some((server_name(&address)?, TlsConnector::from(roots.client_config()?)));
         Ok(Self { host: without_port(&address, ":443"), address, tls })
     }
+}
+
+fn server_name(address: &str) -> Result<ServerName<'static>, TlsError> {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    let host = host.trim_start_matches('[').trim_end_matches(']').trim_end_matches('.').to_owned();
+    ServerName::try_from(host.clone()).map_err(|_| TlsError::Name { host })
 }
 
 fn without_port(address: &str, port: &str) -> String {
@@ -195,6 +198,14 @@ impl Connect for BusConnect {
 
     fn host(&self) -> &str {
         &self.host
+    }
+
+    fn redirected(&self, to: &BusAddress) -> io::Result<Self> {
+        to.check_redirect(self.tls.is_some())?;
+        let address = to.authority().to_owned();
+        let Some((_, connector)) = &self.tls else { return Ok(Self::plain(address)) };
+        let tls = Some((server_name(&address).map_err(io::Error::other)?, connector.clone()));
+        Ok(Self { host: without_port(&address, ":443"), address, tls })
     }
 }
 

@@ -96,7 +96,7 @@ impl OverHttp {
         // Each attempt has its own.
         let unlimited = Deadlines { attempt: Duration::MAX, altogether: Duration::MAX };
         Ok(Self(Arc::new(Shared {
-            http: Http::new(connector, None, unlimited),
+            http: Http::new(connector, unlimited),
             base: url.path().to_owned(),
             headers: headers.iter().map(|(name, value)| header(name, value)).collect::<Result<_, _>>()?,
             heard: Mutex::default(),

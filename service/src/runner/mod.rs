@@ -30,7 +30,7 @@ use tokio::{net::TcpListener, sync::watch};
 
 use self::{logged::Logged, names::Claimed};
 use crate::{
-    driver::{self, Connect as _, DriverError},
+    driver::{self, DriverError},
     instance::{Instance, InstanceConfig, Machine},
     outside::{Address, OutsideError},
     reach::{Reach, ReachError},
@@ -136,7 +136,7 @@ enum Listen {
 
 impl ServiceRunner {
     /// For the bus at this address: `ws://host:port`, or `wss://host:port` for TLS. `http://` and `https://` mean the
-    /// same.
+    /// same. Several buses of one log are given with commas between them; the instance finds the one that leads.
     pub fn new<S: Service>(service: S, url: &str) -> Self {
         Self::of(service.name(), move |config| Box::new(Instance::new(service, config)), url)
     }
@@ -235,7 +235,7 @@ impl ServiceRunner {
 
     /// Runs the service until it is shut down, or until the bus [refuses](RunError::refusal) it for good.
     pub async fn run(self) -> Result<(), RunError> {
-        let connector = self.reach.connector()?;
+        let buses = &self.reach.buses()?;
         let bearer = self.reach.secret()?;
         let asked: Asked = match self.shutdown {
             Some(asked) => asked,
@@ -250,7 +250,7 @@ impl ServiceRunner {
         let listener = if let Some(listen) = self.listen { Some(open(listen).await?) } else { None };
         let http = listener.as_ref().and_then(|listener| listener.local_addr().ok());
         let http = http.map(|address| tracing::field::display(format!("http://{address}")));
-        tracing::info!(service = %self.service, instance = %name, bus = connector.host(), http, "the service is running");
+        tracing::info!(service = %self.service, instance = %name, bus = buses.names(), http, "the service is running");
 
         let world = system::world(NodeName::of(name.as_str()));
         let config = InstanceConfig { bearer, ..InstanceConfig::new(name, world.entropy.next_u64()) };
@@ -263,9 +263,9 @@ impl ServiceRunner {
         // The first one serves HTTP.
         let drivers = [(machine, Arc::default())].into_iter().chain(couriers).map(|(machine, wake)| {
             let (machine, listener, gives_up) = (Box::new(Logged::new(machine)), listener.take(), self.gives_up);
-            let (connector, world, told) = (connector.clone(), world.clone(), told.clone());
+            let (world, told) = (world.clone(), told.clone());
             async move {
-                let refused = driver::run_woken(machine, connector, listener, world, told, &wake, gives_up).await?;
+                let refused = driver::run_woken(machine, buses, listener, world, told, &wake, gives_up).await?;
                 refused.map_or(Ok(()), |refusal| Err(RunError::Refused(refusal)))
             }
         });
