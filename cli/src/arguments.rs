@@ -54,7 +54,7 @@ pub(crate) enum Verb {
     /// Check every possible order of a few events and faults
     Search(SearchArguments),
     /// Test the SQLite store against power cuts, on a simulated disk
-    Crash(CrashArguments),
+    Crash(crate::crash::CrashArguments),
     /// Run a demonstration bank: bus, services, customers, web page
     Demo(DemoArguments),
     /// Run the bus on a SQLite file
@@ -85,6 +85,10 @@ pub(crate) enum Verb {
     Backup(BackupArguments),
     /// Replace a store by a backup
     Restore(RestoreArguments),
+    /// Say which fields of events are personal, or list them
+    Personal(crate::forget::PersonalArguments),
+    /// Delete the personal values of a person
+    Forget(crate::forget::ForgetArguments),
     /// Show in a browser what caused what, in a store or in runs
     View(ViewArguments),
     /// Write a recorded run or a selection of events to one file
@@ -329,23 +333,6 @@ impl DiskName {
             Self::Rot => "rot",
         }
     }
-}
-
-/// `crash`
-#[derive(Debug, Args)]
-pub(crate) struct CrashArguments {
-    /// How many runs [default: 10000; 1 with --seed]
-    #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) runs: Option<u64>,
-    /// The first seed: decimal, hexadecimal with 0x, or a commit hash
-    #[arg(long)]
-    pub(crate) seed: Option<Seed>,
-    /// How the disk behaves
-    #[arg(long, value_enum, default_value = "honest")]
-    pub(crate) disk: DiskName,
-    /// Threads [default: the number of cores]
-    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1024))]
-    pub(crate) jobs: Option<u64>,
 }
 
 /// `demo`

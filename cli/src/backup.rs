@@ -6,7 +6,10 @@ use std::{
 };
 
 use anyhow::{Context as _, bail};
-use dacapo_backends::{SqliteReader, sqlite::check_backup_name};
+use dacapo_backends::{
+    SqliteReader,
+    sqlite::{Options, check_backup_name, move_values_out, values_beside},
+};
 use dacapo_core::store::{BackedUp, Reader as _, StoreError};
 use dacapo_service::Client;
 
@@ -38,10 +41,19 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BackupArguments) -> anyhow::R
         count(backed_up.keys, "key", "keys"),
         backed_up.bytes >> 10,
     ));
+    let values = values_beside(to);
+    if values.exists() {
+        terminal.object("personal_values", &serde_json::json!({ "path": values }));
+        let shown = values.display();
+        terminal.line(format_args!(
+            "{} {shown}: the personal values; keep it briefly, `forget` does not reach it",
+            strong("values")
+        ));
+    }
     Ok(Exit::Passed)
 }
 
-fn usage(error: StoreError) -> anyhow::Error {
+pub(crate) fn usage(error: StoreError) -> anyhow::Error {
     match error {
         StoreError::NotAStore(sentence) => Usage::error(sentence),
         error => anyhow::Error::new(error),
@@ -66,6 +78,7 @@ fn of_bus(bus: &Client, to: &Path, rate: Option<u64>) -> anyhow::Result<BackedUp
     }
     reader.current_term()?;
     drop(reader);
+    move_values_out(&partial.0, to, &Options::default()).map_err(usage)?;
     // Unlike a rename, a link never overwrites an existing file.
     fs::hard_link(&partial.0, to).map_err(|error| match error.kind() {
         std::io::ErrorKind::AlreadyExists => taken(to),

@@ -15,12 +15,12 @@ use std::{
 };
 
 use dacapo_core::digest::digest_of;
-use dacapo_sim::disk::crash::{CrashOutcome, Medium, Verdict, crash_run};
+use dacapo_sim::disk::crash::{CrashOutcome, Medium, Verdict, crash_run, forgetting_run};
 use serde::Serialize;
 
 use crate::{
-    arguments::{CrashArguments, DiskName},
-    exit::Exit,
+    arguments::DiskName,
+    exit::{Exit, Usage},
     interrupt::Interrupt,
     seed::Seed,
     stopwatch::Stopwatch,
@@ -35,6 +35,26 @@ const BLOCK: u64 = 64;
 
 /// Failures that are printed one by one.
 const FAILURES_SHOWN: usize = 10;
+
+/// `crash`
+#[derive(Debug, clap::Args)]
+pub(crate) struct CrashArguments {
+    /// How many runs [default: 10000; 1 with --seed]
+    #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    runs: Option<u64>,
+    /// The first seed: decimal, hexadecimal with 0x, or a commit hash
+    #[arg(long)]
+    seed: Option<Seed>,
+    /// How the disk behaves
+    #[arg(long, value_enum, default_value = "honest")]
+    disk: DiskName,
+    /// Run a bus that forgets persons, and search the disk for their values
+    #[arg(long)]
+    forget: bool,
+    /// Threads [default: the number of cores]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1024))]
+    jobs: Option<u64>,
+}
 
 /// The sums over many runs.
 #[derive(Debug, Default, Serialize)]
@@ -135,6 +155,12 @@ struct SummaryLine<'a> {
 /// Runs them.
 pub(crate) fn run(terminal: &Terminal, arguments: &CrashArguments) -> anyhow::Result<Exit> {
     let medium = medium(arguments.disk);
+    if arguments.forget && matches!(medium, Medium::Lying | Medium::Rotting) {
+        return Err(Usage::error(
+            "such a disk may lose a forgetting; use --forget with --disk honest or --disk failing",
+        ));
+    }
+    let carry_out = if arguments.forget { forgetting_run } else { crash_run };
     let first = arguments.seed.unwrap_or(FIRST_SEED);
     // One seed is one run, unless more are asked for.
     let runs = arguments.runs.unwrap_or(if arguments.seed.is_some() { 1 } else { 10_000 });
@@ -148,7 +174,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &CrashArguments) -> anyhow::Re
         arguments.disk.name(),
         count(runs, "run", "runs"),
     ));
-    let (sums, interrupted) = explore(terminal, &interrupt, (first, runs, jobs), medium);
+    let (sums, interrupted) = explore(terminal, &interrupt, (first, runs, jobs), |seed| carry_out(seed, medium));
     let (exit, verdict) = match () {
         () if sums.broken > 0 => (Exit::Violated, bad("failed")),
         () if interrupted => (Exit::Interrupted, strong("interrupted")),
@@ -173,7 +199,7 @@ fn explore(
     terminal: &Terminal,
     interrupt: &Interrupt,
     (first, runs, jobs): (Seed, u64, u64),
-    medium: Medium,
+    carry_out: impl Fn(u64) -> CrashOutcome + Sync,
 ) -> (Sums, bool) {
     let (next, stop) = (AtomicU64::new(0), AtomicBool::new(false));
     let (sender, receiver) = mpsc::channel::<Sums>();
@@ -185,7 +211,7 @@ fn explore(
             }
             let mut sums = Sums::default();
             for place in begin..(begin + BLOCK).min(runs) {
-                sums.take(place, crash_run(first.plus(place).0, medium));
+                sums.take(place, carry_out(first.plus(place).0));
             }
             if sender.send(sums).is_err() {
                 return;
@@ -256,9 +282,13 @@ fn report(terminal: &Terminal, arguments: &CrashArguments, first: Seed, sums: &S
             grouped(sums.doubtful_gone)
         ),
     );
-    let beside = grouped(sums.beside_backups);
-    line("backups", format!("{} made and restored, with {beside} commits during the copy", grouped(sums.backups)));
-    line("migrations", format!("{} runs began with a file of an older schema", grouped(sums.migrations)));
+    if arguments.forget {
+        line("backups", format!("{} made and searched", grouped(sums.backups)));
+    } else {
+        let beside = grouped(sums.beside_backups);
+        line("backups", format!("{} made and restored, with {beside} commits during the copy", grouped(sums.backups)));
+        line("migrations", format!("{} runs began with a file of an older schema", grouped(sums.migrations)));
+    }
     if sums.harm > 0 {
         line("disk faults", format!("{} syncs that failed or lied, or bits that flipped", grouped(sums.harm)));
     }
@@ -268,7 +298,8 @@ fn report(terminal: &Terminal, arguments: &CrashArguments, first: Seed, sums: &S
     for (seed, how) in sums.failures.iter().take(FAILURES_SHOWN) {
         terminal.object("failure", &FailureLine { seed: Seed(*seed), how });
         terminal.line(format_args!("{} seed {seed}: {how}", bad("FAILED")));
-        terminal.line(format_args!("       repeat with: dacapo crash --disk {disk} --seed {seed}"));
+        let forget = if arguments.forget { " --forget" } else { "" };
+        terminal.line(format_args!("       repeat with: dacapo crash{forget} --disk {disk} --seed {seed}"));
     }
     let fingerprint = format!("{:016x}", sums.fingerprint);
     let summary =

@@ -18,6 +18,7 @@ mod doctor;
 mod events;
 mod exit;
 mod files;
+mod forget;
 mod help;
 mod interrupt;
 mod list;
@@ -83,6 +84,8 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Events(arguments) => events::run(terminal, &arguments),
         Verb::Backup(arguments) => backup::run(terminal, &arguments),
         Verb::Restore(arguments) => restore::run(terminal, &arguments),
+        Verb::Personal(arguments) => forget::personal(terminal, arguments),
+        Verb::Forget(arguments) => forget::forget(terminal, &arguments),
         Verb::Why(arguments) => why::run(terminal, &arguments),
         Verb::Types(arguments) => administer::types(terminal, arguments),
         Verb::Retry(arguments) => administer::retry(terminal, arguments),

@@ -30,6 +30,18 @@ pub(crate) struct RestoreArguments {
     /// Accept a file that was copied while in use, without its -wal file; the last events may be missing
     #[arg(long)]
     without_log: bool,
+    /// The personal values of this backup, or of a later one [default: BACKUP.personal]
+    #[arg(long, value_name = "FILE")]
+    personal: Option<PathBuf>,
+    /// Do without that file: all personal values are forgotten
+    #[arg(long, conflicts_with = "personal")]
+    without_personal: bool,
+    /// A list of the forgotten, besides the one beside the store; repeatable
+    #[arg(long, value_name = "FILE")]
+    forgotten: Vec<PathBuf>,
+    /// Do without such a list: values that were forgotten after the backup come back
+    #[arg(long, conflicts_with = "forgotten")]
+    without_forgotten: bool,
 }
 
 /// For a program.
@@ -38,6 +50,8 @@ struct Restored {
     path: PathBuf,
     position: u64,
     term: u64,
+    /// Persons who were forgotten after the backup, and now again.
+    forgotten: usize,
     /// Where the replaced store is now.
     aside: Option<PathBuf>,
     /// The last position at which both logs are equal; none, like the following fields, if the replaced store is
@@ -53,13 +67,16 @@ struct Restored {
 
 /// Restores, and reports which events the backup does not have.
 pub(crate) fn run(terminal: &Terminal, arguments: &RestoreArguments) -> anyhow::Result<Exit> {
-    let restored =
-        sqlite::restore(&arguments.backup, &arguments.db, arguments.without_log).map_err(|error| match error {
-            StoreError::NotAStore(sentence) => Usage::error(sentence),
-            // Of the store that is there, damage is no error.
-            StoreError::Damaged(why) => Usage::error(format!("the backup is damaged: {why}; restore another one")),
-            error => anyhow::Error::new(error),
-        })?;
+    let mut how = sqlite::RestoreOptions::default();
+    how.without_log = arguments.without_log;
+    (how.values, how.without_values) = (arguments.personal.clone(), arguments.without_personal);
+    (how.lists, how.without_list) = (arguments.forgotten.clone(), arguments.without_forgotten);
+    let restored = sqlite::restore_with(&arguments.backup, &arguments.db, &how).map_err(|error| match error {
+        StoreError::NotAStore(sentence) => Usage::error(sentence),
+        // Of the store that is there, damage is no error.
+        StoreError::Damaged(why) => Usage::error(format!("the backup is damaged: {why}; restore another one")),
+        error => anyhow::Error::new(error),
+    })?;
     let after = restored.former.as_ref().and_then(|former| former.after.as_ref().ok());
     terminal.object(
         "restored",
@@ -67,6 +84,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &RestoreArguments) -> anyhow::
             path: restored.path.clone(),
             position: restored.position.0,
             term: restored.term.0,
+            forgotten: restored.forgotten,
             aside: restored.former.as_ref().map(|former| former.path.clone()),
             common: after.map(|after| after.common.0),
             events_after: after.map(|after| after.events),
@@ -82,6 +100,10 @@ pub(crate) fn run(terminal: &Terminal, arguments: &RestoreArguments) -> anyhow::
         arguments.backup.display(),
         restored.position,
     ));
+    if restored.forgotten > 0 {
+        let persons = count(restored.forgotten as u64, "person", "persons");
+        terminal.line(format_args!("{} {persons} again, as the list says", strong("forgot  ")));
+    }
     if let Some(former) = &restored.former {
         terminal.line(format_args!(
             "{} the replaced store is now {}, with all its files",

@@ -49,51 +49,51 @@ fn a_person_sees_what_becomes_of_everything_that_they_ask_for() {
         ada.browser.press("o").await;
         ada.type_text("Everyday").await;
         ada.browser.press("Enter").await;
-        ada.until("document.querySelector('[data-id=ada-everyday] .balance')").await;
+        ada.until("document.querySelector('[data-id=c101-everyday] .balance')").await;
         // What one does next. The account itself may be seen before the answer to what opened it.
         ada.until("document.querySelector('#tab-deposit').checked").await;
         ada.submit("deposit", &[("amount", "£1,000.50")]).await;
-        ada.balance("ada-everyday", "£1,000.50").await;
+        ada.balance("c101-everyday", "£1,000.50").await;
         ada.submit("open", &[("name", "Holidays")]).await;
-        ada.until("document.querySelector('[data-id=ada-holidays] .balance')").await;
+        ada.until("document.querySelector('[data-id=c101-holidays] .balance')").await;
 
         // Accepted, and worth points; the money and the entry are there without a reload.
         ada.submit(
             "pay",
-            &[("account", "ada-everyday"), ("to", "ada-holidays"), ("amount", "250"), ("reference", "for the sea")],
+            &[("account", "c101-everyday"), ("to", "c101-holidays"), ("amount", "250"), ("reference", "for the sea")],
         )
         .await;
-        ada.balance("ada-everyday", "£750.50").await;
-        ada.balance("ada-holidays", "£250.00").await;
-        ada.until("document.querySelector('[data-id=ada-everyday] .points').textContent === '2,500 nectar points'")
+        ada.balance("c101-everyday", "£750.50").await;
+        ada.balance("c101-holidays", "£250.00").await;
+        ada.until("document.querySelector('[data-id=c101-everyday] .points').textContent === '2,500 nectar points'")
             .await;
         ada.until(
-            "document.querySelector('.order[data-status=accepted] .title')?.textContent === '£250.00 to ada-holidays'",
+            "document.querySelector('.order[data-status=accepted] .title')?.textContent === '£250.00 to c101-holidays'",
         )
         .await;
         // Points pay back a tenth.
-        ada.submit("pay", &[("account", "ada-everyday"), ("to", "ada-holidays"), ("amount", "50")]).await;
-        ada.balance("ada-everyday", "£705.50").await;
+        ada.submit("pay", &[("account", "c101-everyday"), ("to", "c101-holidays"), ("amount", "50")]).await;
+        ada.balance("c101-everyday", "£705.50").await;
         // Rejected, and why.
-        ada.submit("pay", &[("account", "ada-everyday"), ("to", "ada-holidays"), ("amount", "5000")]).await;
+        ada.submit("pay", &[("account", "c101-everyday"), ("to", "c101-holidays"), ("amount", "5000")]).await;
         ada.until("document.querySelector('.order[data-status=rejected] .sentence')?.textContent.includes('not enough money')").await;
-        ada.submit("withdraw", &[("account", "ada-holidays"), ("amount", "999")]).await;
+        ada.submit("withdraw", &[("account", "c101-holidays"), ("amount", "999")]).await;
         ada.until("[...document.querySelectorAll('#deed-withdraw .wrong')].some(p => !p.hidden && p.textContent.includes('not enough'))").await;
-        ada.submit("withdraw", &[("account", "ada-holidays"), ("amount", "0.50")]).await;
-        ada.balance("ada-holidays", "£299.50").await;
-        ada.submit("pay", &[("account", "ada-everyday"), ("to", "nobody-at-all"), ("amount", "1")]).await;
+        ada.submit("withdraw", &[("account", "c101-holidays"), ("amount", "0.50")]).await;
+        ada.balance("c101-holidays", "£299.50").await;
+        ada.submit("pay", &[("account", "c101-everyday"), ("to", "nobody-at-all"), ("amount", "1")]).await;
         ada.until("[...document.querySelectorAll('.order .sentence')].some(p => p.textContent.includes('no account nobody-at-all'))").await;
         // What is no amount never leaves the page.
-        ada.submit("deposit", &[("account", "ada-everyday"), ("amount", "lots")]).await;
+        ada.submit("deposit", &[("account", "c101-everyday"), ("amount", "lots")]).await;
         ada.until("document.querySelector('#deposit-amount').getAttribute('aria-invalid') === 'true'").await;
         ada.until("document.querySelector('[data-f=total]').textContent === '£1,005.00'").await;
 
         ada.submit(
             "pay",
-            &[("account", "ada-everyday"), ("to", "ada-holidays"), ("amount", "5.50"), ("reference", "an ice")],
+            &[("account", "c101-everyday"), ("to", "c101-holidays"), ("amount", "5.50"), ("reference", "an ice")],
         )
         .await;
-        ada.balance("ada-everyday", "£700.00").await;
+        ada.balance("c101-everyday", "£700.00").await;
 
         looks_right(&mut ada).await;
         reducers_are_pure(&mut ada).await;
@@ -112,7 +112,7 @@ fn a_person_sees_what_becomes_of_everything_that_they_ask_for() {
         let told = ada.browser.eval("document.querySelector('[role=alert]').textContent").await;
         assert_eq!(told, json!("Wrong name or password."));
         ada.enter("/log-in", "ada", person::PASSWORD).await;
-        ada.balance("ada-everyday", "£700.00").await;
+        ada.balance("c101-everyday", "£700.00").await;
         assert_eq!(ada.browser.errors_but(&["401"]), Vec::<String>::new());
     });
 }
@@ -223,17 +223,17 @@ fn an_amount_is_shown_before_it_leaves_and_the_page_reads_it_as_the_server_does(
         let told = "document.querySelector('#deed-withdraw .wrong').textContent.includes('Write 1,234.00 or 1.23')";
         ada.until(told).await;
         ada.submit("withdraw", &[("amount", "12,50")]).await;
-        ada.balance("ada-everyday", "£487.50").await;
+        ada.balance("c101-everyday", "£487.50").await;
         ada.until(&format!("{button} === 'Withdraw'")).await;
         ada.submit("deposit", &[("amount", "0,99")]).await;
-        ada.balance("ada-everyday", "£488.49").await;
-        assert_eq!(fold(&demo, "ada-everyday").await, 48_849);
+        ada.balance("c101-everyday", "£488.49").await;
+        assert_eq!(fold(&demo, "c101-everyday").await, 48_849);
         assert_eq!(ada.browser.errors(), Vec::<String>::new());
 
         // Names and passwords, and the file that they are in.
         ada.follow("document.querySelector('form[action=\"/log-out\"] button').click()").await;
         ada.enter("/log-in", " Ada\u{a0}", &format!("{} ", person::PASSWORD)).await;
-        ada.balance("ada-everyday", "£488.49").await;
+        ada.balance("c101-everyday", "£488.49").await;
         let mut demo = demo;
         demo.end_quietly();
         let beside = scratch.path().join("demo.web.db-wal");
@@ -250,7 +250,7 @@ fn a_page_that_was_open_while_a_backup_was_restored_shows_what_the_restored_log_
         let backup = support::run(scratch.path(), &["backup", "--db", "demo.db", "--output", "backup.db"]);
         assert_eq!(support::code(&backup), 0, "{backup:?}");
         ada.submit("deposit", &[("amount", "99")]).await;
-        ada.balance("ada-everyday", "£599.00").await;
+        ada.balance("c101-everyday", "£599.00").await;
         let known = ada.browser.eval("fetch('/init').then(answer => answer.json())").await["position"].clone();
 
         ada.browser.offline(true).await;
@@ -261,14 +261,14 @@ fn a_page_that_was_open_while_a_backup_was_restored_shows_what_the_restored_log_
         bob.live().await;
         for pounds in 1..=4 {
             bob.submit("deposit", &[("amount", "1")]).await;
-            bob.balance("bob-everyday", &format!("£{}.00", 100 + pounds)).await;
+            bob.balance("c102-everyday", &format!("£{}.00", 100 + pounds)).await;
         }
         let now = bob.browser.eval("fetch('/init').then(answer => answer.json())").await["position"].clone();
         assert!(now.as_u64() > known.as_u64(), "{now} and {known}");
         ada.browser.offline(false).await;
-        ada.balance("ada-everyday", "£500.00").await;
+        ada.balance("c101-everyday", "£500.00").await;
         ada.until("document.querySelectorAll('.entry').length === 1").await;
-        assert_eq!(fold(&demo, "ada-everyday").await, 50_000);
+        assert_eq!(fold(&demo, "c101-everyday").await, 50_000);
     });
 }
 
@@ -279,18 +279,18 @@ fn two_people_pay_each_other_and_see_it_at_once_and_nothing_else_of_each_other()
         let mut ada = Person::with_account(first, &demo, "ada", "500").await;
         let mut bob = Person::with_account(second, &demo, "bob", "100").await;
         ada.submit("pay", &[("to", "bob-everyday"), ("amount", "120"), ("reference", "rent")]).await;
-        bob.balance("bob-everyday", "£220.00").await;
-        ada.balance("ada-everyday", "£380.00").await;
-        bob.submit("pay", &[("to", "ada-everyday"), ("amount", "20")]).await;
-        ada.balance("ada-everyday", "£400.00").await;
-        bob.until("document.querySelector('.entry .title').textContent === 'To ada-everyday'").await;
+        bob.balance("c102-everyday", "£220.00").await;
+        ada.balance("c101-everyday", "£380.00").await;
+        bob.submit("pay", &[("to", "c101-everyday"), ("amount", "20")]).await;
+        ada.balance("c101-everyday", "£400.00").await;
+        bob.until("document.querySelector('.entry .title').textContent === 'To c101-everyday'").await;
         ada.until(
-            "[...document.querySelectorAll('.entry .title')].some(title => title.textContent === 'From bob-everyday')",
+            "[...document.querySelectorAll('.entry .title')].some(title => title.textContent === 'From c102-everyday')",
         )
         .await;
 
         // What the pages were told, frame by frame, and what they may ask for.
-        for (one, other, secrets) in [(&mut ada, "bob", [22_000, 20_000]), (&mut bob, "ada", [38_000, 40_000])] {
+        for (one, other, secrets) in [(&mut ada, "c102", [22_000, 20_000]), (&mut bob, "c101", [38_000, 40_000])] {
             let told = one.browser.heard().await;
             assert!(told.iter().any(|frame| frame["kind"] == "news"), "{told:?}");
             let init: Value = one.browser.eval("fetch('/init').then(answer => answer.json())").await;
@@ -311,8 +311,8 @@ fn two_people_pay_each_other_and_see_it_at_once_and_nothing_else_of_each_other()
                 json!({"account": format!("{other}-everyday"), "to": format!("{}-everyday", one.name), "amount": "1"});
             assert_eq!(one.send("pay", &stolen).await["outcome"], json!("rejected"));
         }
-        ada.balance("ada-everyday", "£400.00").await;
-        bob.balance("bob-everyday", "£200.00").await;
+        ada.balance("c101-everyday", "£400.00").await;
+        bob.balance("c102-everyday", "£200.00").await;
         assert_eq!(bob.browser.errors_but(&["404"]), Vec::<String>::new());
     });
 }
@@ -332,27 +332,27 @@ fn a_page_that_was_cut_off_is_told_what_it_missed_and_a_payment_sent_meanwhile_h
         let mut demo = Demo::start(scratch.path(), &["--customers", "0"]);
         let mut ada = Person::with_account(first, &demo, "ada", "500").await;
         let mut bob = Person::with_account(second, &demo, "bob", "100").await;
-        ada.submit("pay", &[("to", "bob-everyday"), ("amount", "1")]).await;
-        ada.balance("ada-everyday", "£499.00").await;
-        bob.balance("bob-everyday", "£101.00").await;
+        ada.submit("pay", &[("to", "c102-everyday"), ("amount", "1")]).await;
+        ada.balance("c101-everyday", "£499.00").await;
+        bob.balance("c102-everyday", "£101.00").await;
 
         // The power goes. Both ask for something all the same; Bob's network is gone as well.
         demo.kill();
         ada.until("document.querySelector('#line').dataset.line === 'lost'").await;
-        ada.submit("pay", &[("to", "bob-everyday"), ("amount", "30"), ("reference", "in the dark")]).await;
+        ada.submit("pay", &[("to", "c102-everyday"), ("amount", "30"), ("reference", "in the dark")]).await;
         ada.until(
-            "document.querySelector('.order[data-status=pending] .title')?.textContent === '£30.00 to bob-everyday'",
+            "document.querySelector('.order[data-status=pending] .title')?.textContent === '£30.00 to c102-everyday'",
         )
         .await;
-        ada.until("document.querySelector('[data-id=ada-everyday] .pending').textContent.includes('−£30.00')").await;
+        ada.until("document.querySelector('[data-id=c101-everyday] .pending').textContent.includes('−£30.00')").await;
         bob.browser.offline(true).await;
         bob.browser.heard().await;
         demo.restart();
-        ada.balance("ada-everyday", "£469.00").await;
-        ada.submit("pay", &[("to", "bob-everyday"), ("amount", "2"), ("reference", "while you were away")]).await;
-        ada.balance("ada-everyday", "£467.00").await;
+        ada.balance("c101-everyday", "£469.00").await;
+        ada.submit("pay", &[("to", "c102-everyday"), ("amount", "2"), ("reference", "while you were away")]).await;
+        ada.balance("c101-everyday", "£467.00").await;
         bob.browser.offline(false).await;
-        bob.balance("bob-everyday", "£133.00").await;
+        bob.balance("c102-everyday", "£133.00").await;
 
         // Bob's page received what it had missed, and nothing else.
         let told = bob.browser.heard().await;
@@ -362,8 +362,8 @@ fn a_page_that_was_cut_off_is_told_what_it_missed_and_a_payment_sent_meanwhile_h
         let entries: usize = told.iter().map(|frame| frame["news"].as_array().map_or(0, Vec::len)).sum();
         assert_eq!(entries, 2, "{told:?}");
         bob.until("document.querySelectorAll('.entry').length === 4").await;
-        assert_eq!(fold(&demo, "ada-everyday").await, 46_700, "the payment that was sent in the dark happened once");
-        assert_eq!(fold(&demo, "bob-everyday").await, 13_300);
+        assert_eq!(fold(&demo, "c101-everyday").await, 46_700, "the payment that was sent in the dark happened once");
+        assert_eq!(fold(&demo, "c102-everyday").await, 13_300);
     });
 }
 
@@ -374,8 +374,8 @@ fn every_service_s_state_is_destroyed_while_customers_are_at_work_and_all_balanc
         let mut ada = Person::with_account(first, &demo, "ada", "500").await;
         let mut bob = Person::with_account(second, &demo, "bob", "500").await;
         for round in 1..=3 {
-            ada.submit("pay", &[("to", "bob-everyday"), ("amount", "10")]).await;
-            bob.submit("pay", &[("to", "ada-everyday"), ("amount", "4")]).await;
+            ada.submit("pay", &[("to", "c102-everyday"), ("amount", "10")]).await;
+            bob.submit("pay", &[("to", "c101-everyday"), ("amount", "4")]).await;
             if round == 1 {
                 ada.browser.eval("document.querySelector('form[data-deed=destroy]').requestSubmit()").await;
                 ada.until("/deleted|killed|delayed|cut/.test(document.querySelector('#weather .fault').textContent)")
@@ -383,14 +383,14 @@ fn every_service_s_state_is_destroyed_while_customers_are_at_work_and_all_balanc
             }
             // The page tells the latest fault alone, and the next one may come at once: the answer is what counts.
             assert!(ada.chaos("destroy").await.contains("the state of all services was deleted"));
-            ada.submit("pay", &[("to", "bob-everyday"), ("amount", "1")]).await;
+            ada.submit("pay", &[("to", "c102-everyday"), ("amount", "1")]).await;
             let (of_ada, of_bob) = (50_000 - 700 * round, 50_000 + 700 * round);
-            ada.balance("ada-everyday", &format!("£{}.00", of_ada / 100)).await;
-            bob.balance("bob-everyday", &format!("£{}.00", of_bob / 100)).await;
+            ada.balance("c101-everyday", &format!("£{}.00", of_ada / 100)).await;
+            bob.balance("c102-everyday", &format!("£{}.00", of_bob / 100)).await;
         }
         ada.browser.keep("bank-chaos").await;
         // A page that is opened now is made from the state that was made again.
-        for (person, account, pence) in [(&mut ada, "ada-everyday", 47_900), (&mut bob, "bob-everyday", 52_100)] {
+        for (person, account, pence) in [(&mut ada, "c101-everyday", 47_900), (&mut bob, "c102-everyday", 52_100)] {
             person.browser.go(&demo.page).await;
             person.balance(account, &format!("£{}.00", pence / 100)).await;
             assert_eq!(fold(&demo, account).await, pence);
@@ -408,7 +408,7 @@ fn a_payment_that_is_held_up_stays_pending_and_its_outcome_is_seen_without_a_rel
         let demo = Demo::start(scratch.path(), &["--customers", "0", "--chaos", "--chaos-seed", "7"]);
         let mut ada = Person::with_account(browser, &demo, "ada", "500").await;
         ada.submit("open", &[("name", "Holidays")]).await;
-        ada.until("document.querySelector('[data-id=ada-holidays] .balance')").await;
+        ada.until("document.querySelector('[data-id=c101-holidays] .balance')").await;
         // Whoever reloads loses this.
         ada.browser.eval("globalThis.sameDocument = true").await;
 
@@ -417,31 +417,31 @@ fn a_payment_that_is_held_up_stays_pending_and_its_outcome_is_seen_without_a_rel
         ada.until("document.querySelector('#weather .fault').textContent.includes('payments are paused')").await;
         for (amount, reference) in [("120", "rent"), ("9000", "a boat")] {
             let order =
-                [("account", "ada-everyday"), ("to", "ada-holidays"), ("amount", amount), ("reference", reference)];
+                [("account", "c101-everyday"), ("to", "c101-holidays"), ("amount", amount), ("reference", reference)];
             ada.submit("pay", &order).await;
         }
         ada.until("document.querySelectorAll('.order[data-status=pending]').length === 2").await;
         let under_way =
-            "document.querySelector('[data-id=ada-everyday] .pending').textContent === '−£9,120.00 pending'";
+            "document.querySelector('[data-id=c101-everyday] .pending').textContent === '−£9,120.00 pending'";
         ada.until(under_way).await;
         // Who is to get it is told when it is decided.
-        ada.until("document.querySelector('[data-id=ada-holidays] .pending').hidden").await;
+        ada.until("document.querySelector('[data-id=c101-holidays] .pending').hidden").await;
         ada.browser.keep("bank-pending").await;
         // Nothing is decided while nobody decides, and what is on its way is no money yet.
         ada.browser.stays(under_way, Duration::from_millis(2_500)).await;
-        ada.balance("ada-everyday", "£500.00").await;
-        assert_eq!(fold(&demo, "ada-everyday").await, 50_000);
+        ada.balance("c101-everyday", "£500.00").await;
+        assert_eq!(fold(&demo, "c101-everyday").await, 50_000);
 
         assert!(ada.chaos("hold").await.contains("payments continue"));
         ada.until(
-            "document.querySelector('.order[data-status=accepted] .title')?.textContent === '£120.00 to ada-holidays'",
+            "document.querySelector('.order[data-status=accepted] .title')?.textContent === '£120.00 to c101-holidays'",
         )
         .await;
         ada.until("document.querySelector('.order[data-status=rejected] .sentence')?.textContent.includes('not enough money')")
             .await;
-        ada.until("document.querySelector('[data-id=ada-everyday] .pending').hidden").await;
-        ada.balance("ada-everyday", "£380.00").await;
-        ada.balance("ada-holidays", "£120.00").await;
+        ada.until("document.querySelector('[data-id=c101-everyday] .pending').hidden").await;
+        ada.balance("c101-everyday", "£380.00").await;
+        ada.balance("c101-holidays", "£120.00").await;
         assert_eq!(ada.browser.eval("globalThis.sameDocument").await, json!(true), "it was told, not loaded again");
     });
 }
@@ -456,14 +456,16 @@ fn a_late_decision_replaces_the_notice_and_a_rejection_leaves_the_form_filled() 
         let mut ada = Person::with_account(browser, &demo, "ada", "500").await;
         ada.submit("open", &[("name", "Sea")]).await;
         ada.browser.shows("#outcome", "Sea is open").await;
-        let orders =
-            [("5", "£5.00 sent to ada-sea.", ["", "", ""]), ("900", "not enough money", ["ada-sea", "900", "a boat"])];
+        let orders = [
+            ("5", "£5.00 sent to c101-sea.", ["", "", ""]),
+            ("900", "not enough money", ["c101-sea", "900", "a boat"]),
+        ];
         for (width, (amount, notice, left)) in WIDTHS.into_iter().zip(orders) {
             ada.browser.look(width, 900, false).await;
             assert!(ada.chaos("hold").await.contains("payments are paused"));
             ada.submit(
                 "pay",
-                &[("account", "ada-everyday"), ("to", "ada-sea"), ("amount", amount), ("reference", "a boat")],
+                &[("account", "c101-everyday"), ("to", "c101-sea"), ("amount", amount), ("reference", "a boat")],
             )
             .await;
             ada.browser.shows("#outcome", "is being processed").await;
@@ -491,7 +493,7 @@ fn everything_but_the_live_changes_works_without_script() {
         eve.post("deposit", &[("amount", "20")]).await;
         assert!(eve.text("#outcome").await.contains("£20.00 deposited into Purse"));
         eve.post("withdraw", &[("amount", "5.5")]).await;
-        assert_eq!(eve.text("[data-id=eve-purse] .balance").await, "£14.50");
+        assert_eq!(eve.text("[data-id=c101-purse] .balance").await, "£14.50");
         assert_eq!(eve.text(".entry .title").await, "Withdrawal");
         eve.post("pay", &[("to", "nobody-x"), ("amount", "1")]).await;
         assert!(eve.text("#outcome").await.contains("There is no account nobody-x"));

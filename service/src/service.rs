@@ -79,6 +79,12 @@ pub trait Service: Clone + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// The fields of events that are personal, so that `dacapo forget` can delete them. An instance declares them before
+    /// it does anything else.
+    fn personal(&self) -> Vec<dacapo_core::personal::Rule> {
+        Vec::new()
+    }
+
     /// The types that feed the view; empty: the service has no view.
     fn view_types(&self) -> Vec<EventType> {
         Vec::new()
@@ -150,6 +156,12 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// log. The present one is followed from its beginning, so [`followed`](Self::followed) has to return
     /// [`Position::ZERO`] from now on.
     fn log_replaced(&self) {}
+
+    /// A person was forgotten, and the view takes a type with personal fields. Drop what was gathered: the log is followed
+    /// again, as after [`log_replaced`](Self::log_replaced).
+    fn values_forgotten(&self) {
+        self.log_replaced();
+    }
 
     /// The completion of a handled event is committed.
     fn settled(&self, position: Position) {

@@ -19,22 +19,22 @@ fn a_request_is_answered_with_its_outcome_and_takes_effect_once_however_often_it
         let (mut ada, mut bob) = (bank.visitor(), bank.visitor());
         ada.with_money("ada", "100").await;
         bob.with_money("bob", "0.01").await;
-        let pay = [("account", "ada-purse"), ("to", "bob-purse"), ("amount", "30"), ("reference", "rent")];
+        let pay = [("account", "c101-purse"), ("to", "bob-purse"), ("amount", "30"), ("reference", "rent")];
         for _ in 0..3 {
             let outcome = ada.ask("/pay", 7, &pay).await;
             assert_eq!(
                 (&outcome["outcome"], &outcome["sentence"]),
-                (&"accepted".into(), &"£30.00 sent to bob-purse.".into())
+                (&"accepted".into(), &"£30.00 sent to c102-purse.".into())
             );
         }
         assert_eq!((ada.balance().await, bob.balance().await), (7_000, 3_001));
         for _ in 0..2 {
-            let outcome = ada.ask("/withdraw", 8, &[("account", "ada-purse"), ("amount", "1")]).await;
+            let outcome = ada.ask("/withdraw", 8, &[("account", "c101-purse"), ("amount", "1")]).await;
             assert_eq!(outcome["outcome"], "accepted");
         }
         assert_eq!(ada.balance().await, 6_900);
         // The same id for something else is no way to change what was asked for.
-        let other = ada.ask("/withdraw", 8, &[("account", "ada-purse"), ("amount", "2")]).await;
+        let other = ada.ask("/withdraw", 8, &[("account", "c101-purse"), ("amount", "2")]).await;
         assert_eq!(other["outcome"], "rejected", "{other}");
         assert_eq!(ada.balance().await, 6_900);
     });
@@ -46,12 +46,12 @@ fn what_cannot_be_is_rejected_with_its_reason_and_changes_nothing() {
         let (mut ada, mut bob) = (bank.visitor(), bank.visitor());
         ada.with_money("ada", "100").await;
         bob.with_money("bob", "5").await;
-        let too_much = [("account", "ada-purse"), ("to", "bob-purse"), ("amount", "100.01")];
-        let nobody = [("account", "ada-purse"), ("to", "eve-purse"), ("amount", "1")];
-        let itself = [("account", "ada-purse"), ("to", "ada-purse"), ("amount", "1")];
-        let stolen = [("account", "bob-purse"), ("to", "ada-purse"), ("amount", "1")];
-        let strange = [("account", "ada-purse"), ("to", "../bob"), ("amount", "1")];
-        let nothing = [("account", "ada-purse"), ("to", "bob-purse"), ("amount", "0")];
+        let too_much = [("account", "c101-purse"), ("to", "c102-purse"), ("amount", "100.01")];
+        let nobody = [("account", "c101-purse"), ("to", "eve-purse"), ("amount", "1")];
+        let itself = [("account", "c101-purse"), ("to", "c101-purse"), ("amount", "1")];
+        let stolen = [("account", "c102-purse"), ("to", "c101-purse"), ("amount", "1")];
+        let strange = [("account", "c101-purse"), ("to", "../bob"), ("amount", "1")];
+        let nothing = [("account", "c101-purse"), ("to", "c102-purse"), ("amount", "0")];
         for (number, (fields, reason)) in [
             (too_much, "insufficient_funds"),
             (nobody, "unknown_recipient"),
@@ -67,9 +67,9 @@ fn what_cannot_be_is_rejected_with_its_reason_and_changes_nothing() {
             assert_eq!((&outcome["outcome"], &outcome["reason"]), (&"rejected".into(), &(*reason).into()), "{outcome}");
             assert!(outcome["sentence"].as_str().is_some_and(|sentence| sentence.ends_with('.')), "{outcome}");
         }
-        let withdraw = ada.ask("/withdraw", 40, &[("account", "ada-purse"), ("amount", "101")]).await;
+        let withdraw = ada.ask("/withdraw", 40, &[("account", "c101-purse"), ("amount", "101")]).await;
         assert_eq!(withdraw["reason"], "insufficient_funds");
-        assert_eq!(ada.ask("/deposit", 41, &[("account", "bob-purse"), ("amount", "1")]).await["reason"], "account");
+        assert_eq!(ada.ask("/deposit", 41, &[("account", "c102-purse"), ("amount", "1")]).await["reason"], "account");
         assert_eq!(ada.ask("/open", 42, &[("name", "Purse")]).await["reason"], "taken");
         assert_eq!(ada.ask("/open", 43, &[("name", "!!")]).await["reason"], "name");
         assert_eq!((ada.balance().await, bob.balance().await), (10_000, 500));
@@ -82,20 +82,20 @@ fn nobody_sees_what_is_not_theirs() {
         let (mut ada, mut bob, mut nobody) = (bank.visitor(), bank.visitor(), bank.visitor());
         ada.with_money("ada", "123.45").await;
         bob.with_money("bob", "5").await;
-        assert!(ada.get("/accounts/ada-purse").await.body.contains("£123.45"));
-        for path in ["/", "/init", "/accounts/bob-purse"] {
+        assert!(ada.get("/accounts/c101-purse").await.body.contains("£123.45"));
+        for path in ["/", "/init", "/accounts/c102-purse"] {
             let answer = bob.get(path).await;
             assert_eq!(answer.status, StatusCode::OK, "{path}");
             assert!(!answer.body.contains("123.45") && !answer.body.contains("12345"), "{path}: {}", answer.body);
         }
-        assert_eq!(bob.get("/accounts/ada-purse").await.status, StatusCode::NOT_FOUND);
+        assert_eq!(bob.get("/accounts/c101-purse").await.status, StatusCode::NOT_FOUND);
         assert_eq!(
             bob.get("/accounts/not-there").await.status,
             StatusCode::NOT_FOUND,
             "the same as for one that is not"
         );
         assert_eq!(nobody.get("/init").await.status, StatusCode::UNAUTHORIZED);
-        assert_eq!(nobody.get("/accounts/ada-purse").await.status, StatusCode::SEE_OTHER);
+        assert_eq!(nobody.get("/accounts/c101-purse").await.status, StatusCode::SEE_OTHER);
         assert_eq!(nobody.get("/live").await.status.as_u16() / 100, 4);
     });
 }
@@ -108,7 +108,7 @@ fn forms_of_other_pages_other_sessions_and_other_sites_are_refused() {
         let own = ada.token.clone();
         let request = format!("{:032x}", 9);
         let fields =
-            |token| [("token", token), ("request", request.as_str()), ("account", "ada-purse"), ("amount", "1")];
+            |token| [("token", token), ("request", request.as_str()), ("account", "c101-purse"), ("amount", "1")];
         let mut other = bank.visitor();
         other.get("/").await;
         for token in ["", "00", other.token.as_str()] {
@@ -176,7 +176,7 @@ fn books_that_were_lost_are_read_again_and_nobody_is_shown_half_of_them() {
     at_a_bank(SiteConfig::default(), async |bank| {
         let mut ada = bank.visitor();
         ada.with_money("ada", "100").await;
-        ada.ask("/withdraw", 9, &[("account", "ada-purse"), ("amount", "58")]).await;
+        ada.ask("/withdraw", 9, &[("account", "c101-purse"), ("amount", "58")]).await;
         let before = ada.get("/init").await.json();
         bank.lose_the_books().await;
         assert!(bank.books.read(|_, _| ()).is_none(), "there is nothing that could be shown");
@@ -255,7 +255,7 @@ fn a_statement_goes_back_to_its_first_entry_and_its_balances_are_right() {
         ada.with_money("ada", "1").await;
         for number in 0..90 {
             let (path, amount) = if number % 3 == 2 { ("/withdraw", "0.50") } else { ("/deposit", "1.00") };
-            let outcome = ada.ask(path, 100 + number, &[("account", "ada-purse"), ("amount", amount)]).await;
+            let outcome = ada.ask(path, 100 + number, &[("account", "c101-purse"), ("amount", amount)]).await;
             assert_eq!(outcome["outcome"], "accepted", "{outcome}");
         }
         let first = ada.get("/init").await.json()["accounts"][0].clone();
@@ -263,7 +263,7 @@ fn a_statement_goes_back_to_its_first_entry_and_its_balances_are_right() {
         let mut pages = 1;
         while more == true {
             let before = entries.last().unwrap()["position"].as_u64().unwrap();
-            let path = format!("/accounts/ada-purse/earlier?before={before}");
+            let path = format!("/accounts/c101-purse/earlier?before={before}");
             let page = ada.get_as(&path, &[("accept", "application/json")]).await.json();
             entries.extend(page["entries"].as_array().unwrap().clone());
             more = page["more"].clone();
@@ -280,7 +280,7 @@ fn a_statement_goes_back_to_its_first_entry_and_its_balances_are_right() {
         }
         let mut bob = bank.visitor();
         bob.sign_up("bob").await;
-        assert_eq!(bob.get("/accounts/ada-purse/earlier?before=99").await.status, StatusCode::NOT_FOUND);
+        assert_eq!(bob.get("/accounts/c101-purse/earlier?before=99").await.status, StatusCode::NOT_FOUND);
     });
 }
 
@@ -292,10 +292,11 @@ fn what_people_type_is_taken_as_they_mean_it_or_refused_with_the_reason() {
         bob.with_money("bob", "0,99").await;
         assert_eq!((ada.balance().await, bob.balance().await), (100_000, 99));
         // A phone begins with a capital letter, and an office program makes a long dash.
-        let pay = [("account", "ada-purse"), ("to", " Bob\u{2013}purse "), ("amount", "12,50")];
+        let pay = [("account", "c101-purse"), ("to", " Bob\u{2013}purse "), ("amount", "12,50")];
         let outcome = ada.ask("/pay", 70, &pay).await;
-        assert_eq!(outcome["sentence"], "£12.50 sent to bob-purse.");
-        let twofold = ada.ask("/pay", 71, &[("account", "ada-purse"), ("to", "bob-purse"), ("amount", "1.234")]).await;
+        assert_eq!(outcome["sentence"], "£12.50 sent to c102-purse.");
+        let twofold =
+            ada.ask("/pay", 71, &[("account", "c101-purse"), ("to", "c102-purse"), ("amount", "1.234")]).await;
         assert_eq!(twofold["reason"], "amount");
         assert!(twofold["sentence"].as_str().unwrap().contains("1,234.00 or 1.23"), "{twofold}");
         // The books see the decision first, then both ends of the money's way.
@@ -303,12 +304,12 @@ fn what_people_type_is_taken_as_they_mean_it_or_refused_with_the_reason() {
             ledger.account(&dacapo_bank::ids::AccountId::new(account).unwrap()).map(|account| account.balance.get())
         };
         let moved = bank.books.until(PATIENCE, |ledger| {
-            (holds(ledger, "ada-purse") == Some(98_750) && holds(ledger, "bob-purse") == Some(1_349)).then_some(())
+            (holds(ledger, "c101-purse") == Some(98_750) && holds(ledger, "c102-purse") == Some(1_349)).then_some(())
         });
         assert!(moved.await.is_some(), "12.50 moved once");
         // Sixty pictures are more than a reference holds.
         let pictures = "\u{1f30a}".repeat(60);
-        let pay = [("account", "ada-purse"), ("to", "bob-purse"), ("amount", "1"), ("reference", &*pictures)];
+        let pay = [("account", "c101-purse"), ("to", "c102-purse"), ("amount", "1"), ("reference", &*pictures)];
         assert_eq!(ada.ask("/pay", 72, &pay).await["reason"], "reference");
         let unnamed = ada.ask("/open", 73, &[("name", "貯金")]).await;
         assert!(unnamed["sentence"].as_str().unwrap().contains("no letter from a to z"), "{unnamed}");

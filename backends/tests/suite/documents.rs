@@ -48,6 +48,7 @@ async fn the_document_names_exactly_the_routes_and_methods_of_the_router() {
     for (path, described) in document["paths"].as_object().expect("has paths") {
         let path =
             path.replace("{position}", "1").replace("{service}", "s").replace("{key}", "k").replace("{name}", "t");
+        let path = path.replace("{person}", "p");
         for method in METHODS {
             let (status, _, _) = exchange(&server, &method.to_uppercase(), &path, "", "").await;
             assert_eq!(status != 405, described.get(method).is_some(), "{method} {path} is answered with {status}");
@@ -138,6 +139,14 @@ async fn every_answer_fits_what_is_said_of_it() {
         asked("GET", "/v1/tokens", "/v1/tokens", 200),
         Asked { body: "{}".to_owned(), ..asked("POST", "/v1/tokens", "/v1/tokens", 400) },
         asked("DELETE", "/v1/tokens/none", "/v1/tokens/{name}", 404),
+        Asked {
+            body: r#"{"type":"Paid","fields":["name"]}"#.to_owned(),
+            ..asked("POST", "/v1/personal", "/v1/personal", 200)
+        },
+        asked("GET", "/v1/personal", "/v1/personal", 200),
+        Asked { body: r#"{"persons":["p"]}"#.to_owned(), ..asked("POST", "/v1/forgotten", "/v1/forgotten", 200) },
+        asked("DELETE", "/v1/forgotten/p", "/v1/forgotten/{person}", 200),
+        asked("DELETE", "/v1/forgotten/q", "/v1/forgotten/{person}", 400),
         asked("GET", "/v1/backup", "/v1/backup", 501),
         asked("GET", "/v1/bus", "/v1/bus", 426),
         asked("GET", "/v1/cloudevents", "/v1/cloudevents", 426),

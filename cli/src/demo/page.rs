@@ -44,7 +44,9 @@ impl BankPage {
         };
         let link = format!("http://{}", listener.local_addr()?);
         let routes = site.router().into_make_service_with_connect_info::<SocketAddr>();
-        let task = tokio::spawn(async move { axum::serve(listener, routes).await });
+        let follower = Arc::clone(&site);
+        let task =
+            tokio::spawn(async move { tokio::join!(axum::serve(listener, routes), follower.follow_forgetting()).0 });
         Ok(Self { link, site, task })
     }
 

@@ -37,8 +37,12 @@ pub(crate) fn impatient_bus(directory: &Path) -> Bus {
 }
 
 fn bus_with(directory: &Path, more: &[&str]) -> Bus {
-    let mut running =
-        Running::start(directory, &[&["serve", "--db", "bus.db", "--listen", "127.0.0.1:0"], more].concat());
+    bus_at(directory, "127.0.0.1:0", more)
+}
+
+/// One at this address, such as that of a bus that was killed.
+pub(crate) fn bus_at(directory: &Path, listen: &str, more: &[&str]) -> Bus {
+    let mut running = Running::start(directory, &[&["serve", "--db", "bus.db", "--listen", listen], more].concat());
     let url = running.line()["bus"].as_str().expect("says where").to_owned();
     let bus = Bus { _running: running, url };
     for _ in (0..LOOKS).take_while(|_| bus.ask("GET", "/readyz", "").0 != 200) {

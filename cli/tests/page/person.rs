@@ -32,11 +32,12 @@ impl Person {
         person
     }
 
-    /// The same, with an account `NAME-everyday` and so much in it.
+    /// The same, with an account `ID-everyday` and so much in it.
     pub(crate) async fn with_account(browser: Browser, demo: &Demo, name: &str, pounds: &str) -> Self {
         let mut person = Self::sign_up(browser, demo, name).await;
         person.submit("open", &[("name", "Everyday")]).await;
-        let account = format!("{name}-everyday");
+        let id = person.browser.eval("document.querySelector('#home').dataset.user").await;
+        let account = format!("{}-everyday", id.as_str().expect("a customer's number"));
         person.until(&format!("document.querySelector('[data-id={account}] .balance')")).await;
         person.submit("deposit", &[("amount", pounds)]).await;
         person.balance(&account, &format!("£{pounds}.00")).await;

@@ -38,28 +38,28 @@ fn the_viewer_answers_in_the_words_of_the_bank() {
         let mut ada = Person::with_account(first, &demo, "ada", "500").await;
         let mut lou = Person::with_account(second, &demo, "lou", "40").await;
         lou.submit("open", &[("name", "Gold")]).await;
-        lou.balance("lou-gold", "£0.00").await;
+        lou.balance("c102-gold", "£0.00").await;
         lou.submit(
             "pay",
-            &[("account", "lou-everyday"), ("to", "ada-everyday"), ("amount", "30.50"), ("reference", "lunch")],
+            &[("account", "c102-everyday"), ("to", "c101-everyday"), ("amount", "30.50"), ("reference", "lunch")],
         )
         .await;
-        ada.balance("ada-everyday", "£530.50").await;
-        ada.submit("pay", &[("to", "lou-gold"), ("amount", "1160.12")]).await;
+        ada.balance("c101-everyday", "£530.50").await;
+        ada.submit("pay", &[("to", "c102-gold"), ("amount", "1160.12")]).await;
         ada.browser.shows("#deed-pay .wrong", "not enough money").await;
-        assert_eq!(ada.browser.eval(TYPED).await, json!(["lou-gold", "1160.12", ""]));
+        assert_eq!(ada.browser.eval(TYPED).await, json!(["c102-gold", "1160.12", ""]));
 
         // Ada's account is emptied by orders that are not hers, and some of the money is taken out.
         let bus = Client::connect(&format!("http://{}", demo.bus)).await.expect("is there");
-        for (id, to, pence) in [("x1", "lou-everyday", 50), ("x2", "lou-gold", 53_000)] {
-            let order = json!({"from": "ada-everyday", "to": to, "pence": pence});
+        for (id, to, pence) in [("x1", "c102-everyday", 50), ("x2", "c102-gold", 53_000)] {
+            let order = json!({"from": "c101-everyday", "to": to, "pence": pence});
             bus.publish(event(id, "PendingTransaction", &format!("trans-{id}"), &order)).await.expect("is taken");
         }
-        lou.balance("lou-everyday", "£10.00").await;
-        lou.submit("pay", &[("account", "lou-everyday"), ("to", "lou-gold"), ("amount", "1")]).await;
-        lou.balance("lou-gold", "£531.00").await;
-        lou.submit("withdraw", &[("account", "lou-gold"), ("amount", "400")]).await;
-        lou.balance("lou-gold", "£131.00").await;
+        lou.balance("c102-everyday", "£10.00").await;
+        lou.submit("pay", &[("account", "c102-everyday"), ("to", "c102-gold"), ("amount", "1")]).await;
+        lou.balance("c102-gold", "£531.00").await;
+        lou.submit("withdraw", &[("account", "c102-gold"), ("amount", "400")]).await;
+        lou.balance("c102-gold", "£131.00").await;
 
         let browser = &mut ada.browser;
         let viewer = text(browser, "document.querySelector('#home').dataset.viewer").await;
@@ -72,14 +72,14 @@ fn the_viewer_answers_in_the_words_of_the_bank() {
             what_came_of_the_lunch(browser, width).await;
             what_happened_at_that_time(browser).await;
 
-            browser.go(&format!("{viewer}/key/acc-ada-everyday")).await;
+            browser.go(&format!("{viewer}/key/acc-c101-everyday")).await;
             browser.shows("main table", "+£30.50").await;
             browser.keep(&format!("key-{width}")).await;
             browser.click(".actions a[href*=trace-money]").await;
             browser.loaded().await;
-            browser.shows("h1 + .answer", "£130.50 is with lou-gold, £400.00 left the bank.").await;
+            browser.shows("h1 + .answer", "£130.50 is with c102-gold, £400.00 left the bank.").await;
             let warning = text(browser, "document.querySelector('.alert').textContent").await;
-            assert_eq!(warning, "£530.50 left ada-everyday without a request of its owner, in 2 payments.");
+            assert_eq!(warning, "£530.50 left c101-everyday without a request of its owner, in 2 payments.");
             browser.sees_every_edge().await;
             browser.fits(".node").await;
             browser.keep(&format!("money-{width}")).await;
@@ -95,7 +95,7 @@ async fn why_was_it_rejected(browser: &mut Browser) {
     browser.fill("#q", "ada rej").await;
     let suggested = browser.eval("[...document.querySelector('#q').list.options].map((one) => one.value)").await;
     assert_eq!(suggested, json!(["ada type:RejectedTransaction"]));
-    search(browser, "ADA rejected").await;
+    search(browser, "C101-EVERYDAY rejected").await;
     browser.shows("#rows td", "holds £530.50, £1,160.12 are needed").await;
 }
 
@@ -103,7 +103,7 @@ async fn what_came_of_the_lunch(browser: &mut Browser, width: u32) {
     search(browser, "Lunch").await;
     browser.click("#rows a[href*='/correlation/']").await;
     browser.loaded().await;
-    browser.shows("h1", "£30.50 from lou-everyday to ada-everyday, lunch").await;
+    browser.shows("h1", "£30.50 from c102-everyday to c101-everyday, lunch").await;
     browser.shows(".node .name", "PendingTransaction £30.50").await;
     browser.fits(".node").await;
     browser.click(".node").await;

@@ -13,6 +13,7 @@
 
 mod commits;
 mod fixture;
+mod forgetting;
 mod look_ups;
 mod model;
 mod queries;
@@ -22,7 +23,7 @@ mod services;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use dacapo_core::store::Store;
+use dacapo_core::store::{Cleaning, Store};
 
 use fixture::Fixture;
 
@@ -45,6 +46,12 @@ const STEPS: usize = 1_000;
 pub fn check(make: &mut dyn FnMut() -> Box<dyn Store>) {
     for (name, case) in TABLES.iter().copied().flatten() {
         named(name, || case(&mut Fixture::new(make())));
+    }
+    // A store may do without forgetting; then it says so.
+    if make().clean() != Err(Cleaning::unsupported()) {
+        for (name, case) in forgetting::CASES {
+            named(name, || case(&mut Fixture::new(make())));
+        }
     }
     for seed in 1..=SEEDS {
         named(&format!("answers_as_the_model_does (seed {seed})"), || random::check(make(), seed, STEPS));

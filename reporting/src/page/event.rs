@@ -68,6 +68,7 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
             pre.payload { (pretty(event)) }
             @if !mentions.is_empty() { p { "Accounts in the payload: " @for key in &mentions { (parts::key(context, key)) " " } } }
         }
+        (super::personal::section(context, event))
         section aria-labelledby="chain" {
             h2 #chain { "Cause → event → effects" }
             div.chain {

@@ -17,6 +17,7 @@ mod moment;
 pub mod money;
 pub mod overview;
 pub mod parts;
+mod personal;
 pub mod run;
 pub mod runs;
 pub mod service;

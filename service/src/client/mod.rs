@@ -295,6 +295,18 @@ impl Client {
         self.value(&ask.with_body(body)).await
     }
 
+    /// A `POST` like one of [`call`](Self::call) that may take long, such as a search over the log. It has no deadline,
+    /// and goes to the bus that answered last.
+    pub async fn post_and_wait<T: DeserializeOwned>(&self, path: &[&str], body: &Value) -> Result<T, ClientError> {
+        let ask = Ask { method: hyper::Method::POST, is_idempotent: false, ..Ask::get(targets::path(path)) };
+        let ask = ask.with_body(body.to_string());
+        let streaming = self.http.send(&ask, Duration::MAX).await.map_err(|failure| self.http.error(&ask, failure))?;
+        match (streaming.response.status(), streaming.rest().await) {
+            (StatusCode::OK, body) => serde_json::from_slice(&body).map_err(|error| self.not_a_bus(&error)),
+            (status, body) => Err(self.answered(status, &body)),
+        }
+    }
+
     /// The keys of a service that are parked, in order.
     pub async fn parked(&self, service: &dacapo_core::ServiceName) -> Result<Vec<Key>, ClientError> {
         #[derive(serde::Deserialize)]

@@ -269,7 +269,9 @@ impl<S: Service> Instance<S> {
         if version.next() != event.version {
             return;
         }
-        if taken {
+        if taken && self.personal.may_lack_values(&event.event_type) {
+            self.fetches.want(&event.key, None);
+        } else if taken {
             self.apply(&event, How::Produced);
         } else {
             self.states.advance(&event.key, event.version);

@@ -13,6 +13,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_core::{
     Event, Expectation, Guard, Key, NewEvent, Position, Version,
+    personal::FORGOTTEN,
     planted::Bug,
     trace::What,
     wire::{Credit, Events, Read, ReadWhat, Rebuild as RebuildFrame},
@@ -49,8 +50,8 @@ impl Witness {
 
     fn is(&self, found: &Event) -> bool {
         match self {
-            Self::Seen(event) => **event == *found,
-            Self::Sent(event) => {
+            Self::Seen(event) if found.attributes.get(FORGOTTEN).is_none() => **event == *found,
+            Self::Seen(event) | Self::Sent(event) => {
                 let told = |event: &Event| (event.position, event.version, event.time);
                 event.id == found.id && event.key == found.key && told(event) == told(found)
             }
@@ -166,6 +167,7 @@ impl<S: Service> Instance<S> {
             key: None,
         });
         self.service.log_replaced();
+        self.personal.kept = Position::ZERO;
         self.identity = Identity { witness: None, replaced: self.identity.replaced + 1 };
         self.states = States::new();
         self.fetches = Fetches::default();

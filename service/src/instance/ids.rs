@@ -7,7 +7,7 @@
 
 use std::hash::Hash;
 
-use dacapo_core::{CorrelationId, EventId, Key, ServiceName, digest::digest_of};
+use dacapo_core::{CorrelationId, Data, EventId, Key, ServiceName, digest::digest_of};
 
 use super::context::Emitted;
 use crate::service::{Request, Response};
@@ -27,6 +27,11 @@ fn hex((a, b): Wide) -> String {
 /// effect once, so the same id can never stand for two contents in the log.
 pub(super) fn produced(service: &ServiceName, handled: &EventId, ordinal: usize) -> EventId {
     EventId::of(format!("{service}-{}", hex(wide(&("produced", service, handled, ordinal)))))
+}
+
+/// The id under which a service declares personal fields.
+pub(super) fn declared(service: &ServiceName, rule: &Data) -> EventId {
+    EventId::of(format!("{service}-{}", hex(wide(&("declared", service, rule)))))
 }
 
 /// What makes two requests the same: the idempotency key within its scope (service, method and route, caller).
@@ -66,7 +71,12 @@ impl RequestIdentity {
         response: &Response,
         count: usize,
     ) -> Vec<EventId> {
-        let content = wide(&(emitted, response));
+        self.batch_of(service, &(emitted, response), count)
+    }
+
+    /// The same, derived from anything else that no other batch of the request has.
+    pub(super) fn batch_of(&self, service: &ServiceName, own: &impl Hash, count: usize) -> Vec<EventId> {
+        let content = wide(own);
         (0..count)
             .map(|ordinal| EventId::of(format!("{service}-{}", hex(wide(&("batch", self.wide, content, ordinal))))))
             .collect()

@@ -11,6 +11,7 @@
 //! | `config`, `io` | how an instance is set up; its inputs, outputs and the [`Machine`] trait |
 //! | `session` | connect, `hello`, `welcome`, heartbeats, coming back |
 //! | `identity` | whether the log is still the same one, asked at the beginning of each session |
+//! | `forgetting` | declaring personal fields; folding anew when a person was forgotten |
 //! | `questions` | what was asked of the bus under a number |
 //! | `states`, `fetches` | the states in memory; bringing one up to its head |
 //! | `queries` | whole keys read for a handler |
@@ -30,6 +31,7 @@ mod decision;
 mod deferred;
 mod deliveries;
 mod fetches;
+mod forgetting;
 mod handling;
 mod identity;
 pub(crate) mod ids;
@@ -107,6 +109,7 @@ pub struct Instance<S: Service> {
     runnable: VecDeque<Waiter>,
     connection: Connection,
     identity: Identity,
+    personal: forgetting::Personal,
     questions: Questions,
     states: States<S::State>,
     fetches: Fetches,
@@ -149,6 +152,7 @@ impl<S: Service> Instance<S> {
             runnable: VecDeque::new(),
             connection: Connection::new(),
             identity,
+            personal: forgetting::Personal { kept: view.position, ..Default::default() },
             questions: Questions::default(),
             states: States::new(),
             fetches: Fetches::default(),
@@ -233,6 +237,7 @@ impl<S: Service> Instance<S> {
             FromBus::Conflict(conflict) => self.conflict(conflict),
             FromBus::Fenced(fenced) => self.fenced(&fenced),
             FromBus::Rejected(rejected) => self.rejected(&rejected),
+            FromBus::Events(page) if page.request == dacapo_core::personal::NOTICE => self.noticed(&page),
             FromBus::Events(page) => self.events(page),
             FromBus::Rebuilt(rebuilt) => match self.questions.purpose(rebuilt.request) {
                 Some(Purpose::View | Purpose::Probe) => self.view_met_present(rebuilt.request, rebuilt.position),
@@ -244,6 +249,9 @@ impl<S: Service> Instance<S> {
                 if let Some(Purpose::Publish(id)) = self.questions.purpose(receipts.request).cloned() {
                     self.questions.end(receipts.request);
                     self.receipts(id, &receipts.receipts);
+                } else if let Some(&Purpose::Declaration(index)) = self.questions.purpose(receipts.request) {
+                    self.questions.end(receipts.request);
+                    self.declared(index, &receipts.receipts);
                 }
             }
             FromBus::Resume(_) => self.resumed(),
@@ -275,7 +283,7 @@ impl<S: Service> Instance<S> {
             Purpose::Answer(id) => self.looked_up(id, &page),
             Purpose::Heads => self.heads_page(page),
             Purpose::Proof => self.proved(&page),
-            Purpose::Identity | Purpose::Publish(_) => {}
+            Purpose::Identity | Purpose::Publish(_) | Purpose::Declaration(_) => {}
         }
     }
 
@@ -329,9 +337,11 @@ impl<S: Service> Instance<S> {
         if self.states.len() <= self.config.states_max {
             return;
         }
-        let needed = self.needed();
-        let forgotten = self.states.shrink(self.config.states_max, &needed);
-        for key in forgotten {
+        self.drop_states(self.config.states_max, &self.needed());
+    }
+
+    fn drop_states(&mut self, down_to: usize, except: &BTreeSet<Key>) {
+        for key in self.states.shrink(down_to, except) {
             self.rebuild.forget(&key);
             self.record(What::Forgotten {
                 service: self.name.clone(),

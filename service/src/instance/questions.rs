@@ -22,6 +22,8 @@ pub(super) enum Purpose {
     Answer(u64),
     /// This request's batch.
     Publish(u64),
+    /// The service's personal fields, by the place of their rule.
+    Declaration(usize),
     /// A page of `reconcile`.
     Heads,
     /// The stream that feeds the view.
@@ -58,6 +60,10 @@ impl Questions {
 
     pub(super) fn end(&mut self, number: u64) {
         self.open.remove(&number);
+    }
+
+    pub(super) fn numbers_of(&self, wanted: &[Purpose]) -> Vec<u64> {
+        self.open.iter().filter(|(_, (purpose, _))| wanted.contains(purpose)).map(|(number, _)| *number).collect()
     }
 
     pub(super) fn clear(&mut self) {

@@ -344,7 +344,13 @@ impl<S: Service> Instance<S> {
             first: true,
             as_said: None,
         });
-        let ids = identity.batch(&self.name, &ran.emitted, &response, ran.emitted.len());
+        let ids = if self.personal.book.is_empty() {
+            identity.batch(&self.name, &ran.emitted, &response, ran.emitted.len())
+        } else {
+            // An id of the content would outlive a forgetting, and confirm a guess at the values.
+            let run = (&self.config.name, self.config.incarnation, self.now.wall, self.input, id);
+            identity.batch_of(&self.name, &run, ran.emitted.len())
+        };
         let mut batch = match Batch::of(&ran, ids, self.config.planted).that_fits() {
             Ok(batch) => batch,
             Err(sentence) => return self.respond(id, Response::error(500, &sentence)),
@@ -369,6 +375,9 @@ impl<S: Service> Instance<S> {
         let Some(open) = self.requests.open.get(&id) else { return };
         let (Some(identity), Phase::LookUp { .. }) = (&open.identity, &open.phase) else { return };
         let Some(event) = page.events.first() else { return self.set_phase(id, Phase::Run) };
+        if let Some(response) = super::forgetting::forgotten_answer(event) {
+            return self.respond(id, response);
+        }
         let response = match event.data.to::<RequestAnswered>() {
             Ok(answered) if event.event_type.as_str() == REQUEST_ANSWERED && answered.hash == identity.hash => {
                 self.mark(marks::REQUEST_FROM_LOG);

@@ -213,7 +213,7 @@ impl<S: Service> Instance<S> {
         session.ping_at = now + session.heartbeat_deadline() / 3;
         self.connection.link = Link::Up(session);
         self.connection.attempts = 0;
-        self.identify();
+        self.declare(0);
     }
 
     /// Goes on with everything: the log is known.

@@ -91,6 +91,19 @@ impl<S: Service> Instance<S> {
         }
     }
 
+    /// Empties the view and follows the log again. Whoever waits goes on waiting.
+    pub(super) fn follow_view_anew(&mut self) {
+        let View { waiters, probe_at, .. } = std::mem::take(&mut self.view);
+        self.view = View { position: self.service.followed(), waiters, probe_at, ..View::default() };
+        for request in self.questions.numbers_of(&[Purpose::View, Purpose::Probe]) {
+            self.questions.end(request);
+            self.send(Credit { request: Some(request), credit: 0 });
+        }
+        if self.connection.is_up() {
+            self.follow_view();
+        }
+    }
+
     fn ask_for_view(&mut self, purpose: Purpose) -> u64 {
         let follow = purpose == Purpose::View;
         let request = self.questions.ask(purpose, self.now.monotonic);

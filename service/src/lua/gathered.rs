@@ -90,6 +90,12 @@ impl Gathered {
         Self { live: snapshot.live, again_until: snapshot.position, ..Self::default() }
     }
 
+    /// The same for what is gathered now.
+    pub(super) fn follow_again(&mut self) {
+        let Self { live, position, again_until, .. } = std::mem::take(self);
+        (self.live, self.again_until) = (live, position.max(again_until));
+    }
+
     /// Begins again on another log. Only what no rebuild handler has ever written stays; returns under which keys.
     pub(super) fn begin_anew(&mut self) -> Vec<String> {
         let former = std::mem::take(self);

@@ -28,6 +28,7 @@ pub(super) struct Registered {
     pub(super) routes: Vec<(Route, Handler)>,
     pub(super) timers: BTreeMap<String, (Duration, Handler)>,
     pub(super) invariants: BTreeMap<String, Handler>,
+    pub(super) personal: Vec<dacapo_core::personal::Rule>,
     /// What a service calls; in a workload, with the function that stands in for it.
     pub(super) outsides: BTreeMap<ServiceName, Option<Handler>>,
     /// Of a workload: what must happen in some run.
@@ -77,6 +78,7 @@ impl Registered {
             (!self.receipts.is_empty(), "bus:add_receipt_listener"),
             (!self.routes.is_empty(), "bus:add_route"),
             (!self.timers.is_empty(), "bus:every"),
+            (!self.personal.is_empty(), "bus:personal"),
         ];
         calls.into_iter().find(|(called, _)| *called).map(|(_, name)| name)
     }

@@ -384,6 +384,19 @@ impl Service for LuaService {
         }
     }
 
+    fn values_forgotten(&self) {
+        self.memo.lock().unwrap_or_else(PoisonError::into_inner).forget();
+        *self.journal() = Journal::default();
+        self.gathered().follow_again();
+        if let Some(store) = &self.store {
+            store.clear();
+        }
+    }
+
+    fn personal(&self) -> Vec<dacapo_core::personal::Rule> {
+        self.vm.registered.personal.clone()
+    }
+
     fn routes(&self) -> Vec<Route> {
         self.vm.registered.routes.iter().map(|(route, _)| route.clone()).collect()
     }

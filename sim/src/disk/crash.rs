@@ -22,7 +22,10 @@ use dacapo_properties::scenario::Draw as _;
 use serde::{Deserialize, Serialize};
 
 mod backup;
+mod forgetting;
 mod older;
+
+pub use forgetting::forgetting_run;
 
 use super::{
     Cut, Disk, Omissions, Trouble,
@@ -124,6 +127,25 @@ fn run_with(seed: u64, medium: Medium, omissions: Omissions) -> CrashOutcome {
 }
 
 impl CrashOutcome {
+    fn of(seed: u64) -> Self {
+        Self {
+            seed,
+            verdict: Verdict::Kept,
+            lives: 0,
+            cuts: 0,
+            torn: 0,
+            commits: 0,
+            events: 0,
+            doubtful_kept: 0,
+            doubtful_gone: 0,
+            backups: 0,
+            beside_backups: 0,
+            migrations: 0,
+            harm: 0,
+            fingerprint: seed,
+        }
+    }
+
     fn note<T: std::hash::Hash + ?Sized>(&mut self, what: &T) {
         self.fingerprint = digest_of(self.fingerprint, what);
     }
@@ -196,22 +218,7 @@ impl Run {
             ids_kib: 1,
             ..Options::default()
         };
-        let outcome = CrashOutcome {
-            seed,
-            verdict: Verdict::Kept,
-            lives: 0,
-            cuts: 0,
-            torn: 0,
-            commits: 0,
-            events: 0,
-            doubtful_kept: 0,
-            doubtful_gone: 0,
-            backups: 0,
-            beside_backups: 0,
-            migrations: 0,
-            harm: 0,
-            fingerprint: seed,
-        };
+        let outcome = CrashOutcome::of(seed);
         let mut run = Self {
             disk,
             draw,

@@ -17,7 +17,7 @@ use dacapo_bank::{
     },
     ids::{AccountId, TransactionId, UserId},
 };
-use dacapo_core::{Event, EventType, Position, digest::digest_of};
+use dacapo_core::{Event, EventType, Position, digest::digest_of, personal};
 use serde::Deserialize;
 
 pub use account::{Account, Direction, Entry};
@@ -42,6 +42,7 @@ const POINTS_SPENT: &str = "PointsSpent";
 pub fn types() -> Vec<EventType> {
     vec![
         UserCreated::event_type(),
+        EventType::of(FORGOTTEN),
         AccountCreationRequest::event_type(),
         AccountCreated::event_type(),
         PendingTransaction::event_type(),
@@ -54,12 +55,16 @@ pub fn types() -> Vec<EventType> {
     ]
 }
 
+/// The type of the event by which the bus forgets persons.
+const FORGOTTEN: &str = "$Forgotten";
+
 /// The fold.
 #[derive(Debug, Clone, Default)]
 pub struct Ledger {
     position: Position,
     accounts: BTreeMap<AccountId, Account>,
     users: BTreeMap<UserId, Customer>,
+    forgotten: Vec<UserId>,
     /// Whose account was asked for, until it is open.
     wishes: BTreeMap<AccountId, UserId>,
     orders: BTreeMap<TransactionId, Payment>,
@@ -107,6 +112,11 @@ impl Ledger {
         self.users.get(user).is_some_and(|customer| customer.is_made)
     }
 
+    /// The users who were forgotten.
+    pub fn forgotten(&self) -> &[UserId] {
+        &self.forgotten
+    }
+
     /// Whether the account is this user's.
     pub fn owns(&self, user: &UserId, account: &AccountId) -> bool {
         self.accounts.get(account).is_some_and(|account| account.owner == *user)
@@ -126,6 +136,11 @@ impl Ledger {
         self.position = event.position;
         match event.event_type.as_str() {
             UserCreated::TYPE => self.user_created(event),
+            FORGOTTEN => {
+                let Some(personal::Change::Forgotten(persons)) = personal::Change::of(event) else { return };
+                self.forgotten
+                    .extend(persons.iter().filter_map(|key| UserId::new(key.as_str().strip_prefix("user-")?).ok()));
+            }
             AccountCreationRequest::TYPE => {
                 if let Ok(wish) = AccountCreationRequest::read(event)
                     && !self.accounts.contains_key(&wish.account)

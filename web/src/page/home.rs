@@ -149,7 +149,7 @@ fn deeds(home: &Home<'_>) -> Markup {
             (form(home, "open", "Open the account", &html! {
                 label for="open-name" { "Name" }
                 input #open-name name="name" value=[home.typed.get("open-name")] required maxlength="24" placeholder="Everyday" autocomplete="off";
-                p.hint { "Others will pay to " code { (home.user.id) "-" span data-f="slug" { "everyday" } } "." }
+                p.hint { "Others will pay to " code { (home.user.name) "-" span data-f="slug" { "everyday" } } "." }
             }))
         }
     }

@@ -46,8 +46,12 @@ async fn act(site: &Site, visitor: &Visitor, action: Action, fields: &Fields) ->
     };
     // Whoever has an account is in the log; for the first one, somebody may have to be made again.
     let known = if action == Action::Open { login::remake(site, &user.id).await } else { Ok(()) };
+    let meant = match site.with_ids(fields).await {
+        Ok(meant) => meant,
+        Err(error) => return responses::vault(&error),
+    };
     let outcome = match known {
-        Ok(()) => site.actions.act(action, &user.id, fields).await,
+        Ok(()) => site.actions.act(action, &user.id, &meant).await,
         Err(sentence) => Outcome::rejected("user", sentence),
     };
     if visitor.wants_json {
@@ -56,7 +60,7 @@ async fn act(site: &Site, visitor: &Visitor, action: Action, fields: &Fields) ->
     let typed = if matches!(outcome, Outcome::Rejected { .. }) { typed(action, fields) } else { Fields::new() };
     site.tell(visitor, outcome, typed);
     // The account is put into a path only if it can be one of ours.
-    let account = fields.get("account").filter(|id| dacapo_bank::ids::AccountId::new(id.as_str()).is_ok());
+    let account = meant.get("account").filter(|id| dacapo_bank::ids::AccountId::new(id.as_str()).is_ok());
     responses::to(&account.map_or_else(|| "/".to_owned(), |id| format!("/accounts/{id}")))
 }
 

@@ -129,7 +129,13 @@ async fn admit_new(site: &Site, visitor: &Visitor, fields: &Fields) -> Result<Pe
     // Whoever signs up again under a name that was not finished shows its password: the tries are those of a log-in.
     site.log_ins_of_name.take(id.as_str(), site.now()).map_err(LoginError::wait)?;
     let taken = || LoginError::because(StatusCode::CONFLICT, format!("The name {id} is taken. Choose another one."));
-    let person = site.vault.sign_up(&id, id.as_str(), password).await?.ok_or_else(taken)?;
+    // Somebody who is called like another's id could be paid in their place.
+    if site.vault.person(&id).await?.is_some_and(|other| other.name != id.as_str()) {
+        return Err(taken());
+    }
+    let busy = || LoginError::because(StatusCode::SERVICE_UNAVAILABLE, "The bank is not answering. Try again.");
+    let number = site.new_id().await?.ok_or_else(busy)?;
+    let person = site.vault.sign_up(&number, id.as_str(), password).await?.ok_or_else(taken)?;
     make(site, &person).await?;
     Ok(person)
 }
@@ -143,10 +149,10 @@ async fn admit_known(site: &Site, visitor: &Visitor, fields: &Fields) -> Result<
     site.log_ins_of_name.take(id.as_str(), site.now()).map_err(LoginError::wait)?;
     let as_typed: String = text("password").chars().take(*PASSWORD_LETTERS.end() + 1).collect();
     let password = typed::password(&as_typed);
-    let mut person = site.vault.check(&id, password.clone()).await?;
+    let mut person = site.vault.check(id.as_str(), password.clone()).await?;
     // Passwords that were kept as they were typed, spaces at their ends included, go on being right.
     if person.is_none() && as_typed != password {
-        person = site.vault.check(&id, as_typed).await?;
+        person = site.vault.check(id.as_str(), as_typed).await?;
     }
     let person = person.ok_or_else(wrong)?;
     make(site, &person).await?;
@@ -188,7 +194,7 @@ async fn make(site: &Site, person: &Person) -> Result<(), LoginError> {
         Some(200..300) => Ok(site.vault.made(&person.id).await?),
         Some(_) => {
             site.vault.give_back(person).await?;
-            let told = format!("The name {} is taken. Choose another one.", person.id);
+            let told = "The bank could not make you a customer. Sign up again.";
             Err(LoginError::because(StatusCode::CONFLICT, told))
         }
         None => {
@@ -198,7 +204,7 @@ async fn make(site: &Site, person: &Person) -> Result<(), LoginError> {
     }
 }
 
-/// The id of whoever is called so. It holds neither "-" nor ".", so that what is made of it can be told apart.
+/// A name as it is kept. It holds neither "-" nor ".", so that what is made of it can be told apart.
 fn user_of(name: &str) -> Option<UserId> {
     let name = typed::word(name).to_lowercase();
     let letters = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());

@@ -3,6 +3,7 @@
 //! Pages and forms work without the script: a form is answered with the next page. The script sends the same forms, and
 //! asks for JSON instead. Requests that change something are POSTs with a CSRF token; requests that only read are GETs.
 
+mod customers;
 mod forms;
 mod live;
 mod login;
@@ -15,7 +16,7 @@ pub(crate) use visitor::User;
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, atomic::AtomicU64},
     time::Duration,
 };
 
@@ -87,6 +88,8 @@ pub struct Site {
     ledger: Arc<SharedLedger>,
     actions: ActionHandler,
     vault: Vault,
+    /// No lower one is free for a new customer.
+    next_number: AtomicU64,
     services: ServiceAddresses,
     config: SiteConfig,
     clock: Arc<dyn Clock>,
@@ -121,6 +124,7 @@ impl Site {
             actions: ActionHandler::new(Arc::clone(&ledger), services.clone()),
             ledger,
             vault,
+            next_number: AtomicU64::new(customers::FIRST_NUMBER),
             services,
             clock,
             log_ins_of_name: Limiter::new(config.log_ins_of_name),

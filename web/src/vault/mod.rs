@@ -13,7 +13,7 @@ use std::{fmt, path::Path, sync::Arc, time::Duration};
 
 use dacapo_bank::ids::UserId;
 use dacapo_core::hooks::Clock;
-use rusqlite::{Connection, OptionalExtension as _, params};
+use rusqlite::{Connection, OptionalExtension as _, params, types::FromSqlError};
 
 use crate::secrets::{Kept, Secret};
 use database::DatabaseThread;
@@ -35,7 +35,11 @@ const SCHEMA: &str = "
     CREATE TABLE IF NOT EXISTS sessions (
         kept BLOB PRIMARY KEY, user TEXT NOT NULL, until INTEGER NOT NULL
     ) STRICT, WITHOUT ROWID;
+    CREATE UNIQUE INDEX IF NOT EXISTS users_named ON users (name COLLATE NOCASE);
     CREATE INDEX IF NOT EXISTS sessions_of ON sessions (user, until);";
+
+const BY_ID: &str = "SELECT name, password, claim, is_made, id FROM users WHERE id = ?1";
+const BY_NAME: &str = "SELECT name, password, claim, is_made, id FROM users WHERE name = ?1 COLLATE NOCASE";
 
 /// Why the vault cannot do its work.
 #[derive(Debug, thiserror::Error)]
@@ -109,19 +113,19 @@ impl Vault {
     ) -> Result<Option<Person>, VaultError> {
         let hash = self.hasher.hash(password.clone()).await?;
         let claim = Secret::draw().as_str().to_owned();
-        let (row, told) = ((id.clone(), name.to_owned(), claim), id.clone());
+        let row = (id.clone(), name.to_owned(), claim);
         let is_new = self
             .database
             .ask(move |connection| {
                 let (id, name, claim) = row;
                 connection.execute(
                     "INSERT INTO users (id, name, password, claim, is_made) VALUES (?1, ?2, ?3, ?4, 0)
-                     ON CONFLICT (id) DO NOTHING",
+                     ON CONFLICT DO NOTHING",
                     params![id.as_str(), name, hash, claim],
                 )
             })
             .await?;
-        let person = self.check(&told, password).await?;
+        let person = self.check(name, password).await?;
         Ok(person.filter(|person| is_new == 1 || !person.is_made))
     }
 
@@ -145,15 +149,33 @@ impl Vault {
     }
 
     /// Whoever has this name and password. It takes as long for a name that nobody has.
-    pub(crate) async fn check(&self, id: &UserId, password: String) -> Result<Option<Person>, VaultError> {
-        let (person, hash) = self.find(id).await?.unzip();
+    pub(crate) async fn check(&self, name: &str, password: String) -> Result<Option<Person>, VaultError> {
+        let (person, hash) = self.find(BY_NAME, name).await?.unzip();
         let is_right = self.hasher.check(password, hash).await?;
         Ok(person.filter(|_| is_right))
     }
 
     /// Whoever has this name.
+    pub(crate) async fn named(&self, name: &str) -> Result<Option<Person>, VaultError> {
+        Ok(self.find(BY_NAME, name).await?.map(|(person, _)| person))
+    }
+
+    /// Removes these customers, and what is left of them in the files.
+    pub(crate) async fn forget(&self, ids: Vec<UserId>) -> Result<(), VaultError> {
+        let delete = move |connection: &Connection| {
+            for id in &ids {
+                connection.execute("DELETE FROM sessions WHERE user = ?1", [id.as_str()])?;
+                connection.execute("DELETE FROM users WHERE id = ?1", [id.as_str()])?;
+            }
+            connection.execute_batch("VACUUM")?;
+            connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))
+        };
+        self.database.ask(delete).await
+    }
+
+    /// Whoever has this id.
     pub(crate) async fn person(&self, id: &UserId) -> Result<Option<Person>, VaultError> {
-        Ok(self.find(id).await?.map(|(person, _)| person))
+        Ok(self.find(BY_ID, id.as_str()).await?.map(|(person, _)| person))
     }
 
     /// Closes the file, with everything in it: nothing is left beside it. Whatever is asked afterwards fails.
@@ -161,13 +183,13 @@ impl Vault {
         self.database.close().await
     }
 
-    async fn find(&self, id: &UserId) -> Result<Option<(Person, String)>, VaultError> {
-        let wanted = id.clone();
+    async fn find(&self, sql: &'static str, wanted: &str) -> Result<Option<(Person, String)>, VaultError> {
+        let wanted = wanted.to_owned();
         let find = move |connection: &Connection| {
-            let sql = "SELECT name, password, claim, is_made FROM users WHERE id = ?1";
             let mut statement = connection.prepare_cached(sql)?;
             let row = statement.query_row([wanted.as_str()], |row| {
-                let person = Person { id: wanted.clone(), name: row.get(0)?, claim: row.get(2)?, is_made: row.get(3)? };
+                let id = UserId::new(row.get::<_, String>(4)?).map_err(|error| FromSqlError::Other(error.into()))?;
+                let person = Person { id, name: row.get(0)?, claim: row.get(2)?, is_made: row.get(3)? };
                 Ok((person, row.get::<_, String>(1)?))
             });
             row.optional()

@@ -40,7 +40,7 @@ fn a_name_belongs_to_whoever_made_it_a_user_first() {
         vault.made(&ada()).await.unwrap();
         assert_eq!(vault.sign_up(&ada(), "Ada", "a long password".to_owned()).await.unwrap(), None);
         vault.give_back(&person).await.unwrap();
-        assert!(vault.check(&ada(), "a long password".to_owned()).await.unwrap().is_some(), "a user keeps the name");
+        assert!(vault.check("ada", "a long password".to_owned()).await.unwrap().is_some(), "a user keeps the name");
     });
 }
 
@@ -48,12 +48,11 @@ fn a_name_belongs_to_whoever_made_it_a_user_first() {
 fn only_the_right_password_is_let_in() {
     in_memory(async |vault, _| {
         vault.sign_up(&ada(), "Ada", "a long password".to_owned()).await.unwrap();
-        assert!(vault.check(&ada(), "a long password".to_owned()).await.unwrap().is_some());
+        assert!(vault.check("ada", "a long password".to_owned()).await.unwrap().is_some());
         for password in ["", "a long passwore", "A long password"] {
-            assert_eq!(vault.check(&ada(), password.to_owned()).await.unwrap(), None);
+            assert_eq!(vault.check("ada", password.to_owned()).await.unwrap(), None);
         }
-        let nobody = UserId::new("nobody").unwrap();
-        assert_eq!(vault.check(&nobody, "a long password".to_owned()).await.unwrap(), None);
+        assert_eq!(vault.check("nobody", "a long password".to_owned()).await.unwrap(), None);
     });
 }
 
@@ -87,7 +86,7 @@ fn a_vault_that_was_closed_is_one_file_with_everything_in_it() {
         assert_eq!(files, ["web.db"]);
         std::fs::copy(&path, &copy).unwrap();
         let copied = Vault::open(Some(&copy), Arc::new(Hands::default())).unwrap();
-        assert!(copied.check(&ada(), "a long password".to_owned()).await.unwrap().is_some());
+        assert!(copied.check("ada", "a long password".to_owned()).await.unwrap().is_some());
         copied.close().await.unwrap();
     });
     std::fs::remove_dir_all(&directory).unwrap();

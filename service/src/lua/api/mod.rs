@@ -7,6 +7,7 @@ mod bus;
 mod order;
 mod outside;
 mod patterns;
+mod personal;
 mod redis;
 mod sandbox;
 

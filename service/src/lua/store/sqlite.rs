@@ -165,6 +165,9 @@ impl Keeper for File {
         }
         transaction.execute("UPDATE about SET position = 0", [])?;
         transaction.commit()?;
+        // Free pages and the write-ahead log may hold values that were forgotten.
+        self.0.execute_batch("VACUUM")?;
+        self.0.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))?;
         Ok(())
     }
 }

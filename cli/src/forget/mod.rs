@@ -1,0 +1,137 @@
+//! `dacapo personal` and `dacapo forget`: saying which fields are personal, and deleting those of a person.
+
+mod target;
+
+use clap::Args;
+use dacapo_core::{
+    EventType, Key,
+    personal::{Change, Findings, Place, Rule},
+};
+use serde_json::json;
+
+use self::target::{Target, TargetArguments};
+use crate::{
+    exit::{Exit, Usage},
+    terminal::{Terminal, bad, count, good, strong},
+};
+
+/// Places that are printed for people; `--json` has all that the search names.
+const PLACES_SHOWN: usize = 40;
+
+/// `personal`
+#[derive(Debug, Args)]
+pub(crate) struct PersonalArguments {
+    /// The type of events; without it, the declarations are listed
+    #[arg(value_name = "TYPE", requires = "fields", value_parser = |name: &str| EventType::new(name))]
+    event_type: Option<EventType>,
+    /// Its personal fields, such as email or address.street
+    #[arg(value_name = "FIELD")]
+    fields: Vec<String>,
+    /// The field that names the person: with `user`, an event with "user": 7 is about user-7 [default, and in events
+    /// without that field: the event's key]
+    #[arg(long, value_name = "FIELD", requires = "event_type")]
+    about: Option<String>,
+    #[command(flatten)]
+    target: TargetArguments,
+}
+
+/// `forget`
+#[derive(Debug, Args)]
+#[command(after_help = "It cannot be undone. It reaches no exports, mails or other systems; see docs/FORGETTING.md.")]
+pub(crate) struct ForgetArguments {
+    /// The persons, such as user-7
+    #[arg(value_name = "PERSON", required = true, value_parser = |name: &str| Key::new(name))]
+    persons: Vec<Key>,
+    /// Only search: tell how many values would be deleted, and where they would stay in clear
+    #[arg(long, conflicts_with_all = ["no_search", "lift", "list"])]
+    dry_run: bool,
+    /// Do not search, which reads the whole log
+    #[arg(long)]
+    no_search: bool,
+    /// Store new values of these persons again; the forgotten ones stay forgotten
+    #[arg(long)]
+    lift: bool,
+    #[command(flatten)]
+    target: TargetArguments,
+}
+
+/// Declares fields, or else lists the declarations.
+pub(crate) fn personal(terminal: &Terminal, arguments: PersonalArguments) -> anyhow::Result<Exit> {
+    let PersonalArguments { event_type, fields, about, target } = arguments;
+    let mut target = Target::of(&target)?;
+    let Some(event_type) = event_type else {
+        let declared = target.declared()?;
+        terminal.object("personal", &declared);
+        if declared.personal.is_empty() {
+            terminal.line("no field is personal; declare some, as in `dacapo personal UserCreated name email`");
+        } else {
+            declared.personal.iter().for_each(|rule| terminal.line(in_words(rule)));
+            terminal.line(format_args!("{} forgotten", count(declared.forgotten, "person is", "persons are")));
+        }
+        return Ok(Exit::Passed);
+    };
+    let mut rule = Rule::new(event_type, fields);
+    rule.about = about;
+    rule.check().map_err(Usage::error)?;
+    terminal.object("declared", &target.commit(Change::Declared(rule.clone()))?);
+    terminal.line(format_args!("{} {}", strong("personal"), in_words(&rule)));
+    terminal
+        .line("This holds for new events. Earlier ones stay in clear until `dacapo fork --personal` moves them out.");
+    Ok(Exit::Passed)
+}
+
+/// Searches, then forgets. The places are printed first, since they cannot be found again afterwards.
+pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow::Result<Exit> {
+    let (mut target, persons) = (Target::of(&arguments.target)?, &arguments.persons);
+    if arguments.lift {
+        for person in persons {
+            terminal.object("lifted", &target.commit(Change::Lifted(vec![person.clone()]))?);
+            terminal.line(format_args!("{} new values of {person} are stored again", strong("lifted")));
+        }
+        return Ok(Exit::Passed);
+    }
+    let found = if arguments.no_search { None } else { Some(target.search(persons)?) };
+    if let Some(found) = &found {
+        tell(terminal, found);
+    }
+    if arguments.dry_run {
+        return Ok(Exit::Passed);
+    }
+    let outcome = target.commit(Change::Forgotten(persons.clone()))?;
+    terminal.object(
+        "forgotten",
+        &json!({"persons": persons, "position": outcome.position, "not_reached": outcome.not_reached}),
+    );
+    let who = if let [person] = &persons[..] { person.to_string() } else { format!("{} persons", persons.len()) };
+    let but = if found.is_some_and(|found| !found.places.is_empty()) { ", except in the places above" } else { "" };
+    terminal.line(format_args!("{} {who}{but}", good("forgotten  ")));
+    for place in &outcome.not_reached {
+        terminal.line(format_args!("{} {place}", strong("not reached")));
+    }
+    Ok(Exit::Passed)
+}
+
+fn in_words(rule: &Rule) -> String {
+    let about = rule.about.as_ref().map_or_else(String::new, |about| format!("its field {about}, or else "));
+    format!("{}: {}; the person is {about}its key", rule.event_type, rule.fields.join(", "))
+}
+
+fn tell(terminal: &Terminal, found: &Findings) {
+    terminal.object("found", found);
+    let places = found.places.len() as u64 + found.more_places;
+    let (values, all) = (count(found.values, "value", "values"), count(places, "place", "places"));
+    terminal.line(format_args!("{} {values} to delete, and {all} in clear", strong("found      ")));
+    for Place { position, event_type, within, person, field, .. } in found.places.iter().take(PLACES_SHOWN) {
+        terminal
+            .line(format_args!("{} {field} of {person}: {event_type} at {position}, in {within}", bad("in clear   ")));
+    }
+    if found.places.len() > PLACES_SHOWN {
+        terminal.line(format_args!("            and {} more", places - PLACES_SHOWN as u64));
+    }
+    for person in &found.unknown {
+        terminal.line(format_args!("{} no personal field is about {person}; check the name", bad("unknown    ")));
+    }
+    if found.unsearched > 0 {
+        terminal.line(format_args!("{} {} values; name fewer persons at once", bad("unsearched "), found.unsearched));
+    }
+}

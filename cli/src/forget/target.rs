@@ -1,0 +1,159 @@
+//! Where personal fields are declared and forgotten: on a running bus, or in a file that no bus is using.
+
+use std::{
+    fs::File,
+    io::Write as _,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, bail};
+use clap::Args;
+use dacapo_backends::{
+    SqliteReader, SqliteStore,
+    clock::SystemClock,
+    personal::{self, NEVER_REACHED, Outcome, list},
+    sqlite::Options,
+};
+use dacapo_core::{
+    Key,
+    hooks::Clock as _,
+    personal::{Book, Change, Findings, Rule, Search},
+    store::{Cleaning, Reader as _, Store as _},
+};
+use dacapo_service::{Client, Method};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::runtime::Runtime;
+
+use crate::{administer::told, backup::usage, client::ClientArguments, exit::Usage};
+
+#[derive(Debug, Args)]
+pub(super) struct TargetArguments {
+    /// The address of the bus
+    #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:7171")]
+    bus: String,
+    /// Instead of a bus, a store's file that no bus is using
+    #[arg(long, value_name = "FILE", conflicts_with = "bus")]
+    db: Option<PathBuf>,
+    /// Also append what was done to this list, for `dacapo restore --forgotten`; keep it away from the store's disk
+    #[arg(long, value_name = "FILE")]
+    list: Option<PathBuf>,
+    #[command(flatten)]
+    client: ClientArguments,
+}
+
+/// What `GET /v1/personal` answers.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Declared {
+    pub(super) personal: Vec<Rule>,
+    pub(super) forgotten: u64,
+}
+
+pub(super) struct Target {
+    log: Log,
+    list: Option<File>,
+}
+
+enum Log {
+    Bus(Client, Runtime),
+    File(PathBuf),
+}
+
+impl Target {
+    pub(super) fn of(arguments: &TargetArguments) -> anyhow::Result<Self> {
+        let log = match &arguments.db {
+            Some(path) if path.to_string_lossy().contains("://") => {
+                return Err(Usage::error(
+                    "--db takes a file here; reach a log in a database through its bus, with --bus",
+                ));
+            }
+            Some(path) => Log::File(path.clone()),
+            None => {
+                let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+                Log::Bus(arguments.client.bus(&arguments.bus)?, runtime)
+            }
+        };
+        let open = |path: &PathBuf| {
+            let opened = File::options().append(true).create(true).open(path);
+            opened.map_err(|error| Usage::error(format!("cannot write {}: {error}; check the path", path.display())))
+        };
+        Ok(Self { log, list: arguments.list.as_ref().map(open).transpose()? })
+    }
+
+    pub(super) fn declared(&self) -> anyhow::Result<Declared> {
+        match &self.log {
+            Log::Bus(bus, runtime) => {
+                runtime.block_on(bus.call(Method::Get, &["v1", "personal"], &Value::Null)).map_err(told)
+            }
+            Log::File(path) => {
+                let book = Book::read(&mut SqliteReader::open_read_only(path).map_err(usage)?)?;
+                Ok(Declared { personal: book.rules().cloned().collect(), forgotten: book.forgotten().count() as u64 })
+            }
+        }
+    }
+
+    pub(super) fn search(&self, persons: &[Key]) -> anyhow::Result<Findings> {
+        match &self.log {
+            Log::Bus(bus, runtime) => {
+                // This waits for a bus that recovers, and finds the leader among several.
+                self.declared()?;
+                let asked = json!({"persons": persons, "dry_run": true});
+                let outcome: Outcome =
+                    runtime.block_on(bus.post_and_wait(&["v1", "forgotten"], &asked)).map_err(told)?;
+                outcome.found.context("the bus did not search")
+            }
+            Log::File(path) => {
+                let mut store = SqliteReader::open_read_only(path).map_err(usage)?;
+                let book = Book::read(&mut store)?;
+                book.check(&Change::Forgotten(persons.to_vec())).map_err(Usage::error)?;
+                let mut search = Search::new(book, persons);
+                while let Some(query) = search.query() {
+                    search.take(&store.query(&query)?);
+                }
+                Ok(search.findings())
+            }
+        }
+    }
+
+    /// A lifting names one person.
+    pub(super) fn commit(&mut self, change: Change) -> anyhow::Result<Outcome> {
+        let outcome = match &self.log {
+            Log::Bus(bus, runtime) => {
+                let (method, path, body) = match &change {
+                    Change::Declared(rule) => (Method::Post, vec!["v1", "personal"], json!(rule)),
+                    Change::Forgotten(all) => {
+                        (Method::Post, vec!["v1", "forgotten"], json!({"persons": all, "search": false}))
+                    }
+                    Change::Lifted(one) => (Method::Delete, vec!["v1", "forgotten", one[0].as_str()], Value::Null),
+                };
+                runtime.block_on(bus.call(method, &path, &body)).map_err(told)?
+            }
+            Log::File(path) => commit_to_file(path, change)?,
+        };
+        if let Some(list) = &mut self.list {
+            let line = outcome.entry.as_ref().context("the bus sent no line for the list; repeat the command")?.line();
+            let written = list.write_all(line.as_bytes()).and_then(|()| list.sync_all());
+            written.context("it is done, but not in the list; repeat the command")?;
+        }
+        Ok(outcome)
+    }
+}
+
+fn commit_to_file(path: &Path, change: Change) -> anyhow::Result<Outcome> {
+    if !matches!(change, Change::Declared(_)) {
+        // Only a declaration makes a new store.
+        SqliteReader::open_read_only(path).map_err(usage)?;
+    }
+    let mut store = SqliteStore::open_with(path, Options { alone: true, ..Options::default() }).map_err(usage)?;
+    Book::read(&mut store)?.check(&change).map_err(Usage::error)?;
+    let forgets = matches!(change, Change::Forgotten(_));
+    let position = Some(personal::write(&mut store, [(SystemClock::new().now().wall, change)], "$file")?);
+    let not_reached = match store.clean()? {
+        _ if !forgets => Vec::new(),
+        Cleaning::Done(places) => [places, vec![NEVER_REACHED.to_owned()]].concat(),
+        Cleaning::Waits => {
+            bail!("the files are not clean yet, since another process reads them; end it, and forget again")
+        }
+    };
+    Ok(Outcome { found: None, position, entry: list::of_log(|query| store.query(query))?.0.pop(), not_reached })
+}

@@ -1,0 +1,127 @@
+//! Personal values: they are read back with their events until their person is forgotten.
+
+use std::sync::Arc;
+
+use dacapo_core::{
+    Data, Event, EventType, Key, Position, Version,
+    personal::{self, Book, Change, Rule, Salts},
+    store::{Cleaning, LookUp, Page, Query, Read},
+};
+
+use super::{
+    Case,
+    fixture::{Draft, Fixture},
+};
+
+pub(super) const CASES: &[Case] = &[
+    ("values_are_read_as_they_were_written", values_are_read_as_they_were_written),
+    ("forgetting_leaves_stand_ins_and_the_stored_form", forgetting_leaves_stand_ins_and_the_stored_form),
+    ("forgetting_takes_what_is_before_it_in_its_commit", forgetting_takes_what_is_before_it_in_its_commit),
+    ("a_refused_commit_forgets_nobody", a_refused_commit_forgets_nobody),
+    ("a_bus_is_told_that_something_is_personal", a_bus_is_told_that_something_is_personal),
+];
+
+const WRITTEN: &str = r#"{ "name": "Zoë \u0000 O'Neil", "born":1.9e3,"pets":["Rex"],"home":{"at":{"x":1},"own":true},"to":8,"payee":"Bo"}"#;
+const LEFT: &str = r#"{ "name": "(forgotten)", "born":0,"pets":[],"home":{"at":{},"own":false},"to":8,"payee":"Bo"}"#;
+
+fn values_are_read_as_they_were_written(fixture: &mut Fixture) {
+    let (book, mut draft) = declared(fixture);
+    let written = paid(&book, &mut draft, "user-7");
+    fixture.accept(draft);
+    let read = read_back(fixture, &written);
+    assert_eq!((read.data.as_str(), read.attributes.is_empty()), (WRITTEN, true));
+    assert_eq!(personal::parts(&read), personal::parts(&written), "salts come along, for a copy");
+    assert!(!personal::stored(&read).data.as_str().contains("Neil"));
+}
+
+fn forgetting_leaves_stand_ins_and_the_stored_form(fixture: &mut Fixture) {
+    let (book, mut draft) = declared(fixture);
+    let [theirs, other] = ["user-7", "user-70"].map(|key| paid(&book, &mut draft, key));
+    fixture.accept(draft);
+    for (person, fields) in
+        [("user-7", "name,born,pets.name,home.at,home.own"), ("to-8", "name,born,pets.name,home.at,home.own,payee")]
+    {
+        assert_eq!(read_back(fixture, &other).data.as_str(), WRITTEN);
+        let mut draft = fixture.draft();
+        forget(&mut draft, person);
+        fixture.accept(draft);
+        let read = read_back(fixture, &theirs);
+        assert_eq!(read.attributes.get(personal::FORGOTTEN), Some(fields));
+        assert_eq!(personal::stored(&read), personal::stored(&theirs));
+        assert!(matches!(fixture.store.clean(), Ok(Cleaning::Done(_))));
+    }
+}
+
+fn forgetting_takes_what_is_before_it_in_its_commit(fixture: &mut Fixture) {
+    let (book, mut draft) = declared(fixture);
+    let before = paid(&book, &mut draft, "user-7");
+    forget(&mut draft, "user-7");
+    change(&mut draft, &Change::Lifted(vec![Key::of("user-7")]));
+    let after = paid(&book, &mut draft, "user-7");
+    fixture.accept(draft);
+    assert_eq!(read_back(fixture, &before).data.as_str(), LEFT);
+    assert_eq!(read_back(fixture, &after).data.as_str(), WRITTEN);
+}
+
+fn a_refused_commit_forgets_nobody(fixture: &mut Fixture) {
+    let (book, mut draft) = declared(fixture);
+    let written = paid(&book, &mut draft, "user-7");
+    let refused = |mut draft: Draft| {
+        forget(&mut draft, "user-7");
+        draft.event_with("acc-1", "Opened", |event| event.id = written.id.clone());
+        draft
+    };
+    fixture.refuse(&refused(draft.clone()));
+    fixture.accept(draft);
+    fixture.refuse(&refused(fixture.draft()));
+}
+
+fn a_bus_is_told_that_something_is_personal(fixture: &mut Fixture) {
+    let (_, draft) = declared(fixture);
+    fixture.accept(draft);
+    let heads = fixture.store.recover().expect("it recovers").service_heads;
+    assert_eq!(
+        heads.into_iter().map(|(key, head)| (key, head.version)).collect::<Vec<_>>(),
+        [(personal::key(), Version(2))]
+    );
+}
+
+fn declared(fixture: &Fixture) -> (Book, Draft) {
+    let (mut book, mut draft) = (Book::default(), fixture.draft());
+    let own = Rule::new(EventType::of("Paid"), ["name", "born", "pets.name", "home.at", "home.own", "absent"]);
+    for rule in [own, Rule::new(EventType::of("Paid"), ["payee"]).about("to")] {
+        book.apply(&change(&mut draft, &Change::Declared(rule)));
+    }
+    (book, draft)
+}
+
+fn change(draft: &mut Draft, change: &Change) -> Arc<Event> {
+    let said = change.event(None);
+    draft.event_with(personal::KEY, said.event_type.as_str(), |event| event.data = said.data.clone())
+}
+
+fn forget(draft: &mut Draft, person: &str) {
+    change(draft, &Change::Forgotten(vec![Key::of(person)]));
+}
+
+fn paid(book: &Book, draft: &mut Draft, key: &str) -> Arc<Event> {
+    draft.event_with(key, "Paid", |event| {
+        let mut one = [Arc::new(Event { data: Data::from_text(WRITTEN).expect("is JSON"), ..event.clone() })];
+        book.separate_all(&mut one, &mut Salts::default());
+        event.clone_from(&one[0]);
+    })
+}
+
+/// The event as a look-up, a query and pages all tell it.
+fn read_back(fixture: &mut Fixture, event: &Event) -> Arc<Event> {
+    let found =
+        Arc::clone(&fixture.look_up(&LookUp { ids: vec![event.id.clone()], ..LookUp::default() }).ids[&event.id]);
+    assert!(fixture.query(&Query::default()).events.contains(&found));
+    let key = Read::Key { key: event.key.clone(), after: Version::ZERO, types: Vec::new(), limit: 0 };
+    for read in [key, Read::Log { after: Position::ZERO, types: Vec::new(), limit: 0 }] {
+        assert!(
+            matches!(fixture.read(&read), Page::Key { events, .. } | Page::Log { events, .. } if events.contains(&found))
+        );
+    }
+    found
+}

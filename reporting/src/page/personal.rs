@@ -1,0 +1,42 @@
+//! The personal fields of an event: whose they are, and whether they are forgotten.
+
+use dacapo_core::{
+    Event,
+    personal::{self, FORGOTTEN},
+};
+use maud::{Markup, html};
+
+use super::PageContext;
+
+/// For a row of a table.
+pub(super) fn chip(event: &Event) -> Markup {
+    html! { @if let Some(fields) = event.attributes.get(FORGOTTEN) { " " span.chip.warn title=(fields) { "forgotten" } } }
+}
+
+/// For the event's page.
+pub(super) fn section(context: &PageContext<'_>, event: &Event) -> Markup {
+    let parts = personal::parts(event);
+    html! {
+        @if !parts.is_empty() {
+            section aria-labelledby="personal" {
+                h2 #personal { "Personal fields" }
+                div.scroll { table {
+                    thead { tr { th scope="col" { "Field" } th scope="col" { "About" } th scope="col" { "Value" } } }
+                    tbody {
+                        @for part in parts {
+                            tr {
+                                td.mono { (part.field) }
+                                td.mono { @for person in &part.about { (person) " " } }
+                                td {
+                                    @if part.value().is_some() { "kept beside the log" }
+                                    @else { span.chip.warn { "forgotten" } " the payload shows a stand-in" }
+                                }
+                            }
+                        }
+                    }
+                } }
+                p { a href=(context.link(&["key", personal::KEY])) { "All declarations and forgettings" } }
+            }
+        }
+    }
+}

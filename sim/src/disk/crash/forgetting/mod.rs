@@ -1,0 +1,315 @@
+//! Crash runs of forgetting: the real bus on the real store, with publishers, an instance and an administrator.
+//!
+//! Commits and reads take their time, so that forgettings overtake them. Most lives end in the midst of a forgetting's
+//! commit or cleaning, some in that of the next start.
+
+mod promise;
+
+use std::{collections::VecDeque, path::Path, sync::Arc};
+
+use dacapo_backends::{SqliteReader, SqliteStore, sqlite::Options};
+use dacapo_core::{
+    EventId, EventType, InstanceName, Key, NewEvent, Now, Receipt, ServiceName, Source, Version,
+    bus::{Admin, AdminAnswer, Bus, Config, ConnId, Input, Output},
+    personal::{Change, KEY, Rule},
+    store::{Cleaning, Commit, Query, Reader as _, Store as _, StoreError},
+    wire::{Complete, Deliver, FromBus, Hello, Publish, Read, ReadWhat, Ready, Start, ToBus},
+};
+use dacapo_properties::scenario::Draw as _;
+use serde_json::json;
+
+use self::promise::{Promise, name};
+use super::{CUTS, CrashOutcome, Medium, Verdict};
+use crate::{
+    disk::{Cut, Disk, FILE, Omissions, Trouble, expected::Difference},
+    draw::Stream,
+    engine::chance::Chance,
+};
+
+const PERSONS: u64 = 6;
+const STEPS_OF_A_LIFE: u32 = 60;
+const CLIENT: ConnId = ConnId(1);
+const INSTANCE: ConnId = ConnId(2);
+
+/// Carries a run out. Any medium but [`Medium::Failing`] counts as an honest one.
+pub fn forgetting_run(seed: u64, medium: Medium) -> CrashOutcome {
+    let mut draw = Stream::new(seed, "forgetting run");
+    let (checkpoint_pages, writer_cache_kib) = (*draw.pick(&[8, 64, 4_096]), *draw.pick(&[65_536, 32]));
+    let mut run = Run {
+        disk: Disk::with_store(&Chance::new(seed, None), Omissions::default()),
+        draw,
+        options: Options { checkpoint_pages, writer_cache_kib, check_kib_max: 0, ids_kib: 1, ..Options::default() },
+        standing: Trouble::default(),
+        promise: Promise::default(),
+        published: Vec::new(),
+        doubtful: None,
+        outcome: CrashOutcome::of(seed),
+    };
+    let verdict = match run.go(medium) {
+        Ok(()) => Verdict::Kept,
+        Err(Difference::Wrong(how) | Difference::Shorter(how)) => Verdict::Broken(how),
+        Err(Difference::Refused(error)) => Verdict::Broken(error.to_string()),
+    };
+    run.outcome.note(&run.promise.head().hash);
+    CrashOutcome { verdict, ..run.outcome }
+}
+
+struct Run {
+    disk: Disk,
+    draw: Stream,
+    options: Options,
+    /// What is wrong with the disk in this life.
+    standing: Trouble,
+    promise: Promise,
+    published: Vec<NewEvent>,
+    doubtful: Option<Arc<Commit>>,
+    outcome: CrashOutcome,
+}
+
+/// A bus, and what is under way around it.
+struct Life<'a> {
+    store: &'a mut SqliteStore,
+    bus: Bus,
+    commit: Option<Arc<Commit>>,
+    answers: VecDeque<Input>,
+    deliveries: VecDeque<Deliver>,
+}
+
+impl Life<'_> {
+    fn send(&mut self, conn: ConnId, frame: impl Into<ToBus>) {
+        self.input(Input::Frame { conn, frame: frame.into() });
+    }
+
+    fn change(&mut self, change: &Change) {
+        self.input(Input::Admin { conn: CLIENT, admin: Admin::Audit(change.event(None)), by: None });
+    }
+
+    fn input(&mut self, input: Input) {
+        self.bus.handle_input(Now::default(), input);
+    }
+}
+
+impl Run {
+    fn go(&mut self, medium: Medium) -> Result<(), Difference> {
+        while self.outcome.cuts < CUTS {
+            let syncs_fail_permille = if medium == Medium::Failing { *self.draw.pick(&[0, 10, 50]) } else { 0 };
+            self.standing = Trouble { syncs_fail_permille, ..Trouble::default() };
+            self.outcome.lives += 1;
+            self.trouble(200);
+            let mut store = self.disk.open(&self.options);
+            let lived = store.as_mut().map_err(|error| error.clone().into()).and_then(|store| self.live(store));
+            match lived {
+                Err(Difference::Refused(_)) if self.disk.is_frozen() => {}
+                Err(Difference::Refused(StoreError::Io(_))) if syncs_fail_permille > 0 => {}
+                lived => lived?,
+            }
+            self.outcome.torn += u32::from(self.disk.is_frozen());
+            if self.draw.chance(750) {
+                self.outcome.cuts += 1;
+                self.disk.cut(Cut { entries_lost_permille: *self.draw.pick(&[500, 1_000]), ..Cut::default() });
+            } else {
+                self.disk.kill();
+            }
+            drop(store);
+            self.search()?;
+        }
+        self.standing = Trouble::default();
+        self.trouble(0);
+        let mut store = self.disk.open(&self.options)?;
+        self.start(&mut store)?;
+        for event in store.query(&Query::default())?.events {
+            self.promise.check_read(&event).map_err(Difference::Wrong)?;
+        }
+        let mut reader = SqliteReader::open_read_only_with(FILE, &self.disk.told(&self.options))?;
+        reader.check()?;
+        reader.verify_chain(Some(self.promise.head()))?.altered.map_or(Ok(()), |it| Err(Difference::Wrong(it.why)))
+    }
+
+    /// With this chance, the process dies within the next writes or syncs.
+    fn trouble(&mut self, deadly_permille: u32) {
+        let mut trouble = self.standing.clone();
+        match (self.draw.chance(deadly_permille), self.draw.chance(500)) {
+            (true, true) => trouble.dies_at_write = Some(self.draw.between(1, 60)),
+            (true, false) => trouble.dies_at_sync = Some(self.draw.between(1, 16)),
+            (false, _) => {}
+        }
+        self.outcome.harm += self.disk.take_met().failed_syncs;
+        self.disk.set_trouble(trouble, u64::from(self.outcome.lives) * 1_000_000);
+        self.disk.begin(u64::from(self.outcome.lives) << 32 | self.outcome.commits);
+    }
+
+    /// A start finishes the cleaning by itself.
+    fn start(&mut self, store: &mut SqliteStore) -> Result<Bus, Difference> {
+        let recovered = store.recover()?;
+        self.is_alive()?;
+        match self.doubtful.take() {
+            Some(commit) if recovered.position > self.promise.end => {
+                self.outcome.doubtful_kept += 1;
+                self.promise.committed(&commit);
+            }
+            gone => self.outcome.doubtful_gone += u32::from(gone.is_some()),
+        }
+        if recovered.position != self.promise.end {
+            return Err(Difference::Shorter(format!(
+                "the log ends at {}, not {}",
+                recovered.position, self.promise.end
+            )));
+        }
+        self.promise.answered = recovered.position;
+        self.is_clean()?;
+        Ok(Bus::new(Config::default(), recovered, Now::default()))
+    }
+
+    fn live(&mut self, store: &mut SqliteStore) -> Result<(), Difference> {
+        let bus = self.start(store)?;
+        let mut life = Life { store, bus, commit: None, answers: VecDeque::new(), deliveries: VecDeque::new() };
+        life.input(Input::Connected { conn: CLIENT });
+        life.input(Input::Connected { conn: INSTANCE });
+        let (service, instance, types) =
+            (ServiceName::of("mails"), InstanceName::of("mails-1"), vec![EventType::of("Named")]);
+        if self.promise.end.0 < 2 {
+            life.change(&Change::Declared(Rule::new(EventType::of("Named"), ["name"])));
+        }
+        life.send(
+            INSTANCE,
+            Hello { service, instance, incarnation: 1, types, start: Start::Beginning, credit: 8, bearer: None },
+        );
+        life.send(INSTANCE, Ready {});
+        for _ in 0..STEPS_OF_A_LIFE {
+            self.step(&mut life)?;
+            self.is_alive()?;
+            while let Some(output) = life.bus.poll_output() {
+                self.carry_out(&mut life, output)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn step(&mut self, life: &mut Life<'_>) -> Result<(), Difference> {
+        let person = Key::of(format!("user-{}", self.draw.below(PERSONS)));
+        match self.draw.below(40) {
+            0..10 => {
+                let events = vec![self.event(person)];
+                life.send(CLIENT, Publish { request: 1, events, guards: Vec::new() });
+            }
+            10..13 => life.change(&Change::Forgotten(vec![person])),
+            13..17 => life.change(&Change::Lifted(vec![person])),
+            17..19 => life.send(
+                CLIENT,
+                Read { request: 2, what: ReadWhat::Key { key: person, after: Version::ZERO, types: Vec::new() } },
+            ),
+            19..23 => {
+                let Some(Deliver { token, event, .. }) = life.deliveries.pop_front() else { return Ok(()) };
+                // A handler that comes too late copies what it was shown: that must not enter the log.
+                let copy = |_| {
+                    NewEvent::new(
+                        EventId::of(format!("copy-{}", event.id)),
+                        EventType::of("Copied"),
+                        person,
+                        &[&event.data],
+                    )
+                };
+                let events = self.promise.check_sent(event.data.as_str()).err().map(copy).into_iter().collect();
+                life.send(INSTANCE, Complete { position: event.position, token, events, guards: Vec::new() });
+            }
+            23..32 => std::mem::take(&mut life.answers).into_iter().for_each(|answer| life.input(answer)),
+            32..39 => return self.commit(life),
+            _ => return self.back_up(life.store),
+        }
+        Ok(())
+    }
+
+    /// A new one, or one that is sent again.
+    fn event(&mut self, person: Key) -> NewEvent {
+        let number = self.published.len() as u64;
+        if number > 0 && self.draw.chance(250) {
+            return self.draw.pick(&self.published).clone();
+        }
+        let data = json!({"number": number, "name": name(number).repeat(*self.draw.pick(&[1, 1, 30, 120, 700]))});
+        let event = NewEvent::new(EventId::of(format!("e-{number}")), EventType::of("Named"), person, &data)
+            .with_source(Source::of("shop"));
+        self.published.push(event.clone());
+        event
+    }
+
+    fn commit(&mut self, life: &mut Life<'_>) -> Result<(), Difference> {
+        let Some(commit) = life.commit.take() else { return Ok(()) };
+        self.trouble(if commit.events.iter().any(|event| event.key.as_str() == KEY) { 300 } else { 20 });
+        life.store.commit(&commit).inspect_err(|_| self.doubtful = Some(Arc::clone(&commit)))?;
+        self.promise.committed(&commit);
+        self.outcome.commits += 1;
+        self.outcome.events += commit.events.len() as u64;
+        life.input(Input::Committed { sequence: commit.sequence });
+        Ok(())
+    }
+
+    fn back_up(&mut self, store: &mut SqliteStore) -> Result<(), Difference> {
+        if self.draw.chance(500) {
+            // One that is never sent stays beside the store.
+            return match store.back_up(None, None) {
+                Ok(_) | Err(StoreError::NotAStore(_)) => Ok(()),
+                Err(error) => Err(error.into()),
+            };
+        }
+        let name = format!("backup-{}-{}", self.outcome.lives, self.outcome.backups);
+        store.back_up(Some(Path::new(&name)), None)?;
+        self.is_alive()?;
+        self.outcome.backups += 1;
+        let [backup, values] =
+            ["", ".personal"].map(|ending| self.disk.file(&format!("{name}{ending}")).unwrap_or_default());
+        self.promise.check_backup(&backup, &values).map_err(Difference::Wrong)
+    }
+
+    fn carry_out(&mut self, life: &mut Life<'_>, output: Output) -> Result<(), Difference> {
+        match output {
+            Output::Commit(commit) => life.commit = Some(commit),
+            Output::LookUp { id, look_up } => {
+                life.answers.push_back(Input::LookedUp { id, found: Ok(life.store.look_up(&look_up)?) })
+            }
+            Output::Read { id, read } => {
+                life.answers.push_back(Input::ReadDone { id, page: Ok(life.store.read(&read)?) })
+            }
+            Output::Answer { answer: AdminAnswer::Done(position), .. } => {
+                self.promise.answered = position;
+                if life.store.clean()? != Cleaning::Waits {
+                    self.is_alive()?;
+                    self.is_clean()?;
+                }
+            }
+            Output::Send { frame: FromBus::Receipts(receipts), .. } => {
+                if let Some(Receipt::Refused { message, .. }) = receipts.receipts.first() {
+                    return Err(Difference::Wrong(format!("an event that was sent again is refused: {message}")));
+                }
+            }
+            Output::Send { frame, .. } => {
+                self.promise.check_sent(&frame.encode()).map_err(Difference::Wrong)?;
+                if let FromBus::Deliver(deliver) = frame {
+                    life.deliveries.push_back(deliver);
+                }
+            }
+            Output::Stop { reason } => return Err(Difference::Wrong(reason)),
+            Output::Answer { .. } | Output::Close { .. } | Output::CheckTerm | Output::Record(_) => {}
+        }
+        Ok(())
+    }
+
+    /// What a process says after its death does not count.
+    fn is_alive(&self) -> Result<(), StoreError> {
+        if self.disk.is_frozen() { Err(StoreError::Io("the process is dead".to_owned())) } else { Ok(()) }
+    }
+
+    /// The store has said so.
+    fn is_clean(&mut self) -> Result<(), Difference> {
+        self.promise.reported_clean();
+        let list = self.disk.file(&format!("{FILE}.forgotten")).unwrap_or_default();
+        match self.promise.forgotten.iter().find(|person| !String::from_utf8_lossy(&list).contains(*person)) {
+            Some(person) => Err(Difference::Wrong(format!("{person} is not in the list beside the store"))),
+            None => self.search(),
+        }
+    }
+
+    fn search(&self) -> Result<(), Difference> {
+        let mut files = self.disk.model().files().into_iter().filter(|(name, _)| name.starts_with(FILE));
+        files.try_for_each(|(name, bytes)| self.promise.check_file(&name, &bytes)).map_err(Difference::Wrong)
+    }
+}

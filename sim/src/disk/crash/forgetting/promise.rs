@@ -1,0 +1,99 @@
+//! The promise of forgetting, judged by texts and bytes alone.
+//!
+//! Each event has a name of its own. A forgotten name is not sent after the bus has answered, and is in no byte of the
+//! store's files once cleaning was reported done. Every other name stays, and so does the hash chain.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_backends::sqlite::{ChainHead, chained};
+use dacapo_core::{Event, Position, store::Commit};
+use serde_json::Value;
+
+/// The name of this number. Many copies of it fill pages.
+pub(super) fn name(number: u64) -> String {
+    format!("<Name {number:04}>")
+}
+
+/// The numbers of the names in these bytes.
+pub(super) fn names_in(bytes: &[u8]) -> BTreeSet<u64> {
+    let rests = bytes.split(|byte| *byte == b'<').filter_map(|rest| rest.strip_prefix(b"Name "));
+    rests.filter_map(|rest| str::from_utf8(rest.get(..4)?).ok()?.parse().ok()).collect()
+}
+
+/// What the durable commits lead one to expect.
+#[derive(Default)]
+pub(super) struct Promise {
+    /// Whose the names are that must be there.
+    kept: BTreeMap<u64, String>,
+    /// The others, with the position from which on.
+    gone: BTreeMap<u64, Position>,
+    /// Those of them that no file may hold.
+    cleaned: BTreeSet<u64>,
+    pub(super) forgotten: BTreeSet<String>,
+    /// The forgettings up to here were answered, or are of a former bus.
+    pub(super) answered: Position,
+    pub(super) end: Position,
+    hash: [u8; 32],
+}
+
+impl Promise {
+    pub(super) fn committed(&mut self, commit: &Commit) {
+        for event in &commit.events {
+            (self.end, self.hash) = (event.position, chained(&self.hash, event));
+            let data: Value = event.data.to().unwrap_or_default();
+            if let Some(person) = data["forgotten"][0].as_str() {
+                self.forgotten.insert(person.to_owned());
+                let theirs = self.kept.iter().filter(|(_, whose)| *whose == person);
+                self.gone.extend(theirs.map(|(number, _)| (*number, event.position)));
+                self.kept.retain(|_, whose| whose != person);
+            } else if let Some(person) = data["lifted"][0].as_str() {
+                self.forgotten.remove(person);
+            } else if let Some(number) = data["number"].as_u64() {
+                if self.forgotten.contains(event.key.as_str()) {
+                    self.gone.insert(number, Position::ZERO);
+                } else {
+                    self.kept.insert(number, event.key.to_string());
+                }
+            }
+        }
+    }
+
+    pub(super) fn head(&self) -> ChainHead {
+        ChainHead { position: self.end, hash: self.hash }
+    }
+
+    pub(super) fn reported_clean(&mut self) {
+        self.cleaned.extend(self.gone.keys());
+    }
+
+    pub(super) fn check_sent(&self, text: &str) -> Result<(), String> {
+        absent(text.as_bytes(), "a frame", |number| self.gone.get(number).is_some_and(|at| *at <= self.answered))
+    }
+
+    pub(super) fn check_file(&self, file: &str, bytes: &[u8]) -> Result<(), String> {
+        absent(bytes, file, |number| self.cleaned.contains(number))
+    }
+
+    pub(super) fn check_backup(&self, backup: &[u8], values: &[u8]) -> Result<(), String> {
+        absent(backup, "a new backup", |_| true)?;
+        absent(values, "the values of a new backup", |number| self.gone.contains_key(number))
+    }
+
+    pub(super) fn check_read(&self, event: &Event) -> Result<(), String> {
+        let data: Value = event.data.to().unwrap_or_default();
+        let is_right = match (data["number"].as_u64(), event.attributes.get("forgotten")) {
+            (Some(number), None) => self.kept.contains_key(&number) && event.data.as_str().contains(&name(number)),
+            (Some(number), Some(fields)) => {
+                self.gone.contains_key(&number) && fields == "name" && data["name"] == "(forgotten)"
+            }
+            (None, _) => names_in(event.data.as_str().as_bytes()).is_empty(),
+        };
+        is_right
+            .then_some(())
+            .ok_or_else(|| format!("{} at {} reads {:.60}", event.event_type, event.position, data.to_string()))
+    }
+}
+
+fn absent(bytes: &[u8], place: &str, must_be: impl Fn(&u64) -> bool) -> Result<(), String> {
+    names_in(bytes).into_iter().find(must_be).map_or(Ok(()), |number| Err(format!("{} is in {place}", name(number))))
+}
