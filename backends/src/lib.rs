@@ -33,13 +33,17 @@
 //! ```
 //!
 //! The feature `testing`, on by default, brings what tests and the simulator alone need: `recording`, a store that
-//! records what it did, and `sqlite::former`, which writes files of older versions.
+//! records what it did, and `sqlite::former`, which writes files of older versions. The feature `postgres` brings
+//! the store on PostgreSQL.
 
 pub mod clock;
 pub mod cluster;
+pub mod location;
 pub mod memory;
 mod page;
 pub mod port;
+#[cfg(feature = "postgres")]
+pub mod postgres;
 #[cfg(feature = "testing")]
 pub mod recording;
 pub mod server;
@@ -48,5 +52,6 @@ pub mod threaded;
 #[cfg(feature = "tls")]
 pub mod tls;
 
+pub use location::StoreReader;
 pub use memory::MemoryStore;
 pub use sqlite::{SqliteReader, SqliteStore, Standing};

@@ -121,11 +121,14 @@ fn stamp(chain: &Path, key: &Path) -> Stamp {
 }
 
 fn load(chain: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
-    let certificates = certificates(chain)?;
+    Ok(Arc::new(CertifiedKey::from_der(certificates(chain)?, private_key(key)?, &provider())?))
+}
+
+/// The key in a PEM file.
+pub(crate) fn private_key(key: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let told = |why: String| TlsError::File { path: key.display().to_string(), what: "a private key", why };
     let text = text(key).map_err(told)?;
-    let key = PrivateKeyDer::from_pem_slice(&text).map_err(|error| told(explained(&error, &text)))?;
-    Ok(Arc::new(CertifiedKey::from_der(certificates, key, &provider())?))
+    PrivateKeyDer::from_pem_slice(&text).map_err(|error| told(explained(&error, &text)))
 }
 
 /// The certificates in a PEM file, at least one.

@@ -454,7 +454,13 @@ pub(crate) struct EventsArguments {
     #[arg(value_name = "FILTER")]
     pub(crate) filter: Vec<String>,
     /// Read this store or recorded run directly; no bus is needed
-    #[arg(long, value_name = "FILE", conflicts_with = "bus", required_unless_present = "bus")]
+    #[arg(
+        long,
+        visible_alias = "store",
+        value_name = "FILE|URL",
+        conflicts_with = "bus",
+        required_unless_present = "bus"
+    )]
     pub(crate) db: Option<PathBuf>,
     /// Ask this running bus, such as `http://127.0.0.1:7171`
     #[arg(long, value_name = "URL")]
@@ -476,7 +482,7 @@ pub(crate) struct EventsArguments {
 #[derive(Debug, Args)]
 pub(crate) struct BackupArguments {
     /// Back up this store; a bus may be using it
-    #[arg(long, value_name = "FILE", conflicts_with = "bus", required_unless_present = "bus")]
+    #[arg(long, alias = "store", value_name = "FILE", conflicts_with = "bus", required_unless_present = "bus")]
     pub(crate) db: Option<PathBuf>,
     /// Back up the store of this running bus, such as `http://127.0.0.1:7171`, over the network
     #[arg(long, value_name = "URL")]
@@ -502,7 +508,13 @@ pub(crate) struct WhyArguments {
     #[arg(long, value_name = "KEY")]
     pub(crate) key: String,
     /// Read this store directly; it does not know owners and open deliveries
-    #[arg(long, value_name = "FILE", conflicts_with = "bus", required_unless_present = "bus")]
+    #[arg(
+        long,
+        visible_alias = "store",
+        value_name = "FILE|URL",
+        conflicts_with = "bus",
+        required_unless_present = "bus"
+    )]
     pub(crate) db: Option<PathBuf>,
     /// Ask this running bus, such as `http://127.0.0.1:7171`
     #[arg(long, value_name = "URL")]
@@ -516,7 +528,7 @@ pub(crate) struct WhyArguments {
 #[derive(Debug, Args)]
 #[command(after_help = crate::view::HELP)]
 pub(crate) struct ViewArguments {
-    /// A store, a recorded run, or a directory of runs [default: dacapo.db or demo.db, and the runs in .dacapo/runs]
+    /// A store (file or URL), a recorded run, or a directory of runs [default: dacapo.db or demo.db, and the runs in .dacapo/runs]
     #[arg(value_name = "DB|RUN|DIR")]
     pub(crate) what: Option<PathBuf>,
     /// The address to listen at
@@ -554,7 +566,7 @@ pub(crate) struct DiffArguments {
 #[derive(Debug, Args)]
 #[command(after_help = dacapo_reporting::filter::HELP)]
 pub(crate) struct ExportArguments {
-    /// The directory of a recorded run, its name below .dacapo/runs, or the file of a store
+    /// The directory of a recorded run, its name below .dacapo/runs, or a store (file or URL)
     #[arg(value_name = "RUN|DB")]
     pub(crate) what: PathBuf,
     /// Conditions; an event must match all of them. Without any, the whole run is exported

@@ -7,24 +7,26 @@ use std::{
 
 use anyhow::{Context as _, bail};
 use dacapo_backends::{SqliteReader, sqlite::check_backup_name};
-use dacapo_core::store::{BackedUp, Reader as _, StoreError};
+use dacapo_core::store::{BackedUp, Reader as _};
 use dacapo_service::Client;
 
 use crate::{
     arguments::BackupArguments,
     exit::{Exit, Usage},
+    store,
     terminal::{Terminal, count, strong},
 };
 
 /// Makes the backup.
 pub(crate) fn run(terminal: &Terminal, arguments: &BackupArguments) -> anyhow::Result<Exit> {
     let to = &arguments.output;
+    arguments.db.iter().chain([to]).try_for_each(|path| store::must_be_file(path))?;
     let rate = Some(arguments.rate << 20).filter(|rate| *rate > 0);
     let backed_up = match (&arguments.bus, &arguments.db) {
         (Some(url), _) => of_bus(&arguments.client.bus(url)?, to, rate)?,
         (None, Some(db)) => {
-            let mut reader = SqliteReader::open_read_only(db).map_err(usage)?;
-            reader.back_up(Some(to), rate).map_err(usage)?
+            let mut reader = SqliteReader::open_read_only(db).map_err(store::told)?;
+            reader.back_up(Some(to), rate).map_err(store::told)?
         }
         (None, None) => bail!("clap demands --db or --bus"),
     };
@@ -41,23 +43,16 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BackupArguments) -> anyhow::R
     Ok(Exit::Passed)
 }
 
-fn usage(error: StoreError) -> anyhow::Error {
-    match error {
-        StoreError::NotAStore(sentence) => Usage::error(sentence),
-        error => anyhow::Error::new(error),
-    }
-}
-
 /// Lets the bus make it, downloads and checks it.
 fn of_bus(bus: &Client, to: &Path, rate: Option<u64>) -> anyhow::Result<BackedUp> {
-    check_backup_name(to).map_err(usage)?;
+    check_backup_name(to).map_err(store::told)?;
     let partial = Partial::of(to);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let mut file = File::create_new(&partial.0).with_context(|| format!("cannot write {}", partial.0.display()))?;
     let sent = runtime.block_on(bus.back_up(rate, &mut file))?;
     file.sync_all()?;
     let bytes = file.metadata()?.len();
-    let mut reader = SqliteReader::open_read_only(&partial.0).map_err(usage)?;
+    let mut reader = SqliteReader::open_read_only(&partial.0).map_err(store::told)?;
     reader.check().context("the backup was damaged on its way; try again")?;
     let standing = reader.standing()?;
     let lanes = standing.lanes.len() as u64;

@@ -37,6 +37,7 @@ mod service;
 mod settings;
 mod sim_command;
 mod stopwatch;
+mod store;
 mod terminal;
 mod token;
 mod verify;

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::{
     exit::{Exit, Usage},
+    store,
     terminal::{Terminal, count, strong},
 };
 
@@ -25,7 +26,7 @@ pub(crate) struct RestoreArguments {
     #[arg(value_name = "BACKUP")]
     backup: PathBuf,
     /// The store to replace or create; no bus may be using it
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, alias = "store", value_name = "FILE")]
     db: PathBuf,
     /// Accept a file that was copied while in use, without its -wal file; the last events may be missing
     #[arg(long)]
@@ -53,6 +54,8 @@ struct Restored {
 
 /// Restores, and reports which events the backup does not have.
 pub(crate) fn run(terminal: &Terminal, arguments: &RestoreArguments) -> anyhow::Result<Exit> {
+    store::must_be_file(&arguments.backup)?;
+    store::must_be_file(&arguments.db)?;
     let restored =
         sqlite::restore(&arguments.backup, &arguments.db, arguments.without_log).map_err(|error| match error {
             StoreError::NotAStore(sentence) => Usage::error(sentence),

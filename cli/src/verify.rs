@@ -4,14 +4,15 @@ use std::path::PathBuf;
 
 use clap::Args;
 use dacapo_backends::{
-    SqliteReader,
+    StoreReader,
     sqlite::{self, ChainHead},
 };
 use dacapo_core::store::StoreError;
 use serde::Serialize;
 
 use crate::{
-    exit::{Exit, Usage},
+    exit::Exit,
+    store,
     terminal::{Terminal, bad, good, strong},
 };
 
@@ -23,8 +24,8 @@ Each event carries a hash of itself and of the event before it, so an altered ev
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
 pub(crate) struct VerifyArguments {
-    /// The store; a bus may be using it
-    #[arg(long, value_name = "FILE")]
+    /// The store, a file or a postgres:// address; a bus may be using it
+    #[arg(long, visible_alias = "store", value_name = "FILE|URL")]
     db: PathBuf,
     /// A head that was printed earlier; the log must still contain it
     #[arg(long, value_name = "HEAD")]
@@ -43,15 +44,13 @@ struct Verified {
 /// Checks the hash chain, then the rest of the store.
 pub(crate) fn run(terminal: &Terminal, arguments: &VerifyArguments) -> anyhow::Result<Exit> {
     let lacks_log = sqlite::lacks_log(&arguments.db);
-    let mut reader = SqliteReader::open_read_only(&arguments.db).map_err(|error| match error {
-        StoreError::NotAStore(sentence) => Usage::error(sentence),
-        error => anyhow::Error::new(error),
-    })?;
-    let report = reader.verify_chain(arguments.expect)?;
+    let mut reader = StoreReader::open(&arguments.db).map_err(store::told)?;
+    let report = reader.verify_chain(arguments.expect).map_err(store::told)?;
     // What the chain does not cover: indices, heads, completions, lanes.
     let whole = reader.check();
     let (altered_at, why) = match (&report.altered, &whole) {
         (Some(altered), _) => (Some(altered.position.0), Some(altered.why.clone())),
+        (None, Err(error @ StoreError::Io(_))) => return Err(store::told(error.clone())),
         (None, Err(error)) => (None, Some(error.to_string())),
         (None, Ok(())) => (None, None),
     };

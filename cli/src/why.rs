@@ -1,10 +1,9 @@
-//! `dacapo why`: why a lane makes no progress, according to a running bus or, with less detail, to a store's file.
+//! `dacapo why`: why a lane makes no progress, according to a running bus or, with less detail, to a store.
 
 use anyhow::Context as _;
-use dacapo_backends::SqliteReader;
+use dacapo_backends::{StoreReader, location};
 use dacapo_core::{
     Key, NameError, ServiceName,
-    store::StoreError,
     why::{self, LaneFacts, Why},
 };
 use dacapo_service::{Client, ClientError, Method};
@@ -13,6 +12,7 @@ use serde_json::Value;
 use crate::{
     arguments::WhyArguments,
     exit::{Exit, Usage},
+    store,
     terminal::{Terminal, strong},
 };
 
@@ -27,7 +27,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &WhyArguments) -> anyhow::Resu
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
             runtime.block_on(of_bus(&bus, &service, &key))?
         }
-        None => of_file(arguments.db.as_deref().context("clap demands --db or --bus")?, &service, key)?,
+        None => of_store(arguments.db.as_deref().context("clap demands --db or --bus")?, &service, key)?,
     };
     terminal.object("why", &why);
     terminal.line(&why.why);
@@ -43,14 +43,11 @@ async fn of_bus(bus: &Client, service: &ServiceName, key: &Key) -> anyhow::Resul
     })
 }
 
-fn of_file(path: &std::path::Path, name: &ServiceName, key: Key) -> anyhow::Result<Why> {
-    let mut reader = SqliteReader::open_read_only(path).map_err(|error| match error {
-        StoreError::NotAStore(sentence) => Usage::error(sentence),
-        error => anyhow::Error::new(error),
-    })?;
+fn of_store(path: &std::path::Path, name: &ServiceName, key: Key) -> anyhow::Result<Why> {
+    let mut reader = StoreReader::open(path).map_err(store::told)?;
     let standing = reader.standing()?;
     let Some(record) = standing.services.into_iter().find(|service| service.name == *name) else {
-        return Err(Usage::error(format!("{} knows no service {name}; check its spelling", path.display())));
+        return Err(Usage::error(format!("{} knows no service {name}; check its spelling", location::shown(path))));
     };
     let lane = standing.lanes.into_iter().find(|lane| lane.service == *name && lane.key == key);
     let facts = LaneFacts::of_records(record, key, lane);

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`accept`](accept()) | the accept loop, with deadlines for clients |
 //! | [`names`] | hosts and origins: as people write them, and as browsers send them |
+//! | `trust` | which certificates a client trusts; behind the feature `tls` |
 //! | [`FairWatch`] | a value that tasks wait on, and that wakes them in order |
 //!
 //! Everything here is deterministic on a paused single-threaded runtime, so that the simulator runs it, too.
@@ -11,6 +12,8 @@
 mod accept;
 mod fair_watch;
 pub mod names;
+#[cfg(feature = "tls")]
+pub mod trust;
 mod write_timeout;
 
 pub use accept::{Deadlines, accept, accept_from, serve_connection};

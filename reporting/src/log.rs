@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_backends::{SqliteReader, Standing};
+use dacapo_backends::{Standing, StoreReader};
 use dacapo_core::{
     CorrelationId, Event, EventId, Key, Position, Version, WallTime,
     limits::PAGE_EVENTS_MAX,
@@ -84,16 +84,17 @@ pub struct Correlation {
 /// A store that is looked at.
 #[derive(Debug)]
 pub struct Log {
-    reader: SqliteReader,
+    reader: StoreReader,
     first: Option<WallTime>,
     /// What met a conflict, by position; none without a trace.
     conflicts: Option<BTreeMap<Position, u64>>,
 }
 
 impl Log {
-    /// Opens a store without ever writing to it, whether a bus runs on it or not.
+    /// Opens a store without ever writing to it, whether a bus runs on it or not. The path may be a `postgres://`
+    /// address.
     pub fn open(path: &Path) -> Result<Self, StoreError> {
-        Ok(Self { reader: SqliteReader::open_read_only(path)?, first: None, conflicts: None })
+        Ok(Self { reader: StoreReader::open(path)?, first: None, conflicts: None })
     }
 
     /// Opens the log of a recorded run, which knows of conflicts besides.

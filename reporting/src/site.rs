@@ -200,7 +200,7 @@ impl Site {
     }
 
     fn context(&mut self) -> Result<PageContext<'_>, PageError> {
-        let name = self.shown.store.as_ref().map(|path| path.display().to_string()).unwrap_or_default();
+        let name = self.shown.store.as_deref().map(dacapo_backends::location::shown).unwrap_or_default();
         let log = self.log.as_mut().ok_or_else(|| PageError::Missing("no store is shown here".to_owned()))?;
         let mut context = PageContext::new(log, self.shown.declared.as_ref(), "", &name)?;
         context.has_runs = self.shown.runs.is_some();

@@ -11,6 +11,9 @@
 //!
 //! All of it is deterministic on a paused single-threaded runtime.
 
+mod blocking;
+#[cfg(feature = "testing")]
+pub mod cases;
 mod database;
 mod leader;
 mod loss;
@@ -19,6 +22,7 @@ mod reads;
 mod row;
 mod standby;
 
+pub use blocking::Blocking;
 pub use database::{Database, Replica, Replication, Sight, Snapshot, Written};
 pub use loss::{Loss, accept_loss};
 pub use member::{Config, HEARTBEAT_DEADLINE, Member};

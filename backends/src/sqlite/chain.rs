@@ -11,7 +11,7 @@
 //! In a file that is older than the chain, the events up to the upgrade are covered as a whole: their hash was computed
 //! then, and is compared as one.
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 use dacapo_core::{Event, Position, store::StoreError};
 use rusqlite::{Connection, OptionalExtension};
@@ -177,52 +177,62 @@ impl Db {
 impl Snapshot<'_> {
     fn walk_chain(&mut self, expected: Option<ChainHead>) -> Result<ChainReport, StoreError> {
         let (covered_as_a_whole, _) = beginning(self.connection)?;
-        let mut head = ChainHead { position: Position::ZERO, hash: BEGINNING };
-        let end = self.end()?;
-        let report = |head: ChainHead, found: Option<(Position, String)>| {
-            let altered = found.map(|(position, why)| Altered { position, why });
-            Ok(ChainReport { head, covered_as_a_whole, altered })
+        walk(self.end()?, covered_as_a_whole, expected, |position| {
+            Ok((self.event(position)?, stored(self.connection, position)?))
+        })
+    }
+}
+
+/// Walks the chain of any store. `read` is asked for each position in turn, and gives its event and its stored hash.
+pub(crate) fn walk(
+    end: Position,
+    covered_as_a_whole: Position,
+    expected: Option<ChainHead>,
+    mut read: impl FnMut(Position) -> Result<(Arc<Event>, Option<Hash>), StoreError>,
+) -> Result<ChainReport, StoreError> {
+    let mut head = ChainHead { position: Position::ZERO, hash: BEGINNING };
+    let report = |head: ChainHead, found: Option<(Position, String)>| {
+        let altered = found.map(|(position, why)| Altered { position, why });
+        Ok(ChainReport { head, covered_as_a_whole, altered })
+    };
+    while head.position < end {
+        let position = head.position.next();
+        let (event, stored) = match read(position) {
+            Ok(found) => found,
+            Err(StoreError::Damaged(why)) => return report(head, Some((position, why))),
+            Err(error) => return Err(error),
         };
-        while head.position < end {
-            let position = head.position.next();
-            let event = match self.event(position) {
-                Ok(event) => event,
-                Err(StoreError::Damaged(why)) => return report(head, Some((position, why))),
-                Err(error) => return Err(error),
-            };
-            let hash = follow(&head.hash, &event);
-            match stored(self.connection, position)? {
-                Some(stored) if stored != hash => {
-                    let why = if position == covered_as_a_whole && position > Position(1) {
-                        format!("one of the events from 1 to {position} is not what it was when the chain began")
-                    } else {
-                        "it does not follow from the events before it: it was altered, or something was removed or put in there"
-                            .to_owned()
-                    };
-                    return report(head, Some((position, why)));
-                }
-                None if position > covered_as_a_whole => {
-                    return report(head, Some((position, "its hash is missing".to_owned())));
-                }
-                _ => {}
-            }
-            head = ChainHead { position, hash };
-            if let Some(expected) = expected.filter(|expected| expected.position == position)
-                && expected.hash != hash
-            {
-                let why = format!(
-                    "the chain up to here has another hash than was expected: it was computed anew from an altered event at or before {position}"
-                );
+        let hash = follow(&head.hash, &event);
+        match stored {
+            Some(stored) if stored != hash => {
+                let why = if position == covered_as_a_whole && position > Position(1) {
+                    format!("one of the events from 1 to {position} is not what it was when the chain began")
+                } else {
+                    "it does not follow from the events before it: it was altered, or something was removed or put in there"
+                        .to_owned()
+                };
                 return report(head, Some((position, why)));
             }
-        }
-        match expected.filter(|expected| expected.position > end) {
-            Some(expected) => {
-                let why =
-                    format!("the log ends at {end}, and was at {} when the head was written down", expected.position);
-                report(head, Some((end.next(), why)))
+            None if position > covered_as_a_whole => {
+                return report(head, Some((position, "its hash is missing".to_owned())));
             }
-            None => report(head, None),
+            _ => {}
         }
+        head = ChainHead { position, hash };
+        if let Some(expected) = expected.filter(|expected| expected.position == position)
+            && expected.hash != hash
+        {
+            let why = format!(
+                "the chain up to here has another hash than was expected: it was computed anew from an altered event at or before {position}"
+            );
+            return report(head, Some((position, why)));
+        }
+    }
+    match expected.filter(|expected| expected.position > end) {
+        Some(expected) => {
+            let why = format!("the log ends at {end}, and was at {} when the head was written down", expected.position);
+            report(head, Some((end.next(), why)))
+        }
+        None => report(head, None),
     }
 }

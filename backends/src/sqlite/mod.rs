@@ -69,6 +69,8 @@ use dacapo_core::{
 use rusqlite::{Connection, Transaction, TransactionBehavior};
 
 pub use backup::check_name as check_backup_name;
+#[cfg(feature = "postgres")]
+pub(crate) use chain::walk as walk_chain;
 pub use chain::{Altered, ChainHead, ChainHeadError, ChainReport, follow as chained};
 use ending::Ending;
 use files::SystemFiles;

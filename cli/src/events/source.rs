@@ -1,12 +1,9 @@
-//! Where events are read from: a store's file, the log of a recorded run, or a bus's `GET /v1/events`.
+//! Where events are read from: a store, the log of a recorded run, or a bus's `GET /v1/events`.
 
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use dacapo_core::{
-    Event, Position,
-    store::{Query, StoreError},
-};
+use dacapo_core::{Event, Position, store::Query};
 use dacapo_reporting::{
     filter::{Fared, Filter},
     log::Log,
@@ -14,7 +11,7 @@ use dacapo_reporting::{
 };
 use dacapo_service::Client;
 
-use crate::{arguments::EventsArguments, exit::Usage};
+use crate::{arguments::EventsArguments, exit::Usage, store};
 
 /// A page of an answer.
 #[derive(Debug)]
@@ -29,7 +26,7 @@ pub(crate) struct EventPage {
 
 /// Where events are read from.
 pub(crate) enum Source {
-    /// A store's file, on a connection that cannot write; if it is a recorded run's, its trace tells the rest.
+    /// A store, on a connection that cannot write; if it is a recorded run's, its trace tells the rest.
     Store(Box<Log>),
     /// A running bus.
     Bus(Client),
@@ -47,10 +44,7 @@ impl Source {
         } else {
             Log::open(path)
         };
-        let log = log.map_err(|error| match error {
-            StoreError::NotAStore(sentence) => Usage::error(sentence),
-            error => anyhow::Error::new(error),
-        })?;
+        let log = log.map_err(store::told)?;
         Ok(Self::Store(Box::new(log)))
     }
 
@@ -87,7 +81,7 @@ impl Source {
     pub(crate) async fn ask(&mut self, query: &Query) -> anyhow::Result<EventPage> {
         match self {
             Self::Store(log) => {
-                let answer = log.ask(query)?;
+                let answer = log.ask(query).map_err(store::told)?;
                 Ok(EventPage { events: answer.events, next: answer.next, read_at: answer.read_at })
             }
             Self::Bus(bus) => {

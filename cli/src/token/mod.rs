@@ -57,7 +57,13 @@ enum What {
 #[derive(Debug, Args)]
 struct PlaceArguments {
     /// The store, if no bus is using it
-    #[arg(long, value_name = "FILE", conflicts_with = "bus", required_unless_present = "bus")]
+    #[arg(
+        long,
+        visible_alias = "store",
+        value_name = "FILE|URL",
+        conflicts_with = "bus",
+        required_unless_present = "bus"
+    )]
     db: Option<PathBuf>,
     /// The running bus, such as `http://127.0.0.1:7171`
     #[arg(long, value_name = "URL")]

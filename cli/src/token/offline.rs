@@ -2,7 +2,9 @@
 
 use std::{path::Path, sync::Arc};
 
-use dacapo_backends::{SqliteReader, SqliteStore, clock::SystemClock, sqlite::Options};
+use dacapo_backends::{
+    SqliteStore, StoreReader, clock::SystemClock, cluster::Blocking, location, postgres::Postgres, sqlite::Options,
+};
 use dacapo_core::{
     CorrelationId, Event, EventId, Expectation, Source, Term, TokenName, WallTime,
     access::{self, Rights, SecretHash, TokenBook},
@@ -12,26 +14,35 @@ use dacapo_core::{
 };
 
 use super::Listed;
-use crate::exit::Usage;
+use crate::{exit::Usage, store::told};
 
 /// The author for the audit trail: somebody who may write the file.
 const BY: &str = "$file";
 
-/// A store that no other process has open.
+/// A store that no bus is using.
 pub(super) struct Offline {
-    store: SqliteStore,
+    store: Writer,
     term: Term,
     position: Position,
     book: TokenBook,
 }
 
+enum Writer {
+    File(SqliteStore),
+    Postgres(Blocking<Postgres>),
+}
+
 impl Offline {
     pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
-        let options = Options { alone: true, ..Options::default() };
-        let mut store = SqliteStore::open_with(path, options).map_err(told)?;
         // The new term fences any bus that believes that it still owns the store.
-        let recovered = store.recover()?;
-        let book = read(&mut store)?;
+        let (recovered, book, store) = if let Some(address) = location::address(path).map_err(told)? {
+            let mut store = Blocking::open(async move { Postgres::open(&address).await }).map_err(told)?;
+            (store.recover_alone().map_err(told)?, read(&mut store)?, Writer::Postgres(store))
+        } else {
+            let options = Options { alone: true, ..Options::default() };
+            let mut store = SqliteStore::open_with(path, options).map_err(told)?;
+            (store.recover()?, read(&mut store)?, Writer::File(store))
+        };
         Ok(Self { store, term: recovered.term, position: recovered.position, book })
     }
 
@@ -78,14 +89,17 @@ impl Offline {
         };
         self.position = event.position;
         let commit = Commit { sequence: 1, term: self.term, events: vec![Arc::new(event)], ..Commit::default() };
-        self.store.commit(&commit)?;
-        Ok(())
+        match &mut self.store {
+            Writer::File(store) => store.commit(&commit),
+            Writer::Postgres(store) => store.commit(&commit).and_then(|()| store.show()),
+        }
+        .map_err(told)
     }
 }
 
 /// The tokens of a store. It is only read, so a bus may be using it, and its disk may be read-only.
 pub(super) fn list(path: &Path) -> anyhow::Result<Vec<Listed>> {
-    let book = read(&mut SqliteReader::open_read_only(path).map_err(told)?)?;
+    let book = read(&mut StoreReader::open(path).map_err(told)?)?;
     let listed = |token: &Arc<access::AccessToken>| Listed {
         name: token.name.clone(),
         rights: token.rights.clone(),
@@ -94,14 +108,6 @@ pub(super) fn list(path: &Path) -> anyhow::Result<Vec<Listed>> {
         revoked: token.revoked,
     };
     Ok(book.tokens().map(listed).collect())
-}
-
-/// A file that is not a store is an error that the user can correct.
-fn told(error: StoreError) -> anyhow::Error {
-    match error {
-        StoreError::NotAStore(sentence) => Usage::error(sentence),
-        error => anyhow::Error::new(error),
-    }
 }
 
 /// All tokens of a store.

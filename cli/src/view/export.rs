@@ -7,6 +7,7 @@ use std::{
 };
 
 use anyhow::Context as _;
+use dacapo_backends::location;
 use dacapo_core::Event;
 use dacapo_reporting::{
     export::{
@@ -23,6 +24,7 @@ use super::{declared, record::DIRECTORY};
 use crate::{
     arguments::{ExportArguments, ThemeName},
     exit::{Exit, Usage},
+    store,
     terminal::Terminal,
 };
 
@@ -70,7 +72,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ExportArguments) -> anyhow::R
             of_log(terminal, Log::of_run(&run)?, arguments, format)?
         }
     } else {
-        let log = Log::open(&path).map_err(|error| Usage::error(error.to_string()))?;
+        let log = Log::open(&path).map_err(|error| Usage::error(store::told(error).to_string()))?;
         of_log(terminal, log, arguments, format)?
     };
     fs::write(&arguments.output, &text).with_context(|| format!("cannot write {}", arguments.output.display()))?;
@@ -80,10 +82,10 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ExportArguments) -> anyhow::R
     Ok(Exit::Passed)
 }
 
-/// A path, or the name of a run below `.dacapo/runs`.
+/// A path, the address of a database, or the name of a run below `.dacapo/runs`.
 pub(crate) fn found(what: &Path) -> anyhow::Result<PathBuf> {
     let recorded = Path::new(DIRECTORY).join(what);
-    if what.exists() {
+    if what.exists() || location::is_address(what) {
         Ok(what.to_owned())
     } else if Run::is_at(&recorded) {
         Ok(recorded)

@@ -11,6 +11,7 @@ use std::{
 };
 
 use anyhow::Context as _;
+use dacapo_backends::location;
 use dacapo_reporting::{
     declared::Declared,
     run::{self, Run},
@@ -26,7 +27,7 @@ use crate::{
     exit::{Exit, Usage},
     files,
     interrupt::Interrupt,
-    production,
+    production, store,
     terminal::{Terminal, strong},
 };
 
@@ -116,7 +117,7 @@ fn shown(what: Option<&Path>, declared: Declared) -> anyhow::Result<(Shown, Stri
         return Ok((Shown { store, ..shown }, of));
     };
     let path = export::found(what)?;
-    let of = path.display().to_string();
+    let of = location::shown(&path);
     if Run::is_at(&path) {
         let first = Some(run::id_of(&path));
         let whole = path.canonicalize().with_context(|| format!("cannot find {of}"))?;
@@ -138,8 +139,8 @@ fn shown(what: Option<&Path>, declared: Declared) -> anyhow::Result<(Shown, Stri
 /// A file that is not a store is an error that the user can correct.
 fn told(error: ViewError) -> anyhow::Error {
     match error {
-        ViewError::Store(dacapo_core::store::StoreError::NotAStore(sentence)) => Usage::error(sentence),
-        error => anyhow::Error::new(error),
+        ViewError::Store(error) => store::told(error),
+        error @ ViewError::Io(_) => anyhow::Error::new(error),
     }
 }
 

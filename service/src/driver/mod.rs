@@ -18,8 +18,6 @@ mod socket;
 mod tests;
 #[cfg(feature = "tls")]
 mod tls;
-#[cfg(feature = "tls")]
-mod trust;
 
 pub use address::{BusAddress, BusAddressError};
 pub(crate) use connect::NO_HTTP;

@@ -2,13 +2,14 @@
 
 use std::{
     fmt, fs, io,
-    path::{Path, PathBuf},
+    path::PathBuf,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
 };
 
 use dacapo_core::text_file;
+use dacapo_http::trust;
 use rustls::{
     CertificateError, ClientConfig,
     client::danger::ServerCertVerifier,
@@ -23,11 +24,7 @@ use tokio::{
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-use super::{address::BusAddress, connect::Connect, trust};
-
-/// Where systems keep the certificates that they trust.
-const SYSTEM_ROOTS: &[&str] =
-    &["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
+use super::{address::BusAddress, connect::Connect};
 
 /// How a certificate begins that is no PEM: a sequence whose length takes two bytes.
 const DER: &[u8] = &[0x30, 0x82];
@@ -83,7 +80,7 @@ impl TlsRoots {
     fn read(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let path = match self {
             Self::File(path) => path.as_path(),
-            Self::System => SYSTEM_ROOTS.iter().map(Path::new).find(|path| path.exists()).ok_or(TlsError::NoRoots)?,
+            Self::System => trust::system_roots().ok_or(TlsError::NoRoots)?,
         };
         let told = |why: String| TlsError::Roots { path: path.display().to_string(), why };
         let bytes = fs::read(path).map_err(|error| told(error.to_string()))?;

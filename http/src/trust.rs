@@ -1,11 +1,11 @@
-//! Which certificates of a bus are trusted.
+//! Which certificates of a server are trusted.
 //!
 //! The library trusts those that a trusted certificate has signed. What `openssl req -x509` makes is its own signer and
-//! its own bus at once, and no authority's certificate may be a server's, so the library refuses it even when it was
-//! named. Here, a bus that shows exactly a certificate that a person has named is trusted, if it bears the bus's name
+//! its own server at once, and no authority's certificate may be a server's, so the library refuses it even when it was
+//! named. Here, a server that shows exactly a certificate that a person has named is trusted, if it bears the server's name
 //! and its time is not over. Nothing else is: what such a certificate has signed must be in order as ever.
 
-use std::sync::Arc;
+use std::{path::Path, sync::Arc};
 
 use rustls::{
     CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
@@ -23,19 +23,29 @@ use webpki::EndEntityCert;
 /// The attribute `commonName` of a subject, as DER.
 const COMMON_NAME: &[u8] = &[0x06, 0x03, 0x55, 0x04, 0x03];
 
-pub(super) fn provider() -> Arc<CryptoProvider> {
+/// Where systems keep the certificates that they trust.
+const SYSTEM_ROOTS: &[&str] =
+    &["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
+
+/// The file of the certificates that this system trusts.
+pub fn system_roots() -> Option<&'static Path> {
+    SYSTEM_ROOTS.iter().map(Path::new).find(|path| path.exists())
+}
+
+/// The cryptography of all clients.
+pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 
 /// Trusts what these have signed. A system trusts some that are too old for us; they are left out.
-pub(super) fn by_system(certificates: Vec<CertificateDer<'static>>) -> Result<Arc<dyn ServerCertVerifier>, Error> {
+pub fn by_system(certificates: Vec<CertificateDer<'static>>) -> Result<Arc<dyn ServerCertVerifier>, Error> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates);
     Ok(signed_by(roots)?)
 }
 
 /// Trusts what these have signed, and these themselves.
-pub(super) fn named(certificates: Vec<CertificateDer<'static>>) -> Result<Arc<dyn ServerCertVerifier>, Error> {
+pub fn named(certificates: Vec<CertificateDer<'static>>) -> Result<Arc<dyn ServerCertVerifier>, Error> {
     let mut roots = RootCertStore::empty();
     for certificate in &certificates {
         roots.add(certificate.clone())?;
@@ -110,7 +120,7 @@ fn is_settled_by_naming(error: &CertificateError) -> bool {
     }
 }
 
-/// Whether a certificate bears the bus's name: in its list of names or, where it has no such list, as its subject,
+/// Whether a certificate bears the server's name: in its list of names or, where it has no such list, as its subject,
 /// which is all that `-subj /CN=localhost` says.
 fn bears(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<ServerCertVerified, Error> {
     let refused = match verify_server_name(&ParsedCertificate::try_from(certificate)?, name) {

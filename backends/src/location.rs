@@ -1,0 +1,129 @@
+//! Where a store is: in a file, or at a `postgres://` address. Both come as a [`Path`], as a command line gives them.
+
+use std::path::Path;
+
+use dacapo_core::{
+    Position, Term,
+    store::{Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, StoreError},
+};
+
+use crate::{
+    SqliteReader, Standing,
+    sqlite::{ChainHead, ChainReport},
+};
+#[cfg(feature = "postgres")]
+use crate::{
+    cluster::{Blocking, Sight},
+    postgres::{Address, Postgres},
+};
+
+/// Whether it is meant as the address of a database.
+pub fn is_address(location: &Path) -> bool {
+    let text = location.to_string_lossy().trim_start().to_ascii_lowercase();
+    text.starts_with("postgres:/") || text.starts_with("postgresql:/")
+}
+
+/// The address; none for a file.
+#[cfg(feature = "postgres")]
+pub fn address(location: &Path) -> Result<Option<Address>, StoreError> {
+    is_address(location).then(|| Address::parse(&location.to_string_lossy())).transpose()
+}
+
+/// For people: without a password. Use it in place of [`Path::display`].
+pub fn shown(location: &Path) -> String {
+    #[cfg(feature = "postgres")]
+    if let Ok(Some(address)) = address(location) {
+        return address.to_string();
+    }
+    if is_address(location) { "postgres://…".to_owned() } else { location.display().to_string() }
+}
+
+/// Reads a store wherever it is, and never writes to it. Buses may be using it.
+///
+/// Of a database it shows what no failover can lose, from a replica if one keeps up.
+#[derive(Debug)]
+pub struct StoreReader(pub(crate) Opened);
+
+#[derive(Debug)]
+pub(crate) enum Opened {
+    File(SqliteReader),
+    #[cfg(feature = "postgres")]
+    Postgres(Blocking<Postgres>),
+}
+
+/// Calls the same of whichever it is.
+macro_rules! either {
+    ($self:ident.$($call:tt)*) => {
+        match &mut $self.0 {
+            Opened::File(reader) => reader.$($call)*,
+            #[cfg(feature = "postgres")]
+            Opened::Postgres(reader) => reader.$($call)*,
+        }
+    };
+}
+
+impl StoreReader {
+    /// Opens the store.
+    ///
+    /// # Errors
+    /// [`StoreError::NotAStore`] if there is none, or a person must correct something else.
+    pub fn open(location: impl AsRef<Path>) -> Result<Self, StoreError> {
+        let location = location.as_ref();
+        #[cfg(feature = "postgres")]
+        if let Some(address) = address(location)? {
+            let store = Blocking::open(async move { Postgres::open_existing(&address).await })?;
+            return Ok(Self(Opened::Postgres(store.seeing(Sight::Replica))));
+        }
+        Ok(Self(Opened::File(SqliteReader::open_read_only(file(location)?)?)))
+    }
+
+    /// What stands beside the log, of one moment.
+    pub fn standing(&mut self) -> Result<Standing, StoreError> {
+        match &mut self.0 {
+            Opened::File(reader) => reader.standing(),
+            #[cfg(feature = "postgres")]
+            Opened::Postgres(reader) => reader.ask(Postgres::standing),
+        }
+    }
+
+    /// As [`SqliteReader::verify_chain`].
+    pub fn verify_chain(&mut self, expected: Option<ChainHead>) -> Result<ChainReport, StoreError> {
+        either!(self.verify_chain(expected))
+    }
+
+    /// Checks what the chain does not cover, such as heads and completions. It reads the whole store.
+    pub fn check(&mut self) -> Result<(), StoreError> {
+        either!(self.check())
+    }
+}
+
+/// Keeps a build without PostgreSQL from taking an address for a file.
+pub(crate) fn file(location: &Path) -> Result<&Path, StoreError> {
+    if is_address(location) {
+        let sentence = "this build cannot reach PostgreSQL; turn on the feature `postgres` of `dacapo-backends`";
+        return Err(StoreError::NotAStore(sentence.to_owned()));
+    }
+    Ok(location)
+}
+
+impl Reader for StoreReader {
+    fn look_up(&mut self, look_up: &LookUp) -> Result<Found, StoreError> {
+        either!(self.look_up(look_up))
+    }
+
+    fn read(&mut self, read: &Read) -> Result<Page, StoreError> {
+        either!(self.read(read))
+    }
+
+    fn query(&mut self, query: &Query) -> Result<QueryPage, StoreError> {
+        either!(self.query(query))
+    }
+
+    fn completions(&mut self, positions: &[Position]) -> Result<Vec<Completion>, StoreError> {
+        either!(self.completions(positions))
+    }
+
+    fn current_term(&mut self) -> Result<Term, StoreError> {
+        either!(self.current_term())
+    }
+}

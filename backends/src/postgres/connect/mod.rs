@@ -1,0 +1,12 @@
+//! From an address to a connection with the right host.
+
+mod address;
+mod connection;
+mod hosts;
+mod password;
+mod roles;
+mod tls;
+
+pub use address::Address;
+pub(super) use connection::Request;
+pub(super) use hosts::{Hosts, Purpose};

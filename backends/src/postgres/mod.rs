@@ -1,0 +1,164 @@
+//! The store on PostgreSQL 15 and later: a [`Database`] for the buses of a [cluster](crate::cluster).
+//!
+//! Each log is a schema of its own. Every call is one unnamed statement that calls a function of that schema. So a call
+//! is one round trip and one transaction, and needs nothing of its session, which a pooler may exchange.
+//!
+//! | module | what lives there |
+//! |---|---|
+//! | `connect` | addresses, passwords, TLS, connections, and which host is the primary |
+//! | `sql` | the tables and functions |
+//! | `schema` | making a log, and bringing an older one forward |
+//! | `write` | a commit as the arguments of one call |
+//! | `read`, `line` | questions as calls, and their answers |
+//! | `replication` | which replicas a commit waits for |
+//! | `verify` | checking a whole log |
+
+mod connect;
+mod error;
+mod line;
+mod read;
+mod replication;
+mod schema;
+mod sql;
+mod verify;
+mod write;
+
+use std::{
+    fmt,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use dacapo_core::{
+    Position, Term,
+    store::{Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Recovered, StoreError},
+};
+
+pub use connect::Address;
+use connect::{Hosts, Purpose};
+
+use crate::{
+    cluster::{Acknowledged, Database, Replication, Row, Sight, Snapshot, Written},
+    port::Pending,
+};
+
+/// Making a log is a commit, which hangs while a synchronous replica is missing.
+const OPENING_DEADLINE: Duration = Duration::from_secs(20);
+
+/// One log in PostgreSQL. Clones share their connections, which belong to the runtime that opened it.
+#[derive(Clone)]
+pub struct Postgres(Arc<Log>);
+
+struct Log {
+    address: Address,
+    hosts: Hosts,
+    /// The row that this process wrote last, and the hash at its end: the next commit need not ask for it.
+    written: Mutex<Option<(Row, [u8; 32])>>,
+    /// Whether this is the handle that copies into the log. No other one can use it meanwhile.
+    is_copying: bool,
+}
+
+impl Postgres {
+    /// Opens the log, after making it or bringing it forward if that is needed.
+    ///
+    /// # Errors
+    /// [`StoreError::Io`] if it may work later, [`StoreError::NotAStore`] if a person must correct something.
+    pub async fn open(address: &Address) -> Result<Self, StoreError> {
+        let log = Log::new(address, false)?;
+        log.in_time(log.migrate()).await?;
+        Ok(Self(Arc::new(log)))
+    }
+
+    /// Opens a log without writing anything; a replica is enough. None if the database has no such log.
+    pub async fn find(address: &Address) -> Result<Option<Self>, StoreError> {
+        let log = Log::new(address, false)?;
+        Ok(log.in_time(log.exists()).await?.then(|| Self(Arc::new(log))))
+    }
+
+    /// As [`find`](Self::find), for a log that must be there.
+    pub async fn open_existing(address: &Address) -> Result<Self, StoreError> {
+        Self::find(address).await?.ok_or_else(|| {
+            StoreError::NotAStore(format!(
+                "there is no log {:?} at {address}; name another one with ?log=NAME, or let `dacapo serve` make it",
+                address.log()
+            ))
+        })
+    }
+
+    /// Once a log is open, even a refused password may be mended while the bus waits.
+    fn pending<T, F>(&self, call: impl FnOnce(Arc<Log>) -> F) -> Pending<T>
+    where
+        F: Future<Output = Result<T, StoreError>> + Send + 'static,
+    {
+        let call = call(Arc::clone(&self.0));
+        Box::pin(async move {
+            call.await.map_err(|error| match error {
+                StoreError::NotAStore(sentence) => StoreError::Io(sentence),
+                error => error,
+            })
+        })
+    }
+}
+
+impl Log {
+    fn new(address: &Address, is_copying: bool) -> Result<Self, StoreError> {
+        Ok(Self { address: address.clone(), hosts: Hosts::new(address)?, written: Mutex::default(), is_copying })
+    }
+
+    async fn in_time<T>(&self, opening: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
+        tokio::time::timeout(OPENING_DEADLINE, Box::pin(opening)).await.unwrap_or_else(|_| {
+            let address = &self.address;
+            Err(StoreError::Io(format!(
+                "{address} did not answer within {OPENING_DEADLINE:?}; it may be waiting for a synchronous replica"
+            )))
+        })
+    }
+}
+
+impl fmt::Debug for Postgres {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Postgres").field(&self.0.address).finish()
+    }
+}
+
+impl Database for Postgres {
+    fn row(&self) -> Pending<Row> {
+        self.pending(|log| async move { Ok(log.lead(Sight::End).await?.row) })
+    }
+
+    fn write(&self, seen: Row, next: Row, commit: Option<Arc<Commit>>) -> Pending<Written> {
+        self.pending(|log| async move { log.write(&seen, next, &commit.unwrap_or_default()).await })
+    }
+
+    fn halt(&self, seen: Row, lost: Acknowledged) -> Pending<Written> {
+        self.pending(|log| async move { log.halt(&seen, lost).await })
+    }
+
+    fn last_row(&self, term: Term) -> Pending<Snapshot<Option<Row>>> {
+        self.pending(|log| async move { log.last_row(term).await })
+    }
+
+    fn recovered(&self) -> Pending<Snapshot<Recovered>> {
+        self.pending(|log| async move { log.recovered().await })
+    }
+
+    fn look_up(&self, sight: Sight, look_up: Arc<LookUp>) -> Pending<Snapshot<Found>> {
+        self.pending(|log| async move { log.look_up(sight, &look_up).await })
+    }
+
+    fn read(&self, sight: Sight, read: Arc<Read>) -> Pending<Snapshot<Page>> {
+        self.pending(|log| async move { log.read(sight, &read).await })
+    }
+
+    fn query(&self, sight: Sight, query: Query) -> Pending<Snapshot<QueryPage>> {
+        self.pending(|log| async move { log.query(sight, &query).await })
+    }
+
+    fn completions(&self, sight: Sight, positions: Vec<Position>) -> Pending<Snapshot<Vec<Completion>>> {
+        self.pending(|log| async move { log.completions(sight, &positions, u64::MAX).await })
+    }
+
+    fn replication(&self) -> Pending<Replication> {
+        self.pending(|log| async move { log.replication().await })
+    }
+}

@@ -1,0 +1,57 @@
+//! Which replicas the primary has, and which of them a commit waits for.
+
+use dacapo_core::store::StoreError;
+
+use super::{Log, Purpose, connect::Request, line::column};
+use crate::cluster::{Replica, Replication, Sight};
+
+/// A sender with a database is a logical one. A user without `pg_monitor` sees the names, and nulls for the rest.
+const SENDERS: &str = "
+    SELECT current_setting('synchronous_standby_names'), current_setting('fsync')::boolean, r.application_name,
+        r.sync_state IN ('sync', 'quorum'), (pg_current_wal_lsn() - r.replay_lsn)::bigint
+    FROM (VALUES (1)) one LEFT JOIN pg_stat_replication r
+        ON r.state IS DISTINCT FROM 'backup' AND r.application_name <> 'pg_basebackup'
+        AND (SELECT a.datid FROM pg_stat_get_activity(r.pid) a) IS NULL
+    ORDER BY r.application_name";
+
+/// They keep the write-ahead log, and are never promoted.
+const ARCHIVERS: &[&str] = &["pg_receivewal", "barman_receive_wal", "barman_streaming_backup"];
+
+impl Log {
+    pub(super) async fn replication(&self) -> Result<Replication, StoreError> {
+        let rows = self.hosts.send(Sight::End, Purpose::Lead, Request::Statement(SENDERS, &[])).await?.rows;
+        let (awaited, names) = awaited(column(rows.first(), 0)?);
+        let mut replicas = Vec::new();
+        for row in rows.iter().map(Some) {
+            let Some(name) = column::<Option<&str>>(row, 2)? else { continue };
+            let is_named = names.iter().any(|named| named == "*" || named.eq_ignore_ascii_case(name));
+            let is_synchronous = column::<Option<bool>>(row, 3)?.unwrap_or(is_named);
+            let lag_bytes = column::<Option<i64>>(row, 4)?.map(|bytes| bytes.max(0) as u64);
+            if is_synchronous || !ARCHIVERS.contains(&name) {
+                replicas.push(Replica { name: name.to_owned(), is_synchronous, lag_bytes });
+            }
+        }
+        let syncs: bool = column(rows.first(), 1)?;
+        Ok(Replication { awaited, replicas, unsafe_setting: (!syncs).then(|| "fsync = off".to_owned()) })
+    }
+}
+
+/// How many of which names, by `synchronous_standby_names`: `a, b`, `2 (a, b)`, `FIRST 1 (a)` or `ANY 2 ("a-1", *)`.
+fn awaited(setting: &str) -> (usize, Vec<String>) {
+    let (mut count, mut words, mut word, mut is_quoted) = (None, Vec::<String>::new(), String::new(), false);
+    let mut characters = setting.chars().chain([' ']).peekable();
+    while let Some(character) = characters.next() {
+        match character {
+            '"' if is_quoted && characters.next_if_eq(&'"').is_some() => word.push('"'),
+            '"' => is_quoted = !is_quoted,
+            _ if is_quoted || !(character.is_whitespace() || "(,)".contains(character)) => word.push(character),
+            _ => {
+                words.extend(Some(std::mem::take(&mut word)).filter(|word| !word.is_empty()));
+                if character == '(' {
+                    count = std::mem::take(&mut words).last().and_then(|number| number.parse().ok());
+                }
+            }
+        }
+    }
+    (count.unwrap_or(words.len().min(1)), words)
+}

@@ -1,0 +1,118 @@
+//! The tables and functions of a log. In all SQL here, `@` stands for its schema, and variables begin with `_`.
+//!
+//! A function keeps its plans for the life of a session, also those made on empty tables. So each statement leaves the
+//! planner one way only: conditions that must not choose an index are written so that they cannot (`position + 0`),
+//! each `LATERAL` has a `LIMIT`, which keeps it from becoming a join, and [`SETTINGS`] forbids the rest.
+
+pub(super) mod reads;
+pub(super) mod writes;
+
+use tokio_postgres::types::{ToSql, Type};
+
+use super::line::Kind;
+
+/// The steps from one version to the next. A step never changes once released. The functions are made anew after the
+/// last step, so a change to them needs a step, too, be it an empty one.
+pub(super) const MIGRATIONS: &[&str] = &[include_str!("1.sql")];
+
+/// In force within the functions.
+pub(super) const SETTINGS: &[&str] = &[
+    "plan_cache_mode = force_generic_plan",
+    "enable_seqscan = off",
+    "enable_bitmapscan = off",
+    "jit = off",
+    "max_parallel_workers_per_gather = 0",
+    // A commit that waits for a replica keeps the row locked. Abandoned writes behind it would each keep a connection.
+    "lock_timeout = 1000",
+];
+
+/// The variables of every function.
+pub(super) const VARIABLES: &[(&str, Type)] = &[
+    // The last position and the last commit that a read may see.
+    ("_end", Type::INT8),
+    ("_commits", Type::INT8),
+    ("_index", Type::INT4),
+    ("_holds", Type::BOOL),
+];
+
+/// The columns of `lead` that are the numbers of a row, and its texts.
+const ROW_NUMBERS: &str = "term, holder, writes, commits, position, shown_commits, shown_position, generation";
+const ROW_TEXTS: &str = "leader, lost";
+
+pub(super) type Argument<'a> = &'a (dyn ToSql + Sync);
+
+/// A function in PL/pgSQL that answers with lines.
+pub(super) struct Function {
+    pub(super) name: &'static str,
+    pub(super) parameters: Vec<(&'static str, Type)>,
+    /// What has a plan, apart from the body, so that it can be explained.
+    pub(super) statements: Vec<String>,
+    volatility: &'static str,
+    body: Vec<String>,
+}
+
+pub(super) fn functions() -> impl Iterator<Item = &'static Function> {
+    reads::all().into_iter().chain([&*writes::WRITE, &*writes::HALT])
+}
+
+impl Function {
+    fn new(name: &'static str, volatility: &'static str, parameters: Vec<(&'static str, Type)>) -> Self {
+        Self { name, parameters, statements: Vec::new(), volatility, body: Vec::new() }
+    }
+
+    /// Adds code that reads no table.
+    fn then(mut self, code: &str) -> Self {
+        self.body.push(code.to_owned());
+        self
+    }
+
+    /// Adds a statement, in the place of the `…` in some code.
+    fn within(mut self, code: &str, statement: &str) -> Self {
+        self.statements.push(statement.to_owned());
+        self.then(&code.replace('…', statement))
+    }
+
+    pub(super) fn definition(&self) -> String {
+        let declared =
+            |list: &[(&str, Type)]| -> Vec<_> { list.iter().map(|(name, of)| format!("{name} {of}")).collect() };
+        format!(
+            "CREATE OR REPLACE FUNCTION @.{}({}) RETURNS SETOF @.line LANGUAGE plpgsql {} SET {} AS $$\n\
+             DECLARE _line @.line; {};\nBEGIN\n{}\nEND $$;",
+            self.name,
+            declared(&self.parameters).join(", "),
+            self.volatility,
+            SETTINGS.join(" SET "),
+            declared(VARIABLES).join("; "),
+            self.body.join("\n"),
+        )
+    }
+
+    /// The statement that calls it, and the arguments with their types.
+    pub(super) fn call<'a>(&self, schema: &str, arguments: &[Argument<'a>]) -> (String, Vec<(Argument<'a>, Type)>) {
+        debug_assert_eq!(arguments.len(), self.parameters.len(), "the arguments of {}", self.name);
+        let places: Vec<_> = (1..=arguments.len()).map(|number| format!("${number}")).collect();
+        let typed = arguments.iter().zip(&self.parameters).map(|(argument, (_, of))| (*argument, of.clone()));
+        (format!("SELECT * FROM {schema}.{}({})", self.name, places.join(",")), typed.collect())
+    }
+}
+
+/// The columns of a line without a hash.
+fn line(kind: Kind, numbers: &str, texts: &str) -> String {
+    format!("{}, ARRAY[{numbers}]::bigint[], ARRAY[{texts}]::text[], NULL::bytea", kind as i32)
+}
+
+/// The columns of the line that tells the row of `lead`.
+fn lead_line() -> String {
+    format!(
+        "{}, ARRAY[{ROW_NUMBERS}, copying::integer, pg_is_in_recovery()::integer], ARRAY[{ROW_TEXTS}], chain",
+        Kind::Lead as i32
+    )
+}
+
+/// The position of the first event of a correlation, or null.
+fn first_of_correlation(correlation: &str) -> String {
+    format!(
+        "(SELECT f.position FROM @.events f WHERE f.correlation BETWEEN {correlation} AND {correlation}
+          ORDER BY f.correlation, f.position LIMIT 1)"
+    )
+}

@@ -1,0 +1,164 @@
+//! The functions that write. They answer with the new row, or with nothing if the row was another one.
+
+use std::sync::LazyLock;
+
+use tokio_postgres::types::Type;
+
+use super::{Function, ROW_NUMBERS, ROW_TEXTS, first_of_correlation, lead_line};
+
+/// Whatever is set for the user or the database: the commit waits for disks and replicas, and a warning that it did not
+/// is sent. Both last until the transaction has ended, which a setting of the function would not.
+const DURABLY: &str = "_holds := set_config('client_min_messages', 'warning', true) IS NOT NULL;
+    IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN SET LOCAL synchronous_commit = on; END IF;";
+
+const OR_TOO_LATE: &str = "… INTO _line; IF NOT FOUND THEN RETURN; END IF; RETURN NEXT _line;";
+
+const NUMBERS: Type = Type::INT8_ARRAY;
+const TEXTS: Type = Type::TEXT_ARRAY;
+
+pub(in crate::postgres) static WRITE: LazyLock<Function> = LazyLock::new(|| {
+    let parameters = vec![
+        ("_seen", NUMBERS),
+        ("_seen_texts", TEXTS),
+        ("_next", NUMBERS),
+        ("_next_texts", TEXTS),
+        ("_new_keys", Type::INT8),
+        ("_correlations", TEXTS),
+    ];
+    let replace_row = format!(
+        "UPDATE @.lead SET ({ROW_NUMBERS}) = (_next[1], _next[2], _next[3], _next[4], _next[5], _next[6], _next[7], _next[8]),
+            ({ROW_TEXTS}) = (_next_texts[1], _next_texts[2]),
+            chain = coalesce(_e_chain[cardinality(_e_chain)], chain),
+            keys = keys + _new_keys,
+            correlations = correlations + (SELECT count(*) FROM unnest(_correlations) c(name) WHERE {} IS NULL)
+         WHERE one = 1 AND ARRAY[{ROW_NUMBERS}] = _seen AND ARRAY[{ROW_TEXTS}] = _seen_texts
+         RETURNING {}",
+        first_of_correlation("c.name"),
+        lead_line(),
+    );
+    Function::new("write", "VOLATILE", parameters)
+        .then(DURABLY)
+        .within(OR_TOO_LATE, &replace_row)
+        .within(
+            "IF _seen[1:2] <> _next[1:2] THEN …; END IF;",
+            "INSERT INTO @.terms VALUES (_seen[1], _seen, _seen_texts)
+             ON CONFLICT (term) DO UPDATE SET numbers = excluded.numbers, texts = excluded.texts",
+        )
+        .events()
+        .heads()
+        .completions()
+        .services()
+        .lanes()
+});
+
+pub(in crate::postgres) static HALT: LazyLock<Function> = LazyLock::new(|| {
+    let parameters = vec![("_seen", NUMBERS), ("_known", NUMBERS), ("_lost", Type::TEXT)];
+    let statement = format!(
+        "UPDATE @.lead SET lost = _lost
+         WHERE one = 1 AND lost IS NULL AND ARRAY[term, holder] = _seen[1:2]
+            AND NOT (ARRAY[term, holder] = _known[1:2] AND commits >= _known[3])
+         RETURNING {}",
+        lead_line()
+    );
+    Function::new("halt", "VOLATILE", parameters).then(DURABLY).within(OR_TOO_LATE, &statement)
+});
+
+/// The parts of a commit. Each takes an array for each column, and is passed over if they are empty.
+impl Function {
+    fn events(self) -> Self {
+        self.taking(&NUMBERS, &["_e_position", "_e_version", "_e_time", "_e_checksum", "_e_size"])
+            .taking(&TEXTS, &["_e_id", "_e_type", "_e_key", "_e_correlation", "_e_causation", "_e_source"])
+            .taking(&TEXTS, &["_e_data", "_e_attributes"])
+            .taking(&Type::BYTEA_ARRAY, &["_e_chain"])
+            .within(
+                "IF cardinality(_e_id) > 0 THEN …; END IF;",
+                "INSERT INTO @.events SELECT unnest(_e_position), unnest(_e_version), unnest(_e_time),
+                    unnest(_e_checksum), unnest(_e_size), unnest(_e_id), unnest(_e_type), unnest(_e_key),
+                    unnest(_e_correlation), unnest(_e_causation), unnest(_e_source), unnest(_e_data),
+                    unnest(_e_attributes), unnest(_e_chain)",
+            )
+    }
+
+    /// Each head advances by its number of events, and must arrive at the version of the last one.
+    fn heads(self) -> Self {
+        self.taking(&NUMBERS, &["_h_added", "_h_version", "_h_position"])
+            .taking(&TEXTS, &["_h_key", "_h_id", "_h_by_type"])
+            .within(
+                &checked("_h_key", "an event does not have the next version of its key"),
+                "WITH advanced AS (
+                    INSERT INTO @.heads AS h SELECT unnest(_h_added), unnest(_h_position), unnest(_h_key),
+                        unnest(_h_id), unnest(_h_by_type::jsonb[])
+                    ON CONFLICT (key) DO UPDATE SET version = h.version + excluded.version,
+                        position = excluded.position, id = excluded.id, by_type = h.by_type || excluded.by_type
+                    RETURNING key, version)
+                 SELECT array_agg(version ORDER BY key) = _h_version FROM advanced",
+            )
+    }
+
+    fn completions(self) -> Self {
+        self.taking(&NUMBERS, &["_c_position", "_c_version", "_c_epoch", "_c_attempt", "_c_time"])
+            .taking(&Type::BOOL_ARRAY, &["_c_skipped"])
+            .taking(&TEXTS, &["_c_key", "_c_service", "_c_instance", "_c_produced"])
+            .within(
+                &checked("_c_key", "a completion names an event that does not stand at its position"),
+                "WITH ended AS (
+                    INSERT INTO @.completions SELECT unnest(_c_position), _next[4], unnest(_c_epoch),
+                        unnest(_c_attempt), unnest(_c_time), unnest(_c_skipped), unnest(_c_service),
+                        unnest(_c_instance), unnest(_c_produced)::bigint[])
+                 SELECT bool_and(
+                    (SELECT e.key = c.key AND e.version = c.version FROM @.events e WHERE e.position = c.position) IS TRUE)
+                 FROM (SELECT unnest(_c_position), unnest(_c_key), unnest(_c_version)) c(position, key, version)",
+            )
+    }
+
+    fn services(self) -> Self {
+        self.taking(&TEXTS, &["_s_name", "_s_types", "_f_name"])
+            .taking(&NUMBERS, &["_s_frontier", "_f_frontier"])
+            .within(
+                "FOR _index IN 1..cardinality(_s_name) LOOP …; END LOOP;",
+                "INSERT INTO @.services VALUES (_s_name[_index], _s_types[_index], _s_frontier[_index])
+                 ON CONFLICT (name) DO UPDATE SET types = excluded.types, frontier = excluded.frontier",
+            )
+            .within(
+                "FOR _index IN 1..cardinality(_f_name) LOOP …;
+                    IF NOT FOUND THEN
+                        RAISE 'the frontier of % cannot move to %: it is further, or not registered',
+                            _f_name[_index], _f_frontier[_index] USING ERRCODE = '23000';
+                    END IF;
+                 END LOOP;",
+                "UPDATE @.services SET frontier = _f_frontier[_index]
+                 WHERE name = _f_name[_index] AND frontier <= _f_frontier[_index]",
+            )
+    }
+
+    /// A lane without a next version is taken off the list.
+    fn lanes(self) -> Self {
+        self.taking(&TEXTS, &["_l_service", "_l_key", "_l_parked"])
+            .taking(&NUMBERS, &["_l_next", "_l_failures"])
+            .within(
+                "FOR _index IN 1..cardinality(_l_key) LOOP IF _l_next[_index] IS NULL THEN …;",
+                "DELETE FROM @.lanes WHERE service = _l_service[_index] AND key = _l_key[_index]",
+            )
+            .within(
+                "ELSE …; END IF; END LOOP;",
+                "INSERT INTO @.lanes
+                 VALUES (_l_service[_index], _l_key[_index], _l_next[_index], _l_failures[_index], _l_parked[_index])
+                 ON CONFLICT (service, key) DO UPDATE
+                 SET next_version = excluded.next_version, failures = excluded.failures, parked = excluded.parked",
+            )
+    }
+
+    fn taking(mut self, of: &Type, names: &[&'static str]) -> Self {
+        self.parameters.extend(names.iter().map(|name| (*name, of.clone())));
+        self
+    }
+}
+
+/// The code around a statement that says whether a rule holds.
+fn checked(array: &str, violation: &str) -> String {
+    format!(
+        "IF cardinality({array}) > 0 THEN … INTO _holds;
+            IF _holds IS NOT TRUE THEN RAISE '{violation}' USING ERRCODE = '23000'; END IF;
+         END IF;"
+    )
+}

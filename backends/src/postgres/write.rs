@@ -1,0 +1,188 @@
+//! A write as the arguments of one call, in the order in which `sql::writes` takes them.
+//!
+//! What can be checked within a commit is checked here; what needs the log is checked by the function.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, PoisonError},
+};
+
+use dacapo_core::{
+    Event, EventId, EventType, InstanceName, Position, Version, digest,
+    store::{Commit, Completion, Ended, LaneChange, StoreError},
+};
+use serde::Serialize;
+use tokio_postgres::types::ToSql;
+
+use super::{
+    Log, Purpose,
+    connect::Request,
+    line::Line,
+    read::distinct,
+    sql::{Argument, Function, writes},
+};
+use crate::{
+    cluster::{Acknowledged, Row, Sight, Written},
+    page::size_of_event,
+    sqlite::chained,
+};
+
+impl Log {
+    pub(super) async fn write(&self, seen: &Row, next: Row, commit: &Commit) -> Result<Written, StoreError> {
+        let hash = if commit.events.is_empty() { Some([0; 32]) } else { self.hash_at(seen).await? };
+        let Some(hash) = hash else { return Ok(Written::TooLate) };
+        let heads = heads(seen.end.position, &commit.events)?;
+        let mut arguments = Arguments::default();
+        for row in [seen, &next] {
+            arguments.one(numbers(row)).one(vec![row.leader.clone(), row.lost.as_ref().map(json)]);
+        }
+        arguments.one(commit.events.iter().filter(|event| event.version == Version(1)).count() as i64);
+        arguments.one(distinct(commit.events.iter().map(|event| &event.correlation)));
+        arguments.events(&commit.events, hash).heads(&heads).completions(&commit.completions);
+        arguments.services(commit).lanes(&commit.lanes);
+        let borrowed: Vec<_> = arguments.0.iter().map(|argument| &**argument as Argument<'_>).collect();
+        self.change(&writes::WRITE, &borrowed).await
+    }
+
+    pub(super) async fn halt(&self, seen: &Row, lost: Acknowledged) -> Result<Written, StoreError> {
+        let known = [lost.tenure.term.0, lost.tenure.holder, lost.extent.commits].map(u64::cast_signed).to_vec();
+        self.change(&writes::HALT, &[&numbers(seen), &known, &json(&lost)]).await
+    }
+
+    async fn change(&self, function: &Function, arguments: &[Argument<'_>]) -> Result<Written, StoreError> {
+        let (sql, arguments) = function.call(&self.address.schema(), arguments);
+        let reply = self.hosts.send(Sight::End, Purpose::Lead, Request::Statement(&sql, &arguments)).await?;
+        if reply.rows.is_empty() {
+            return Ok(Written::TooLate);
+        }
+        let lead = Line::of(reply.rows.first())?;
+        *self.written.lock().unwrap_or_else(PoisonError::into_inner) = Some((lead.row()?, lead.hash()?));
+        Ok(reply.warning.map_or(Written::Acknowledged, Written::Warned))
+    }
+
+    /// The hash at the end of this row; none if the row is another one by now.
+    async fn hash_at(&self, seen: &Row) -> Result<Option<[u8; 32]>, StoreError> {
+        if let Some((row, hash)) = &*self.written.lock().unwrap_or_else(PoisonError::into_inner)
+            && row == seen
+        {
+            return Ok(Some(*hash));
+        }
+        let now = self.lead(Sight::End).await?;
+        Ok((now.row == *seen).then_some(now.hash))
+    }
+}
+
+fn numbers(row: &Row) -> Vec<i64> {
+    let Row { tenure, writes, end, shown, generation, leader: _, lost: _ } = row;
+    [tenure.term.0, tenure.holder, *writes, end.commits, end.position.0, shown.commits, shown.position.0, *generation]
+        .map(u64::cast_signed)
+        .to_vec()
+}
+
+fn json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("names and numbers are always JSON")
+}
+
+/// What a commit adds to a key.
+struct Advance<'a> {
+    events: u64,
+    last: &'a Event,
+    by_type: BTreeMap<&'a EventType, Version>,
+}
+
+/// In the order of their keys.
+fn heads(mut end: Position, events: &[Arc<Event>]) -> Result<Vec<Advance<'_>>, StoreError> {
+    let mut heads = BTreeMap::new();
+    for event in events {
+        let Event { position, id, key, version, event_type, .. } = &**event;
+        end = end.next();
+        if *position != end {
+            return Err(StoreError::Violation(format!("event {id} has position {position}, the next one is {end}")));
+        }
+        let head = heads.entry(key.as_str()).or_insert(Advance { events: 0, last: event, by_type: BTreeMap::new() });
+        if head.events > 0 && *version != head.last.version.next() {
+            return Err(StoreError::Violation(format!("event {id} does not have the next version of {key}")));
+        }
+        (head.events, head.last) = (head.events + 1, event);
+        head.by_type.insert(event_type, *version);
+    }
+    Ok(heads.into_values().collect())
+}
+
+#[derive(Default)]
+struct Arguments<'a>(Vec<Box<dyn ToSql + Send + Sync + 'a>>);
+
+impl<'a> Arguments<'a> {
+    fn one(&mut self, value: impl ToSql + Send + Sync + 'a) -> &mut Self {
+        self.0.push(Box::new(value));
+        self
+    }
+
+    fn each<'b, T, V: ToSql + Send + Sync + 'a>(&mut self, of: &'b [T], value: impl FnMut(&'b T) -> V) -> &mut Self {
+        self.one(of.iter().map(value).collect::<Vec<_>>())
+    }
+
+    fn events(&mut self, events: &'a [Arc<Event>], mut hash: [u8; 32]) -> &mut Self {
+        self.each(events, |event| event.position.0 as i64)
+            .each(events, |event| event.version.0 as i64)
+            .each(events, |event| event.time.0 as i64)
+            .each(events, |event| digest::checksum(event) as i64)
+            .each(events, |event| size_of_event(event) as i64)
+            .each(events, |event| event.id.as_str())
+            .each(events, |event| event.event_type.as_str())
+            .each(events, |event| event.key.as_str())
+            .each(events, |event| event.correlation.as_str())
+            .each(events, |event| event.causation.as_ref().map(EventId::as_str))
+            .each(events, |event| event.source.as_str())
+            .each(events, |event| event.data.as_str())
+            .each(events, |event| (!event.attributes.is_empty()).then(|| json(&event.attributes)))
+            .each(events, |event| {
+                hash = chained(&hash, event);
+                hash.to_vec()
+            })
+    }
+
+    fn heads(&mut self, heads: &[Advance<'a>]) -> &mut Self {
+        self.each(heads, |head| head.events as i64)
+            .each(heads, |head| head.last.version.0 as i64)
+            .each(heads, |head| head.last.position.0 as i64)
+            .each(heads, |head| head.last.key.as_str())
+            .each(heads, |head| head.last.id.as_str())
+            .each(heads, |head| json(&head.by_type))
+    }
+
+    fn completions(&mut self, all: &'a [Completion]) -> &mut Self {
+        self.each(all, |completion| completion.position.0 as i64)
+            .each(all, |completion| completion.version.0 as i64)
+            .each(all, |completion| completion.epoch as i64)
+            .each(all, |completion| i64::from(completion.attempt))
+            .each(all, |completion| completion.time.0 as i64)
+            .each(all, |completion| completion.ended == Ended::Skipped)
+            .each(all, |completion| completion.key.as_str())
+            .each(all, |completion| completion.service.as_str())
+            .each(all, |completion| completion.instance.as_ref().map(InstanceName::as_str))
+            // As literals, since the arrays within an array must have one length.
+            .each(all, |completion| format!("{{{}}}", json(&completion.produced).trim_matches(['[', ']'])))
+    }
+
+    fn services(&mut self, Commit { services, frontiers, .. }: &'a Commit) -> &mut Self {
+        self.each(services, |service| service.name.as_str())
+            .each(services, |service| json(&service.types))
+            .each(frontiers, |(service, _)| service.as_str())
+            .each(services, |service| service.frontier.0 as i64)
+            .each(frontiers, |(_, frontier)| frontier.0 as i64)
+    }
+
+    fn lanes(&mut self, changes: &'a [LaneChange]) -> &mut Self {
+        let parts = changes.iter().map(|change| match change {
+            LaneChange::Put(lane) => (lane.service.as_str(), lane.key.as_str(), Some(lane)),
+            LaneChange::Remove { service, key } => (service.as_str(), key.as_str(), None),
+        });
+        let lanes: Vec<_> = parts.collect();
+        self.each(&lanes, |(service, ..)| *service)
+            .each(&lanes, |(_, key, _)| *key)
+            .each(&lanes, |(.., lane)| lane.and_then(|lane| lane.parked.as_ref().map(json)))
+            .each(&lanes, |(.., lane)| lane.map(|lane| lane.next_version.0 as i64))
+            .each(&lanes, |(.., lane)| lane.map(|lane| i64::from(lane.failures)))
+    }
+}

@@ -1,0 +1,29 @@
+//! What the verbs share that work on a store directly, be it a file or a database.
+
+use std::path::Path;
+
+use dacapo_backends::location;
+use dacapo_core::store::StoreError;
+
+use crate::exit::Usage;
+
+/// An error of a store as a verb tells it: the user can correct a wrong store, and no bus is here to recover.
+pub(crate) fn told(error: StoreError) -> anyhow::Error {
+    match error {
+        StoreError::NotAStore(sentence) => Usage::error(sentence),
+        StoreError::Io(why) => anyhow::anyhow!("the store failed: {why}"),
+        error => anyhow::Error::new(error),
+    }
+}
+
+/// For `backup` and `restore`.
+pub(crate) fn must_be_file(store: &Path) -> anyhow::Result<()> {
+    if !location::is_address(store) {
+        return Ok(());
+    }
+    Err(Usage::error(format!(
+        "{} is a database, and this command works on files; use the database's own tools, such as pg_basebackup or \
+         pg_dump, or `dacapo copy`",
+        location::shown(store)
+    )))
+}
