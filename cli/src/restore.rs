@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::{
     exit::{Exit, Usage},
+    store,
     terminal::{Terminal, count, strong},
 };
 
@@ -25,7 +26,7 @@ pub(crate) struct RestoreArguments {
     #[arg(value_name = "BACKUP")]
     backup: PathBuf,
     /// The store to replace or create; no bus may be using it
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, alias = "store", value_name = "FILE")]
     db: PathBuf,
     /// Accept a file that was copied while in use, without its -wal file; the last events may be missing
     #[arg(long)]
@@ -67,6 +68,8 @@ struct Restored {
 
 /// Restores, and reports which events the backup does not have.
 pub(crate) fn run(terminal: &Terminal, arguments: &RestoreArguments) -> anyhow::Result<Exit> {
+    store::must_be_file(&arguments.backup)?;
+    store::must_be_file(&arguments.db)?;
     let mut how = sqlite::RestoreOptions::default();
     how.without_log = arguments.without_log;
     (how.values, how.without_values) = (arguments.personal.clone(), arguments.without_personal);

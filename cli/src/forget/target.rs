@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
-use crate::{administer::told, backup::usage, client::ClientArguments, exit::Usage};
+use crate::{administer::told, client::ClientArguments, exit::Usage, store};
 
 #[derive(Debug, Args)]
 pub(super) struct TargetArguments {
@@ -86,7 +86,7 @@ impl Target {
                 runtime.block_on(bus.call(Method::Get, &["v1", "personal"], &Value::Null)).map_err(told)
             }
             Log::File(path) => {
-                let book = Book::read(&mut SqliteReader::open_read_only(path).map_err(usage)?)?;
+                let book = Book::read(&mut SqliteReader::open_read_only(path).map_err(store::told)?)?;
                 Ok(Declared { personal: book.rules().cloned().collect(), forgotten: book.forgotten().count() as u64 })
             }
         }
@@ -103,7 +103,7 @@ impl Target {
                 outcome.found.context("the bus did not search")
             }
             Log::File(path) => {
-                let mut store = SqliteReader::open_read_only(path).map_err(usage)?;
+                let mut store = SqliteReader::open_read_only(path).map_err(store::told)?;
                 let book = Book::read(&mut store)?;
                 book.check(&Change::Forgotten(persons.to_vec())).map_err(Usage::error)?;
                 let mut search = Search::new(book, persons);
@@ -142,9 +142,9 @@ impl Target {
 fn commit_to_file(path: &Path, change: Change) -> anyhow::Result<Outcome> {
     if !matches!(change, Change::Declared(_)) {
         // Only a declaration makes a new store.
-        SqliteReader::open_read_only(path).map_err(usage)?;
+        SqliteReader::open_read_only(path).map_err(store::told)?;
     }
-    let mut store = SqliteStore::open_with(path, Options { alone: true, ..Options::default() }).map_err(usage)?;
+    let mut store = SqliteStore::open_with(path, Options { alone: true, ..Options::default() }).map_err(store::told)?;
     Book::read(&mut store)?.check(&change).map_err(Usage::error)?;
     let forgets = matches!(change, Change::Forgotten(_));
     let position = Some(personal::write(&mut store, [(SystemClock::new().now().wall, change)], "$file")?);

@@ -24,7 +24,7 @@ fn an_id_stays_a_duplicate_and_late_values_are_not_stored_until_that_is_lifted()
         r#"{"user":7,"name":"Lovelace the first","n\u0061me":"Ada Lovelace","card":{"number":4111111111},"pence":5}"#;
     assert_eq!(publish(&bus, ["p1", "Paid", "order-1"], paid), "accepted");
     assert_eq!(publish(&bus, ["p1", "Paid", "order-1"], &paid.replace("Ada", "Eve")), "refused");
-    let place = bus.ask("GET", "/v1/events", "").1["place"].clone();
+    let place = bus.ask("GET", "/v1/events", "").1["position_place"].clone();
     let (status, outcome) = bus.ask("POST", "/v1/forgotten", r#"{"persons":["user-7"]}"#);
     assert_eq!((status, &outcome["found"]["values"]), (200, &json!(2)), "{outcome}");
     assert_eq!(bus.ask("GET", &format!("/v1/events?cursor={}", place.as_str().expect("a place")), "").0, 200);

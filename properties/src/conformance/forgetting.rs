@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use dacapo_core::{
     Data, Event, EventType, Key, Position, Version,
+    limits::PAGE_BYTES_MAX,
     personal::{self, Book, Change, Rule, Salts},
     store::{Cleaning, LookUp, Page, Query, Read},
 };
@@ -17,6 +18,7 @@ pub(super) const CASES: &[Case] = &[
     ("values_are_read_as_they_were_written", values_are_read_as_they_were_written),
     ("forgetting_leaves_stand_ins_and_the_stored_form", forgetting_leaves_stand_ins_and_the_stored_form),
     ("forgetting_takes_what_is_before_it_in_its_commit", forgetting_takes_what_is_before_it_in_its_commit),
+    ("pages_miss_nothing_behind_large_values_that_are_gone", pages_miss_nothing_behind_large_values_that_are_gone),
     ("a_refused_commit_forgets_nobody", a_refused_commit_forgets_nobody),
     ("a_bus_is_told_that_something_is_personal", a_bus_is_told_that_something_is_personal),
 ];
@@ -63,6 +65,18 @@ fn forgetting_takes_what_is_before_it_in_its_commit(fixture: &mut Fixture) {
     assert_eq!(read_back(fixture, &after).data.as_str(), WRITTEN);
 }
 
+fn pages_miss_nothing_behind_large_values_that_are_gone(fixture: &mut Fixture) {
+    let (book, mut draft) = declared(fixture);
+    let large = WRITTEN.replace("Rex", &"x".repeat(PAGE_BYTES_MAX / 3));
+    for _ in 0..3 {
+        paid_with(&book, &mut draft, "user-7", &large);
+    }
+    paid(&book, &mut draft, "user-8");
+    forget(&mut draft, "user-7");
+    fixture.accept(draft);
+    assert_eq!(fixture.query(&Query::default()).events.len(), 7);
+}
+
 fn a_refused_commit_forgets_nobody(fixture: &mut Fixture) {
     let (book, mut draft) = declared(fixture);
     let written = paid(&book, &mut draft, "user-7");
@@ -105,8 +119,12 @@ fn forget(draft: &mut Draft, person: &str) {
 }
 
 fn paid(book: &Book, draft: &mut Draft, key: &str) -> Arc<Event> {
+    paid_with(book, draft, key, WRITTEN)
+}
+
+fn paid_with(book: &Book, draft: &mut Draft, key: &str, data: &str) -> Arc<Event> {
     draft.event_with(key, "Paid", |event| {
-        let mut one = [Arc::new(Event { data: Data::from_text(WRITTEN).expect("is JSON"), ..event.clone() })];
+        let mut one = [Arc::new(Event { data: Data::from_text(data).expect("is JSON"), ..event.clone() })];
         book.separate_all(&mut one, &mut Salts::default());
         event.clone_from(&one[0]);
     })
