@@ -1,4 +1,4 @@
-//! The bus as a server: stores (memory, SQLite), and HTTP and `WebSocket`s around the machine of `dacapo-core`.
+//! The bus as a server: stores (memory, SQLite, PostgreSQL), and HTTP and `WebSocket`s around the machine of `dacapo-core`.
 //!
 //! `dacapo serve` is made of this. A program may also run a bus itself, for instance in a test of its services:
 //!

@@ -57,8 +57,10 @@ pub(crate) enum Verb {
     Crash(CrashArguments),
     /// Run a demonstration bank: bus, services, customers, web page
     Demo(DemoArguments),
-    /// Run the bus on a SQLite file
+    /// Run the bus on a SQLite file or on PostgreSQL
     Serve(ServeArguments),
+    /// Let the buses go on after PostgreSQL has lost events
+    AcceptLoss(crate::cluster::AcceptLossArguments),
     /// Check that a store is undamaged and that its log was not altered
     Verify(VerifyArguments),
     /// Create, list and revoke access tokens

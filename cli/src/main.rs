@@ -10,6 +10,7 @@ mod backup;
 mod bench;
 mod bugs;
 mod client;
+mod cluster;
 mod completions;
 mod crash;
 mod demo;
@@ -75,6 +76,7 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Crash(arguments) => crash::run(terminal, &arguments),
         Verb::Demo(arguments) => demo::run(terminal, &arguments),
         Verb::Serve(arguments) => serve::run(terminal, &arguments),
+        Verb::AcceptLoss(arguments) => cluster::accept_loss(terminal, &arguments),
         Verb::Token(arguments) => token::run(terminal, &arguments),
         Verb::Verify(arguments) => verify::run(terminal, &arguments),
         Verb::Service(arguments) => service::run(terminal, &arguments),

@@ -1,21 +1,28 @@
-//! The bus as it is deployed: a SQLite file, a TCP port, the system's clocks, and no fault hooks.
+//! The bus as it is deployed: a SQLite file or PostgreSQL, a TCP port, the system's clocks, and no fault hooks.
 //!
 //! `server::serve` starts the bus here and in the simulator, which passes in a simulated store, port and clock.
 
-use std::{net::SocketAddr, num::NonZero, path::Path, sync::Arc};
+use std::{
+    net::SocketAddr,
+    num::NonZero,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use anyhow::Context as _;
 use axum::serve::Listener;
 use dacapo_backends::{
-    SqliteStore,
-    server::{self, OldClients, Parts, ServerConfig, Shutdown},
+    SqliteStore, StoreReader, location,
+    port::StorePort,
+    postgres::Address,
+    server::{self, OldClients, Parts, ServerConfig, Shutdown, Tokens},
     sqlite::Options,
     threaded::ThreadedStore,
 };
 use dacapo_core::{
     NodeName,
     hooks::{Clock as _, World},
-    store::StoreError,
+    store::{Reader, StoreError},
     system::{self, SystemClock},
 };
 use tokio::{
@@ -23,28 +30,53 @@ use tokio::{
     runtime::{Builder, Runtime},
 };
 
-use crate::{exit::Usage, token};
+use crate::{
+    cluster,
+    exit::Usage,
+    settings::{ClusterSettings, Settings},
+    token,
+};
 
 /// Threads that read for the bus, and as many for HTTP queries: SQLite reads in parallel, and a laptop has four cores.
 const READERS: usize = 2;
 
-/// Opens the store, or creates it. Each connection caches `cache_kib`. If tokens are required, there must be one that
-/// may administer.
-pub(crate) fn open(path: &Path, demands_tokens: bool, cache_kib: u32) -> anyhow::Result<ThreadedStore> {
+/// What a bus writes to.
+pub(crate) enum Store {
+    File(ThreadedStore),
+    /// It is reached once the bus runs, since the database may start later.
+    Postgres(PathBuf, ClusterSettings),
+}
+
+/// Opens the store, or creates it. If tokens are required, there must be one that may administer.
+pub(crate) fn open(db: &Path, demands_tokens: bool, settings: &Settings) -> anyhow::Result<Store> {
+    Ok(if location::is_address(db) {
+        Store::Postgres(db.to_owned(), settings.cluster.clone())
+    } else {
+        Store::File(open_file(db, demands_tokens, settings.store_cache_kib)?)
+    })
+}
+
+fn open_file(path: &Path, demands_tokens: bool, cache_kib: u32) -> anyhow::Result<ThreadedStore> {
     let options = Options { writer_cache_kib: cache_kib, reader_cache_kib: cache_kib, ..Options::default() };
     let mut store = SqliteStore::open_with(path, options).map_err(|error| match error {
         StoreError::NotAStore(sentence) => Usage::error(sentence),
         error => anyhow::Error::new(error).context(format!("cannot open the store {}", path.display())),
     })?;
-    if demands_tokens && !token::somebody_administers(&mut store, SystemClock::new().now().wall)? {
-        let shown = path.display();
+    if demands_tokens {
+        check_tokens(&mut store, path)?;
+    }
+    Ok(ThreadedStore::start(store, READERS).context("cannot start the store's threads")?.at(path))
+}
+
+fn check_tokens(store: &mut impl Reader, db: &Path) -> anyhow::Result<()> {
+    if !token::somebody_administers(store, SystemClock::new().now().wall)? {
+        let shown = location::shown(db);
         return Err(Usage::error(format!(
             "cannot start with --auth: no token in {shown} may administer, so nobody could create others; \
              create one with `dacapo token new ops --administer --db {shown}`"
         )));
     }
-    let store = ThreadedStore::start(store, READERS).context("cannot start the store's threads")?;
-    Ok(store.at(path))
+    Ok(())
 }
 
 /// Binds the port.
@@ -62,12 +94,28 @@ pub(crate) fn world(node: &str) -> World {
 /// Serves until the shutdown is triggered, or an error ends the bus.
 pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
     listener: L,
-    store: ThreadedStore,
+    store: Store,
     config: ServerConfig,
-    shutdown: Shutdown,
+    mut shutdown: Shutdown,
     old_clients: Option<OldClients>,
 ) -> anyhow::Result<()> {
-    let parts = Parts { listener, port: Arc::new(store), world: world("bus"), config, shutdown };
+    let (world, listening) = (world("bus"), listener.local_addr()?);
+    let port: Arc<dyn StorePort> = match store {
+        Store::File(store) => Arc::new(store),
+        Store::Postgres(db, settings) => {
+            let address = Address::parse(&db.to_string_lossy()).map_err(cluster::usage)?;
+            let member = tokio::select! {
+                biased;
+                () = shutdown.requested() => return Ok(()),
+                member = Box::pin(cluster::join(&address, &settings, listening, world.clone())) => member?,
+            };
+            if config.tokens == Tokens::Demanded {
+                check_tokens(&mut StoreReader::open(&db)?, &db)?;
+            }
+            Arc::new(member)
+        }
+    };
+    let parts = Parts { listener, port, world, config, shutdown };
     match old_clients {
         None => server::serve(parts).await?,
         Some(old_clients) => server::serve_with_old_clients(parts, old_clients).await?,

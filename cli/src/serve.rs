@@ -1,6 +1,7 @@
-//! `dacapo serve`: the bus on a SQLite file.
+//! `dacapo serve`: the bus on a SQLite file or on PostgreSQL.
 
 use dacapo_backends::{
+    location,
     server::{
         self, ServerConfig, Tokens, Trigger, names,
         spans::{Collector, Spans, export},
@@ -29,7 +30,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
     let settings = settings::read(&arguments.settings)?;
     check(&settings)?;
     let db = settings.db.clone().ok_or_else(|| {
-        Usage::error("no store is named; use --db FILE, DACAPO_DB, or `db` in the configuration file")
+        Usage::error(
+            "no store is named; use --db FILE, --store postgres://…, DACAPO_DB, or `db` in the configuration file",
+        )
     })?;
     let certificate = match &settings.tls {
         Some((chain, key)) => Some(Certificate::read(chain, key).map_err(|error| Usage::error(error.to_string()))?),
@@ -37,12 +40,14 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
     };
     let collector = settings.otlp.as_deref().map(collector).transpose()?;
     let tokens = if settings.auth { Tokens::Demanded } else { Tokens::Kept };
-    let store = production::open(&db, settings.auth, settings.store_cache_kib)?;
+    let store = production::open(&db, settings.auth, &settings)?;
+    let (shown, is_file) = (location::shown(&db), !location::is_address(&db));
     logging::start();
     let interrupt = Interrupt::listen()?;
     // The message of the server's error contains its causes already; printing the chain would repeat them.
     let failed = |error: anyhow::Error| match db.try_exists() {
-        Ok(false) => anyhow::Error::new(StoreGone(error.to_string())),
+        _ if !is_file && error.is::<Usage>() => error,
+        Ok(false) if is_file => anyhow::Error::new(StoreGone(error.to_string())),
         _ => anyhow::Error::msg(error.to_string()),
     };
     production::runtime()?.block_on(async {
@@ -59,7 +64,6 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
         let hosts = (!settings.auth).then_some(settings.hosts);
         let (limits, cors_origins) = (settings.limits, settings.cors);
         let config = ServerConfig { limits, tokens, spans, cors_origins, hosts, ..ServerConfig::default() };
-        let shown = db.display().to_string();
         let scheme = if certificate.is_some() { "https" } else { "http" };
         terminal.object("listening", &Listening { bus: format!("{scheme}://{address}"), db: shown.clone() });
         terminal.line(format_args!("{} {scheme}://{address}  store {shown}  (Ctrl-C stops it)", strong("bus")));
@@ -120,6 +124,12 @@ pub(crate) fn check(settings: &Settings) -> anyhow::Result<()> {
     let address = settings.listen;
     if address.ip().is_loopback() {
         return Ok(());
+    }
+    let is_cluster = settings.db.as_deref().is_some_and(location::is_address);
+    if is_cluster && address.ip().is_unspecified() && settings.cluster.advertise.is_none() {
+        return Err(Usage::error(format!(
+            "standbys cannot send clients to {address}; add --advertise with the URL at which they reach this bus"
+        )));
     }
     if !settings.auth {
         return Err(Usage::error(format!(

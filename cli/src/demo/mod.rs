@@ -59,7 +59,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Res
         ..SettingArguments::default()
     })?;
     serve::check_names(&settings)?;
-    let store = production::open(&arguments.db, false, settings.store_cache_kib)?;
+    let store = production::open(&arguments.db, false, &settings)?;
     // If only the store's file was moved away, `open` has refused it, and the files that belong to it are kept.
     if is_new {
         remove_old_state(&arguments.db)?;

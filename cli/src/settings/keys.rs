@@ -57,6 +57,7 @@ pub(super) struct Key {
 /// All settings but the limits. docs/CONFIGURATION.md explains each.
 pub(super) const KEYS: &[Key] = &[
     Key { name: "db", kind: Kind::Text(None) },
+    Key { name: "store", kind: Kind::Text(None) },
     Key { name: "listen", kind: Kind::Text(Some("127.0.0.1:7171")) },
     Key { name: "auth", kind: Kind::Flag },
     Key { name: "tls_cert", kind: Kind::Text(None) },
@@ -68,6 +69,9 @@ pub(super) const KEYS: &[Key] = &[
     Key { name: "old_clients", kind: Kind::Flag },
     Key { name: "old_client_addresses", kind: Kind::Texts },
     Key { name: "store_cache_kib", kind: Kind::Number(8 << 10) },
+    Key { name: "advertise", kind: Kind::Text(None) },
+    Key { name: "allow_asynchronous", kind: Kind::Flag },
+    Key { name: "lease_ms", kind: Kind::Number(1_000) },
 ];
 
 /// The values that a limit may have, if this is the name of one.

@@ -4,6 +4,7 @@
 //! An unknown name is an error that suggests the nearest known one, since a setting that is silently ignored is worse
 //! than an error. No setting contains a secret: keys and tokens are in files, and settings name the files.
 
+mod cluster;
 mod keys;
 mod nearest;
 
@@ -23,6 +24,7 @@ use serde::Serialize;
 use toml::{Table, Value};
 
 use crate::{arguments::address, exit::Usage};
+pub(crate) use cluster::{ClusterArguments, ClusterSettings};
 use keys::{KEYS, Kind, LIMITS, out_of_range, range, variable};
 use nearest::nearest;
 
@@ -39,8 +41,8 @@ pub(crate) struct SettingArguments {
     /// The configuration file, in TOML; see docs/CONFIGURATION.md
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-    /// The SQLite file of the store; it is created if it does not exist
-    #[arg(long, value_name = "FILE")]
+    /// The store: a SQLite file, or a postgres:// address; it is created if it does not exist
+    #[arg(long, visible_alias = "store", value_name = "STORE")]
     pub(crate) db: Option<PathBuf>,
     /// The address to listen at [default: 127.0.0.1:7171]
     #[arg(long, value_name = "ADDR", value_parser = address)]
@@ -80,6 +82,8 @@ pub(crate) struct SettingArguments {
     /// Set a limit, such as `failures_max=5`; durations are in milliseconds; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
+    #[command(flatten)]
+    pub(crate) cluster: ClusterArguments,
 }
 
 /// Where a value came from.
@@ -139,6 +143,8 @@ pub(crate) struct Settings {
     pub(crate) old_clients: Option<OldClients>,
     /// The page cache of each connection of the store.
     pub(crate) store_cache_kib: u32,
+    /// What counts on PostgreSQL.
+    pub(crate) cluster: ClusterSettings,
     /// The limits of the bus.
     pub(crate) limits: Limits,
     /// All of them by name, those of limits as `limits.name`.
@@ -159,6 +165,7 @@ fn gather(arguments: &SettingArguments, environment: &dyn Fn(&str) -> Option<Str
     }
     values.take_environment(environment)?;
     values.take_flags(arguments)?;
+    values.take_cluster_flags(&arguments.cluster)?;
     values.settle()
 }
 
@@ -215,6 +222,8 @@ impl Values {
             let help = if name.starts_with(LIMITS) { "; durations are in milliseconds" } else { "" };
             return Err(Usage::error(format!("{origin}: {name} = {value} is not {kind}{help}")));
         }
+        // Two names of one setting.
+        let name = if name == "store" { "db" } else { name };
         self.0.insert(name.to_owned(), SettingValue { value, origin });
         Ok(())
     }
@@ -257,7 +266,11 @@ impl Values {
     }
 
     fn take_environment(&mut self, environment: &dyn Fn(&str) -> Option<String>) -> anyhow::Result<()> {
-        let names: Vec<String> = KEYS.iter().map(|key| key.name.to_owned()).chain(self.0.keys().cloned()).collect();
+        let names: Vec<String> = KEYS
+            .iter()
+            .map(|key| key.name.to_owned())
+            .chain(self.0.keys().filter(|name| name.starts_with(LIMITS)).cloned())
+            .collect();
         for name in names {
             let variable = variable(&name);
             if let Some(text) = environment(&variable) {
@@ -317,7 +330,9 @@ impl Values {
         Ok(())
     }
 
-    fn settle(self) -> anyhow::Result<Settings> {
+    fn settle(mut self) -> anyhow::Result<Settings> {
+        let db = self.0.get("db").and_then(|setting| setting.value.as_str()).map(PathBuf::from);
+        let cluster = self.settle_cluster()?;
         let text = |name: &str| self.0.get(name).and_then(|setting| setting.value.as_str());
         let flag = |name: &str| self.0.get(name).and_then(|setting| setting.value.as_bool()).unwrap_or_default();
         if let Some(setting) = self.0.get("db").filter(|setting| setting.value.as_str() == Some("")) {
@@ -341,8 +356,7 @@ impl Values {
             let texts = self.0.get(name).and_then(|setting| setting.value.as_array()).into_iter().flatten();
             texts.filter_map(|text| Some(text.as_str()?.to_owned())).collect::<Vec<String>>()
         };
-        let (db, auth, insecure_plain_text) =
-            (text("db").map(PathBuf::from), flag("auth"), flag("insecure_plain_text"));
+        let (auth, insecure_plain_text) = (flag("auth"), flag("insecure_plain_text"));
         let number = |name: &str| self.0.get(name).and_then(|setting| u32::try_from(setting.value.as_integer()?).ok());
         let store_cache_kib = number("store_cache_kib").unwrap_or_default();
         let (otlp, cors, hosts) = (text("otlp").map(str::to_owned), texts("cors"), texts("hosts"));
@@ -377,6 +391,7 @@ impl Values {
             hosts,
             old_clients,
             store_cache_kib,
+            cluster,
             limits,
             shown: self.0,
         })

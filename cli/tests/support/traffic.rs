@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use dacapo_backends::SqliteReader;
+use dacapo_backends::StoreReader;
 use dacapo_core::{
     CorrelationId, Event, EventId, EventType, Expectation, InstanceName, Key, NewEvent, Position, Receipt, ServiceName,
     Source, Version,
@@ -335,7 +335,7 @@ impl Drop for Server {
 
 /// Reads the file, as anybody may, and counts.
 pub(crate) fn judge(path: &Path, accepted: &Accepted) {
-    let mut reader = SqliteReader::open_read_only(path).expect("is a store");
+    let mut reader = StoreReader::open(path).expect("is a store");
     let mut log: Vec<Arc<Event>> = Vec::new();
     let mut query = Query::default();
     loop {

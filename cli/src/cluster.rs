@@ -1,0 +1,101 @@
+//! A bus on PostgreSQL: how it joins the others of its log, and `dacapo accept-loss`.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use clap::Args;
+use dacapo_backends::{
+    cluster::{self, Config, Database as _, Loss, Member},
+    postgres::{Address, Postgres},
+};
+use dacapo_core::{hooks::World, store::StoreError};
+use serde::Serialize;
+use tokio::time::{sleep, timeout};
+
+use crate::{
+    exit::{Exit, Usage},
+    production,
+    settings::ClusterSettings,
+    terminal::Terminal,
+};
+
+/// How long the database may take to open a log, or to accept a loss.
+const DEADLINE: Duration = Duration::from_secs(10);
+/// How often a bus that starts before its database tries again.
+const RETRY: Duration = Duration::from_millis(500);
+
+/// `accept-loss`
+#[derive(Debug, Args)]
+pub(crate) struct AcceptLossArguments {
+    /// The address of the log on PostgreSQL
+    #[arg(long, visible_alias = "db", value_name = "URL")]
+    store: String,
+}
+
+/// Waits for the database, and makes this bus a member of the log's cluster.
+pub(crate) async fn join(
+    address: &Address,
+    settings: &ClusterSettings,
+    listening: SocketAddr,
+    world: World,
+) -> anyhow::Result<Member> {
+    let mut told = String::new();
+    let (database, replication) = loop {
+        let opened = in_time(async {
+            let database = Postgres::open(address).await?;
+            database.replication().await.map(|replication| (database, replication))
+        });
+        match opened.await {
+            Err(StoreError::Io(reason)) => {
+                if reason != told {
+                    tracing::warn!(reason, "the bus waits for its database");
+                    told = reason;
+                }
+                sleep(RETRY).await;
+            }
+            opened => break opened.map_err(usage)?,
+        }
+    };
+    if let Some(risk) = replication.risk().filter(|_| !settings.allow_asynchronous) {
+        return Err(Usage::error(format!(
+            "{risk}; see docs/CLUSTER.md for safe settings, or add --allow-asynchronous"
+        )));
+    }
+    let mut config = Config::with_lease(settings.advertised(listening), settings.lease);
+    config.allow_asynchronous = settings.allow_asynchronous;
+    Ok(Member::new(Arc::new(database), world, config))
+}
+
+/// Lets the buses of a halted log go on.
+pub(crate) fn accept_loss(terminal: &Terminal, arguments: &AcceptLossArguments) -> anyhow::Result<Exit> {
+    #[derive(Serialize)]
+    struct Accepted {
+        loss: Option<Loss>,
+    }
+    let address = Address::parse(&arguments.store).map_err(usage)?;
+    let holder = production::world("operator").entropy.next_u64();
+    let accepting = in_time(async { cluster::accept_loss(&Postgres::open_existing(&address).await?, holder).await });
+    let loss = production::runtime()?.block_on(accepting).map_err(usage)?;
+    terminal.object("accepted", &Accepted { loss });
+    match loss {
+        None => terminal.line(format_args!("{address} has no loss on record; nothing was changed")),
+        Some(loss) => terminal.line(format_args!(
+            "accepted: {loss}\nThe buses go on from position {}. Repeat what you did since the loss: revoking tokens, \
+             for instance.",
+            loss.end.position
+        )),
+    }
+    Ok(Exit::Passed)
+}
+
+async fn in_time<T>(work: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
+    let late = format!("the database did not answer within {DEADLINE:?}; a synchronous replica may be missing");
+    timeout(DEADLINE, work).await.unwrap_or(Err(StoreError::Io(late)))
+}
+
+pub(crate) fn usage(error: StoreError) -> anyhow::Error {
+    match error {
+        StoreError::NotAStore(sentence) => Usage::error(sentence),
+        StoreError::Io(sentence) => anyhow::Error::msg(sentence),
+        error => error.into(),
+    }
+}
