@@ -36,6 +36,7 @@
 //! | [`trace`] | the records of a run, their codec and fingerprint |
 //! | [`text_file`] | text files of users, in any encoding that editors write |
 //! | [`calendar`], [`duration`] | times and durations as people write them |
+//! | [`moment`], [`recorded`] | a place in a log as people name it; requests on record |
 //! | [`glob`] | patterns of names |
 //! | [`system`] | the clock and the entropy of the operating system |
 //! | [`underway`] | what a simulated run is doing |
@@ -63,11 +64,13 @@ pub mod hooks;
 pub mod json;
 pub mod limits;
 pub mod marks;
+pub mod moment;
 pub mod names;
 pub mod narrate;
 pub mod notice;
 pub mod planted;
 pub mod readable;
+pub mod recorded;
 pub mod sizes;
 pub mod store;
 pub mod system;
