@@ -27,7 +27,7 @@ bus:add_rebuild_handler("RejectedTransaction", decided)
 local function moved(direction, sign)
   return function(event_type, key, correlation, data)
     local account = redis:get(key)
-    if not account or not check.pence(data.pence) then return end
+    if not account then return end
     account.balance = account.balance + sign * data.pence
     if #account.entries == ENTRIES_MAX then
       table.remove(account.entries, 1)
@@ -129,3 +129,6 @@ end
 
 bus:add_route("/accounts/{id}/deposit", POST, move("ConfirmedCredit", "deposit", "deposited", 1))
 bus:add_route("/accounts/{id}/withdraw", POST, move("ConfirmedDebit", "withdrawal", "withdrawn", -1))
+
+check.forms({})
+bus:invariant("no_balance_is_below_zero", function(key, value) return (value.balance or 0) >= 0 end)

@@ -36,3 +36,5 @@ bus:add_route("/nectar/{account}", GET, function(method, route, args)
   local purse = redis:get("nectar-" .. args.account) or { points = 0 }
   return HTTP_OK, { account = args.account, points = purse.points }
 end)
+
+require("lib.check").forms({})

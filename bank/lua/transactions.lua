@@ -52,3 +52,5 @@ bus:add_route("/transactions/{id}", GET, function(method, route, args)
   if not transaction then return check.refuse(HTTP_NOT_FOUND, "there is no transaction " .. args.id) end
   return HTTP_OK, shown(args.id, transaction)
 end)
+
+check.forms({})

@@ -68,3 +68,5 @@ bus:add_route("/users/{id}/accounts", GET, function(method, route, args)
   end
   return HTTP_OK, { user = args.id, accounts = list }
 end)
+
+check.forms({})

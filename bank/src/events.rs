@@ -11,7 +11,8 @@
 //! An event that results from a customer's request contains the request's idempotency key, so that the log shows which
 //! request it belongs to.
 
-use dacapo_core::{Event, EventType};
+use dacapo_core::{Data, Event, EventType};
+use dacapo_service::form::strictly;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::{
@@ -37,11 +38,19 @@ pub trait Fact: Serialize + DeserializeOwned {
 }
 
 macro_rules! facts {
-    ($($name:ident),*) => {$(
-        impl Fact for $name {
+    ($($name:ident),*) => {
+        $(impl Fact for $name {
             const TYPE: &'static str = stringify!($name);
+        })*
+
+        /// The form of all of the bank's services. Each type has had one form so far; an older one would be read here.
+        pub fn form(event: &Event) -> Result<Data, String> {
+            match event.event_type.as_str() {
+                $($name::TYPE => strictly::<$name>(event),)*
+                _ => Ok(event.data.clone()),
+            }
         }
-    )*};
+    };
 }
 
 facts!(

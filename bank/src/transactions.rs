@@ -3,7 +3,7 @@
 //! It makes no decision about money. It refuses only what can never succeed (an amount of zero, a transfer to the same
 //! account), and returns the decision of the accounts service for the rest.
 
-use dacapo_core::{Event, EventType, Key, ServiceName};
+use dacapo_core::{Data, Event, EventType, Key, ServiceName};
 use dacapo_service::{Interrupt, Method, Request, Response, Route, Service, service::Context};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -56,7 +56,7 @@ impl State {
         self.0.as_ref()
     }
 
-    /// Folds one event; what is not of the bank's shape changes nothing, and neither does a second decision.
+    /// Folds one event, which [`form`](crate::events::form) has read. A second decision changes nothing.
     pub fn apply(&mut self, event: &Event) {
         match (event.event_type.as_str(), &mut self.0) {
             (PendingTransaction::TYPE, transaction @ None) => {
@@ -97,6 +97,10 @@ impl Service for Transactions {
 
     fn types(&self) -> Vec<EventType> {
         vec![PendingTransaction::event_type(), AcceptedTransaction::event_type(), RejectedTransaction::event_type()]
+    }
+
+    fn form(&self, event: &Event) -> Result<Data, String> {
+        crate::events::form(event)
     }
 
     fn apply(&self, _key: &Key, state: &mut State, event: &Event) {

@@ -3,7 +3,7 @@
 //! It never writes to the key of an account: it publishes a request on `creation-…`, and the accounts service opens the
 //! account. The list of a user's accounts is a view over the events of that service.
 
-use dacapo_core::{Event, EventType, Key, ServiceName};
+use dacapo_core::{Data, Event, EventType, Key, ServiceName};
 use dacapo_service::{Contribution, Interrupt, Method, Request, Response, Route, Service, service::Context};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -45,7 +45,7 @@ pub enum State {
 }
 
 impl State {
-    /// Folds one event; what is not of the bank's shape changes nothing.
+    /// Folds one event, which [`form`](crate::events::form) has read.
     pub fn apply(&mut self, event: &Event) {
         match event.event_type.as_str() {
             UserCreated::TYPE => {
@@ -86,6 +86,10 @@ impl Service for Users {
 
     fn types(&self) -> Vec<EventType> {
         vec![UserCreated::event_type(), AccountCreationRequest::event_type()]
+    }
+
+    fn form(&self, event: &Event) -> Result<Data, String> {
+        crate::events::form(event)
     }
 
     fn apply(&self, _key: &Key, state: &mut State, event: &Event) {

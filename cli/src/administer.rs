@@ -66,6 +66,9 @@ pub(crate) struct SkipArguments {
     /// The parked keys
     #[arg(value_name = "KEY", value_parser = key, required = true)]
     keys: Vec<Key>,
+    /// Skip the key's event at this position instead, which the service cannot read; the key need not be parked
+    #[arg(long, value_name = "POSITION")]
+    unreadable: Option<u64>,
 }
 
 /// Changes the types as it is asked for, or else lists them.
@@ -108,7 +111,19 @@ pub(crate) fn retry(terminal: &Terminal, arguments: RetryArguments) -> anyhow::R
 
 /// Passes over the first event of parked keys.
 pub(crate) fn skip(terminal: &Terminal, arguments: &SkipArguments) -> anyhow::Result<Exit> {
-    Target::of(&arguments.target)?.unpark(terminal, &arguments.keys, "skip", "goes on without the event that failed")
+    let bus = Target::of(&arguments.target)?;
+    let Some(unreadable) = arguments.unreadable else {
+        return bus.unpark(terminal, &arguments.keys, "skip", "goes on without the event that failed");
+    };
+    let ([key], service) = (&arguments.keys[..], bus.service) else {
+        return Err(Usage::error("--unreadable names one event; name its key, and no other"));
+    };
+    let Done { position } =
+        bus.call(Method::Post, &["lanes", key.as_str(), "skip", &unreadable.to_string()], &Value::Null)?;
+    terminal.object("skip", &json!({ "service": service, "key": key, "position": position }));
+    terminal.line(format_args!("{service} does without the event at {unreadable} for as long as it cannot read it"));
+    terminal.line(format_args!("if keys were parked because of it, run `dacapo retry {service} --all`"));
+    Ok(Exit::Passed)
 }
 
 fn list(terminal: &Terminal, status: &TypesStatus) {

@@ -73,6 +73,10 @@ pub(crate) enum Verb {
     Bench(BenchArguments),
     /// Query the events of a store or of a running bus
     Events(EventsArguments),
+    /// Show what a key held at any moment
+    State(crate::past::state::StateArguments),
+    /// Take the decisions in a log again with new code, and compare
+    Rehearse(crate::past::rehearse::RehearseArguments),
     /// Explain why a lane makes no progress, and what to do
     Why(WhyArguments),
     /// List or change the types of events that a service takes
@@ -142,7 +146,7 @@ pub(crate) struct SimArguments {
     #[arg(default_value = "bank")]
     pub(crate) scenario: String,
     /// Simulate your own services instead: the Lua scripts in this directory
-    #[arg(long, value_name = "DIR", requires = "workload", group = "own")]
+    #[arg(long, value_name = "DIR", requires = "asking", group = "own")]
     pub(crate) services: Option<PathBuf>,
     /// The requests to send to your services or programs and the invariants to check, in Lua
     #[arg(long, value_name = "FILE.lua", requires = "own")]
@@ -196,6 +200,8 @@ pub(crate) struct SimArguments {
     /// What differs from the profile
     #[command(flatten)]
     pub(crate) shape: ShapeArguments,
+    #[command(flatten)]
+    pub(crate) recorded: crate::past::recorded::FromArguments,
     /// Programs instead of services
     #[command(flatten)]
     pub(crate) programs: ProgramArguments,
@@ -462,6 +468,9 @@ pub(crate) struct EventsArguments {
     /// Print a tree: each event below its cause
     #[arg(long, conflicts_with = "follow")]
     pub(crate) tree: bool,
+    /// List every set of fields that the events were written with, with counts and first positions
+    #[arg(long, conflicts_with_all = ["tree", "follow", "limit"])]
+    pub(crate) forms: bool,
     /// Keep printing new events
     #[arg(long)]
     pub(crate) follow: bool,
@@ -525,6 +534,9 @@ pub(crate) struct ViewArguments {
     /// Accept requests for this host name, besides localhost and IP addresses; repeatable
     #[arg(long, value_name = "NAME")]
     pub(crate) host: Vec<String>,
+    /// Show what keys held, by the Lua scripts in this directory; `bank:` for the demonstration bank
+    #[arg(long, value_name = "DIR")]
+    pub(crate) services: Option<PathBuf>,
     /// Which events move money, as JSON [default: those of the demonstration bank]
     #[arg(long, value_name = "FILE")]
     pub(crate) money: Option<PathBuf>,

@@ -23,6 +23,7 @@ mod interrupt;
 mod list;
 mod logging;
 mod new_service;
+mod past;
 mod production;
 mod programs;
 mod provenance;
@@ -83,6 +84,8 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Events(arguments) => events::run(terminal, &arguments),
         Verb::Backup(arguments) => backup::run(terminal, &arguments),
         Verb::Restore(arguments) => restore::run(terminal, &arguments),
+        Verb::State(arguments) => past::state::run(terminal, &arguments),
+        Verb::Rehearse(arguments) => past::rehearse::run(terminal, &arguments),
         Verb::Why(arguments) => why::run(terminal, &arguments),
         Verb::Types(arguments) => administer::types(terminal, arguments),
         Verb::Retry(arguments) => administer::retry(terminal, arguments),

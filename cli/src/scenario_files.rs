@@ -8,7 +8,7 @@ use std::{
 use dacapo_core::digest::digest_of;
 use dacapo_sim::lua::PREFIX;
 
-use crate::programs;
+use crate::{past::recorded, programs};
 
 /// Tells how to run a copy, and marks its folder as one.
 pub(crate) const HOW: &str = "how-to-repeat.txt";
@@ -24,7 +24,14 @@ struct Files {
 impl Files {
     fn of(scenario: &str) -> Self {
         let mut files = Self { paths: Vec::new(), name: scenario.to_owned() };
-        if programs::flags(scenario).is_some() {
+        if let Some((excerpt, services)) = recorded::parts(scenario) {
+            files = Self::of(services);
+            files.name = recorded::name("excerpt.json", &files.name);
+            files.paths.push((excerpt.into(), Some("excerpt.json".into())));
+        } else if let Some(services) = scenario.strip_prefix(PREFIX).and_then(|paths| paths.strip_suffix(':')) {
+            files.scripts(Path::new(services), Path::new("scripts"));
+            files.name = format!("{PREFIX}scripts:");
+        } else if programs::flags(scenario).is_some() {
             let is_below =
                 |path: &Path| path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir));
             files.paths.extend(

@@ -5,7 +5,7 @@ use dacapo_harness::{Engine, Outcome, Plan, PlanError, Profile, RunOptions, Runn
 use dacapo_properties::Scenario;
 use dacapo_sim::lua::{LuaScenario, PREFIX};
 
-use crate::{exit::Usage, programs, rolling_update};
+use crate::{exit::Usage, past::recorded, programs, rolling_update};
 
 /// Those of the bank.
 pub(crate) fn all() -> Vec<Box<dyn Scenario>> {
@@ -16,6 +16,9 @@ pub(crate) fn all() -> Vec<Box<dyn Scenario>> {
 pub(crate) fn named(name: &str) -> anyhow::Result<Box<dyn Scenario>> {
     if programs::flags(name).is_some() {
         return programs::scenario(name);
+    }
+    if let Some((file, scenario)) = recorded::parts(name) {
+        return recorded::scenario(file, scenario);
     }
     if name.starts_with(PREFIX) {
         let scenario = LuaScenario::named(name).map_err(|error| Usage::error(error.to_string()))?;

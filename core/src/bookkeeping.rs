@@ -14,6 +14,12 @@ pub const SCRIPT_COUNTED: &str = "ScriptCounted";
 /// The type of the event that keeps what a call of an old script wrote to its state.
 pub const SCRIPT_WROTE: &str = "ScriptWrote";
 
+/// The type of the event by which an administrator lets a service do without an event that it cannot read.
+pub const UNREADABLE_SKIPPED: &str = "$UnreadableSkipped";
+
+/// After an event of these types on a service's key, the event at its `position` stops nothing in that service.
+pub const SKIPS: [&str; 2] = ["$Skipped", UNREADABLE_SKIPPED];
+
 /// Whether the bus or an instance writes events of this type for itself. A call is a decision of its service.
 pub fn is_bookkeeping(event_type: &EventType) -> bool {
     event_type.is_reserved() || [REQUEST_ANSWERED, SCRIPT_COUNTED, SCRIPT_WROTE].contains(&event_type.as_str())

@@ -352,7 +352,7 @@ impl Plan {
         let mut mask = swarm::mask(seed, profile);
         mask.retain(|family, _| on_disk || !family.is_of_disk());
         mask.retain(|family, _| !family.is_of_outsides() || !scenario.calls().is_empty());
-        settings.older = on_disk.then(|| older_schema(seed)).flatten();
+        settings.older = (on_disk && scenario.past().is_none()).then(|| older_schema(seed)).flatten();
         mask.retain(|family, _| settings.older.is_some() || *family != Family::MigrationCutShort);
         // A bus that demands tokens is the better place for a stranger.
         settings.guarded |= mask.contains_key(&Family::HostileClient)

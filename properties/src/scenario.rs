@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use dacapo_core::{
     Data, Event, InstanceName, Key, ServiceName,
     call::{CallRequest, Served},
+    store::Commit,
 };
 use dacapo_service::{HandlerFault, Instance, InstanceConfig, Machine, Method, Service};
 use serde::{Deserialize, Serialize};
@@ -219,6 +220,10 @@ pub trait Scenario: Send + Sync {
     /// For some of its services, the release before the present one. A run with a rolling update begins with these.
     fn former_releases(&self) -> Vec<ServiceSpec> {
         Vec::new()
+    }
+    /// What the store holds when a run begins, as one commit of term 1.
+    fn past(&self) -> Option<Arc<Commit>> {
+        None
     }
     /// Types of events and paths that the workload leaves out or misses on purpose, so that a campaign passes without
     /// them. A `*` at the end stands for any rest.

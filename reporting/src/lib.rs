@@ -12,6 +12,7 @@
 //! | [`fared`] | how services processed events |
 //! | [`filter`] | the filter language: parsing, printing, matching |
 //! | [`graph`], [`tree`] | the causation graph and its problems; the same as text |
+//! | [`forms`], [`code`] | the sets of fields of a type; what is asked of the code of services |
 //! | [`layout`] | the positions of nodes in a drawing |
 //! | [`survey`] | totals and durations over the newest events |
 //! | [`declared`], [`money`] | which events move money; tracing it |
@@ -24,10 +25,12 @@
 
 pub mod ask;
 pub mod cast;
+pub mod code;
 pub mod draw;
 pub mod export;
 pub mod fared;
 pub mod filter;
+pub mod forms;
 pub mod graph;
 pub mod layout;
 pub mod log;

@@ -132,6 +132,11 @@ impl Log {
         Ok(self.first.unwrap_or_default())
     }
 
+    /// The store itself.
+    pub fn reader(&mut self) -> &mut dyn dacapo_core::store::Reader {
+        &mut self.reader
+    }
+
     /// Answers a query, as a bus would.
     pub fn ask(&mut self, query: &Query) -> Result<QueryPage, StoreError> {
         self.reader.query(query)

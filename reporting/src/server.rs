@@ -32,6 +32,7 @@ use tokio::{
 
 use crate::{
     ask::Ask,
+    code::Services,
     site::{Live, Reply, Shown, Site},
 };
 
@@ -72,11 +73,16 @@ struct ViewerState {
 /// Makes the routes. `hosts` are names under which the viewer may be reached, besides `localhost` and addresses in
 /// digits.
 pub fn router(shown: Shown, hosts: Vec<String>) -> Result<Router, ViewError> {
+    router_with(shown, &Services::new(), hosts)
+}
+
+/// The same, showing what keys held in these services.
+pub fn router_with(shown: Shown, services: &Services, hosts: Vec<String>) -> Result<Router, ViewError> {
     let shown = Arc::new(shown);
     let (jobs, queue) = mpsc::channel::<Job>();
     let queue = Arc::new(Mutex::new(queue));
     for number in 0..THREADS {
-        let mut site = Site::open(Arc::clone(&shown))?;
+        let mut site = Site::open(Arc::clone(&shown))?.with_services(services.clone());
         let queue = Arc::clone(&queue);
         thread::Builder::new().name(format!("viewer-{number}")).spawn(move || work(&mut site, &queue))?;
     }

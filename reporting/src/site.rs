@@ -14,6 +14,7 @@ use maud::{Markup, html};
 
 use crate::{
     ask::Ask,
+    code::Services,
     declared::Declared,
     export,
     filter::Filter,
@@ -134,6 +135,7 @@ pub struct Site {
     shown: Arc<Shown>,
     log: Option<Log>,
     runs: BTreeMap<String, Opened>,
+    services: Services,
 }
 
 impl Site {
@@ -143,7 +145,13 @@ impl Site {
             Some(path) => Some(Log::open(path)?),
             None => None,
         };
-        Ok(Self { shown, log, runs: BTreeMap::new() })
+        Ok(Self { shown, log, runs: BTreeMap::new(), services: Services::new() })
+    }
+
+    /// The same, showing what keys held in these services.
+    #[must_use]
+    pub fn with_services(self, services: Services) -> Self {
+        Self { services, ..self }
     }
 
     /// Answers a request for a page.
@@ -165,6 +173,7 @@ impl Site {
 
     fn route(&mut self, ask: &Ask) -> Result<Reply, PageError> {
         let path: Vec<&str> = ask.path.iter().map(String::as_str).collect();
+        let services = self.services.clone();
         match path[..] {
             ["viewer.css"] => Ok(Reply::of(Kind::Css, frame::STYLE.to_owned())),
             ["viewer.js"] => Ok(Reply::of(Kind::Script, frame::SCRIPT.to_owned())),
@@ -193,9 +202,9 @@ impl Site {
                 let mut context = PageContext::new(log, declared.as_ref(), &base, &name)?;
                 context.has_runs = has_runs;
                 context.run = Some(Arc::clone(&opened.run));
-                of_log(&mut context, rest, ask)
+                of_log(&mut context, &services, rest, ask)
             }
-            _ => of_log(&mut self.context()?, &path, ask),
+            _ => of_log(&mut self.context()?, &services, &path, ask),
         }
     }
 
@@ -282,7 +291,7 @@ impl Site {
 }
 
 /// The pages of one log.
-fn of_log(context: &mut PageContext<'_>, path: &[&str], ask: &Ask) -> Result<Reply, PageError> {
+fn of_log(context: &mut PageContext<'_>, services: &Services, path: &[&str], ask: &Ask) -> Result<Reply, PageError> {
     let page = match path {
         [] | ["overview"] => page::overview::show(context)?,
         ["events"] => page::events::show(context, ask)?,
@@ -296,8 +305,10 @@ fn of_log(context: &mut PageContext<'_>, path: &[&str], ask: &Ask) -> Result<Rep
         ["correlation", id] if ask.get("as").is_some() => return saved(context, id, ask),
         ["correlation", id] => page::correlation::show(context, id, ask)?,
         ["closure", id] => page::closure::show(context, id, ask)?,
-        ["key", key] => page::key::show(context, key, ask)?,
-        ["service", name] => page::service::show(context, name)?,
+        ["key", key] => page::key::with_states(context, services, key, ask)?,
+        ["forms", name] => page::past::forms(context, name)?,
+        ["rehearsal", name] => page::past::rehearsal(context, services, name)?,
+        ["service", name] => page::service::with_code(context, services, name)?,
         ["map"] => page::map::show(context)?,
         ["trace-money"] => page::money::show(context, ask)?,
         _ => return Err(PageError::Missing("there is no such page".to_owned())),

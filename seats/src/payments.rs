@@ -46,6 +46,10 @@ impl Service for Payments {
         types
     }
 
+    fn form(&self, event: &Event) -> Result<Data, String> {
+        seat::form(event)
+    }
+
     fn apply(&self, _: &Key, state: &mut State, event: &Event) {
         *state = match Seat::after(event) {
             Some(seat) => State::Seat(seat),

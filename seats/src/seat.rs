@@ -1,6 +1,6 @@
 //! What can happen to a seat, and what it is afterwards.
 
-use dacapo_service::prelude::*;
+use dacapo_service::{form::strictly, prelude::*};
 use serde::{Deserialize, Serialize};
 
 /// Somebody thinks about it.
@@ -34,7 +34,7 @@ pub enum Seat {
 }
 
 impl Seat {
-    /// What the seat is after this event; none if the event is not about a seat.
+    /// What the seat is after this event, which [`form`] has read; none if the event is not about a seat.
     pub fn after(event: &Event) -> Option<Self> {
         match event.event_type.as_str() {
             HELD | SOLD => event.data.to().ok(),
@@ -50,6 +50,14 @@ impl Seat {
             Self::Held { by } => by == customer,
             Self::Sold { .. } => false,
         }
+    }
+}
+
+/// An event that does not say who has the seat stops that seat. Dropped in silence, it would let the seat be sold twice.
+pub fn form(event: &Event) -> Result<Data, String> {
+    match event.event_type.as_str() {
+        HELD | SOLD | CANCELLED => strictly::<Seat>(event),
+        _ => Ok(event.data.clone()),
     }
 }
 

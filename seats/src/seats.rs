@@ -89,6 +89,10 @@ impl Service for Seats {
         seat::types()
     }
 
+    fn form(&self, event: &Event) -> Result<Data, String> {
+        seat::form(event)
+    }
+
     fn apply(&self, _: &Key, seat: &mut Seat, event: &Event) {
         if let Some(after) = Seat::after(event) {
             *seat = after;

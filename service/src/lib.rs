@@ -42,6 +42,7 @@
 //! |---|---|
 //! | write a service | [`Service`]: a fold (`apply`) and a decision (`handle`); [`prelude`] has all that it names |
 //! | let it work at intervals, or call other systems | [`Timer`], [`outside`] |
+//! | read events of older releases; ask what a key held at some moment | [`form`], [`past`] |
 //! | run it | [`serve`], or [`ServiceRunner`] with HTTP, TLS, a token, … |
 //! | test it | `dacapo_sim::Simulation`, under crashes, lost messages and partitions |
 //! | publish, read and follow events from a program that is no service | [`Client`] |
@@ -54,6 +55,7 @@
 
 pub mod client;
 pub mod driver;
+pub mod form;
 pub mod instance;
 mod intern;
 #[cfg(feature = "lua")]
@@ -67,7 +69,7 @@ mod timer;
 
 pub use client::{Client, ClientError, ServiceClient};
 pub use dacapo_core::{Data, Event, EventType, Key, Position, ServiceName, Version, bookkeeping, system};
-pub use instance::{Context, Input, Instance, InstanceConfig, Machine, Output};
+pub use instance::{Context, Input, Instance, InstanceConfig, Machine, Output, past};
 pub use reach::{ReachError, TOKEN_VARIABLE};
 pub use runner::{RunError, ServiceRunner, serve};
 pub use service::{

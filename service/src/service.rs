@@ -3,18 +3,22 @@
 use std::{collections::BTreeMap, fmt, hash::Hash};
 
 use dacapo_core::{
-    Event, EventType, Key, NameError, NewEvent, Position, ServiceName, Version, digest::checksum, wire::Start,
+    Data, Event, EventType, Key, NameError, NewEvent, Position, ServiceName, Version, digest::checksum, wire::Start,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 pub use crate::instance::Context;
-use crate::timer::{Tick, Timer};
+use crate::{
+    form::Unreadable,
+    timer::{Tick, Timer},
+};
 
 /// An event-sourced service: a fold over each key's events, and decisions taken on the folded states.
 ///
 /// | to | write |
 /// |---|---|
 /// | have a state for each key | [`name`](Self::name), [`types`](Self::types), [`apply`](Self::apply): required of every service |
+/// | read events as older releases wrote them, and refuse what cannot be read | [`form`](Self::form) |
 /// | react to events | [`handle`](Self::handle) |
 /// | answer HTTP requests | [`routes`](Self::routes) and [`request`](Self::request) |
 /// | do something at intervals | [`timers`](Self::timers) and [`tick`](Self::tick) |
@@ -41,6 +45,15 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// The types that it takes: those are delivered, and those are folded.
     fn types(&self) -> Vec<EventType>;
 
+    /// The data of an event in today's form, or why it cannot be read. All other methods see what this returns. It must
+    /// depend on the event alone, and pass types on that it does not know. See [`strictly`](crate::form::strictly).
+    ///
+    /// An error stops the event's key in this service: its deliveries fail, and so does whatever reads its state. That
+    /// ends when a release reads the event, or an administrator skips it.
+    fn form(&self, event: &Event) -> Result<Data, String> {
+        Ok(event.data.clone())
+    }
+
     /// Folds one event into its key's state.
     fn apply(&self, key: &Key, state: &mut Self::State, event: &Event);
 
@@ -60,6 +73,12 @@ pub trait Service: Clone + Send + Sync + 'static {
     fn request(&self, request: &Request, context: &mut Context<'_, Self::State>) -> Result<Response, Interrupt> {
         let _ = (request, context);
         Ok(Response::error(404, "there is no such route"))
+    }
+
+    /// Fields of requests that are never put on record, besides those whose names say that they hold a password, a
+    /// token, a cookie or the like.
+    fn secrets(&self) -> Vec<String> {
+        Vec::new()
     }
 
     /// The timers.
@@ -113,8 +132,8 @@ pub trait Service: Clone + Send + Sync + 'static {
         Start::Beginning
     }
 
-    /// A number to raise when `apply` changes: the simulator does not compare states that were folded by different
-    /// code.
+    /// A number to raise when `apply` or `form` changes: the simulator does not compare states that were folded by
+    /// different code.
     fn code(&self) -> u32 {
         1
     }
@@ -127,6 +146,18 @@ pub trait Service: Clone + Send + Sync + 'static {
     fn follow(&self, event: &Event) -> Option<u64> {
         let _ = event;
         None
+    }
+
+    /// The same with the event as it is stored, too, for a service that has both forms and a
+    /// [`checkpoint`](Self::checkpoint): that must be of the stored event.
+    fn follow_stored(&self, event: &Event, stored: &Event) -> Option<u64> {
+        let _ = stored;
+        self.follow(event)
+    }
+
+    /// Called in the place of [`follow`](Self::follow) for an event that [`form`](Self::form) does not read.
+    fn cannot_follow(&self, event: &Event, why: &Unreadable) {
+        let _ = (event, why);
     }
 
     /// The position up to which the service had followed the log before this process started.
@@ -349,7 +380,7 @@ pub struct Response {
 impl Response {
     /// An answer with a JSON body.
     pub fn json<T: Serialize + ?Sized>(status: u16, body: &T) -> Self {
-        Self { status, body: dacapo_core::Data::of(body).as_str().to_owned(), position: None }
+        Self { status, body: Data::of(body).as_str().to_owned(), position: None }
     }
 
     /// An error, as `{"error": sentence}`.

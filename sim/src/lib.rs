@@ -83,6 +83,7 @@
 //! | [`seed`] | parsing seeds |
 //! | [`shrink`](mod@shrink) | the smallest plan that still fails the same way |
 //! | [`blame`](mod@blame) | the step at which a failure became inevitable |
+//! | [`recorded`], [`Rehearsal`] | recorded requests as a workload; new code on a recorded log |
 //! | [`bugbase`] | saved failures |
 //!
 //! What judges runs and needs no engine is in the crate `dacapo-harness`, and exported here.
@@ -95,6 +96,8 @@ pub mod engine;
 pub mod lua;
 mod outside;
 pub mod prelude;
+pub mod recorded;
+mod rehearsal;
 pub mod search;
 pub mod simulation;
 mod simulator;
@@ -150,6 +153,7 @@ pub use engines::Engines;
 pub use fault::{Family, Fault, Harm, Trigger};
 pub use plan::{Plan, PlanError, Settings};
 pub use profile::Profile;
+pub use rehearsal::Rehearsal;
 pub use run::{End, Outcome, RunOptions, run};
 pub use shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, shrink};
 pub use simulation::Simulation;

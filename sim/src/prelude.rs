@@ -7,6 +7,7 @@ pub use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, Verdict,
 pub use dacapo_service::prelude::*;
 
 pub use crate::{
+    Rehearsal,
     engine::Engine,
     fault::Family,
     simulation::{

@@ -126,6 +126,12 @@ async fn every_answer_fits_what_is_said_of_it() {
         asked("GET", "/v1/services/accounts/lanes/acc-3/why", "/v1/services/{service}/lanes/{key}/why", 200),
         asked("POST", "/v1/services/accounts/lanes/acc-3/retry", "/v1/services/{service}/lanes/{key}/retry", 404),
         asked("POST", "/v1/services/accounts/lanes/acc-3/skip", "/v1/services/{service}/lanes/{key}/skip", 404),
+        asked(
+            "POST",
+            "/v1/services/accounts/lanes/acc-3/skip/99",
+            "/v1/services/{service}/lanes/{key}/skip/{position}",
+            404,
+        ),
         Asked {
             body: json!({"types": ["Paid", "Sent"], "start": "now"}).to_string(),
             ..asked("PUT", "/v1/services/accounts/types", "/v1/services/{service}/types", 200)

@@ -1,4 +1,4 @@
--- What the bank's scripts ask of requests: names, texts and amounts that are right.
+-- What the bank's scripts ask of requests and events: names, texts and amounts that are right.
 local check = {}
 
 local PENCE_MAX = 1000000000000000
@@ -38,6 +38,42 @@ end
 
 function check.refuse(status, sentence)
   return status, { error = sentence }
+end
+
+local function is_text(value) return type(value) == "string" end
+local function is_count(value) return math.type(value) == "integer" and value >= 0 and value <= PENCE_MAX end
+local function is_why(why) return why == "transfer" or why == "deposit" or why == "withdrawal" or why == "cashback" end
+
+local FIELDS = {
+  UserCreated = { "name" },
+  AccountCreationRequest = { "user", "account", "name" },
+  AccountCreated = { "user", "account", "name" },
+  PendingTransaction = { "from", "to", "pence" },
+  AcceptedTransaction = { "from", "to", "pence" },
+  RejectedTransaction = { "reason", "message" },
+  ConfirmedDebit = { "why", "pence" },
+  ConfirmedCredit = { "why", "pence" },
+  PointsEarned = { "points" },
+  PointsSpent = { "points" },
+}
+local KINDS = { pence = is_count, points = is_count, why = is_why }
+
+-- Adds the forms of the bank's events: one that lacks a field stops its key. `older` has a function for each type that
+-- was once written otherwise, which returns the data in today's form.
+function check.forms(older)
+  for event_type, fields in pairs(FIELDS) do
+    bus:add_form(event_type, function(data, timestamp)
+      if older[event_type] then data = older[event_type](data, timestamp) end
+      if type(data) ~= "table" then return nil, "it is no object" end
+      for _, field in ipairs(fields) do
+        local value = data[field]
+        if value == nil then return nil, "`" .. field .. "` is missing" end
+        if math.type(value) == "float" then data[field] = math.tointeger(value) end
+        if not (KINDS[field] or is_text)(data[field]) then return nil, "`" .. field .. "` is not valid" end
+      end
+      return data
+    end)
+  end
 end
 
 return check

@@ -82,8 +82,7 @@ impl State {
         }
     }
 
-    /// Folds one event. What is not of the bank's shape changes nothing: a fold cannot refuse a fact, and a stranger's
-    /// event must not stop an account.
+    /// Folds one event, which [`form`](crate::events::form) has read.
     pub fn apply(&mut self, event: &Event) {
         match event.event_type.as_str() {
             AccountCreationRequest::TYPE => *self = Self::Requested,

@@ -9,7 +9,7 @@ mod decision;
 pub use account::{Account, Direction, Entry, STATEMENT_ENTRIES_MAX, State};
 pub use decision::{Rejection, Settlement, decide_deposit, decide_transfer, decide_withdrawal, settle};
 
-use dacapo_core::{Event, EventType, Key, ServiceName, planted::Bug};
+use dacapo_core::{Data, Event, EventType, Key, ServiceName, planted::Bug};
 use dacapo_service::{Interrupt, Method, Request, Response, Route, Service, service::Context};
 use serde::Deserialize;
 use serde_json::json;
@@ -66,6 +66,10 @@ impl Service for Accounts {
             ConfirmedDebit::event_type(),
             ConfirmedCredit::event_type(),
         ]
+    }
+
+    fn form(&self, event: &Event) -> Result<Data, String> {
+        crate::events::form(event)
     }
 
     fn apply(&self, _key: &Key, state: &mut State, event: &Event) {

@@ -4,6 +4,7 @@
 //! event is missed or repeated; a bus is followed by its stream. If the log is replaced meanwhile, positions name other
 //! events: then all of the new one are printed.
 
+mod forms;
 mod source;
 
 use std::{collections::BTreeSet, fmt::Write as _, sync::Arc, time::Duration};
@@ -43,6 +44,9 @@ async fn show(terminal: &Terminal, arguments: &EventsArguments, filter: Filter) 
     let mut source = Source::of(arguments)?;
     let filter = source.ready(filter).await?;
     let query = filter.query(None).map_err(|error| Usage::error(error.to_string()))?;
+    if arguments.forms {
+        return forms::list(terminal, &mut source, &filter, query).await;
+    }
     let (events, read_at) = match arguments.limit {
         Some(limit) => newest(&mut source, &filter, &query, limit as usize).await?,
         None if arguments.tree => all(&mut source, &filter, &query).await?,

@@ -116,7 +116,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         telling: if arguments.keep_going { Telling::Story } else { Telling::Attributed },
         engines: if arguments.programs.program.is_empty() { arguments.engine.engines() } else { Engines::Event },
         ..CampaignConfig::new(
-            &scenario_of(arguments)?,
+            &arguments.recorded.applied_to(terminal, scenario_of(arguments)?)?,
             &arguments.shape.name(&arguments.profile),
             arguments.bug.as_deref(),
             arguments.verify,
@@ -195,9 +195,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
 /// The scenario's name; for `--services` and `--program`, it says where they are.
 fn scenario_of(arguments: &SimArguments) -> anyhow::Result<String> {
     match (&arguments.services, &arguments.workload) {
-        (Some(services), Some(workload)) => {
-            lua::name_of(services, workload).map_err(|error| Usage::error(error.to_string()))
-        }
+        (Some(services), workload) => lua::name_of(services, &workload.clone().unwrap_or_default())
+            .map_err(|error| Usage::error(error.to_string())),
         (None, Some(workload)) => Ok(arguments.programs.name(workload)),
         _ => Ok(arguments.scenario.clone()),
     }

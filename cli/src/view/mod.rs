@@ -12,6 +12,7 @@ use std::{
 
 use anyhow::Context as _;
 use dacapo_reporting::{
+    code::Services,
     declared::Declared,
     run::{self, Run},
     server::{self, ViewError},
@@ -26,6 +27,7 @@ use crate::{
     exit::{Exit, Usage},
     files,
     interrupt::Interrupt,
+    past::viewed,
     production,
     terminal::{Terminal, strong},
 };
@@ -57,21 +59,29 @@ struct Viewing<'a> {
 pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Result<Exit> {
     let declared = declared(arguments.money.as_deref())?;
     let (shown, of) = shown(arguments.what.as_deref(), declared)?;
-    serve(terminal, shown, &of, arguments.listen, arguments.host.clone())
+    let services = arguments.services.as_deref().map(viewed::read).transpose()?.unwrap_or_default();
+    serve(terminal, shown, &services, &of, arguments.listen, arguments.host.clone())
 }
 
 /// Shows a recorded run until Ctrl-C.
 pub(crate) fn show_run(terminal: &Terminal, path: &Path) -> anyhow::Result<Exit> {
     let (shown, of) = shown(Some(path), bank())?;
-    serve(terminal, shown, &of, LISTEN, Vec::new())
+    serve(terminal, shown, &Services::new(), &of, LISTEN, Vec::new())
 }
 
-fn serve(terminal: &Terminal, shown: Shown, of: &str, listen: SocketAddr, hosts: Vec<String>) -> anyhow::Result<Exit> {
+fn serve(
+    terminal: &Terminal,
+    shown: Shown,
+    services: &Services,
+    of: &str,
+    listen: SocketAddr,
+    hosts: Vec<String>,
+) -> anyhow::Result<Exit> {
     let interrupt = Interrupt::listen()?;
     production::runtime()?.block_on(async {
         let listener = production::listen(listen).await?;
         let address = listener.local_addr()?;
-        let routes = server::router(shown, hosts).map_err(told)?;
+        let routes = server::router_with(shown, services, hosts).map_err(told)?;
         terminal.object("viewing", &Viewing { viewer: format!("http://{address}/"), of });
         terminal.line(format_args!("{} http://{address}/  shows {of}  (Ctrl-C stops it)", strong("viewer")));
         tokio::select! {
@@ -96,7 +106,7 @@ pub(crate) async fn spawn_beside(
     let address = listener.local_addr()?;
     let runs = Some(PathBuf::from(record::DIRECTORY)).filter(|path| path.is_dir());
     let shown = Shown { store: Some(store.to_owned()), runs, declared: Some(bank()), ..Shown::default() };
-    let routes = server::router(shown, Vec::new()).map_err(told)?;
+    let routes = server::router_with(shown, &viewed::bank(), Vec::new()).map_err(told)?;
     Ok((tokio::spawn(server::serve(listener, routes)), address))
 }
 

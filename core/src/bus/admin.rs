@@ -11,6 +11,7 @@ use super::{
     service::{Lane, Service},
 };
 use crate::{
+    bookkeeping::UNREADABLE_SKIPPED,
     limits::PAGE_EVENTS_MAX,
     marks::bus as marks,
     names::{InstanceName, Key, ServiceName, TokenName, Version},
@@ -32,6 +33,12 @@ impl Bus {
             },
             Admin::Retry { service, key } => return self.read_parked(conn, service, key, false, by),
             Admin::Skip { service, key } => return self.read_parked(conn, service, key, true, by),
+            Admin::SkipUnreadable { service, .. } if !self.services.contains_key(&service) => no_such_service(&service),
+            Admin::SkipUnreadable { service, key, position } => {
+                let mut data = serde_json::json!({ "service": service, "key": key, "position": position });
+                say_who(&mut data, by.as_ref());
+                AdminAnswer::Done(self.system_event(&service, UNREADABLE_SKIPPED, None, &data))
+            }
             Admin::ChangeTypes { service, types, start } => self.change_types(&service, types, start, by.as_ref()),
             Admin::Types { service } => self.types_status(&service),
             Admin::EditTypes { service, edit } => self.edit_types(&service, &edit, by.as_ref()),

@@ -57,6 +57,15 @@ pub enum Admin {
         /// The lane's key.
         key: Key,
     },
+    /// Lets a service do without an event for as long as it cannot read it. No lane need be parked at it.
+    SkipUnreadable {
+        /// The service.
+        service: ServiceName,
+        /// The event's key.
+        key: Key,
+        /// The event.
+        position: Position,
+    },
     /// Change the types that a service takes. Audited. Those left out are given up. Its instances must reconnect.
     ChangeTypes {
         /// The service.

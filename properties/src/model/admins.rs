@@ -32,7 +32,12 @@ impl Model {
                 theirs.for_each(|delivery| delivery.holds = false);
                 self.nacked.retain(|(theirs, _), _| theirs != service);
             }
-            Admin::Services | Admin::Lanes { .. } | Admin::Lane { .. } | Admin::Types { .. } | Admin::Audit(_) => {}
+            Admin::Services
+            | Admin::Lanes { .. }
+            | Admin::Lane { .. }
+            | Admin::Types { .. }
+            | Admin::SkipUnreadable { .. }
+            | Admin::Audit(_) => {}
         }
     }
 

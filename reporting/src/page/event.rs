@@ -61,8 +61,10 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
         p.actions {
             a.button href=(format!("{correlation}?on={}", event.position)) { "Show in the graph" }
             a.button href=(context.link(&["closure", event.id.as_str()])) { "All causes and effects" }
+            a.button href=(context.link(&["forms", event.event_type.as_str()])) { "Forms of this type" }
             @if money { a.button href=(format!("{}?event={}", context.link(&["trace-money"]), encoded(event.id.as_str()))) { "Trace the money" } }
         }
+        (super::past::request(context, event))
         section aria-labelledby="payload" {
             h2 #payload { "Payload" }
             pre.payload { (pretty(event)) }

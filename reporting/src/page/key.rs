@@ -8,9 +8,10 @@ use maud::{Markup, html};
 use super::{
     PageContext, PageError,
     frame::{Head, page},
+    held::States,
     parts,
 };
-use crate::{ask::Ask, fared::State, words::grouped};
+use crate::{ask::Ask, code::Services, fared::State, words::grouped};
 
 /// Rows of a page.
 const ROWS: usize = 200;
@@ -19,6 +20,16 @@ const FOLDED_MAX: u64 = 20_000;
 
 /// The page.
 pub fn show(context: &mut PageContext<'_>, name: &str, ask: &Ask) -> Result<Markup, PageError> {
+    with_states(context, &Services::new(), name, ask)
+}
+
+/// The same with what the key held in these services.
+pub(crate) fn with_states(
+    context: &mut PageContext<'_>,
+    code: &Services,
+    name: &str,
+    ask: &Ask,
+) -> Result<Markup, PageError> {
     let missing = || PageError::Missing(format!("there is no key {name:?} in this log"));
     let key = Key::new(name.to_owned()).map_err(|_| missing())?;
     let after = Version(ask.get("after").and_then(|text| text.parse().ok()).unwrap_or(0));
@@ -29,6 +40,8 @@ pub fn show(context: &mut PageContext<'_>, name: &str, ask: &Ask) -> Result<Mark
     let standing = context.standing.clone();
     let fares = context.log.fares(&events, &standing)?;
     let balances = balances(context, &key, head, after, events.len())?;
+    let positions: Vec<_> = events.iter().map(|event| event.position).collect();
+    let states = States::of(context, code, &key, &positions, ask)?;
     let services: Vec<String> = standing
         .services
         .iter()
@@ -61,15 +74,17 @@ pub fn show(context: &mut PageContext<'_>, name: &str, ask: &Ask) -> Result<Mark
         @if balances.is_none() && context.declared.is_some_and(|declared| declared.account(&key).is_some()) {
             p.faint { "The balance is not shown, since the key has more than " (grouped(FOLDED_MAX)) " events." }
         }
+        (states.section(context, ask))
         div.scroll { table {
             thead { tr {
-                th scope="col" { "What happened" } th scope="col" .number { "Version" } th scope="col" .number { "Position" } th scope="col" { (parts::time_heading()) }
+                th scope="col" { "What happened" } (states.headings()) th scope="col" .number { "Version" } th scope="col" .number { "Position" } th scope="col" { (parts::time_heading()) }
                 @if balances.is_some() { th scope="col" .number { "Change" } th scope="col" .number { "Balance" } }
                 th scope="col" { "Correlation" }
                 @for service in &services { th scope="col" { (parts::service(context, service)) } }
             } }
             tbody { @for event in &events { tr data-p=(event.position) {
                 td.what { (parts::happened(context, event)) (parts::conflicts(fares.conflicts(event.position))) }
+                (states.cells(event.position))
                 td.number.mono { (event.version) }
                 td.number.mono { (event.position) }
                 td.mono.nowrap { (parts::time(event.time)) }

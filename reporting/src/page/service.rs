@@ -9,6 +9,7 @@ use super::{
     parts,
 };
 use crate::{
+    code::Services,
     survey::{Handled, Survey},
     words::{count, grouped, span},
 };
@@ -18,6 +19,11 @@ const LANES_SHOWN: usize = 200;
 
 /// The page.
 pub fn show(context: &mut PageContext<'_>, name: &str) -> Result<Markup, PageError> {
+    with_code(context, &Services::new(), name)
+}
+
+/// The same with a way to its rehearsal, if its code is among these.
+pub(crate) fn with_code(context: &mut PageContext<'_>, code: &Services, name: &str) -> Result<Markup, PageError> {
     let standing = context.standing.clone();
     let Some(service) = standing.services.iter().find(|service| service.name.as_str() == name) else {
         return Err(PageError::Missing(format!("there is no service {name:?} in this log")));
@@ -45,6 +51,7 @@ pub fn show(context: &mut PageContext<'_>, name: &str) -> Result<Markup, PageErr
             (parts::figure("Parked", &grouped(lanes.iter().filter(|lane| lane.parked.is_some()).count() as u64)))
             (parts::figure("Frontier", &format!("{} of {}", grouped(service.frontier.0), grouped(standing.end.0))))
         }
+        @if code.iter().any(|code| code.name() == name) { p.actions { a.button href=(context.link(&["rehearsal", name])) { "Rehearse today's code" } } }
         @if !survey.is_whole() { p.faint { "For the newest " (grouped(survey.looked_at)) " events." } }
         section aria-labelledby="takes" {
             h2 #takes { "Event types" }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_core::Event;
+use dacapo_core::{Event, recorded::Answered};
 use serde_json::value::RawValue;
 
 use crate::{declared::Declared, words::clipped};
@@ -16,6 +16,9 @@ const SENTENCES: [&str; 3] = ["message", "reason", "error"];
 
 /// The event's money and its sentence for people; the payload's fields if it has neither.
 pub(super) fn summary(declared: Option<&Declared>, event: &Event) -> String {
+    if let Some(Answered { status, request: Some(asked), .. }) = Answered::of(event) {
+        return format!("{} → {status}", clipped(&asked.to_string(), FIELDS_CHARS_MAX));
+    }
     // Values stay as they were written, so that numbers keep every digit.
     let Ok(fields) = serde_json::from_str::<BTreeMap<String, &RawValue>>(event.data.as_str()) else {
         return clipped(event.data.as_str(), CHARS_MAX);

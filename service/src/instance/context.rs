@@ -15,8 +15,9 @@ use dacapo_core::{
 };
 use serde::Serialize;
 
-use super::{Instance, queries::Queries, states::States, views::View};
+use super::{Instance, forms::Forms, queries::Queries, states::States, views::View};
 use crate::{
+    form::Unreadable,
     outside::Call,
     service::{Interrupt, Service},
 };
@@ -52,6 +53,8 @@ pub(super) struct HandlerRun {
     pub(super) emitted: Vec<Emitted>,
     /// A state that was asked for and not at hand. The run is void, even if the handler went on.
     pub(super) missing: Option<Key>,
+    /// An event that something lacks which was read. The run fails, even if the handler went on.
+    pub(super) stopped: Option<Unreadable>,
     /// Whether the view was read.
     pub(super) viewed: bool,
     /// The view must have seen this.
@@ -68,6 +71,10 @@ pub(super) struct HandlerRun {
     pub(super) despite_the_status: bool,
     /// Keys whose events were asked for.
     pub(super) queried: BTreeSet<Key>,
+    /// The last version that it was shown of each.
+    pub(super) listed: BTreeMap<Key, Version>,
+    /// Whether contributions to the view were read.
+    pub(super) gathered: bool,
     /// See [`Context::defer`].
     pub(super) deferred: bool,
     /// For the trace.
@@ -82,6 +89,7 @@ pub struct Context<'a, State> {
     outsides: &'a [ServiceName],
     pub(super) states: &'a States<State>,
     pub(super) view: &'a View,
+    pub(super) forms: &'a Forms,
     queries: &'a Queries,
     planted: Planted,
     now: Now,
@@ -90,13 +98,14 @@ pub struct Context<'a, State> {
 
 impl<'a, State: Default> Context<'a, State> {
     pub(super) fn new<S: Service<State = State>>(instance: &'a Instance<S>) -> Self {
-        let Instance { name, types, outsides, states, view, queries, config, now, .. } = instance;
+        let Instance { name, types, outsides, states, view, forms, queries, config, now, .. } = instance;
         Self {
             name,
             types,
             outsides,
             states,
             view,
+            forms,
             queries,
             planted: config.planted,
             now: *now,
@@ -123,6 +132,7 @@ impl<'a, State: Default> Context<'a, State> {
     pub fn state(&mut self, key: &Key) -> Result<&'a State, Interrupt> {
         if let Some(entry) = self.states.get(key) {
             self.ran.reads.insert(key.clone(), entry.version);
+            self.lacks(&entry.unreadable)?;
             Ok(&entry.state)
         } else {
             self.ran.missing.get_or_insert_with(|| key.clone());
@@ -134,13 +144,19 @@ impl<'a, State: Default> Context<'a, State> {
     /// not make the decision void. If they are not in memory, they are fetched, and the handler runs again.
     pub fn events(&mut self, key: &Key) -> Result<&'a [Arc<Event>], Interrupt> {
         self.ran.queried.insert(key.clone());
-        self.queries.read(key).ok_or_else(|| Interrupt::Unread(key.clone()))
+        let listed = self.queries.read(key).ok_or_else(|| Interrupt::Unread(key.clone()))?;
+        self.ran.listed.insert(key.clone(), listed.version);
+        self.lacks(&listed.unreadable)?;
+        Ok(&listed.events)
     }
 
     /// What is gathered under a key: (source key, contribution as JSON text), by source key. Views are not guarded.
     /// Until the view has reached the end of the log it is empty, and the handler runs again when it has.
     pub fn view(&mut self, gather: &Key) -> Vec<(Key, String)> {
         self.ran.viewed = true;
+        self.ran.gathered = true;
+        // The run fails when it has returned.
+        let _ = self.lacks(self.view.lacking_under(gather));
         self.view.gathered_under(gather)
     }
 

@@ -33,6 +33,10 @@ impl Batch {
         let mut heads: BTreeMap<&Key, Version> = BTreeMap::new();
         let events = ran.emitted.iter().zip(ids).map(|(emitted, id)| {
             let head = heads.get(&emitted.key).copied().or_else(|| expected(emitted, &reads));
+            // Scripts name their expectations themselves.
+            let head = head.filter(|head| {
+                *head == Version::ZERO || emitted.as_said.is_none() || !planted.is(Bug::OverdraftUnguarded)
+            });
             if let Some(head) = head {
                 heads.insert(&emitted.key, head.next());
             }

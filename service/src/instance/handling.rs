@@ -7,7 +7,6 @@ use dacapo_core::{
     marks::instance as marks,
     planted::Bug,
     trace::{How, What},
-    underway::{self, Doing},
     wire::{Complete, Completed, Conflict, Deliver, Extend, Fenced, Nack, Produced, Rejected, Token},
 };
 
@@ -104,10 +103,7 @@ impl<S: Service> Instance<S> {
         let fault = self.config.handler_faults.as_ref().and_then(|faults| faults(event, token.attempt));
         let (result, ran) = match fault {
             Some(HandlerFault::Fail(reason)) => (Err(Interrupt::Failed(reason)), HandlerRun::default()),
-            None => self.run(|service, context| {
-                let doing = || Doing::of(&self.config.name, "handles", event);
-                underway::calling(doing, || service.handle(event, context))
-            }),
+            None => self.run_handler(event),
         };
         let result = match ran.missing.clone() {
             Some(key) => Err(Interrupt::Missing(key)),
@@ -126,6 +122,7 @@ impl<S: Service> Instance<S> {
                 self.fetches.want(&key, Some(waiter));
                 "waits".to_owned()
             }
+            _ if self.waits_for_skips(waiter, &ran) => "waits".to_owned(),
             _ if ran.viewed && !self.view_suffices(waiter, ran.at_least) => "waits".to_owned(),
             _ if self.waits_its_turn(waiter, &ran) => "waits".to_owned(),
             Err(Interrupt::Unread(key)) => {
@@ -138,6 +135,7 @@ impl<S: Service> Instance<S> {
             }
             Err(Interrupt::Failed(_)) if ran.unguarded && self.wants_fresher(event, &ran, waiter) => "waits".to_owned(),
             Err(Interrupt::Failed(reason)) => {
+                let reason = self.advised(reason, position, &ran);
                 self.nack(position, token, &reason);
                 format!("failed: {reason}")
             }

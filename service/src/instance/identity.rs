@@ -169,6 +169,7 @@ impl<S: Service> Instance<S> {
         self.identity = Identity { witness: None, replaced: self.identity.replaced + 1 };
         self.states = States::new();
         self.fetches = Fetches::default();
+        self.forms = super::Forms::default();
         self.queries = Queries::default();
         self.deliveries = Deliveries::default();
         self.requests.begin_anew();

@@ -13,10 +13,12 @@
 //! | `identity` | whether the log is still the same one, asked at the beginning of each session |
 //! | `questions` | what was asked of the bus under a number |
 //! | `states`, `fetches` | the states in memory; bringing one up to its head |
+//! | `forms` | events in today's form; keys that an unreadable event stops |
 //! | `queries` | whole keys read for a handler |
 //! | `context`, `decision`, `ids` | what a handler sees; what becomes of what it read and emitted; derived ids |
 //! | `deliveries`, `handling` | what is open; handling it and taking the bus's answer |
-//! | `requests` | routes: idempotent publishing, answers |
+//! | `requests`, `record` | routes: idempotent publishing, answers; what is kept of a request |
+//! | [`past`] | the same folds and handlers on a recorded log, without a bus |
 //! | `turns` | runs that write the same key, one after the other |
 //! | `timers` | requests that the instance sends to itself |
 //! | `deferred` | deliveries that wait for something outside of the instance |
@@ -30,14 +32,17 @@ mod decision;
 mod deferred;
 mod deliveries;
 mod fetches;
+mod forms;
 mod handling;
 mod identity;
 pub(crate) mod ids;
 mod io;
+pub mod past;
 mod queries;
 mod questions;
 mod rebuild;
 mod reconcile;
+mod record;
 mod requests;
 mod session;
 mod states;
@@ -70,6 +75,7 @@ use self::{
     context::HandlerRun,
     deliveries::Deliveries,
     fetches::{Fetches, Waiter},
+    forms::Forms,
     identity::Identity,
     queries::Queries,
     questions::{Purpose, Questions},
@@ -110,6 +116,7 @@ pub struct Instance<S: Service> {
     questions: Questions,
     states: States<S::State>,
     fetches: Fetches,
+    forms: Forms,
     queries: Queries,
     deliveries: Deliveries,
     requests: Requests,
@@ -152,6 +159,7 @@ impl<S: Service> Instance<S> {
             questions: Questions::default(),
             states: States::new(),
             fetches: Fetches::default(),
+            forms: Forms::default(),
             queries: Queries::default(),
             deliveries: Deliveries::default(),
             requests: Requests::default(),
@@ -195,13 +203,20 @@ impl<S: Service> Instance<S> {
     ) -> (Result<T, Interrupt>, HandlerRun) {
         let mut context = Context::new(self);
         let result = body(&self.service, &mut context);
-        (result, context.finish())
+        let mut ran = context.finish();
+        let Some(stopped) = &ran.stopped else { return (result, ran) };
+        ran.emitted.clear();
+        (Err(Interrupt::Failed(stopped.to_string())), ran)
     }
 
     /// Folds one event into its key's state.
     fn apply(&mut self, event: &Event, how: How) {
+        let formed = self.formed(event);
         let Self { states, service, config, .. } = self;
-        let after = underway::calling(|| Doing::of(&config.name, "applies", event), || states.fold(service, event));
+        let after = underway::calling(
+            || Doing::of(&config.name, "applies", event),
+            || states.fold(service, event, formed.as_deref()),
+        );
         self.states.touch(&event.key);
         if !self.config.record {
             return;
@@ -273,6 +288,7 @@ impl<S: Service> Instance<S> {
             Purpose::State(key) => self.hydrated(&key, &page),
             Purpose::Query(key) => self.queried(&key, &page),
             Purpose::Answer(id) => self.looked_up(id, &page),
+            Purpose::Skips(asked_at) => self.skips_read(asked_at, &page),
             Purpose::Heads => self.heads_page(page),
             Purpose::Proof => self.proved(&page),
             Purpose::Identity | Purpose::Publish(_) => {}

@@ -1,6 +1,7 @@
 //! Whole keys read for a handler: every event of a key, of any type. Nothing is kept of it beyond the run that asked.
 
 use std::{
+    borrow::Cow,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
@@ -11,20 +12,24 @@ use dacapo_core::{
 };
 
 use super::{Instance, Purpose, Waiter};
-use crate::service::Service;
+use crate::{form::Unreadable, service::Service};
 
 /// Keys read at once; further ones wait their turn here.
 const QUERIES_OPEN_MAX: usize = 8;
 
 /// Events of a key that a handler may ask for: a key with more is a log of its own.
-const EVENTS_MAX: usize = 10_000;
+pub(super) const EVENTS_MAX: usize = 10_000;
 
 #[derive(Debug, Clone, Default)]
-struct Query {
+pub(super) struct Query {
     asked: bool,
     /// Everything is there, or as much as may be.
-    done: bool,
-    events: Vec<Arc<Event>>,
+    pub(super) done: bool,
+    /// In today's form.
+    pub(super) events: Vec<Arc<Event>>,
+    pub(super) unreadable: Vec<Unreadable>,
+    /// The last one that was read.
+    pub(super) version: Version,
     waiters: BTreeSet<Waiter>,
 }
 
@@ -35,8 +40,8 @@ pub(super) struct Queries {
 
 impl Queries {
     /// The events of a key, if they were read.
-    pub(super) fn read(&self, key: &Key) -> Option<&[Arc<Event>]> {
-        self.by_key.get(key).filter(|query| query.done).map(|query| query.events.as_slice())
+    pub(super) fn read(&self, key: &Key) -> Option<&Query> {
+        self.by_key.get(key).filter(|query| query.done)
     }
 
     /// A run has used these.
@@ -76,20 +81,37 @@ impl<S: Service> Instance<S> {
     fn ask_query(&mut self, key: &Key) {
         let Some(query) = self.queries.by_key.get_mut(key) else { return };
         query.asked = true;
-        let after = query.events.last().map_or(Version::ZERO, |event| event.version);
+        let after = query.version;
         let request = self.questions.ask(Purpose::Query(key.clone()), self.now.monotonic);
         self.send(Read { request, what: ReadWhat::Key { key: key.clone(), after, types: Vec::new() } });
     }
 
+    /// Adds the next events of a key to what a handler is shown.
+    pub(super) fn list(&mut self, key: &Key, events: &[Arc<Event>]) -> &mut Query {
+        let mut query = self.queries.by_key.remove(key).unwrap_or_default();
+        for event in events.iter().filter(|event| event.key == *key) {
+            query.version = event.version;
+            match self.formed(event) {
+                Ok(Cow::Borrowed(_)) => query.events.push(Arc::clone(event)),
+                Ok(Cow::Owned(formed)) => query.events.push(Arc::new(formed)),
+                Err(unreadable) => unreadable.add_to(&mut query.unreadable),
+            }
+        }
+        self.queries.by_key.entry(key.clone()).or_insert(query)
+    }
+
     /// A page of a key's events.
     pub(super) fn queried(&mut self, key: &Key, page: &Events) {
-        let Some(query) = self.queries.by_key.get_mut(key) else { return };
-        query.events.extend(page.events.iter().filter(|event| event.key == *key).cloned());
+        if !self.queries.by_key.contains_key(key) {
+            return;
+        }
+        let query = self.list(key, &page.events);
         if page.more && !page.events.is_empty() && query.events.len() < EVENTS_MAX {
             return self.ask_query(key);
         }
         query.done = true;
-        self.runnable.extend(std::mem::take(&mut query.waiters));
+        let waiters = std::mem::take(&mut query.waiters);
+        self.runnable.extend(waiters);
         self.ask_queries();
     }
 }

@@ -22,6 +22,8 @@ pub(super) enum Purpose {
     Answer(u64),
     /// This request's batch.
     Publish(u64),
+    /// What administrators have skipped, asked at this input.
+    Skips(u64),
     /// A page of `reconcile`.
     Heads,
     /// The stream that feeds the view.

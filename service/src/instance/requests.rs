@@ -20,6 +20,7 @@ use dacapo_core::{
     Event, EventType, Key, NewEvent, Position, Receipt, Timestamp, Version,
     marks::instance as marks,
     planted::Bug,
+    recorded::Recorded,
     underway::{self, About, Doing},
     wire::{Events, Head, Publish, Read, ReadWhat},
 };
@@ -46,6 +47,9 @@ struct RequestAnswered {
     hash: String,
     status: u16,
     body: String,
+    /// A repeated request is answered without it.
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    request: Option<Recorded>,
 }
 
 /// How far a request is.
@@ -279,6 +283,7 @@ impl<S: Service> Instance<S> {
         }
         let response = match (ran.missing.clone(), result) {
             (Some(key), _) | (None, Err(Interrupt::Missing(key))) => return self.want(&key, id),
+            _ if self.waits_for_skips(Waiter::Request(id), &ran) => return,
             _ if self.waits_its_turn(Waiter::Request(id), &ran) => return,
             (None, Err(Interrupt::Unread(key))) => return self.query(&key, Waiter::Request(id)),
             (None, Err(Interrupt::Behind)) => return self.view_moves(Waiter::Request(id)),
@@ -335,8 +340,14 @@ impl<S: Service> Instance<S> {
                             not use for another request; repeat the request with the same one if its outcome is unknown";
             return self.respond(id, Response::error(400, sentence));
         };
-        let answered =
-            RequestAnswered { hash: identity.hash.clone(), status: response.status, body: response.body.clone() };
+        let open = &self.requests.open[&id];
+        let request = self.on_record(&open.request, &ran, &response, open.refused.is_some());
+        let answered = RequestAnswered {
+            hash: identity.hash.clone(),
+            status: response.status,
+            body: response.body.clone(),
+            request,
+        };
         ran.emitted.push(Emitted {
             event_type: EventType::of(REQUEST_ANSWERED),
             key: identity.key.clone(),

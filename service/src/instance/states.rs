@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{Event, Key, Position, Timestamp, Version};
 
-use crate::service::Service;
+use crate::{form::Unreadable, service::Service};
 
 /// A moment of an instance's life: of two in the same microsecond, the input's number tells which was first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -24,6 +24,8 @@ pub(super) struct Entry<State> {
     pub(super) version: Version,
     /// The last event that went into the state.
     pub(super) folded: Version,
+    /// The events that it lacks, because no form reads them.
+    pub(super) unreadable: Vec<Unreadable>,
     /// When the question was asked whose answer last showed the key's head; none if none ever did.
     pub(super) compared: Option<Moment>,
     /// Where the log ended when the head was last told: what is known of it beyond the folded events rests on that.
@@ -92,6 +94,7 @@ impl<State: Default> States<State> {
                 state: State::default(),
                 version: Version::ZERO,
                 folded: Version::ZERO,
+                unreadable: Vec::new(),
                 compared: None,
                 told_at: Position::ZERO,
                 told: Version::ZERO,
@@ -100,11 +103,25 @@ impl<State: Default> States<State> {
         })
     }
 
+    /// Puts an entry back that was copied earlier.
+    pub(super) fn put(&mut self, key: &Key, copy: Entry<State>) {
+        let entry = self.ensure(key);
+        *entry = Entry { used: entry.used, ..copy };
+    }
+
     /// Folds one event into its key's state; returns the version that was folded before it.
-    pub(super) fn fold<S: Service<State = State>>(&mut self, service: &S, event: &Event) -> Version {
+    pub(super) fn fold<S: Service<State = State>>(
+        &mut self,
+        service: &S,
+        event: &Event,
+        formed: Result<&Event, &Unreadable>,
+    ) -> Version {
         let entry = self.ensure(&event.key);
         assert!(event.version > entry.version, "an event goes into a state once: {} {}", event.key, event.version);
-        service.apply(&event.key, &mut entry.state, event);
+        match formed {
+            Ok(formed) => service.apply(&event.key, &mut entry.state, formed),
+            Err(unreadable) => unreadable.clone().add_to(&mut entry.unreadable),
+        }
         entry.version = event.version;
         std::mem::replace(&mut entry.folded, event.version)
     }

@@ -155,6 +155,11 @@ mod of_scripts {
             version.inspect(|version| _ = self.ran.reads.insert(key.clone(), *version))
         }
 
+        /// Whether states are those of a recorded moment, and must not be brought up to date.
+        pub(crate) fn is_of_the_past(&self) -> bool {
+            self.view.is_of_the_past
+        }
+
         /// What this route emits is published also beside a status of 400 or more.
         pub(crate) fn despite_the_status(&mut self) {
             self.ran.despite_the_status = true;

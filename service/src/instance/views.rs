@@ -17,7 +17,7 @@ use dacapo_core::{
 };
 
 use super::{Instance, Purpose, Waiter};
-use crate::service::Service;
+use crate::{form::Unreadable, service::Service};
 
 /// Pages that the bus may send ahead: one is worked on while others are under way.
 pub(super) const PAGES_AHEAD: u32 = 4;
@@ -31,6 +31,10 @@ pub(super) struct View {
     gathered: BTreeMap<Key, BTreeMap<Key, String>>,
     /// Under which key each source key is gathered.
     placed: BTreeMap<Key, Key>,
+    /// The events that it lacks, by where their key was gathered then. Of a new key nobody knows where it belongs.
+    unreadable: BTreeMap<Option<Key>, Vec<Unreadable>>,
+    /// It is made from a recorded log, beside states that may be older on purpose.
+    pub(super) is_of_the_past: bool,
     /// Everything up to here is in the view.
     pub(super) position: Position,
     /// The view has met the present at least once in this life.
@@ -49,6 +53,10 @@ impl View {
     pub(super) fn gathered_under(&self, gather: &Key) -> Vec<(Key, String)> {
         let sources = self.gathered.get(gather);
         sources.into_iter().flatten().map(|(source, value)| (source.clone(), value.clone())).collect()
+    }
+
+    pub(super) fn lacking_under(&self, gather: &Key) -> impl Iterator<Item = &Unreadable> {
+        [None, Some(gather.clone())].into_iter().filter_map(|place| self.unreadable.get(&place)).flatten()
     }
 
     pub(super) fn place(&mut self, source: &Key, gather: Key, value: String) {
@@ -130,8 +138,17 @@ impl<S: Service> Instance<S> {
         self.send(Credit { request: Some(request), credit });
     }
 
-    fn contribute(&mut self, event: &Event) {
-        if let Some(digest) = self.service.follow(event) {
+    pub(super) fn contribute(&mut self, event: &Event) {
+        let stored = event;
+        let event = &*match self.formed(event) {
+            Ok(formed) => formed,
+            Err(unreadable) => {
+                self.service.cannot_follow(event, &unreadable);
+                let place = self.view.placed.get(&event.key).cloned();
+                return unreadable.add_to(self.view.unreadable.entry(place).or_default());
+            }
+        };
+        if let Some(digest) = self.service.follow_stored(event, stored) {
             self.record_viewed(event, digest);
         }
         let doing = || Doing::of(&self.config.name, "views", event);

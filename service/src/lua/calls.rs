@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::PoisonError};
 
-use dacapo_core::{CorrelationId, Event, Key, NewEvent, WallTime, digest::digest_of, uri};
+use dacapo_core::{CorrelationId, Event, Key, NewEvent, WallTime, digest::digest_of, recorded::path_of};
 use mlua::{IntoLuaMulti as _, Lua, MultiValue, Value as LuaValue};
 use serde_json::{Value, json};
 
@@ -161,7 +161,8 @@ impl LuaService {
                 Method::Put => "PUT",
                 Method::Delete => "DELETE",
             };
-            let route = if self.is_old { uri_of(request) } else { request.route.to_owned() };
+            let route =
+                if self.is_old { path_of(request.route, &request.parameters) } else { request.route.to_owned() };
             (method, route, arguments, value::to_lua(lua, &data)?).into_lua_multi(lua)
         });
         let mut returned = called.result.map_err(interrupt_of)?;
@@ -236,20 +237,6 @@ pub(super) fn told(event: &Event) -> Value {
         "position": event.position.0, "correlation": event.correlation, "causation": event.causation,
         "source": event.source, "data": event.data.to().unwrap_or(Value::Null), "timestamp": event.time.0 / 1_000,
     })
-}
-
-/// The path and the query that were asked for.
-fn uri_of(request: &Request) -> String {
-    let (mut path, mut query) = (request.route.to_owned(), Vec::new());
-    for (name, value) in &request.parameters {
-        let place = format!("{{{name}}}");
-        if path.contains(&place) {
-            path = path.replace(&place, &uri::encoded(value));
-        } else {
-            query.push(format!("{}={}", uri::encoded(name), uri::encoded(value)));
-        }
-    }
-    if query.is_empty() { path } else { format!("{path}?{}", query.join("&")) }
 }
 
 fn arguments_of(lua: &Lua, event: &Event, status: Option<&'static str>) -> mlua::Result<MultiValue> {

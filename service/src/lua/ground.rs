@@ -14,6 +14,7 @@ use super::{
     LuaService, LuaState,
     api::{EVENTS_OF, KEYS_OF},
     calls::{Left, told},
+    forms::ANY_VALUE,
     gathered::{Gathered, Writes},
     memo::After,
     run::{Doing, Run, Sent, Written},
@@ -249,6 +250,7 @@ impl LuaService {
             return Ok(Some(Arc::new(Value::Array(events))));
         }
         context.viewing();
+        self.demand_whole(asked, context)?;
         if let Some(pattern) = asked.strip_prefix(KEYS_OF) {
             let gathered = self.gathered();
             let keys: BTreeSet<&String> = gathered.keys().filter(|key| glob::matches_redis(pattern, key)).collect();
@@ -261,6 +263,7 @@ impl LuaService {
             }
             if gathered.is_foreign(asked) {
                 drop(gathered);
+                self.demand_whole(ANY_VALUE, context)?;
                 context.viewed_values();
                 return Ok(match ground {
                     Some(ground) => self.gathered_value(ground, asked),
@@ -273,7 +276,7 @@ impl LuaService {
         }
         let Ok(key) = Key::new(asked.to_owned()) else { return Ok(None) };
         let (_, folded) = context.version(&key)?;
-        if self.gathered().version(&key) > folded {
+        if self.gathered().version(&key) > folded && !context.is_of_the_past() {
             // The log, which is followed anyway, tells of what this state does not know yet.
             return Err(Interrupt::Missing(key));
         }

@@ -10,6 +10,7 @@
 //! | `state`, `gathered`, `store` | the state of a key; state over several keys; saving state |
 //! | `calls`, `ground` | the arguments of calls; the state that a call sees |
 //! | `service`, `machine` | the script as a [`Service`](crate::Service); timers |
+//! | `forms` | old forms of events |
 //! | `numbers` | counting, so that each number is given once |
 //! | `old` | scripts of the old platform, whose listeners and routes write the state |
 //! | `checks`, `sent_from` | checks of a script's determinism; the line that sent an event |
@@ -31,6 +32,7 @@ mod calls;
 mod checks;
 mod date;
 mod decimal;
+mod forms;
 mod gathered;
 mod ground;
 mod http;

@@ -25,6 +25,9 @@ pub(super) struct Registered {
     pub(super) listeners: BTreeMap<EventType, Handler>,
     pub(super) rebuilds: BTreeMap<EventType, Handler>,
     pub(super) receipts: BTreeMap<EventType, Handler>,
+    pub(super) forms: BTreeMap<EventType, Handler>,
+    /// Fields of requests that are not put on record.
+    pub(super) secrets: Vec<String>,
     pub(super) routes: Vec<(Route, Handler)>,
     pub(super) timers: BTreeMap<String, (Duration, Handler)>,
     pub(super) invariants: BTreeMap<String, Handler>,
@@ -75,6 +78,7 @@ impl Registered {
             (!self.listeners.is_empty(), "bus:add_event_listener"),
             (!self.rebuilds.is_empty(), "bus:add_rebuild_handler"),
             (!self.receipts.is_empty(), "bus:add_receipt_listener"),
+            (!self.forms.is_empty(), "bus:add_form"),
             (!self.routes.is_empty(), "bus:add_route"),
             (!self.timers.is_empty(), "bus:every"),
         ];

@@ -28,7 +28,7 @@ pub(super) enum Doing {
     Rebuilding,
     /// A route or a timer: reads, writes and sends.
     Answering,
-    /// An invariant or workload: works with what it is given.
+    /// A form, invariant or workload: works with what it is given.
     Judging,
 }
 

@@ -15,7 +15,9 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use dacapo_core::{Event, EventType, Key, Position, ServiceName, digest::digest_of, trace::Check, underway::repeating};
+use dacapo_core::{
+    Data, Event, EventType, Key, Position, ServiceName, digest::digest_of, trace::Check, underway::repeating,
+};
 
 use super::{
     api::LATER,
@@ -34,6 +36,7 @@ use super::{
     vm::{CallError, Vm},
 };
 use crate::bookkeeping::SCRIPT_COUNTED;
+use crate::form::Unreadable;
 use crate::instance::ids::RequestIdentity;
 use crate::service::{Checkpoint, Context, Inconsistent, Interrupt, Request, Response, Route, Service};
 use crate::timer::{Tick, Timer};
@@ -259,6 +262,14 @@ impl Service for LuaService {
         self.vm.registered.types()
     }
 
+    fn form(&self, event: &Event) -> Result<Data, String> {
+        self.call_form(event)
+    }
+
+    fn secrets(&self) -> Vec<String> {
+        self.vm.registered.secrets.clone()
+    }
+
     fn apply(&self, key: &Key, state: &mut LuaState, event: &Event) {
         if self.is_old {
             return self.note_unhandled(&mut state.unhandled, event);
@@ -336,6 +347,10 @@ impl Service for LuaService {
     }
 
     fn follow(&self, event: &Event) -> Option<u64> {
+        self.follow_stored(event, event)
+    }
+
+    fn follow_stored(&self, event: &Event, stored: &Event) -> Option<u64> {
         let mut digest = None;
         let mut changed = |change: Change, event: &Event| {
             // A digest walks all that was written; only a simulation looks at it.
@@ -350,9 +365,16 @@ impl Service for LuaService {
         if self.is_old {
             self.follow_journal(event, changed);
         } else {
-            changed(self.gather(event), event);
+            changed(self.gather(event), stored);
         }
         digest
+    }
+
+    fn cannot_follow(&self, event: &Event, why: &Unreadable) {
+        let change = self.gather_unreadable(event, why);
+        if let Some(store) = &self.store {
+            store.follow(change, event);
+        }
     }
 
     fn followed(&self) -> Position {

@@ -40,7 +40,9 @@ impl LuaWatch {
             return Ok(());
         }
         self.position = event.position;
-        let change = self.service.gather(event);
+        // What cannot be read changes no state.
+        let Ok(data) = self.service.form(event) else { return Ok(()) };
+        let change = self.service.gather(&Event { data, ..event.clone() });
         let vm = &self.service.vm;
         let Some(handler) = vm.registered.invariants.get(name) else { return Ok(()) };
         for (key, value) in change.values {

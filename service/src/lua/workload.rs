@@ -82,26 +82,35 @@ pub struct LuaWorkload {
 impl LuaWorkload {
     /// Loads the workload of services.
     pub fn load(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
-        let workload = Self::read(script, settings)?;
-        if workload.vm.registered.of_a_service().is_some() {
+        Self::read(script, settings)?.with_requests()?.of_services()
+    }
+
+    /// The same where the requests come from elsewhere, so that it need not have any.
+    pub fn without_requests(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
+        Self::read(script, settings)?.of_services()
+    }
+
+    fn of_services(self) -> Result<Self, ScriptError> {
+        let script = &self.script;
+        if self.vm.registered.of_a_service().is_some() {
             return Err(ScriptError::Broken(format!(
                 "{} is a workload, but also registers functions of a service; move these to another script",
                 script.file()
             )));
         }
-        if let Some(inspect) = &workload.vm.registered.inspect {
+        if let Some(inspect) = &self.vm.registered.inspect {
             return Err(ScriptError::Broken(format!(
                 "{}: bus:inspect is for programs; an invariant of services sees every event, so nothing has to be \
                  asked at the end",
                 inspect.line
             )));
         }
-        Ok(workload)
+        Ok(self)
     }
 
     /// Loads the workload of programs, for which there is no bus.
     pub fn for_programs(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
-        let workload = Self::read(script, settings)?;
+        let workload = Self::read(script, settings)?.with_requests()?;
         let registered = &workload.vm.registered;
         let of_events = [(workload.has_failing(), "bus:failing"), (!registered.publishers.is_empty(), "bus:publisher")];
         match registered.of_a_service().or_else(|| of_events.into_iter().find_map(|(is, call)| is.then_some(call))) {
@@ -116,6 +125,11 @@ impl LuaWorkload {
 
     fn read(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
         let vm = Vm::load(script, &settings.limits)?;
+        Ok(Self { script: script.clone(), settings: settings.clone(), vm, position: Position::ZERO })
+    }
+
+    fn with_requests(self) -> Result<Self, ScriptError> {
+        let Self { script, vm, .. } = &self;
         if vm.registered.workload.is_none() {
             return Err(ScriptError::Broken(format!(
                 "{} never calls bus:workload(function), so there are no requests to send; return a list of \
@@ -123,7 +137,7 @@ impl LuaWorkload {
                 script.file()
             )));
         }
-        Ok(Self { script: script.clone(), settings: settings.clone(), vm, position: Position::ZERO })
+        Ok(self)
     }
 
     /// The names of the invariants.

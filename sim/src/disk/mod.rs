@@ -37,7 +37,7 @@ use dacapo_backends::{
     SqliteStore,
     sqlite::{Options, Pace, former},
 };
-use dacapo_core::store::StoreError;
+use dacapo_core::store::{Commit, Store as _, StoreError};
 use rusqlite::{Connection, OpenFlags};
 
 use self::{ffi::Vfs, model::Model};
@@ -116,6 +116,20 @@ impl Disk {
             let _ = model.delete(&name, false);
         }
         model.load(&[(FILE.to_owned(), store)]);
+    }
+
+    /// Replaces the store by one that holds this. It is written on a healthy disk.
+    pub(crate) fn begin_with(&self, past: &Commit) -> Result<(), StoreError> {
+        let healthy = Self::new(&Chance::new(0, None), Omissions::default());
+        let mut store = healthy.open(&Options::default())?;
+        store.recover()?;
+        store.commit(past)?;
+        drop(store);
+        self.replace_store(healthy.file(FILE).unwrap_or_default());
+        let mut beside = healthy.model().files();
+        beside.retain(|(name, _)| name != FILE);
+        self.model().load(&beside);
+        Ok(())
     }
 
     /// A disk with this file as its store, and nothing else.

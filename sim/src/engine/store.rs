@@ -209,6 +209,20 @@ impl RunStore {
         }
     }
 
+    /// Before the first bus: the store holds this, durably.
+    pub(crate) fn begin_with(&mut self, past: &Commit) {
+        let made = match &self.disk {
+            Some(disk) => disk.begin_with(past),
+            None => {
+                commit_again(self.kind, std::slice::from_ref(past), past.term).map(|store| self.store = Some(store))
+            }
+        };
+        made.unwrap_or_else(|error| panic!("the scenario's past is refused: {error}"));
+        (self.term, self.older) = (past.term, None);
+        self.made.iter_mut().for_each(|made| made.push(past.clone()));
+        self.expected.iter_mut().for_each(|expected| expected.apply(past));
+    }
+
     fn open(&mut self) -> Result<&mut dyn Store, StoreError> {
         let store = match self.store.take() {
             Some(store) => store,

@@ -119,11 +119,27 @@ impl LuaScenario {
     /// Reads a folder of scripts, those that register a service, and a workload. Scripts in the folder `former` below
     /// it are [former releases](Self::updated_from).
     pub fn read(services: &Path, workload: &Path) -> Result<Self, LuaScenarioError> {
+        Self::read_with(services, workload, |name, scripts| Self::of(name, scripts, &Script::read(workload)?))
+    }
+
+    /// The same for [recorded requests](crate::recorded): a workload need not have requests, and there need be none.
+    pub fn without_requests(services: &Path, workload: Option<&Path>) -> Result<Self, LuaScenarioError> {
+        let script = workload.map_or_else(|| Ok(Script::of("the workload", "")), Script::read)?;
+        Self::read_with(services, workload.unwrap_or(Path::new("")), |name, scripts| {
+            Self::loading(name, scripts, &script, LuaWorkload::without_requests)
+        })
+    }
+
+    fn read_with(
+        services: &Path,
+        workload: &Path,
+        of: impl FnOnce(&str, Vec<Script>) -> Result<Self, LuaScenarioError>,
+    ) -> Result<Self, LuaScenarioError> {
         let scripts = scripts_in(services, workload)?;
         if scripts.is_empty() {
             return Err(LuaScenarioError::NoServices(services.to_owned()));
         }
-        let scenario = Self::of(&name_of(services, workload)?, scripts, &Script::read(workload)?)?;
+        let scenario = of(&name_of(services, workload)?, scripts)?;
         let former = services.join("former");
         if !former.is_dir() {
             return Ok(scenario);
@@ -160,12 +176,21 @@ impl LuaScenario {
 
     /// The scenario of these scripts, under a name.
     pub fn of(name: &str, scripts: Vec<Script>, workload: &Script) -> Result<Self, LuaScenarioError> {
+        Self::loading(name, scripts, workload, LuaWorkload::load)
+    }
+
+    fn loading(
+        name: &str,
+        scripts: Vec<Script>,
+        workload: &Script,
+        load: fn(&Script, &LuaSettings) -> Result<LuaWorkload, ScriptError>,
+    ) -> Result<Self, LuaScenarioError> {
         let settings = LuaSettings { limits: LuaLimits::default(), compares: true, sent_from: SentFrom::default() };
         let mut files: BTreeMap<String, String> = BTreeMap::new();
         let mut loaded = Vec::new();
         let meaning = Meaning::said_by(workload);
         let scripts = scripts.into_iter().map(|script| meant(script, meaning.as_ref()));
-        let workload = LuaWorkload::load(workload, &settings)?;
+        let workload = load(workload, &settings)?;
         for script in scripts.chain(workload.publishers()) {
             let name = LuaService::load(&script, &settings)?.name();
             if let Some(one) = files.insert(name.to_string(), script.file().to_owned()) {
@@ -204,8 +229,8 @@ impl LuaScenario {
     }
 }
 
-/// The scripts of a folder that register a service.
-fn scripts_in(services: &Path, workload: &Path) -> Result<Vec<Script>, LuaScenarioError> {
+/// The scripts of a folder that register a service, but for the workload.
+pub fn scripts_in(services: &Path, workload: &Path) -> Result<Vec<Script>, LuaScenarioError> {
     let unreadable = |error| LuaScenarioError::Folder { path: services.to_owned(), error };
     let mut files = Vec::new();
     for entry in fs::read_dir(services).map_err(unreadable)? {

@@ -82,6 +82,7 @@ macro_rules! unchanged {
         }
     )*};
 }
+pub(crate) use unchanged;
 
 #[warn(clippy::missing_trait_methods, reason = "a default would hide what the scenario says")]
 impl Scenario for Connected<'_> {
@@ -102,6 +103,7 @@ impl Scenario for Connected<'_> {
         situations() -> Vec<&'static str>;
         planned() -> Vec<serde_json::Value>;
         former_releases() -> Vec<ServiceSpec>;
+        past() -> Option<Arc<dacapo_core::store::Commit>>;
         untested() -> Vec<String>;
         tell(event: &Event, together: &[&Event]) -> Option<String>;
         tell_state(key: &Key, events: &[&Event]) -> Option<String>;

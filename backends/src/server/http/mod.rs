@@ -81,6 +81,7 @@ const ROUTES: &[&str] = &[
     "GET /v1/services/{service}/lanes/{key}/why",
     "POST /v1/services/{service}/lanes/{key}/retry",
     "POST /v1/services/{service}/lanes/{key}/skip",
+    "POST /v1/services/{service}/lanes/{key}/skip/{position}",
     "GET /v1/services/{service}/types",
     "POST /v1/services/{service}/types",
     "PUT /v1/services/{service}/types",
@@ -110,6 +111,7 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .route("/v1/services/{service}/lanes/{key}/why", get(why::why))
         .route("/v1/services/{service}/lanes/{key}/retry", post(services::retry))
         .route("/v1/services/{service}/lanes/{key}/skip", post(services::skip))
+        .route("/v1/services/{service}/lanes/{key}/skip/{position}", post(services::skip_unreadable))
         .route(
             "/v1/services/{service}/types",
             get(services::types).post(services::edit_types).put(services::change_types),

@@ -11,11 +11,18 @@ use axum::{
 use dacapo_core::{
     bus::{Admin, AdminAnswer, LaneStatus, ServiceStatus},
     names::{EventType, Key, Position},
-    wire::Start,
+    store::{Page, Read},
+    wire::{Error, ErrorCode, Start},
 };
 use serde::{Deserialize, Serialize};
 
-use super::{HttpError, Permit, body, fields::Fields, json, keys::other_page, name, parse, path};
+use super::{
+    HttpError, Permit, body,
+    fields::{Fields, of_number},
+    json,
+    keys::other_page,
+    name, parse, path,
+};
 use crate::server::shared::Shared;
 
 pub(super) type Parts<T> = Result<Path<T>, PathRejection>;
@@ -66,6 +73,26 @@ pub(super) async fn skip(
     Fields::of(&uri, &[])?;
     let (service, key) = path(lane)?;
     ask(&shared, permit, Admin::Skip { service: name(service)?, key: name(key)? }, 0).await
+}
+
+/// Lets a service do without an event of a key that it cannot read.
+pub(super) async fn skip_unreadable(
+    State(shared): State<Arc<Shared>>,
+    Extension(permit): Extension<Permit>,
+    event: Parts<(String, String, String)>,
+    uri: Uri,
+) -> Result<Response, HttpError> {
+    Fields::of(&uri, &[])?;
+    let (service, key, position) = path(event)?;
+    let (service, key, position) = (name(service)?, name(key)?, Position(of_number("position", &position)?));
+    let read = Read::Log { after: Position(position.0.saturating_sub(1)), types: Vec::new(), limit: 1 };
+    let Page::Log { events, .. } = shared.port.read(Arc::new(read)).await? else { return Err(other_page()) };
+    if !events.iter().any(|event| event.position == position && event.key == key) {
+        let message = format!("{key} has no event at position {position}");
+        let help = "take the position from the service's error".to_owned();
+        return Err(Error { code: ErrorCode::NotFound, message, help, request: None }.into());
+    }
+    ask(&shared, permit, Admin::SkipUnreadable { service, key, position }, 0).await
 }
 
 /// The types that a service takes, each with its instances.

@@ -77,6 +77,26 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
             add(lua, arguments, |registered| &mut registered.receipts, registered)
         }),
     )?;
+    method(
+        lua,
+        &bus,
+        "bus:add_form(type, function)",
+        registering(|lua, arguments, registered| {
+            if is_old(lua) {
+                return fail(
+                    lua,
+                    "bus:add_form does not work with the old meaning, whose state is not folded from events",
+                );
+            }
+            add(lua, arguments, |registered| &mut registered.forms, registered)
+        }),
+    )?;
+    method(
+        lua,
+        &bus,
+        "bus:secret(field)",
+        registering(|_, arguments, registered| arguments.text().map(|field| registered.secrets.push(field))),
+    )?;
     method(lua, &bus, "bus:add_route(path, method, function)", registering(add_route))?;
     method(
         lua,
@@ -307,7 +327,7 @@ fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &Shared, limits: &LuaL
                     "a rebuild handler cannot send events, since it handles past ones; send in a listener"
                 }
                 Doing::Loading => "events cannot be sent before the service runs; send in a listener or route",
-                _ => "an invariant cannot send events",
+                _ => "a form or an invariant cannot send events",
             },
         );
     }

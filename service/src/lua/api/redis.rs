@@ -128,7 +128,7 @@ fn write(lua: &Lua, host: &Host, key: String, value: Option<Arc<Value>>) -> mlua
                 "state cannot be written before the service runs; write it in a listener or rebuild handler",
             );
         }
-        Doing::Judging => return fail(lua, "an invariant cannot change state"),
+        Doing::Judging => return fail(lua, "a form or an invariant cannot change state"),
     }
     if let Err(error) = Key::new(key.clone()) {
         return fail(lua, format!("redis: {error}"));

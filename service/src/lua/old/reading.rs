@@ -6,7 +6,7 @@ use crate::lua::registered::{Handler, Registered};
 
 /// What no old script can have called.
 const OF_TODAY: [(&str, &str, &[&str]); 3] = [
-    ("bus", ":", &["every", "guard", "query", "retry", "invariant", "idempotency_key", "call"]),
+    ("bus", ":", &["every", "guard", "query", "retry", "invariant", "idempotency_key", "call", "add_form"]),
     ("decimal", ".", &["parse", "text", "share"]),
     ("json", ".", &["list"]),
 ];

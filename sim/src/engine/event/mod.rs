@@ -150,7 +150,8 @@ impl Run {
     }
 
     fn go(&mut self, scenario: &dyn Scenario) {
-        if let Some(commit) = older::content_of(&self.stage.plan) {
+        let past = scenario.past().inspect(|past| self.stage.store.begin_with(past));
+        if let Some(commit) = past.or_else(|| older::content_of(&self.stage.plan)) {
             self.stage.found(commit);
         }
         self.stage.queue.put(0, Event::Faults);

@@ -132,7 +132,8 @@ impl<'a, M: Machines> Course<'a, M> {
         let services = scenario.services().into_iter().map(|service| service.name).collect();
         let mut hosts = Hosts::new(&stage, machines);
         add_hosts(scenario, &stage.plan, &mut hosts);
-        if let Some(commit) = older::content_of(&stage.plan) {
+        let past = scenario.past().inspect(|past| _ = stage.call_store(|store| store.begin_with(past)));
+        if let Some(commit) = past.or_else(|| older::content_of(&stage.plan)) {
             stage.observe(&commit);
             stage.record(&cast::bus(), What::Found { commit });
         }

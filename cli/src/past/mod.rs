@@ -1,0 +1,70 @@
+//! Today's code on a recorded log: `dacapo state`, `dacapo rehearse`, `sim --from` and `view --services`.
+
+pub(crate) mod recorded;
+pub(crate) mod rehearse;
+pub(crate) mod state;
+pub(crate) mod viewed;
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use dacapo_bank::{accounts::Accounts, transactions::Transactions, users::Users};
+use dacapo_core::store::StoreError;
+use dacapo_reporting::{log::Log, run::Run};
+use dacapo_service::{
+    lua::{LuaService, LuaSettings, Meaning, Script},
+    past::{Code, PastError},
+};
+
+use crate::exit::Usage;
+
+/// For `--help`.
+const MOMENTS: &str = "\
+A MOMENT is a time with its zone (2026-03-01T12:00Z), a position (4711), or a
+version of a key (acc-3@7).";
+
+/// What `state` and `rehearse` share.
+#[derive(Debug, Args)]
+struct PastArguments {
+    /// The store: a file, a postgres:// address, or a recorded run. It is only read; a bus may be using it
+    #[arg(long, visible_alias = "store", value_name = "STORE", default_value = "dacapo.db")]
+    db: PathBuf,
+    /// The script is one of the old platform; see docs/OLD-SCRIPTS.md
+    #[arg(long)]
+    old: bool,
+}
+
+impl PastArguments {
+    /// A script, or a service of the demonstration bank.
+    fn code(&self, service: &Path) -> anyhow::Result<Code> {
+        if let Some(name) = service.to_str().and_then(|name| name.strip_prefix("bank:")) {
+            let unknown = || {
+                usage(format!("the bank has no service {name:?}; use bank:accounts, bank:users or bank:transactions"))
+            };
+            return bank().into_iter().find(|code| code.name().as_str() == name).ok_or_else(unknown);
+        }
+        let script = Script::read(service).map_err(usage)?;
+        let script = if self.old { script.with_meaning(Meaning::old("--old was given")) } else { script };
+        Ok(LuaService::load(&script, &LuaSettings::default()).map_err(usage)?.into_code())
+    }
+}
+
+fn bank() -> [Code; 3] {
+    [Code::of(Accounts), Code::of(Transactions), Code::of(Users)]
+}
+
+fn open(store: &Path) -> anyhow::Result<Log> {
+    let log = if Run::is_at(store) { Log::of_run(&Run::open(store).map_err(usage)?) } else { Log::open(store) };
+    log.map_err(told)
+}
+
+fn told(error: impl Into<PastError>) -> anyhow::Error {
+    match error.into() {
+        PastError::Store(error) if !matches!(error, StoreError::NotAStore(_)) => error.into(),
+        error => usage(error),
+    }
+}
+
+fn usage(error: impl std::fmt::Display) -> anyhow::Error {
+    Usage::error(format!("{error}"))
+}

@@ -1,0 +1,99 @@
+//! `dacapo rehearse`: takes the recorded decisions of a service again, with new code.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use clap::Args;
+use dacapo_core::moment::Moment;
+use dacapo_service::past::{Accepted, Rehearsed, Verdict};
+
+use super::{MOMENTS, PastArguments, open, told, usage};
+use crate::{
+    exit::Exit,
+    files,
+    terminal::{Terminal, bad, count, good, grouped, strong},
+};
+
+/// `rehearse`
+#[derive(Debug, Args)]
+#[command(after_help = format!("{MOMENTS}\n\nExit codes: 0 the same, 5 different, 3 cannot tell."))]
+pub(crate) struct RehearseArguments {
+    /// The new script; or bank:accounts, bank:users, bank:transactions
+    #[arg(value_name = "FILE.lua")]
+    service: PathBuf,
+    /// Only what came after this moment, such as the last release
+    #[arg(long, value_name = "MOMENT", default_value = "0")]
+    since: Moment,
+    /// Wanted differences, one a line. If the file does not exist, it is written with those that are found
+    #[arg(long, value_name = "FILE")]
+    accept: Option<PathBuf>,
+    #[command(flatten)]
+    past: PastArguments,
+}
+
+/// Prints what differs.
+pub(crate) fn run(terminal: &Terminal, arguments: &RehearseArguments) -> anyhow::Result<Exit> {
+    let (code, mut log) = (arguments.past.code(&arguments.service)?, open(&arguments.past.db)?);
+    let mut accepted = Accepted::default();
+    if let Some(file) = arguments.accept.as_deref().filter(|file| file.exists()) {
+        accepted.add(&files::read(file, "the wanted differences")?);
+    }
+    let after = arguments.since.position(log.reader(), None).map_err(told)?;
+    let found = code.rehearse(log.reader(), after, &accepted).map_err(told)?;
+    print(terminal, &found);
+    if let Some(file) = arguments.accept.as_deref().filter(|file| !file.exists() && found.different > 0) {
+        keep(&found, file)?;
+        terminal.aside(format_args!(
+            "{} now holds these differences; delete those that you do not want, and rehearse again",
+            file.display()
+        ));
+    }
+    Ok(match found.verdict() {
+        Verdict::Same => Exit::Passed,
+        Verdict::Different => Exit::Differ,
+        Verdict::CannotTell => Exit::Inconclusive,
+    })
+}
+
+fn print(terminal: &Terminal, found: &Rehearsed) {
+    terminal.object("rehearsed", found);
+    let Rehearsed { service, code, position, decisions, requests, .. } = found;
+    terminal.line(format_args!(
+        "{} code {code} of {service} up to position {position}: {}, {}",
+        strong("rehearsed"),
+        count(decisions - requests, "handled event", "handled events"),
+        count(*requests, "request", "requests"),
+    ));
+    for findings in found.findings.chunk_by(|one, next| one.verdict == next.verdict) {
+        let (title, some) = match findings[0].verdict {
+            Verdict::Different => (bad("different"), found.different),
+            Verdict::CannotTell => (strong("cannot tell"), found.cannot_tell),
+            Verdict::Same => (good("accepted"), found.accepted),
+        };
+        terminal.line(format_args!("{title}: {} of {}", grouped(some), count(*decisions, "decision", "decisions")));
+        for finding in findings {
+            terminal.line(format_args!("{:>9} {finding}", grouped(finding.count)));
+        }
+    }
+    if *decisions == 0 {
+        terminal.line(format_args!(
+            "{}: {service} has decided nothing there; check its name and the store",
+            strong("cannot tell")
+        ));
+    } else if found.findings.is_empty() {
+        terminal.line(format_args!(
+            "{}: 0 differences in {}",
+            good("the same"),
+            count(*decisions, "decision", "decisions")
+        ));
+    }
+}
+
+fn keep(found: &Rehearsed, file: &Path) -> anyhow::Result<()> {
+    let different = found.findings.iter().filter(|finding| finding.verdict == Verdict::Different);
+    let lines: Vec<&str> = different.map(|finding| finding.what.as_str()).collect();
+    let text = format!("# What {} may decide otherwise than the log says.\n{}\n", found.service, lines.join("\n"));
+    fs::write(file, text).map_err(|error| usage(format!("cannot write {}: {error}; name another file", file.display())))
+}

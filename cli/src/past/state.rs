@@ -1,0 +1,74 @@
+//! `dacapo state`: what a key held at some moment.
+
+use std::{path::PathBuf, sync::Arc};
+
+use clap::Args;
+use dacapo_core::{Event, Key, Version, moment::Moment, readable::readable};
+use dacapo_reporting::calendar;
+use dacapo_service::past::{EachStep, StateAt, changes};
+use serde_json::{Value, json};
+
+use super::{MOMENTS, PastArguments, open, told, usage};
+use crate::{
+    exit::Exit,
+    terminal::{Terminal, faint, strong},
+};
+
+/// `state`
+#[derive(Debug, Args)]
+#[command(after_help = MOMENTS)]
+pub(crate) struct StateArguments {
+    /// The key
+    #[arg(value_parser = |name: &str| Key::new(name))]
+    key: Key,
+    /// The script that folds it; or bank:accounts, bank:users, bank:transactions
+    #[arg(long, value_name = "FILE.lua")]
+    service: PathBuf,
+    /// The moment; v7 is a version of this key
+    #[arg(long, value_name = "MOMENT", default_value = "now")]
+    at: Moment,
+    /// Also print what each event changed
+    #[arg(long)]
+    changes: bool,
+    /// Read only this key's events: quick on a long log, but without what the script writes there for other keys' events
+    #[arg(long, conflicts_with = "old")]
+    own_events: bool,
+    #[command(flatten)]
+    past: PastArguments,
+}
+
+/// Prints it.
+pub(crate) fn run(terminal: &Terminal, arguments: &StateArguments) -> anyhow::Result<Exit> {
+    let (code, mut log, key) = (arguments.past.code(&arguments.service)?, open(&arguments.past.db)?, &arguments.key);
+    let code = if arguments.own_events { code.own_events_only() } else { code };
+    let each: &mut EachStep<'_, Arc<Value>> = &mut |event, before, after| {
+        if event.key == *key || before != after {
+            step(terminal, event, before, after);
+        }
+    };
+    let held = code.state(log.reader(), key, &arguments.at, arguments.changes.then_some(each)).map_err(told)?;
+    let StateAt { service, code, version, position, time, state, .. } = &held;
+    if state.is_null() && arguments.at == Moment::Now && *version == Version::ZERO {
+        return Err(usage(format!("{key} has no event, and {service} holds nothing under that name; check the key")));
+    }
+    terminal.object("state", &held);
+    let time = time.map(|time| format!(" ({})", calendar::show(time))).unwrap_or_default();
+    terminal.line(format_args!(
+        "{} at position {position}{time}, by code {code} of {service}",
+        strong(format_args!("{key}@{version}"))
+    ));
+    format!("{state:#}").lines().for_each(|line| terminal.line(readable(line)));
+    Ok(Exit::Passed)
+}
+
+fn step(terminal: &Terminal, event: &Event, before: &Value, after: &Value) {
+    let (Event { position, time, event_type, key, version, .. }, changes) = (event, changes(before, after));
+    terminal.object("changed", &json!({ "position": position, "time": time, "event": event_type, "key": key, "version": version, "changes": changes }));
+    terminal.line(format_args!("{position:>7}  {}  {event_type} {key}@{version}", faint(calendar::show(*time))));
+    if changes.is_empty() {
+        terminal.line(format_args!("{:9}{}", "", faint("unchanged")));
+    }
+    for change in changes {
+        terminal.line(format_args!("{:9}{}", "", readable(&change.to_string())));
+    }
+}

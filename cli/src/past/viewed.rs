@@ -1,0 +1,75 @@
+//! `dacapo view --services`: the code of services, as the viewer asks it.
+
+use std::{collections::BTreeMap, path::Path, sync::Arc};
+
+use dacapo_core::{Key, Position, moment::Moment, store::Reader};
+use dacapo_reporting::code::{Finding, Held, Rehearsal, ServiceCode, Services};
+use dacapo_service::{
+    lua::{LuaService, LuaSettings, ScriptError},
+    past::{self, Accepted, Code, EachStep, Verdict, changes},
+};
+use dacapo_sim::lua::{LuaScenarioError, scripts_in};
+use serde_json::Value;
+
+use super::usage;
+
+/// Those of the demonstration bank.
+pub(crate) fn bank() -> Services {
+    super::bank().map(|code| -> Arc<dyn ServiceCode> { Arc::new(Viewed(code)) }).into()
+}
+
+/// The scripts of a directory, or `bank:`.
+pub(crate) fn read(directory: &Path) -> anyhow::Result<Services> {
+    if directory == Path::new("bank:") {
+        return Ok(bank());
+    }
+    let mut services = Services::new();
+    for script in scripts_in(directory, Path::new("")).map_err(usage)? {
+        match LuaService::load(&script, &LuaSettings::default()) {
+            // A workload or a module.
+            Err(ScriptError::Nameless(_)) => {}
+            loaded => services.push(Arc::new(Viewed(loaded.map_err(usage)?.into_code()))),
+        }
+    }
+    if services.is_empty() { Err(usage(LuaScenarioError::NoServices(directory.to_owned()))) } else { Ok(services) }
+}
+
+#[derive(Debug)]
+struct Viewed(Code);
+
+impl ServiceCode for Viewed {
+    fn name(&self) -> &str {
+        self.0.name().as_str()
+    }
+
+    fn held(&self, log: &mut dyn Reader, key: &Key, at: Position, shown: &[Position], gathers: bool) -> Held {
+        let code = if gathers { self.0.clone() } else { self.0.clone().own_events_only() };
+        let (mut steps, mut changed) = (BTreeMap::new(), false);
+        let each: &mut EachStep<'_, Arc<Value>> = &mut |event, before, after| {
+            changed = changed || before != after;
+            if shown.contains(&event.position) {
+                let lines = changes(before, after).iter().map(ToString::to_string).collect();
+                steps.insert(event.position, (lines, after.to_string()));
+            }
+        };
+        let state = code.state(log, key, &Moment::Position(at), Some(each)).map_err(|error| error.to_string());
+        Held { state: state.map(|held| (held.code, held.state.to_string())), changed, steps }
+    }
+
+    fn rehearse(&self, log: &mut dyn Reader, after: Position) -> Result<Rehearsal, String> {
+        let found = self.0.rehearse(log, after, &Accepted::default()).map_err(|error| error.to_string())?;
+        let shown = |past::Finding { verdict, what, example, count, positions, .. }| Finding {
+            is_different: verdict == Verdict::Different,
+            what: example.map(|example| format!("{what} ({example})")).unwrap_or(what),
+            count,
+            positions: positions.into_iter().collect(),
+        };
+        let findings = found.findings.into_iter().map(shown).collect();
+        Ok(Rehearsal {
+            decisions: found.decisions,
+            different: found.different,
+            cannot_tell: found.cannot_tell,
+            findings,
+        })
+    }
+}

@@ -1,0 +1,101 @@
+//! What a key held, by the code of services: at a moment that one can choose, and beside each event.
+
+use dacapo_core::{
+    Key, Position, json,
+    moment::{Moment, MomentError},
+};
+use maud::{Markup, html};
+
+use super::{PageContext, PageError, parts};
+use crate::{
+    ask::Ask,
+    code::{Held, Services},
+    words::{clipped, grouped},
+};
+
+/// Up to this position a page follows the whole log, for what scripts gather over keys.
+const FOLLOWED_MAX: u64 = 10_000;
+/// Of a change in a table.
+const CHARS_MAX: usize = 36;
+
+/// What a key held in the services that make something of it.
+#[derive(Default)]
+pub(super) struct States {
+    /// None without code.
+    at: Option<Position>,
+    /// As it was typed, and why it is no moment.
+    asked: (String, Option<String>),
+    held: Vec<(String, Held)>,
+}
+
+impl States {
+    /// At the moment that the address names, or now.
+    pub(super) fn of(
+        context: &mut PageContext<'_>,
+        services: &Services,
+        key: &Key,
+        shown: &[Position],
+        ask: &Ask,
+    ) -> Result<Self, PageError> {
+        if services.is_empty() {
+            return Ok(Self::default());
+        }
+        let (text, log) = (ask.get("at").unwrap_or("now"), context.log.reader());
+        let (at, wrong) = match text.parse::<Moment>().and_then(|moment| moment.position(log, Some(key))) {
+            Ok(at) => (at, None),
+            Err(MomentError::Store(error)) => return Err(error.into()),
+            Err(wrong) => (context.standing.end, Some(wrong.to_string())),
+        };
+        let held =
+            services.iter().map(|code| (code.name().to_owned(), code.held(log, key, at, shown, at.0 <= FOLLOWED_MAX)));
+        let held = held.filter(|(_, held)| held.changed || held.state.is_err()).collect();
+        Ok(Self { at: Some(at), asked: (ask.get("at").unwrap_or_default().to_owned(), wrong), held })
+    }
+
+    /// The choice of the moment, and the states then.
+    pub(super) fn section(&self, context: &PageContext<'_>, ask: &Ask) -> Markup {
+        let Some(at) = self.at else { return html! {} };
+        html! { section aria-labelledby="state" {
+            h2 #state { "State at position " (at) }
+            form.within method="get" {
+                label for="at" { "Moment" }
+                input #at type="search" name="at" value=(self.asked.0) spellcheck="false" placeholder="2026-03-01T12:00Z, a position, or v7";
+                @if let Some(after) = ask.get("after") { input type="hidden" name="after" value=(after); }
+                button { "Show" }
+            }
+            @if let Some(wrong) = &self.asked.1 { p.alert role="alert" { (wrong) } }
+            @if self.held.is_empty() { p.empty { "No service held anything for this key then." } }
+            @for (service, held) in &self.held {
+                @match &held.state {
+                    Ok((code, state)) => {
+                        p { (parts::service(context, service)) span.faint { " by today's code " (code) " · " } a href=(context.link(&["rehearsal", service])) { "Rehearse it" } }
+                        pre.payload.held tabindex="0" { (json::pretty(state)) }
+                    }
+                    Err(why) => p.alert role="alert" { (why) },
+                }
+            }
+            @if at.0 > FOLLOWED_MAX {
+                p.faint { "Beyond position " (grouped(FOLLOWED_MAX)) " this page folds the key's own events. " code { "dacapo state" } " adds what scripts write here for events of other keys." }
+            }
+        } }
+    }
+
+    pub(super) fn headings(&self) -> Markup {
+        html! { @for (service, _) in &self.held { th scope="col" { "State in " (service) } } }
+    }
+
+    pub(super) fn cells(&self, position: Position) -> Markup {
+        html! { @for (_, held) in &self.held { td.held {
+            @if let Some((changes, state)) = held.steps.get(&position) {
+                details {
+                    summary.mono {
+                        @if changes.is_empty() { span.faint { "unchanged" } }
+                        @for change in changes { bdi { (clipped(change, CHARS_MAX)) } br; }
+                    }
+                    pre.payload { (json::pretty(state)) }
+                }
+            } @else if self.at < Some(position) { span.faint { "after the moment" } }
+            @else if held.state.is_err() { span.chip.bad { "stopped" } }
+        } } }
+    }
+}

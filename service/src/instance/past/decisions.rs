@@ -1,0 +1,117 @@
+//! The decisions of a service in a log, and where each was committed.
+//!
+//! A decision is a completion or a kept answer. One that wrote events was committed just before them. A completion
+//! without events has only a time, by the clock that gives events theirs.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::{
+    Position, ServiceName, WallTime,
+    bookkeeping::REQUEST_ANSWERED,
+    recorded::Answered,
+    store::{Ended, Query, Reader},
+};
+
+use super::PastError;
+
+/// Decisions of one rehearsal: their list takes half a gigabyte.
+const DECISIONS_MAX: usize = 10_000_000;
+
+/// They sort by the view that they need, since a view cannot go back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Decision {
+    pub(super) view: Position,
+    /// The handled event, or the kept answer.
+    pub(super) event: Position,
+    pub(super) is_request: bool,
+    /// Where the log ended when it was committed: between these two.
+    pub(super) earliest: Position,
+    pub(super) latest: Position,
+    /// The events that it wrote, which follow `latest`.
+    pub(super) written: u64,
+}
+
+impl Decision {
+    fn handled(event: Position, earliest: Position, latest: Position, written: u64) -> Self {
+        Self { view: latest, event, is_request: false, earliest: earliest.max(event), latest, written }
+    }
+}
+
+/// Those about events after a position, in order, and where the log ended.
+pub(super) fn of(
+    service: &ServiceName,
+    log: &mut dyn Reader,
+    after: Position,
+) -> Result<(Vec<Decision>, Position), PastError> {
+    let end = log.query(&Query { limit: 1, ..Query::default() })?.read_at;
+    let (mut decisions, mut clock) = (Vec::new(), Clock::default());
+    let mut cursor = after;
+    loop {
+        let page = log.query(&Query { cursor: Some(cursor), ..Query::default() })?;
+        let positions: Vec<Position> = page.events.iter().map(|event| event.position).filter(|at| *at <= end).collect();
+        let mut completions = log.completions(&positions)?;
+        completions.retain(|completion| completion.service == *service && completion.ended == Ended::Completed);
+        completions.sort_by_key(|completion| std::cmp::Reverse(completion.position));
+        for event in &page.events {
+            clock.reach(event.time, cursor, &mut decisions);
+            if let Some(completion) = completions.pop_if(|completion| completion.position == event.position) {
+                match completion.produced.first().map(|first| Position(first.0 - 1)) {
+                    Some(at) => {
+                        decisions.push(Decision::handled(event.position, at, at, completion.produced.len() as u64));
+                    }
+                    None => _ = clock.waiting.insert((completion.time, event.position)),
+                }
+            }
+            let is_own = event.event_type.as_str() == REQUEST_ANSWERED && event.source.as_str() == service.as_str();
+            if is_own && event.position <= end {
+                let request = Answered::of(event).and_then(|answered| answered.request).unwrap_or_default();
+                let written = request.emitted.min(cursor.0);
+                let at = Position(cursor.0 - written);
+                let view = request.viewed.map_or(at, |viewed| viewed.min(at));
+                decisions.push(Decision {
+                    view,
+                    event: event.position,
+                    is_request: true,
+                    earliest: at,
+                    latest: at,
+                    written,
+                });
+            }
+            cursor = event.position;
+        }
+        if decisions.len() + clock.waiting.len() > DECISIONS_MAX {
+            let why =
+                format!("{service} has taken more than {DECISIONS_MAX} decisions; rehearse those since a later moment");
+            return Err(PastError::Asked(why));
+        }
+        // While a bus writes, a completion may be later than the end that was seen at first.
+        if page.events.is_empty() || (cursor >= end && clock.waiting.is_empty()) {
+            break;
+        }
+    }
+    clock.reach(WallTime(u64::MAX), cursor, &mut decisions);
+    decisions.sort_unstable();
+    Ok((decisions, end))
+}
+
+/// Finds the places of completions that have only a time.
+#[derive(Default)]
+struct Clock {
+    waiting: BTreeSet<(WallTime, Position)>,
+    /// The time of the last event, and the position before the first that has this time.
+    time: WallTime,
+    since: Position,
+}
+
+impl Clock {
+    /// The event after `last` has this time.
+    fn reach(&mut self, time: WallTime, last: Position, decisions: &mut Vec<Decision>) {
+        while let Some((completed, event)) = self.waiting.first().copied().filter(|(completed, _)| *completed < time) {
+            self.waiting.pop_first();
+            decisions.push(Decision::handled(event, if completed == self.time { self.since } else { last }, last, 0));
+        }
+        if time != self.time {
+            (self.time, self.since) = (time, last);
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Today's code on a recorded log: what a key held at some moment, and whether decisions would be the same.
+//!
+//! A log is any [`Reader`] of a store. It is only read, and a bus may write to it meanwhile. Folds and handlers are run by
+//! an [`Instance`](crate::Instance) that is never started, so they see what they would see on a bus.
+//!
+//! In a test, `dacapo_sim::Rehearsal` opens the file, too.
+
+mod changes;
+mod comparison;
+mod decisions;
+mod findings;
+mod rehearsal;
+mod replay;
+mod state;
+
+use std::{fmt, sync::Arc};
+
+use dacapo_core::{
+    Key, Position, ServiceName,
+    moment::{Moment, MomentError},
+    store::{Reader, StoreError},
+};
+use serde_json::Value;
+
+pub use self::{
+    changes::{Change, changes},
+    findings::{Accepted, Finding, Rehearsed, Verdict},
+    state::{EachStep, StateAt, state_at},
+};
+use crate::service::{Context, Interrupt, Service};
+
+/// Why the past cannot be told.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum PastError {
+    /// The log has no such moment, or more was asked than can be answered.
+    #[error("{0}")]
+    Asked(String),
+    /// The code cannot make a state of the key's events.
+    #[error("{0}")]
+    Stopped(String),
+    /// The log cannot be read.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+impl From<MomentError> for PastError {
+    fn from(error: MomentError) -> Self {
+        match error {
+            MomentError::Store(error) => Self::Store(error),
+            other => Self::Asked(other.to_string()),
+        }
+    }
+}
+
+/// Any service, with its states as JSON: for tools.
+#[derive(Clone)]
+pub struct Code {
+    name: ServiceName,
+    service: Arc<dyn AnyService>,
+    /// Whether events of other keys may change what a key holds.
+    gathers: bool,
+}
+
+impl Code {
+    /// A service in Rust.
+    pub fn of<S: Service>(service: S) -> Self {
+        Self::showing(service, false, |_, key, context| Ok(Arc::new(serde_json::to_value(context.state(key)?)?)))
+    }
+
+    pub(crate) fn showing<S: Service>(service: S, gathers: bool, show: Show<S, Arc<Value>>) -> Self {
+        Self { name: service.name(), service: Arc::new((service, show)), gathers }
+    }
+
+    /// The service's name.
+    pub fn name(&self) -> &ServiceName {
+        &self.name
+    }
+
+    /// The same, reading only the events of the key that is asked about. What a script writes there for events of other
+    /// keys is then missing.
+    #[must_use]
+    pub fn own_events_only(self) -> Self {
+        Self { gathers: false, ..self }
+    }
+
+    /// What a key held at a moment. `each` is called for the events that led there, with what it held before and after.
+    pub fn state(
+        &self,
+        log: &mut dyn Reader,
+        key: &Key,
+        moment: &Moment,
+        each: Option<&mut EachStep<'_, Arc<Value>>>,
+    ) -> Result<StateAt<Arc<Value>>, PastError> {
+        self.service.state(log, state::Question { key, moment, gathers: self.gathers }, each)
+    }
+
+    /// Takes the recorded decisions after a position again, each on its recorded past.
+    pub fn rehearse(&self, log: &mut dyn Reader, after: Position, accepted: &Accepted) -> Result<Rehearsed, PastError> {
+        self.service.rehearse(log, after, accepted)
+    }
+}
+
+impl fmt::Debug for Code {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Code").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+/// Reads what a key holds, as a route would.
+pub(crate) type Show<S, T> = fn(&S, &Key, &mut Context<'_, <S as Service>::State>) -> Result<T, Interrupt>;
+
+trait AnyService: Send + Sync {
+    fn state(
+        &self,
+        log: &mut dyn Reader,
+        question: state::Question<'_>,
+        each: Option<&mut EachStep<'_, Arc<Value>>>,
+    ) -> Result<StateAt<Arc<Value>>, PastError>;
+    fn rehearse(&self, log: &mut dyn Reader, after: Position, accepted: &Accepted) -> Result<Rehearsed, PastError>;
+}
+
+impl<S: Service> AnyService for (S, Show<S, Arc<Value>>) {
+    fn state(
+        &self,
+        log: &mut dyn Reader,
+        question: state::Question<'_>,
+        each: Option<&mut EachStep<'_, Arc<Value>>>,
+    ) -> Result<StateAt<Arc<Value>>, PastError> {
+        state::fold(self.0.clone(), self.1, log, question, each)
+    }
+
+    fn rehearse(&self, log: &mut dyn Reader, after: Position, accepted: &Accepted) -> Result<Rehearsed, PastError> {
+        rehearsal::rehearse(self.0.clone(), log, after, accepted)
+    }
+}

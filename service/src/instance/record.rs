@@ -1,0 +1,136 @@
+//! What is put on record of a request, beside its answer: what it asked, without secrets, and what its route read.
+
+use dacapo_core::{
+    Data, json,
+    limits::{DATA_BYTES_MAX, DATA_DEPTH_MAX},
+    recorded::Recorded,
+};
+use serde_json::Value;
+
+use super::{Instance, context::HandlerRun};
+use crate::{
+    driver::routing::method_name,
+    service::{Request, Response, Service},
+};
+
+/// A larger body is left out: the log keeps it for ever, also of a request that was refused.
+const BODY_BYTES_MAX: usize = 16 << 10;
+
+/// A field is secret if its name contains one of these, whatever its case and punctuation.
+const SECRET_PARTS: [&str; 13] = [
+    "password",
+    "passwd",
+    "passphrase",
+    "passcode",
+    "secret",
+    "token",
+    "cookie",
+    "authorization",
+    "credential",
+    "apikey",
+    "accesskey",
+    "privatekey",
+    "sessionid",
+];
+
+/// The same for a whole word of its name: `card_pin`, but not `shipping`.
+const SECRET_WORDS: [&str; 11] = ["pass", "pw", "pwd", "pin", "otp", "totp", "cvv", "cvc", "jwt", "auth", "bearer"];
+
+/// What stands in the place of a secret.
+const STAND_IN: &str = "(secret)";
+
+impl<S: Service> Instance<S> {
+    /// None if the answer leaves no room for it in an event.
+    pub(super) fn on_record(
+        &self,
+        request: &Request,
+        ran: &HandlerRun,
+        response: &Response,
+        replaced: bool,
+    ) -> Option<Recorded> {
+        let mut secrets = Secrets { declared: self.service.secrets(), found: Vec::new() };
+        let mut record = Recorded::default();
+        record.method = method_name(request.method).into();
+        record.route = request.route.into();
+        record.parameters.clone_from(&request.parameters);
+        for (name, value) in &mut record.parameters {
+            if secrets.takes(name) {
+                *value = STAND_IN.into();
+            }
+        }
+        match body_of(&request.body) {
+            Some(body) => record.body = body,
+            None => secrets.found.push(Recorded::BODY.to_owned()),
+        }
+        secrets.remove_from(&mut record.body);
+        record.left_out = secrets.found;
+        record.caller.clone_from(&request.caller);
+        record.key = request.idempotency_key.clone().unwrap_or_default();
+        record.read = ran.listed.clone().into_iter().chain(ran.reads.clone()).collect();
+        record.viewed = (ran.viewed && !self.view_types.is_empty()).then_some(self.view.position);
+        record.emitted = ran.emitted.len() as u64;
+        record.replaced = replaced;
+        // The margin is for the other fields of the event.
+        (Data::of(&(&record, &response.body)).as_str().len() + 1_024 <= DATA_BYTES_MAX).then_some(record)
+    }
+}
+
+/// None if it cannot be kept as it is. In what is not JSON, secrets could not be found.
+fn body_of(text: &str) -> Option<Value> {
+    if text.trim().is_empty() {
+        return Some(Value::Null);
+    }
+    let body: Value = (text.len() <= BODY_BYTES_MAX).then(|| serde_json::from_str(text).ok())??;
+    let kept = Data::of(&body);
+    // It will stand two levels down.
+    (json::same(kept.as_str(), text) && !kept.is_deeper_than(DATA_DEPTH_MAX - 2)).then_some(body)
+}
+
+struct Secrets {
+    declared: Vec<String>,
+    found: Vec<String>,
+}
+
+impl Secrets {
+    /// Whether a field is secret; then it is noted.
+    fn takes(&mut self, name: &str) -> bool {
+        let words = words_of(name);
+        let joined = words.replace(' ', "");
+        let is_secret = self.declared.iter().any(|declared| declared.eq_ignore_ascii_case(name))
+            || SECRET_PARTS.iter().any(|part| joined.contains(part))
+            || words.split(' ').any(|word| SECRET_WORDS.contains(&word));
+        if is_secret && !self.found.iter().any(|found| found == name) {
+            self.found.push(name.to_owned());
+        }
+        is_secret
+    }
+
+    fn remove_from(&mut self, value: &mut Value) {
+        match value {
+            Value::Object(fields) => {
+                for (name, value) in fields {
+                    if self.takes(name) {
+                        *value = STAND_IN.into();
+                    } else {
+                        self.remove_from(value);
+                    }
+                }
+            }
+            Value::Array(items) => items.iter_mut().for_each(|item| self.remove_from(item)),
+            _ => {}
+        }
+    }
+}
+
+/// `cardPin` and `CARD_PIN` are `card pin`.
+fn words_of(name: &str) -> String {
+    let (mut words, mut after_lower) = (String::new(), false);
+    for letter in name.chars() {
+        if after_lower && letter.is_uppercase() {
+            words.push(' ');
+        }
+        words.push(if letter.is_alphabetic() { letter.to_ascii_lowercase() } else { ' ' });
+        after_lower = letter.is_lowercase();
+    }
+    words
+}

@@ -1,0 +1,105 @@
+//! The store that a run begins with: recorded events at their positions, and what services had done with them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dacapo_core::{
+    CorrelationId, Data, Event, EventId, EventType, Key, Now, Position, Term, Version,
+    bookkeeping::SKIPS,
+    limits::PAGE_EVENTS_MAX,
+    store::{Commit, Completion, Reader, ServiceRecord, StoreError, Taken, service_key},
+    wire::ToBus,
+};
+use dacapo_properties::ServiceSpec;
+use dacapo_service::{Input, Output};
+use serde_json::{Value, json};
+
+/// Of the first events of this log.
+pub(super) fn of(mut events: Vec<Event>, log: &mut dyn Reader, services: &[ServiceSpec]) -> Result<Commit, StoreError> {
+    let mut completions = Vec::new();
+    for page in events.chunks(PAGE_EVENTS_MAX) {
+        completions.extend(log.completions(&page.iter().map(|event| event.position).collect::<Vec<_>>())?);
+    }
+    let mut commit = Commit { sequence: 1, term: Term(1), ..Commit::default() };
+    for spec in services {
+        let ended = completions.iter().filter(|it| it.service == spec.name).map(|it| (it.position, it)).collect();
+        add_progress(&mut commit, spec, &events, &ended);
+    }
+    without_the_bus(&mut events, &commit.services);
+    Ok(Commit { events: events.into_iter().map(Arc::new).collect(), ..commit })
+}
+
+/// What the service completed with events beyond the moment is open, and so is what follows in that lane.
+fn add_progress(commit: &mut Commit, spec: &ServiceSpec, events: &[Event], ended: &BTreeMap<Position, &Completion>) {
+    // A new service registers in the run, and begins where it says.
+    if ended.is_empty() {
+        return;
+    }
+    let end = Position(events.len() as u64);
+    let taken = |event_type: EventType| {
+        let first = events.iter().find(|event| event.event_type == event_type && ended.contains_key(&event.position));
+        let since = first.filter(|_| !event_type.is_reserved()).map_or(end, |first| Position(first.position.0 - 1));
+        Taken { event_type, since }
+    };
+    let types: Vec<Taken> = types_of(spec).into_iter().map(taken).collect();
+    let (mut frontier, mut open) = (end, BTreeSet::new());
+    let takes = |event: &&Event| Taken::find(&types, &event.event_type).is_some_and(|it| it.since < event.position);
+    for event in events.iter().filter(takes) {
+        match ended.get(&event.position) {
+            Some(done) if done.produced.iter().all(|at| *at <= end) && !open.contains(&event.key) => {
+                commit.completions.push(Completion::clone(done));
+            }
+            _ => {
+                open.insert(&event.key);
+                frontier = frontier.min(Position(event.position.0 - 1));
+            }
+        }
+    }
+    commit.services.push(ServiceRecord { name: spec.name.clone(), types, frontier });
+}
+
+/// What an instance says in its `hello`.
+fn types_of(spec: &ServiceSpec) -> BTreeSet<EventType> {
+    let (mut instance, mut types) = (spec.sample(), BTreeSet::new());
+    for input in [Input::Started, Input::Connected] {
+        instance.handle_input(Now::default(), input);
+        while let Some(output) = instance.poll_output() {
+            if let Output::Send(ToBus::Hello(hello)) = output {
+                types.extend(hello.types);
+            }
+        }
+    }
+    types
+}
+
+/// The simulated bus is another one: tokens, owners and texts of errors are not its own, and it counts its ids anew. So
+/// the recorded bus's events only keep their positions. Skips stay, since they decide what services read.
+fn without_the_bus(events: &mut [Event], services: &[ServiceRecord]) {
+    let renamed = |name: &str| name.strip_prefix("$bus/").map(|rest| format!("$was/{rest}"));
+    let mut heads: BTreeMap<Key, Version> = BTreeMap::new();
+    for event in events {
+        for id in event.causation.iter_mut().chain([&mut event.id]) {
+            if let Some(new) = renamed(id.as_str()) {
+                *id = EventId::of(new);
+            }
+        }
+        if let Some(new) = renamed(event.correlation.as_str()) {
+            event.correlation = CorrelationId::of(new);
+        }
+        if !event.key.is_reserved() {
+            continue;
+        }
+        if SKIPS.contains(&event.event_type.as_str()) && services.iter().any(|it| service_key(&it.name) == event.key) {
+            let skip: Value = event.data.to().unwrap_or_default();
+            event.data =
+                Data::of(&json!({ "service": skip["service"], "key": skip["key"], "position": skip["position"] }));
+        } else {
+            (event.event_type, event.key, event.data) = (EventType::of("$LeftOut"), Key::of("$was"), Data::null());
+        }
+        let head = heads.entry(event.key.clone()).or_default();
+        *head = head.next();
+        event.version = *head;
+    }
+}

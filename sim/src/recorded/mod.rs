@@ -1,0 +1,119 @@
+//! Recorded requests as a workload: runs begin with a real log up to some moment, and send what was asked after it.
+//!
+//! An [`Excerpt`] is taken from the store once, so that a run can be repeated whatever becomes of the store.
+
+mod beginning;
+mod excerpt;
+
+use std::sync::Arc;
+
+use dacapo_backends::MemoryStore;
+use dacapo_core::{
+    Event, EventType, Key, ServiceName, Timestamp,
+    store::{Commit, Store as _},
+    trace::{Record, What},
+};
+use dacapo_properties::{
+    Operation, Property, Scenario, ServiceSpec, Violation,
+    scenario::{Draw, StandIn},
+};
+use dacapo_service::past::PastError;
+
+pub use self::excerpt::{Excerpt, Wanted};
+use crate::outside::unchanged;
+
+/// A scenario with the log and the requests of an excerpt in the place of its own workload.
+pub struct Recorded {
+    name: &'static str,
+    scenario: Box<dyn Scenario>,
+    excerpt: Excerpt,
+}
+
+impl Recorded {
+    /// Fails if the log breaks a property of the scenario before any run has begun.
+    pub fn new(name: &'static str, scenario: Box<dyn Scenario>, excerpt: Excerpt) -> Result<Self, PastError> {
+        let mut store = MemoryStore::new();
+        store.recover()?;
+        store
+            .commit(&excerpt.past)
+            .map_err(|_| PastError::Asked("the excerpt holds no valid log; take it anew".to_owned()))?;
+        let recorded = Self { name, scenario, excerpt };
+        match recorded.properties_after_the_past() {
+            Ok(_) => Ok(recorded),
+            Err(broken) => Err(PastError::Asked(format!(
+                "the recorded log itself breaks {}: {}; begin at an earlier moment",
+                broken.property, broken.message
+            ))),
+        }
+    }
+
+    /// They have seen the past as commits: a balance cannot be judged without the deposits before the run.
+    fn properties_after_the_past(&self) -> Result<Vec<Box<dyn Property>>, Box<Violation>> {
+        let mut properties = self.scenario.properties();
+        for batch in self.excerpt.past.events.chunk_by(|one, next| excerpt::is_one_batch(one, next)) {
+            let what = What::CommitDurable { commit: Arc::new(Commit { events: batch.to_vec(), ..Commit::default() }) };
+            let record = Record { step: 0, at: Timestamp::ZERO, node: crate::cast::bus(), what };
+            properties.iter_mut().try_for_each(|property| property.observe(&record))?;
+        }
+        Ok(properties)
+    }
+}
+
+#[warn(clippy::missing_trait_methods, reason = "a default would hide what the scenario says")]
+impl Scenario for Recorded {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn describe(&self) -> &'static str {
+        "recorded requests, on the log that they came to"
+    }
+
+    fn past(&self) -> Option<Arc<Commit>> {
+        Some(Arc::clone(&self.excerpt.past))
+    }
+
+    /// Every run sends all requests. The seed decides who sends each, how many come at once, and how late some are.
+    fn workload(&self, draw: &mut dyn Draw, customers: u32, _: usize, duration_us: u64) -> Vec<Operation> {
+        let mut operations = self.excerpt.requests.clone();
+        let count = operations.len() as u64;
+        let (at_once, late_max) = (*draw.pick(&[1, 8, 32]), *draw.pick(&[0, 0, 16, count]));
+        for (place, operation) in (0..).zip(&mut operations) {
+            let late = if draw.chance(25) { draw.below(late_max + 1) } else { 0 };
+            operation.at_us = duration_us / (count + late_max) * ((place + late) / at_once * at_once);
+            operation.customer = draw.below(customers.into()) as u32;
+        }
+        operations.sort_by_key(|operation| operation.at_us);
+        operations
+    }
+
+    fn leads_everywhere(&self) -> bool {
+        false
+    }
+
+    /// Those of the scenario are demands on its own workload.
+    fn situations(&self) -> Vec<&'static str> {
+        Vec::new()
+    }
+
+    fn untested(&self) -> Vec<String> {
+        vec!["*".to_owned()]
+    }
+
+    fn properties(&self) -> Vec<Box<dyn Property>> {
+        self.properties_after_the_past().expect("they have held of this past before")
+    }
+
+    unchanged! {
+        services() -> Vec<ServiceSpec>;
+        cast() -> Vec<(ServiceName, usize)>;
+        calls() -> Vec<(ServiceName, ServiceName)>;
+        stand_in(outside: &ServiceName) -> Option<StandIn>;
+        inspections(operations: &[Operation], first_id: u64) -> Vec<Operation>;
+        may_be_skipped() -> Vec<(ServiceName, EventType)>;
+        planned() -> Vec<serde_json::Value>;
+        former_releases() -> Vec<ServiceSpec>;
+        tell(event: &Event, together: &[&Event]) -> Option<String>;
+        tell_state(key: &Key, events: &[&Event]) -> Option<String>;
+    }
+}

@@ -1,0 +1,77 @@
+//! New code on a recorded log, as a test.
+
+use std::{fmt::Write as _, path::PathBuf};
+
+use dacapo_backends::SqliteReader;
+use dacapo_core::{Position, moment::Moment};
+use dacapo_service::{
+    Service,
+    past::{Accepted, Code, PastError, Rehearsed, Verdict},
+};
+
+/// Takes every recorded decision of a service again, on its recorded past. The store is only read.
+///
+/// ```no_run
+/// # fn test(accounts: impl dacapo_service::Service) {
+/// dacapo_sim::Rehearsal::of(accounts).on("prod.db").accept("ConfirmedDebit: fee 0 → 3").check();
+/// # }
+/// ```
+#[derive(Debug, Clone)]
+#[must_use = "nothing is rehearsed before `check` or `run`"]
+pub struct Rehearsal {
+    code: Code,
+    store: PathBuf,
+    since: Moment,
+    accepted: Accepted,
+}
+
+impl Rehearsal {
+    /// Of this service, on `dacapo.db`.
+    pub fn of(service: impl Service) -> Self {
+        let since = Moment::Position(Position::ZERO);
+        Self { code: Code::of(service), store: "dacapo.db".into(), since, accepted: Accepted::default() }
+    }
+
+    /// On this store.
+    pub fn on(self, store: impl Into<PathBuf>) -> Self {
+        Self { store: store.into(), ..self }
+    }
+
+    /// Only what came after this moment, such as the last release.
+    pub fn since(self, since: Moment) -> Self {
+        Self { since, ..self }
+    }
+
+    /// These differences are wanted; see [`Accepted::add`].
+    pub fn accept(mut self, lines: &str) -> Self {
+        self.accepted.add(lines);
+        self
+    }
+
+    /// What it finds.
+    pub fn run(&self) -> Result<Rehearsed, PastError> {
+        let mut log = SqliteReader::open_read_only(&self.store)?;
+        let after = self.since.position(&mut log, None)?;
+        self.code.rehearse(&mut log, after, &self.accepted)
+    }
+
+    /// The same for a test.
+    ///
+    /// # Panics
+    /// When a decision differs, or nobody can tell, or the store has no decision or cannot be read.
+    #[track_caller]
+    pub fn check(&self) -> Rehearsed {
+        let found = match self.run() {
+            Ok(found) => found,
+            Err(error) => panic!("{} cannot be rehearsed: {error}", self.code.name()),
+        };
+        let Rehearsed { service, decisions, different, cannot_tell, .. } = &found;
+        let mut told =
+            format!("{service} has {decisions} decisions on record: {different} different, {cannot_tell} cannot tell");
+        for finding in found.findings.iter().filter(|finding| finding.verdict != Verdict::Same) {
+            write!(told, "\n  {} {finding}", finding.count).expect("texts take all");
+        }
+        assert!(found.verdict() == Verdict::Same, "{told}");
+        found
+    }
+}
