@@ -2,7 +2,7 @@
 
 use std::{fmt::Write as _, path::PathBuf};
 
-use dacapo_backends::SqliteReader;
+use dacapo_backends::StoreReader;
 use dacapo_core::{Position, moment::Moment};
 use dacapo_service::{
     Service,
@@ -32,7 +32,7 @@ impl Rehearsal {
         Self { code: Code::of(service), store: "dacapo.db".into(), since, accepted: Accepted::default() }
     }
 
-    /// On this store.
+    /// On this store: a file, or with the feature `postgres` of `dacapo-backends` an address.
     pub fn on(self, store: impl Into<PathBuf>) -> Self {
         Self { store: store.into(), ..self }
     }
@@ -50,7 +50,7 @@ impl Rehearsal {
 
     /// What it finds.
     pub fn run(&self) -> Result<Rehearsed, PastError> {
-        let mut log = SqliteReader::open_read_only(&self.store)?;
+        let mut log = StoreReader::open(&self.store)?;
         let after = self.since.position(&mut log, None)?;
         self.code.rehearse(&mut log, after, &self.accepted)
     }

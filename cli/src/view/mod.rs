@@ -11,6 +11,7 @@ use std::{
 };
 
 use anyhow::Context as _;
+use dacapo_backends::location;
 use dacapo_reporting::{
     code::Services,
     declared::Declared,
@@ -28,7 +29,7 @@ use crate::{
     files,
     interrupt::Interrupt,
     past::viewed,
-    production,
+    production, store,
     terminal::{Terminal, strong},
 };
 
@@ -126,7 +127,7 @@ fn shown(what: Option<&Path>, declared: Declared) -> anyhow::Result<(Shown, Stri
         return Ok((Shown { store, ..shown }, of));
     };
     let path = export::found(what)?;
-    let of = path.display().to_string();
+    let of = location::shown(&path);
     if Run::is_at(&path) {
         let first = Some(run::id_of(&path));
         let whole = path.canonicalize().with_context(|| format!("cannot find {of}"))?;
@@ -148,8 +149,8 @@ fn shown(what: Option<&Path>, declared: Declared) -> anyhow::Result<(Shown, Stri
 /// A file that is not a store is an error that the user can correct.
 fn told(error: ViewError) -> anyhow::Error {
     match error {
-        ViewError::Store(dacapo_core::store::StoreError::NotAStore(sentence)) => Usage::error(sentence),
-        error => anyhow::Error::new(error),
+        ViewError::Store(error) => store::told(error),
+        error @ ViewError::Io(_) => anyhow::Error::new(error),
     }
 }
 
