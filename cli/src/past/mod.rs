@@ -9,7 +9,6 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use dacapo_bank::{accounts::Accounts, transactions::Transactions, users::Users};
-use dacapo_core::store::StoreError;
 use dacapo_reporting::{log::Log, run::Run};
 use dacapo_service::{
     lua::{LuaService, LuaSettings, Meaning, Script},
@@ -60,7 +59,7 @@ fn open(store: &Path) -> anyhow::Result<Log> {
 
 fn told(error: impl Into<PastError>) -> anyhow::Error {
     match error.into() {
-        PastError::Store(error) if !matches!(error, StoreError::NotAStore(_)) => error.into(),
+        PastError::Store(error) => crate::store::told(error),
         error => usage(error),
     }
 }

@@ -19,6 +19,7 @@ pub mod money;
 pub mod overview;
 pub mod parts;
 pub(crate) mod past;
+mod personal;
 pub mod run;
 pub mod runs;
 pub mod service;

@@ -52,6 +52,10 @@ struct Remembered {
 }
 
 impl Forms {
+    pub(super) fn forget_data(&mut self) {
+        self.remembered.clear();
+    }
+
     pub(super) fn note_skips(&mut self, events: &[Arc<Event>]) {
         #[derive(Deserialize)]
         struct Skip {

@@ -11,6 +11,7 @@
 //! | `config`, `io` | how an instance is set up; its inputs, outputs and the [`Machine`] trait |
 //! | `session` | connect, `hello`, `welcome`, heartbeats, coming back |
 //! | `identity` | whether the log is still the same one, asked at the beginning of each session |
+//! | `forgetting` | declaring personal fields; folding anew when a person was forgotten |
 //! | `questions` | what was asked of the bus under a number |
 //! | `states`, `fetches` | the states in memory; bringing one up to its head |
 //! | `forms` | events in today's form; keys that an unreadable event stops |
@@ -32,6 +33,7 @@ mod decision;
 mod deferred;
 mod deliveries;
 mod fetches;
+mod forgetting;
 mod forms;
 mod handling;
 mod identity;
@@ -113,6 +115,7 @@ pub struct Instance<S: Service> {
     runnable: VecDeque<Waiter>,
     connection: Connection,
     identity: Identity,
+    personal: forgetting::Personal,
     questions: Questions,
     states: States<S::State>,
     fetches: Fetches,
@@ -156,6 +159,7 @@ impl<S: Service> Instance<S> {
             runnable: VecDeque::new(),
             connection: Connection::new(),
             identity,
+            personal: forgetting::Personal { kept: view.position, ..Default::default() },
             questions: Questions::default(),
             states: States::new(),
             fetches: Fetches::default(),
@@ -248,6 +252,7 @@ impl<S: Service> Instance<S> {
             FromBus::Conflict(conflict) => self.conflict(conflict),
             FromBus::Fenced(fenced) => self.fenced(&fenced),
             FromBus::Rejected(rejected) => self.rejected(&rejected),
+            FromBus::Events(page) if page.request == dacapo_core::personal::NOTICE => self.noticed(&page),
             FromBus::Events(page) => self.events(page),
             FromBus::Rebuilt(rebuilt) => match self.questions.purpose(rebuilt.request) {
                 Some(Purpose::View | Purpose::Probe) => self.view_met_present(rebuilt.request, rebuilt.position),
@@ -259,6 +264,9 @@ impl<S: Service> Instance<S> {
                 if let Some(Purpose::Publish(id)) = self.questions.purpose(receipts.request).cloned() {
                     self.questions.end(receipts.request);
                     self.receipts(id, &receipts.receipts);
+                } else if let Some(&Purpose::Declaration(index)) = self.questions.purpose(receipts.request) {
+                    self.questions.end(receipts.request);
+                    self.declared(index, &receipts.receipts);
                 }
             }
             FromBus::Resume(_) => self.resumed(),
@@ -291,7 +299,7 @@ impl<S: Service> Instance<S> {
             Purpose::Skips(asked_at) => self.skips_read(asked_at, &page),
             Purpose::Heads => self.heads_page(page),
             Purpose::Proof => self.proved(&page),
-            Purpose::Identity | Purpose::Publish(_) => {}
+            Purpose::Identity | Purpose::Publish(_) | Purpose::Declaration(_) => {}
         }
     }
 
@@ -345,9 +353,11 @@ impl<S: Service> Instance<S> {
         if self.states.len() <= self.config.states_max {
             return;
         }
-        let needed = self.needed();
-        let forgotten = self.states.shrink(self.config.states_max, &needed);
-        for key in forgotten {
+        self.drop_states(self.config.states_max, &self.needed());
+    }
+
+    fn drop_states(&mut self, down_to: usize, except: &BTreeSet<Key>) {
+        for key in self.states.shrink(down_to, except) {
             self.rebuild.forget(&key);
             self.record(What::Forgotten {
                 service: self.name.clone(),

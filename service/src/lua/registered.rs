@@ -31,6 +31,7 @@ pub(super) struct Registered {
     pub(super) routes: Vec<(Route, Handler)>,
     pub(super) timers: BTreeMap<String, (Duration, Handler)>,
     pub(super) invariants: BTreeMap<String, Handler>,
+    pub(super) personal: Vec<dacapo_core::personal::Rule>,
     /// What a service calls; in a workload, with the function that stands in for it.
     pub(super) outsides: BTreeMap<ServiceName, Option<Handler>>,
     /// Of a workload: what must happen in some run.
@@ -81,6 +82,7 @@ impl Registered {
             (!self.forms.is_empty(), "bus:add_form"),
             (!self.routes.is_empty(), "bus:add_route"),
             (!self.timers.is_empty(), "bus:every"),
+            (!self.personal.is_empty(), "bus:personal"),
         ];
         calls.into_iter().find(|(called, _)| *called).map(|(_, name)| name)
     }

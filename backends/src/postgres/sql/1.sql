@@ -53,6 +53,22 @@ CREATE UNIQUE INDEX events_key ON @.events (key, version);
 CREATE INDEX events_type ON @.events (type, position) WHERE type IS NOT NULL;
 CREATE INDEX events_correlation ON @.events (correlation, position) WHERE correlation IS NOT NULL;
 
+-- Salts and personal values, whose hashes stand in the events; and whose they are.
+CREATE TABLE @.personal_values (
+    position bigint,
+    part integer,
+    salted text NOT NULL,
+    PRIMARY KEY (position, part)
+);
+-- ANALYZE would keep samples of them.
+ALTER TABLE @.personal_values ALTER salted SET STATISTICS 0;
+CREATE TABLE @.personal_about (
+    position bigint,
+    part integer,
+    person text COLLATE "C",
+    PRIMARY KEY (person, position, part)
+);
+
 -- The last event of each key, and the last version of each type on it.
 CREATE TABLE @.heads (
     version bigint NOT NULL,
