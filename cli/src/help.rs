@@ -8,23 +8,8 @@ use clap::Command;
 const GROUPS: &[(&str, &[&str])] = &[
     ("Start here", &["sim", "demo", "new", "doctor"]),
     ("Find bugs", &["replay", "shrink", "blame", "bugs", "search", "crash"]),
-    (
-        "Run it",
-        &[
-            "serve",
-            "service",
-            "serviced",
-            "types",
-            "retry",
-            "skip",
-            "token",
-            "backup",
-            "restore",
-            "accept-loss",
-            "bench",
-        ],
-    ),
-    ("Look into it", &["events", "view", "why", "verify", "export", "diff", "list"]),
+    ("Run it", &["serve", "service", "serviced", "types", "retry", "skip", "token", "backup", "restore", "bench"]),
+    ("Look into it", &["events", "state", "view", "why", "verify", "export", "diff", "list"]),
     ("Forget a person", &["personal", "forget"]),
     ("Set up your shell", &["completions", "man"]),
 ];

@@ -25,6 +25,7 @@ mod interrupt;
 mod list;
 mod logging;
 mod new_service;
+mod past;
 mod production;
 mod programs;
 mod provenance;
@@ -87,6 +88,8 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Events(arguments) => events::run(terminal, &arguments),
         Verb::Backup(arguments) => backup::run(terminal, &arguments),
         Verb::Restore(arguments) => restore::run(terminal, &arguments),
+        Verb::State(arguments) => past::state::run(terminal, &arguments),
+        Verb::Rehearse(arguments) => past::rehearse::run(terminal, &arguments),
         Verb::Personal(arguments) => forget::personal(terminal, arguments),
         Verb::Forget(arguments) => forget::forget(terminal, &arguments),
         Verb::Why(arguments) => why::run(terminal, &arguments),
