@@ -10,7 +10,9 @@ use std::{
 use dacapo_core::{
     Position, Term,
     hooks::Entropy as _,
-    store::{Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, Recovered, Store, StoreError},
+    store::{
+        Cleaning, Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, Recovered, Store, StoreError,
+    },
     system::SystemEntropy,
 };
 use tokio::{
@@ -211,6 +213,10 @@ impl<D: Database + ?Sized> Store for Blocking<D> {
                 StoreError::Violation(format!("term {mine} was never handed out, the newest is {current}"))
             }
         })
+    }
+
+    fn clean(&mut self) -> Result<Cleaning, StoreError> {
+        Ok(crate::personal::left_to_the_database())
     }
 
     fn reader(&self) -> Result<Box<dyn Reader>, StoreError> {

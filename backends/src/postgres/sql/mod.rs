@@ -33,6 +33,8 @@ pub(super) const VARIABLES: &[(&str, Type)] = &[
     ("_commits", Type::INT8),
     ("_index", Type::INT4),
     ("_holds", Type::BOOL),
+    ("_person", Type::TEXT),
+    ("_place", Type::INT8),
 ];
 
 /// The columns of `lead` that are the numbers of a row, and its texts.

@@ -45,7 +45,10 @@ pub(in crate::postgres) static STANDING: LazyLock<Function> = LazyLock::new(|| {
     reading("read_standing", &[("_totals", Type::BOOL)])
         .lines("true", &format!("SELECT {service} FROM @.services WHERE name > '' ORDER BY name"))
         .lines("true", &format!("SELECT {lane} FROM @.lanes WHERE service > '' ORDER BY service, key"))
-        .lines("NOT _totals", &heads("ARRAY(SELECT '$service/' || name FROM @.services WHERE name > '')"))
+        .lines(
+            "NOT _totals",
+            &heads("ARRAY(SELECT '$service/' || name FROM @.services WHERE name > '') || '$personal'::text"),
+        )
         .lines("_totals", &totals)
         .lines("_totals", &types)
 });
@@ -223,7 +226,10 @@ impl Function {
 fn event(previous: &str) -> String {
     format!(
         "{}, ARRAY[e.position, e.version, e.time, e.checksum, {previous}],
-         ARRAY[e.id, e.type, e.key, e.correlation, e.causation, e.source, e.data, e.attributes], e.chain",
+         ARRAY[e.id, e.type, e.key, e.correlation, e.causation, e.source, e.data, e.attributes,
+                CASE WHEN strpos(e.attributes, '$personal') > 0 THEN
+                    (SELECT json_object_agg(v.part, v.salted)::text FROM @.personal_values v WHERE v.position = e.position)
+                END], e.chain",
         Kind::Event as i32
     )
 }
