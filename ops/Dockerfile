@@ -18,7 +18,7 @@ WORKDIR /var/lib/dacapo
 VOLUME /var/lib/dacapo
 EXPOSE 7171
 # A long log takes its time to recover; meanwhile nothing counts as a failure. With TLS, give a check of your own.
-HEALTHCHECK --interval=10s --timeout=5s --start-period=10m CMD ["bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/7171 && printf 'GET /readyz HTTP/1.0\\r\\nHost: localhost\\r\\n\\r\\n' >&3 && grep -q '^HTTP/1.. 200' <&3"]
+HEALTHCHECK --interval=10s --timeout=5s --start-period=10m CMD ["bash", "-c", "exec 3<>/dev/tcp/127.0.0.1/7171 && printf 'GET /readyz?role=any HTTP/1.0\\r\\nHost: localhost\\r\\n\\r\\n' >&3 && grep -q '^HTTP/1.. 200' <&3"]
 # The bus is process 1: SIGTERM reaches it, and it ends by itself.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/usr/local/bin/dacapo"]

@@ -22,8 +22,8 @@ struct TargetArguments {
     /// The service
     #[arg(value_parser = |name: &str| ServiceName::new(name))]
     service: ServiceName,
-    /// The address of the bus
-    #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:7171")]
+    /// The address of the bus, or several with commas; `DACAPO_BUS` sets the default
+    #[arg(long, value_name = "URL", default_value_t = crate::client::default_bus("http"))]
     bus: String,
     #[command(flatten)]
     client: ClientArguments,

@@ -193,6 +193,9 @@ pub(crate) struct SimArguments {
     /// Plant this bug and see it found; needs a build with `--features planted-bugs`
     #[arg(long, value_name = "NAME", conflicts_with = "program")]
     pub(crate) bug: Option<String>,
+    /// Its share of a campaign on many machines
+    #[command(flatten)]
+    pub(crate) share: crate::sim_command::partition::PartitionArguments,
     /// What differs from the profile
     #[command(flatten)]
     pub(crate) shape: ShapeArguments,
@@ -363,6 +366,9 @@ pub(crate) struct DemoArguments {
     /// The address of the bus
     #[arg(long, value_name = "ADDR", value_parser = address, default_value = "127.0.0.1:7171")]
     pub(crate) listen: SocketAddr,
+    /// Or buses that run already
+    #[command(flatten)]
+    pub(crate) running: crate::demo::RunningArguments,
     /// The port of the first service; the others use the following ones. 0 uses free ports
     #[arg(long, value_name = "PORT", default_value_t = 7181, value_parser = clap::value_parser!(u16).range(0..=65_500))]
     pub(crate) service_port: u16,
@@ -403,8 +409,8 @@ pub(crate) struct ServiceArguments {
     /// bank:transactions
     #[arg(value_name = "FILE.lua")]
     pub(crate) script: PathBuf,
-    /// The address of the bus
-    #[arg(long, value_name = "URL", default_value = "ws://127.0.0.1:7171")]
+    /// The address of the bus, or several with commas; `DACAPO_BUS` sets the default
+    #[arg(long, value_name = "URL", default_value_t = crate::client::default_bus("ws"))]
     pub(crate) bus: String,
     /// Serve the HTTP routes of the service at this address
     #[arg(long, value_name = "ADDR", value_parser = address)]

@@ -40,7 +40,7 @@ impl ClientArguments {
 
     /// How to connect to the buses at these addresses, which have commas between them: `ws://`, `http://` or nothing
     /// before `host:port` for plain text, `wss://` or `https://` for TLS.
-    fn connectors(&self, urls: &str) -> anyhow::Result<Vec<BusConnect>> {
+    pub(crate) fn connectors(&self, urls: &str) -> anyhow::Result<Vec<BusConnect>> {
         let roots = self.tls_ca.clone().map_or(TlsRoots::System, TlsRoots::File);
         BusAddress::list(urls).map_err(usage)?.iter().map(|at| BusConnect::at(at, &roots).map_err(usage)).collect()
     }
@@ -68,6 +68,12 @@ impl ClientArguments {
         }
         client.build().map_err(usage)
     }
+}
+
+/// The default of `--bus`, for verbs that always need a bus.
+pub(crate) fn default_bus(scheme: &str) -> String {
+    let given = std::env::var("DACAPO_BUS").ok().filter(|text| !text.trim().is_empty());
+    given.unwrap_or_else(|| format!("{scheme}://127.0.0.1:7171"))
 }
 
 fn usage(error: impl std::error::Error) -> anyhow::Error {

@@ -2,6 +2,8 @@
 #![cfg(unix)]
 #![expect(clippy::disallowed_methods, reason = "other processes do not say when they are so far")]
 
+#[path = "workers/partitions.rs"]
+mod partitions;
 mod support;
 
 use std::{

@@ -316,6 +316,27 @@ impl BugBase {
         self.save(bug, true)
     }
 
+    /// Takes a bug of another base. Of one that is known, the smaller plan and the higher count are kept, so that
+    /// taking it twice changes nothing.
+    pub fn adopt(&self, other: KnownBug) -> Result<Added, BugBaseError> {
+        // Both become the name of a file.
+        if !is_id(&other.id) || other.property.contains(['/', '\\']) {
+            let reason = "its id or its property is not valid".to_owned();
+            return Err(BugBaseError::Malformed { path: other.file_name().into(), reason });
+        }
+        let is_same = |bug: &KnownBug| {
+            bug.id == other.id
+                || (bug.property == other.property
+                    && bug.engine == other.engine
+                    && bug.smallest().is_like(other.smallest()))
+        };
+        let Some(mut bug) = self.contents()?.bugs.into_iter().find(is_same) else { return self.save(other, true) };
+        bug.count = bug.count.max(other.count);
+        bug.last_seen = bug.last_seen.max(other.last_seen);
+        bug.small = smaller(bug.small, other.small);
+        self.save(bug, false)
+    }
+
     fn save(&self, bug: KnownBug, is_new: bool) -> Result<Added, BugBaseError> {
         let path = self.path(&bug);
         self.write(&path, &bug)?;

@@ -54,6 +54,7 @@ pub mod logs;
 pub mod lua;
 pub mod marks;
 pub mod neighbours;
+pub mod partition;
 pub mod plan;
 pub mod profile;
 pub mod recorder;

@@ -1,6 +1,8 @@
 //! Services that are run by one call, on a real bus.
 
 mod common;
+#[path = "runner/several.rs"]
+mod several;
 
 use common::{Bus, PATIENCE, paid};
 use dacapo_core::{EventId, store::Query};

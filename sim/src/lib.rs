@@ -140,8 +140,8 @@ pub use campaign::{Campaign, Progress, Report, explore};
 pub use dacapo_core;
 pub use dacapo_core::narrate;
 pub use dacapo_harness::{
-    Budget, bugbase, cast, draw, engines, fault, liveness, marks, plan, profile, recorder, recording, seed, shapes,
-    swarm,
+    Budget, bugbase, cast, draw, engines, fault, liveness, marks, partition, plan, profile, recorder, recording, seed,
+    shapes, swarm,
 };
 pub use dacapo_properties;
 pub use dacapo_service;

@@ -3,6 +3,7 @@
 
 mod list;
 pub(crate) mod mended;
+mod merge;
 pub(crate) mod planted;
 mod promote;
 mod rerun;
@@ -40,6 +41,8 @@ pub(crate) struct BugsArguments {
 pub(crate) enum BugsVerb {
     /// List the saved bugs
     List,
+    /// Put the reports of partitions together: one summary, and each bug once
+    Merge(merge::MergeArguments),
     /// Measure how many seeds it takes to find each planted bug
     Planted(planted::PlantedArguments),
     /// Print everything that is known about a bug
@@ -88,6 +91,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BugsArguments) -> anyhow::Res
     let base = BugBase::at(&arguments.bugs);
     match &arguments.verb {
         BugsVerb::List => list::run(terminal, &base),
+        BugsVerb::Merge(wanted) => merge::run(terminal, &arguments.bugs, wanted),
         BugsVerb::Show(wanted) => show::run(terminal, &base, wanted, &flag(&arguments.bugs)),
         BugsVerb::Rerun(wanted) => rerun::run(terminal, &base, wanted),
         BugsVerb::Promote(wanted) => promote::run(terminal, &base, wanted),

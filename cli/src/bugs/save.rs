@@ -38,6 +38,17 @@ pub(crate) enum Shrinking {
     All,
 }
 
+impl Shrinking {
+    /// As `--no-shrink` and `--shrink-all` say.
+    pub(crate) fn of(none: bool, all: bool) -> Self {
+        match (none, all) {
+            (true, _) => Self::None,
+            (_, true) => Self::All,
+            _ => Self::First,
+        }
+    }
+}
+
 /// Saves failures.
 pub(crate) struct FailureSaver {
     base: BugBase,

@@ -72,7 +72,7 @@ struct Moved {
 }
 
 impl Audit {
-    /// Of the log of the bus at this `host:port`, from its beginning.
+    /// Of the log of the bus at this address, from its beginning.
     pub(super) fn new(bus: String) -> Self {
         Self {
             bus,

@@ -18,7 +18,10 @@ use dacapo_service::{
 use dacapo_web::{SharedLedger, follower};
 use futures_util::future::join_all;
 
-use super::process::{Make, Process};
+use super::{
+    bus::DemoBus,
+    process::{Make, Process},
+};
 use crate::arguments::DemoArguments;
 
 /// How many instances `nectar` has.
@@ -33,11 +36,7 @@ pub(super) struct Instances {
 
 impl Instances {
     /// Starts them on this thread's local set. Files are kept beside the store.
-    pub(super) fn start(
-        ledger: &Arc<SharedLedger>,
-        bus: SocketAddr,
-        arguments: &DemoArguments,
-    ) -> anyhow::Result<Self> {
+    pub(super) fn start(ledger: &Arc<SharedLedger>, bus: &DemoBus, arguments: &DemoArguments) -> anyhow::Result<Self> {
         let DemoArguments { db, service_port: first_port, states_max, .. } = arguments;
         let states_max = states_max.map(|states_max| states_max as usize);
         let new = |service: &str, name: String, make: Make| {

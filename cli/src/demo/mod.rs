@@ -6,6 +6,7 @@
 //! log is audited.
 
 mod audit;
+mod bus;
 mod chaos;
 mod customers;
 mod instances;
@@ -16,8 +17,6 @@ mod relay;
 use std::{path::Path, sync::Arc, time::Duration};
 
 use anyhow::Context as _;
-use dacapo_backends::server::{self, ServerConfig, Trigger};
-use dacapo_service::Client;
 use dacapo_web::SharedLedger;
 use serde::Serialize;
 use tokio::{
@@ -25,13 +24,13 @@ use tokio::{
     time::sleep,
 };
 
-use self::{audit::Audit, chaos::Chaos, instances::Instances, page::BankPage};
+pub(crate) use self::bus::RunningArguments;
+use self::{audit::Audit, bus::DemoBus, chaos::Chaos, instances::Instances, page::BankPage};
 use crate::{
     arguments::DemoArguments,
     exit::Exit,
     interrupt::Interrupt,
-    logging, production, serve,
-    settings::{self, SettingArguments},
+    logging, production,
     terminal::{Terminal, count, faint, label, strong},
     view,
 };
@@ -45,67 +44,39 @@ const SHUTDOWN_MAX: Duration = Duration::from_secs(3);
 struct Links {
     page: String,
     bus: String,
-    viewer: String,
-    db: String,
+    viewer: Option<String>,
+    db: Option<String>,
     services: Vec<(String, String)>,
 }
 
 /// Runs until Ctrl-C, or for `--time`.
 pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Result<Exit> {
-    let is_new = !arguments.db.exists();
-    let settings = settings::read(&SettingArguments {
-        set: arguments.set.clone(),
-        store_cache_kib: arguments.store_cache_kib,
-        ..SettingArguments::default()
-    })?;
-    serve::check_names(&settings)?;
-    let store = production::open(&arguments.db, false, settings.store_cache_kib)?;
-    // If only the store's file was moved away, `open` has refused it, and the files that belong to it are kept.
-    if is_new {
-        remove_old_state(&arguments.db)?;
-    }
     logging::start();
     let interrupt = Interrupt::listen()?;
     let runtime = production::shared_runtime()?;
     // The bus's and the services' own tasks stay on this thread; connections use the others.
     LocalSet::new().block_on(&runtime, async {
-        let listener = production::listen(arguments.listen).await?;
-        let bus = listener.local_addr()?;
-        let (trigger, shutdown) = Trigger::new();
-        let mut bus_task = tokio::task::spawn_local(production::serve(
-            server::tcp(listener),
-            store,
-            ServerConfig { limits: settings.limits, hosts: Some(settings.hosts), ..ServerConfig::default() },
-            shutdown,
-            None,
-        ));
-        let ready = Client::builder(&bus.to_string()).deadline(Duration::MAX).build()?;
-        tokio::select! {
-            biased;
-            ended = &mut bus_task => {
-                ended??;
-                anyhow::bail!("the bus stopped before it was ready; see its log above");
-            }
-            // Until it has read its store, it would refuse the services.
-            ready = ready.ready() => ready?,
-        }
+        let mut bus = DemoBus::of(arguments).await?;
         let ledger = SharedLedger::new();
-        let mut instances = Instances::start(&ledger, bus, arguments)?;
-        let (viewer, at) = view::spawn_beside(&arguments.db, arguments.viewer).await?;
-        let seen = format!("http://{at}");
+        let mut instances = Instances::start(&ledger, &bus, arguments)?;
+        let viewer = match &bus.store {
+            Some(store) => Some(view::spawn_beside(store, arguments.viewer).await?),
+            None => None,
+        };
+        let seen = viewer.as_ref().map(|(_, at)| format!("http://{at}"));
         let (status, control) = dacapo_web::chaos::channel();
         let status = arguments.chaos.then_some(status);
         let page =
-            BankPage::serve(ledger, &instances, bus.to_string(), &arguments.db, arguments.page, seen.clone(), status)
+            BankPage::serve(ledger, &instances, bus.urls.clone(), &arguments.db, arguments.page, seen.clone(), status)
                 .await?;
         tell(
             terminal,
             arguments,
             &Links {
                 page: format!("{}/", page.link),
-                bus: format!("http://{bus}"),
-                viewer: format!("{seen}/"),
-                db: arguments.db.display().to_string(),
+                bus: bus.urls.clone(),
+                viewer: seen.map(|seen| format!("{seen}/")),
+                db: bus.is_own().then(|| arguments.db.display().to_string()),
                 services: instances.links.clone(),
             },
         );
@@ -124,27 +95,26 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Res
         if arguments.chaos {
             terminal.note(faint(format_args!("chaos: seed {seed}; --chaos-seed {seed} injects the same faults again")));
         }
-        let mut chaos = Chaos::new(terminal, &mut instances, Arc::clone(&page.site), control, bus.to_string(), seed);
+        let mut chaos = Chaos::new(terminal, &mut instances, Arc::clone(&page.site), control, bus.urls.clone(), seed);
         tokio::select! {
             biased;
-            ended = &mut bus_task => {
-                ended??;
-                anyhow::bail!("the bus stopped; see its log above");
-            }
+            stopped = bus.stopped() => stopped?,
             () = interrupt.wait() => {}
             () = time => {}
             failed = chaos.run(), if arguments.chaos => failed?,
         }
         chaos.heal()?;
         page.close().await?;
-        viewer.abort();
+        if let Some((viewer, _)) = viewer {
+            viewer.abort();
+        }
         at_work.shutdown().await;
         let mut audit: Audit = chaos.into_audit();
         let is_right = audit.conclude(terminal).await?;
         instances.stop(SHUTDOWN_MAX).await;
-        trigger.pull();
-        bus_task.await??;
-        terminal.line(format_args!("to read the log: dacapo events --db {} --tree", arguments.db.display()));
+        let log = if bus.is_own() { format!("--db {}", arguments.db.display()) } else { format!("--bus {}", bus.urls) };
+        bus.stop().await?;
+        terminal.line(format_args!("to read the log: dacapo events {log} --tree"));
         Ok(if is_right { Exit::Passed } else { Exit::Violated })
     })
 }
@@ -168,12 +138,18 @@ fn remove_old_state(db: &Path) -> anyhow::Result<()> {
 
 fn tell(terminal: &Terminal, arguments: &DemoArguments, links: &Links) {
     terminal.line(format_args!("{} {}  (open this in a browser)", label("bank", WIDTH), strong(&links.page)));
-    terminal.line(format_args!("{} {}", label("viewer", WIDTH), links.viewer));
-    terminal.line(format_args!("{} {}/v1/services", label("bus", WIDTH), links.bus));
+    if let Some(viewer) = &links.viewer {
+        terminal.line(format_args!("{} {viewer}", label("viewer", WIDTH)));
+    }
+    for bus in links.bus.split(',') {
+        terminal.line(format_args!("{} {}/v1/services", label("bus", WIDTH), bus.trim().trim_end_matches('/')));
+    }
     for (name, link) in &links.services {
         terminal.line(format_args!("{} {link}", label(name, WIDTH)));
     }
-    terminal.line(format_args!("{} {}", label("log", WIDTH), links.db));
+    if let Some(db) = &links.db {
+        terminal.line(format_args!("{} {db}", label("log", WIDTH)));
+    }
     terminal.line(faint(format_args!(
         "{} making payments; to watch the events: dacapo events --bus {} --follow; Ctrl-C stops the demo",
         count(u64::from(arguments.customers), "simulated customer is", "simulated customers are"),

@@ -24,7 +24,7 @@ impl BankPage {
         bus: String,
         db: &Path,
         listen: SocketAddr,
-        viewer: String,
+        viewer: Option<String>,
         chaos: Option<ChaosStatus>,
     ) -> anyhow::Result<Self> {
         let world = production::world("page");
@@ -36,7 +36,7 @@ impl BankPage {
             transactions: instances.address(transactions::NAME)?,
             bus,
         };
-        let config = SiteConfig { viewer: Some(viewer), weather: chaos, ..SiteConfig::default() };
+        let config = SiteConfig { viewer, weather: chaos, ..SiteConfig::default() };
         let site = Site::new(ledger, vault, services, world.clock, config);
         let listener = match TcpListener::bind(listen).await {
             Ok(listener) => listener,

@@ -12,14 +12,17 @@ use std::{
 
 use anyhow::Context as _;
 use dacapo_backends::server;
-use dacapo_core::InstanceName;
+use dacapo_core::{InstanceName, access::Secret};
 use dacapo_service::{
     InstanceConfig, Machine,
     driver::{self, DriverError},
 };
 use tokio::{sync::watch, task::JoinHandle, time::timeout};
 
-use super::relay::{Relay, RelayHandle};
+use super::{
+    bus::DemoBus,
+    relay::{Relay, RelayHandle},
+};
 use crate::production;
 
 /// Makes an instance that has not started.
@@ -35,7 +38,8 @@ pub(super) struct Process {
     /// The number of states in memory; none: the default of instances.
     states_max: Option<usize>,
     port: Option<TcpListener>,
-    relay: Relay,
+    relays: Vec<Relay>,
+    bearer: Option<Secret>,
     running: Option<RunningInstance>,
 }
 
@@ -45,9 +49,8 @@ struct RunningInstance {
 }
 
 impl Process {
-    /// One that has not started, of the bus at this `host:port`.
-    pub(super) fn new(service: &str, name: String, make: Make, bus: SocketAddr) -> Self {
-        let relay = Relay::new(bus.to_string());
+    /// One that has not started.
+    pub(super) fn new(service: &str, name: String, make: Make, bus: &DemoBus) -> Self {
         Self {
             service: service.to_owned(),
             name,
@@ -55,7 +58,8 @@ impl Process {
             state: None,
             states_max: None,
             port: None,
-            relay,
+            relays: Relay::to_each(&bus.connectors),
+            bearer: bus.secret.clone(),
             running: None,
         }
     }
@@ -89,7 +93,7 @@ impl Process {
 
     /// The handle that injects faults into its connection.
     pub(super) fn relay(&self) -> RelayHandle {
-        self.relay.handle()
+        self.relays[0].handle()
     }
 
     pub(super) fn is_alive(&self) -> bool {
@@ -102,12 +106,12 @@ impl Process {
         let world = production::world(&self.name);
         let config = InstanceConfig::new(InstanceName::of(self.name.clone()), world.entropy.next_u64());
         let states_max = self.states_max.unwrap_or(config.states_max);
-        let config = InstanceConfig { states_max, ..config };
+        let config = InstanceConfig { states_max, bearer: self.bearer.clone(), ..config };
         let machine = (self.make)(config)?;
         let port = self.port.as_ref().map(TcpListener::try_clone).transpose()?;
         let listener = port.map(tokio::net::TcpListener::from_std).transpose()?.map(server::tcp);
         let (shutdown, asked) = watch::channel(false);
-        let task = tokio::task::spawn_local(driver::run(machine, self.relay.clone(), listener, world, asked));
+        let task = tokio::task::spawn_local(driver::run_among(machine, self.relays.clone(), listener, world, asked));
         self.running = Some(RunningInstance { shutdown, task });
         Ok(())
     }

@@ -4,10 +4,9 @@
 
 use std::io;
 
-use dacapo_service::driver::{Connect, TcpConnect};
+use dacapo_service::driver::{BusAddress, BusConnect, BusStream, Connect};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, duplex},
-    net::TcpStream,
     sync::watch,
 };
 
@@ -42,14 +41,15 @@ impl RelayHandle {
 /// Connects through a relay.
 #[derive(Debug, Clone)]
 pub(super) struct Relay {
-    to: TcpConnect,
+    to: BusConnect,
     faults: RelayHandle,
 }
 
 impl Relay {
-    /// To the bus at this `host:port`.
-    pub(super) fn new(bus: String) -> Self {
-        Self { to: TcpConnect::new(bus), faults: RelayHandle(watch::Sender::new(RelayFaults::default())) }
+    /// One to each of these buses, all with the same faults.
+    pub(super) fn to_each(buses: &[BusConnect]) -> Vec<Self> {
+        let faults = RelayHandle(watch::Sender::new(RelayFaults::default()));
+        buses.iter().map(|to| Self { to: to.clone(), faults: faults.clone() }).collect()
     }
 
     /// The handle that injects faults.
@@ -71,12 +71,16 @@ impl Connect for Relay {
     fn host(&self) -> &str {
         self.to.host()
     }
+
+    fn redirected(&self, to: &BusAddress) -> io::Result<Self> {
+        Ok(Self { to: self.to.redirected(to)?, faults: self.handle() })
+    }
 }
 
 /// Forwards until one side closes, or the connection is cut.
-async fn relay(near: DuplexStream, far: TcpStream, mut faults: watch::Receiver<RelayFaults>) {
+async fn relay(near: DuplexStream, far: BusStream, mut faults: watch::Receiver<RelayFaults>) {
     let (mut near_read, mut near_write) = tokio::io::split(near);
-    let (mut far_read, mut far_write) = far.into_split();
+    let (mut far_read, mut far_write) = tokio::io::split(far);
     let mut held = faults.clone();
     let cuts = faults.borrow().cuts;
     let up = async { tokio::io::copy(&mut near_read, &mut far_write).await.map(drop) };
@@ -116,7 +120,7 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let relay = Relay::new(listener.local_addr().unwrap().to_string());
+            let relay = Relay::to_each(&[BusConnect::plain(listener.local_addr().unwrap().to_string())]).remove(0);
             let mut near = relay.connect().await.unwrap();
             let (mut far, _) = listener.accept().await.unwrap();
             let mut byte = [0];

@@ -26,6 +26,8 @@ pub(crate) enum CampaignEnd {
     Interrupted,
     /// A replay came to the step of `--until`, before the end of its run.
     StepReached,
+    /// Partitions are missing or unfinished.
+    Incomplete,
 }
 
 impl CampaignEnd {
@@ -37,6 +39,7 @@ impl CampaignEnd {
             Self::Covered => "every mark was reached, and the last seeds showed nothing new",
             Self::CapReached => "the maximum number of seeds was run, and marks are missing or new states still appear",
             Self::FirstFailure => "a seed failed",
+            Self::Incomplete => "not all partitions have finished",
             Self::Interrupted => "interrupted",
             Self::StepReached => "the step of --until was reached",
         }
@@ -81,11 +84,6 @@ impl Coverage {
             }
         }
         None
-    }
-
-    /// The number of distinct shapes.
-    pub(crate) fn shapes(&self) -> usize {
-        self.shapes.len()
     }
 }
 

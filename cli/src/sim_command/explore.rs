@@ -6,7 +6,10 @@
 use std::{collections::BTreeMap, fs, thread};
 
 use dacapo_core::planted::Bug;
-use dacapo_harness::marks::{Mark, one_in};
+use dacapo_harness::{
+    marks::{Mark, one_in},
+    partition::{Journal, Partition},
+};
 use dacapo_sim::{
     Engine, Engines,
     engines::{FULL_STACK_EVERY, TURMOIL_EVERY},
@@ -17,6 +20,7 @@ use serde::Serialize;
 use super::{
     CampaignConfig, Telling,
     campaign_end::{CampaignEnd, Coverage},
+    partition,
     pool::Pool,
     report::report,
     result::{Failure, SeedResult},
@@ -60,7 +64,7 @@ pub(super) struct Begun<'a> {
 
 /// The result of a seed, for `--json`.
 #[derive(Serialize)]
-struct SeedLine<'a> {
+pub(super) struct SeedLine<'a> {
     seed: Seed,
     engine: Engine,
     passed: bool,
@@ -73,7 +77,7 @@ struct SeedLine<'a> {
 }
 
 impl<'a> SeedLine<'a> {
-    fn of(result: &'a SeedResult) -> Self {
+    pub(super) fn of(result: &'a SeedResult) -> Self {
         let step = match &result.failure {
             Some(Failure::Violated(violated)) => Some(violated.step),
             _ => None,
@@ -107,6 +111,10 @@ struct Campaign<'a> {
     /// The place up to which it is covered.
     covered: Option<u64>,
     running: Tally,
+    /// Of a partition.
+    journal: Option<Journal>,
+    /// How many of the seeds are run here.
+    share: Option<u64>,
 }
 
 /// Runs a campaign.
@@ -123,8 +131,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         )?
     };
     let provenance = Provenance::here();
+    let reports = partition::report_directory(arguments);
     // Otherwise a long campaign might end without its report.
-    if let Some(report) = &arguments.report {
+    if let Some(report) = &reports {
         fs::create_dir_all(report)
             .map_err(|error| Usage::error(format!("cannot write the report to {}: {error}", report.display())))?;
     }
@@ -154,13 +163,21 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         coverage: Coverage::default(),
         covered: None,
         running: Tally::of(&config.profile),
+        journal: partition::begin(arguments, &config, first, seeds, &provenance)?,
+        share: seeds,
     };
+    let is_part = campaign.journal.is_some();
+    if is_part {
+        campaign.share = seeds.map(|_| campaign.dealt(config.engines).count() as u64);
+    }
     campaign.announce(&config);
     let ended = campaign.explore(&config, &expected, &mut directory, &provenance, &interrupt, &watch)?;
 
     let cut = campaign.cut();
-    let shapes = campaign.coverage.shapes() as u64;
-    let mut tally = Tally::of(&config.profile);
+    if let Some(journal) = campaign.journal.filter(|_| ended != CampaignEnd::Interrupted) {
+        journal.end(&partition::End { wall_s: watch.elapsed().as_secs_f64(), clean: provenance.clean })?;
+    }
+    let mut tally = Tally { is_part, ..Tally::of(&config.profile) };
     for (place, result) in campaign.results {
         if cut.is_none_or(|cut| place <= cut) {
             terminal.object("seed", &SeedLine::of(&result));
@@ -180,15 +197,10 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         provenance: &provenance,
         exit: tally.exit(&expected, ended),
     };
-    tally.shapes = shapes;
     // Who interrupts a campaign wants its results now, and can shrink and blame later.
-    let shrinking = match (arguments.no_shrink || ended == CampaignEnd::Interrupted, arguments.shrink_all) {
-        (true, _) => Shrinking::None,
-        (_, true) => Shrinking::All,
-        _ => Shrinking::First,
-    };
+    let shrinking = Shrinking::of(arguments.no_shrink || ended == CampaignEnd::Interrupted, arguments.shrink_all);
     let mut saver = FailureSaver::new(&arguments.bugs, shrinking);
-    report(terminal, Some(&mut saver), &tally, &info, arguments.report.as_deref())?;
+    report(terminal, Some(&mut saver), &tally, &info, reports.as_deref())?;
     Ok(info.exit)
 }
 
@@ -204,6 +216,13 @@ fn scenario_of(arguments: &SimArguments) -> anyhow::Result<String> {
 }
 
 impl Campaign<'_> {
+    /// The seeds that are run here, in order.
+    fn dealt(&self, engines: Engines) -> impl Iterator<Item = Seed> + use<> {
+        let (first, partition) = (self.first, self.arguments.share.partition.unwrap_or(Partition::WHOLE));
+        let all = (0..self.seeds.unwrap_or(u64::MAX)).map(move |place| first.plus(place).0);
+        partition.deal(all, move |seed| engines.of(seed)).map(|(_, seed)| Seed(seed))
+    }
+
     fn announce(&self, config: &CampaignConfig) {
         let what = match (self.seeds, self.arguments.time) {
             (Some(1), _) => format!("seed {}", self.first),
@@ -215,6 +234,10 @@ impl Campaign<'_> {
             }
             (None, Some(time)) => format!("seeds from {} for {} s", self.first, time.as_secs()),
             (None, None) => format!("seeds from {}", self.first),
+        };
+        let what = match self.arguments.share.partition.zip(partition::report_directory(self.arguments)) {
+            Some((partition, report)) => format!("partition {partition} of {what}, reported in {}", report.display()),
+            None => what,
         };
         let bug = config.bug.map(|bug| format!(", with the planted bug {} ({})", bug.name(), bug.story()));
         self.terminal.aside(format_args!(
@@ -240,10 +263,10 @@ impl Campaign<'_> {
     ) -> anyhow::Result<CampaignEnd> {
         let cores = thread::available_parallelism().map_or(1, usize::from);
         let jobs = self.arguments.jobs.map_or(cores, |jobs| jobs as usize);
-        let jobs = jobs.min(self.seeds.map_or(jobs, |seeds| seeds.max(1) as usize));
+        let jobs = jobs.min(self.share.map_or(jobs, |seeds| seeds.max(1) as usize));
         let mut pool = Pool::start(config, jobs)?;
-        let mut progress = Progress::new(self.seeds);
-        let mut next = 0;
+        let mut progress = Progress::new(self.share);
+        let mut dealt = self.dealt(config.engines);
         let mut time_is_out = false;
         let interrupted = loop {
             if interrupt.asked() {
@@ -253,9 +276,11 @@ impl Campaign<'_> {
             let stop = time_is_out || self.cut().is_some();
             while let Some(index) = pool.idle()
                 && !stop
-                && self.seeds.is_none_or(|seeds| next < seeds)
+                && let Some(seed) = dealt.next()
             {
-                let seed = self.first.plus(next);
+                if let Some(journal) = &mut self.journal {
+                    journal.begun(seed.0)?;
+                }
                 directory.record_start(&Begun {
                     seed,
                     scenario: &config.scenario,
@@ -264,13 +289,16 @@ impl Campaign<'_> {
                     commit: &provenance.commit,
                 })?;
                 pool.give(index, seed)?;
-                next += 1;
             }
             let in_flight = pool.in_flight();
             if in_flight.is_empty() || self.none_matters(&in_flight) {
                 break false;
             }
             if let Some(result) = pool.next()? {
+                let place = self.place(result.seed);
+                if let Some(journal) = &mut self.journal {
+                    journal.done(place, result.seed.0, result.fingerprint, &result)?;
+                }
                 self.take(result, expected, &progress);
             }
             progress.show(self.terminal, &self.standing(expected));
@@ -314,8 +342,9 @@ impl Campaign<'_> {
                 self.terminal.note(format_args!("{} seed {}: {property}", bad("failed"), result.seed));
             });
         }
-        let quiet = self.arguments.until_covered.unwrap_or(u64::MAX);
-        self.covered = self.covered.or(self.coverage.take(place, &result, expected, quiet));
+        if let Some(quiet) = self.arguments.until_covered {
+            self.covered = self.covered.or(self.coverage.take(place, &result, expected, quiet));
+        }
         self.running.add(result.clone());
         self.results.insert(place, result);
     }
@@ -323,7 +352,7 @@ impl Campaign<'_> {
     fn standing(&self, expected: &[Mark]) -> ProgressState {
         ProgressState {
             done: self.running.seeds,
-            of: self.seeds,
+            of: self.share,
             failed: self.running.failed.len() as u64,
             simulated_s: self.running.simulated_us as f64 / 1e6,
             missing: self.running.missing(expected).into_iter().map(str::to_owned).collect(),

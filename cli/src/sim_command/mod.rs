@@ -9,6 +9,7 @@ pub(crate) mod catalogue;
 mod engine;
 pub(crate) mod explore;
 mod failure;
+pub(crate) mod partition;
 mod picture;
 mod pool;
 mod profile;

@@ -84,7 +84,7 @@ pub(crate) fn write(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>)
         engine: info.engines,
         engines: &tally.engines,
         ended: info.ended,
-        shapes: tally.shapes,
+        shapes: tally.shapes.len() as u64,
         bug: info.bug,
         events: tally.events,
         records: tally.records,

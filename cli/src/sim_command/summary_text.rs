@@ -68,8 +68,13 @@ pub(crate) fn write_verdict(terminal: &Terminal, tally: &Tally, seen: Option<&st
         Exit::Passed if info.ended == CampaignEnd::StepReached => {
             format!("{}: every property held until then", strong("stopped"))
         }
+        Exit::Passed if tally.is_part => format!(
+            "{}: every property held in the {} of this partition; `dacapo bugs merge` judges the campaign",
+            good("passed"),
+            count(tally.seeds, "seed", "seeds")
+        ),
         Exit::Passed => format!("{}: every property held in {}", good("passed"), count(tally.seeds, "seed", "seeds")),
-        Exit::Inconclusive if tally.seeds == 0 => {
+        Exit::Inconclusive if tally.seeds == 0 && tally.gaps.is_empty() => {
             format!("{}: no seed was completed; run it for longer", bad("inconclusive"))
         }
         Exit::Inconclusive => match &tally.untested(info.expected)[..] {
@@ -107,11 +112,11 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
         let reached = info.expected.iter().filter(|mark| tally.reached(mark.name)).count();
         terminal.status("coverage", format_args!("{reached} of {} marks reached", info.expected.len()));
     }
-    for (index, untested) in tally.untested(info.expected).iter().enumerate() {
+    for (index, untested) in tally.untested(info.expected).iter().filter(|it| !tally.gaps.contains(it)).enumerate() {
         terminal.status(if index == 0 { "untested" } else { "" }, untested);
     }
     match info.ended {
-        CampaignEnd::SeedsDone | CampaignEnd::FirstFailure | CampaignEnd::Interrupted => {}
+        CampaignEnd::SeedsDone | CampaignEnd::FirstFailure | CampaignEnd::Interrupted | CampaignEnd::Incomplete => {}
         ended => terminal.status("stopped", ended.words()),
     }
     terminal.status("code", format_args!("{}, profile {}", info.provenance.short(), info.profile));
@@ -134,7 +139,7 @@ fn every_counter(terminal: &Terminal, tally: &Tally) {
         format_args!(
             "{}, {}",
             count(tally.records, "record", "records"),
-            count(tally.shapes, "distinct state shape", "distinct state shapes")
+            count(tally.shapes.len() as u64, "distinct state shape", "distinct state shapes")
         ),
     );
     terminal.line("");

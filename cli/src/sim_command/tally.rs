@@ -6,6 +6,7 @@ use dacapo_core::trace::Fingerprint;
 use dacapo_harness::{
     Tested,
     marks::{Chances, Mark},
+    shapes::Shapes,
 };
 
 use super::{
@@ -39,8 +40,12 @@ pub(crate) struct Tally {
     pub(crate) chances: Chances,
     /// Whether anything was tested at all.
     pub(crate) tested: Tested,
-    /// How many shapes the state took.
-    pub(crate) shapes: u64,
+    /// The shapes that the state took.
+    pub(crate) shapes: Shapes,
+    /// It is one partition: what was tested is judged after merging.
+    pub(crate) is_part: bool,
+    /// Which partitions are lacking after merging, in sentences.
+    pub(crate) gaps: Vec<String>,
     /// Seeds by the engine that ran them.
     pub(crate) engines: BTreeMap<&'static str, u64>,
     /// The seeds that failed.
@@ -68,6 +73,7 @@ impl Tally {
         self.operations += result.operations;
         let begun = result.faults.iter().filter(|(_, begun)| **begun > 0).map(|(name, _)| name.as_str());
         self.chances.add(result.engine, begun, |mark| result.marks.get(mark).is_some_and(|count| *count > 0));
+        self.shapes.add(&result.shapes);
         self.tested.add(&result.tested);
         let sums =
             [(&mut self.faults, &result.faults), (&mut self.checks, &result.checks), (&mut self.marks, &result.marks)];
@@ -94,6 +100,9 @@ impl Tally {
 
     /// What had to be tested and was not, in sentences. Whoever runs a single seed does not expect everything of it.
     pub(crate) fn untested(&self, expected: &[Mark]) -> Vec<String> {
+        if self.is_part || !self.gaps.is_empty() {
+            return self.gaps.clone();
+        }
         let mut untested = self.tested.in_vain();
         if self.seeds > 1 {
             untested.extend(self.tested.never_called());
@@ -115,7 +124,10 @@ impl Tally {
             Exit::Failed
         } else if ended == CampaignEnd::Interrupted {
             Exit::Interrupted
-        } else if self.seeds == 0 || ended == CampaignEnd::CapReached || !self.untested(expected).is_empty() {
+        } else if (self.seeds == 0 && !self.is_part)
+            || ended == CampaignEnd::CapReached
+            || !self.untested(expected).is_empty()
+        {
             Exit::Inconclusive
         } else {
             Exit::Passed

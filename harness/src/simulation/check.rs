@@ -7,14 +7,14 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::{Timestamp, system::SystemClock, text_file};
+use dacapo_core::{Timestamp, system::SystemClock, text_file, trace::Fingerprint};
 
 use super::{
     checked::Checked,
     demands::Demands,
     error::{CheckError, SetupError},
     failure::Failure,
-    picture, save,
+    part, picture, save,
     seen::INSPECTIONS_FROM,
     which::{Environment, Which},
 };
@@ -23,12 +23,13 @@ use crate::{
     engine::Engine,
     logs::logged,
     neighbours::neighbours,
+    partition::{Journal, Partition},
     plan::{Plan, PlanError},
     profile::Profile,
     recorder::Keep,
     run::{Outcome, RunOptions, Runner},
     shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, shrink_both},
-    tested::Tester,
+    tested::{Tested, Tester},
     told::{self, told},
     verify::{Difference, verify},
 };
@@ -70,38 +71,30 @@ impl Check<'_> {
         let asked_for = which.clone();
         let (which, demands_situations) = environment.choose(which);
         let tester = Tester::of(self.runner.scenario());
-        let mut campaign = Campaign { check: self, checked: Checked::default(), tester, first: None };
-        if which == asked_for
-            && let Some(folder) = self.regressions
-        {
-            campaign.regressions(folder)?;
-        }
-        match which {
-            Which::Plan(file) => campaign.one(&read(&file)?, Origin::File(&file))?,
-            Which::Seeds(seeds) if seeds.is_empty() => return Err(SetupError::NoSeeds.into()),
-            Which::Seeds(seeds) => {
-                for seed in seeds {
-                    let plan = self.draw(seed)?;
-                    if environment.names_one() {
-                        campaign.show(&plan, environment.wants_trace());
-                    }
-                    campaign.one(&plan, Origin::Seed)?;
-                    campaign.checked.seeds.push(seed);
-                }
-                campaign.first_again()?;
+        let share = match (&which, environment.partition) {
+            (Which::Seeds(seeds), Some(partition)) if seeds.len() > 1 => {
+                Some((partition, part::begin(self, partition, seeds, demands_situations)?))
             }
+            _ => None,
+        };
+        let mut campaign = Campaign { check: self, checked: Checked::default(), tester, first: None, share, place: 0 };
+        let ran = self.regressions.filter(|_| which == asked_for).map_or(Ok(()), |folder| campaign.regressions(folder));
+        let regressions = campaign.checked.fingerprint.0;
+        let ran = ran.and_then(|()| match which {
+            Which::Plan(file) => campaign.one(&read(&file)?, Origin::File(&file)).map(drop),
+            Which::Seeds(seeds) if seeds.is_empty() => Err(SetupError::NoSeeds.into()),
+            Which::Seeds(seeds) => campaign.seeds(seeds, environment),
+        });
+        let Campaign { checked, tester, share, place, .. } = campaign;
+        let (tested, missed) = (tester.take(), self.demands.missed(&checked));
+        if let Some((_, journal)) = share {
+            // What was never tested is judged after merging.
+            let failure = ran.as_ref().err().map(|error| (place, error.to_string()));
+            let written = journal.end(&part::End { regressions, tested, missed, failure });
+            return ran.and(written.map_err(CheckError::from)).map(|()| checked);
         }
-        let Campaign { checked, tester, .. } = campaign;
-        let mut missed = Vec::new();
-        if demands_situations {
-            let tested = tester.take();
-            missed.extend(tested.in_vain());
-            missed.extend(self.demands.missed(&checked));
-            let never = tested.never_called();
-            if !never.is_empty() && checked.seeds.len() >= SEEDS_FOR_HANDLERS {
-                missed.push(format!("{} (if that is meant, name it in `.untested([…])`)", never.join(", ")));
-            }
-        }
+        ran?;
+        let missed = if demands_situations { untested(&tested, missed, checked.seeds.len()) } else { Vec::new() };
         if missed.is_empty() {
             return Ok(checked);
         }
@@ -109,7 +102,7 @@ impl Check<'_> {
     }
 
     /// The plan of a seed, with the test's own changes.
-    fn draw(&self, seed: u64) -> Result<Plan, SetupError> {
+    pub(super) fn draw(&self, seed: u64) -> Result<Plan, SetupError> {
         let mut plan = Plan::draw(self.runner.scenario(), seed, self.profile);
         (self.change)(&mut plan);
         if plan.operations.is_empty() {
@@ -138,6 +131,17 @@ impl Check<'_> {
         }
         Ok(plan)
     }
+}
+
+/// Why so many seeds prove nothing, in sentences; `missed` is what the test's own demands say.
+pub(super) fn untested(tested: &Tested, missed: Vec<String>, seeds: usize) -> Vec<String> {
+    let mut untested = tested.in_vain();
+    untested.extend(missed);
+    let never = tested.never_called();
+    if !never.is_empty() && seeds >= SEEDS_FOR_HANDLERS {
+        untested.push(format!("{} (if that is meant, name it in `.untested([…])`)", never.join(", ")));
+    }
+    untested
 }
 
 fn read(file: &Path) -> Result<Plan, SetupError> {
@@ -188,9 +192,33 @@ struct Campaign<'a> {
     tester: Tester,
     /// The first plan, and its run with all records.
     first: Option<(Plan, Outcome)>,
+    /// If other machines run the other seeds.
+    share: Option<(Partition, Journal)>,
+    /// Of the latest seed, among all.
+    place: u64,
 }
 
 impl Campaign<'_> {
+    fn seeds(&mut self, seeds: Vec<u64>, environment: Environment) -> Result<(), CheckError> {
+        let partition = self.share.as_ref().map_or(Partition::WHOLE, |(partition, _)| *partition);
+        for (place, seed) in partition.deal(seeds, self.check.engine_of) {
+            self.place = place;
+            if let Some((_, journal)) = &mut self.share {
+                journal.begun(seed)?;
+            }
+            let plan = self.check.draw(seed)?;
+            if environment.names_one() {
+                self.show(&plan, environment.wants_trace());
+            }
+            let fingerprint = self.one(&plan, Origin::Seed)?;
+            self.checked.seeds.push(seed);
+            if let Some((_, journal)) = &mut self.share {
+                journal.done(place, seed, fingerprint.0, &())?;
+            }
+        }
+        self.first_again()
+    }
+
     /// Runs the first plan once more when all are done: a clock in whole seconds, a file that was written or a variable
     /// of the process may show only later.
     fn first_again(&self) -> Result<(), CheckError> {
@@ -250,7 +278,7 @@ impl Campaign<'_> {
     }
 
     /// Runs one plan and adds it up.
-    fn one(&mut self, plan: &Plan, origin: Origin<'_>) -> Result<(), CheckError> {
+    fn one(&mut self, plan: &Plan, origin: Origin<'_>) -> Result<Fingerprint, CheckError> {
         let wrong = |error| SetupError::Plan { whose: origin.whose(plan), error };
         let is_first = self.first.is_none();
         let options = self.tester.watching(if is_first { self.keeping(plan) } else { self.options(plan) });
@@ -267,8 +295,9 @@ impl Campaign<'_> {
             return Err(self.broken(plan, &outcome, origin).map_err(wrong)?);
         }
         self.checked.add(&outcome);
+        let fingerprint = outcome.fingerprint;
         self.first.get_or_insert_with(|| (plan.clone(), outcome));
-        Ok(())
+        Ok(fingerprint)
     }
 
     /// What there is to tell of a plan that breaks a promise.

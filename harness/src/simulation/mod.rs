@@ -14,6 +14,7 @@
 //! | [`planned`] | faults at a time that the test chooses |
 //! | `which` | seeds or a plan, and what the environment says instead |
 //! | `checked`, `error`, `failure` | what comes of a check |
+//! | `part` | a check on many machines |
 //! | `picture` | the run of a failure as a page |
 //! | `save` | where the plans and pictures of failures are saved |
 
@@ -24,6 +25,7 @@ mod error;
 mod failure;
 mod faults;
 mod outside;
+mod part;
 mod picture;
 pub mod planned;
 mod promise;
@@ -41,6 +43,7 @@ pub use self::{
     failure::Failure,
     faults::Faults,
     outside::{Outside, outside},
+    part::MergedCheck,
     planned::{Planned, at},
     promise::{Always, Eventually, Promise, promise},
     seen::{Answer, Eye, INSPECTIONS_FROM, Seen, Sight},

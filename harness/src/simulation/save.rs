@@ -18,9 +18,13 @@ fn target() -> PathBuf {
     marked.map_or_else(|| PathBuf::from("target"), Path::to_owned)
 }
 
-/// The name of the file without its ending, from letters that every file system takes.
+/// The name of the file without its ending.
 fn file_name(scenario: &str, property: &str, seed: u64) -> String {
-    let name = format!("{scenario}-{property}-seed-{seed}");
+    safe(&format!("{scenario}-{property}-seed-{seed}"))
+}
+
+/// In letters that every file system takes.
+pub(super) fn safe(name: &str) -> String {
     let safe = |c: char| if c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.') { c } else { '-' };
     name.chars().map(safe).collect()
 }
@@ -50,8 +54,13 @@ pub(super) fn picture(folder: Option<&Path>, failure: &Failure, page: &str) -> R
     Ok(std::path::absolute(&file).unwrap_or(file))
 }
 
+/// The folder that a test names, or the usual one.
+pub(super) fn folder(named: Option<&Path>) -> PathBuf {
+    named.map_or_else(|| target().join("dacapo"), Path::to_owned)
+}
+
 fn save(folder: Option<&Path>, name: &str, text: &str) -> Result<PathBuf, String> {
-    let folder = folder.map_or_else(|| target().join("dacapo"), Path::to_owned);
+    let folder = self::folder(folder);
     let file = folder.join(name);
     let write = || -> io::Result<()> {
         fs::create_dir_all(&folder)?;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::error::SetupError;
-use crate::{campaign::default_seeds, seed};
+use crate::{campaign::default_seeds, partition::Partition, seed};
 
 /// The runs of a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,6 +38,8 @@ pub struct Environment {
     seeds: Option<(u64, usize)>,
     /// `DACAPO_TRACE`: show the records of that one seed.
     trace: bool,
+    /// `DACAPO_PARTITION`: only this share of the seeds.
+    pub(super) partition: Option<Partition>,
 }
 
 impl Environment {
@@ -57,7 +59,9 @@ impl Environment {
             range(&value).ok_or_else(|| wrong(name, why()))
         });
         let trace = given("DACAPO_TRACE").is_some_and(|(_, value)| value != "0");
-        Ok(Self { seed: seed.transpose()?, seeds: seeds.transpose()?, trace })
+        let partition = given(super::part::VARIABLE)
+            .map(|(name, value)| value.parse::<Partition>().map_err(|no| wrong(name, no.to_string())));
+        Ok(Self { seed: seed.transpose()?, seeds: seeds.transpose()?, trace, partition: partition.transpose()? })
     }
 
     /// Whether it asks for the records of a run.
@@ -103,7 +107,11 @@ mod tests {
     use super::*;
 
     fn environment(seed: &str, seeds: &str) -> Result<Environment, SetupError> {
-        Environment::from(|name| Some(if name == "DACAPO_SEED" { seed } else { seeds }.to_owned()))
+        Environment::from(|name| match name {
+            "DACAPO_SEED" => Some(seed.to_owned()),
+            "DACAPO_SEEDS" => Some(seeds.to_owned()),
+            _ => None,
+        })
     }
 
     #[test]

@@ -230,11 +230,10 @@ impl Http {
         if !self.is_of_buses || !status.is_server_error() {
             return;
         }
-        if self.buses.are_several() {
-            self.buses.leave(from);
-        } else if status == StatusCode::SERVICE_UNAVAILABLE && said(body).0 != RECOVERING {
+        if status == StatusCode::SERVICE_UNAVAILABLE && said(body).0 != RECOVERING {
             self.buses.ask_for_leader(from).await;
         }
+        self.buses.leave(from);
     }
 
     /// Sends a request and reads the answer; retries until the deadline, as far as this is safe.

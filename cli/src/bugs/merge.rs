@@ -1,0 +1,142 @@
+//! `dacapo bugs merge`: one verdict and one bug base from what many machines have found.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use anyhow::Context as _;
+use clap::Args;
+use dacapo_harness::{
+    partition::{JournalError, Merged, journals_below, merge},
+    simulation::MergedCheck,
+};
+use dacapo_sim::BugBase;
+
+use super::save::{FailureSaver, Shrinking};
+use crate::{
+    exit::{Exit, Usage},
+    sim_command::partition,
+    terminal::{Terminal, bad, count, good},
+};
+
+/// The first of these that any campaign ends with is the exit code.
+const WORST_FIRST: [Exit; 4] = [Exit::Violated, Exit::NotDeterministic, Exit::Failed, Exit::Inconclusive];
+
+/// `bugs merge`
+#[derive(Debug, Args)]
+pub(crate) struct MergeArguments {
+    /// Directories with the reports of partitions, at any depth; or directories of saved bugs
+    #[arg(value_name = "DIR", required = true)]
+    directories: Vec<PathBuf>,
+    /// Write the report of the whole campaign into this directory, as `sim --report` does
+    #[arg(long, value_name = "DIR")]
+    report: Option<PathBuf>,
+    /// Print all counters: faults by kind, checks by property, coverage marks
+    #[arg(short, long = "stats")]
+    verbose: bool,
+    /// Do not shrink the first failing plan
+    #[arg(long)]
+    no_shrink: bool,
+    /// Shrink every failing plan, not only the first
+    #[arg(long, conflicts_with = "no_shrink")]
+    shrink_all: bool,
+}
+
+/// Merges into the bug base at `bugs`.
+pub(super) fn run(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> anyhow::Result<Exit> {
+    merge_all(terminal, bugs, arguments)
+        .map_err(|error| if error.is::<JournalError>() { Usage::error(error.to_string()) } else { error })
+}
+
+fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> anyhow::Result<Exit> {
+    let (mut journals, mut others) = (Vec::new(), Vec::new());
+    for directory in &arguments.directories {
+        let found = journals_below(directory)?;
+        if found.is_empty() {
+            let own = super::all(terminal, &BugBase::at(directory))?;
+            if own.is_empty() {
+                terminal.note(format_args!("{} has no report of a partition, and no bug", directory.display()));
+            }
+            others.extend(own);
+        }
+        journals.extend(found);
+    }
+    let campaigns = merge(&journals)?;
+    if campaigns.is_empty() && others.is_empty() {
+        return Err(Usage::error(
+            "there is nothing to merge; name the --report directories of `dacapo sim --partition K/N`",
+        ));
+    }
+    for bug in others {
+        let added = BugBase::at(bugs).adopt(bug)?;
+        let (id, property) = (&added.bug.id, &added.bug.property);
+        terminal.status(if added.is_new { "new" } else { "known" }, format_args!("{id} ({property})"));
+        terminal.object("adopted", &serde_json::json!({ "id": id, "property": property, "new": added.is_new }));
+    }
+    if let Some(report) = &arguments.report {
+        let text = serde_json::to_string_pretty(&campaigns)? + "\n";
+        fs::create_dir_all(report)
+            .and_then(|()| fs::write(report.join("partitions.json"), text))
+            .with_context(|| format!("cannot write the report to {}", report.display()))?;
+    }
+    let mut saver = FailureSaver::new(bugs, Shrinking::of(arguments.no_shrink, arguments.shrink_all));
+    let mut exits = Vec::new();
+    for merged in &campaigns {
+        if !exits.is_empty() {
+            terminal.line("");
+        }
+        tell(terminal, merged);
+        exits.push(if merged.name == partition::NAME {
+            partition::conclude(terminal, merged, &mut saver, arguments.verbose, arguments.report.as_deref())?
+        } else {
+            conclude_check(terminal, merged)?
+        });
+    }
+    if exits.len() > 1 {
+        let passed = exits.iter().filter(|exit| **exit == Exit::Passed).count();
+        terminal.line(format_args!("\n{passed} of {} campaigns passed", exits.len()));
+    }
+    Ok(WORST_FIRST.into_iter().find(|exit| exits.contains(exit)).unwrap_or(Exit::Passed))
+}
+
+fn tell(terminal: &Terminal, merged: &Merged) {
+    terminal.object("partitions", merged);
+    let of = merged.of;
+    let finished = of as usize - merged.missing.len() - merged.unfinished.len();
+    terminal.status("partitions", format_args!("{finished} of {of} finished"));
+    for gap in merged.gaps() {
+        terminal.status("", gap);
+    }
+    for (number, paths) in &merged.duplicate {
+        terminal.status("duplicate", format_args!("partition {number}/{of} counts once: {}", paths.join(", ")));
+    }
+    for (number, seeds) in &merged.in_flight {
+        for seed in seeds {
+            terminal.status("in flight", format_args!("seed {seed}, when partition {number}/{of} stopped"));
+        }
+    }
+}
+
+/// The verdict of a test in Rust.
+fn conclude_check(terminal: &Terminal, merged: &Merged) -> anyhow::Result<Exit> {
+    let check = MergedCheck::of(merged)?;
+    terminal.object("check", &check);
+    terminal.status("test", &check.test);
+    if let Some(failure) = &check.failure {
+        terminal.line(format_args!("{}: {failure}", bad("failed")));
+        return Ok(Exit::Violated);
+    }
+    if let Some(seed) = merged.differing.first() {
+        terminal.sentence(format_args!("{}: seed {seed} has different fingerprints in two reports", bad("failed")));
+        return Ok(Exit::NotDeterministic);
+    }
+    terminal.status("fingerprint", check.fingerprint);
+    let held = format!("every property held in {}", count(check.seeds as u64, "seed", "seeds"));
+    if check.untested.is_empty() {
+        terminal.sentence(format_args!("{}: {held}", good("passed")));
+        return Ok(Exit::Passed);
+    }
+    terminal.sentence(format_args!("{}: {held}, but {}", bad("inconclusive"), check.untested.join("; ")));
+    Ok(Exit::Inconclusive)
+}

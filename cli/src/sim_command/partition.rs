@@ -1,0 +1,142 @@
+//! `sim --partition`: what its journal holds, and the report over the journals of all partitions.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use dacapo_harness::partition::{Journal, Merged, Partition};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    CampaignConfig, Failure, SeedResult, campaign_end::CampaignEnd, explore::SeedLine, report::report,
+    summary::CampaignInfo, tally::Tally,
+};
+use crate::{
+    arguments::SimArguments,
+    bugs::save::FailureSaver,
+    exit::{Exit, Usage},
+    provenance::Provenance,
+    scenario_files,
+    seed::Seed,
+    terminal::Terminal,
+};
+
+/// The name of the journals of `sim`. Those of checks in Rust are named after their tests.
+pub(crate) const NAME: &str = "sim";
+
+/// Where partitions report unless `--report` names another directory.
+const DIRECTORY: &str = ".dacapo/partitions";
+
+/// A campaign on many machines.
+#[derive(Debug, Args)]
+pub(crate) struct PartitionArguments {
+    /// Run only this share of the seeds, such as 3/16, and report below --report or .dacapo/partitions; `dacapo bugs
+    /// merge` puts the reports together
+    #[arg(long, value_name = "K/N", conflicts_with = "until_covered")]
+    pub(super) partition: Option<Partition>,
+}
+
+/// What is the same in all partitions of a campaign.
+#[derive(Serialize, Deserialize)]
+struct Whole {
+    #[serde(flatten)]
+    config: CampaignConfig,
+    first: Seed,
+    /// None when time is the limit.
+    seeds: Option<u64>,
+    keep_going: bool,
+    dacapo: String,
+    commit: String,
+    /// The digest of scripts and programs.
+    files: Option<u64>,
+}
+
+/// What a partition ends with.
+#[derive(Serialize, Deserialize)]
+pub(super) struct End {
+    pub(super) wall_s: f64,
+    pub(super) clean: Option<bool>,
+}
+
+/// Where a campaign writes its report, if anywhere.
+pub(super) fn report_directory(arguments: &SimArguments) -> Option<PathBuf> {
+    let Some(partition) = arguments.share.partition else { return arguments.report.clone() };
+    Some(arguments.report.as_deref().unwrap_or(Path::new(DIRECTORY)).join(partition.directory()))
+}
+
+/// Begins the journal, if this is a partition.
+pub(super) fn begin(
+    arguments: &SimArguments,
+    config: &CampaignConfig,
+    first: Seed,
+    seeds: Option<u64>,
+    provenance: &Provenance,
+) -> anyhow::Result<Option<Journal>> {
+    let Some((partition, directory)) = arguments.share.partition.zip(report_directory(arguments)) else {
+        return Ok(None);
+    };
+    let whole = Whole {
+        config: config.clone(),
+        first,
+        seeds,
+        keep_going: arguments.keep_going,
+        dacapo: env!("CARGO_PKG_VERSION").to_owned(),
+        commit: provenance.commit.clone(),
+        files: scenario_files::digest(&config.scenario),
+    };
+    Ok(Some(Journal::begin(&directory, NAME, partition, &whole)?))
+}
+
+/// Ends the campaign as one run of it would have.
+pub(crate) fn conclude(
+    terminal: &Terminal,
+    merged: &Merged,
+    saver: &mut FailureSaver,
+    verbose: bool,
+    directory: Option<&Path>,
+) -> anyhow::Result<Exit> {
+    let (whole, ends): (Whole, Vec<End>) = (merged.campaign()?, merged.ends()?);
+    let config = &whole.config;
+    // Failures are shrunk and drawn here.
+    if whole.files != scenario_files::digest(&config.scenario) || whole.dacapo != env!("CARGO_PKG_VERSION") {
+        return Err(Usage::error(format!(
+            "cannot merge here: the partitions ran other code; use dacapo {}, in a directory that has the files of {} as \
+             they were then",
+            whole.dacapo, config.scenario
+        )));
+    }
+    config.bug.map(|bug| super::planted(bug.name())).transpose()?;
+    let expected = config.expected_marks()?;
+    let mut tally = Tally { gaps: merged.gaps(), ..Tally::of(&config.profile) };
+    let mut ended = if whole.seeds.is_some() { CampaignEnd::SeedsDone } else { CampaignEnd::TimeOver };
+    if !tally.gaps.is_empty() {
+        ended = CampaignEnd::Incomplete;
+    }
+    for result in merged.results() {
+        let mut result: SeedResult = result?;
+        if merged.differing.contains(&result.seed.0) {
+            let why = "two reports of its partition have different fingerprints; were they made by the same build?";
+            result.failure.get_or_insert(Failure::Differs(why.to_owned()));
+        }
+        terminal.object("seed", &SeedLine::of(&result));
+        tally.add(result);
+        if !whole.keep_going && !tally.failed.is_empty() {
+            ended = CampaignEnd::FirstFailure;
+            break;
+        }
+    }
+    let info = CampaignInfo {
+        scenario: &config.scenario,
+        profile: &config.profile,
+        engines: config.engines,
+        ended,
+        bug: config.bug.map(dacapo_core::planted::Bug::name),
+        expected: &expected,
+        as_drawn: true,
+        verbose,
+        wall_s: ends.iter().map(|end| end.wall_s).fold(0.0, f64::max),
+        provenance: &Provenance { commit: whole.commit, clean: ends.iter().map(|end| end.clean).min().flatten() },
+        exit: tally.exit(&expected, ended),
+    };
+    report(terminal, Some(saver), &tally, &info, directory)?;
+    Ok(info.exit)
+}

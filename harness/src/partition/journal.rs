@@ -1,0 +1,207 @@
+//! What a partition writes while it runs: JSON Lines that can be read wherever they break off.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, File},
+    io::{self, BufRead as _, BufReader, Seek as _, SeekFrom, Write as _},
+    path::{Path, PathBuf},
+};
+
+use serde::{
+    Deserialize, Serialize,
+    de::{DeserializeOwned, IgnoredAny},
+};
+use serde_json::Value;
+
+use super::Partition;
+
+/// The version of the format.
+const VERSION: u32 = 1;
+
+/// How the name of a journal ends.
+const ENDING: &str = ".journal.jsonl";
+
+/// Why journals cannot be written, read or merged.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum JournalError {
+    /// The file system refuses.
+    #[error("cannot use {}: {}; check the path, its permissions and the free space", .0.display(), .1)]
+    Io(PathBuf, io::Error),
+    /// A file is damaged, or of another version.
+    #[error("cannot read the journal {}: {}; run that partition again with this version", .0.display(), .1)]
+    Malformed(PathBuf, String),
+    /// Not all are of one campaign; a sentence for each that is not.
+    #[error("{}; merge only the partitions of one campaign", .0.join("; "))]
+    Foreign(Vec<String>),
+}
+
+/// The first line.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Head {
+    version: u32,
+    pub(super) name: String,
+    pub(super) partition: Partition,
+    /// What must be the same in all partitions.
+    pub(super) campaign: Value,
+    /// Seeds that were in flight when earlier attempts at this partition stopped.
+    pub(super) lost: BTreeSet<u64>,
+}
+
+/// Any further line.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Line<R> {
+    Begun(u64),
+    Done { place: u64, seed: u64, fingerprint: u64, result: R },
+    Ended(Value),
+}
+
+/// The journal of a running partition.
+#[derive(Debug)]
+pub struct Journal {
+    path: PathBuf,
+    file: File,
+}
+
+impl Journal {
+    /// Begins the journal of the campaign of this name, which is also that of its file. It replaces an earlier one, and
+    /// keeps which seeds were in flight there.
+    pub fn begin(
+        directory: &Path,
+        name: &str,
+        partition: Partition,
+        campaign: &impl Serialize,
+    ) -> Result<Self, JournalError> {
+        let (path, campaign) = (directory.join(format!("{name}{ENDING}")), plain(campaign));
+        let former = Scanned::of(&path).ok().flatten().filter(|it| it.head.campaign == campaign && it.end.is_none());
+        let lost = former.map(|former| &former.head.lost | &former.in_flight).unwrap_or_default();
+        let file = fs::create_dir_all(directory).and_then(|()| File::create(&path)).map_err(io_at(&path))?;
+        let mut journal = Self { path, file };
+        journal.write(&Head { version: VERSION, name: name.to_owned(), partition, campaign, lost })?;
+        Ok(journal)
+    }
+
+    /// A seed is about to run. That is on the disk when this returns: the run may take the machine down.
+    pub fn begun(&mut self, seed: u64) -> Result<(), JournalError> {
+        self.write(&Line::<()>::Begun(seed))?;
+        self.file.sync_data().map_err(io_at(&self.path))
+    }
+
+    /// The seed at this place of the whole campaign has its result.
+    pub fn done(
+        &mut self,
+        place: u64,
+        seed: u64,
+        fingerprint: u64,
+        result: &impl Serialize,
+    ) -> Result<(), JournalError> {
+        self.write(&Line::Done { place, seed, fingerprint, result })
+    }
+
+    /// The partition has run all that it had to.
+    pub fn end(mut self, end: &impl Serialize) -> Result<(), JournalError> {
+        self.write(&Line::<()>::Ended(plain(end)))?;
+        self.file.sync_data().map_err(io_at(&self.path))
+    }
+
+    fn write(&mut self, line: &impl Serialize) -> Result<(), JournalError> {
+        self.file.write_all(format!("{}\n", plain(line)).as_bytes()).map_err(io_at(&self.path))
+    }
+}
+
+/// The journals in a directory and below it, by name. Links to directories are not followed.
+pub fn journals_below(directory: &Path) -> Result<Vec<PathBuf>, JournalError> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(directory).map_err(io_at(directory))? {
+        let entry = entry.map_err(io_at(directory))?;
+        // The root of a volume has this directory, which only the administrator may read.
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) && entry.file_name() != "lost+found" {
+            found.extend(journals_below(&entry.path())?);
+        } else if entry.file_name().to_string_lossy().ends_with(ENDING) {
+            found.push(entry.path());
+        }
+    }
+    found.sort();
+    Ok(found)
+}
+
+/// A finished seed. Its result stays in the file: those of a hundred machines need not fit into the memory of one.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Done {
+    pub(super) seed: u64,
+    pub(super) fingerprint: u64,
+    offset: u64,
+}
+
+/// A journal that was read.
+#[derive(Debug)]
+pub(super) struct Scanned {
+    pub(super) path: PathBuf,
+    pub(super) head: Head,
+    /// By place.
+    pub(super) done: BTreeMap<u64, Done>,
+    pub(super) in_flight: BTreeSet<u64>,
+    pub(super) end: Option<Value>,
+}
+
+impl Scanned {
+    /// None if it breaks off in its first line.
+    pub(super) fn of(path: &Path) -> Result<Option<Self>, JournalError> {
+        let mut reader = BufReader::new(File::open(path).map_err(io_at(path))?);
+        let Some(head) = line::<Value>(&mut reader, path)? else { return Ok(None) };
+        if head["version"] != VERSION {
+            let why = format!("it has version {}, and this program reads {VERSION}", head["version"]);
+            return Err(JournalError::Malformed(path.to_owned(), why));
+        }
+        let head = Head::deserialize(head).map_err(malformed(path))?;
+        let (mut done, mut in_flight, mut end) = (BTreeMap::new(), BTreeSet::new(), None);
+        loop {
+            let offset = reader.stream_position().map_err(io_at(path))?;
+            match line::<Line<IgnoredAny>>(&mut reader, path)? {
+                Some(Line::Begun(seed)) => drop(in_flight.insert(seed)),
+                Some(Line::Done { place, seed, fingerprint, .. }) => {
+                    in_flight.remove(&seed);
+                    done.insert(place, Done { seed, fingerprint, offset });
+                }
+                Some(Line::Ended(value)) => end = Some(value),
+                None => return Ok(Some(Self { path: path.to_owned(), head, done, in_flight, end })),
+            }
+        }
+    }
+
+    pub(super) fn result<R: DeserializeOwned>(&self, done: Done) -> Result<R, JournalError> {
+        let mut file = File::open(&self.path).map_err(io_at(&self.path))?;
+        file.seek(SeekFrom::Start(done.offset)).map_err(io_at(&self.path))?;
+        match line(&mut BufReader::new(file), &self.path)? {
+            Some(Line::Done { seed, result, .. }) if seed == done.seed => Ok(result),
+            _ => Err(JournalError::Malformed(self.path.clone(), "it has changed while it was read".to_owned())),
+        }
+    }
+
+    pub(super) fn decode<T: DeserializeOwned>(&self, value: &Value) -> Result<T, JournalError> {
+        T::deserialize(value).map_err(malformed(&self.path))
+    }
+}
+
+/// None at the end, and for what a power cut leaves of a line: a part of it, or zeros.
+fn line<T: DeserializeOwned>(reader: &mut BufReader<File>, path: &Path) -> Result<Option<T>, JournalError> {
+    let mut line = Vec::new();
+    reader.read_until(b'\n', &mut line).map_err(io_at(path))?;
+    match serde_json::from_slice(line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&line)) {
+        Err(_) if !line.ends_with(b"\n") || line.contains(&0) => Ok(None),
+        read => read.map(Some).map_err(malformed(path)),
+    }
+}
+
+fn plain(data: &impl Serialize) -> Value {
+    serde_json::to_value(data).expect("journals hold plain data")
+}
+
+fn io_at(path: &Path) -> impl Fn(io::Error) -> JournalError {
+    |error| JournalError::Io(path.to_owned(), error)
+}
+
+fn malformed(path: &Path) -> impl Fn(serde_json::Error) -> JournalError {
+    |error| JournalError::Malformed(path.to_owned(), error.to_string())
+}

@@ -1,0 +1,122 @@
+//! A check under `DACAPO_PARTITION`: its journal, and the verdict over the journals of all partitions.
+
+use std::{
+    collections::BTreeMap,
+    env,
+    sync::{Mutex, PoisonError},
+};
+
+use dacapo_core::{digest::digest_of, trace::Fingerprint};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    check::{Check, untested},
+    error::{CheckError, SetupError},
+    save,
+};
+use crate::{
+    partition::{Journal, JournalError, Merged, Partition},
+    tested::Tested,
+};
+
+pub(super) const VARIABLE: &str = "DACAPO_PARTITION";
+
+/// Of a test's name in that of a file.
+const NAME_LETTERS_MAX: usize = 160;
+
+/// What is the same in all partitions of a check.
+#[derive(Serialize, Deserialize)]
+struct Whole {
+    test: String,
+    seeds: usize,
+    /// Of the seeds, and of the plan of the first.
+    digest: u64,
+    demands_situations: bool,
+}
+
+/// What a partition of a check ends with.
+#[derive(Serialize, Deserialize)]
+pub(super) struct End {
+    /// The fingerprint of the saved plans, which every partition runs first.
+    pub(super) regressions: u64,
+    pub(super) tested: Tested,
+    pub(super) missed: Vec<String>,
+    /// Behind the place of its seed.
+    pub(super) failure: Option<(u64, String)>,
+}
+
+/// What all partitions of a check come to.
+#[derive(Debug, Serialize)]
+#[non_exhaustive]
+pub struct MergedCheck {
+    /// The test that makes the check.
+    pub test: String,
+    /// How many seeds have passed, up to the first failure.
+    pub seeds: usize,
+    /// As [`Checked::fingerprint`](super::Checked::fingerprint) of one run.
+    pub fingerprint: Fingerprint,
+    /// The first failure, as its test has told it.
+    pub failure: Option<String>,
+    /// Why it is inconclusive, in sentences.
+    pub untested: Vec<String>,
+}
+
+impl MergedCheck {
+    /// Judges the journals of one check.
+    pub fn of(merged: &Merged) -> Result<Self, JournalError> {
+        let (whole, ends): (Whole, Vec<End>) = (merged.campaign()?, merged.ends()?);
+        let (cut, failure) = ends.iter().filter_map(|end| end.failure.clone()).min().unzip();
+        let (mut seeds, mut fingerprint) = (0, Fingerprint(ends.first().map_or(0, |end| end.regressions)));
+        for (_, next) in merged.fingerprints().take_while(|(place, _)| cut.is_none_or(|cut| *place < cut)) {
+            (seeds, fingerprint) = (seeds + 1, fingerprint.then(&Fingerprint(next)));
+        }
+        let mut check = Self { test: whole.test, seeds, fingerprint, failure, untested: merged.gaps() };
+        if check.untested.is_empty() && check.failure.is_none() && whole.demands_situations {
+            let (mut tested, mut missed) = (Tested::default(), ends[0].missed.clone());
+            for end in &ends {
+                tested.add(&end.tested);
+                missed.retain(|sentence| end.missed.contains(sentence));
+            }
+            check.untested = untested(&tested, missed, seeds);
+        }
+        Ok(check)
+    }
+}
+
+/// Begins the journal of a check, beside the plans of failures.
+pub(super) fn begin(
+    check: &Check<'_>,
+    partition: Partition,
+    seeds: &[u64],
+    demands_situations: bool,
+) -> Result<Journal, CheckError> {
+    let test = test_name();
+    let short: String = save::safe(&test).chars().take(NAME_LETTERS_MAX).collect();
+    let name = format!("{short}-{:08x}", digest_of(0, &test) >> 32);
+    let digest = digest_of(0, &(seeds, check.draw(seeds[0])?.to_json()));
+    let directory = save::folder(check.plans).join("partitions").join(partition.directory());
+    let whole = Whole { test, seeds: seeds.len(), digest, demands_situations };
+    Ok(Journal::begin(&directory, &name, partition, &whole)?)
+}
+
+/// The same on every machine, and another for each check: package, program, test, and which of its checks it is.
+fn test_name() -> String {
+    static CHECKS: Mutex<BTreeMap<String, u32>> = Mutex::new(BTreeMap::new());
+    let program = env::current_exe().unwrap_or_default();
+    let program = program.file_stem().unwrap_or_default().to_string_lossy();
+    // Cargo puts a hash of the build behind the name.
+    let program = program.rsplit_once('-').map_or(&*program, |(name, _)| name);
+    let package = env::var("CARGO_PKG_NAME").unwrap_or_default();
+    let name = format!("{package} {program} {}", std::thread::current().name().unwrap_or_default()).trim().to_owned();
+    let mut checks = CHECKS.lock().unwrap_or_else(PoisonError::into_inner);
+    match *checks.entry(name.clone()).and_modify(|count| *count += 1).or_insert(1) {
+        1 => name,
+        count => format!("{name}, check {count}"),
+    }
+}
+
+impl From<JournalError> for CheckError {
+    fn from(error: JournalError) -> Self {
+        SetupError::Environment { name: VARIABLE, reason: error.to_string() }.into()
+    }
+}
