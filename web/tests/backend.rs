@@ -5,7 +5,9 @@ mod support;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use dacapo_service::{Client, Method, client::Query};
 use dacapo_web::{SiteConfig, limiter::Pace};
+use serde_json::{Value, json};
 use support::{PASSWORD, PATIENCE, at_a_bank};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -333,5 +335,29 @@ fn a_password_is_the_same_however_its_letters_were_typed() {
         eve.get("/").await;
         let blank = eve.post("/sign-up", &[("name", "eve"), ("password", "short      ")]).await;
         assert!(blank.body.contains("without spaces at its ends"), "{}", blank.body);
+    });
+}
+
+#[test]
+fn a_customer_who_is_forgotten_has_no_name_in_the_log_and_no_session() {
+    at_a_bank(SiteConfig::default(), async |bank| {
+        let bus = Client::connect(&format!("http://{}", bank.bus)).await.unwrap();
+        let post = async |route, body| bus.call::<Value>(Method::Post, &["v1", route], &body).await.unwrap();
+        post("personal", json!({"type": "UserCreated", "fields": ["name"]})).await;
+        let site = std::sync::Arc::clone(&bank.site);
+        tokio::spawn(async move { site.follow_forgetting().await });
+        let (mut ada, mut bob) = (bank.visitor(), bank.visitor());
+        ada.with_money("lovelace", "1").await;
+        bob.with_money("bob", "5").await;
+        let pay = [("account", "bob-purse"), ("to", "lovelace-purse"), ("amount", "1")];
+        assert_eq!(bob.ask("/pay", 7, &pay).await["outcome"], "accepted");
+
+        post("forgotten", json!({"persons": ["user-c101"]})).await;
+        let log = format!("{:?}", bus.query(&Query::default()).await.unwrap().events);
+        assert!(!log.contains("lovelace") && log.contains("bob"), "{log}");
+        timeout(PATIENCE, async { while ada.get("/init").await.status != StatusCode::UNAUTHORIZED {} }).await.unwrap();
+        assert_eq!(bob.balance().await, 400);
+        ada.sign_up("lovelace").await;
+        assert_eq!(ada.get("/init").await.json()["user"]["id"], "c103", "the name is free, the number is not");
     });
 }

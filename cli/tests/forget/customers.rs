@@ -103,7 +103,7 @@ fn a_hundred_customers_leave_no_byte_of_their_names_when_the_bus_is_killed_in_th
     demo.line();
     assert_eq!(demo.end(), Some(0));
     let audit = std::iter::repeat_with(|| demo.line()).find(|line| line["kind"] == "audit").expect("is told");
-    assert!(audit["sound"] == true && audit.to_string().contains("50000"), "{audit}");
+    assert!(audit["sound"] == true && audit.to_string().contains("100 accounts hold £500.00"), "{audit}");
 }
 
 /// Does something in the midst of a backup, which is given up then.

@@ -119,3 +119,21 @@ fn what_cannot_be_declared_or_forgotten_is_refused_with_the_reason() {
     assert_eq!(publish(&bus, ["f", "$Forgotten", "$personal"], r#"{"forgotten":["user-7"]}"#), "refused");
     assert_eq!(holders(here, "personal"), [""; 0], "a log without personal fields has no table and no list for them");
 }
+
+#[test]
+fn the_person_is_named_by_a_field_or_else_by_the_key_and_never_by_a_value() {
+    let scratch = Scratch::new("forget-about");
+    let (here, bus) = (scratch.path(), process::bus(scratch.path()));
+    ends(0, here, &format!("personal Paid user.name --about user.id --bus {}", bus.url));
+    for (id, key, data) in [
+        ("a", "order-1", r#"{"user":{"id":"7","name":"Lovelace"}}"#),
+        ("b", "order-2", r#"{"user":{"id":"user-7","name":["Lovelace"]}}"#),
+        ("c", "user-7", r#"{"user":"Lovelace"}"#),
+        ("d", "user-7", r#""Lovelace""#),
+        ("e", "user-7", r#"{"user":{"id":8,"name":"Hopper"}}"#),
+    ] {
+        assert_eq!(publish(&bus, [id, "Paid", key], data), "accepted");
+    }
+    assert!(ends(0, here, &format!("forget user-7 --bus {}", bus.url)).contains("4 values"));
+    assert_eq!(["Lovelace", "Hopper"].map(|name| holders(here, name).len()), [0, 1]);
+}

@@ -3,8 +3,11 @@
 mod backups;
 mod customers;
 mod events;
+mod postgres;
 #[path = "../lua/process.rs"]
 mod process;
+#[path = "../postgres/servers.rs"]
+mod servers;
 mod simulated;
 #[path = "../support/mod.rs"]
 mod support;

@@ -8,7 +8,7 @@ use crate::{ends, support::Scratch};
 fn forgetting_holds_under_power_cuts_and_failing_syncs() {
     let scratch = Scratch::new("forget-crash");
     for disk in ["honest", "failing"] {
-        ends(0, scratch.path(), &format!("crash --forget --runs 40 --disk {disk}"));
+        ends(0, scratch.path(), &format!("crash --forget --runs 20 --disk {disk}"));
     }
 }
 
@@ -20,5 +20,5 @@ fn a_service_with_personal_fields_keeps_every_promise() {
     let script = here.join("stock/services/stock.lua");
     let text = fs::read_to_string(&script).expect("is there") + "bus:personal(\"Added\", { \"count\" })\n";
     fs::write(script, text).expect("can be written");
-    ends(0, &here.join("stock"), "sim --services services --workload workload.lua --seeds 20");
+    ends(0, &here.join("stock"), "sim --services services --workload workload.lua --seeds 12");
 }

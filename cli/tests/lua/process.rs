@@ -42,7 +42,11 @@ fn bus_with(directory: &Path, more: &[&str]) -> Bus {
 
 /// One at this address, such as that of a bus that was killed.
 pub(crate) fn bus_at(directory: &Path, listen: &str, more: &[&str]) -> Bus {
-    let mut running = Running::start(directory, &[&["serve", "--db", "bus.db", "--listen", listen], more].concat());
+    ready(Running::start(directory, &[&["serve", "--db", "bus.db", "--listen", listen], more].concat()))
+}
+
+/// Waits until a bus is ready.
+pub(crate) fn ready(mut running: Running) -> Bus {
     let url = running.line()["bus"].as_str().expect("says where").to_owned();
     let bus = Bus { _running: running, url };
     for _ in (0..LOOKS).take_while(|_| bus.ask("GET", "/readyz", "").0 != 200) {

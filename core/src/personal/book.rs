@@ -177,7 +177,7 @@ impl Book {
 
     /// Whether a key is named like the persons of some rule.
     pub(crate) fn is_person(&self, key: &Key) -> bool {
-        let mut kinds = self.rules().filter_map(|rule| rule.about.as_deref());
+        let mut kinds = self.rules().filter_map(Rule::kind);
         kinds.any(|kind| key.as_str().strip_prefix(kind).is_some_and(|rest| rest.starts_with('-')))
     }
 

@@ -90,16 +90,17 @@ impl Rule {
         }
     }
 
-    /// How the keys of its persons begin.
-    pub(super) fn prefix(&self) -> Option<String> {
-        self.about.as_ref().map(|about| format!("{about}-"))
+    /// How the keys of its persons begin: `user` for the fields `user`, `user_id`, `userId` and `user.id`.
+    pub(super) fn kind(&self) -> Option<&str> {
+        let about = self.about.as_deref()?;
+        ["_id", "Id", ".id"].into_iter().find_map(|ending| about.strip_suffix(ending)).or(Some(about))
     }
 
     /// The names of the person whom this event is about.
     pub(super) fn persons(&self, event: &Event) -> Vec<Key> {
         let text = event.data.as_str();
         let named = || {
-            let (value, prefix) = (&text[fields::find(text, self.about.as_ref()?)?], self.prefix()?);
+            let (value, prefix) = (fields::get(text, self.about.as_ref()?)?, format!("{}-", self.kind()?));
             let is_number = value.starts_with(|first: char| first.is_ascii_digit() || first == '-');
             let id: String =
                 if is_number { value.trim_end_matches(".0").to_owned() } else { serde_json::from_str(value).ok()? };

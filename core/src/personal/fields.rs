@@ -43,7 +43,12 @@ impl Kind {
 
 /// Where the value of a field stands. A path that meets something else than an object ends there: all of it counts.
 pub(super) fn find(text: &str, field: &str) -> Option<Range<usize>> {
-    descend(text, field, &mut |_| ()).map(|value| range(text, value))
+    descend(text, field, &mut |_| ()).map(|(value, _)| range(text, value))
+}
+
+/// The value at the very end of a path.
+pub(super) fn get<'a>(text: &'a str, field: &str) -> Option<&'a str> {
+    descend(text, field, &mut |_| ()).and_then(|(value, is_end)| is_end.then_some(value))
 }
 
 /// The text with `null` in those members on the way to a field that a later member of the same name overrides. No reader
@@ -94,9 +99,10 @@ pub(super) fn leaves(value: &str) -> Vec<String> {
     leaves
 }
 
-fn descend<'a>(value: &'a str, path: &str, overridden: &mut dyn FnMut(&'a str)) -> Option<&'a str> {
+/// Where a path leads, and whether that is its end.
+fn descend<'a>(value: &'a str, path: &str, overridden: &mut dyn FnMut(&'a str)) -> Option<(&'a str, bool)> {
     let Ok(members) = serde_json::Deserializer::from_str(value).deserialize_map(Members) else {
-        return (value != "null").then_some(value);
+        return (value != "null").then_some((value, false));
     };
     // A member's own name may have a dot.
     let split = path.split_once('.').filter(|_| members.iter().all(|(name, _)| name != path));
@@ -106,7 +112,7 @@ fn descend<'a>(value: &'a str, path: &str, overridden: &mut dyn FnMut(&'a str)) 
     values.for_each(&mut *overridden);
     match split {
         Some((_, rest)) => descend(last, rest, overridden),
-        None => (last != "null").then_some(last),
+        None => (last != "null").then_some((last, true)),
     }
 }
 

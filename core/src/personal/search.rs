@@ -14,8 +14,11 @@ use crate::{
     store::{Query, QueryPage},
 };
 
-/// A value of so many letters is also found inside of a word; a shorter one would be found by chance.
-const DISTINCT_LETTERS: usize = 8;
+/// Scripts from here on (Thai, Chinese, …) may put no space between words.
+const UNSPACED_FROM: char = '\u{e00}';
+
+/// A value of so many bytes is also found with digits right beside it; a shorter one would be found in ids by chance.
+const DISTINCT_BYTES: usize = 8;
 
 /// A search in two passes: one gathers the values, one looks for them. Answer [`query`](Self::query) with
 /// [`take`](Self::take) until there is none.
@@ -170,25 +173,33 @@ fn stands_in_clear(event: &Event, field: &str) -> bool {
 /// A text without capitals and punctuation, so that `Ada Lovelace` is found in `user-ada-lovelace`.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Words {
-    /// With a space around each word.
-    apart: String,
     joined: String,
+    /// Where words begin and end in it.
+    bounds: Vec<usize>,
 }
 
 impl Words {
     fn of(text: &str) -> Self {
         let text = percent_encoding::percent_decode_str(text).decode_utf8_lossy().to_lowercase();
-        let words: Vec<&str> =
-            text.split(|letter: char| !letter.is_alphanumeric()).filter(|it| !it.is_empty()).collect();
-        Self { apart: format!(" {} ", words.join(" ")), joined: words.concat() }
+        let (mut joined, mut bounds) = (String::new(), vec![0]);
+        for word in text.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty()) {
+            joined.push_str(word);
+            bounds.push(joined.len());
+        }
+        Self { joined, bounds }
     }
 
-    fn contain(&self, value: &Self) -> bool {
-        // Some scripts put no space between words.
-        if value.joined.len() >= DISTINCT_LETTERS || !value.joined.is_ascii() {
-            self.joined.contains(&value.joined)
-        } else {
-            self.apart.contains(&value.apart)
-        }
+    fn contain(&self, Self { joined: value, .. }: &Self) -> bool {
+        let is_bound = |at: usize| {
+            let (before, after) = self.joined.split_at(at);
+            let is_unspaced = |letter: char| letter >= UNSPACED_FROM;
+            self.bounds.binary_search(&at).is_ok()
+                || before.ends_with(is_unspaced)
+                || after.starts_with(is_unspaced)
+                || (value.len() >= DISTINCT_BYTES
+                    && before.ends_with(char::is_numeric) != after.starts_with(char::is_numeric))
+        };
+        self.joined.contains(value)
+            && self.joined.match_indices(value).any(|(at, _)| is_bound(at) && is_bound(at + value.len()))
     }
 }

@@ -34,7 +34,7 @@ use tokio::{net::TcpListener, sync::watch, task::JoinHandle};
 pub(crate) struct Bank {
     pub(crate) books: Arc<SharedLedger>,
     pub(crate) site: Arc<Site>,
-    bus: SocketAddr,
+    pub(crate) bus: SocketAddr,
     follower: Option<(JoinHandle<()>, watch::Sender<bool>)>,
     /// Instances end when nobody could ask them to any more.
     _running: (Trigger, Vec<watch::Sender<bool>>),
