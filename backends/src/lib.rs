@@ -38,6 +38,7 @@
 
 pub mod clock;
 pub mod cluster;
+pub mod copy;
 pub mod location;
 pub mod memory;
 mod page;

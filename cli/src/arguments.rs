@@ -91,6 +91,8 @@ pub(crate) enum Verb {
     Personal(crate::forget::PersonalArguments),
     /// Delete the personal values of a person
     Forget(crate::forget::ForgetArguments),
+    /// Copy a store into a new one: a file, or a log on PostgreSQL
+    Copy(crate::copy::CopyArguments),
     /// Show in a browser what caused what, in a store or in runs
     View(ViewArguments),
     /// Write a recorded run or a selection of events to one file

@@ -20,6 +20,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "token",
             "backup",
             "restore",
+            "copy",
             "accept-loss",
             "bench",
         ],

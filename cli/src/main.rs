@@ -12,6 +12,7 @@ mod bugs;
 mod client;
 mod cluster;
 mod completions;
+mod copy;
 mod crash;
 mod demo;
 mod diagnose;
@@ -86,6 +87,7 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Bench(arguments) => bench::run(terminal, &arguments),
         Verb::Events(arguments) => events::run(terminal, &arguments),
         Verb::Backup(arguments) => backup::run(terminal, &arguments),
+        Verb::Copy(arguments) => copy::run(terminal, &arguments),
         Verb::Restore(arguments) => restore::run(terminal, &arguments),
         Verb::Personal(arguments) => forget::personal(terminal, arguments),
         Verb::Forget(arguments) => forget::forget(terminal, &arguments),

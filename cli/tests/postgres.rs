@@ -4,8 +4,12 @@
 mod at_work;
 #[path = "postgres/buses.rs"]
 mod buses;
+#[path = "postgres/connecting.rs"]
+mod connecting;
 #[path = "postgres/failover.rs"]
 mod failover;
+#[path = "postgres/replicas.rs"]
+mod replicas;
 #[path = "postgres/servers.rs"]
 mod servers;
 #[path = "postgres/standby.rs"]
@@ -15,3 +19,5 @@ mod store;
 mod support;
 #[path = "support/traffic.rs"]
 mod traffic;
+#[path = "postgres/verbs.rs"]
+mod verbs;

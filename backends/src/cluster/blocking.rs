@@ -27,8 +27,8 @@ use crate::port::Pending;
 /// A call without an answer for so long has failed. A query without an index may walk the whole log.
 const DEADLINE: Duration = Duration::from_secs(120);
 
-/// A leader counts as gone after so many polls without a write: 15 beats of the default lease.
-const POLLS: u32 = 60;
+/// A writer takes a leader for gone after this silence. One whose lease is below 15 s beats within it.
+const SILENCE: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(50);
 
 /// Its calls run on a thread of its own, so it can be used within a runtime, too.
@@ -101,13 +101,15 @@ impl<D: Database + ?Sized> Blocking<D> {
         Ok(snapshot.answer)
     }
 
-    /// The row, and whether a bus leads. It takes three seconds to tell that a leader has died.
-    pub fn watch_leader(&self) -> Result<(Row, bool), StoreError> {
+    /// The row, and whether a bus leads. One that is silent for so long does not.
+    pub fn watch_leader(&self, silence: Duration) -> Result<(Row, bool), StoreError> {
         let database = Arc::clone(&self.database);
         self.call(|_| {
             Box::pin(async move {
                 let first = database.row().await?;
-                for _ in (0..POLLS).take_while(|_| first.leader.is_some() && first.lost.is_none()) {
+                for _ in (0..silence.as_millis() / POLL.as_millis())
+                    .take_while(|_| first.leader.is_some() && first.lost.is_none())
+                {
                     sleep(POLL).await;
                     let row = database.row().await?;
                     if row != first {
@@ -122,7 +124,7 @@ impl<D: Database + ?Sized> Blocking<D> {
 
     /// The row of a log that no bus leads.
     pub(crate) fn unled_row(&self) -> Result<Row, StoreError> {
-        match self.watch_leader()? {
+        match self.watch_leader(SILENCE)? {
             (Row { leader: Some(leader), .. }, true) => Err(StoreError::NotAStore(format!(
                 "the log is in use: the bus at {leader} leads it; ask that bus, or stop all of them first"
             ))),

@@ -12,9 +12,13 @@
 //! | `read`, `line` | questions as calls, and their answers |
 //! | `replication` | which replicas a commit waits for |
 //! | `verify` | checking a whole log |
+//! | `copying` | a log as the source or the target of a copy |
+//! | `inspect` | servers and plans, for operators |
 
 mod connect;
+pub(crate) mod copying;
 mod error;
+mod inspect;
 mod line;
 mod read;
 mod replication;
@@ -36,6 +40,7 @@ use dacapo_core::{
 
 pub use connect::Address;
 use connect::{Hosts, Purpose};
+pub use inspect::Server;
 
 use crate::{
     cluster::{Acknowledged, Database, Replication, Row, Sight, Snapshot, Written},
@@ -64,9 +69,7 @@ impl Postgres {
     /// # Errors
     /// [`StoreError::Io`] if it may work later, [`StoreError::NotAStore`] if a person must correct something.
     pub async fn open(address: &Address) -> Result<Self, StoreError> {
-        let log = Log::new(address, false)?;
-        log.in_time(log.migrate()).await?;
-        Ok(Self(Arc::new(log)))
+        Log::new(address, false)?.open().await
     }
 
     /// Opens a log without writing anything; a replica is enough. None if the database has no such log.
@@ -83,6 +86,12 @@ impl Postgres {
                 address.log()
             ))
         })
+    }
+
+    /// Deletes a log for good, with its schema and all else that is in it.
+    pub async fn remove(address: &Address) -> Result<(), StoreError> {
+        let log = Log::new(address, false)?;
+        log.in_time(log.script(Sight::End, Purpose::Lead, "DROP SCHEMA IF EXISTS @ CASCADE")).await.map(drop)
     }
 
     /// Once a log is open, even a refused password may be mended while the bus waits.
@@ -103,6 +112,11 @@ impl Postgres {
 impl Log {
     fn new(address: &Address, is_copying: bool) -> Result<Self, StoreError> {
         Ok(Self { address: address.clone(), hosts: Hosts::new(address)?, written: Mutex::default(), is_copying })
+    }
+
+    async fn open(self) -> Result<Postgres, StoreError> {
+        self.in_time(self.migrate()).await?;
+        Ok(Postgres(Arc::new(self)))
     }
 
     async fn in_time<T>(&self, opening: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {

@@ -30,6 +30,7 @@ pub(super) struct Lines {
     pub(super) hash: [u8; 32],
     /// Where the log ends for this read.
     pub(super) end: Position,
+    pub(super) is_being_copied: bool,
     rows: Vec<tokio_postgres::Row>,
 }
 
@@ -59,13 +60,14 @@ impl Log {
             self.hosts.disconnect();
             return Err(StoreError::Io(format!("{address} leads to a replica, and the primary is needed")));
         }
-        if lead.is_being_copied() && !self.is_copying {
+        let is_being_copied = lead.is_being_copied();
+        if is_being_copied && !self.is_copying {
             return Err(StoreError::NotAStore(format!(
                 "{address} holds an unfinished copy; wait for it, or copy again if it was interrupted"
             )));
         }
         let (row, hash) = (lead.row()?, lead.hash()?);
-        Ok(Lines { end: if is_shown { row.shown } else { row.end }.position, row, hash, rows })
+        Ok(Lines { end: if is_shown { row.shown } else { row.end }.position, row, hash, is_being_copied, rows })
     }
 
     pub(super) async fn lead(&self, sight: Sight) -> Result<Lines, StoreError> {

@@ -58,7 +58,7 @@ impl Log {
         for (step, version) in MIGRATIONS.iter().zip(1..).skip(taken) {
             script.push(format!("INSERT INTO @.versions VALUES ({version});\n{step}"));
         }
-        script.extend(sql::functions().map(sql::Function::definition));
+        script.extend(sql::functions().into_iter().map(sql::Function::definition));
         script.extend((taken == 0 && self.is_copying).then(|| "UPDATE @.lead SET copying = true;".to_owned()));
         script.join("\n")
     }

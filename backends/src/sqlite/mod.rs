@@ -7,6 +7,7 @@
 //! | module | what lives there |
 //! |---|---|
 //! | `backup` | a copy of a store that is in use |
+//! | `copying` | a file as the source or the target of a copy between stores |
 //! | `former` | files of former schemas, for tests of what becomes of them |
 //! | `schema` | the tables, and how an older file becomes a newer one |
 //! | `open` | opening files, and the settings of connections |
@@ -31,6 +32,7 @@
 mod backup;
 mod chain;
 mod commit;
+pub(crate) mod copying;
 mod ending;
 mod error;
 #[cfg(target_os = "linux")]
@@ -170,6 +172,8 @@ struct Db {
     ids: Option<Arc<Ids>>,
     /// Of a connection that reads where nothing can be written.
     still: Option<Still>,
+    /// All its reads are within one transaction.
+    is_frozen: bool,
     /// Of a connection that reads for another process than the one that writes.
     watched: Option<Watched>,
     /// Of the connection that writes, on the store's spare. After the connection, so that it is dropped later.
@@ -187,6 +191,7 @@ impl Db {
             log: None,
             ids: None,
             still: None,
+            is_frozen: false,
             watched: None,
             hold: None,
         }
@@ -207,6 +212,12 @@ impl Db {
         &mut self,
         answer: impl FnOnce(&mut Snapshot<'_>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
+        if self.is_frozen {
+            if self.still.as_ref().is_some_and(Still::is_over) {
+                return Err(StoreError::Io("a bus has begun to write to it while it was read".to_owned()));
+            }
+            return answer(&mut Snapshot { connection: &self.connection, names: &mut self.names });
+        }
         self.follow_name();
         if let Some(still) = self.still.as_ref().filter(|still| still.is_over()) {
             (self.connection, self.still) = still.again()?;

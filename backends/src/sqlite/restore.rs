@@ -254,7 +254,7 @@ impl LogEnd {
 
 impl Db {
     /// The next term is later than this one.
-    fn go_on_after(&mut self, term: Term) -> Result<(), StoreError> {
+    pub(super) fn go_on_after(&mut self, term: Term) -> Result<(), StoreError> {
         let term = term.0 as i64;
         self.connection
             .execute("UPDATE meta SET term = ?1, checksum = ?2", (term, seal::term(term).close()))

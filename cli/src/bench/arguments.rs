@@ -30,6 +30,14 @@ pub(crate) struct BenchArguments {
     /// The directory of the temporary store
     #[arg(long, value_name = "DIR", conflicts_with = "bus")]
     pub(crate) directory: Option<PathBuf>,
+    /// Measure PostgreSQL after SQLite, on a temporary log in this database
+    #[arg(long, value_name = "URL", conflicts_with = "bus")]
+    #[serde(skip)]
+    pub(crate) store: Option<String>,
+    /// Begin with so many events in the store; after the load, measure a recovery and a rebuild
+    #[arg(long, value_name = "N", conflicts_with = "bus", value_parser = clap::value_parser!(u64).range(0..=10_000_000_000))]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) events: Option<u64>,
     /// How many connections publish
     #[arg(long, value_name = "N", default_value_t = 32, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(crate) publishers: u32,
@@ -75,7 +83,7 @@ pub(crate) struct BenchArguments {
     #[command(flatten)]
     #[serde(skip)]
     pub(crate) client: ClientArguments,
-    /// Draw the results into this SVG file
+    /// Draw the results into this SVG file; with --store, those of PostgreSQL
     #[arg(long, value_name = "FILE")]
     pub(crate) chart: Option<PathBuf>,
 }

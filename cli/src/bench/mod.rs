@@ -12,6 +12,7 @@ mod connection;
 mod figures;
 mod instance;
 mod ledger;
+mod long_log;
 mod probe;
 mod publisher;
 mod target;
@@ -27,11 +28,14 @@ pub(crate) use self::arguments::BenchArguments;
 use self::{
     figures::{Figures, Latency},
     ledger::Ledger,
-    target::Target,
+    long_log::Restart,
+    target::{Started, Temporary},
 };
 use crate::{
     exit::Exit,
     interrupt::Interrupt,
+    stopwatch::Stopwatch,
+    store,
     terminal::{Terminal, bad, good, grouped, span, strong},
 };
 
@@ -43,6 +47,10 @@ const STANDSTILL: Duration = Duration::from_secs(10);
 struct Report<'a> {
     load: &'a BenchArguments,
     bus: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    store: Option<&'static str>,
+    #[serde(flatten)]
+    restart: Option<Restart>,
     seconds: f64,
     #[serde(flatten)]
     figures: &'a Figures,
@@ -61,22 +69,58 @@ struct Report<'a> {
 pub(crate) fn run(terminal: &Terminal, arguments: &BenchArguments) -> anyhow::Result<Exit> {
     arguments.check()?;
     let interrupt = Interrupt::listen()?;
-    let target = Target::of(arguments)?;
-    let connector = arguments.client.connector(target.address())?;
-    terminal.note(format_args!("{} {}: {arguments}", strong("bench"), target.address()));
-    let probe = || target.directory().map(|directory| probe::syncs(directory, Duration::from_secs(1))).transpose();
+    if arguments.bus.is_some() {
+        return Ok(measure(terminal, arguments, None, &interrupt)?.0);
+    }
+    let log = arguments.store.as_deref().map(|database| Temporary::log(database, terminal)).transpose()?;
+    let (exit, of_file) = measure(terminal, arguments, Some(&Temporary::file(arguments)?), &interrupt)?;
+    let Some(log) = log.filter(|_| exit == Exit::Passed) else { return Ok(exit) };
+    let (exit, of_log) = measure(terminal, arguments, Some(&log), &interrupt)?;
+    if exit == Exit::Passed {
+        let [of_file, of_log] = [of_file, of_log].map(|rate| strong(grouped(rate as u64)));
+        terminal.status("compared", format!("accepted on SQLite {of_file}/s, on PostgreSQL {of_log}/s"));
+    }
+    Ok(exit)
+}
+
+/// Measures a bus on this store, or else the running one. Also returns the events accepted in a second.
+fn measure(
+    terminal: &Terminal,
+    arguments: &BenchArguments,
+    store: Option<&Temporary<'_>>,
+    interrupt: &Interrupt,
+) -> anyhow::Result<(Exit, f64)> {
+    if let Some((store, events)) = store.zip(arguments.events) {
+        terminal.note(format_args!("writing {} events to {}", grouped(events), store.kind()));
+        long_log::fill(&store.location(), arguments, interrupt).map_err(store::told)?;
+    }
+    if interrupt.asked() {
+        return Ok((Exit::Interrupted, 0.0));
+    }
+    let started = store.map(Started::on).transpose()?;
+    let address =
+        started.as_ref().map(|bus| &bus.address).or(arguments.bus.as_ref()).context("there is no bus")?.clone();
+    let connector = arguments.client.connector(&address)?;
+    terminal.note(format_args!("{} {address}: {arguments}", strong("bench")));
+    let directory = store.and_then(Temporary::directory);
+    let probe = || directory.map(|directory| probe::syncs(directory, Duration::from_secs(1))).transpose();
     let before = probe()?;
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start the runtime")?;
     let ledger = Rc::new(Ledger::new(arguments));
-    let interrupted = LocalSet::new().block_on(&runtime, load(&connector, arguments, &ledger, &interrupt))?;
+    let interrupted = LocalSet::new().block_on(&runtime, load(&connector, arguments, &ledger, interrupt))?;
     let after = probe()?;
     let figures = ledger.figures();
     let faults = ledger.faults();
     let seconds = figures.seconds();
+    drop(started);
+    let restart =
+        store.filter(|_| arguments.events.is_some() && !interrupted).map(|store| runtime.block_on(restart(store)));
     let report = Report {
         load: arguments,
-        bus: target.address(),
+        bus: &address,
+        store: store.map(Temporary::kind),
+        restart: restart.transpose()?,
         seconds,
         accepted_per_s: figures.accepted as f64 / seconds,
         completed_per_s: figures.completed as f64 / seconds,
@@ -93,11 +137,21 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BenchArguments) -> anyhow::Re
             .with_context(|| format!("cannot write the chart {}; choose another path", path.display()))?;
         terminal.status("chart", path.display());
     }
-    Ok(match () {
+    let exit = match () {
         () if !report.faults.is_empty() => Exit::Violated,
         () if interrupted => Exit::Interrupted,
         () => Exit::Passed,
-    })
+    };
+    Ok((exit, report.accepted_per_s))
+}
+
+/// Starts a bus in the place of one that was just killed, and rebuilds from it.
+async fn restart(store: &Temporary<'_>) -> anyhow::Result<Restart> {
+    let watch = Stopwatch::start();
+    let bus = Started::on(store)?;
+    let recovery_seconds = watch.elapsed().as_secs_f64();
+    let rebuilt = long_log::rebuild(&BusConnect::plain(&bus.address)).await?;
+    Ok(Restart { recovery_seconds, rebuilt, rebuild_seconds: watch.elapsed().as_secs_f64() - recovery_seconds })
 }
 
 /// Runs publishers and instances for the requested time, then until everything accepted is completed; returns whether
@@ -146,6 +200,9 @@ async fn load(
 fn tell(terminal: &Terminal, report: &Report<'_>) {
     let figures = report.figures;
     let line = |name: &str, text: String| terminal.status(name, text);
+    if let Some(store) = report.store.filter(|_| report.load.store.is_some()) {
+        line("store", strong(store));
+    }
     line(
         "published",
         format!(
@@ -174,6 +231,11 @@ fn tell(terminal: &Terminal, report: &Report<'_>) {
     }
     if let (Some(before), Some(after)) = (&report.sync_before, &report.sync_after) {
         line("disk sync", format!("{before} before the test, {after} after it (4 KiB)"));
+    }
+    if let Some(Restart { recovery_seconds, rebuilt, rebuild_seconds }) = report.restart {
+        line("recovery", format!("{recovery_seconds:.2} s from kill -9 until the next bus was ready"));
+        let rate = strong(grouped((rebuilt as f64 / rebuild_seconds) as u64));
+        line("rebuild", format!("{} events in {}, {rate}/s", grouped(rebuilt), span(rebuild_seconds)));
     }
     for fault in &report.faults {
         line("fault", bad(fault));

@@ -1,62 +1,100 @@
-//! The bus under test: a running one, or a child process with its own store.
+//! The bus under test, if it does not run already: a child process on a temporary store.
 
 use std::{
-    io::{BufRead as _, BufReader},
+    io::{BufRead as _, BufReader, Read as _, Write as _},
+    net::TcpStream,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
+    time::Duration,
 };
 
-use anyhow::{Context as _, anyhow};
+use anyhow::{Context as _, ensure};
+use dacapo_backends::postgres::{Address, Postgres};
 
 use super::arguments::BenchArguments;
+use crate::{production, stopwatch::Stopwatch, store, terminal::Terminal};
 
-/// The bus that is loaded.
-pub(super) enum Target {
-    Running(String),
-    Started(Started),
+/// How long a bus may take to be ready, and how often it is asked.
+const READY_WITHIN: Duration = Duration::from_secs(120);
+const READY_POLL: Duration = Duration::from_millis(5);
+
+/// A store that goes with this.
+pub(super) enum Temporary<'a> {
+    /// In this directory.
+    File(PathBuf),
+    /// A log of its own, whichever one the address named.
+    Log { url: String, address: Address, terminal: &'a Terminal },
 }
 
-/// A bus of our own, which ends with this, and its store with it.
-pub(super) struct Started {
-    address: String,
-    bus: Child,
-    directory: PathBuf,
-}
-
-impl Target {
-    pub(super) fn of(arguments: &BenchArguments) -> anyhow::Result<Self> {
-        if let Some(address) = &arguments.bus {
-            return Ok(Self::Running(address.clone()));
-        }
+impl<'a> Temporary<'a> {
+    pub(super) fn file(arguments: &BenchArguments) -> anyhow::Result<Self> {
         let parent = arguments.directory.clone().unwrap_or_else(std::env::temp_dir);
-        let directory = parent.join(format!("dacapo-bench-{}", std::process::id()));
+        let directory = parent.join(name());
         std::fs::create_dir_all(&directory)
             .with_context(|| format!("cannot make {}; choose another --directory", directory.display()))?;
-        Started::start(directory).map(Self::Started)
+        Ok(Self::File(directory))
     }
 
-    pub(super) fn address(&self) -> &str {
+    /// The log is made at once, so that a wrong address is told before anything is measured.
+    pub(super) fn log(database: &str, terminal: &'a Terminal) -> anyhow::Result<Self> {
+        let url = format!("{}{}log={}", database.trim(), if database.contains('?') { '&' } else { '?' }, name());
+        let address = Address::parse(&url).map_err(store::told)?;
+        production::runtime()?.block_on(Postgres::open(&address)).map_err(store::told)?;
+        Ok(Self::Log { url, address, terminal })
+    }
+
+    pub(super) fn kind(&self) -> &'static str {
+        if self.directory().is_some() { "SQLite" } else { "PostgreSQL" }
+    }
+
+    pub(super) fn location(&self) -> PathBuf {
         match self {
-            Self::Running(address) => address,
-            Self::Started(started) => &started.address,
+            Self::File(directory) => directory.join("bench.db"),
+            Self::Log { url, .. } => url.into(),
         }
     }
 
-    /// Where the store lies, if that is known.
     pub(super) fn directory(&self) -> Option<&Path> {
         match self {
-            Self::Running(_) => None,
-            Self::Started(started) => Some(&started.directory),
+            Self::File(directory) => Some(directory),
+            Self::Log { .. } => None,
         }
     }
+}
+
+/// At random: other machines may use the same database.
+fn name() -> String {
+    format!("dacapo-bench-{:016x}", production::world("bench").entropy.next_u64())
+}
+
+impl Drop for Temporary<'_> {
+    fn drop(&mut self) {
+        match self {
+            Self::File(directory) => drop(std::fs::remove_dir_all(directory)),
+            Self::Log { address, terminal, .. } => {
+                let remove = || production::runtime()?.block_on(Postgres::remove(address)).map_err(store::told);
+                if let Err(error) = remove() {
+                    terminal.note(format_args!("{error}; drop the schema \"dacapo_{}\" yourself", address.log()));
+                }
+            }
+        }
+    }
+}
+
+/// A bus of our own, which is killed when this is dropped.
+pub(super) struct Started {
+    pub(super) address: String,
+    bus: Child,
 }
 
 impl Started {
-    fn start(directory: PathBuf) -> anyhow::Result<Self> {
+    /// Returns when it is ready.
+    pub(super) fn on(store: &Temporary<'_>) -> anyhow::Result<Self> {
         let program = std::env::current_exe().context("cannot find this program's own file")?;
         let mut bus = Command::new(program)
-            .args(["--json", "serve", "--listen", "127.0.0.1:0", "--db"])
-            .arg(directory.join("bench.db"))
+            .args(["--json", "serve", "--listen", "127.0.0.1:0", "--allow-asynchronous"])
+            // Not as an argument, which every user of the machine can read.
+            .env("DACAPO_DB", store.location())
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
@@ -67,17 +105,31 @@ impl Started {
             let told: serde_json::Value = serde_json::from_str(&line).ok()?;
             Some(told.get("bus")?.as_str()?.trim_start_matches("http://").to_owned())
         });
-        let started = Self { address: address.clone().unwrap_or_default(), bus, directory };
-        // Dropped on the way out: the child is ended and its directory removed.
-        address.map(|_| started).ok_or_else(|| anyhow!("the bus that was started did not say where it listens"))
+        let started = Self { address: address.unwrap_or_default(), bus };
+        ensure!(!started.address.is_empty(), "the bus that was started did not say where it listens");
+        let waited = Stopwatch::start();
+        while !started.is_ready().context("the bus that was started does not answer")? {
+            ensure!(waited.elapsed() < READY_WITHIN, "the bus that was started is not ready; ask `dacapo doctor`");
+            #[expect(clippy::disallowed_methods, reason = "another process can only be polled")]
+            std::thread::sleep(READY_POLL);
+        }
+        Ok(started)
+    }
+
+    /// Not by the client of services, whose growing pauses would be measured as recovery.
+    fn is_ready(&self) -> std::io::Result<bool> {
+        let (mut stream, mut status) = (TcpStream::connect(&self.address)?, *b"HTTP/1.0 000");
+        stream.set_read_timeout(Some(READY_WITHIN))?;
+        stream.write_all(b"GET /readyz HTTP/1.0\r\n\r\n")?;
+        stream.read_exact(&mut status)?;
+        Ok(status.ends_with(b"200"))
     }
 }
 
 impl Drop for Started {
     fn drop(&mut self) {
-        // There is nothing to keep: neither failure has anything to tell that matters.
+        // It may have ended by itself.
         let _ = self.bus.kill();
         let _ = self.bus.wait();
-        let _ = std::fs::remove_dir_all(&self.directory);
     }
 }

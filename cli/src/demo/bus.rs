@@ -1,9 +1,18 @@
-//! The bus of the demo: its own on a file, or buses that run already.
+//! The bus of the demo: its own on a file or on PostgreSQL, or buses that run already.
 
-use std::{future::pending, path::PathBuf, time::Duration};
+use std::{
+    future::pending,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use clap::Args;
-use dacapo_backends::server::{self, ServerConfig, Trigger};
+use dacapo_backends::{
+    cluster::Blocking,
+    location,
+    postgres::Postgres,
+    server::{self, ServerConfig, Trigger},
+};
 use dacapo_core::access::Secret;
 use dacapo_service::{Client, driver::BusConnect};
 use tokio::task::JoinHandle;
@@ -11,8 +20,10 @@ use tokio::task::JoinHandle;
 use crate::{
     arguments::DemoArguments,
     client::ClientArguments,
+    exit::Usage,
     production, serve,
     settings::{self, SettingArguments},
+    store,
 };
 
 /// Buses that run already.
@@ -22,9 +33,34 @@ pub(crate) struct RunningArguments {
     /// passwords are still kept beside --db
     #[arg(long, value_name = "URL", conflicts_with_all = ["listen", "set", "store_cache_kib"])]
     bus: Option<String>,
-    /// The store of that bus, for the viewer: a file or an address of PostgreSQL [default: no viewer]
-    #[arg(long, value_name = "STORE", requires = "bus")]
+    /// A file or an address of PostgreSQL, in place of --db. With --bus: that bus's store, without which there is no
+    /// viewer
+    #[arg(long, value_name = "FILE|URL")]
     store: Option<PathBuf>,
+}
+
+impl DemoArguments {
+    /// The store of the demo's own bus.
+    pub(super) fn own_store(&self) -> &Path {
+        self.running.store.as_ref().filter(|_| self.running.bus.is_none()).unwrap_or(&self.db)
+    }
+
+    /// The file beside which states and passwords are kept. For a database it is named after the log.
+    pub(super) fn files_beside(&self) -> anyhow::Result<PathBuf> {
+        let address = location::address(self.own_store()).map_err(store::told)?;
+        Ok(address.map_or_else(|| self.own_store().to_owned(), |address| format!("demo-{}.db", address.log()).into()))
+    }
+}
+
+/// Whether a store has no past. It must have no leader, or the demo's bus would stand by for ever.
+fn is_new(store: &Path, lease: Duration) -> anyhow::Result<bool> {
+    let Some(address) = location::address(store).map_err(store::told)? else { return Ok(!store.exists()) };
+    let log = Blocking::open(async move { Postgres::open(&address).await });
+    let (row, is_led) = log.and_then(|log| log.watch_leader(lease)).map_err(store::told)?;
+    match row.leader.filter(|_| is_led) {
+        Some(leader) => Err(Usage::error(format!("a bus leads this log already; to use it, add --bus {leader}"))),
+        None => Ok(row.end.position.0 == 0),
+    }
 }
 
 /// A bus that is ready.
@@ -52,17 +88,17 @@ impl DemoBus {
     }
 
     async fn start(arguments: &DemoArguments) -> anyhow::Result<Self> {
-        let is_new = !arguments.db.exists();
         let settings = settings::read(&SettingArguments {
             set: arguments.set.clone(),
             store_cache_kib: arguments.store_cache_kib,
             ..SettingArguments::default()
         })?;
         serve::check_names(&settings)?;
-        let store = production::open(&arguments.db, false, &settings)?;
+        let is_new = is_new(arguments.own_store(), settings.cluster.lease)?;
+        let store = production::open(arguments.own_store(), false, &settings)?;
         // If only the store's file was moved away, `open` has refused it, and the files that belong to it are kept.
         if is_new {
-            super::remove_old_state(&arguments.db)?;
+            super::remove_old_state(&arguments.files_beside()?)?;
         }
         let listener = production::listen(arguments.listen).await?;
         let address = listener.local_addr()?;
@@ -73,7 +109,7 @@ impl DemoBus {
             urls: format!("http://{address}"),
             connectors: vec![BusConnect::plain(address.to_string())],
             secret: None,
-            store: Some(arguments.db.clone()),
+            store: Some(arguments.own_store().to_owned()),
             own: Some((trigger, task)),
         };
         let client = Client::builder(&bus.urls).deadline(Duration::MAX).build()?;

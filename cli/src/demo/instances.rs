@@ -37,7 +37,8 @@ pub(super) struct Instances {
 impl Instances {
     /// Starts them on this thread's local set. Files are kept beside the store.
     pub(super) fn start(ledger: &Arc<SharedLedger>, bus: &DemoBus, arguments: &DemoArguments) -> anyhow::Result<Self> {
-        let DemoArguments { db, service_port: first_port, states_max, .. } = arguments;
+        let DemoArguments { service_port: first_port, states_max, .. } = arguments;
+        let db = arguments.files_beside()?;
         let states_max = states_max.map(|states_max| states_max as usize);
         let new = |service: &str, name: String, make: Make| {
             Process::new(service, name, make, bus).keeping_at_most(states_max)

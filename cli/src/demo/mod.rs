@@ -1,4 +1,4 @@
-//! `dacapo demo`: a demonstration bank in one process, on a SQLite file, with simulated customers.
+//! `dacapo demo`: a demonstration bank in one process, with simulated customers.
 //!
 //! Bus and services are real: the bus listens on TCP, each service runs with several instances, and the first instance
 //! of each serves HTTP on its own port. The bank's web page calls them, and follows the bus. The process may be killed
@@ -17,6 +17,7 @@ mod relay;
 use std::{path::Path, sync::Arc, time::Duration};
 
 use anyhow::Context as _;
+use dacapo_backends::location;
 use dacapo_web::SharedLedger;
 use serde::Serialize;
 use tokio::{
@@ -66,9 +67,16 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Res
         let seen = viewer.as_ref().map(|(_, at)| format!("http://{at}"));
         let (status, control) = dacapo_web::chaos::channel();
         let status = arguments.chaos.then_some(status);
-        let page =
-            BankPage::serve(ledger, &instances, bus.urls.clone(), &arguments.db, arguments.page, seen.clone(), status)
-                .await?;
+        let page = BankPage::serve(
+            ledger,
+            &instances,
+            bus.urls.clone(),
+            &arguments.files_beside()?,
+            arguments.page,
+            seen.clone(),
+            status,
+        )
+        .await?;
         tell(
             terminal,
             arguments,
@@ -76,7 +84,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Res
                 page: format!("{}/", page.link),
                 bus: bus.urls.clone(),
                 viewer: seen.map(|seen| format!("{seen}/")),
-                db: bus.is_own().then(|| arguments.db.display().to_string()),
+                db: bus.is_own().then(|| location::shown(arguments.own_store())),
                 services: instances.links.clone(),
             },
         );
@@ -112,7 +120,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Res
         let mut audit: Audit = chaos.into_audit();
         let is_right = audit.conclude(terminal).await?;
         instances.stop(SHUTDOWN_MAX).await;
-        let log = if bus.is_own() { format!("--db {}", arguments.db.display()) } else { format!("--bus {}", bus.urls) };
+        let log = if bus.is_own() {
+            format!("--db {}", location::shown(arguments.own_store()))
+        } else {
+            format!("--bus {}", bus.urls)
+        };
         bus.stop().await?;
         terminal.line(format_args!("to read the log: dacapo events {log} --tree"));
         Ok(if is_right { Exit::Passed } else { Exit::Violated })

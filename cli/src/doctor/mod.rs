@@ -2,11 +2,12 @@
 //!
 //! It changes nothing. A bus may be running meanwhile.
 
+mod database;
 mod disk;
 mod reach;
 mod store;
 
-use dacapo_backends::{clock::SystemClock, server::Room};
+use dacapo_backends::{clock::SystemClock, location, server::Room};
 use dacapo_core::{WallTime, hooks::Clock as _, planted};
 use dacapo_harness::Tester;
 use dacapo_reporting::calendar;
@@ -66,13 +67,14 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DoctorArguments) -> anyhow::R
         terminal.object("setting", &Setting { name, setting });
         terminal.line(format_args!("       {name:<36} {:<24} {}", setting.value.to_string(), faint(&setting.origin)));
     }
-    let checks: [fn(&Settings) -> Finding; 16] = [
-        build,
-        sqlite,
-        store::store,
-        store::permissions,
-        disk::syncs,
-        disk::space,
+    let address = settings.db.as_deref().map(location::address).transpose()?.flatten();
+    let of_store = match &address {
+        Some(address) => database::findings(address, &settings)?,
+        None => {
+            [sqlite, store::store, store::permissions, disk::syncs, disk::space].map(|check| check(&settings)).into()
+        }
+    };
+    let checks = [
         descriptors,
         clock,
         reach::guarded,
@@ -85,8 +87,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DoctorArguments) -> anyhow::R
         determinism,
     ];
     let mut worst = Health::Good;
-    for check in checks {
-        let finding = check(&settings);
+    for finding in [build(&settings)].into_iter().chain(of_store).chain(checks.iter().map(|check| check(&settings))) {
         let word = match finding.health {
             Health::Good => good("ok   "),
             Health::Mind => strong("warn "),

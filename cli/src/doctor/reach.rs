@@ -6,8 +6,9 @@ use std::{
 };
 
 use dacapo_backends::{
-    SqliteReader,
+    StoreReader,
     clock::SystemClock,
+    location,
     server::names,
     tls::{Certificate, certificates, expiry},
 };
@@ -41,17 +42,17 @@ pub(super) fn tokens(settings: &Settings) -> Finding {
     if !settings.auth {
         return Finding::new("tokens", Health::Good, "not required");
     }
-    let Some(db) = settings.db.as_ref().filter(|db| db.exists()) else {
+    let Some(db) = settings.db.as_ref().filter(|db| db.exists() || location::is_address(db)) else {
         let sentence = "required, but there is no store yet; create it and a first token with `dacapo token new`";
         return Finding::new("tokens", Health::Mind, sentence);
     };
     let now = SystemClock::new().now().wall;
-    match SqliteReader::open_read_only(db).and_then(|mut reader| token::somebody_administers(&mut reader, now)) {
+    match StoreReader::open(db).and_then(|mut reader| token::somebody_administers(&mut reader, now)) {
         Ok(true) => Finding::new("tokens", Health::Good, "required, and there is one that may administer"),
         Ok(false) => {
             let sentence = format!(
                 "required, but none may administer; create one with `dacapo token new ops --administer --db {}`",
-                db.display()
+                location::shown(db)
             );
             Finding::new("tokens", Health::Bad, sentence)
         }

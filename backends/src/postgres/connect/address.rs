@@ -88,6 +88,11 @@ impl Address {
         format!("\"dacapo_{}\"", self.log())
     }
 
+    /// Each host's name, and the address with that host alone.
+    pub(in crate::postgres) fn by_host(&self) -> impl Iterator<Item = (String, Self)> {
+        self.hosts.iter().map(|host| (host.to_string(), Self { hosts: vec![host.clone()], ..self.clone() }))
+    }
+
     pub(super) fn parameter(&self, name: &str) -> Option<&str> {
         self.parameters.get(name).map(String::as_str)
     }

@@ -53,8 +53,8 @@ pub(super) struct Function {
     body: Vec<String>,
 }
 
-pub(super) fn functions() -> impl Iterator<Item = &'static Function> {
-    reads::all().into_iter().chain([&*writes::WRITE, &*writes::HALT])
+pub(super) fn functions() -> Vec<&'static Function> {
+    reads::all().into_iter().chain([&*writes::WRITE, &*writes::HALT]).collect()
 }
 
 impl Function {

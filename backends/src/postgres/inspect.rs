@@ -1,0 +1,95 @@
+//! What an operator wants to know of a database: its servers, and the plans of a log.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::{hooks::Entropy as _, store::StoreError, system::SystemEntropy};
+use futures_util::future::join_all;
+use serde_json::Value;
+
+use super::{
+    Address, Log, Postgres, Purpose,
+    sql::{self, Function, VARIABLES},
+};
+use crate::cluster::{Replication, Sight};
+
+/// What one host of an address says of itself.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Server {
+    /// With its port.
+    pub host: String,
+    /// Such as `15.8`.
+    pub version: String,
+    /// How it replicates; none if it is a replica.
+    pub replication: Option<Replication>,
+}
+
+impl Server {
+    /// Asks all hosts at once. It needs no log, and makes none.
+    pub async fn all(address: &Address) -> Vec<Result<Self, StoreError>> {
+        join_all(address.by_host().map(|(host, address)| async move {
+            let log = Log::new(&address, false)?;
+            log.in_time(Self::ask(host, &log)).await
+        }))
+        .await
+    }
+
+    async fn ask(host: String, log: &Log) -> Result<Self, StoreError> {
+        let ask = async |sql| log.script(Sight::Replica, Purpose::Lead, sql).await.map(|texts| texts.concat());
+        let version = ask("SELECT split_part(current_setting('server_version'), ' ', 1)").await?;
+        let is_replica = ask("SELECT pg_is_in_recovery()").await? == "t";
+        Ok(Self { host, version, replication: if is_replica { None } else { Some(log.replication().await?) } })
+    }
+}
+
+impl Postgres {
+    /// The functions that would read a whole table or index, each with that table. The primary explains every
+    /// statement, under the settings that its function has there; none is carried out.
+    pub async fn whole_table_reads(&self) -> Result<BTreeSet<(&'static str, String)>, StoreError> {
+        let mut found = BTreeSet::new();
+        for function in sql::functions() {
+            let texts = self.0.in_time(self.0.script(Sight::End, Purpose::Query, &explaining(function))).await?;
+            for text in texts.iter().skip(1) {
+                let plans: Value = serde_json::from_str(text)
+                    .map_err(|error| StoreError::Io(format!("a plan cannot be decoded ({error})")))?;
+                each_whole_table(&plans[0]["Plan"], &mut |table| found.extend([(function.name, table.to_owned())]));
+            }
+        }
+        Ok(found)
+    }
+}
+
+/// Answers with one row for the settings, and one for each plan.
+fn explaining(function: &Function) -> String {
+    let mut script = vec![format!(
+        "SELECT count(set_config(split_part(setting, '=', 1), split_part(setting, '=', 2), true))
+         FROM pg_proc, unnest(proconfig) setting WHERE oid = '@.{}'::regproc;
+         SET LOCAL plan_cache_mode = force_generic_plan",
+        function.name
+    )];
+    let (names, types): (Vec<_>, Vec<_>) =
+        function.parameters.iter().chain(VARIABLES).map(|(name, of)| (*name, of.name())).unzip();
+    let (types, nulls) = (types.join(", "), vec!["NULL"; names.len()].join(", "));
+    // After an error it stays in the session, which a pooler hands out again.
+    let prepared = format!("dacapo_{:x}", SystemEntropy::new().next_u64());
+    let ends_word = |character: char| !character.is_alphanumeric() && character != '_';
+    for statement in &function.statements {
+        let numbered = statement.split_inclusive(ends_word).map(|piece| {
+            let (word, rest) = piece.split_at(piece.find(ends_word).unwrap_or(piece.len()));
+            names.iter().position(|name| *name == word).map_or(piece.to_owned(), |at| format!("${}{rest}", at + 1))
+        });
+        script.push(format!("PREPARE {prepared}({types}) AS {}", numbered.collect::<String>()));
+        script.push(format!("EXPLAIN (FORMAT JSON) EXECUTE {prepared}({nulls}); DEALLOCATE {prepared}"));
+    }
+    script.join(";\n")
+}
+
+fn each_whole_table(plan: &Value, found: &mut impl FnMut(&str)) {
+    let scans = matches!(plan["Node Type"].as_str(), Some("Seq Scan" | "Index Scan" | "Index Only Scan"));
+    if scans && plan["Index Cond"].is_null() {
+        found(plan["Relation Name"].as_str().unwrap_or_default());
+    }
+    for below in plan["Plans"].as_array().into_iter().flatten() {
+        each_whole_table(below, found);
+    }
+}
