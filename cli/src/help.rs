@@ -7,7 +7,7 @@ use clap::Command;
 /// The groups, each with its verbs.
 const GROUPS: &[(&str, &[&str])] = &[
     ("Start here", &["sim", "demo", "new", "doctor"]),
-    ("Find bugs", &["replay", "shrink", "blame", "bugs", "search", "crash"]),
+    ("Find bugs", &["rehearse", "replay", "shrink", "blame", "bugs", "search", "crash"]),
     ("Run it", &["serve", "service", "serviced", "types", "retry", "skip", "token", "backup", "restore", "bench"]),
     ("Look into it", &["events", "state", "view", "why", "verify", "export", "diff", "list"]),
     ("Forget a person", &["personal", "forget"]),
