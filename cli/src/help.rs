@@ -8,7 +8,22 @@ use clap::Command;
 const GROUPS: &[(&str, &[&str])] = &[
     ("Start here", &["sim", "demo", "new", "doctor"]),
     ("Find bugs", &["rehearse", "replay", "shrink", "blame", "bugs", "search", "crash"]),
-    ("Run it", &["serve", "service", "serviced", "types", "retry", "skip", "token", "backup", "restore", "bench"]),
+    (
+        "Run it",
+        &[
+            "serve",
+            "service",
+            "serviced",
+            "types",
+            "retry",
+            "skip",
+            "token",
+            "backup",
+            "restore",
+            "accept-loss",
+            "bench",
+        ],
+    ),
     ("Look into it", &["events", "state", "view", "why", "verify", "export", "diff", "list"]),
     ("Forget a person", &["personal", "forget"]),
     ("Set up your shell", &["completions", "man"]),

@@ -40,7 +40,7 @@ async fn customer(links: &Value) -> Vec<(Value, Position)> {
         let answer = post(&accounts, &key, "/accounts/3/deposit", json!({"pence": 100 + round})).await;
         let body: Value = serde_json::from_str(&answer.body).expect("is JSON");
         noted.push((body["balance"].clone(), answer.position.expect("is in the log")));
-        post(&accounts, &key, "/accounts/3/withdraw", json!({"pence": 250})).await;
+        post(&accounts, &format!("w{key}"), "/accounts/3/withdraw", json!({"pence": 250})).await;
         // The pace lets the demo's faults fall between the requests.
         tokio::time::sleep(Duration::from_millis(120)).await;
     }
