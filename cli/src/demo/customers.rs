@@ -19,6 +19,8 @@ const PAUSE_MS: u64 = 600;
 const RETRY: Duration = Duration::from_millis(500);
 const FIRST_DEPOSIT_PENCE: u64 = 50_000;
 const TRANSFER_PENCE_MAX: u64 = 12_000;
+/// Some payments are so large that the balance decides, and two of them at once would overdraw it.
+const LARGE_PENCE_MAX: u64 = 2 * FIRST_DEPOSIT_PENCE;
 
 /// The clients of the services.
 #[derive(Debug, Clone)]
@@ -100,6 +102,7 @@ impl Customer {
                 self.ask(&accounts, Call::post(path, &json!({ "pence": pence }))).await;
             }
             _ => {
+                let pence = if self.below(3) == 0 { 1 + self.below(LARGE_PENCE_MAX) } else { pence };
                 let id = format!("{}-t{}", self.name, self.asked);
                 let order = json!({
                     "id": id, "from": self.account(from), "to": self.account(3 - from), "pence": pence,

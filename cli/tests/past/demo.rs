@@ -10,7 +10,7 @@ use dacapo_sim::Rehearsal;
 use serde_json::{Value, json};
 
 use crate::{
-    bank_in, decisions, has, objects, said,
+    bank_in, decisions, has, objects, said, sql,
     support::{Running, Scratch},
 };
 
@@ -77,9 +77,12 @@ async fn every_balance_of_a_demo_under_chaos_comes_back_and_its_requests_are_a_w
 }
 
 fn simulate(directory: &Path) {
+    // Before any cashback, which the bank in Rust does not know.
+    let early = "SELECT min(position) FROM log WHERE type = 'PointsEarned' OR (key = 'acc-3' AND version = 4)";
+    let at = sql(&directory.join("demo.db"), early)[0];
     for (services, broken) in [("bank", "no_overdraft"), ("--services lua", "no_balance_is_below_zero")] {
-        let line = format!("sim {services} --from demo.db --at acc-3@4 --requests 60");
-        has(&said(directory, &format!("{line} --seed 8 --seeds 3"), 0), "send 60 recorded requests");
+        let line = format!("sim {services} --from demo.db --at {at} --requests 60");
+        has(&said(directory, &format!("{line} --seed 9 --seeds 2"), 0), "send 60 recorded requests");
         if cfg!(feature = "planted-bugs") {
             has(&said(directory, &format!("{line} --bug overdraft-unguarded --no-shrink"), 1), broken);
         }

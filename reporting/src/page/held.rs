@@ -6,7 +6,7 @@ use dacapo_core::{
 };
 use maud::{Markup, html};
 
-use super::{PageContext, PageError, parts};
+use super::{PageContext, PageError};
 use crate::{
     ask::Ask,
     code::{Held, Services},
@@ -68,7 +68,7 @@ impl States {
             @for (service, held) in &self.held {
                 @match &held.state {
                     Ok((code, state)) => {
-                        p { (parts::service(context, service)) span.faint { " by today's code " (code) " · " } a href=(context.link(&["rehearsal", service])) { "Rehearse it" } }
+                        p { strong { (service) } span.faint { " by today's code " (code) " · " } a href=(context.link(&["rehearsal", service])) { "Rehearse it" } }
                         pre.payload.held tabindex="0" { (json::pretty(state)) }
                     }
                     Err(why) => p.alert role="alert" { (why) },
