@@ -7,7 +7,7 @@ use clap::Command;
 /// The groups, each with its verbs.
 const GROUPS: &[(&str, &[&str])] = &[
     ("Start here", &["sim", "demo", "new", "doctor"]),
-    ("Find bugs", &["replay", "shrink", "blame", "bugs", "search", "crash"]),
+    ("Find bugs", &["rehearse", "replay", "shrink", "blame", "bugs", "search", "crash"]),
     (
         "Run it",
         &[
