@@ -264,10 +264,10 @@ impl Run {
         match output {
             Output::Commit(commit) => life.commit = Some(commit),
             Output::LookUp { id, look_up } => {
-                life.answers.push_back(Input::LookedUp { id, found: Ok(life.store.look_up(&look_up)?) })
+                life.answers.push_back(Input::LookedUp { id, found: Ok(life.store.look_up(&look_up)?) });
             }
             Output::Read { id, read } => {
-                life.answers.push_back(Input::ReadDone { id, page: Ok(life.store.read(&read)?) })
+                life.answers.push_back(Input::ReadDone { id, page: Ok(life.store.read(&read)?) });
             }
             Output::Answer { answer: AdminAnswer::Done(position), .. } => {
                 self.promise.answered = position;
