@@ -2,13 +2,14 @@
 
 use std::{
     fmt, fs, io,
-    path::{Path, PathBuf},
+    path::PathBuf,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
 };
 
 use dacapo_core::text_file;
+use dacapo_http::trust;
 use rustls::{
     CertificateError, ClientConfig,
     client::danger::ServerCertVerifier,
@@ -23,11 +24,7 @@ use tokio::{
 };
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
-use super::{address::BusAddress, connect::Connect, trust};
-
-/// Where systems keep the certificates that they trust.
-const SYSTEM_ROOTS: &[&str] =
-    &["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
+use super::{address::BusAddress, connect::Connect};
 
 /// How a certificate begins that is no PEM: a sequence whose length takes two bytes.
 const DER: &[u8] = &[0x30, 0x82];
@@ -83,7 +80,7 @@ impl TlsRoots {
     fn read(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let path = match self {
             Self::File(path) => path.as_path(),
-            Self::System => SYSTEM_ROOTS.iter().map(Path::new).find(|path| path.exists()).ok_or(TlsError::NoRoots)?,
+            Self::System => trust::system_roots().ok_or(TlsError::NoRoots)?,
         };
         let told = |why: String| TlsError::Roots { path: path.display().to_string(), why };
         let bytes = fs::read(path).map_err(|error| told(error.to_string()))?;
@@ -139,12 +136,15 @@ impl BusConnect {
     /// The bus at this `host:port`, whose certificate bears the host and is signed by one of these.
     pub fn tls(address: impl Into<String>, roots: &TlsRoots) -> Result<Self, TlsError> {
         let address = address.into();
-        let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
-        let host = host.trim_start_matches('[').trim_end_matches(']').trim_end_matches('.').to_owned();
-        let name = ServerName::try_from(host.clone()).map_err(|_| TlsError::Name { host })?;
-        let tls = Some((name, TlsConnector::from(roots.client_config()?)));
+        let tls = Some((server_name(&address)?, TlsConnector::from(roots.client_config()?)));
         Ok(Self { host: without_port(&address, ":443"), address, tls })
     }
+}
+
+fn server_name(address: &str) -> Result<ServerName<'static>, TlsError> {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    let host = host.trim_start_matches('[').trim_end_matches(']').trim_end_matches('.').to_owned();
+    ServerName::try_from(host.clone()).map_err(|_| TlsError::Name { host })
 }
 
 fn without_port(address: &str, port: &str) -> String {
@@ -195,6 +195,14 @@ impl Connect for BusConnect {
 
     fn host(&self) -> &str {
         &self.host
+    }
+
+    fn redirected(&self, to: &BusAddress) -> io::Result<Self> {
+        to.check_redirect(self.tls.is_some())?;
+        let address = to.authority().to_owned();
+        let Some((_, connector)) = &self.tls else { return Ok(Self::plain(address)) };
+        let tls = Some((server_name(&address).map_err(io::Error::other)?, connector.clone()));
+        Ok(Self { host: without_port(&address, ":443"), address, tls })
     }
 }
 
