@@ -167,7 +167,7 @@ impl<'a> Target<'a> {
     }
 }
 
-fn told(error: ClientError) -> anyhow::Error {
+pub(crate) fn told(error: ClientError) -> anyhow::Error {
     match error {
         ClientError::Answered { status: 400..=409, .. } => Usage::error(error.to_string()),
         error => error.into(),

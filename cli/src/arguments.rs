@@ -77,6 +77,10 @@ pub(crate) enum Verb {
     Why(WhyArguments),
     /// List or change the types of events that a service takes
     Types(TypesArguments),
+    /// Tell who still takes or reads some types, with lag and last read
+    Readers(crate::streams::ReadersArguments),
+    /// Mark types as deprecated, and refuse new subscriptions and readers
+    Retire(crate::streams::RetireArguments),
     /// Deliver parked keys of a service again
     Retry(RetryArguments),
     /// Pass over the event at which a key is parked, for ever

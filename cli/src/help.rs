@@ -10,6 +10,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Find bugs", &["replay", "shrink", "blame", "bugs", "search", "crash"]),
     ("Run it", &["serve", "service", "serviced", "types", "retry", "skip", "token", "backup", "restore", "bench"]),
     ("Look into it", &["events", "view", "why", "verify", "export", "diff", "list"]),
+    ("Change it", &["readers", "retire"]),
     ("Set up your shell", &["completions", "man"]),
 ];
 

@@ -22,6 +22,7 @@ mod help;
 mod interrupt;
 mod list;
 mod logging;
+mod moving_consumer;
 mod new_service;
 mod production;
 mod programs;
@@ -38,6 +39,7 @@ mod settings;
 mod sim_command;
 mod stopwatch;
 mod store;
+mod streams;
 mod terminal;
 mod token;
 mod verify;
@@ -86,6 +88,8 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Restore(arguments) => restore::run(terminal, &arguments),
         Verb::Why(arguments) => why::run(terminal, &arguments),
         Verb::Types(arguments) => administer::types(terminal, arguments),
+        Verb::Readers(arguments) => streams::readers(terminal, &arguments),
+        Verb::Retire(arguments) => streams::retire(terminal, &arguments),
         Verb::Retry(arguments) => administer::retry(terminal, arguments),
         Verb::Skip(arguments) => administer::skip(terminal, &arguments),
         Verb::View(arguments) => view::run(terminal, &arguments),

@@ -25,6 +25,9 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Box<dyn Scenario>> {
         let scenario = dacapo_bank::lua::bank_in(folder.as_ref()).map_err(|error| Usage::error(error.to_string()))?;
         return Ok(Box::new(scenario));
     }
+    if name == crate::moving_consumer::NAME {
+        return Ok(Box::new(crate::moving_consumer::scenario()));
+    }
     if name == rolling_update::NAME {
         return Ok(Box::new(rolling_update::scenario()));
     }

@@ -31,6 +31,8 @@
 //! | [`bus`] | the machine itself |
 //! | [`access`] | tokens, what they allow, and judging frames by them |
 //! | [`personal`] | personal values, and forgetting them |
+//! | [`streams`] | public streams: moves of consumers, retirements, last reads |
+//! | [`origin`] | where a forked or joined log came from |
 //! | [`sizes`] | which sizes a machine records |
 //! | [`narrate`] | records as sentences |
 //! | [`readable`] | what programs wrote, without codes of terminals |
@@ -69,12 +71,14 @@ pub mod moment;
 pub mod names;
 pub mod narrate;
 pub mod notice;
+pub mod origin;
 pub mod personal;
 pub mod planted;
 pub mod readable;
 pub mod recorded;
 pub mod sizes;
 pub mod store;
+pub mod streams;
 pub mod system;
 mod text;
 pub mod text_file;

@@ -79,6 +79,12 @@ pub const VALUES_SEARCHED_MAX: usize = 10_000;
 /// Places that such a search names; further ones are counted.
 pub const PLACES_NAMED_MAX: usize = 1_000;
 
+/// Pairs of a reader and a type whose last read is remembered: with the longest names they fit into one event.
+pub const READINGS_MAX: usize = 1_000;
+
+/// Patterns of types that are retired: each event that is read is compared with all of them.
+pub const RETIREMENTS_MAX: usize = 256;
+
 /// An event is a suspect once it was open at this share of [`disconnects_max`](Limits::disconnects_max) in a row:
 /// early, so that those beside it are soon out of danger, and late enough that a rolling restart slows nothing down.
 const SUSPECTS_SHARE: u32 = 8;

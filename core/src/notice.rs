@@ -43,6 +43,9 @@ impl Notice {
                  takes it, or run `dacapo types {service} --give-up {0}`",
                 field("type")
             ),
+            _ if data["by"] == crate::streams::MOVED_BY => {
+                format!("{service} has moved to {}; what it has done is not delivered again", field("from_beginning"))
+            }
             _ if data["added"].is_array() => format!(
                 "{service} also takes {} from now on, because {} does; to handle earlier events too, run `dacapo types \
                  {service} --from-beginning TYPE`",

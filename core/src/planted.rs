@@ -56,6 +56,7 @@ bugs! {
     WalUnsynced = "wal-unsynced": "the write-ahead log is not synced, so that a power cut takes commits back";
     DirectoryUnsynced = "directory-unsynced": "the directory is not synced, so that a power cut takes whole files back";
     ForeignLogBelieved = "foreign-log-believed": "positions of another log are believed after a restore";
+    MoveForgetsLateEvents = "move-forgets-late-events": "a new version that comes after a consumer's move is delivered, though the old one was handled";
     OldReleaseGetsNewType = "old-release-gets-new-type": "a lane stays with an owner whose release does not take its next event";
 }
 

@@ -76,7 +76,7 @@ pub struct Completion {
     pub version: Version,
     /// How it ended.
     pub ended: Ended,
-    /// Who handled it; none if it was skipped.
+    /// Who handled it. If it was skipped: none, or `$move`, `$fork` or `$join` for what has passed it over.
     pub instance: Option<InstanceName>,
     /// The lane's epoch then.
     pub epoch: u64,

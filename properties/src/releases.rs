@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_core::{EventType, InstanceName, ServiceName, wire::Hello};
+use dacapo_core::{EventType, InstanceName, ServiceName, streams::Instead, wire::Hello};
 
 /// A simulator draws incarnations below this.
 const FORMER_FROM: u64 = 1 << 53;
@@ -28,6 +28,12 @@ impl Declared {
 
     pub(crate) fn by(&self, service: &ServiceName, instance: &InstanceName, incarnation: u64) -> Option<&[EventType]> {
         Some(self.0.get(service)?.get(instance)?.get(&incarnation)?)
+    }
+
+    /// Whether a release of the service takes this type instead of another.
+    pub(crate) fn moves_to(&self, service: &ServiceName, event_type: &EventType) -> bool {
+        let all = self.0.get(service).into_iter().flat_map(BTreeMap::values).flat_map(BTreeMap::values);
+        all.flatten().filter_map(Instead::from_entry).any(|it| it.new == *event_type)
     }
 
     /// Whether a release of the service does not take this type.

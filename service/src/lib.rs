@@ -66,6 +66,7 @@ pub mod service;
 mod timer;
 
 pub use client::{Client, ClientError, ServiceClient};
+pub use dacapo_core::streams::Instead;
 pub use dacapo_core::{Data, Event, EventType, Key, Position, ServiceName, Version, bookkeeping, system};
 pub use instance::{Context, Input, Instance, InstanceConfig, Machine, Output};
 pub use reach::{ReachError, TOKEN_VARIABLE};

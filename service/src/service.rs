@@ -108,6 +108,13 @@ pub trait Service: Clone + Send + Sync + 'static {
         Ok(())
     }
 
+    /// The types that it takes instead of those of a former release, such as
+    /// `Instead::of("orders.v2.Placed", "orders.v1.Placed")`. An event is not delivered if the service has completed the
+    /// old type's event of the same cause. The first instance that says so moves the service, and ends the former release.
+    fn instead(&self) -> Vec<crate::Instead> {
+        Vec::new()
+    }
+
     /// Where in the log the service begins when it registers for the first time.
     fn start(&self) -> Start {
         Start::Beginning

@@ -6,7 +6,10 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use dacapo_core::{
@@ -14,8 +17,10 @@ use dacapo_core::{
     event::Event,
     hooks::World,
     limits::Limits,
-    names::{Position, TokenName},
+    names::{EventType, Position, TokenName},
+    origin::Origin,
     store::{Query, StoreError},
+    streams::{READINGS_NOTED, Readings, Retirements},
     wire::ToBus,
 };
 
@@ -26,19 +31,30 @@ use super::{
 };
 use crate::port::StorePort;
 
-/// The tokens of this bus.
+/// The tokens of this bus, and what else decides or tells who reads.
 #[derive(Debug)]
 pub(super) struct Access {
     tokens: Tokens,
     limits: Limits,
     book: Mutex<TokenBook>,
+    retirements: Mutex<Arc<Retirements>>,
+    readings: Mutex<Readings>,
+    holds_timers: AtomicBool,
     paces: Mutex<BTreeMap<TokenName, Arc<TokenUsage>>>,
 }
 
 impl Access {
     pub(super) fn new(config: &ServerConfig) -> Self {
         let (tokens, limits) = (config.tokens.clone(), config.limits.clone());
-        Self { tokens, limits, book: Mutex::default(), paces: Mutex::default() }
+        Self {
+            tokens,
+            limits,
+            book: Mutex::default(),
+            retirements: Mutex::default(),
+            readings: Mutex::default(),
+            holds_timers: AtomicBool::new(false),
+            paces: Mutex::default(),
+        }
     }
 
     pub(super) fn book(&self) -> MutexGuard<'_, TokenBook> {
@@ -46,7 +62,25 @@ impl Access {
         self.book.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads the tokens from the log up to a position: all of them anew, or what has changed after another one.
+    pub(super) fn retirements(&self) -> Arc<Retirements> {
+        Arc::clone(&self.retirements.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(super) fn readings(&self) -> MutexGuard<'_, Readings> {
+        self.readings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the log is a fork on which timers stand still.
+    pub(super) fn holds_timers(&self) -> bool {
+        self.holds_timers.load(Ordering::Relaxed)
+    }
+
+    /// Whether [`load`](Self::load) reads the log.
+    pub(super) fn is_from_the_log(&self) -> bool {
+        matches!(self.tokens, Tokens::Kept | Tokens::Demanded)
+    }
+
+    /// Reads tokens and retirements from the log up to a position: all anew, or what has changed after another one.
     pub(super) async fn load(
         &self,
         port: &dyn StorePort,
@@ -62,12 +96,15 @@ impl Access {
             Tokens::Kept | Tokens::Demanded => {}
         }
         let mut book = after.map(|_| self.book().clone()).unwrap_or_default();
+        let mut retirements = after.map(|_| Retirements::clone(&self.retirements())).unwrap_or_default();
         let mut cursor = after;
         loop {
-            let query = Query { cursor, types: TokenBook::types(), ..Query::default() };
+            let query =
+                Query { cursor, types: [TokenBook::types(), Retirements::types()].concat(), ..Query::default() };
             let answer = port.query(query).await?;
             for event in answer.events.iter().filter(|event| event.position <= through) {
                 book.apply(event);
+                retirements.apply(event);
             }
             cursor = answer.next;
             if cursor.is_none() {
@@ -75,6 +112,17 @@ impl Access {
             }
         }
         *self.book() = book;
+        *self.retirements.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(retirements);
+        if after.is_some() {
+            return Ok(());
+        }
+        let origin = port.query(Origin::query()).await?.events.first().and_then(|event| Origin::of(event));
+        self.holds_timers.store(origin.is_some_and(|it| it.holds_timers), Ordering::Relaxed);
+        let newest =
+            Query { types: vec![EventType::of(READINGS_NOTED)], newest_first: true, limit: 1, ..Query::default() };
+        if let Some(noted) = port.query(newest).await?.events.first() {
+            self.readings().apply(noted);
+        }
         Ok(())
     }
 
@@ -83,6 +131,9 @@ impl Access {
         let mut about_tokens = events.iter().filter(|event| event.key.is_reserved()).peekable();
         if about_tokens.peek().is_none() {
             return false;
+        }
+        for event in events.iter().filter(|event| Retirements::concern(event)) {
+            Arc::make_mut(&mut self.retirements.lock().unwrap_or_else(PoisonError::into_inner)).apply(event);
         }
         let mut book = self.book();
         // Every one is taken in, not only the first that changes something.

@@ -13,7 +13,7 @@ use std::{
 
 use dacapo_core::{
     access::{Denied, Judgement, Speaker},
-    bus::{AdminAnswer, Bus, ConnId, Input, Output},
+    bus::{Admin, AdminAnswer, Bus, ConnId, Input, Output},
     hooks::{Point, Verdict},
     names::{Position, Term},
     store::{Commit, StoreError},
@@ -31,6 +31,7 @@ use super::{
     points,
     shared::{Arrival, Phase, Shared},
     shutdown::Shutdown,
+    sight::{FrameReader, change_refused},
     spans::Watch,
     standby,
 };
@@ -71,6 +72,7 @@ pub(super) struct Driver<'a> {
 struct Peer {
     outbox: Arc<Outbox>,
     speaker: Speaker,
+    reader: FrameReader,
 }
 
 /// An answer of the store.
@@ -205,7 +207,7 @@ impl<'a> Driver<'a> {
             Arrival::Connected { conn, outbox, speaker } => {
                 self.shared.world.record(What::Connected { connection: conn.0 });
                 self.record_speaker(conn, &speaker);
-                self.conns.insert(conn, Peer { outbox, speaker });
+                self.conns.insert(conn, Peer { outbox, speaker, reader: FrameReader::default() });
                 Some(Input::Connected { conn })
             }
             Arrival::Frame { conn, mut frame, room } => {
@@ -214,7 +216,10 @@ impl<'a> Driver<'a> {
                 self.shared.metrics.received(&frame);
                 self.watch.received(conn, &frame);
                 let asked = frame.asked();
-                let verdict = self.shared.access.judge(&self.shared.world, &mut peer.speaker, &mut frame);
+                let verdict = match self.shared.access.judge(&self.shared.world, &mut peer.speaker, &mut frame) {
+                    Judgement::Pass => peer.reader.judge(self.shared, &self.bus, &peer.speaker, &frame),
+                    refused => refused,
+                };
                 if self.shared.world.hooks.recording() {
                     if matches!(frame, ToBus::Hello(_)) {
                         let speaker = peer.speaker.clone();
@@ -240,6 +245,10 @@ impl<'a> Driver<'a> {
                 None
             }
             Arrival::Admin { conn, admin, by } => {
+                if let Some(error) = change_refused(self.shared, &self.bus, &admin) {
+                    self.answer(conn, AdminAnswer::Error(error));
+                    return None;
+                }
                 self.conns.contains_key(&conn).then_some(Input::Admin { conn, admin, by })
             }
             Arrival::Disconnected { conn } => {
@@ -327,6 +336,10 @@ impl<'a> Driver<'a> {
     fn carry_out(&mut self, output: Output, about: Option<Position>) -> Result<(), DriverEnd> {
         let port = &self.shared.port;
         match output {
+            Output::Send { conn, frame: frame @ FromBus::Welcome(_) } if self.shared.access.holds_timers() => {
+                self.send(conn, frame, None);
+                self.send(conn, dacapo_core::origin::timers_held().into(), None);
+            }
             Output::Send { conn, frame } => self.send(conn, frame, about),
             Output::Answer { conn, answer } => self.answer(conn, answer),
             Output::Close { conn } => self.close(conn, CloseReason { code: 1_000, reason: "the bus closed it" }),
@@ -352,6 +365,7 @@ impl<'a> Driver<'a> {
             }
             Output::CheckTerm if self.shown.is_some() => {}
             Output::CheckTerm => {
+                self.note_readings();
                 let pending = port.current_term();
                 self.ask(async move { Input::TermIs { term: pending.await } });
             }
@@ -366,13 +380,28 @@ impl<'a> Driver<'a> {
         Ok(())
     }
 
+    /// No connection has the number 0, so the answer goes nowhere.
+    fn note_readings(&mut self) {
+        let Shared { access, world, .. } = &**self.shared;
+        if access.is_from_the_log()
+            && let Some(event) = access.readings().note(world.clock.now().wall)
+        {
+            self.caused.push_back(Input::Admin { conn: ConnId(0), admin: Admin::Audit(event), by: None });
+        }
+    }
+
     fn ask(&mut self, question: impl Future<Output = Input> + Send + 'static) {
         self.answers.push(Box::pin(async move { Answered { input: question.await, commit: None } }));
     }
 
     /// Sends a frame, and with an error the delivery that it is about.
-    fn send(&mut self, conn: ConnId, frame: FromBus, about: Option<Position>) {
-        let Some(Peer { outbox, .. }) = self.conns.get(&conn) else { return };
+    fn send(&mut self, conn: ConnId, mut frame: FromBus, about: Option<Position>) {
+        let Some(Peer { outbox, speaker, reader }) = self.conns.get(&conn) else { return };
+        if let FromBus::Events(page) = &mut frame
+            && let Some(read) = reader.show(self.shared, speaker, page)
+        {
+            return self.caused.push_back(Input::Frame { conn, frame: read.into() });
+        }
         self.shared.metrics.sent(&frame);
         let dropped = self.watch.sent(conn, &frame, self.shared.world.clock.now().wall);
         self.shared.metrics.spans_dropped.add(dropped);

@@ -135,6 +135,12 @@ async fn every_answer_fits_what_is_said_of_it() {
             ..asked("POST", "/v1/services/accounts/types", "/v1/services/{service}/types", 200)
         },
         asked("GET", "/v1/services/accounts/types", "/v1/services/{service}/types", 200),
+        Asked {
+            body: json!({"on": "2999-01-01T00:00:00Z", "force": true}).to_string(),
+            ..asked("PUT", "/v1/retirements/Paid", "/v1/retirements/{types}", 200)
+        },
+        asked("GET", "/v1/readers/*", "/v1/readers/{types}", 200),
+        asked("DELETE", "/v1/retirements/Paid", "/v1/retirements/{types}", 200),
         asked("GET", "/v1/tokens", "/v1/tokens", 200),
         Asked { body: "{}".to_owned(), ..asked("POST", "/v1/tokens", "/v1/tokens", 400) },
         asked("DELETE", "/v1/tokens/none", "/v1/tokens/{name}", 404),

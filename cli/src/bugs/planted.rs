@@ -170,8 +170,11 @@ struct Campaign {
 /// All campaigns of one bug; none if the user interrupted them.
 fn hunt(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) -> anyhow::Result<Option<Row>> {
     let watch = Stopwatch::start();
-    let needs_releases = bug == Bug::OldReleaseGetsNewType && arguments.scenario == "bank";
-    let scenario = if needs_releases { crate::rolling_update::NAME } else { &arguments.scenario };
+    let scenario = match (bug, arguments.scenario.as_str()) {
+        (Bug::OldReleaseGetsNewType, "bank") => crate::rolling_update::NAME,
+        (Bug::MoveForgetsLateEvents, "bank") => crate::moving_consumer::NAME,
+        (_, named) => named,
+    };
     let config = CampaignConfig {
         engines: arguments.engine.engines(),
         telling: Telling::Brief,

@@ -18,11 +18,11 @@ use clap::{Args, Subcommand};
 use dacapo_backends::clock::SystemClock;
 use dacapo_core::{
     NameError, TokenName, WallTime,
-    access::{Glob, PublishRight, RightError, Rights, Secret},
+    access::{Glob, Grant, PublishRight, RightError, Rights, Secret},
     hooks::Clock as _,
 };
 use dacapo_reporting::calendar;
-use dacapo_service::{Client, Method};
+use dacapo_service::{Client, ClientError, Method};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -86,6 +86,9 @@ struct NewArguments {
     /// Allow reading the log, keys, services, lanes and metrics
     #[arg(long)]
     read: bool,
+    /// Allow reading and taking only events of these types, such as 'orders.v1.*'; repeatable
+    #[arg(long, value_name = "TYPES", value_parser = glob, conflicts_with_all = ["read", "administer"])]
+    read_types: Vec<Glob>,
     /// Allow everything but publishing and running services: reading, retrying and skipping lanes, managing tokens
     #[arg(long)]
     administer: bool,
@@ -154,7 +157,7 @@ fn lifetime(text: &str) -> Result<Duration, String> {
 #[derive(Debug, Serialize, Deserialize)]
 struct Listed {
     name: TokenName,
-    rights: Rights,
+    rights: Grant,
     made: WallTime,
     expires: Option<WallTime>,
     revoked: bool,
@@ -185,9 +188,10 @@ pub(crate) fn run(terminal: &Terminal, arguments: &TokenArguments) -> anyhow::Re
 }
 
 fn make(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Result<Exit> {
-    let NewArguments { name, publish, service, read, administer, expires, output, place } = arguments;
+    let NewArguments { name, publish, service, read, read_types, administer, expires, output, place } = arguments;
     let rights = Rights { publish: publish.clone(), services: service.clone(), read: *read, administer: *administer };
-    if rights.is_empty() {
+    let rights = Grant::new(rights, read_types.clone()).map_err(Usage::error)?;
+    if rights.rights.is_empty() {
         let sentence = "a token needs at least one right: add --publish, --service, --read or --administer";
         return Err(Usage::error(sentence));
     }
@@ -199,7 +203,13 @@ fn make(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Result<Exit> {
     let made = place.place().and_then(|place| match place {
         Place::Running(bus) => {
             let body = serde_json::json!({ "name": name, "hash": secret.hash(), "rights": rights, "expires": expires });
-            let _: Value = production::runtime()?.block_on(bus.call(Method::Post, &["v1", "tokens"], &body))?;
+            let _: Value =
+                production::runtime()?.block_on(bus.call(Method::Post, &["v1", "tokens"], &body)).map_err(|error| {
+                    match error {
+                        ClientError::Answered { status: 410, .. } => Usage::error(error.to_string()),
+                        error => error.into(),
+                    }
+                })?;
             Ok(())
         }
         Place::File(path) => Offline::open(&path)?.make(name, secret.hash(), rights.clone(), expires),

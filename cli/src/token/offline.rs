@@ -7,7 +7,7 @@ use dacapo_backends::{
 };
 use dacapo_core::{
     CorrelationId, Event, EventId, Expectation, Source, Term, TokenName, WallTime,
-    access::{self, Rights, SecretHash, TokenBook},
+    access::{self, Grant, SecretHash, TokenBook},
     hooks::Clock as _,
     names::{Position, Version},
     store::{Commit, Query, Reader, Store as _, StoreError, SystemEvent},
@@ -50,7 +50,7 @@ impl Offline {
         &mut self,
         name: &TokenName,
         hash: SecretHash,
-        rights: Rights,
+        rights: Grant,
         expires: Option<WallTime>,
     ) -> anyhow::Result<()> {
         let former = self.book.get(name);
@@ -58,7 +58,7 @@ impl Offline {
             return Err(Usage::error(format!("there is a token {name} already; revoke it first, or use another name")));
         }
         let head = former.map_or(Version::ZERO, |token| token.version);
-        self.append(access::made(name, hash, rights, expires, Some(BY.to_owned()), head))
+        self.append(access::granted(name, hash, rights, expires, Some(BY.to_owned()), head))
     }
 
     pub(super) fn revoke(&mut self, name: &TokenName) -> anyhow::Result<()> {
@@ -102,7 +102,7 @@ pub(super) fn list(path: &Path) -> anyhow::Result<Vec<Listed>> {
     let book = read(&mut StoreReader::open(path).map_err(told)?)?;
     let listed = |token: &Arc<access::AccessToken>| Listed {
         name: token.name.clone(),
-        rights: token.rights.clone(),
+        rights: book.grant(token),
         made: token.made,
         expires: token.expires,
         revoked: token.revoked,

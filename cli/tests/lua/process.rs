@@ -153,7 +153,7 @@ pub(crate) fn ask(authority: &str, method: &str, path: &str, body: &str) -> (u16
     ask_with(authority, method, path, "", body)
 }
 
-fn ask_with(authority: &str, method: &str, path: &str, headers: &str, body: &str) -> (u16, Value) {
+pub(crate) fn ask_with(authority: &str, method: &str, path: &str, headers: &str, body: &str) -> (u16, Value) {
     let Ok(mut stream) = TcpStream::connect(authority) else { return (0, Value::Null) };
     let length = body.len();
     let head = format!(

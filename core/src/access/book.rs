@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Rights, SecretHash};
+use super::{Grant, Rights, SecretHash};
 use crate::{
     event::{Data, Event, Expectation},
     names::{EventType, Key, TokenName, Version},
@@ -42,7 +42,7 @@ pub struct AccessToken {
 #[derive(Debug, Serialize, Deserialize)]
 struct Made {
     hash: SecretHash,
-    rights: Rights,
+    rights: Grant,
     #[serde(default)]
     expires: Option<WallTime>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -70,6 +70,18 @@ pub fn made(
     by: Option<String>,
     head: Version,
 ) -> SystemEvent {
+    granted(name, hash, rights.into(), expires, by, head)
+}
+
+/// The same as [`made`], for a token whose reading may be limited.
+pub fn granted(
+    name: &TokenName,
+    hash: SecretHash,
+    rights: Grant,
+    expires: Option<WallTime>,
+    by: Option<String>,
+    head: Version,
+) -> SystemEvent {
     SystemEvent {
         key: token_key(name),
         event_type: EventType::of(MADE),
@@ -93,6 +105,7 @@ pub fn revoked(token: &AccessToken, by: Option<String>) -> SystemEvent {
 pub struct TokenBook {
     by_name: BTreeMap<TokenName, Arc<AccessToken>>,
     by_hash: BTreeMap<SecretHash, TokenName>,
+    limited: BTreeMap<TokenName, Arc<Grant>>,
 }
 
 impl FromIterator<AccessToken> for TokenBook {
@@ -120,7 +133,13 @@ impl TokenBook {
             self.by_hash.remove(&former.hash);
         }
         match (event.event_type.as_str(), event.data.to::<Made>()) {
-            (MADE, Ok(Made { hash, rights, expires, .. })) => {
+            (MADE, Ok(Made { hash, rights: grant, expires, .. })) => {
+                let rights = grant.rights.clone();
+                if grant.read_types.is_empty() {
+                    self.limited.remove(&name);
+                } else {
+                    self.limited.insert(name.clone(), Arc::new(grant));
+                }
                 self.by_hash.insert(hash.clone(), name.clone());
                 let token = AccessToken {
                     name: name.clone(),
@@ -151,6 +170,17 @@ impl TokenBook {
     /// The token of this name, revoked ones too.
     pub fn get(&self, name: &TokenName) -> Option<&Arc<AccessToken>> {
         self.by_name.get(name)
+    }
+
+    /// What the token of this name allows, if its reading is limited. [`Speaker`](super::Speaker) does not know that:
+    /// whoever shows events has to ask here.
+    pub fn limited(&self, name: &TokenName) -> Option<&Arc<Grant>> {
+        self.limited.get(name)
+    }
+
+    /// All that a token allows.
+    pub fn grant(&self, token: &AccessToken) -> Grant {
+        self.limited(&token.name).map_or_else(|| token.rights.clone().into(), |grant| Grant::clone(grant))
     }
 
     /// All tokens by name, revoked ones too.

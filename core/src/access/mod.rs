@@ -8,6 +8,7 @@
 //! | module | what lives there |
 //! |---|---|
 //! | `rights` | what a token allows |
+//! | `grant` | the types that it may read |
 //! | `secret` | a token's text, and its hash |
 //! | `book` | the tokens that there are, from the log |
 //! | `speaker` | whose connection it is, and whether it may send a frame |
@@ -16,12 +17,14 @@
 //! events. The driver asks it before it hands a frame to the machine.
 
 mod book;
+mod grant;
 mod rights;
 mod secret;
 mod speaker;
 
 pub use crate::glob::Glob;
-pub use book::{AccessToken, TokenBook, made, revoked, token_key};
+pub use book::{AccessToken, TokenBook, granted, made, revoked, token_key};
+pub use grant::Grant;
 pub use rights::{PublishRight, RightError, Rights};
 pub(crate) use secret::hex;
 pub use secret::{Secret, SecretError, SecretHash};

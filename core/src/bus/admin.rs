@@ -83,6 +83,9 @@ impl Bus {
             "service": name, "key": key, "position": position, "failures": failures, "parked_because": reason,
         });
         say_who(&mut data, by);
+        if !skip && let Some(first) = &first {
+            self.match_retried(name, &first.event, reason.as_deref());
+        }
         if skip && let Some(first) = first {
             let Some(service) = self.services.existing_mut(name) else { return };
             let Some(lane) = service.lanes.existing_mut(key) else { return };
@@ -92,6 +95,7 @@ impl Bus {
                 event: first.event,
                 previous: first.previous,
                 attempts: 0,
+                matched: super::moves::Matched::Due,
             });
             service.pending += 1;
             self.ended(name, key, position, Ending::skipped());
@@ -183,6 +187,8 @@ fn lane_status(service: &Service, key: &Key, lane: &Lane) -> LaneStatus {
     } else if service.suspects.contains(key) {
         let count = lane.disconnects;
         format!("waits for its turn: its first event was open when an instance disconnected, {count} times in a row")
+    } else if lane.awaits_match() {
+        "its next event is being matched with its former version".to_owned()
     } else if lane.reading.is_some() {
         "its next events are being read from the log".to_owned()
     } else if let Some(owner) = &lane.owner {

@@ -60,6 +60,9 @@ impl Bus {
         // It is gone if its last event was just skipped.
         let Some(lane) = lanes.get_mut(key) else { return };
         self.dirty.insert(name.clone());
+        if lane.awaits_match() {
+            return self.match_next(name, key);
+        }
         if lane.queued || !(lane.wants_delivery(window) || (lane.spilled && lane.pending.is_empty())) {
             return;
         }
@@ -382,7 +385,7 @@ impl Bus {
     }
 
     /// Sets a lane aside until an administrator retries or skips.
-    fn park(&mut self, name: &ServiceName, key: &Key, reason: &str) {
+    pub(super) fn park(&mut self, name: &ServiceName, key: &Key, reason: &str) {
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(lane) = service.lanes.existing_mut(key) else { return };
         let cause = lane.pending.front().map(|first| (first.event.id.clone(), first.event.correlation.clone()));

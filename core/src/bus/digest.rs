@@ -65,6 +65,7 @@ impl Bus {
             throttled,
             streams,
             services,
+            moves,
             open_keys: _, // Follows from the lanes.
             reads,
             read_number: _,
@@ -85,6 +86,7 @@ impl Bus {
         let to = &mut hasher;
         (term, stopped, draining, session, system_events, throttled, dirty, apart).hash(to);
         (personal.book.version(), &personal.waiting).hash(to);
+        moves.hash(to);
         outbox_digest(outbox, &base, to);
         gather_digest(gather, &base, to);
         let tight = knowledge_digest(knowledge, &base, to);

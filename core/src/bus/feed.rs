@@ -10,6 +10,7 @@ use super::{
     Bus,
     existing::Existing,
     group_commit::ByType,
+    moves::Matched,
     reads::Purpose,
     service::{LaneReading, Pending},
 };
@@ -99,7 +100,7 @@ impl Bus {
         if !lane.spilled && event.version <= lane.loaded_version() {
             return; // The lane was read from the log beyond what the service had looked at.
         }
-        let pending = Pending { event, previous, attempts: 0 };
+        let pending = Pending { event, previous, attempts: 0, matched: Matched::Due };
         if lane.spilled {
             if let Some(reading) = &mut lane.reading {
                 if reading.overflown || reading.arriving.len() >= limits.lane_pending_max {
@@ -124,6 +125,7 @@ impl Bus {
         }
         lane.pending.push_back(pending);
         service.pending += 1;
+        self.match_arrived(name, &key, 1);
         self.enqueue(name, &key);
     }
 
@@ -226,7 +228,7 @@ impl Bus {
         self.mark(marks::SPILLED_LANE_READ);
         let read = events.into_iter().map(|UnhandledEvent { event, previous }| {
             let attempts = attempts.remove(&event.version).unwrap_or_default();
-            Pending { event, previous, attempts }
+            Pending { event, previous, attempts, matched: Matched::Due }
         });
         let mut loaded: Vec<Pending> = read.collect();
         // Of a former life of the bus, the failures alone are known.
@@ -252,6 +254,8 @@ impl Bus {
         if lane.is_drained() {
             self.drained(name, key);
         } else {
+            let count = lane.pending.len();
+            self.match_arrived(name, key, count);
             self.enqueue(name, key);
         }
         self.dirty.insert(name.clone());

@@ -63,7 +63,7 @@ impl Bus {
             let idle = !lane.queued && lane.open.is_empty() && !lane.is_blocked() && lane.reading.is_none();
             assert!(lane.wants.is_none() || (idle && lane.owner.is_none()), "{name}/{key}: waits for its type alone");
             assert!(
-                !idle || lane.wants.is_some(),
+                !idle || lane.wants.is_some() || lane.awaits_match(),
                 "{name}/{key}: a lane with work stands in line, is read, is open, or waits"
             );
         }

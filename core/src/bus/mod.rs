@@ -14,8 +14,8 @@
 //! makes it durable together with others, `feed` brings it to the lanes of the services that take its type, `deliver`
 //! sends it to an instance, and `answers` checks the completion. Beside them, `suspects` finds events that crash their
 //! instances, `reads` reads and replays the log, `sessions` keeps connections and instances, `admin` answers
-//! administrators, `types` changes what a service takes, `takers` moves lanes between releases, and `knowledge`
-//! caches a bounded part of what the store knows.
+//! administrators, `types` changes what a service takes, `takers` moves lanes between releases, `moves` lets it
+//! take one type instead of another, and `knowledge` caches a bounded part of what the store knows.
 
 mod admin;
 mod answers;
@@ -31,6 +31,7 @@ mod invariants;
 mod io;
 mod judge;
 mod knowledge;
+mod moves;
 mod reads;
 mod service;
 mod sessions;
@@ -105,6 +106,7 @@ pub struct Bus {
     /// By connection and the request that began them.
     streams: BTreeMap<(ConnId, u64), Stream>,
     services: BTreeMap<ServiceName, Service>,
+    moves: moves::Moves,
     /// The lane of each open delivery.
     open_keys: BTreeMap<(ServiceName, Position), Key>,
     reads: BTreeMap<u64, OpenRead>,
@@ -148,6 +150,7 @@ impl Bus {
             streams: BTreeMap::new(),
             dirty: services.keys().cloned().collect(),
             services,
+            moves: moves::Moves::default(),
             open_keys: BTreeMap::new(),
             reads: BTreeMap::new(),
             read_number: 0,
@@ -169,6 +172,7 @@ impl Bus {
             bus.enqueue(&record.service, &record.key);
         }
         bus.read_last_changes();
+        bus.read_moves();
         bus.run_until_idle();
         bus
     }
@@ -189,6 +193,7 @@ impl Bus {
             Input::Admin { conn, admin, by } => self.admin(conn, admin, by),
             Input::Committed { sequence } => self.committed(sequence),
             Input::CommitFailed { error, .. } => self.commit_failed(&error),
+            Input::LookedUp { id, found: Ok(found) } if id >= moves::LOOK_UPS_FROM => self.causes_found(id, &found),
             Input::LookedUp { id, found: Ok(found) } => self.looked_up(id, &found),
             Input::LookedUp { found: Err(error), .. } => self.stop(&format!("a look-up failed: {error}")),
             Input::ReadDone { id, page: Ok(page) } => self.read_done(id, page),
@@ -234,6 +239,11 @@ impl Bus {
     /// The end of the log as committed.
     pub fn durable_position(&self) -> Position {
         self.knowledge.durable
+    }
+
+    /// Whether a service takes a type.
+    pub fn takes(&self, service: &ServiceName, event_type: &EventType) -> bool {
+        self.services.get(service).is_some_and(|service| service.since(event_type).is_some())
     }
 
     fn frame(&mut self, conn: ConnId, frame: ToBus) {
@@ -286,6 +296,7 @@ impl Bus {
     fn run_until_idle(&mut self) {
         loop {
             let judged = self.judge();
+            self.match_on();
             for name in std::mem::take(&mut self.dirty) {
                 self.deliver_ready(&name);
                 self.read_on(&name);

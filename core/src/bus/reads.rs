@@ -37,6 +37,10 @@ pub(super) enum Purpose {
     Parked { conn: ConnId, service: ServiceName, key: Key, types: Vec<Taken>, skip: bool, by: Option<TokenName> },
     /// The last change of a service's types, when the bus starts.
     LastChange(ServiceName),
+    /// A service's moves, when the bus starts.
+    Moves(ServiceName),
+    /// The events that a service wants to move between.
+    MoveCheck(ServiceName),
 }
 
 #[derive(Debug, Clone)]
@@ -95,6 +99,8 @@ impl Bus {
             Purpose::Book => self.book_read(page),
             Purpose::Service(name) => self.service_read(&name, id, page),
             Purpose::LastChange(name) => self.last_change_read(&name, Some(page)),
+            Purpose::Moves(name) => self.moves_read(&name, page),
+            Purpose::MoveCheck(name) => self.check_read(&name, page),
             Purpose::Lane(name, key) => self.lane_read(&name, &key, id, page),
             Purpose::Page { conn, request, key } => self.page_read(conn, request, key, page),
             Purpose::Stream { conn, request } => self.stream_read(conn, request, id, page),

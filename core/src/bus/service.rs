@@ -10,7 +10,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{ConnId, feed::Arriving, takers::Wanted, types::LastChange};
+use super::{ConnId, feed::Arriving, moves::Matched, takers::Wanted, types::LastChange};
 use crate::{
     event::Event,
     limits::Limits,
@@ -178,6 +178,7 @@ pub(super) struct Pending {
     pub(super) previous: Version,
     /// How often it was delivered. What was taken back before it was sent is no delivery.
     pub(super) attempts: u32,
+    pub(super) matched: Matched,
 }
 
 /// How much of a lane may be open.
@@ -283,7 +284,7 @@ impl Lane {
     pub(super) fn wants_delivery(&self, window: Window) -> bool {
         // Behind an event that has failed, or may be what ends its instances, nothing is delivered until it is done.
         let open_max = if self.failures > 0 || self.is_suspect(window) { 1 } else { window.open_max };
-        !self.is_blocked() && self.open.len() < open_max.min(self.pending.len())
+        !self.is_blocked() && self.open.len() < open_max.min(self.pending.len()) && !self.awaits_match()
     }
 
     /// Nothing is left to do or to remember durably.

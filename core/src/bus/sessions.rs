@@ -102,18 +102,20 @@ impl Bus {
         self.close(conn, "silent");
     }
 
-    pub(super) fn hello(&mut self, conn: ConnId, hello: Hello) {
+    pub(super) fn hello(&mut self, conn: ConnId, mut hello: Hello) {
         let Some(state) = self.conns.existing(&conn) else { return };
         if state.instance.is_some() {
             let help = "open a connection for each instance";
             self.error(conn, ErrorCode::OutOfTurn, "this connection has already sent `hello`", help, None);
             return;
         }
-        let admitted = self.admit(&hello).map_err(|(code, message, help)| (code, message, help.to_owned()));
-        if let Err((code, message, help)) = admitted.and_then(|()| self.widen(&hello)) {
-            self.error(conn, code, &message, &help, None);
-            self.close(conn, "the hello was refused");
-            return;
+        match self.settle_types(conn, &mut hello) {
+            Ok(true) => {}
+            Ok(false) => return,
+            Err((code, message, help)) => {
+                self.error(conn, code, &message, &help, None);
+                return self.close(conn, "the hello was refused");
+            }
         }
         let Hello { service: name, instance: instance_name, incarnation, credit, types, .. } = hello;
         let credit = credit.min(self.config.limits.credit_max);
@@ -176,6 +178,16 @@ impl Bus {
         };
         self.send(conn, welcome);
         self.notify(conn);
+    }
+
+    /// Makes the service take the types of a `hello`. False while that waits for a move.
+    fn settle_types(&mut self, conn: ConnId, hello: &mut Hello) -> Result<bool, (ErrorCode, String, String)> {
+        let moves = super::moves::asked_in(hello)?;
+        self.admit(hello).map_err(|(code, message, help)| (code, message, help.to_owned()))?;
+        if self.awaits_move(conn, hello, &moves)? {
+            return Ok(false);
+        }
+        self.widen(hello).map(|()| true)
     }
 
     fn join(

@@ -28,14 +28,14 @@ use crate::{
 
 const TYPES_CHANGED: &str = "$TypesChanged";
 
-const TRY_AGAIN: &str = "try again in a moment";
+pub(super) const TRY_AGAIN: &str = "try again in a moment";
 
 /// What the last `$TypesChanged` of a service says.
 #[derive(Debug, Clone, Default, Hash, Deserialize)]
 #[serde(default)]
 pub(super) struct LastChange {
     /// Oldest first. Beyond [`TYPES_PER_SERVICE_MAX`] the oldest are forgotten.
-    given_up: Vec<EventType>,
+    pub(super) given_up: Vec<EventType>,
     /// If a `hello` made the change: what it added.
     added: Vec<EventType>,
 }
@@ -153,7 +153,7 @@ impl Bus {
         self.set_types(name, types, &edit.from_beginning, start, by)
     }
 
-    fn set_types(
+    pub(super) fn set_types(
         &mut self,
         name: &ServiceName,
         types: Vec<EventType>,

@@ -2,7 +2,7 @@
 //!
 //! The hosts of an update share its time equally. Each is down for the first quarter of its turn.
 
-use dacapo_core::{EventType, NodeName, Now, ServiceName, Timestamp, WallTime, wire::ToBus};
+use dacapo_core::{EventType, NodeName, Now, ServiceName, Timestamp, WallTime, streams::Instead, wire::ToBus};
 use dacapo_properties::{Scenario, ServiceSpec, releases::of_former_release};
 use dacapo_service::{Input, InstanceConfig, Machine, Output};
 
@@ -43,12 +43,13 @@ impl Releases {
         }
     }
 
-    /// The types that only a former release takes.
+    /// The types that only a former release takes. One that the service moves away from needs no administrator.
     pub fn obsolete(&self, scenario: &dyn Scenario) -> Vec<(ServiceName, EventType)> {
         let mut obsolete = Vec::new();
         for former in &self.former {
             let kept = scenario.services().iter().find(|it| it.name == former.name).map(types_of).unwrap_or_default();
-            let dropped = types_of(former).into_iter().filter(|it| !kept.contains(it));
+            let left: Vec<EventType> = kept.iter().filter_map(Instead::from_entry).map(|it| it.old).collect();
+            let dropped = types_of(former).into_iter().filter(|it| !kept.contains(it) && !left.contains(it));
             obsolete.extend(dropped.map(|event_type| (former.name.clone(), event_type)));
         }
         obsolete

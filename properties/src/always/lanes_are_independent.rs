@@ -11,6 +11,7 @@
 //!
 //! * the lane is not free: an earlier event of it is not done, or it is on the list of lanes behind;
 //! * not every release takes its type, and the bus has put its lane on that list in time;
+//! * the service has moved to its type, and the bus may have to ask the store about its former version;
 //! * no credit: more events of the service are not done than the smallest credit of its instances;
 //! * the lane's owner may be away: not all of the service's instances are connected and ready, or one is being
 //!   replaced;
@@ -97,7 +98,7 @@ impl Observer for LanesAreIndependent {
         match &record.what {
             What::CommitSubmitted { sequence, .. } => {
                 self.submitted = *sequence;
-                return self.look_for_overdue(known.log(), record);
+                return self.look_for_overdue(known, record);
             }
             What::CommitDurable { commit } => self.committed(known, commit, Moment::from(record)),
             What::LogReplaced { .. } => {
@@ -248,14 +249,16 @@ impl LanesAreIndependent {
         self.settle(&name);
     }
 
-    fn look_for_overdue(&mut self, log: &Log, record: &Record) -> Verdict {
+    fn look_for_overdue(&mut self, known: &Known, record: &Record) -> Verdict {
+        let log = known.log();
         for (name, service) in &self.services {
             let Some(settled) = service.settled else { continue };
             // The first has waited the longest.
-            let Some((position, waiting)) = service.waiting.first_key_value() else { continue };
-            if self.submitted < waiting.since.max(settled) + COMMITS_MAX {
-                continue;
-            }
+            let mut overdue =
+                service.waiting.iter().take_while(|(_, it)| self.submitted >= it.since.max(settled) + COMMITS_MAX);
+            let is_matched =
+                |at: Position| log.at(at).is_some_and(|it| known.declared.moves_to(name, &it.event.event_type));
+            let Some((position, waiting)) = overdue.find(|(at, _)| !is_matched(**at)) else { continue };
             let instances: Vec<&str> = self.members.names(name).map(dacapo_core::InstanceName::as_str).collect();
             let failed: Vec<&str> = service.failed.iter().map(Key::as_str).collect();
             let others = match failed.len() {

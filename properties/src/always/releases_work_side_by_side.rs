@@ -9,6 +9,7 @@ use dacapo_core::{
     EventType, ServiceName, Timestamp,
     digest::StableHasher,
     store::{Commit, Taken, service_key},
+    streams::Instead,
     trace::{Frame, Record, What},
     wire::{Deliver, ErrorCode, FromBus},
 };
@@ -78,7 +79,8 @@ impl ReleasesWorkSideBySide {
             FromBus::Deliver(deliver) => delivered(log, who, declared, deliver),
             FromBus::Welcome(_) => {
                 let taken = log.service(service)?;
-                let left = declared.iter().find(|it| taken.since(it).is_none() && !was_given_up(log, service, it))?;
+                let mut types = declared.iter().filter(|it| Instead::from_entry(it).is_none());
+                let left = types.find(|it| taken.since(it).is_none() && !was_given_up(log, service, it))?;
                 Some(format!("welcomed {instance}, but {service} does not take its type {left}"))
             }
             FromBus::Error(error) if error.code == ErrorCode::TypesDiffer => {

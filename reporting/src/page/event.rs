@@ -95,7 +95,7 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
             section aria-labelledby="services" { h2 #services { "Services" (parts::conflicts(fares.conflicts(event.position))) } (handled(context, event, fares.of(event.position))) }
         }
     };
-    let body = html! { (body) (deliveries(context, event)) };
+    let body = html! { (body) (super::origin::passed_over(context, event)?) (deliveries(context, event)) };
     let title = format!("{} {}@{}", event.event_type, event.key, event.version);
     Ok(page(context, &Head::below(&title), &body))
 }

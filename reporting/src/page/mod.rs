@@ -15,11 +15,13 @@ pub mod key;
 pub mod map;
 mod moment;
 pub mod money;
+mod origin;
 pub mod overview;
 pub mod parts;
 pub mod run;
 pub mod runs;
 pub mod service;
+mod streams;
 mod summary;
 
 use std::sync::Arc;

@@ -23,6 +23,7 @@ pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
     let survey = Survey::of(context.log, &standing)?;
     let body = html! {
         h1 { (context.name) }
+        (super::origin::card(context)?)
         dl.figures {
             (parts::figure("Events", &grouped(standing.end.0)))
             (parts::figure("Keys", &grouped(standing.keys)))
@@ -40,6 +41,7 @@ pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
                 p { a href=(context.link(&["events"])) { "All events" } }
             }
         }
+        (super::streams::section(context)?)
         section.columns {
             div { h2 { "By type" } (totals(&survey, &survey.types, &|name| html! { a href=(context.table(&format!("type:{name}"))) { (name) } })) }
             div { h2 { "By source" } (totals(&survey, &survey.sources, &|name| parts::service(context, name))) }

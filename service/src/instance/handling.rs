@@ -149,6 +149,7 @@ impl<S: Service> Instance<S> {
                 let ids = (0..).map(|ordinal| ids::produced(&self.name, &event.id, ordinal));
                 match Batch::of(&ran, ids, self.config.planted).that_fits() {
                     Ok(Batch { events, guards }) => {
+                        let events = super::facts::named(&self.name, event, events);
                         self.complete(Complete { position, token, events, guards });
                         "decided".to_owned()
                     }

@@ -15,11 +15,11 @@ use crate::service::{Request, Response};
 /// Two independent digests.
 pub(super) type Wide = (u64, u64);
 
-fn wide<T: Hash + ?Sized>(value: &T) -> Wide {
+pub(super) fn wide<T: Hash + ?Sized>(value: &T) -> Wide {
     (digest_of(0x0DAC_A901, value), digest_of(0x0DAC_A902, value))
 }
 
-fn hex((a, b): Wide) -> String {
+pub(super) fn hex((a, b): Wide) -> String {
     format!("{a:016x}{b:016x}")
 }
 

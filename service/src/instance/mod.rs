@@ -29,6 +29,7 @@ mod context;
 mod decision;
 mod deferred;
 mod deliveries;
+pub(crate) mod facts;
 mod fetches;
 mod handling;
 mod identity;

@@ -10,6 +10,7 @@ use std::time::Duration;
 use dacapo_core::{
     Timestamp,
     digest::digest_of,
+    streams::Instead,
     wire::{self, Bye, ErrorCode, FromBus, Hello, Ping, Ready, Welcome},
 };
 
@@ -138,7 +139,7 @@ impl<S: Service> Instance<S> {
             service: self.name.clone(),
             instance: self.config.name.clone(),
             incarnation: self.config.incarnation,
-            types: self.types.clone(),
+            types: self.types.iter().cloned().chain(self.service.instead().iter().map(Instead::entry)).collect(),
             start: self.service.start(),
             credit: self.config.credit,
             bearer: self.config.bearer.clone(),

@@ -28,6 +28,7 @@ pub(super) struct Registered {
     pub(super) routes: Vec<(Route, Handler)>,
     pub(super) timers: BTreeMap<String, (Duration, Handler)>,
     pub(super) invariants: BTreeMap<String, Handler>,
+    pub(super) instead: Vec<crate::Instead>,
     /// What a service calls; in a workload, with the function that stands in for it.
     pub(super) outsides: BTreeMap<ServiceName, Option<Handler>>,
     /// Of a workload: what must happen in some run.

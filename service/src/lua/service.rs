@@ -415,6 +415,10 @@ impl Service for LuaService {
         self.request(tick.request, context).map(drop)
     }
 
+    fn instead(&self) -> Vec<crate::Instead> {
+        self.vm.registered.instead.clone()
+    }
+
     fn outsides(&self) -> Vec<ServiceName> {
         self.vm.registered.outsides.keys().cloned().collect()
     }

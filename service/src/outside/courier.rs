@@ -16,7 +16,7 @@ use super::{
     call::{BODY_BYTES_MAX, Call, Outcome, Requested, type_of},
 };
 use crate::{
-    instance::{Context, Input, Instance, InstanceConfig, Machine, Output},
+    instance::{Context, Input, Instance, InstanceConfig, Machine, Output, facts::FACT},
     service::{Interrupt, Route, Service},
 };
 
@@ -186,7 +186,8 @@ impl Open {
         let Requested { mut call, .. } = event.data.to().expect("it was read before it was deferred");
         if call.request.idempotency_key.is_empty() {
             // Providers allow 45 characters or more; an id may have 256.
-            call.request.idempotency_key = format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
+            let own = || format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
+            call.request.idempotency_key = event.attributes.get(FACT).map_or_else(own, str::to_owned);
         }
         // The wall clock is asked once. If it is wrong, the deadline is still between now and its whole length.
         let passed = Duration::from_micros(now.wall.0.saturating_sub(event.time.0));

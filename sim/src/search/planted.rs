@@ -43,7 +43,9 @@ pub fn reach(bug: Bug) -> Reach {
         Bug::OverdraftUnguarded | Bug::DebitTwice => {
             return Reach::Beyond("it is in the bank's accounts, which a search does not run");
         }
-        Bug::OldReleaseGetsNewType => return Reach::Beyond("it needs two releases, and a search runs one"),
+        Bug::OldReleaseGetsNewType | Bug::MoveForgetsLateEvents => {
+            return Reach::Beyond("it needs two releases, and a search runs one");
+        }
         _ => return Reach::Beyond("it is neither in the bus nor in an instance, and a search runs nothing else"),
     })
 }

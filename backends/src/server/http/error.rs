@@ -12,7 +12,7 @@ use dacapo_core::{
 use serde::Serialize;
 
 use super::cloudevents::CloudEventError;
-use crate::server::{rate::TooMany, shared::Unanswered};
+use crate::server::{rate::TooMany, shared::Unanswered, sight::Unreadable};
 
 /// The media type of problem details.
 pub(super) const PROBLEM: &str = "application/problem+json";
@@ -151,6 +151,15 @@ impl From<Denied> for HttpError {
             Denied::NotAllowed { .. } => {
                 error.with(header::WWW_AUTHENTICATE, "Bearer realm=\"dacapo\", error=\"insufficient_scope\"")
             }
+        }
+    }
+}
+
+impl From<Unreadable> for HttpError {
+    fn from(why: Unreadable) -> Self {
+        match why {
+            Unreadable::Denied(denied) => denied.into(),
+            Unreadable::Retired(error) => Self::new(StatusCode::GONE, error.message, error.help).of_kind("retired"),
         }
     }
 }

@@ -65,6 +65,7 @@ pub(super) async fn stream(
         let event = match follower.next().await? {
             Followed::Event(event) => {
                 let id = if ids.places { place_of(&event) } else { event.position.to_string() };
+                let event = ids.shared.access.retirements().marked(&event);
                 Event::default().id(id).data(one_line(serde_json::to_string(&event).unwrap_or_default()))
             }
             // Whoever is cut off then need not look through all of it again.

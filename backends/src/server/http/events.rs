@@ -26,7 +26,7 @@ use super::{
     place::{event_at, place_at, place_of},
     wall_time,
 };
-use crate::server::shared::Shared;
+use crate::server::{shared::Shared, sight::Sight};
 
 const FIELDS: &[&str] = &[
     "key",
@@ -70,30 +70,36 @@ pub(super) async fn list(
         return Err(other.into());
     }
     let (newest_first, is_one) = (query.newest_first, query.limit == 1);
-    let mut answer = shared.port.query(query.clone()).await?;
+    let sight = Sight::of(&shared, &permit.speaker);
+    sight.admit(&query.types)?;
+    let mut answer = sight.query(query.clone()).await?;
     if answer.events.is_empty()
         && let (Some(source), Some(id)) = (fields.text("source")?, fields.text("id")?)
         && let Some(id) = cloudevents::id_beside_another(source, id)
     {
-        answer = shared.port.query(Query { id: Some(id), ..query }).await?;
+        answer = sight.query(Query { id: Some(id), ..query }).await?;
     }
     let mut events = answer.events;
     events.sort_by_key(|event| event.position);
     if newest_first {
         events.reverse();
     }
-    let next_place = events.last().filter(|_| answer.next.is_some()).map(|event| place_of(event));
+    let next_place = match answer.next {
+        Some(next) => Some(end_of(&shared, &events, next).await?),
+        None => None,
+    };
+    let shown = marked(&shared, &events);
     let next = if fields.flag("places")? { next_place.clone() } else { answer.next.map(|next| next.to_string()) };
     let link = next.and_then(|next| fields.link_to("/v1/events", "cursor", &next));
-    let mut response = match (cloudevents::accepted(&headers), &events[..]) {
+    let mut response = match (cloudevents::accepted(&headers), &shown[..]) {
         (Some(cloudevents::STRUCTURED), [event]) if is_one => {
             ([(header::CONTENT_TYPE, cloudevents::STRUCTURED)], cloudevents::structured(event)).into_response()
         }
         (Some(_), events) => ([(header::CONTENT_TYPE, cloudevents::BATCH)], cloudevents::batch(events)).into_response(),
         (None, _) => {
             let position_place = end_of(&shared, &events, answer.read_at).await?;
-            let tag = Tag::of(&(places(&events), answer.next));
-            let page = Page { events, next: answer.next, next_place, position: answer.read_at, position_place };
+            let tag = Tag::of(&(places(&shown), answer.next));
+            let page = Page { events: shown, next: answer.next, next_place, position: answer.read_at, position_place };
             tag.on(json(StatusCode::OK, &page))
         }
     };
@@ -101,6 +107,12 @@ pub(super) async fn list(
         response.headers_mut().insert(header::LINK, link);
     }
     Ok(response)
+}
+
+/// With the attributes of retired types. A place is that of the event without them.
+pub(super) fn marked(shared: &Shared, events: &[Arc<Event>]) -> Vec<Arc<Event>> {
+    let retirements = shared.access.retirements();
+    events.iter().map(|event| retirements.marked(event)).collect()
 }
 
 /// The places of a page's events, which tell whether it has changed.
@@ -145,6 +157,7 @@ fn time(fields: &Fields, name: &str) -> Result<Option<WallTime>, HttpError> {
 /// The event at a position, and how the services ended it.
 pub(super) async fn one(
     State(shared): State<Arc<Shared>>,
+    Extension(permit): Extension<Permit>,
     position: Result<Path<String>, PathRejection>,
     headers: HeaderMap,
     uri: Uri,
@@ -163,6 +176,14 @@ pub(super) async fn one(
     let event = event.ok_or_else(|| {
         HttpError::not_found(format!("there is no event at position {position}"), format!("the log ends at {end}"))
     })?;
+    let sight = Sight::of(&shared, &permit.speaker);
+    sight.admit(&[])?;
+    let (mut shown, unlimited) = (vec![Arc::clone(&event)], sight.is_unlimited("reading this event"));
+    sight.show(&mut shown);
+    if shown.is_empty() {
+        unlimited.clone()?;
+    }
+    let (place, event) = (place_of(&event), shared.access.retirements().marked(&event));
     match (mode, cloudevents::accepted(&headers)) {
         (Some("binary"), _) => {
             let (headers, data) = cloudevents::to_binary(&event);
@@ -181,6 +202,7 @@ pub(super) async fn one(
         }
         (None, None) => {}
     }
-    let completions = shared.port.completions(vec![event.position]).await?;
-    Ok(json(StatusCode::OK, &One { place: place_of(&event), event, completions }))
+    // They would tell one partner of the others.
+    let completions = if unlimited.is_ok() { shared.port.completions(vec![event.position]).await? } else { Vec::new() };
+    Ok(json(StatusCode::OK, &One { event, place, completions }))
 }

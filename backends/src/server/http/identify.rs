@@ -19,10 +19,13 @@ use dacapo_core::{
 use tokio::time::sleep;
 
 use super::{HttpError, cookie};
-use crate::server::{permit::Permit, rate::TokenShare, shared::Shared};
+use crate::server::{permit::Permit, rate::TokenShare, shared::Shared, sight::Sight};
 
 /// Browsers cannot set a header for a WebSocket; they offer the token as one more sub-protocol, with this before it.
 const SUBPROTOCOL_PREFIX: &str = "dacapo.bearer.";
+
+/// How the paths begin that show a limited token only its types. It may read no others.
+const FILTERED: [&str; 3] = ["/v1/events", "/v1/keys/", "/v1/cloudevents"];
 
 /// How long a request may be kept waiting.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -85,7 +88,12 @@ fn speaker_of(shared: &Shared, request: &Request) -> Result<Speaker, Denied> {
         (_, "/v1/cloudevents") if only_publishes(request.uri().query()) => speaker.may_publish(now, &[])?,
         // It holds everything, what tokens hash to as well.
         (_, "/v1/backup") => speaker.may_administer(now)?,
-        (&Method::GET | &Method::HEAD, path) if !path.starts_with("/v1/tokens") => speaker.may_read(now)?,
+        (&Method::GET | &Method::HEAD, path) if !path.starts_with("/v1/tokens") => {
+            speaker.may_read(now)?;
+            if !FILTERED.iter().any(|filtered| path.starts_with(filtered)) {
+                Sight::of(shared, &speaker).is_unlimited(&format!("reading {path}"))?;
+            }
+        }
         _ => speaker.may_administer(now)?,
     }
     Ok(speaker)

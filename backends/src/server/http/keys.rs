@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::{
+    Extension,
     extract::{Path, State, rejection::PathRejection},
     http::{StatusCode, Uri, header},
     response::Response,
@@ -16,14 +17,14 @@ use dacapo_core::{
 use serde::Serialize;
 
 use super::{
-    HttpError,
+    HttpError, Permit,
     conditional::Tag,
-    events::{end_of, places},
+    events::{end_of, marked, places},
     fields::Fields,
     json, name, path,
     place::place_at,
 };
-use crate::server::shared::Shared;
+use crate::server::{shared::Shared, sight::Sight};
 
 /// All keys with their heads, in order.
 pub(super) async fn list(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<Response, HttpError> {
@@ -54,6 +55,7 @@ pub(super) async fn list(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<
 /// One key: its head, and a page of its events.
 pub(super) async fn one(
     State(shared): State<Arc<Shared>>,
+    Extension(permit): Extension<Permit>,
     key: Result<Path<String>, PathRejection>,
     uri: Uri,
 ) -> Result<Response, HttpError> {
@@ -69,8 +71,10 @@ pub(super) async fn one(
     let key: Key = name(path(key)?)?;
     let fields = Fields::of(&uri, &["after", "type", "limit"])?;
     let after = Version(fields.number("after")?.unwrap_or_default());
-    let read = Read::Key { key: key.clone(), after, types: fields.names("type")?, limit: fields.limit()? };
-    let Page::Key { events, head, read_at, more } = shared.port.read(Arc::new(read)).await? else {
+    let (sight, types) = (Sight::of(&shared, &permit.speaker), fields.names("type")?);
+    sight.admit(&types)?;
+    let read = Read::Key { key: key.clone(), after, types, limit: fields.limit()? };
+    let Page::Key { mut events, head, read_at, more } = shared.port.read(Arc::new(read)).await? else {
         return Err(other_page());
     };
     if head == Version::ZERO {
@@ -80,8 +84,10 @@ pub(super) async fn one(
         ));
     }
     let next = events.last().filter(|_| more).map(|event| event.version);
-    let tag = Tag::of(&(head, places(&events), next));
     let position_place = end_of(&shared, &events, read_at).await?;
+    sight.show(&mut events);
+    let events = marked(&shared, &events);
+    let tag = Tag::of(&(head, places(&events), next));
     Ok(tag.on(json(StatusCode::OK, &OneKey { key, version: head, events, next, position: read_at, position_place })))
 }
 

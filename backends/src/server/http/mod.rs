@@ -24,6 +24,8 @@ pub(super) mod old_clients;
 mod personal;
 mod place;
 mod publish;
+mod readers;
+mod retirements;
 mod role;
 mod services;
 mod tokens;
@@ -84,6 +86,9 @@ const ROUTES: &[&str] = &[
     "GET /v1/services/{service}/types",
     "POST /v1/services/{service}/types",
     "PUT /v1/services/{service}/types",
+    "GET /v1/readers/{types}",
+    "PUT /v1/retirements/{types}",
+    "DELETE /v1/retirements/{types}",
     "GET /v1/tokens",
     "POST /v1/tokens",
     "DELETE /v1/tokens/{name}",
@@ -114,6 +119,8 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
             "/v1/services/{service}/types",
             get(services::types).post(services::edit_types).put(services::change_types),
         )
+        .route("/v1/readers/{types}", get(readers::list))
+        .route("/v1/retirements/{types}", put(retirements::retire).delete(retirements::cancel))
         .route("/v1/tokens", get(tokens::list).post(tokens::make))
         .route("/v1/tokens/{name}", delete(tokens::revoke))
         .route("/v1/personal", get(personal::list).post(personal::declare))

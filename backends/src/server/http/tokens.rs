@@ -10,7 +10,7 @@ use axum::{
     response::Response,
 };
 use dacapo_core::{
-    access::{self, Rights, SecretHash},
+    access::{self, Grant, SecretHash},
     bus::{Admin, AdminAnswer},
     limits::TOKENS_MAX,
     names::{Position, TokenName, Version},
@@ -20,7 +20,10 @@ use dacapo_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{HttpError, Permit, body, json, name, parse, path, services::Parts};
-use crate::server::shared::Shared;
+use crate::server::{
+    shared::Shared,
+    sight::{Unreadable, retired},
+};
 
 const HELP: &str = "send {\"name\": …, \"hash\": the SHA-256 of the token in hexadecimal digits, \"rights\": \
                     {\"publish\": [{\"types\": …, \"keys\": …}], \"services\": […], \"read\": true, \"administer\": true}, \
@@ -31,7 +34,7 @@ pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Response {
     #[derive(Serialize)]
     struct Shown<'a> {
         name: &'a TokenName,
-        rights: &'a Rights,
+        rights: Grant,
         made: WallTime,
         expires: Option<WallTime>,
         revoked: bool,
@@ -43,7 +46,7 @@ pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Response {
     let book = shared.access.book();
     let tokens = book.tokens().map(|token| Shown {
         name: &token.name,
-        rights: &token.rights,
+        rights: book.grant(token),
         made: token.made,
         expires: token.expires,
         revoked: token.revoked,
@@ -62,12 +65,18 @@ pub(super) async fn make(
     struct New {
         name: TokenName,
         hash: SecretHash,
-        rights: Rights,
+        rights: Grant,
         #[serde(default)]
         expires: Option<WallTime>,
     }
     let text = body(&shared, request).await?;
     let New { name, hash, rights, expires } = parse(&text, HELP)?;
+    let rights =
+        Grant::new(rights.rights, rights.read_types).map_err(|why| HttpError::bad(why, "or leave out read_types"))?;
+    let retirements = shared.access.retirements();
+    if let Some(retirement) = rights.read_types.iter().find_map(|types| retirements.of(&types.to_string())) {
+        return Err(Unreadable::Retired(retired(retirement, "it gets no new reader")).into());
+    }
     let by = permit.speaker.name().map(ToString::to_string);
     let event = {
         let book = shared.access.book();
@@ -81,7 +90,7 @@ pub(super) async fn make(
             return Err(HttpError::new(StatusCode::TOO_MANY_REQUESTS, error, "reuse the name of a revoked one"));
         }
         let head = former.map_or(Version::ZERO, |token| token.version);
-        access::made(&name, hash, rights, expires, by, head)
+        access::granted(&name, hash, rights, expires, by, head)
     };
     ask(&shared, permit, event).await
 }
@@ -102,7 +111,8 @@ pub(super) async fn revoke(
     ask(&shared, permit, event).await
 }
 
-async fn ask(shared: &Arc<Shared>, permit: Permit, event: SystemEvent) -> Result<Response, HttpError> {
+/// Puts an event of the bus's own into the log.
+pub(super) async fn ask(shared: &Arc<Shared>, permit: Permit, event: SystemEvent) -> Result<Response, HttpError> {
     #[derive(Serialize)]
     struct Done {
         position: Position,

@@ -19,7 +19,10 @@ use super::{
     socket::{Ending, Items, Session},
     writer::Answer,
 };
-use crate::server::shared::{Phase, Published};
+use crate::server::{
+    shared::{Phase, Published},
+    sight::Sight,
+};
 
 /// The source of events of a client that has not registered.
 const UNREGISTERED: &str = "old-client";
@@ -55,8 +58,11 @@ async fn answer_all(session: &Session, mut requests: Items<Request>) -> Result<(
                     Ok(()) => batches.push(events),
                     Err(denied) => session.complain(&counted(session, &denied)).await,
                 },
-                Request::Query(query) => match speaker.may_read(now) {
-                    Ok(()) => session.answer(Answer::Rebuild(query, session.shared.position.get())).await,
+                Request::Query(query) => match speaker.may_read(now).and_then(|()| is_unlimited(session)) {
+                    Ok(()) => match Sight::of(&session.shared, speaker).admit(&query.types.0) {
+                        Ok(()) => session.answer(Answer::Rebuild(query, session.shared.position.get())).await,
+                        Err(why) => session.complain(&why.into_frame(None).message).await,
+                    },
                     Err(denied) => session.complain(&counted(session, &denied)).await,
                 },
                 Request::Register(wanted) => {
@@ -72,7 +78,10 @@ async fn answer_all(session: &Session, mut requests: Items<Request>) -> Result<(
 /// A refusal ends the connection, as that of a `hello` does: the client would wait for events for ever.
 async fn register(session: &Session, register: &Register) -> Result<(), Ending> {
     let speaker = &session.permit.speaker;
-    let mut answer = speaker.may_be(session.now().wall, &register.client_type).map_err(|it| counted(session, &it));
+    let mut answer = speaker
+        .may_be(session.now().wall, &register.client_type)
+        .and_then(|()| is_unlimited(session))
+        .map_err(|it| counted(session, &it));
     if answer.is_ok() && !session.is_gone.load(Ordering::Relaxed) {
         answer = tokio::select! {
             biased;
@@ -137,6 +146,11 @@ async fn judge(session: &Session, events: &[NewEvent]) -> Result<Vec<Receipt>, E
         }
     }
     Err(shutdown())
+}
+
+/// The clients of one type share their events, whatever token each has.
+fn is_unlimited(session: &Session) -> Result<(), Denied> {
+    Sight::of(&session.shared, &session.permit.speaker).is_unlimited("reading by the old protocol")
 }
 
 fn is_accepted(receipt: &Receipt) -> bool {

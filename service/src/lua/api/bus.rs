@@ -78,6 +78,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         }),
     )?;
     method(lua, &bus, "bus:add_route(path, method, function)", registering(add_route))?;
+    method(lua, &bus, "bus:take_instead(new_type, old_type)", registering(take_instead))?;
     method(
         lua,
         &bus,
@@ -262,6 +263,12 @@ fn named(lua: &Lua, arguments: &mut Arguments<'_>, handlers: &mut BTreeMap<Strin
             fail(lua, format!("there is a function {name} already, set at {}; choose another name", former.line))
         }
     }
+}
+
+fn take_instead(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
+    let instead = crate::Instead::new(arguments.name(EventType::new)?, arguments.name(EventType::new)?);
+    registered.instead.push(instead.or_else(|error| fail(lua, format!("with both names in it, {error}")))?);
+    Ok(())
 }
 
 fn add_route(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {

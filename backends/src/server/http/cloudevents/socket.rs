@@ -125,6 +125,7 @@ async fn run(
             },
             followed = next => match followed {
                 Some(Followed::Event(event)) => {
+                    let event = shared.access.retirements().marked(&event);
                     let sent = tokio::select! {
                         biased;
                         () = shared.dead() => return None,

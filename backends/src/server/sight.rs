@@ -1,0 +1,246 @@
+//! What a reader is shown: the limit of its token, and retired types. Every way of reading the log asks here.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dacapo_core::{
+    Event, EventType, ServiceName, WallTime,
+    access::{Denied, Grant, Judgement, Speaker},
+    bookkeeping::is_bookkeeping,
+    bus::{Admin, Bus},
+    calendar::rfc3339_millis,
+    limits::{PAGE_BYTES_MAX, TYPES_PER_SERVICE_MAX},
+    personal,
+    store::{Query, QueryPage, StoreError},
+    streams::{Instead, Retirement, has_version},
+    wire::{Error, ErrorCode, Events, Hello, Read, ReadWhat, ToBus},
+};
+
+use super::shared::Shared;
+
+/// Pages of the log that one request looks through for what its token may see. Then it answers with a cursor.
+const PAGES_MAX: usize = 20;
+
+/// One reader's, for one request or page.
+pub(super) struct Sight<'a> {
+    shared: &'a Shared,
+    speaker: &'a Speaker,
+    limit: Option<Arc<Grant>>,
+    /// A token that was made anew since it was shown may have had another limit.
+    is_current: bool,
+}
+
+/// Why something may not be read.
+pub(super) enum Unreadable {
+    Denied(Denied),
+    Retired(Error),
+}
+
+impl Unreadable {
+    pub(super) fn into_frame(self, request: Option<u64>) -> Error {
+        match self {
+            Self::Denied(denied) => denied.to_frame(request),
+            Self::Retired(error) => Error { request, ..error },
+        }
+    }
+}
+
+impl<'a> Sight<'a> {
+    pub(super) fn of(shared: &'a Shared, speaker: &'a Speaker) -> Self {
+        let book = shared.access.book();
+        let limit = speaker.name().and_then(|name| book.limited(name)).cloned();
+        Self { shared, speaker, limit, is_current: speaker.is_current(&book) }
+    }
+
+    /// Refuses a limited token what cannot be limited to types.
+    pub(super) fn is_unlimited(&self, what: &str) -> Result<(), Denied> {
+        match (self.speaker.name(), &self.limit) {
+            _ if !self.is_current => Err(Denied::UnknownToken),
+            (Some(name), Some(grant)) => {
+                Err(Denied::NotAllowed { name: name.clone(), what: what.to_owned(), rights: grant.to_string() })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn may_name<'t>(&self, mut types: impl Iterator<Item = &'t EventType>) -> Result<(), Denied> {
+        let hidden = self.limit.as_ref().and_then(|grant| types.find(|it| !grant.names(it)));
+        hidden.map_or(Ok(()), |hidden| self.is_unlimited(&format!("reading {hidden}")))
+    }
+
+    /// Whether a read of these types may begin; none stands for all that it may see.
+    pub(super) fn admit(&self, types: &[EventType]) -> Result<(), Unreadable> {
+        // A list in a URL is also taken as one name. Whatever passes here is still filtered.
+        let named = || types.iter().filter(|it| !is_bookkeeping(it) && !it.as_str().contains(','));
+        self.may_name(named()).map_err(Unreadable::Denied)?;
+        if matches!(self.speaker, Speaker::Bearer(token) if token.rights.administer) {
+            return Ok(());
+        }
+        let retirements = self.shared.access.retirements();
+        let ended = |name: &str| retirements.of(name).filter(|it| it.on <= self.now());
+        let ended = match &self.limit {
+            Some(grant) if types.is_empty() => {
+                let all: Option<Vec<_>> = grant.read_types.iter().map(|it| ended(&it.to_string())).collect();
+                all.and_then(|mut all| all.pop())
+            }
+            _ => named().find_map(|it| ended(it.as_str())),
+        };
+        ended.map_or(Ok(()), |it| Err(Unreadable::Retired(retired(it, "it cannot be read any more"))))
+    }
+
+    pub(super) fn shows(&self, event: &Event) -> bool {
+        self.is_current && self.limit.as_ref().is_none_or(|grant| grant.shows(event))
+    }
+
+    /// Leaves what it may see, and notes that it has read that.
+    pub(super) fn show(&self, events: &mut Vec<Arc<Event>>) {
+        events.retain(|event| self.shows(event));
+        self.note(&self.reader(), events.iter());
+    }
+
+    /// Answers a query with what it may see.
+    pub(super) async fn query(&self, query: Query) -> Result<QueryPage, StoreError> {
+        let mut page = self.shared.port.query(query.clone()).await?;
+        let read = page.events.len();
+        page.events.retain(|event| self.shows(event));
+        let pages = if page.events.len() < read { PAGES_MAX } else { 0 };
+        for _ in 0..pages {
+            let bytes: usize = page.events.iter().map(|event| event.data.as_str().len()).sum();
+            if page.next.is_none() || page.events.len() >= query.limit || bytes >= PAGE_BYTES_MAX {
+                break;
+            }
+            let more = self.shared.port.query(Query { cursor: page.next, limit: 0, ..query.clone() }).await?;
+            page.events.extend(more.events.into_iter().filter(|event| self.shows(event)));
+            (page.next, page.read_at) = (more.next, more.read_at);
+            if page.events.len() > query.limit {
+                page.events.truncate(query.limit);
+                page.next = page.events.last().map(|event| event.position);
+            }
+        }
+        let reader = self.reader();
+        self.note(&reader, page.events.iter());
+        if self.limit.is_some() || !query.types.is_empty() {
+            self.shared.access.readings().asked(&reader, &query.types, self.now());
+        }
+        Ok(page)
+    }
+
+    fn reader(&self) -> String {
+        self.speaker.name().map_or_else(|| "anonymous".to_owned(), |name| format!("token {name}"))
+    }
+
+    fn note<'e>(&self, reader: &str, events: impl Iterator<Item = &'e Arc<Event>>) {
+        let mut newest: BTreeMap<&EventType, &Event> = BTreeMap::new();
+        for event in events.filter(|event| !is_bookkeeping(&event.event_type)) {
+            let known = newest.entry(&event.event_type).or_insert(event);
+            if event.position > known.position {
+                *known = event;
+            }
+        }
+        for (event_type, event) in newest {
+            let is_public = self.limit.is_some() || has_version(event_type.as_str());
+            self.shared.access.readings().shown(reader, event, self.now(), is_public);
+        }
+    }
+
+    fn now(&self) -> WallTime {
+        self.shared.world.clock.now().wall
+    }
+}
+
+/// How a connection to the machine reads.
+#[derive(Debug, Default)]
+pub(super) struct FrameReader {
+    service: Option<ServiceName>,
+    /// What an instance follows without taking it, for a view.
+    viewed: BTreeSet<EventType>,
+}
+
+impl FrameReader {
+    /// Judges a frame that the speaker's rights allow.
+    pub(super) fn judge(&mut self, shared: &Shared, bus: &Bus, speaker: &Speaker, frame: &ToBus) -> Judgement {
+        let (request, types) = match frame {
+            ToBus::Hello(hello) => return self.hello(&Sight::of(shared, speaker), bus, hello),
+            ToBus::Rebuild(rebuild) => (rebuild.request, &rebuild.types),
+            ToBus::Read(Read { request, what: ReadWhat::Key { types, .. } }) => (*request, types),
+            // Instances ask for all keys now and then, and would take an error for a refusal of themselves.
+            ToBus::Read(Read { request, .. }) if Sight::of(shared, speaker).limit.is_some() => {
+                let (request, position) = (*request, shared.position.get());
+                return Judgement::Answer(
+                    Events { request, events: Vec::new(), heads: Vec::new(), position, more: false }.into(),
+                );
+            }
+            _ => return Judgement::Pass,
+        };
+        let is_taken = |it: &EventType| self.service.as_ref().is_some_and(|service| bus.takes(service, it));
+        let read: Vec<EventType> = types.iter().filter(|it| !is_bookkeeping(it) && !is_taken(it)).cloned().collect();
+        if self.service.is_some() && read.is_empty() {
+            return Judgement::Pass;
+        }
+        if let Err(why) = Sight::of(shared, speaker).admit(&read) {
+            return Judgement::Answer(why.into_frame(Some(request)).into());
+        }
+        let room = TYPES_PER_SERVICE_MAX.saturating_sub(self.viewed.len());
+        self.viewed.extend(read.into_iter().take(room));
+        Judgement::Pass
+    }
+
+    fn hello(&mut self, sight: &Sight<'_>, bus: &Bus, hello: &Hello) -> Judgement {
+        if let Err(denied) = sight.may_name(hello.types.iter().filter(|it| Instead::from_entry(it).is_none())) {
+            return Judgement::End(denied.to_frame(None));
+        }
+        self.service.get_or_insert_with(|| hello.service.clone());
+        subscription_refused(sight.shared, bus, &hello.service, &hello.types).map_or(Judgement::Pass, Judgement::End)
+    }
+
+    /// Leaves in a page what may be seen. If that is nothing of a key that has more, the reader could not say where to
+    /// go on: then this returns the read that takes the page's place.
+    pub(super) fn show(&self, shared: &Shared, speaker: &Speaker, page: &mut Events) -> Option<Read> {
+        let after = page.events.last()?.version;
+        let sight = Sight::of(shared, speaker);
+        match &self.service {
+            None => sight.show(&mut page.events),
+            Some(service) => {
+                // Every instance must hear that somebody is forgotten.
+                let is_notice = |event: &Event| {
+                    page.heads.is_empty() && page.request == personal::NOTICE && event.key.as_str() == personal::KEY
+                };
+                page.events.retain(|event| sight.shows(event) || is_notice(event));
+                if !self.viewed.is_empty() {
+                    let viewed = page.events.iter().filter(|event| self.viewed.contains(&event.event_type));
+                    sight.note(&format!("service {service}"), viewed);
+                }
+            }
+        }
+        let key = page.heads.first().filter(|_| page.more && page.events.is_empty())?.key.clone();
+        Some(Read { request: page.request, what: ReadWhat::Key { key, after, types: Vec::new() } })
+    }
+}
+
+/// Why an administrator may not do this, if it adds a retired type to a service.
+pub(super) fn change_refused(shared: &Shared, bus: &Bus, admin: &Admin) -> Option<Error> {
+    match admin {
+        Admin::ChangeTypes { service, types, .. } => subscription_refused(shared, bus, service, types),
+        Admin::EditTypes { service, edit } => subscription_refused(shared, bus, service, &edit.add),
+        _ => None,
+    }
+}
+
+fn subscription_refused(shared: &Shared, bus: &Bus, service: &ServiceName, types: &[EventType]) -> Option<Error> {
+    let retirements = shared.access.retirements();
+    let mut new = types.iter().filter(|it| !bus.takes(service, it));
+    new.find_map(|it| Some(retired(retirements.of(it.as_str())?, &format!("{service} cannot begin to take {it}"))))
+}
+
+/// What a retirement forbids, as an error.
+pub(super) fn retired(retirement: &Retirement, so: &str) -> Error {
+    let Retirement { types, on, migration, .. } = retirement;
+    Error {
+        code: ErrorCode::Forbidden,
+        message: format!("{types} is retired on {}, so {so}", rfc3339_millis(*on)),
+        help: format!("use its next version{}", migration.as_ref().map(|it| format!("; see {it}")).unwrap_or_default()),
+        request: None,
+    }
+}

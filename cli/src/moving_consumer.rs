@@ -1,0 +1,18 @@
+//! The scenario `moving-consumer`: a mailer moves from one version of a public stream to the next.
+
+use dacapo_service::lua::Script;
+use dacapo_sim::lua::LuaScenario;
+
+/// Its name on the command line.
+pub(crate) const NAME: &str = "moving-consumer";
+
+pub(crate) fn scenario() -> LuaScenario {
+    let services = vec![
+        Script::of("mailer.lua", include_str!("moving_consumer/mailer.lua")),
+        Script::of("orders-v1.lua", include_str!("moving_consumer/orders-v1.lua")),
+        Script::of("orders-v2.lua", include_str!("moving_consumer/orders-v2.lua")),
+    ];
+    let old = Script::of("former/mailer.lua", include_str!("moving_consumer/former/mailer.lua"));
+    let workload = Script::of("workload.lua", include_str!("moving_consumer/workload.lua"));
+    LuaScenario::of(NAME, services, &workload).and_then(|it| it.updated_from(old)).expect("the built-in scripts load")
+}

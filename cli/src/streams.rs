@@ -1,0 +1,130 @@
+//! `dacapo readers` and `dacapo retire`: who still needs a public stream, and its end.
+
+use clap::Args;
+use dacapo_core::{EventType, WallTime, access::Glob, calendar::rfc3339_micros, moment::Moment, streams::Retirement};
+use dacapo_reporting::calendar;
+use dacapo_service::Method;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::{
+    administer::told,
+    client::ClientArguments,
+    exit::{Exit, Usage},
+    production,
+    terminal::Terminal,
+};
+
+/// `readers`
+#[derive(Debug, Args)]
+pub(crate) struct ReadersArguments {
+    /// The types, such as 'orders.v1.*'
+    #[arg(value_parser = |text: &str| Glob::new(text))]
+    types: Glob,
+    /// The address of the bus
+    #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:7171")]
+    bus: String,
+    #[command(flatten)]
+    client: ClientArguments,
+}
+
+/// `retire`
+#[derive(Debug, Args)]
+pub(crate) struct RetireArguments {
+    /// From when on they cannot be read, such as 2027-03-01 (UTC) or 2027-03-01T12:00+01:00
+    #[arg(long, value_name = "DATE", value_parser = date, required_unless_present = "cancel")]
+    on: Option<WallTime>,
+    /// A page that tells consumers what to do
+    #[arg(long, value_name = "URL")]
+    migration: Option<String>,
+    /// Retire them although services take them; these go on
+    #[arg(long)]
+    force: bool,
+    /// Take the retirement of this pattern back
+    #[arg(long, conflicts_with_all = ["on", "migration", "force"])]
+    cancel: bool,
+    #[command(flatten)]
+    stream: ReadersArguments,
+}
+
+#[derive(Deserialize)]
+struct Readers {
+    types: Vec<EventType>,
+    takers: Vec<Consumer>,
+    reads: Vec<Consumer>,
+    unused_tokens: Vec<String>,
+    emitters: Vec<String>,
+    retirements: Vec<Retirement>,
+}
+
+#[derive(Deserialize)]
+struct Consumer {
+    #[serde(alias = "service")]
+    reader: String,
+    #[serde(rename = "type")]
+    event_type: EventType,
+    lag: u64,
+    more: bool,
+    time: Option<WallTime>,
+}
+
+/// Lists who takes, reads and emits the types.
+pub(crate) fn readers(terminal: &Terminal, arguments: &ReadersArguments) -> anyhow::Result<Exit> {
+    let answer = arguments.call(Method::Get, "readers", &Value::Null)?;
+    terminal.object("readers", &answer);
+    let Readers { types, takers, reads, unused_tokens, emitters, retirements } = serde_json::from_value(answer)?;
+    for Retirement { types, on, .. } in &retirements {
+        terminal.line(format_args!("{types} is deprecated, and ends on {}", calendar::show(*on)));
+    }
+    let taking = takers.iter().map(|it| (format!("service {} takes {}", it.reader, it.event_type), "completed", it));
+    let reading = reads.iter().map(|it| (format!("{} reads {}", it.reader, it.event_type), "read", it));
+    let rows: Vec<_> = taking.chain(reading).collect();
+    let width = rows.iter().map(|(who, ..)| who.chars().count()).max().unwrap_or_default();
+    for (who, did, Consumer { lag, more, time, .. }) in &rows {
+        let last = time.map_or_else(|| format!("none {did}"), |time| format!("last {did} {}", calendar::show(time)));
+        terminal.line(format_args!("{who:<width$}  lag {lag}{}, {last}", if *more { " or more" } else { "" }));
+    }
+    if rows.is_empty() {
+        terminal.line(format_args!("nobody takes or reads {}", arguments.types));
+    }
+    for token in unused_tokens {
+        terminal.line(format_args!("token {token} may read them; no read is known"));
+    }
+    if !emitters.is_empty() {
+        terminal.line(format_args!("emitted by {}", emitters.join(", ")));
+    }
+    if types.is_empty() {
+        terminal.note("no recent event has such a type; check the spelling");
+    }
+    Ok(Exit::Passed)
+}
+
+/// Retires the types, or takes that back.
+pub(crate) fn retire(terminal: &Terminal, arguments: &RetireArguments) -> anyhow::Result<Exit> {
+    let RetireArguments { on, migration, force, cancel, stream } = arguments;
+    if *cancel {
+        terminal.object("retirement_cancelled", &stream.call(Method::Delete, "retirements", &Value::Null)?);
+        terminal.line(format_args!("{} is not retired any more", stream.types));
+        return Ok(Exit::Passed);
+    }
+    let on = on.ok_or_else(|| Usage::error("--on is missing"))?;
+    let asked = json!({ "on": rfc3339_micros(on), "migration": migration, "force": force });
+    terminal.object("retired", &stream.call(Method::Put, "retirements", &asked)?);
+    let exit = readers(terminal, stream)?;
+    terminal.note("events of these types are still accepted; stop their emitters when nobody needs them");
+    Ok(exit)
+}
+
+impl ReadersArguments {
+    fn call(&self, method: Method, route: &str, body: &Value) -> anyhow::Result<Value> {
+        let bus = self.client.bus(&self.bus)?;
+        production::runtime()?.block_on(bus.call(method, &["v1", route, &self.types.to_string()], body)).map_err(told)
+    }
+}
+
+fn date(text: &str) -> Result<WallTime, &'static str> {
+    match text.parse() {
+        Ok(Moment::Time(time)) => Ok(time),
+        _ => Err("write a day such as 2027-03-01, or a time with its zone such as 2027-03-01T12:00Z"),
+    }
+}

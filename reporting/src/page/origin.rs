@@ -1,0 +1,46 @@
+//! What a fork, a join or a move has done, in words.
+
+use std::sync::Arc;
+
+use dacapo_core::{
+    Event,
+    origin::{FORKED_BY, JOINED_BY, Origin},
+    store::{Completion, StoreError},
+    streams::MOVED_BY,
+};
+use maud::{Markup, html};
+
+use super::{PageContext, parts};
+use crate::words::count;
+
+/// Where the log came from; nothing if it began empty.
+pub(super) fn card(context: &mut PageContext<'_>) -> Result<Markup, StoreError> {
+    let event = context.log.ask(&Origin::query())?.events.pop();
+    Ok(html! { @if let Some((origin, event)) = event.as_deref().and_then(|event| Some((Origin::of(event)?, event))) {
+        div.card.warn { p {
+            a href=(context.event(event)) { @if origin.from.len() > 1 { "Joined" } @else { "Forked" } }
+            @for (place, parent) in origin.from.iter().enumerate() {
+                @if place > 0 { " and " } @else { " from " }
+                code title=(parent.head) { (parent.store) } " at position " (parent.head.split(':').next().unwrap_or_default())
+            }
+            ", " (parts::time(event.time)) "."
+            @if origin.passed_over > 0 { " " (count(origin.passed_over, "open delivery was", "open deliveries were")) " passed over." }
+            @if origin.holds_timers { " Timers do not fire." }
+            @if origin.new_chain { " It has a hash chain of its own." }
+        } }
+    } })
+}
+
+/// Why services did not get an event, unless an administrator has skipped it.
+pub(super) fn passed_over(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, StoreError> {
+    let completions = context.log.completions(std::slice::from_ref(event))?;
+    let why = |completion: &Completion| match completion.instance.as_ref()?.as_str() {
+        MOVED_BY => Some("the service was done with its former version when it moved"),
+        FORKED_BY => Some("it was open when this log was forked"),
+        JOINED_BY => Some("it was before the service's beginning in the store that it came from"),
+        _ => None,
+    };
+    Ok(html! { @for completion in &completions { @if let Some(why) = why(completion) {
+        p.faint { "Skipped for " (completion.service) ": " (why) "." }
+    } } })
+}
