@@ -54,7 +54,7 @@ pub(crate) enum Verb {
     /// Check every possible order of a few events and faults
     Search(SearchArguments),
     /// Test the SQLite store against power cuts, on a simulated disk
-    Crash(CrashArguments),
+    Crash(crate::crash::CrashArguments),
     /// Run a demonstration bank: bus, services, customers, web page
     Demo(DemoArguments),
     /// Run the bus on a SQLite file or on PostgreSQL
@@ -75,6 +75,10 @@ pub(crate) enum Verb {
     Bench(BenchArguments),
     /// Query the events of a store or of a running bus
     Events(EventsArguments),
+    /// Show what a key held at any moment
+    State(crate::past::state::StateArguments),
+    /// Take the decisions in a log again with new code, and compare
+    Rehearse(crate::past::rehearse::RehearseArguments),
     /// Explain why a lane makes no progress, and what to do
     Why(WhyArguments),
     /// List or change the types of events that a service takes
@@ -91,6 +95,10 @@ pub(crate) enum Verb {
     Backup(BackupArguments),
     /// Replace a store by a backup
     Restore(RestoreArguments),
+    /// Say which fields of events are personal, or list them
+    Personal(crate::forget::PersonalArguments),
+    /// Delete the personal values of a person
+    Forget(crate::forget::ForgetArguments),
     /// Show in a browser what caused what, in a store or in runs
     View(ViewArguments),
     /// Write a recorded run or a selection of events to one file
@@ -148,7 +156,7 @@ pub(crate) struct SimArguments {
     #[arg(default_value = "bank")]
     pub(crate) scenario: String,
     /// Simulate your own services instead: the Lua scripts in this directory
-    #[arg(long, value_name = "DIR", requires = "workload", group = "own")]
+    #[arg(long, value_name = "DIR", requires = "asking", group = "own")]
     pub(crate) services: Option<PathBuf>,
     /// The requests to send to your services or programs and the invariants to check, in Lua
     #[arg(long, value_name = "FILE.lua", requires = "own")]
@@ -202,6 +210,8 @@ pub(crate) struct SimArguments {
     /// What differs from the profile
     #[command(flatten)]
     pub(crate) shape: ShapeArguments,
+    #[command(flatten)]
+    pub(crate) recorded: crate::past::recorded::FromArguments,
     /// Programs instead of services
     #[command(flatten)]
     pub(crate) programs: ProgramArguments,
@@ -337,23 +347,6 @@ impl DiskName {
     }
 }
 
-/// `crash`
-#[derive(Debug, Args)]
-pub(crate) struct CrashArguments {
-    /// How many runs [default: 10000; 1 with --seed]
-    #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) runs: Option<u64>,
-    /// The first seed: decimal, hexadecimal with 0x, or a commit hash
-    #[arg(long)]
-    pub(crate) seed: Option<Seed>,
-    /// How the disk behaves
-    #[arg(long, value_enum, default_value = "honest")]
-    pub(crate) disk: DiskName,
-    /// Threads [default: the number of cores]
-    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1024))]
-    pub(crate) jobs: Option<u64>,
-}
-
 /// `demo`
 #[derive(Debug, Args)]
 pub(crate) struct DemoArguments {
@@ -474,6 +467,9 @@ pub(crate) struct EventsArguments {
     /// Print a tree: each event below its cause
     #[arg(long, conflicts_with = "follow")]
     pub(crate) tree: bool,
+    /// List every set of fields that the events were written with, with counts and first positions
+    #[arg(long, conflicts_with_all = ["tree", "follow", "limit"])]
+    pub(crate) forms: bool,
     /// Keep printing new events
     #[arg(long)]
     pub(crate) follow: bool,
@@ -543,6 +539,9 @@ pub(crate) struct ViewArguments {
     /// Accept requests for this host name, besides localhost and IP addresses; repeatable
     #[arg(long, value_name = "NAME")]
     pub(crate) host: Vec<String>,
+    /// Show what keys held, by the Lua scripts in this directory; `bank:` for the demonstration bank
+    #[arg(long, value_name = "DIR")]
+    pub(crate) services: Option<PathBuf>,
     /// Which events move money, as JSON [default: those of the demonstration bank]
     #[arg(long, value_name = "FILE")]
     pub(crate) money: Option<PathBuf>,

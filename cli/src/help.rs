@@ -24,7 +24,8 @@ const GROUPS: &[(&str, &[&str])] = &[
             "bench",
         ],
     ),
-    ("Look into it", &["events", "view", "why", "verify", "export", "diff", "list"]),
+    ("Look into it", &["events", "state", "view", "why", "verify", "export", "diff", "list"]),
+    ("Forget a person", &["personal", "forget"]),
     ("Change it", &["readers", "retire"]),
     ("Set up your shell", &["completions", "man"]),
 ];

@@ -19,12 +19,14 @@ mod doctor;
 mod events;
 mod exit;
 mod files;
+mod forget;
 mod help;
 mod interrupt;
 mod list;
 mod logging;
 mod moving_consumer;
 mod new_service;
+mod past;
 mod production;
 mod programs;
 mod provenance;
@@ -88,6 +90,10 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Events(arguments) => events::run(terminal, &arguments),
         Verb::Backup(arguments) => backup::run(terminal, &arguments),
         Verb::Restore(arguments) => restore::run(terminal, &arguments),
+        Verb::State(arguments) => past::state::run(terminal, &arguments),
+        Verb::Rehearse(arguments) => past::rehearse::run(terminal, &arguments),
+        Verb::Personal(arguments) => forget::personal(terminal, arguments),
+        Verb::Forget(arguments) => forget::forget(terminal, &arguments),
         Verb::Why(arguments) => why::run(terminal, &arguments),
         Verb::Types(arguments) => administer::types(terminal, arguments),
         Verb::Readers(arguments) => streams::readers(terminal, &arguments),

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Data, Event, EventType, Expectation, Key, Position,
     store::{Query, SystemEvent},
-    wire::Events,
 };
 
 const KEY: &str = "$origin";
@@ -16,8 +15,8 @@ pub const FORKED_BY: &str = "$fork";
 /// The same: the event was before the service's beginning in the store that it came from.
 pub const JOINED_BY: &str = "$join";
 
-/// The `request` of the frame by which a bus tells an instance, unasked, that its timers are not to fire.
-pub const TIMERS_HELD: u64 = (1 << 53) - 2;
+/// How a bus refuses what a timer has decided, on a log that [holds them](Origin::holds_timers).
+pub const TIMERS_HELD: &str = "this log is a fork on which timers have no effect; fork with --timers to change that";
 
 /// The data of `$Forked` and `$Joined`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,9 +57,4 @@ impl Origin {
         let event_type = EventType::of(if self.from.len() > 1 { "$Joined" } else { "$Forked" });
         SystemEvent { key: Key::of(KEY), event_type, expectation: Expectation::Any, data: Data::of(self) }
     }
-}
-
-/// The frame of [`TIMERS_HELD`]. It follows `welcome`.
-pub fn timers_held() -> Events {
-    Events { request: TIMERS_HELD, events: Vec::new(), heads: Vec::new(), position: Position::ZERO, more: false }
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt::Display, str::FromStr, sync::Arc};
 
 use dacapo_core::{
-    Data, Event, EventType, Key, Position, ServiceName, Term, Version, WallTime, digest,
+    Data, Event, EventType, Key, Position, ServiceName, Term, Version, WallTime, digest, personal,
     store::{Completion, Ended, KeyHead, LaneRecord, ServiceRecord, StoreError},
     wire::Produced,
 };
@@ -109,12 +109,12 @@ impl<'a> Line<'a> {
             causation: self.optional(4)?,
             source: self.name(5)?,
             data: Data::from_text(self.text(6).unwrap_or_default()).map_err(damaged)?,
-            attributes: self.json(7)?,
+            attributes: self.text(7).map(personal::stored_attributes).transpose().map_err(damaged)?.unwrap_or_default(),
         };
         if digest::checksum(&event) != self.number(3) {
             return Err(StoreError::Damaged(format!("the event at position {position} does not match its checksum")));
         }
-        Ok(Arc::new(event))
+        personal::shown(event, self.json::<BTreeMap<u16, String>>(8)?).map(Arc::new)
     }
 
     /// Of the line of an event that a service has not ended.

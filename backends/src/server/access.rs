@@ -14,14 +14,16 @@ use std::{
 
 use dacapo_core::{
     access::{Denied, Judgement, Secret, Speaker, TokenBook},
-    event::Event,
+    bookkeeping::REQUEST_ANSWERED,
+    event::{Event, NewEvent, Receipt, Refusal},
     hooks::World,
     limits::Limits,
     names::{EventType, Position, TokenName},
-    origin::Origin,
+    origin::{Origin, TIMERS_HELD},
+    recorded::Answered,
     store::{Query, StoreError},
     streams::{READINGS_NOTED, Readings, Retirements},
-    wire::ToBus,
+    wire::{Receipts, ToBus},
 };
 
 use super::{
@@ -39,6 +41,7 @@ pub(super) struct Access {
     book: Mutex<TokenBook>,
     retirements: Mutex<Arc<Retirements>>,
     readings: Mutex<Readings>,
+    /// The log is a fork on which timers have no effect.
     holds_timers: AtomicBool,
     paces: Mutex<BTreeMap<TokenName, Arc<TokenUsage>>>,
 }
@@ -68,11 +71,6 @@ impl Access {
 
     pub(super) fn readings(&self) -> MutexGuard<'_, Readings> {
         self.readings.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Whether the log is a fork on which timers stand still.
-    pub(super) fn holds_timers(&self) -> bool {
-        self.holds_timers.load(Ordering::Relaxed)
     }
 
     /// Whether [`load`](Self::load) reads the log.
@@ -179,6 +177,21 @@ impl Access {
         if let ToBus::Hello(hello) = frame {
             hello.bearer = None;
         }
-        judgement
+        match (judgement, frame) {
+            (Judgement::Pass, ToBus::Publish(publish))
+                if self.holds_timers.load(Ordering::Relaxed) && publish.events.iter().any(is_of_a_timer) =>
+            {
+                let refused = Receipt::Refused { reason: Refusal::Forbidden, message: TIMERS_HELD.to_owned() };
+                Judgement::Answer(
+                    Receipts { request: publish.request, receipts: vec![refused; publish.events.len()] }.into(),
+                )
+            }
+            (judgement, _) => judgement,
+        }
     }
+}
+
+fn is_of_a_timer(event: &NewEvent) -> bool {
+    event.event_type.as_str() == REQUEST_ANSWERED
+        && event.data.to::<Answered>().is_ok_and(|answered| answered.request.is_some_and(|it| it.is_timer()))
 }

@@ -336,10 +336,6 @@ impl<'a> Driver<'a> {
     fn carry_out(&mut self, output: Output, about: Option<Position>) -> Result<(), DriverEnd> {
         let port = &self.shared.port;
         match output {
-            Output::Send { conn, frame: frame @ FromBus::Welcome(_) } if self.shared.access.holds_timers() => {
-                self.send(conn, frame, None);
-                self.send(conn, dacapo_core::origin::timers_held().into(), None);
-            }
             Output::Send { conn, frame } => self.send(conn, frame, about),
             Output::Answer { conn, answer } => self.answer(conn, answer),
             Output::Close { conn } => self.close(conn, CloseReason { code: 1_000, reason: "the bus closed it" }),

@@ -11,12 +11,15 @@
 //! | `config`, `io` | how an instance is set up; its inputs, outputs and the [`Machine`] trait |
 //! | `session` | connect, `hello`, `welcome`, heartbeats, coming back |
 //! | `identity` | whether the log is still the same one, asked at the beginning of each session |
+//! | `forgetting` | declaring personal fields; folding anew when a person was forgotten |
 //! | `questions` | what was asked of the bus under a number |
 //! | `states`, `fetches` | the states in memory; bringing one up to its head |
+//! | `forms` | events in today's form; keys that an unreadable event stops |
 //! | `queries` | whole keys read for a handler |
 //! | `context`, `decision`, `ids` | what a handler sees; what becomes of what it read and emitted; derived ids |
 //! | `deliveries`, `handling` | what is open; handling it and taking the bus's answer |
-//! | `requests` | routes: idempotent publishing, answers |
+//! | `requests`, `record` | routes: idempotent publishing, answers; what is kept of a request |
+//! | [`past`] | the same folds and handlers on a recorded log, without a bus |
 //! | `turns` | runs that write the same key, one after the other |
 //! | `timers` | requests that the instance sends to itself |
 //! | `deferred` | deliveries that wait for something outside of the instance |
@@ -31,14 +34,18 @@ mod deferred;
 mod deliveries;
 pub(crate) mod facts;
 mod fetches;
+mod forgetting;
+mod forms;
 mod handling;
 mod identity;
 pub(crate) mod ids;
 mod io;
+pub mod past;
 mod queries;
 mod questions;
 mod rebuild;
 mod reconcile;
+mod record;
 mod requests;
 mod session;
 mod states;
@@ -71,6 +78,7 @@ use self::{
     context::HandlerRun,
     deliveries::Deliveries,
     fetches::{Fetches, Waiter},
+    forms::Forms,
     identity::Identity,
     queries::Queries,
     questions::{Purpose, Questions},
@@ -108,9 +116,11 @@ pub struct Instance<S: Service> {
     runnable: VecDeque<Waiter>,
     connection: Connection,
     identity: Identity,
+    personal: forgetting::Personal,
     questions: Questions,
     states: States<S::State>,
     fetches: Fetches,
+    forms: Forms,
     queries: Queries,
     deliveries: Deliveries,
     requests: Requests,
@@ -150,9 +160,11 @@ impl<S: Service> Instance<S> {
             runnable: VecDeque::new(),
             connection: Connection::new(),
             identity,
+            personal: forgetting::Personal { kept: view.position, ..Default::default() },
             questions: Questions::default(),
             states: States::new(),
             fetches: Fetches::default(),
+            forms: Forms::default(),
             queries: Queries::default(),
             deliveries: Deliveries::default(),
             requests: Requests::default(),
@@ -196,13 +208,20 @@ impl<S: Service> Instance<S> {
     ) -> (Result<T, Interrupt>, HandlerRun) {
         let mut context = Context::new(self);
         let result = body(&self.service, &mut context);
-        (result, context.finish())
+        let mut ran = context.finish();
+        let Some(stopped) = &ran.stopped else { return (result, ran) };
+        ran.emitted.clear();
+        (Err(Interrupt::Failed(stopped.to_string())), ran)
     }
 
     /// Folds one event into its key's state.
     fn apply(&mut self, event: &Event, how: How) {
+        let formed = self.formed(event);
         let Self { states, service, config, .. } = self;
-        let after = underway::calling(|| Doing::of(&config.name, "applies", event), || states.fold(service, event));
+        let after = underway::calling(
+            || Doing::of(&config.name, "applies", event),
+            || states.fold(service, event, formed.as_deref()),
+        );
         self.states.touch(&event.key);
         if !self.config.record {
             return;
@@ -234,6 +253,7 @@ impl<S: Service> Instance<S> {
             FromBus::Conflict(conflict) => self.conflict(conflict),
             FromBus::Fenced(fenced) => self.fenced(&fenced),
             FromBus::Rejected(rejected) => self.rejected(&rejected),
+            FromBus::Events(page) if page.request == dacapo_core::personal::NOTICE => self.noticed(&page),
             FromBus::Events(page) => self.events(page),
             FromBus::Rebuilt(rebuilt) => match self.questions.purpose(rebuilt.request) {
                 Some(Purpose::View | Purpose::Probe) => self.view_met_present(rebuilt.request, rebuilt.position),
@@ -245,6 +265,9 @@ impl<S: Service> Instance<S> {
                 if let Some(Purpose::Publish(id)) = self.questions.purpose(receipts.request).cloned() {
                     self.questions.end(receipts.request);
                     self.receipts(id, &receipts.receipts);
+                } else if let Some(&Purpose::Declaration(index)) = self.questions.purpose(receipts.request) {
+                    self.questions.end(receipts.request);
+                    self.declared(index, &receipts.receipts);
                 }
             }
             FromBus::Resume(_) => self.resumed(),
@@ -274,9 +297,10 @@ impl<S: Service> Instance<S> {
             Purpose::State(key) => self.hydrated(&key, &page),
             Purpose::Query(key) => self.queried(&key, &page),
             Purpose::Answer(id) => self.looked_up(id, &page),
+            Purpose::Skips(asked_at) => self.skips_read(asked_at, &page),
             Purpose::Heads => self.heads_page(page),
             Purpose::Proof => self.proved(&page),
-            Purpose::Identity | Purpose::Publish(_) => {}
+            Purpose::Identity | Purpose::Publish(_) | Purpose::Declaration(_) => {}
         }
     }
 
@@ -330,9 +354,11 @@ impl<S: Service> Instance<S> {
         if self.states.len() <= self.config.states_max {
             return;
         }
-        let needed = self.needed();
-        let forgotten = self.states.shrink(self.config.states_max, &needed);
-        for key in forgotten {
+        self.drop_states(self.config.states_max, &self.needed());
+    }
+
+    fn drop_states(&mut self, down_to: usize, except: &BTreeSet<Key>) {
+        for key in self.states.shrink(down_to, except) {
             self.rebuild.forget(&key);
             self.record(What::Forgotten {
                 service: self.name.clone(),

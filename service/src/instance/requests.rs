@@ -20,6 +20,7 @@ use dacapo_core::{
     Event, EventType, Key, NewEvent, Position, Receipt, Timestamp, Version,
     marks::instance as marks,
     planted::Bug,
+    recorded::Recorded,
     underway::{self, About, Doing},
     wire::{Events, Head, Publish, Read, ReadWhat},
 };
@@ -46,6 +47,9 @@ struct RequestAnswered {
     hash: String,
     status: u16,
     body: String,
+    /// A repeated request is answered without it.
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    request: Option<Recorded>,
 }
 
 /// How far a request is.
@@ -279,6 +283,7 @@ impl<S: Service> Instance<S> {
         }
         let response = match (ran.missing.clone(), result) {
             (Some(key), _) | (None, Err(Interrupt::Missing(key))) => return self.want(&key, id),
+            _ if self.waits_for_skips(Waiter::Request(id), &ran) => return,
             _ if self.waits_its_turn(Waiter::Request(id), &ran) => return,
             (None, Err(Interrupt::Unread(key))) => return self.query(&key, Waiter::Request(id)),
             (None, Err(Interrupt::Behind)) => return self.view_moves(Waiter::Request(id)),
@@ -335,8 +340,14 @@ impl<S: Service> Instance<S> {
                             not use for another request; repeat the request with the same one if its outcome is unknown";
             return self.respond(id, Response::error(400, sentence));
         };
-        let answered =
-            RequestAnswered { hash: identity.hash.clone(), status: response.status, body: response.body.clone() };
+        let open = &self.requests.open[&id];
+        let request = self.on_record(&open.request, &ran, &response, open.refused.is_some());
+        let answered = RequestAnswered {
+            hash: identity.hash.clone(),
+            status: response.status,
+            body: response.body.clone(),
+            request,
+        };
         ran.emitted.push(Emitted {
             event_type: EventType::of(REQUEST_ANSWERED),
             key: identity.key.clone(),
@@ -344,7 +355,13 @@ impl<S: Service> Instance<S> {
             first: true,
             as_said: None,
         });
-        let ids = identity.batch(&self.name, &ran.emitted, &response, ran.emitted.len());
+        let ids = if self.personal.book.is_empty() {
+            identity.batch(&self.name, &ran.emitted, &response, ran.emitted.len())
+        } else {
+            // An id of the content would outlive a forgetting, and confirm a guess at the values.
+            let run = (&self.config.name, self.config.incarnation, self.now.wall, self.input, id);
+            identity.batch_of(&self.name, &run, ran.emitted.len())
+        };
         let mut batch = match Batch::of(&ran, ids, self.config.planted).that_fits() {
             Ok(batch) => batch,
             Err(sentence) => return self.respond(id, Response::error(500, &sentence)),
@@ -369,6 +386,9 @@ impl<S: Service> Instance<S> {
         let Some(open) = self.requests.open.get(&id) else { return };
         let (Some(identity), Phase::LookUp { .. }) = (&open.identity, &open.phase) else { return };
         let Some(event) = page.events.first() else { return self.set_phase(id, Phase::Run) };
+        if let Some(response) = super::forgetting::forgotten_answer(event) {
+            return self.respond(id, response);
+        }
         let response = match event.data.to::<RequestAnswered>() {
             Ok(answered) if event.event_type.as_str() == REQUEST_ANSWERED && answered.hash == identity.hash => {
                 self.mark(marks::REQUEST_FROM_LOG);

@@ -25,10 +25,14 @@ pub(super) struct Registered {
     pub(super) listeners: BTreeMap<EventType, Handler>,
     pub(super) rebuilds: BTreeMap<EventType, Handler>,
     pub(super) receipts: BTreeMap<EventType, Handler>,
+    pub(super) forms: BTreeMap<EventType, Handler>,
+    /// Fields of requests that are not put on record.
+    pub(super) secrets: Vec<String>,
     pub(super) routes: Vec<(Route, Handler)>,
     pub(super) timers: BTreeMap<String, (Duration, Handler)>,
     pub(super) invariants: BTreeMap<String, Handler>,
     pub(super) instead: Vec<crate::Instead>,
+    pub(super) personal: Vec<dacapo_core::personal::Rule>,
     /// What a service calls; in a workload, with the function that stands in for it.
     pub(super) outsides: BTreeMap<ServiceName, Option<Handler>>,
     /// Of a workload: what must happen in some run.
@@ -76,8 +80,10 @@ impl Registered {
             (!self.listeners.is_empty(), "bus:add_event_listener"),
             (!self.rebuilds.is_empty(), "bus:add_rebuild_handler"),
             (!self.receipts.is_empty(), "bus:add_receipt_listener"),
+            (!self.forms.is_empty(), "bus:add_form"),
             (!self.routes.is_empty(), "bus:add_route"),
             (!self.timers.is_empty(), "bus:every"),
+            (!self.personal.is_empty(), "bus:personal"),
         ];
         calls.into_iter().find(|(called, _)| *called).map(|(_, name)| name)
     }
