@@ -38,6 +38,7 @@
 
 pub mod clock;
 pub mod cluster;
+pub mod forks;
 pub mod location;
 pub mod memory;
 mod page;

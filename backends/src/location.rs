@@ -97,6 +97,12 @@ impl StoreReader {
     }
 }
 
+impl From<SqliteReader> for StoreReader {
+    fn from(reader: SqliteReader) -> Self {
+        Self(Opened::File(reader))
+    }
+}
+
 /// Keeps a build without PostgreSQL from taking an address for a file.
 pub(crate) fn file(location: &Path) -> Result<&Path, StoreError> {
     if is_address(location) {

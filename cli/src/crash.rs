@@ -15,7 +15,7 @@ use std::{
 };
 
 use dacapo_core::digest::digest_of;
-use dacapo_sim::disk::crash::{CrashOutcome, Medium, Verdict, crash_run, forgetting_run};
+use dacapo_sim::disk::crash::{CrashOutcome, Medium, Verdict, crash_run, forgetting_run, fork_run};
 use serde::Serialize;
 
 use crate::{
@@ -51,6 +51,9 @@ pub(crate) struct CrashArguments {
     /// Run a bus that forgets persons, and search the disk for their values
     #[arg(long)]
     forget: bool,
+    /// Fork a store, and check what each crash leaves of the fork
+    #[arg(long, conflicts_with = "forget")]
+    fork: bool,
     /// Threads [default: the number of cores]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1024))]
     jobs: Option<u64>,
@@ -160,7 +163,16 @@ pub(crate) fn run(terminal: &Terminal, arguments: &CrashArguments) -> anyhow::Re
             "such a disk may lose a forgetting; use --forget with --disk honest or --disk failing",
         ));
     }
-    let carry_out = if arguments.forget { forgetting_run } else { crash_run };
+    if arguments.fork && matches!(medium, Medium::Lying | Medium::Rotting) {
+        return Err(Usage::error("such a disk may lose any file; use --fork with --disk honest or --disk failing"));
+    }
+    let carry_out = if arguments.fork {
+        fork_run
+    } else if arguments.forget {
+        forgetting_run
+    } else {
+        crash_run
+    };
     let first = arguments.seed.unwrap_or(FIRST_SEED);
     // One seed is one run, unless more are asked for.
     let runs = arguments.runs.unwrap_or(if arguments.seed.is_some() { 1 } else { 10_000 });
@@ -282,7 +294,9 @@ fn report(terminal: &Terminal, arguments: &CrashArguments, first: Seed, sums: &S
             grouped(sums.doubtful_gone)
         ),
     );
-    if arguments.forget {
+    if arguments.fork {
+        line("forks", format!("{} made and compared with their originals", grouped(sums.backups)));
+    } else if arguments.forget {
         line("backups", format!("{} made and searched", grouped(sums.backups)));
     } else {
         let beside = grouped(sums.beside_backups);
@@ -298,8 +312,14 @@ fn report(terminal: &Terminal, arguments: &CrashArguments, first: Seed, sums: &S
     for (seed, how) in sums.failures.iter().take(FAILURES_SHOWN) {
         terminal.object("failure", &FailureLine { seed: Seed(*seed), how });
         terminal.line(format_args!("{} seed {seed}: {how}", bad("FAILED")));
-        let forget = if arguments.forget { " --forget" } else { "" };
-        terminal.line(format_args!("       repeat with: dacapo crash{forget} --disk {disk} --seed {seed}"));
+        let kind = if arguments.fork {
+            " --fork"
+        } else if arguments.forget {
+            " --forget"
+        } else {
+            ""
+        };
+        terminal.line(format_args!("       repeat with: dacapo crash{kind} --disk {disk} --seed {seed}"));
     }
     let fingerprint = format!("{:016x}", sums.fingerprint);
     let summary =

@@ -26,7 +26,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
     ("Look into it", &["events", "state", "view", "why", "verify", "export", "diff", "list"]),
     ("Forget a person", &["personal", "forget"]),
-    ("Change it", &["readers", "retire"]),
+    ("Change it", &["fork", "join", "readers", "retire"]),
     ("Set up your shell", &["completions", "man"]),
 ];
 

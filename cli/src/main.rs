@@ -20,6 +20,7 @@ mod events;
 mod exit;
 mod files;
 mod forget;
+mod forks;
 mod help;
 mod interrupt;
 mod list;
@@ -96,6 +97,8 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Forget(arguments) => forget::forget(terminal, &arguments),
         Verb::Why(arguments) => why::run(terminal, &arguments),
         Verb::Types(arguments) => administer::types(terminal, arguments),
+        Verb::Fork(arguments) => forks::fork(terminal, arguments),
+        Verb::Join(arguments) => forks::join(terminal, &arguments),
         Verb::Readers(arguments) => streams::readers(terminal, &arguments),
         Verb::Retire(arguments) => streams::retire(terminal, &arguments),
         Verb::Retry(arguments) => administer::retry(terminal, arguments),

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Data, Event, EventType, Expectation, Key, Position,
+    Data, Event, EventType, Expectation, Key,
     store::{Query, SystemEvent},
 };
 

@@ -7,6 +7,7 @@
 //! | module | what lives there |
 //! |---|---|
 //! | `backup` | a copy of a store that is in use |
+//! | `unnamed` | a new store that is being filled |
 //! | `former` | files of former schemas, for tests of what becomes of them |
 //! | `schema` | the tables, and how an older file becomes a newer one |
 //! | `open` | opening files, and the settings of connections |
@@ -51,6 +52,7 @@ mod rows;
 mod schema;
 #[cfg(test)]
 mod tests;
+mod unnamed;
 mod unwritable;
 mod verify;
 mod wal;
@@ -82,6 +84,7 @@ pub use personal::backup::{RestoreOptions, move_values_out, values_beside};
 pub use reads::standing::Standing;
 pub use restore::{After, Former, Restored, lacks_log, restore, restore_with};
 use rows::{head::Heads, ids::Ids, row::Names};
+pub(crate) use unnamed::Unnamed;
 use unwritable::Still;
 use wal::{checkpoint::LogLength, spare::Spare};
 

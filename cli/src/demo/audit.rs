@@ -13,6 +13,7 @@ use std::{
 use dacapo_bank::properties::{MoneyIsConserved, NoOverdraft};
 use dacapo_core::{
     Event, EventType, Key, NodeName, Position, Timestamp,
+    origin::Origin,
     store::{Commit, Query},
     trace::{Record, What},
 };
@@ -24,7 +25,8 @@ use tokio::time::{sleep, timeout};
 use crate::terminal::{Terminal, bad, count, good, grouped};
 
 /// The event types that the audit reads.
-const TYPES: [&str; 6] = [
+const TYPES: [&str; 7] = [
+    "$Forked",
     "AccountCreated",
     "PendingTransaction",
     "AcceptedTransaction",
@@ -146,6 +148,8 @@ impl Audit {
                 self.rejected += 1;
                 self.pending.remove(&event.key);
             }
+            // No service gets these orders any more.
+            "$Forked" if Origin::of(event).is_some_and(|it| it.passed_over > 0) => self.pending.clear(),
             "ConfirmedDebit" => self.moved(event, -1),
             "ConfirmedCredit" => self.moved(event, 1),
             _ => {}

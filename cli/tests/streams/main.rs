@@ -1,5 +1,7 @@
 //! Public streams, forks and joins, with real processes.
 
+mod forks;
+mod joins;
 mod moves;
 #[path = "../lua/process.rs"]
 mod process;

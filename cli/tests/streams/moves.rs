@@ -44,7 +44,7 @@ fn a_mailer_moves_at_random_moments_under_kills_and_each_order_has_one_mail() {
             }
         }
         bus.has(100, "orders.v2.Placed");
-        bus.has_mailed(&Vec::from_iter(0..100));
+        bus.has_mailed(&(0..100).collect::<Vec<_>>());
         let by_old = bus.events("Mailed").iter().filter(|it| it["data"]["version"] == 1).count();
         println!("100 orders, 100 mails, {by_old} of them by the old release");
         assert!((1..100).contains(&by_old) && bus.events("$Moved").len() == 1);

@@ -23,9 +23,11 @@ use serde::{Deserialize, Serialize};
 
 mod backup;
 mod forgetting;
+mod fork;
 mod older;
 
 pub use forgetting::forgetting_run;
+pub use fork::fork_run;
 
 use super::{
     Cut, Disk, Omissions, Trouble,

@@ -1,0 +1,100 @@
+//! What two logs share, and where they conflict. An event is shared if both have its id with the same contents.
+//!
+//! The bus's own events never conflict. Every bus writes them on the same keys and numbers them alike, so they are
+//! merged, and those of the second log get another id where the first has theirs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    Data, Event, EventId, Key, Position, Version,
+    digest::digest_of,
+    personal,
+    store::{LookUp, Reader as _, StoreError},
+};
+use serde::Serialize;
+
+use super::{Source, Walk};
+
+/// Why two stores cannot be joined.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Conflicts {
+    /// Keys that both have changed, each with its first version that differs.
+    pub keys: BTreeMap<Key, Version>,
+    /// Ids that both have with different contents, each with its two positions.
+    pub ids: BTreeMap<EventId, [Position; 2]>,
+}
+
+#[derive(Default)]
+pub(super) struct Compared {
+    pub(super) conflicts: Conflicts,
+    /// For each log, by position: where the other has the same event; 0 if it does not.
+    pub(super) twins: [Vec<Position>; 2],
+    /// Of the second log.
+    pub(super) renamed: BTreeMap<EventId, EventId>,
+    /// Keys of the bus that both have changed.
+    pub(super) merged: BTreeSet<Key>,
+}
+
+pub(super) fn compare([first, second]: &mut [Source; 2], ends: [Position; 2]) -> Result<Compared, StoreError> {
+    let mut compared =
+        Compared { twins: ends.map(|end| vec![Position::ZERO; end.0 as usize + 1]), ..Compared::default() };
+    let mut walk = Walk::up_to(ends[1]);
+    while let Some(events) = walk.page(&mut second.reader)? {
+        let ids = events.iter().flat_map(|event| ids_of(event)).collect();
+        let heads = events.iter().map(|event| event.key.clone()).collect::<BTreeSet<_>>().into_iter().collect();
+        let mut found = first.reader.look_up(&LookUp { ids, heads, ..LookUp::default() })?;
+        found.ids.retain(|_, event| event.position <= ends[0]);
+        for event in &events {
+            let known: Vec<_> = ids_of(event).filter_map(|id| found.ids.get(&id)).collect();
+            let twin = known.iter().find(|other| is_same(other, event));
+            if let Some(twin) = twin {
+                compared.twins[0][twin.position.0 as usize] = event.position;
+                compared.twins[1][event.position.0 as usize] = twin.position;
+            }
+            let is_taken = found.heads.get(&event.key).is_some_and(|head| head.version >= event.version);
+            if event.key.is_reserved() {
+                if !known.is_empty() && twin.is_none_or(|twin| twin.id != event.id) {
+                    compared.renamed.insert(event.id.clone(), other_id(event));
+                }
+                compared.merged.extend((is_taken && twin.is_none()).then(|| event.key.clone()));
+                continue;
+            }
+            if let (Some(other), None) = (known.first(), twin) {
+                compared.conflicts.ids.insert(event.id.clone(), [other.position, event.position]);
+            }
+            if twin.map_or(is_taken, |twin| twin.version != event.version) {
+                compared.conflicts.keys.entry(event.key.clone()).or_insert(event.version);
+            }
+        }
+    }
+    Ok(compared)
+}
+
+/// Its own, and the one that an earlier join may have given it.
+fn ids_of(event: &Event) -> impl Iterator<Item = EventId> + use<> {
+    [event.id.clone()].into_iter().chain(event.key.is_reserved().then(|| other_id(event)))
+}
+
+fn other_id(event: &Event) -> EventId {
+    EventId::of(format!("$join/{}/{:016x}", event.time.0, digest_of(0, &(&event.id, &event.key))))
+}
+
+/// As a bus compares an event that is published again. Its own events are the same only if their times are.
+fn is_same(one: &Event, other: &Event) -> bool {
+    let is_of_one_origin = if one.key.is_reserved() {
+        one.time == other.time
+    } else {
+        (&one.correlation, &one.causation) == (&other.correlation, &other.causation)
+    };
+    is_of_one_origin
+        && (&one.event_type, &one.key, &one.source) == (&other.event_type, &other.key, &other.source)
+        && (one.data == other.data || without_forgotten(one, other) == without_forgotten(other, one))
+}
+
+/// The data without the values that the other has lost.
+fn without_forgotten(event: &Event, other: &Event) -> Data {
+    let is_forgotten =
+        |person: &Key| personal::parts(other).iter().any(|it| it.value().is_none() && it.about.contains(person));
+    personal::without(event, is_forgotten).map_or_else(|| event.data.clone(), |event| event.data)
+}

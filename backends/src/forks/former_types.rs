@@ -1,0 +1,76 @@
+//! What a service took at an earlier position. A store keeps today's types; the log has their changes.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::{
+    Event, EventType, Position,
+    store::{ServiceRecord, StoreError, Taken},
+    wire::Start,
+};
+use serde::Deserialize;
+
+use super::Source;
+
+pub(super) const TYPES_CHANGED: &str = "$TypesChanged";
+
+/// What `$ServiceRegistered` and `$TypesChanged` say.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Change {
+    pub(super) given_up: Vec<EventType>,
+    types: Vec<EventType>,
+    start: Start,
+    added: Vec<EventType>,
+    from_beginning: Option<Vec<EventType>>,
+}
+
+impl Change {
+    pub(super) fn of(event: &Event) -> Self {
+        event.data.to().unwrap_or_default()
+    }
+
+    fn rewinds(&self, event_type: &EventType) -> bool {
+        self.from_beginning.iter().flatten().any(|it| it == event_type)
+    }
+
+    /// After which position the types begin that it adds, if it stands at this one.
+    fn since(&self, position: Position) -> Position {
+        if self.start == Start::Beginning && self.from_beginning.is_none() {
+            Position::ZERO
+        } else {
+            Position(position.0 - 1)
+        }
+    }
+}
+
+/// None if the service was not registered yet.
+pub(super) fn types_at(
+    source: &mut Source,
+    today: &ServiceRecord,
+    at: Position,
+) -> Result<Option<Vec<Taken>>, StoreError> {
+    let registered = source.about(&today.name, "$ServiceRegistered")?.into_iter().next();
+    if registered.as_ref().is_some_and(|event| event.position > at) {
+        return Ok(None);
+    }
+    let changes = source.about(&today.name, TYPES_CHANGED)?;
+    if changes.last().is_none_or(|last| last.position <= at) {
+        return Ok(Some(today.types.clone()));
+    }
+    // A registration does not list its types: they are those that the first change has found.
+    let since = registered.map_or(Position::ZERO, |event| Change::of(&event).since(event.position));
+    let first = Change::of(&changes[0]);
+    let began_there = |it| Taken::find(&today.types, it).is_some_and(|it| it.since.next() == changes[0].position);
+    let found = first.types.iter().filter(|it| !first.added.contains(it) && !first.rewinds(it) && !began_there(it));
+    let mut types: BTreeMap<EventType, Position> = found.chain(&first.given_up).map(|it| (it.clone(), since)).collect();
+    for event in changes.iter().take_while(|event| event.position <= at) {
+        let change = Change::of(event);
+        let kept = |it| types.get(it).copied().unwrap_or_else(|| change.since(event.position));
+        types = change
+            .types
+            .iter()
+            .map(|it| (it.clone(), if change.rewinds(it) { Position::ZERO } else { kept(it) }))
+            .collect();
+    }
+    Ok(Some(types.into_iter().map(|(event_type, since)| Taken { event_type, since }).collect()))
+}

@@ -1,0 +1,173 @@
+//! Writes a new store: first its events, then what the services have done with them.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dacapo_core::{
+    Event, EventId, InstanceName, Key, NewEvent, Position, ServiceName, Source, Term, TokenName, Version,
+    access::{self, TokenBook},
+    limits::{BATCH_EVENTS_MAX, PAGE_BYTES_MAX, PAGE_EVENTS_MAX},
+    origin::Origin,
+    personal::{Book, Salts},
+    store::{Commit, Completion, Ended, LaneChange, LaneRecord, ServiceRecord, Store as _, StoreError, SystemEvent},
+};
+
+use super::{Made, Target};
+use crate::{
+    SqliteStore, location,
+    sqlite::{ChainHead, Unnamed},
+};
+
+pub(super) struct Writer<'a> {
+    target: &'a Target<'a>,
+    file: Unnamed,
+    /// What is not written yet, and the bytes of its data.
+    commit: Commit,
+    bytes: usize,
+    pub(super) end: Position,
+    /// The heads of the bus's own keys.
+    reserved: BTreeMap<Key, Version>,
+    tokens: TokenBook,
+    /// Moves personal fields out of the events.
+    separates: Option<(Book, Salts)>,
+    /// The first event of each lane that is left open.
+    open_lanes: BTreeMap<ServiceName, BTreeMap<Key, (Position, Version)>>,
+    open: u64,
+    completions: u64,
+    voided: Vec<TokenName>,
+}
+
+impl<'a> Writer<'a> {
+    pub(super) fn begin(target: &'a Target<'a>, former: Term, personal: Option<Book>) -> Result<Self, StoreError> {
+        if location::is_address(target.path) {
+            let sentence = "the new store must be a file; `dacapo copy` brings it into a database afterwards";
+            return Err(StoreError::NotAStore(sentence.to_owned()));
+        }
+        let file = Unnamed::begin(target.path, &target.options, former)?;
+        Ok(Self {
+            target,
+            commit: Commit { sequence: 1, term: file.term, ..Commit::default() },
+            file,
+            bytes: 0,
+            end: Position::ZERO,
+            reserved: BTreeMap::new(),
+            tokens: TokenBook::default(),
+            separates: personal.map(|book| (book, crate::personal::salts())),
+            open_lanes: BTreeMap::new(),
+            open: 0,
+            completions: 0,
+            voided: Vec::new(),
+        })
+    }
+
+    /// Gives an event the next position; on a key of the bus also the next version.
+    pub(super) fn append(&mut self, event: Arc<Event>) -> Result<Position, StoreError> {
+        // A kept answer is personal by the events before it, so a batch stays together.
+        let (waiting, mut event) = (&self.commit.events, Arc::unwrap_or_clone(event));
+        let is_full = waiting.len() >= PAGE_EVENTS_MAX || self.bytes >= PAGE_BYTES_MAX;
+        let goes_on =
+            waiting.last().is_some_and(|last| (last.time, &last.correlation) == (event.time, &event.correlation));
+        if is_full && (!goes_on || waiting.len() >= PAGE_EVENTS_MAX + BATCH_EVENTS_MAX) {
+            self.flush()?;
+        }
+        self.end = self.end.next();
+        event.position = self.end;
+        if event.key.is_reserved() {
+            let head = self.reserved.entry(event.key.clone()).or_default();
+            *head = head.next();
+            event.version = *head;
+            self.tokens.apply(&event);
+        }
+        self.bytes += event.data.as_str().len();
+        self.commit.events.push(Arc::new(event));
+        Ok(self.end)
+    }
+
+    /// Appends an event of the bus's own.
+    pub(super) fn say(&mut self, SystemEvent { key, event_type, data, .. }: SystemEvent) -> Result<(), StoreError> {
+        let id = EventId::of(format!("$bus/{}/{}", self.commit.term, self.end.next()));
+        let event = NewEvent::new(id, event_type, key, data).with_source(Source::of("$bus"));
+        self.append(Arc::new(event.accepted(Position::ZERO, Version::ZERO, self.target.now))).map(drop)
+    }
+
+    /// Revokes those of the valid tokens that are meant.
+    pub(super) fn void(&mut self, by: &str, is_meant: impl Fn(&TokenName) -> bool) -> Result<(), StoreError> {
+        let meant: Vec<_> = self.tokens.tokens().filter(|it| !it.revoked && is_meant(&it.name)).cloned().collect();
+        self.voided.extend(meant.iter().map(|token| token.name.clone()));
+        meant.iter().try_for_each(|token| self.say(access::revoked(token, Some(by.to_owned()))))
+    }
+
+    pub(super) fn complete(&mut self, completion: Completion) {
+        self.completions += 1;
+        self.commit.completions.push(completion);
+    }
+
+    /// The service never gets this event.
+    pub(super) fn pass_over(&mut self, service: &ServiceName, event: &Event, by: &str) {
+        self.commit.completions.push(Completion {
+            service: service.clone(),
+            position: event.position,
+            key: event.key.clone(),
+            version: event.version,
+            ended: Ended::Skipped,
+            instance: Some(InstanceName::of(by)),
+            epoch: 0,
+            attempt: 0,
+            time: self.target.now,
+            produced: Vec::new(),
+        });
+    }
+
+    /// A bus will deliver it. Events come in order.
+    pub(super) fn leave_open(&mut self, service: &ServiceName, event: &Event) {
+        self.open += 1;
+        let lanes = self.open_lanes.entry(service.clone()).or_default();
+        lanes.entry(event.key.clone()).or_insert((event.position, event.version));
+    }
+
+    /// The version of the first event of a lane that was left open.
+    pub(super) fn first_open(&self, service: &ServiceName, key: &Key) -> Option<Version> {
+        Some(self.open_lanes.get(service)?.get(key)?.1)
+    }
+
+    /// Writes what waits; the store then has it.
+    pub(super) fn flush(&mut self) -> Result<&mut SqliteStore, StoreError> {
+        if !(self.target.go_on)() {
+            return Err(StoreError::NotAStore("it was stopped, and nothing was written".to_owned()));
+        }
+        let next = Commit { sequence: self.commit.sequence + 1, term: self.commit.term, ..Commit::default() };
+        let mut commit = std::mem::replace(&mut self.commit, next);
+        if let Some((book, salts)) = &mut self.separates {
+            book.separate_all(&mut commit.events, salts);
+        }
+        self.bytes = 0;
+        self.file.store.commit(&commit)?;
+        Ok(&mut self.file.store)
+    }
+
+    /// Registers services whose events up to `end` are all ended or left open. Lanes stay parked at the same event.
+    pub(super) fn register(&mut self, services: Vec<ServiceRecord>, lanes: Vec<LaneRecord>, end: Position) {
+        for service in services {
+            let open = self.open_lanes.get(&service.name).into_iter().flat_map(BTreeMap::values);
+            let frontier = open.map(|(first, _)| Position(first.0 - 1)).min().unwrap_or(end);
+            self.commit.services.push(ServiceRecord { frontier, ..service });
+        }
+        for lane in lanes {
+            if lane.parked.is_some() && self.first_open(&lane.service, &lane.key) == Some(lane.next_version) {
+                self.commit.lanes.push(LaneChange::Put(lane));
+            }
+        }
+    }
+
+    /// The events up to `taken` are from the sources.
+    pub(super) fn finish(
+        mut self,
+        origin: Origin,
+        taken: Position,
+        same: Option<ChainHead>,
+    ) -> Result<Made, StoreError> {
+        self.say(origin.event())?;
+        self.flush()?;
+        let Self { file, completions, open, voided, .. } = self;
+        Ok(Made { events: taken.0, head: file.name(same)?, origin, completions, open, voided })
+    }
+}

@@ -1,0 +1,141 @@
+//! `dacapo fork` and `dacapo join`: new stores from old ones.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use dacapo_backends::{
+    clock::SystemClock,
+    forks::{self, Conflicts, ForkOptions, Made, Source, Target},
+    sqlite::Options,
+};
+use dacapo_core::{TokenName, hooks::Clock as _, moment::Moment, store::StoreError};
+use serde_json::json;
+
+use crate::{
+    exit::Exit,
+    interrupt::Interrupt,
+    store::told,
+    terminal::{Terminal, count, good},
+};
+
+/// `fork`
+#[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag of its own")]
+pub(crate) struct ForkArguments {
+    /// The store: a file or a `postgres://` address. It is only read, and a bus may be using it
+    store: PathBuf,
+    /// The file of the fork, which must not exist
+    to: PathBuf,
+    /// A time (2026-03-01T12:00Z), a position (4711) or a version (acc-3@7)
+    #[arg(long, value_name = "MOMENT", default_value = "now")]
+    at: Moment,
+    /// Deliver what was open at that moment, make its calls, and let timers have their effect
+    #[arg(long)]
+    redeliver: bool,
+    /// Let timers have their effect
+    #[arg(long)]
+    timers: bool,
+    /// Leave the access tokens valid, for a fork that takes the original's place
+    #[arg(long)]
+    keep_tokens: bool,
+    /// Move the declared personal fields out of old events, so that they can be forgotten; begins a new hash chain
+    #[arg(long)]
+    personal: bool,
+}
+
+/// `join`
+#[derive(Debug, Args)]
+pub(crate) struct JoinArguments {
+    /// A store: a file or a `postgres://` address. It is only read
+    first: PathBuf,
+    /// The other one
+    second: PathBuf,
+    /// The file of the result, which must not exist
+    #[arg(short, long, value_name = "FILE")]
+    output: PathBuf,
+}
+
+/// Makes a fork.
+pub(crate) fn fork(terminal: &Terminal, arguments: ForkArguments) -> anyhow::Result<Exit> {
+    let ForkArguments { store, to, at, redeliver, timers, keep_tokens, personal } = arguments;
+    let how = ForkOptions { at, redeliver, timers, keep_tokens, personal };
+    let Some(made) = making(&to, |target| forks::fork(&mut Source::open(&store)?, target, &how))? else {
+        return Ok(Exit::Interrupted);
+    };
+    tell(terminal, "forked", &to, &made);
+    if personal {
+        terminal.note("the original and its backups still hold the values in clear");
+        if !(redeliver && keep_tokens) {
+            terminal.note("a fork that is to take the original's place needs --redeliver and --keep-tokens");
+        }
+    }
+    Ok(Exit::Passed)
+}
+
+/// Joins two stores, or lists their conflicts.
+pub(crate) fn join(terminal: &Terminal, arguments: &JoinArguments) -> anyhow::Result<Exit> {
+    let JoinArguments { first, second, output } = arguments;
+    let conflicts =
+        match making(output, |target| forks::join(&mut [Source::open(first)?, Source::open(second)?], target))? {
+            None => return Ok(Exit::Interrupted),
+            Some(Ok(made)) => {
+                tell(terminal, "joined", output, &made);
+                return Ok(Exit::Passed);
+            }
+            Some(Err(conflicts)) => conflicts,
+        };
+    terminal.object("conflicts", &conflicts);
+    let Conflicts { keys, ids, .. } = conflicts;
+    for (key, version) in &keys {
+        terminal.line(format_args!("key {key}: both have changed it; they differ at version {version}"));
+    }
+    for (id, [one, other]) in &ids {
+        terminal.line(format_args!("id {id}: different contents, at the positions {one} and {other}"));
+    }
+    terminal.line(format_args!(
+        "nothing was written: the stores conflict in {} and {}; fork one of them before these events, and join that",
+        count(keys.len() as u64, "key", "keys"),
+        count(ids.len() as u64, "id", "ids")
+    ));
+    Ok(Exit::Differ)
+}
+
+/// None after Ctrl-C.
+fn making<T>(path: &Path, make: impl FnOnce(&Target<'_>) -> Result<T, StoreError>) -> anyhow::Result<Option<T>> {
+    let (interrupt, now) = (Interrupt::listen()?, SystemClock::new().now().wall);
+    match make(&Target { path, options: Options::default(), now, go_on: &|| !interrupt.asked() }) {
+        Err(_) if interrupt.asked() => Ok(None),
+        made => made.map(Some).map_err(told),
+    }
+}
+
+fn tell(terminal: &Terminal, done: &str, path: &Path, made: &Made) {
+    let (Made { events, head, origin, completions, open, voided, .. }, path) = (made, path.display().to_string());
+    let object = json!({
+        "path": path, "events": events, "completions": completions, "open": open, "voided": voided,
+        "head": head.to_string(), "origin": origin,
+    });
+    terminal.object(done, &object);
+    let (events, completions) = (count(*events, "event", "events"), count(*completions, "completion", "completions"));
+    terminal.line(format_args!("{} {path} holds {events} and {completions}, and is checked", good(done)));
+    for parent in &origin.from {
+        terminal.line(format_args!("  from {} up to {}", parent.store, parent.head));
+    }
+    if origin.new_chain {
+        terminal.line(format_args!("  its own chain ends at {head}"));
+    }
+    if origin.passed_over > 0 {
+        let open = count(origin.passed_over, "open delivery is", "open deliveries are");
+        terminal.line(format_args!("  {open} passed over; --redeliver changes that"));
+    }
+    if *open > 0 {
+        terminal.line(format_args!("  {} open", count(*open, "delivery is", "deliveries are")));
+    }
+    if origin.holds_timers {
+        terminal.line("  timers have no effect on it");
+    }
+    if !voided.is_empty() {
+        let names: Vec<&str> = voided.iter().map(TokenName::as_str).collect();
+        terminal.line(format_args!("  void tokens: {}; make others with `dacapo token new --db`", names.join(", ")));
+    }
+}
