@@ -166,7 +166,7 @@ impl Target {
         if let Some(address) = location::address(location)? {
             return Ok(Self(Box::new(postgres::copying::NewLog::create(&address, term)?)));
         }
-        Ok(Self(Box::new(sqlite::copying::NewFile::create(location::file(location)?, term)?)))
+        Ok(Self(Box::new(sqlite::copying::target(location::file(location)?, term)?)))
     }
 
     /// Applies a commit, whatever its term, with the checks of every store.

@@ -42,7 +42,8 @@ impl<'a> Writer<'a> {
             let sentence = "the new store must be a file; `dacapo copy` brings it into a database afterwards";
             return Err(StoreError::NotAStore(sentence.to_owned()));
         }
-        let file = Unnamed::begin(target.path, &target.options, former)?;
+        // A term of its own, since the ids of the bus's events hold theirs.
+        let file = Unnamed::begin(target.path, &target.options, former.next())?;
         Ok(Self {
             target,
             commit: Commit { sequence: 1, term: file.term, ..Commit::default() },
@@ -168,6 +169,11 @@ impl<'a> Writer<'a> {
         self.say(origin.event())?;
         self.flush()?;
         let Self { file, completions, open, voided, .. } = self;
-        Ok(Made { events: taken.0, head: file.name(same)?, origin, completions, open, voided })
+let head = file.name(|mut written| {
+written.check()?;
+let chain = written.verify_chain(same)?;
+chain.altered.map_or(Ok(chain.head), |it| Err(StoreError::Damaged(format!("position {} of the new store: {}", it.position, it.why))))
+})?;
+        Ok(Made { events: taken.0, head, origin, completions, open, voided })
     }
 }

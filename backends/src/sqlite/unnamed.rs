@@ -8,12 +8,11 @@ use dacapo_core::{
 };
 
 use super::{
-    ChainHead, Options, SqliteReader, SqliteStore, Synchronous,
+    Options, SqliteReader, SqliteStore, Synchronous,
     backup::{Partial, check_name},
-    error,
-    rows::seal,
     wal::spare::{BESIDE, beside, io_error},
 };
+use crate::personal::list;
 
 /// Nothing of it stays if it is dropped.
 pub(crate) struct Unnamed {
@@ -33,8 +32,8 @@ struct Companions {
 }
 
 impl Unnamed {
-    /// Its terms come after `former`: ids of the bus's own events hold their term.
-    pub(crate) fn begin(to: &Path, options: &Options, former: Term) -> Result<Self, StoreError> {
+    /// Its first bus gets a later term than this one.
+    pub(crate) fn begin(to: &Path, options: &Options, term: Term) -> Result<Self, StoreError> {
         if options.vfs.is_none() {
             check_name(to)
                 .map_err(|error| StoreError::NotAStore(error.to_string().replace(" backup", " new store")))?;
@@ -48,40 +47,35 @@ impl Unnamed {
         let partial = Partial::beside(to, options)?;
         let companions = Companions { store: partial.path.clone(), options: options.clone() };
         companions.remove()?;
-        let mut store =
+        let store =
             SqliteStore::open_with(&partial.path, Options { synchronous: Synchronous::Off, ..options.clone() })?;
-        let row = (former.0 as i64, seal::term(former.0 as i64).close());
-        store.db.lock().connection.execute("UPDATE meta SET term = ?1, checksum = ?2", row).map_err(error::map)?;
-        Ok(Self { term: store.recover()?.term, store, companions, partial, to: to.to_owned() })
+store.db.lock().go_on_after(term)?;
+Ok(Self { term, store, companions, partial, to: to.to_owned() })
     }
 
-    /// Checks the file, whose chain must pass through `expected`, and names it. Returns where its chain ends.
-    pub(crate) fn name(mut self, expected: Option<ChainHead>) -> Result<ChainHead, StoreError> {
+    /// Closes the file, has it checked, and names it.
+    pub(crate) fn name<T>(mut self, check: impl FnOnce(SqliteReader) -> Result<T, StoreError>) -> Result<T, StoreError> {
         self.store.clean()?;
         let Self { store, companions, partial, to, .. } = self;
         store.close_in_order()?;
-        companions.remove()?;
-        let mut written = SqliteReader::open_read_only_with(&partial.path, &companions.options)?;
-        written.check()?;
-        let chain = written.verify_chain(expected)?;
-        if let Some(altered) = chain.altered {
-            return Err(StoreError::Damaged(format!(
-                "position {} of the new store: {}",
-                altered.position, altered.why
-            )));
-        }
-        drop(written);
-        companions.options.files().sync(&partial.path).map_err(|error| io_error(&to, &error))?;
-        partial.name(&to).map(|()| chain.head)
-    }
+let files = companions.options.files();
+let (forgotten, place) = (list::beside(&partial.path), list::beside(&to));
+let forgotten = files.read(&forgotten).map_err(|error| io_error(&forgotten, &error))?;
+companions.remove()?;
+let checked = check(SqliteReader::open_read_only_with(&partial.path, &companions.options)?)?;
+if let Some(forgotten) = forgotten.filter(|_| !files.exists(&place)) {
+files.overwrite(&place, &forgotten).map_err(|error| io_error(&place, &error))?;
+}
+files.sync(&partial.path).map_err(|error| io_error(&to, &error))?;
+partial.name(&to).map(|()| checked)
+}
 }
 
 impl Companions {
     fn remove(&self) -> Result<(), StoreError> {
         let files = self.options.files();
-        // The first start writes the list of the forgotten again.
         let all =
-            BESIDE.iter().map(|ending| beside(&self.store, ending)).chain([crate::personal::list::beside(&self.store)]);
+            BESIDE.iter().map(|ending| beside(&self.store, ending)).chain([list::beside(&self.store)]);
         all.filter(|it| files.exists(it)).try_for_each(|it| files.remove(&it).map_err(|error| io_error(&it, &error)))
     }
 }

@@ -3,7 +3,7 @@ bus:publisher("shop")
 
 bus:workload(function(customers, operations, seconds)
   local list = {}
-  for n = 1, operations do
+  for n = 1, math.min(operations, 30) do
     local orders = { 2 * n, math.random(3) == 1 and 2 * n + 1 or nil }
     local event = { type = "CheckedOut", key = "shop-" .. math.random(4), data = { orders = orders } }
     list[n] = { customer = math.random(0, customers - 1), at = math.random() * seconds, event = event }

@@ -14,7 +14,6 @@ use dacapo_core::{
     moment::Moment,
     store::{Ended, Store as _, StoreError},
 };
-use dacapo_properties::scenario::Draw as _;
 
 use super::{CUTS, CrashOutcome, Difference, Medium, Run, Verdict};
 use crate::disk::{Cut, FILE, Omissions, Trouble, restored};
