@@ -38,8 +38,8 @@
 
 pub mod clock;
 pub mod cluster;
-pub mod forks;
 pub mod copy;
+pub mod forks;
 pub mod location;
 pub mod memory;
 mod page;

@@ -15,5 +15,7 @@ pub(crate) fn scenario() -> LuaScenario {
     let old = Script::of("former/mailer.lua", include_str!("moving_consumer/former/mailer.lua"));
     let slow = Script::of("former/orders-v2.lua", include_str!("moving_consumer/former/orders-v2.lua"));
     let workload = Script::of("workload.lua", include_str!("moving_consumer/workload.lua"));
-    LuaScenario::of(NAME, services, &workload).and_then(|it| it.updated_from(old)?.updated_from(slow)).expect("the built-in scripts load")
+    LuaScenario::of(NAME, services, &workload)
+        .and_then(|it| it.updated_from(old)?.updated_from(slow))
+        .expect("the built-in scripts load")
 }

@@ -169,11 +169,13 @@ impl<'a> Writer<'a> {
         self.say(origin.event())?;
         self.flush()?;
         let Self { file, completions, open, voided, .. } = self;
-let head = file.name(|mut written| {
-written.check()?;
-let chain = written.verify_chain(same)?;
-chain.altered.map_or(Ok(chain.head), |it| Err(StoreError::Damaged(format!("position {} of the new store: {}", it.position, it.why))))
-})?;
+        let head = file.name(|mut written| {
+            written.check()?;
+            let chain = written.verify_chain(same)?;
+            chain.altered.map_or(Ok(chain.head), |it| {
+                Err(StoreError::Damaged(format!("position {} of the new store: {}", it.position, it.why)))
+            })
+        })?;
         Ok(Made { events: taken.0, head, origin, completions, open, voided })
     }
 }

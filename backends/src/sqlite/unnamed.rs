@@ -49,33 +49,35 @@ impl Unnamed {
         companions.remove()?;
         let store =
             SqliteStore::open_with(&partial.path, Options { synchronous: Synchronous::Off, ..options.clone() })?;
-store.db.lock().go_on_after(term)?;
-Ok(Self { term, store, companions, partial, to: to.to_owned() })
+        store.db.lock().go_on_after(term)?;
+        Ok(Self { term, store, companions, partial, to: to.to_owned() })
     }
 
     /// Closes the file, has it checked, and names it.
-    pub(crate) fn name<T>(mut self, check: impl FnOnce(SqliteReader) -> Result<T, StoreError>) -> Result<T, StoreError> {
+    pub(crate) fn name<T>(
+        mut self,
+        check: impl FnOnce(SqliteReader) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
         self.store.clean()?;
         let Self { store, companions, partial, to, .. } = self;
         store.close_in_order()?;
-let files = companions.options.files();
-let (forgotten, place) = (list::beside(&partial.path), list::beside(&to));
-let forgotten = files.read(&forgotten).map_err(|error| io_error(&forgotten, &error))?;
-companions.remove()?;
-let checked = check(SqliteReader::open_read_only_with(&partial.path, &companions.options)?)?;
-if let Some(forgotten) = forgotten.filter(|_| !files.exists(&place)) {
-files.overwrite(&place, &forgotten).map_err(|error| io_error(&place, &error))?;
-}
-files.sync(&partial.path).map_err(|error| io_error(&to, &error))?;
-partial.name(&to).map(|()| checked)
-}
+        let files = companions.options.files();
+        let (forgotten, place) = (list::beside(&partial.path), list::beside(&to));
+        let forgotten = files.read(&forgotten).map_err(|error| io_error(&forgotten, &error))?;
+        companions.remove()?;
+        let checked = check(SqliteReader::open_read_only_with(&partial.path, &companions.options)?)?;
+        if let Some(forgotten) = forgotten.filter(|_| !files.exists(&place)) {
+            files.overwrite(&place, &forgotten).map_err(|error| io_error(&place, &error))?;
+        }
+        files.sync(&partial.path).map_err(|error| io_error(&to, &error))?;
+        partial.name(&to).map(|()| checked)
+    }
 }
 
 impl Companions {
     fn remove(&self) -> Result<(), StoreError> {
         let files = self.options.files();
-        let all =
-            BESIDE.iter().map(|ending| beside(&self.store, ending)).chain([list::beside(&self.store)]);
+        let all = BESIDE.iter().map(|ending| beside(&self.store, ending)).chain([list::beside(&self.store)]);
         all.filter(|it| files.exists(it)).try_for_each(|it| files.remove(&it).map_err(|error| io_error(&it, &error)))
     }
 }
