@@ -633,7 +633,8 @@ impl Arguments {
             Some(term) if is_term(term) => OsString::from(format!("!{term}")),
             _ => argument,
         };
-        let matches = Self::command_in_groups().get_matches_from(serviced::command_line().map(respell));
+        let matches = Self::command_in_groups().try_get_matches_from(serviced::command_line().map(respell));
+        let matches = matches.unwrap_or_else(|error| crate::store::without_password(error).exit());
         Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
     }
 

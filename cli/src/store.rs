@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use clap::error::{ContextKind, ContextValue};
 use dacapo_backends::location;
 use dacapo_core::store::StoreError;
 
@@ -14,6 +15,17 @@ pub(crate) fn told(error: StoreError) -> anyhow::Error {
         StoreError::Io(why) => anyhow::anyhow!("the store failed: {why}"),
         error => anyhow::Error::new(error),
     }
+}
+
+/// An error of the command line quotes what it did not expect, which may be an address whose flag was forgotten.
+pub(crate) fn without_password(mut error: clap::Error) -> clap::Error {
+    for kind in [ContextKind::InvalidArg, ContextKind::InvalidValue, ContextKind::InvalidSubcommand] {
+        if let Some(ContextValue::String(text)) = error.get(kind) {
+            let shown = location::shown(Path::new(text));
+            error.insert(kind, ContextValue::String(shown));
+        }
+    }
+    error
 }
 
 /// For `backup` and `restore`.

@@ -61,6 +61,7 @@ fn the_bank_runs_on_it_and_its_log_reads_the_same_wherever_it_is_copied() {
     let scratch = Scratch::new("postgres-verbs");
     let typed = |exit, line: &str| typed(scratch.path(), exit, line);
     let url = server.url().replace('@', ":s3cret@");
+    assert!(typed(2, &format!("verify {url}")).contains("unexpected argument"));
     assert!(typed(2, &format!("events --db {url}")).contains("there is no log"));
     assert_eq!(server.sql("SELECT to_regnamespace('dacapo_main')"), "", "reading makes none");
     let ports = "--listen 127.0.0.1:0 --page 127.0.0.1:0 --viewer 127.0.0.1:0 --service-port 0";
