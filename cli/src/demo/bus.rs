@@ -3,7 +3,10 @@
 use std::{future::pending, path::PathBuf, time::Duration};
 
 use clap::Args;
-use dacapo_backends::server::{self, ServerConfig, Trigger};
+use dacapo_backends::{
+    location,
+    server::{self, ServerConfig, Trigger},
+};
 use dacapo_core::access::Secret;
 use dacapo_service::{Client, driver::BusConnect};
 use tokio::task::JoinHandle;
@@ -11,6 +14,7 @@ use tokio::task::JoinHandle;
 use crate::{
     arguments::DemoArguments,
     client::ClientArguments,
+    exit::Usage,
     production, serve,
     settings::{self, SettingArguments},
 };
@@ -41,6 +45,11 @@ pub(super) struct DemoBus {
 impl DemoBus {
     /// Starts one on this thread's local set, unless the command line names one.
     pub(super) async fn of(arguments: &DemoArguments) -> anyhow::Result<Self> {
+        if location::is_address(&arguments.db) {
+            return Err(Usage::error(
+                "the demo's --db is a file; on PostgreSQL, start `dacapo serve`, then `dacapo demo --bus URL --store ADDRESS`",
+            ));
+        }
         let Some(urls) = arguments.running.bus.clone() else { return Self::start(arguments).await };
         let client = ClientArguments::default();
         let bus = client.bus(&urls)?;
@@ -59,7 +68,7 @@ impl DemoBus {
             ..SettingArguments::default()
         })?;
         serve::check_names(&settings)?;
-        let store = production::open(&arguments.db, false, settings.store_cache_kib)?;
+        let store = production::open(&arguments.db, false, &settings)?;
         // If only the store's file was moved away, `open` has refused it, and the files that belong to it are kept.
         if is_new {
             super::remove_old_state(&arguments.db)?;
