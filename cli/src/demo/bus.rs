@@ -11,8 +11,8 @@ use dacapo_core::access::Secret;
 use dacapo_service::{Client, driver::BusConnect};
 use tokio::task::JoinHandle;
 
+use super::DemoArguments;
 use crate::{
-    arguments::DemoArguments,
     client::ClientArguments,
     exit::Usage,
     production, serve,

@@ -19,10 +19,10 @@ use dacapo_web::{SharedLedger, follower};
 use futures_util::future::join_all;
 
 use super::{
+    DemoArguments,
     bus::DemoBus,
     process::{Make, Process},
 };
-use crate::arguments::DemoArguments;
 
 /// How many instances `nectar` has.
 const NECTAR_INSTANCES: u16 = 2;

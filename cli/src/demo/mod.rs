@@ -5,6 +5,7 @@
 //! at any moment: the next demo continues the log. With `--chaos`, faults are injected while it runs; at the end the
 //! log is audited.
 
+mod arguments;
 mod audit;
 mod bus;
 mod chaos;
@@ -24,10 +25,9 @@ use tokio::{
     time::sleep,
 };
 
-pub(crate) use self::bus::RunningArguments;
+pub(crate) use self::arguments::DemoArguments;
 use self::{audit::Audit, bus::DemoBus, chaos::Chaos, instances::Instances, page::BankPage};
 use crate::{
-    arguments::DemoArguments,
     exit::Exit,
     interrupt::Interrupt,
     logging, production,
