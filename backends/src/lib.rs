@@ -39,6 +39,7 @@
 pub mod clock;
 pub mod cluster;
 pub mod copy;
+pub mod forks;
 pub mod location;
 pub mod memory;
 mod page;

@@ -21,10 +21,12 @@ mod events;
 mod exit;
 mod files;
 mod forget;
+mod forks;
 mod help;
 mod interrupt;
 mod list;
 mod logging;
+mod moving_consumer;
 mod new_service;
 mod past;
 mod production;
@@ -42,6 +44,7 @@ mod settings;
 mod sim_command;
 mod stopwatch;
 mod store;
+mod streams;
 mod terminal;
 mod token;
 mod verify;
@@ -96,6 +99,10 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Forget(arguments) => forget::forget(terminal, &arguments),
         Verb::Why(arguments) => why::run(terminal, &arguments),
         Verb::Types(arguments) => administer::types(terminal, arguments),
+        Verb::Fork(arguments) => forks::fork(terminal, arguments),
+        Verb::Join(arguments) => forks::join(terminal, &arguments),
+        Verb::Readers(arguments) => streams::readers(terminal, &arguments),
+        Verb::Retire(arguments) => streams::retire(terminal, &arguments),
         Verb::Retry(arguments) => administer::retry(terminal, arguments),
         Verb::Skip(arguments) => administer::skip(terminal, &arguments),
         Verb::View(arguments) => view::run(terminal, &arguments),

@@ -68,6 +68,7 @@ pub mod service;
 mod timer;
 
 pub use client::{Client, ClientError, ServiceClient};
+pub use dacapo_core::streams::Instead;
 pub use dacapo_core::{Data, Event, EventType, Key, Position, ServiceName, Version, bookkeeping, personal, system};
 pub use instance::{Context, Input, Instance, InstanceConfig, Machine, Output, past};
 pub use reach::{ReachError, TOKEN_VARIABLE};

@@ -16,6 +16,7 @@ pub mod key;
 pub mod map;
 mod moment;
 pub mod money;
+mod origin;
 pub mod overview;
 pub mod parts;
 pub(crate) mod past;
@@ -23,6 +24,7 @@ mod personal;
 pub mod run;
 pub mod runs;
 pub mod service;
+mod streams;
 mod summary;
 
 use std::sync::Arc;

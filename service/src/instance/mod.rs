@@ -32,6 +32,7 @@ mod context;
 mod decision;
 mod deferred;
 mod deliveries;
+pub(crate) mod facts;
 mod fetches;
 mod forgetting;
 mod forms;

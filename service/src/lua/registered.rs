@@ -31,6 +31,7 @@ pub(super) struct Registered {
     pub(super) routes: Vec<(Route, Handler)>,
     pub(super) timers: BTreeMap<String, (Duration, Handler)>,
     pub(super) invariants: BTreeMap<String, Handler>,
+    pub(super) instead: Vec<crate::Instead>,
     pub(super) personal: Vec<dacapo_core::personal::Rule>,
     /// What a service calls; in a workload, with the function that stands in for it.
     pub(super) outsides: BTreeMap<ServiceName, Option<Handler>>,
