@@ -10,6 +10,8 @@ use serde_json::json;
 use crate::common::Server;
 
 const MANUAL: &str = include_str!("../../../docs/OPERATING.md");
+/// Names the metrics that only a bus on PostgreSQL has.
+const CLUSTER: &str = include_str!("../../../docs/CLUSTER.md");
 const DASHBOARD: &str = include_str!("../../../ops/grafana-dashboard.json");
 
 /// Samples by name and labels.
@@ -138,7 +140,10 @@ async fn the_manual_names_every_metric_and_the_dashboard_no_other() {
     for expression in expressions {
         for name in named_in(expression) {
             let family = ["_bucket", "_sum", "_count"].iter().find_map(|end| name.strip_suffix(end)).unwrap_or(&name);
-            assert!(exist.contains(family), "{expression} asks for {name}, which does not exist");
+            assert!(
+                exist.contains(family) || named_in(CLUSTER).contains(family),
+                "{expression} asks for {name}, which does not exist"
+            );
             shown.insert(family.to_owned());
         }
     }
