@@ -68,7 +68,7 @@ fn words(what: &What) -> String {
         }
         What::LogReplaced { as_of, position } => {
             format!(
-                "a backup takes the store's place: the log ends at position {position} again, as after step {as_of}"
+                "an older copy replaces the store: the log ends at position {position} again, as after step {as_of}"
             )
         }
         What::OperationSent { operation, attempt, service, method, path, body } => {
@@ -125,6 +125,7 @@ fn words(what: &What) -> String {
         What::Healed { bound_us } => {
             format!("all faults have ended; the rest has {} s to complete", bound_us / 1_000_000)
         }
+        What::Cluster(what) => what.to_string(),
         What::Called { called } => format!("calls for {}: {called}", called.key),
         What::Said { text } => text.clone(),
         What::Message { to, text } => format!("→ {to}: {text}"),

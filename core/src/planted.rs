@@ -57,6 +57,17 @@ bugs! {
     DirectoryUnsynced = "directory-unsynced": "the directory is not synced, so that a power cut takes whole files back";
     ForeignLogBelieved = "foreign-log-believed": "positions of another log are believed after a restore";
     OldReleaseGetsNewType = "old-release-gets-new-type": "a lane stays with an owner whose release does not take its next event";
+    ReadBackAcknowledged = "read-back-acknowledged": "a commit without an answer is acknowledged, since the primary shows it";
+    WarningIgnored = "warning-ignored": "a commit counts although the database warns that it is not replicated";
+    PrimaryBelieved = "primary-believed": "a standby shows all that the primary shows, also after its restart";
+    RecoveryInOneStatement = "recovery-in-one-statement": "a takeover does not see the commit whose lock it has waited for";
+    TermAlone = "term-alone": "a leader's write checks only the term, which a lossy failover hands out twice";
+    FencePipelined = "fence-pipelined": "a commit enters although its fence has matched no row";
+    AdvisoryLock = "advisory-lock": "the lead is a lock of a connection, which a paused leader keeps";
+    ReplicaBelieved = "replica-believed": "a standby shows all that any replica has";
+    AsynchronousAccepted = "asynchronous-accepted": "a bus leads on a database that does not wait for its replica";
+    LeaseByDatabaseClock = "lease-by-database-clock": "the lease runs by the database's clock, which a failover changes";
+    BeatApart = "beat-apart": "beats go on beside a commit that hangs, so that nobody takes over";
 }
 
 impl std::fmt::Display for Bug {

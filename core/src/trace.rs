@@ -3,10 +3,13 @@
 //! A step is a record's number. The fingerprint is a chained hash over the records: two runs are equal exactly if their
 //! fingerprints are, and the first record that differs can be found by bisection.
 
+mod cluster;
+
 use std::{hash::Hash, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
+pub use self::cluster::{InCluster, WriteKind};
 use crate::{
     access::Rights,
     call::Called,
@@ -377,6 +380,8 @@ pub enum What {
         /// The request, and what became of it.
         called: Box<Called>,
     },
+    /// Something that only happens to several buses on a replicated database.
+    Cluster(InCluster),
 }
 
 /// The chained hash of a run's records.

@@ -150,6 +150,7 @@ pub fn explore(
     campaign: &Campaign,
     progress: &mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
 ) -> Result<Report, PlanError> {
+    let campaign = &Campaign { engines: campaign.engines.for_profile(&campaign.profile), ..campaign.clone() };
     let (next, stop) = (AtomicUsize::new(0), AtomicBool::new(false));
     let mut done: BTreeMap<usize, (Outcome, Option<Box<Difference>>)> = BTreeMap::new();
     let (sender, receiver) = mpsc::channel::<(usize, Done)>();

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{engine::Engine, fault::Family, plan::Plan};
+use crate::{engine::Engine, fault::Family, plan::Plan, profile::Profile};
 
 /// With all engines every so many-th seed runs on the full stack, which takes about ten times as long as the event
 /// engine: each has its half of a campaign's time.
@@ -43,10 +43,17 @@ impl Engines {
     /// The engine of a plan whose file names none: the one that its seed had when the plan was drawn.
     pub const fn of_plan(plan: &Plan) -> Engine {
         match Self::Both.of(plan.seed) {
+            _ if plan.is_of_cluster() => Engine::Stack,
             // Before version 2 there were two engines.
             Engine::Turmoil if plan.version < 2 => Engine::Event,
             engine => engine,
         }
+    }
+
+    /// Those that run a campaign of this profile, if these were asked for. A cluster needs the full stack.
+    #[must_use]
+    pub fn for_profile(self, profile: &Profile) -> Self {
+        if profile.is_of_cluster() && self != Self::Turmoil { Self::Stack } else { self }
     }
 
     /// Whether faults of this family do anything in a campaign with these.

@@ -398,6 +398,54 @@ pub enum Harm {
         /// Which share of the attempts, in thousandths.
         share_permille: u32,
     },
+    /// Nothing but that the whole run has [several buses](crate::cluster).
+    Cluster {},
+    /// Writes reach the database late.
+    WritesLate {
+        /// Which share of them, in thousandths.
+        share_permille: u32,
+        /// By how much, in microseconds.
+        delay_us: u64,
+    },
+    /// Answers of the database are lost.
+    DatabaseAnswersLost {
+        /// Which share of them, in thousandths.
+        share_permille: u32,
+    },
+    /// The synchronous replica gets nothing.
+    ReplicaDown {},
+    /// The replica that standbys read from gets nothing.
+    ReplicaLags {},
+    /// The synchronous replica gets nothing, and the waits for it are cancelled.
+    WaitCancelled {
+        /// The writer gets success with a warning; else its connection breaks.
+        warned: bool,
+    },
+    /// The synchronous replica gets nothing. Meanwhile the primary crashes and starts again.
+    DatabaseRestart {
+        /// When it crashes, in microseconds from the fault's beginning.
+        after_us: u64,
+        /// How long it is down, in microseconds.
+        down_us: u64,
+    },
+    /// The synchronous replica gets nothing, then the primary is gone. At the end the replica is promoted.
+    Failover {
+        /// When the primary is gone, in microseconds from the fault's beginning.
+        after_us: u64,
+        /// Calls hang; else they fail.
+        silent: bool,
+        /// So long after the end, half of the calls still reach the former primary, in microseconds.
+        lingers_us: u64,
+        /// By how many microseconds the replica's clock is ahead.
+        clock_us: i64,
+    },
+    /// The primary does not wait for its replica.
+    AsynchronousReplica {},
+    /// At the end a replica is promoted that has got nothing since the beginning.
+    LossyFailover {
+        /// When the primary is gone, in microseconds from the fault's beginning.
+        after_us: u64,
+    },
 }
 
 impl Harm {
@@ -493,6 +541,21 @@ impl Harm {
             Self::OutsideFails { share_permille, .. } => format!("{share_permille} in 1000 calls are done and get 500"),
             Self::OutsideAnswerLost { share_permille } => format!("{share_permille} in 1000 answers to calls lost"),
             Self::OutsideTwice { share_permille } => format!("{share_permille} in 1000 calls arrive twice"),
+            Self::Cluster {} => "three buses on a replicated database".to_owned(),
+            Self::WritesLate { share_permille, delay_us } => {
+                format!("{share_permille} in 1000 writes to the database late by {}", seconds(*delay_us))
+            }
+            Self::DatabaseAnswersLost { share_permille } => {
+                format!("{share_permille} in 1000 answers of the database lost")
+            }
+            Self::ReplicaDown {} => "synchronous replica down".to_owned(),
+            Self::ReplicaLags {} => "replica of the standbys stalled".to_owned(),
+            Self::WaitCancelled { warned: true } => "waits for the replica cancelled with a warning".to_owned(),
+            Self::WaitCancelled { warned: false } => "waits for the replica ended with their connections".to_owned(),
+            Self::DatabaseRestart { .. } => "restart of the primary without its replica".to_owned(),
+            Self::Failover { .. } => "failover of the database".to_owned(),
+            Self::AsynchronousReplica {} => "asynchronous replica".to_owned(),
+            Self::LossyFailover { .. } => "failover to a replica that is behind".to_owned(),
             Self::Hostile {} => "hostile client".to_owned(),
             Self::Backup { room_bytes, syncs_fail_permille, reads_fail_permille } => {
                 let room = room_bytes.map_or_else(String::new, |bytes| format!(" with {bytes} bytes of free space"));
@@ -574,6 +637,16 @@ impl Harm {
             | Self::OutsideFails { .. }
             | Self::OutsideAnswerLost { .. }
             | Self::OutsideTwice { .. }
+            | Self::Cluster { .. }
+            | Self::WritesLate { .. }
+            | Self::DatabaseAnswersLost { .. }
+            | Self::ReplicaDown { .. }
+            | Self::ReplicaLags { .. }
+            | Self::WaitCancelled { .. }
+            | Self::DatabaseRestart { .. }
+            | Self::Failover { .. }
+            | Self::AsynchronousReplica { .. }
+            | Self::LossyFailover { .. }
             | Self::Hostile {}
             | Self::Backup { .. }
             | Self::Restore { .. } => Vec::new(),

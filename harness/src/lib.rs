@@ -42,6 +42,7 @@ pub mod blame;
 pub mod bugbase;
 pub mod campaign;
 pub mod cast;
+pub mod cluster;
 mod deadline;
 pub mod draw;
 pub mod engine;

@@ -10,6 +10,7 @@ use dacapo_core::trace::{Record, What};
 use dacapo_properties::{Judged, SITUATIONS};
 
 mod chances;
+pub mod cluster;
 mod frequency;
 mod needs;
 
@@ -317,7 +318,7 @@ pub fn marks() -> Vec<Mark> {
     let situations = SITUATIONS.iter().map(|situation| (situation.name, situation.risk));
     let machines = dacapo_core::marks::all().map(|mark| (mark.name, mark.risk));
     let named = situations.chain(machines).map(|(name, risk)| Mark { name, risk, needs: needs::of(name) });
-    named.chain(ENGINE.iter().chain(HOSTILE).chain(NETWORK).copied()).collect()
+    named.chain(ENGINE.iter().chain(HOSTILE).chain(NETWORK).chain(cluster::ALL).copied()).collect()
 }
 
 /// Counts what was reached.

@@ -534,6 +534,10 @@ impl Plan {
 
     fn check_faults(&self, cast: &Cast) -> Result<(), PlanError> {
         let mut hosts: BTreeSet<NodeName> = cast.hosts().into_iter().collect();
+        if self.is_of_cluster() {
+            crate::cluster::check(self)?;
+            hosts.extend(crate::cluster::buses().into_iter().chain([crate::cluster::database()]));
+        }
         let mut ids = BTreeSet::new();
         for fault in &self.faults {
             if !ids.insert(fault.id) {

@@ -79,7 +79,7 @@ impl Profile {
             sizes: Sizes::Drawn,
             families: Family::ALL
                 .iter()
-                .filter(|family| !family.is_destructive() && !family.is_of_programs())
+                .filter(|family| !family.is_destructive() && !family.is_of_programs() && !family.is_of_cluster())
                 .map(|family| (*family, Strength { count_min: 1, count_max: 2 }))
                 .collect(),
         }
@@ -223,6 +223,8 @@ impl Profile {
             ),
             Self::standard(),
             Self::soak(),
+            Self::cluster(),
+            Self::cluster_loss(),
         ]
     }
 

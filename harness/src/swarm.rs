@@ -8,6 +8,7 @@ use dacapo_core::NodeName;
 
 use crate::{
     cast::{self, Cast},
+    cluster,
     draw::Stream,
     fault::{Family, Fault, Harm, Trigger, points},
     plan::Settings,
@@ -31,6 +32,9 @@ pub fn mask(seed: u64, profile: &Profile) -> BTreeMap<Family, u32> {
             mask.insert(*family, count);
         }
     }
+    if profile.is_of_cluster() {
+        mask.insert(Family::Cluster, 1);
+    }
     mask
 }
 
@@ -40,7 +44,7 @@ pub fn faults(seed: u64, mask: &BTreeMap<Family, u32>, cast: &Cast, settings: &S
     let mut extra = 0;
     for (family, count) in mask {
         let mut drawing =
-            Drawing { stream: Stream::new(seed, &format!("faults {family}")), cast, settings, extra: &mut extra };
+            Drawing { seed, stream: Stream::new(seed, &format!("faults {family}")), cast, settings, extra: &mut extra };
         for n in 0..*count {
             let (trigger, duration_us, what) = drawing.fault(*family);
             faults.push(Fault { id: *family as u32 * 100 + n + 1, family: *family, trigger, duration_us, what });
@@ -50,6 +54,7 @@ pub fn faults(seed: u64, mask: &BTreeMap<Family, u32>, cast: &Cast, settings: &S
 }
 
 struct Drawing<'a> {
+    seed: u64,
     stream: Stream,
     cast: &'a Cast,
     settings: &'a Settings,
@@ -397,6 +402,21 @@ impl Drawing<'_> {
                 (trigger, self.outage(), Harm::OutsideAnswerLost { share_permille: self.of_calls() })
             }
             Family::OutsideTwice => (trigger, self.outage(), Harm::OutsideTwice { share_permille: self.of_calls() }),
+            Family::Cluster
+            | Family::LeaderDown
+            | Family::LeaderCut
+            | Family::BusesDown
+            | Family::WritesLate
+            | Family::DatabaseAnswersLost
+            | Family::ReplicaDown
+            | Family::ReplicaLags
+            | Family::WaitCancelled
+            | Family::DatabaseRestart
+            | Family::Failover
+            | Family::AsynchronousReplica
+            | Family::LossyFailover => {
+                cluster::draw(family, self.seed, &mut self.stream, self.cast, self.settings.duration_us)
+            }
             Family::HostileClient => (trigger, self.ms(1_000, 6_000), Harm::Hostile {}),
             Family::BackupCutShort => {
                 let (point, nth) = (points::BACKUP_WRITE.to_owned(), self.stream.between(1, 24));

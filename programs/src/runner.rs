@@ -43,7 +43,8 @@ pub fn draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Option<Pla
         profile.families.retain(|family, _| !ASKED_FOR.contains(family));
         profile.families.insert(Family::Lookup, Strength { count_min: 1, count_max: 2 });
     }
-    if !profile.families.is_empty() && !profile.families.keys().any(|family| FAMILIES.contains(family)) {
+    let meets_none = !profile.families.is_empty() && !profile.families.keys().any(|family| FAMILIES.contains(family));
+    if meets_none || profile.is_of_cluster() {
         return None;
     }
     let mut plan = Plan::draw(scenario, seed, &profile);

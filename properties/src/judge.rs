@@ -7,6 +7,7 @@ use dacapo_core::{
 use serde::Serialize;
 
 use crate::{
+    cluster,
     kinds::Kinds,
     known::Known,
     observer::{Observer, bus_observers},
@@ -66,6 +67,11 @@ impl Judge {
         Self::of(bus_observers(limits), scenario)
     }
 
+    /// The same for several buses on a replicated database, with the [promises of a cluster](cluster).
+    pub fn of_cluster(limits: &Limits, scenario: Vec<Box<dyn Property>>) -> Self {
+        Self::of(bus_observers(limits).into_iter().chain(cluster::observers()).collect(), scenario)
+    }
+
     /// The scenario's own properties alone: for a run without a bus.
     pub fn without_bus(scenario: Vec<Box<dyn Property>>) -> Self {
         Self::of(Vec::new(), scenario)
@@ -102,6 +108,9 @@ impl Judge {
             return Err(violation.clone());
         }
         let known = &self.known;
+        if known.leaders.has_lost() {
+            return Ok(());
+        }
         let verdict = self
             .observers
             .iter_mut()
@@ -139,8 +148,15 @@ impl Judge {
 
     fn judge(&mut self, record: &Record) -> Verdict {
         let lookers = &self.lookers[Kinds::of(&record.what).place()];
+        let scope = self.known.leaders.scope(record);
         for index in &lookers.observers {
-            self.observers[*index].observe(&self.known, record)?;
+            let observer = &mut self.observers[*index];
+            if scope.holds(&**observer) {
+                observer.observe(&self.known, record)?;
+            }
+        }
+        if self.known.leaders.has_lost() {
+            return Ok(());
         }
         if let What::LogReplaced { as_of, .. } = &record.what {
             self.renewal.renew(&mut self.properties, *as_of);

@@ -128,6 +128,8 @@ kinds! {
     PROGRAM,
     /// [`What::Called`]
     CALLED,
+    /// [`What::Cluster`]
+    CLUSTER,
 }
 
 impl Kinds {
@@ -204,6 +206,7 @@ impl Kinds {
             What::FaultBegun { .. } | What::FaultEnded { .. } | What::FaultNeverFired { .. } => Self::FAULT,
             What::Healed { .. } => Self::HEALED,
             What::Mark { .. } => Self::MARK,
+            What::Cluster(_) => Self::CLUSTER,
             What::Called { .. } => Self::CALLED,
             What::Said { .. } | What::Message { .. } => Self::PROGRAM,
         }

@@ -8,6 +8,7 @@ use dacapo_core::{
 };
 
 use crate::{
+    cluster::Leaders,
     connections::{Connections, Delivery},
     log::Log,
     logs::Logs,
@@ -22,6 +23,7 @@ pub struct Known {
     logs: Logs,
     connections: Connections,
     pub(crate) declared: Declared,
+    pub(crate) leaders: Leaders,
 }
 
 impl Known {
@@ -66,6 +68,7 @@ impl Known {
         self.step = record.step;
         self.connections.observe(record);
         self.logs.observe(record);
+        self.leaders.observe(record);
         if let What::FrameReceived { frame: Frame::ToBus(frame), .. } = &record.what
             && let ToBus::Hello(hello) = &**frame
         {
@@ -73,6 +76,7 @@ impl Known {
         }
         if let What::FrameSent { connection, frame: Frame::FromBus(frame) } = &record.what
             && let FromBus::Deliver(deliver) = &**frame
+            && !self.leaders.is_beside_leader(record)
         {
             self.delivered(record, *connection, deliver);
         }

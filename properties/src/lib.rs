@@ -13,6 +13,7 @@
 pub mod always;
 #[cfg(feature = "testing")]
 pub mod calls;
+pub mod cluster;
 pub mod conformance;
 pub mod connections;
 mod cursors;

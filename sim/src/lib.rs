@@ -70,6 +70,7 @@
 //! | [`plan`] | a plan and its settings, as data |
 //! | [`profile`] | the ranges from which plans are generated |
 //! | [`swarm`] | generating faults |
+//! | [`cluster`], [`database`] | plans for several buses, and the replicated database under them |
 //! | [`recorder`] | numbering records, fingerprint, properties |
 //! | [`marks`] | coverage marks |
 //! | [`shapes`] | whether a campaign still sees something new |
@@ -89,6 +90,7 @@
 //!
 //! The feature `testing`, on by default, brings all of [`dacapo_properties`], its reference model of the bus included.
 
+pub mod database;
 pub mod disk;
 pub mod engine;
 #[cfg(feature = "lua")]
@@ -140,8 +142,8 @@ pub use campaign::{Campaign, Progress, Report, explore};
 pub use dacapo_core;
 pub use dacapo_core::narrate;
 pub use dacapo_harness::{
-    Budget, bugbase, cast, draw, engines, fault, liveness, marks, plan, profile, recorder, recording, seed, shapes,
-    swarm,
+    Budget, bugbase, cast, cluster, draw, engines, fault, liveness, marks, plan, profile, recorder, recording, seed,
+    shapes, swarm,
 };
 pub use dacapo_properties;
 pub use dacapo_service;

@@ -40,7 +40,7 @@ pub fn run(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Result
     hangs::watch();
     let _noted = logs::begin(plan.seed);
     let began = options.clock.as_ref().map(|clock| clock.now().monotonic);
-    let carried = match options.engine {
+    let carried = match options.engine.for_plan(plan) {
         Engine::Stack => stack::carry_out(scenario, plan, options),
         Engine::Turmoil => turmoil::carry_out(scenario, plan, options),
         Engine::Event => event::carry_out(scenario, plan, options),

@@ -259,7 +259,11 @@ impl Node {
 
     /// Replaces the row; whether it was still `seen`.
     pub(super) async fn write(&self, seen: &Row, next: &Row, commit: Option<Arc<Commit>>) -> Result<bool, StoreError> {
-        let is_written = self.call(|database| database.write(seen.clone(), next.clone(), commit)).await?.is_done()?;
+        let written = match self.commit_mistakenly(seen, next, commit.as_ref()).await {
+            Some(written) => written,
+            None => self.call(|database| database.write(seen.clone(), next.clone(), commit)).await,
+        };
+        let is_written = written?.is_done()?;
         if is_written {
             self.knowledge.update(|knowledge| knowledge.follow(next.clone(), Some(next.known_to_writer()), self.now()));
         }

@@ -15,6 +15,7 @@ mod database;
 mod leader;
 mod loss;
 mod member;
+mod planted;
 mod reads;
 mod row;
 mod standby;

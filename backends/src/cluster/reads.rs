@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dacapo_core::{Position, store::StoreError};
+use dacapo_core::{Position, planted::Bug, store::StoreError};
 use tokio::time::timeout;
 
 use super::{
@@ -31,6 +31,10 @@ impl Node {
                     error = node.deposed() => Err(error),
                     answer = node.once_acknowledged(tenure, &before.row, ask(deadline, Sight::End)) => answer,
                 },
+                Role::Standby if node.config.planted.is(Bug::PrimaryBelieved) => {
+                    let Snapshot { row, answer } = ask(deadline, Sight::End).await?;
+                    if node.may_show(&before, &row) { Ok(answer) } else { Err(behind(before.shown().position)) }
+                }
                 Role::Standby => {
                     if let Ok(Snapshot { row, answer }) = ask(node.config.call_deadline, Sight::Replica).await
                         && node.may_show(&before, &row)

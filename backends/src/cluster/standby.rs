@@ -1,6 +1,9 @@
 //! Standing by: watching the row, and taking over when it stands still.
 
-use dacapo_core::store::{Recovered, StoreError};
+use dacapo_core::{
+    planted::Bug,
+    store::{Recovered, StoreError},
+};
 use tokio::time::sleep;
 
 use super::{
@@ -76,6 +79,7 @@ impl Node {
 
     async fn take_over(&self, seen: &Row, own: &mut Option<Tenure>) -> Result<Option<Lead>, StoreError> {
         if !self.config.allow_asynchronous
+            && !self.config.planted.is(Bug::AsynchronousAccepted)
             && let Some(risk) = self.call(Database::replication).await?.risk()
         {
             return Err(StoreError::Io(format!("{risk}; change that, or start the bus with --allow-asynchronous")));

@@ -172,11 +172,14 @@ fn hunt(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) -> anyhow
     let watch = Stopwatch::start();
     let needs_releases = bug == Bug::OldReleaseGetsNewType && arguments.scenario == "bank";
     let scenario = if needs_releases { crate::rolling_update::NAME } else { &arguments.scenario };
+    let needed = dacapo_harness::cluster::profile_for(bug).filter(|_| arguments.profile == "swarm");
+    let profile = needed.as_ref().map_or(&arguments.profile, |needed| &needed.name);
     let config = CampaignConfig {
         engines: arguments.engine.engines(),
         telling: Telling::Brief,
-        ..CampaignConfig::new(scenario, &arguments.profile, Some(bug.name()), false)?
-    };
+        ..CampaignConfig::new(scenario, profile, Some(bug.name()), false)?
+    }
+    .fitted()?;
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let jobs = arguments.jobs.map_or(cores, |jobs| jobs as usize).min(arguments.campaigns as usize);
     let mut pool = Pool::start(&config, jobs)?;

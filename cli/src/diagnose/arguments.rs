@@ -58,7 +58,7 @@ impl PlanArguments {
     /// The engine to run it on.
     pub(crate) fn engine(&self, subject: &NamedPlan) -> Engine {
         let engine = self.engine.map_or_else(|| subject.engine(), |name| name.of(subject.plan.seed));
-        scenarios::engine(&subject.plan.scenario, engine)
+        scenarios::engine(&subject.plan.scenario, engine.for_plan(&subject.plan))
     }
 }
 

@@ -4,7 +4,7 @@ use dacapo_core::{
     planted::{BUILT_IN, Bug},
     trace::{Record, What},
 };
-use dacapo_harness::{Runner, Tested, Tester, told, verify};
+use dacapo_harness::{Runner, Tested, Tester, cluster, told, verify};
 use dacapo_properties::{Scenario, Violation};
 use dacapo_sim::{
     Difference, End, Engine, Engines, Outcome, Plan, PlanError, Profile, RunOptions,
@@ -64,6 +64,9 @@ impl CampaignConfig {
             plan.check(&*named).map_err(|error| Usage::error(error.to_string()))?;
         }
         let bug = bug.map(planted).transpose()?;
+        if let Some(needed) = bug.and_then(cluster::profile_for).filter(|_| !drawn_from.is_of_cluster()) {
+            return Err(Usage::error(format!("this planted bug needs several buses; add --profile {}", needed.name)));
+        }
         Ok(Self {
             scenario: scenario.to_owned(),
             profile: profile.to_owned(),
@@ -72,6 +75,11 @@ impl CampaignConfig {
             verify,
             telling: Telling::Attributed,
         })
+    }
+
+    /// The same with engines that can run its profile.
+    pub(crate) fn fitted(self) -> anyhow::Result<Self> {
+        Ok(Self { engines: self.engines.for_profile(&profile::named(&self.profile)?), ..self })
     }
 
     /// The marks that a campaign of this kind can reach, and should if it is long enough.

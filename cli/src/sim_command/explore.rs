@@ -121,7 +121,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
             arguments.bug.as_deref(),
             arguments.verify,
         )?
-    };
+    }
+    .fitted()?;
     let provenance = Provenance::here();
     // Otherwise a long campaign might end without its report.
     if let Some(report) = &arguments.report {

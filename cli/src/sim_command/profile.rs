@@ -66,7 +66,8 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Profile> {
             }
             "faults" => {
                 let kinds = value.split('+').map(family).collect::<anyhow::Result<Vec<Family>>>()?;
-                Faults::only(kinds).apply(&mut profile);
+                let cluster = profile.is_of_cluster().then_some(Family::Cluster);
+                Faults::only(kinds.into_iter().chain(cluster)).apply(&mut profile);
             }
             _ => return Err(wrong("use customers, operations, lasting or faults")),
         }

@@ -166,7 +166,7 @@ fn plan_of(arguments: &ReplayArguments) -> anyhow::Result<(Plan, Engine, Option<
         programs: arguments.programs.name(),
     })?;
     let engine = arguments.engine.map_or_else(|| subject.engine(), |name| name.of(subject.plan.seed));
-    let engine = scenarios::engine(&subject.plan.scenario, engine);
+    let engine = scenarios::engine(&subject.plan.scenario, engine.for_plan(&subject.plan));
     let known = subject.known.clone();
     let mut plan = if arguments.as_found { subject.plan } else { subject.smallest() };
     for id in &arguments.without_fault {

@@ -272,7 +272,15 @@ impl FaultTable {
         self.healed
     }
 
-    fn active(&self) -> impl Iterator<Item = (&Fault, u64)> {
+    /// In a cluster, a fault of `bus` that has just begun strikes this one.
+    pub fn aim(&mut self, id: u32, bus: &NodeName) {
+        if let Some(fault) = self.faults.iter_mut().find(|fault| fault.id == id) {
+            fault.what = crate::cluster::aimed(&fault.what, bus);
+        }
+    }
+
+    /// The active faults, and when each began.
+    pub fn active(&self) -> impl Iterator<Item = (&Fault, u64)> {
         self.active.iter().map(|(index, begun_us)| (&self.faults[*index], *begun_us))
     }
 

@@ -35,7 +35,7 @@ pub mod wanted_state;
 use serde::{Deserialize, Serialize};
 
 pub use self::{chance::Branch, clock::EPOCH_US};
-use crate::{fault::Family, recorder::Recorded};
+use crate::{fault::Family, plan::Plan, recorder::Recorded};
 
 /// What carries a plan out.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -54,6 +54,12 @@ impl Engine {
     /// Whether faults of this family do anything there.
     pub fn can_do(self, family: Family) -> bool {
         self == Self::Event || !family.needs_event_engine()
+    }
+
+    /// The one that runs this plan, if this one was asked for. A cluster needs the full stack.
+    #[must_use]
+    pub fn for_plan(self, plan: &Plan) -> Self {
+        if self == Self::Event && plan.is_of_cluster() { Self::Stack } else { self }
     }
 
     /// The engine that is meant where a file of this version names this one: up to version 1 the full stack was called

@@ -19,6 +19,9 @@ pub fn simulator() -> NodeName {
 
 /// Who judges a run of this plan: the promises of the bus, and the properties of the scenario.
 pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
+    if plan.is_of_cluster() {
+        return Judge::of_cluster(&plan.settings.limits, scenario.properties());
+    }
     let spares = (0..plan.restores()).map(|_| scenario.properties()).collect();
     Judge::new(&plan.settings.limits, scenario.properties()).renewing(spares)
 }

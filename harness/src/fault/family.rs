@@ -153,6 +153,32 @@ families! {
     OutsideTwice = "outside-twice",
     /// The instances of a former release are replaced, one after the other. Only for services that have one.
     RollingUpdate = "rolling-update",
+    /// Three buses run on a replicated database. Every kind below implies this one.
+    Cluster = "cluster",
+    /// The leading bus is killed, paused or shut down.
+    LeaderDown = "leader-down",
+    /// The leading bus is cut off from the database, from its clients, or from both.
+    LeaderCut = "leader-cut",
+    /// Some or all buses are killed, paused, cut off or restarted in turn, whether they lead or not.
+    BusesDown = "buses-down",
+    /// Writes reach the database late, also after their bus has given up or died.
+    WritesLate = "writes-late",
+    /// The database does what it was asked, and its answers are lost.
+    DatabaseAnswersLost = "database-answers-lost",
+    /// The synchronous replica is away: a commit hangs, and holds the lock of the row.
+    ReplicaDown = "replica-down",
+    /// The replica that standbys read from falls behind.
+    ReplicaLags = "replica-lags",
+    /// Waits for the replica are cancelled: commits are visible and not replicated.
+    WaitCancelled = "wait-cancelled",
+    /// The primary crashes, and then shows a commit that is not replicated.
+    DatabaseRestart = "database-restart",
+    /// The primary dies, and its synchronous replica is promoted.
+    Failover = "failover",
+    /// At first the primary does not wait for its replica, so no bus may lead.
+    AsynchronousReplica = "asynchronous-replica",
+    /// A replica is promoted that lacks durable commits. The buses must notice.
+    LossyFailover = "lossy-failover",
 }
 
 impl Family {
@@ -183,6 +209,11 @@ impl Family {
     /// Whether only services that call other systems can meet it.
     pub const fn is_of_outsides(self) -> bool {
         matches!(self, Self::OutsideSlow | Self::OutsideFails | Self::OutsideAnswerLost | Self::OutsideTwice)
+    }
+
+    /// Whether it makes a run one of [several buses](crate::cluster).
+    pub const fn is_of_cluster(self) -> bool {
+        Self::Cluster as u32 <= self as u32 && self as u32 <= Self::LossyFailover as u32
     }
 
     /// Whether only simulated programs can meet it.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_properties::{PROMISES, Scenario, Violation};
+use dacapo_properties::{PROMISES, Scenario, Violation, cluster};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -93,7 +93,8 @@ impl Kinds {
         let plain = without_values(&text);
         if property != SCRIPT_ERRORS || shape.is_empty() {
             // The bus treats all types of events and all services alike, and a place says more than either.
-            let any_cast = !shape.is_empty() || PROMISES.iter().any(|promise| promise.name == property);
+            let any_cast =
+                !shape.is_empty() || PROMISES.iter().chain(cluster::PROMISES).any(|promise| promise.name == property);
             let is_cast = |token: &str| token.contains(char::is_uppercase) || self.services.contains(token);
             let counts =
                 |token: &&str| !(["", "and"].contains(token) || self.is_name(token) || any_cast && is_cast(token));

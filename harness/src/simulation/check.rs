@@ -215,7 +215,7 @@ impl Campaign<'_> {
     }
 
     fn options(&self, plan: &Plan) -> RunOptions {
-        RunOptions { engine: (self.check.engine_of)(plan.seed), ..RunOptions::default() }
+        RunOptions { engine: (self.check.engine_of)(plan.seed).for_plan(plan), ..RunOptions::default() }
     }
 
     fn regressions(&mut self, folder: &Path) -> Result<(), CheckError> {

@@ -45,6 +45,11 @@ impl Faults {
         Self::built_in("handling")
     }
 
+    /// Three buses on a replicated database: takeovers, failovers, late and unreplicated commits.
+    pub fn cluster() -> Self {
+        Self::of(Profile::cluster())
+    }
+
     /// Only these kinds.
     pub fn only(families: impl IntoIterator<Item = Family>) -> Self {
         let strength = Strength { count_min: 1, count_max: 4 };

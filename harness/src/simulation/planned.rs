@@ -114,7 +114,7 @@ fn family_of(what: &Harm) -> Family {
     let name = serde_json::to_value(what).ok().and_then(|what| Some(what.get("kind")?.as_str()?.replace('_', "-")));
     let named = Family::ALL.iter().find(|family| Some(family.name()) == name.as_deref());
     match what {
-        Harm::Crash { host, .. } if *host == cast::bus() => Family::CrashBus,
+        Harm::Crash { host, .. } if *host == cast::bus() || crate::cluster::buses().contains(host) => Family::CrashBus,
         Harm::Leave { .. } => Family::GracefulRestart,
         Harm::Crash { .. } => Family::CrashInstance,
         Harm::StatesDestroyed { .. } => Family::RebuildsTogether,
@@ -183,6 +183,7 @@ pub fn add<'a>(plan: &mut Plan, planned: impl IntoIterator<Item = &'a Planned>) 
         }
         plan.faults.push(Fault { id, ..fault.clone() });
     }
+    crate::cluster::fit(plan);
 }
 
 /// Whether a fault of a plan was planned, and not drawn.

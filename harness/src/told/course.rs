@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dacapo_core::{
     Event, NodeName, Position, Receipt, ServiceName,
     store::Commit,
-    trace::{Frame, How, Record, What},
+    trace::{Frame, How, InCluster, Record, What},
     wire::{FromBus, ToBus, Token},
 };
 use dacapo_picture::{
@@ -231,7 +231,10 @@ impl<'a> Course<'a> {
     fn belongs(&self, record: &Record) -> bool {
         let is_about = position_of(record).is_some_and(|position| self.subjects.contains(&position));
         match &record.what {
-            What::FaultBegun { .. } | What::LogReplaced { .. } | What::CommitFailed { .. } => self.with_faults,
+            What::FaultBegun { .. }
+            | What::LogReplaced { .. }
+            | What::CommitFailed { .. }
+            | What::Cluster(InCluster::FailedOver { .. }) => self.with_faults,
             What::Recovered { .. } => {
                 let mut before = self.past.records.iter().take_while(|other| other.step < record.step);
                 self.with_faults && before.any(|other| matches!(other.what, What::Recovered { .. }))
@@ -309,7 +312,8 @@ impl<'a> Course<'a> {
             What::Message { to, text } => with(format!("{node} sends to {to}:"), text),
             What::CommitDurable { commit } => self.committed(commit)?,
             What::Recovered { recovered } => {
-                format!("the bus starts term {}, with {} events in its log", recovered.term, recovered.position)
+                let bus = if record.node == crate::cast::bus() { "the bus" } else { record.node.as_str() };
+                format!("{bus} starts term {}, with {} events in its log", recovered.term, recovered.position)
             }
             What::CommitSubmitted { .. } if self.past.violation.property == deadlines_are_kept::PROMISE.name => {
                 "the bus is at work on other commits, and has still not taken that delivery back".to_owned()
@@ -334,9 +338,11 @@ impl<'a> Course<'a> {
             }
             What::Viewed { position, .. } => format!("{node} takes {} into its view", self.event(*position)),
             What::HandlerBegun { position, .. } => format!("{node} begins to handle {}", self.event(*position)),
-            What::Started { .. } | What::Stopped { .. } | What::Stored { .. } | What::OperationUnknown { .. } => {
-                as_recorded()
-            }
+            What::Started { .. }
+            | What::Stopped { .. }
+            | What::Stored { .. }
+            | What::Cluster(_)
+            | What::OperationUnknown { .. } => as_recorded(),
             _ => return None,
         })
     }

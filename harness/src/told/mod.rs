@@ -20,7 +20,7 @@ use dacapo_core::{
     readable::readable,
     trace::{Record, What},
 };
-use dacapo_properties::{PROMISES, Scenario, Violation};
+use dacapo_properties::{PROMISES, Scenario, Violation, cluster};
 
 use self::writes::Writes;
 pub use self::{
@@ -63,7 +63,7 @@ impl<'a> Past<'a> {
 /// Tells what led to the violation of a run with these records, which are all of it.
 pub fn told(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation: &Violation) -> Vec<String> {
     let past = Past::of(scenario, records, violation);
-    let is_of_bus = PROMISES.iter().any(|promise| promise.name == violation.property);
+    let is_of_bus = PROMISES.iter().chain(cluster::PROMISES).any(|promise| promise.name == violation.property);
     let is_of_handler =
         past.at(violation.step).is_some_and(|record| matches!(record.what, What::HandlerChecked { .. }));
     let is_of_service = !is_of_bus && !is_of_handler;

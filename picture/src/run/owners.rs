@@ -3,7 +3,7 @@
 //! An instance is the owner until an event of the key is delivered to another one, or until its own process or the bus
 //! ends.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use dacapo_core::{
     Key, NodeName,
@@ -31,8 +31,7 @@ pub struct Owner {
 /// Who owned each of these keys, in the order of the steps.
 pub fn owners(records: &[Record], messages: &[Message], keys: &[Key]) -> Vec<Owner> {
     let last = records.last().map_or(0, |record| record.step);
-    let recovers = |record: &&Record| matches!(record.what, What::Recovered { .. });
-    let buses: BTreeSet<&NodeName> = records.iter().filter(recovers).map(|record| &record.node).collect();
+    let mut leader = None;
     let mut owned: BTreeMap<(NodeName, &Key), Owner> = BTreeMap::new();
     let mut owners = Vec::new();
     for record in records {
@@ -51,9 +50,10 @@ pub fn owners(records: &[Record], messages: &[Message], keys: &[Key]) -> Vec<Own
                     owners.push(Owner { to: record.step, ..former });
                 }
             }
+            What::Recovered { .. } => leader = Some(&record.node),
             // The bus's own end ends all; an instance's, what it had.
             What::Stopped { .. } => {
-                let is_bus = buses.contains(&record.node);
+                let is_bus = leader == Some(&record.node);
                 owned.retain(|_, owner| {
                     let ends = is_bus || owner.node == record.node;
                     if ends {

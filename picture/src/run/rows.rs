@@ -365,6 +365,7 @@ fn loud(what: &What) -> bool {
         What::Applied { how, .. } => {
             !matches!(how, dacapo_core::trace::How::Rebuilt | dacapo_core::trace::How::Hydrated)
         }
+        What::Cluster(what) => !what.is_routine(),
         What::CommitDurable { commit } => !commit.events.is_empty() || !commit.completions.is_empty(),
         _ => true,
     }
@@ -376,6 +377,7 @@ fn quiet_name(what: &What) -> &'static str {
         What::FrameReceived { .. } => "received",
         What::Connected { .. } | What::Showed { .. } => "connection",
         What::Sizes { .. } => "sizes",
+        What::Cluster(_) => "write or read",
         What::Mark { .. } => "mark",
         What::Viewed { .. } => "view updated",
         What::Forgotten { .. } => "state forgotten",
@@ -399,6 +401,7 @@ fn kind(what: &What) -> RowKind {
         | What::Restored { .. }
         | What::Stored { .. }
         | What::LogReplaced { .. }
+        | What::Cluster(_)
         | What::Recovered { .. }
         | What::Connected { .. }
         | What::Showed { .. }

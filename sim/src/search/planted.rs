@@ -44,6 +44,9 @@ pub fn reach(bug: Bug) -> Reach {
             return Reach::Beyond("it is in the bank's accounts, which a search does not run");
         }
         Bug::OldReleaseGetsNewType => return Reach::Beyond("it needs two releases, and a search runs one"),
+        _ if crate::cluster::profile_for(bug).is_some() => {
+            return Reach::Beyond("it needs several buses, and a search runs one");
+        }
         _ => return Reach::Beyond("it is neither in the bus nor in an instance, and a search runs nothing else"),
     })
 }

@@ -377,7 +377,9 @@ fn the_swarm_draws_every_family_and_only_plans_that_can_be_carried_out() {
         assert_eq!(plan.check(&Tally(Flaw::None)), Ok(()), "seed {seed}");
         drawn.extend(plan.faults.iter().map(|fault| fault.family));
     }
-    let can_be = |family: &Family| !family.is_destructive() && !family.is_of_programs() && !family.is_of_outsides();
+    let can_be = |family: &Family| {
+        !family.is_destructive() && !family.is_of_programs() && !family.is_of_outsides() && !family.is_of_cluster()
+    };
     assert!(drawn.insert(Family::RollingUpdate), "without a former release there is no update");
     assert_eq!(drawn, Family::ALL.iter().copied().filter(can_be).collect());
 }

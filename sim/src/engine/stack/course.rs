@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     cast::{self, Cast},
+    cluster,
     disk::older,
     engine::{
         Carried,
@@ -21,6 +22,7 @@ use crate::{
         panics::Watch,
         phases::{self, Phase, SETTLE_US, simulator},
     },
+    fault::Harm,
     liveness,
     plan::Plan,
     recorder::Recorder,
@@ -55,11 +57,26 @@ fn names(cast: &Cast, plan: &Plan) -> Vec<NodeName> {
     let extra = plan.extra_instances().into_iter().map(|(_, host)| host);
     let stranger = plan.wants_stranger().then(cast::stranger);
     let operator = plan.wants_operator().then(cast::operator);
-    cast.hosts().into_iter().chain([cast::administrator()]).chain(extra).chain(stranger).chain(operator).collect()
+    let clients = cast.instances().into_iter().chain(cast.customers());
+    let first = hosts_of_log(plan).into_iter().map(|(name, _)| name);
+    first.chain(clients).chain([cast::administrator()]).chain(extra).chain(stranger).chain(operator).collect()
+}
+
+/// The bus; in a cluster the buses, and the hosts that only a cluster has.
+fn hosts_of_log(plan: &Plan) -> Vec<(NodeName, Role)> {
+    if !plan.is_of_cluster() {
+        return vec![(cast::bus(), Role::Bus)];
+    }
+    let may_lose = plan.faults.iter().any(|fault| matches!(fault.what, Harm::LossyFailover { .. }));
+    let operator = may_lose.then(|| (cast::operator(), Role::LossAcceptor));
+    let buses = cluster::buses().map(|bus| (bus, Role::Member));
+    buses.into_iter().chain([(cluster::reader(), Role::Reader)]).chain(operator).collect()
 }
 
 fn add_hosts<M: Machines>(scenario: &dyn Scenario, plan: &Plan, hosts: &mut Hosts<M>) {
-    hosts.add(cast::bus(), Role::Bus);
+    for (name, role) in hosts_of_log(plan) {
+        hosts.add(name, role);
+    }
     let services = scenario.services();
     for service in &services {
         for n in 0..service.instances {
@@ -152,13 +169,15 @@ impl<'a, M: Machines> Course<'a, M> {
         }
         self.hosts.machines.tend_network(&stage);
         let changes = stage.faults().changes();
-        if stage.take_hosts_changed() || now_us >= self.due_us || self.seen != Some(changes) {
+        let has_changed = stage.take_hosts_changed() || now_us >= self.due_us || self.seen != Some(changes);
+        if has_changed {
             self.hosts.tend(now_us);
             let faults = stage.faults();
             self.seen = Some(faults.changes());
             let due = faults.next_change_us(now_us).into_iter().chain(self.hosts.due_us(now_us));
             self.due_us = due.min().unwrap_or(u64::MAX);
         }
+        let database_us = stage.cluster().map_or(u64::MAX, |mut cluster| cluster.tend(&stage, has_changed));
         if self.watch.first().is_some() {
             self.ended.accuse_panic(self.watch);
         }
@@ -191,7 +210,7 @@ impl<'a, M: Machines> Course<'a, M> {
             }
         };
         self.phase = next;
-        Some(until_us.min(self.due_us))
+        Some(until_us.min(self.due_us).min(database_us))
     }
 
     /// The customers look at everything. When they must be done.

@@ -46,6 +46,10 @@ const BINARY: u8 = 0x82;
 const PING: u8 = 0x89;
 const LAST: u8 = 0x80;
 
+/// The headers that ask for a WebSocket.
+pub(super) const UPGRADE: &str = "connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\n\
+                                  sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
+
 /// Runs until it is dropped. Connections overlap.
 pub(crate) async fn run(stage: Arc<Stage>, life: Arc<Incarnation>) {
     let mut tries = 0_u64;
@@ -241,11 +245,10 @@ fn authorization(shows: Shows) -> String {
 }
 
 fn upgrade_headers(shows: Shows) -> String {
-    let rest = "connection: upgrade\r\nupgrade: websocket\r\nsec-websocket-version: 13\r\nsec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
-    format!("{}{rest}", authorization(shows))
+    format!("{}{UPGRADE}", authorization(shows))
 }
 
-fn text(text: &str) -> Vec<u8> {
+pub(super) fn text(text: &str) -> Vec<u8> {
     frame(TEXT, text.as_bytes())
 }
 

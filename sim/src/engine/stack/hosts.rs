@@ -15,7 +15,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 
 use super::{
-    administrator, customer, hostile_client,
+    administrator, cluster, customer, hostile_client,
     network::{HostId, Reachable},
     operator, processes,
     stage::{Incarnation, Stage},
@@ -64,6 +64,12 @@ pub(crate) enum Role {
     Stranger,
     /// Wants a backup.
     Operator,
+    /// One of several buses.
+    Member,
+    /// Reads the log from each of them.
+    Reader,
+    /// Lets them go on when their database has lost commits.
+    LossAcceptor,
 }
 
 /// Asks a process to end: bus and instance hear it each in their own way.
@@ -235,7 +241,8 @@ impl Host {
     /// How it is to be down; none if it is to be up.
     fn wanted(&self, stage: &Stage, now_us: u64) -> Option<Down> {
         let kind = match &self.role {
-            Role::Bus => Kind::Bus,
+            Role::Bus | Role::Member => Kind::Bus,
+            Role::Reader | Role::LossAcceptor => return None,
             Role::Instance { extra, first, .. } => Kind::Instance { extra: *extra, first: *first },
             Role::Customer { .. } => Kind::Customer,
             Role::Stranger => Kind::Stranger,
@@ -347,7 +354,7 @@ async fn live(
 ) {
     let at = Arc::clone(&stage);
     let reason = match role {
-        Role::Bus => processes::bus(stage, life, shutdown.bus).await,
+        Role::Bus | Role::Member => processes::bus(stage, life, shutdown.bus).await,
         Role::Instance { service, .. } => processes::instance(stage, life, &service, rebuild, shutdown.instance).await,
         Role::Customer { number } => {
             customer::run(stage, life, number).await;
@@ -359,6 +366,14 @@ async fn live(
         }
         Role::Operator => {
             operator::run(stage, life).await;
+            None
+        }
+        Role::Reader => {
+            cluster::reader::run(stage, life).await;
+            None
+        }
+        Role::LossAcceptor => {
+            cluster::accept_losses(stage, life).await;
             None
         }
         Role::Stranger => {

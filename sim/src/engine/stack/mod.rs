@@ -19,6 +19,7 @@
 //! | `network` | the network of this engine: connections, and the packets in transit |
 //! | `links` | the effect of the active faults on each link |
 //! | `port` | the store, with simulated latency |
+//! | `cluster` | several buses, their database, and a reader |
 //! | `customer`, `http` | the customers |
 //! | `hostile_client` | a client that does what is not allowed |
 //! | `operator` | makes backups, and acts while the disk is full |
@@ -32,6 +33,7 @@
 //! neither be added nor crash after the start.
 
 mod administrator;
+mod cluster;
 pub(crate) mod course;
 mod customer;
 mod hostile_client;

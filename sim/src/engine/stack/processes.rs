@@ -2,12 +2,16 @@
 
 use std::sync::Arc;
 
-use dacapo_backends::server::{self, Parts, Shutdown};
+use dacapo_backends::{
+    port::StorePort,
+    server::{self, Parts, Shutdown},
+};
 use dacapo_properties::ServiceSpec;
 use dacapo_service::driver;
 use tokio::sync::watch;
 
 use super::{
+    cluster,
     port::SimPort,
     sockets::{BUS_PORT, SERVICE_PORT, SimConnector, SimListener},
     stage::{Incarnation, Stage},
@@ -22,8 +26,12 @@ pub(crate) async fn bus(stage: Arc<Stage>, life: Arc<Incarnation>, shutdown: Shu
         Ok(listener) => listener,
         Err(error) => return Some(format!("the port is taken: {error}")),
     };
-    let port = Arc::new(SimPort::new(&stage, &life));
     let world = world::world(&stage, &life, None);
+    let port: Arc<dyn StorePort> = if stage.plan.is_of_cluster() {
+        Arc::new(cluster::member(&stage, &life, &world))
+    } else {
+        Arc::new(SimPort::new(&stage, &life))
+    };
     server::serve(Parts { listener, port, world, config, shutdown }).await.err().map(|error| error.to_string())
 }
 
@@ -43,9 +51,9 @@ pub(crate) async fn instance(
     let identity = (&life.host, life.number);
     let config = setup::instance_config(&stage.plan, &stage.chance, identity, rebuild, handler_faults);
     let machine = stage.releases.make(service, config, stage.now().0);
-    let connector = SimConnector::new(&stage, &life);
+    let buses = SimConnector::all(&stage, &life);
     let world = world::world(&stage, &life, Some(service.name.clone()));
     // It records its own end.
-    let _ = driver::run(machine, connector, Some(listener), world, shutdown).await;
+    let _ = driver::run_among(machine, buses, Some(listener), world, shutdown).await;
     None
 }

@@ -11,7 +11,7 @@ use std::{
 };
 
 use dacapo_core::NodeName;
-use dacapo_service::driver::Connect;
+use dacapo_service::driver::{BusAddress, Connect};
 use futures_util::future::BoxFuture;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
@@ -22,7 +22,7 @@ use super::{
     network::{HostId, Reachable},
     stage::{Incarnation, Stage},
 };
-use crate::cast;
+use crate::{cast, cluster};
 
 /// The port on which a bus listens.
 pub(crate) const BUS_PORT: u16 = 7_070;
@@ -136,6 +136,8 @@ pub(crate) async fn connect(
     if life.is_dead() {
         return pending().await;
     }
+    // In a cluster this name is a balancer that knows the leader.
+    let to = stage.leader().filter(|_| to == cast::bus()).unwrap_or(to);
     let refused = || io::Error::new(io::ErrorKind::ConnectionRefused, format!("{to} refuses connections"));
     let host = stage.id(&to).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("no host {to}")))?;
     let refuses = stage.faults().refuses(&to);
@@ -156,15 +158,24 @@ pub(crate) async fn connect(
     }
 }
 
-/// Reaches the bus, for an instance's driver.
+/// Reaches a bus, for an instance's driver.
 pub(crate) struct SimConnector {
     stage: Arc<Stage>,
     life: Arc<Incarnation>,
+    /// `name` or `name:port`.
+    authority: String,
 }
 
 impl SimConnector {
-    pub(crate) fn new(stage: &Arc<Stage>, life: &Arc<Incarnation>) -> Self {
-        Self { stage: Arc::clone(stage), life: Arc::clone(life) }
+    /// One for each bus, in an order of this host's own.
+    pub(crate) fn all(stage: &Arc<Stage>, life: &Arc<Incarnation>) -> Vec<Self> {
+        let to = |authority| Self { stage: Arc::clone(stage), life: Arc::clone(life), authority };
+        if !stage.plan.is_of_cluster() {
+            return vec![to(cast::bus().to_string())];
+        }
+        let mut buses = cluster::buses();
+        buses.sort_by_key(|bus| stage.chance.number("order of buses", &(&life.host, bus)));
+        buses.map(|bus| to(format!("{bus}:{BUS_PORT}"))).into()
     }
 }
 
@@ -172,10 +183,15 @@ impl Connect for SimConnector {
     type Io = SimStream;
 
     async fn connect(&self) -> io::Result<SimStream> {
-        connect(Arc::clone(&self.stage), Arc::clone(&self.life), cast::bus(), BUS_PORT).await
+        let host = NodeName::of(self.authority.split(':').next().unwrap_or_default());
+        connect(Arc::clone(&self.stage), Arc::clone(&self.life), host, BUS_PORT).await
     }
 
-    fn host(&self) -> &'static str {
-        "bus"
+    fn host(&self) -> &str {
+        &self.authority
+    }
+
+    fn redirected(&self, to: &BusAddress) -> io::Result<Self> {
+        Ok(Self { stage: Arc::clone(&self.stage), life: Arc::clone(&self.life), authority: to.authority().to_owned() })
     }
 }

@@ -22,12 +22,13 @@ use futures_util::FutureExt as _;
 use tokio::{sync::Notify, time::Instant};
 
 use super::{
+    cluster::Cluster,
     links::Links,
     network::{HostId, Reachable},
     sockets::Sockets,
 };
 use crate::{
-    cast,
+    cast, cluster,
     disk::restored,
     engine::{
         book::Book,
@@ -90,6 +91,8 @@ pub(crate) struct Stage {
     recorder: Mutex<Option<Recorder>>,
     faults: Mutex<FaultTable>,
     store: Mutex<RunStore>,
+    /// Taken before the other locks.
+    cluster: Option<Mutex<Cluster>>,
     backups: Mutex<Backups>,
     progress: Mutex<LogProgress>,
     book: Mutex<Book>,
@@ -142,6 +145,7 @@ impl Stage {
             recorder: Mutex::new(Some(recorder)),
             faults: Mutex::new(FaultTable::new(chance.clone(), &plan.faults)),
             store: Mutex::new(RunStore::new(&plan)),
+            cluster: plan.is_of_cluster().then(|| Mutex::new(Cluster::new(&plan, &progress))),
             backups: Mutex::default(),
             progress: Mutex::new(progress),
             book: Mutex::new(Book::new(&plan.operations)),
@@ -217,12 +221,25 @@ impl Stage {
         lock(&self.store)
     }
 
+    pub(super) fn cluster(&self) -> Option<MutexGuard<'_, Cluster>> {
+        self.cluster.as_ref().map(lock)
+    }
+
+    /// In a cluster, the bus that took over last.
+    pub(super) fn leader(&self) -> Option<NodeName> {
+        self.cluster().map(|cluster| cluster.leader.clone())
+    }
+
     pub(crate) fn backups(&self) -> MutexGuard<'_, Backups> {
         lock(&self.backups)
     }
 
     /// Which log an instance goes by, if that is the present one.
     pub(crate) fn log_of(&self, node: &NodeName) -> Option<usize> {
+        // After a lossy failover no answer is judged, and an instance may never need another welcome.
+        if self.cluster.is_some() {
+            return Some(0);
+        }
         self.with_recorder(|recorder| recorder.log_of(node)).flatten()
     }
 
@@ -294,6 +311,11 @@ impl Stage {
             () = self.attention.notified() => {}
             () = tokio::time::sleep_until(self.instant(until_us)) => {}
         }
+    }
+
+    /// The engine looks now.
+    pub(super) fn attend(&self) {
+        self.attention.notify_one();
     }
 
     /// The engine looks at this time, or earlier.
@@ -431,7 +453,13 @@ impl Stage {
         let now_us = self.now().0;
         let (begun, down) = {
             let mut faults = self.faults();
-            let begun = faults.reach_times(&life.host, point, times, now_us);
+            let mut begun = faults.reach_times(&life.host, point, times, now_us);
+            if self.cluster.is_some() && faults.waits_for_points() && cluster::buses().contains(&life.host) {
+                for fault in faults.reach_times(&cast::bus(), point, times, now_us) {
+                    faults.aim(fault, &life.host);
+                    begun.push(fault);
+                }
+            }
             let down = if begun.is_empty() { None } else { faults.down(&life.host, now_us) };
             (begun, down)
         };
@@ -462,12 +490,15 @@ impl Stage {
     /// A fault begins.
     pub(crate) fn begin(&self, fault: u32) {
         self.record(&simulator(), What::FaultBegun { fault });
-        let reset = match self.faults().fault(fault).map(|fault| &fault.what) {
-            Some(Harm::Reset { a, b }) => self.id(a).zip(self.id(b)),
-            _ => None,
-        };
-        if let Some((a, b)) = reset {
+        if let Some(leader) = self.leader() {
+            self.faults().aim(fault, &leader);
+        }
+        let harm = self.faults().fault(fault).map(|fault| fault.what.clone());
+        let Some(Harm::Reset { a, b }) = harm else { return };
+        if let Some((a, b)) = self.id(&a).zip(self.id(&b)) {
             self.sockets.break_off(self, a, b);
+        } else if let Some(mut cluster) = self.cluster() {
+            cluster.reset(if a == cluster::database() { &b } else { &a });
         }
     }
 }

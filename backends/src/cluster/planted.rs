@@ -1,0 +1,45 @@
+//! The planted bugs of a leader's commit: simpler designs that the simulator must find out.
+
+use std::sync::Arc;
+
+use dacapo_core::{
+    planted::Bug,
+    store::{Commit, StoreError},
+};
+use tokio::time::timeout;
+
+use super::{Database, Row, Written, member::Node};
+
+impl Node {
+    /// Writes a commit in the way of the planted bug; none if no such bug is planted.
+    pub(super) async fn commit_mistakenly(
+        &self,
+        seen: &Row,
+        next: &Row,
+        commit: Option<&Arc<Commit>>,
+    ) -> Option<Result<Written, StoreError>> {
+        let (planted, commit) = (self.config.planted, commit?);
+        let write = |database: &dyn Database| database.write(seen.clone(), next.clone(), Some(Arc::clone(commit)));
+        if planted.is(Bug::WarningIgnored) {
+            let written = self.call(write).await;
+            Some(if matches!(written, Ok(Written::Warned(_))) { Ok(Written::Acknowledged) } else { written })
+        } else if planted.is(Bug::ReadBackAcknowledged) {
+            let written = self.call(write).await;
+            let is_there = written.is_err() && self.call(Database::row).await.as_ref() == Ok(next);
+            Some(if is_there { Ok(Written::Acknowledged) } else { written })
+        } else if planted.is(Bug::BeatApart) {
+            let (mut writing, mut row) = (write(&*self.database), seen.clone());
+            loop {
+                if let Ok(written) = timeout(self.config.beat, &mut writing).await {
+                    return Some(written);
+                }
+                match self.call(|database| database.write(row.clone(), row.beaten(), None)).await {
+                    Ok(Written::Acknowledged) => row = row.beaten(),
+                    ended => return Some(ended),
+                }
+            }
+        } else {
+            None
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! Writing, as PostgreSQL does it with a synchronous replica.
+//!
+//! A write enters the write-ahead log, and then waits for the replica: invisible, with the lock of the row, also when
+//! its client is gone. Another write that matches the visible row waits for the lock, and checks again. A cancelled
+//! wait or a restart makes a write visible that the replica lacks.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use dacapo_backends::cluster::{Acknowledged, Row, Written};
+use dacapo_core::{
+    NodeName,
+    planted::Planted,
+    store::{Commit, StoreError},
+    trace::WriteKind,
+};
+
+use super::server::{Entry, Server};
+use crate::marks::cluster as marks;
+
+/// A statement that changes the row.
+pub(crate) struct Write {
+    pub(crate) by: NodeName,
+    pub(crate) seen: Row,
+    pub(crate) change: Change,
+}
+
+pub(crate) enum Change {
+    Replace(Row, Option<Arc<Commit>>),
+    Halt(Acknowledged),
+}
+
+/// What the primary has done.
+pub(crate) enum Happened {
+    Entered { call: u64, entry: Arc<Entry> },
+    Replicated(Arc<Entry>),
+    Answered { call: u64, written: Result<Written, StoreError> },
+    Mark(&'static str),
+}
+
+/// The primary, and how far its synchronous replica is.
+#[derive(Default)]
+pub(crate) struct Primary {
+    pub(super) planted: Planted,
+    pub(crate) server: Server,
+    /// The number of the last write, and of the last one that the replica has.
+    pub(crate) written: u64,
+    pub(crate) replicated: u64,
+    /// The call of the last write, while that holds the lock.
+    locked_by: Option<u64>,
+    waiting: VecDeque<(u64, Write)>,
+    pub(crate) happened: VecDeque<Happened>,
+    /// Its clock, and the bus that took over last while its connection lasts. Only planted bugs go by them.
+    pub(crate) clock_us: i64,
+    pub(crate) session: Option<NodeName>,
+}
+
+impl Write {
+    pub(crate) fn commit(&self) -> Option<&Arc<Commit>> {
+        match &self.change {
+            Change::Replace(_, commit) => commit.as_ref(),
+            Change::Halt(_) => None,
+        }
+    }
+
+    pub(super) fn kind(&self) -> WriteKind {
+        match &self.change {
+            Change::Halt(_) => WriteKind::Halt,
+            Change::Replace(_, Some(_)) => WriteKind::Commit,
+            Change::Replace(next, _) if next.generation != self.seen.generation => WriteKind::Acceptance,
+            Change::Replace(next, _) if next.tenure != self.seen.tenure => WriteKind::Takeover,
+            Change::Replace(next, _) if next.leader.is_none() => WriteKind::Handover,
+            Change::Replace(..) => WriteKind::Beat,
+        }
+    }
+
+    /// What it makes of the row, if its condition holds.
+    fn applied_to(&self, row: Row) -> Option<Row> {
+        match &self.change {
+            Change::Replace(next, _) => (row == self.seen).then(|| next.clone()),
+            Change::Halt(lost) => (row.lost.is_none() && row.tenure == self.seen.tenure && !row.covers(lost))
+                .then_some(Row { lost: Some(*lost), ..row }),
+        }
+    }
+}
+
+impl Primary {
+    pub(crate) fn new(planted: Planted) -> Self {
+        Self { planted, server: Server::with(planted, &[]), ..Self::default() }
+    }
+
+    pub(crate) fn write(&mut self, call: u64, write: Write) {
+        self.attempt(call, write, false);
+    }
+
+    fn attempt(&mut self, call: u64, write: Write, has_waited: bool) {
+        let kind = write.kind();
+        let Some(row) = self.mistaken(&write, has_waited, write.applied_to(self.server.row())) else {
+            self.mark(kind == WriteKind::Commit, marks::COMMIT_FENCED);
+            return self.happened.push_back(Happened::Answered { call, written: Ok(Written::TooLate) });
+        };
+        if self.locked_by.is_some() {
+            self.mark(kind == WriteKind::Takeover, marks::TAKEOVER_WAITED);
+            return self.waiting.push_back((call, write));
+        }
+        let (number, commit) = (self.written + 1, write.commit().cloned());
+        let entry = Arc::new(Entry { number, by: write.by, kind, row, commit, at_us: self.clock_us });
+        if let Err(error) = self.server.append(&entry) {
+            return self.happened.push_back(Happened::Answered { call, written: Err(error) });
+        }
+        if kind == WriteKind::Takeover {
+            self.session = Some(entry.by.clone());
+        }
+        (self.written, self.locked_by) = (number, Some(call));
+        self.happened.push_back(Happened::Entered { call, entry });
+    }
+
+    /// The replica has the writes up to this number.
+    pub(crate) fn confirm(&mut self, number: u64) {
+        let had = self.server.through(self.replicated).len();
+        for entry in self.server.through(number).iter().skip(had) {
+            self.replicated = entry.number;
+            self.happened.push_back(Happened::Replicated(Arc::clone(entry)));
+        }
+        if number >= self.written {
+            self.end_wait(Ok(Written::Acknowledged));
+        }
+    }
+
+    /// The last write waits no longer, and its client is told this.
+    pub(crate) fn end_wait(&mut self, written: Result<Written, StoreError>) {
+        let Some(call) = self.locked_by.take() else { return };
+        self.server.show_all();
+        self.mark(self.has_commit_after(self.replicated), marks::UNREPLICATED_VISIBLE);
+        self.happened.push_back(Happened::Answered { call, written });
+        for (call, write) in std::mem::take(&mut self.waiting) {
+            self.attempt(call, write, true);
+        }
+    }
+
+    /// All connections end. The calls that were open.
+    pub(crate) fn crash(&mut self) -> Vec<u64> {
+        self.server.show_all();
+        self.session = None;
+        self.locked_by.take().into_iter().chain(self.waiting.drain(..).map(|(call, _)| call)).collect()
+    }
+
+    /// After a crash, a replica with the writes up to this number takes the primary's place. The former primary.
+    pub(crate) fn promote(&mut self, kept: u64) -> Server {
+        self.mark(self.has_commit_after(kept), marks::COMMIT_DROPPED);
+        self.replicated = kept;
+        let promoted = Server::with(self.planted, self.server.through(kept));
+        std::mem::replace(&mut self.server, promoted)
+    }
+
+    pub(crate) fn has_commit_after(&self, number: u64) -> bool {
+        self.server.visible().iter().rev().take_while(|entry| entry.number > number).any(|it| it.commit.is_some())
+    }
+
+    fn mark(&mut self, is_reached: bool, name: &'static str) {
+        self.happened.extend(is_reached.then_some(Happened::Mark(name)));
+    }
+}

@@ -1,0 +1,129 @@
+//! One server of the database: its writes, and the tables that follow from them.
+
+use std::sync::Arc;
+
+use dacapo_backends::{
+    MemoryStore,
+    cluster::{Row, Sight},
+};
+use dacapo_core::{
+    NodeName, Term,
+    planted::{Bug, Planted},
+    store::{Commit, Store, StoreError},
+    trace::WriteKind,
+};
+
+/// A write in the write-ahead log.
+pub(crate) struct Entry {
+    /// No two of a run share one, whatever is lost.
+    pub(crate) number: u64,
+    pub(crate) by: NodeName,
+    pub(crate) kind: WriteKind,
+    /// The row after it.
+    pub(crate) row: Row,
+    pub(crate) commit: Option<Arc<Commit>>,
+    /// By the clock of the primary.
+    pub(super) at_us: i64,
+}
+
+/// A primary or a replica.
+#[derive(Default)]
+pub(crate) struct Server {
+    planted: Planted,
+    log: Vec<Arc<Entry>>,
+    /// How many of them readers see.
+    visible: usize,
+    /// With all writes; up to the row's end; up to what it shows.
+    written: Tables,
+    end: Tables,
+    shown: Tables,
+}
+
+/// The tables after so many commits, which are in so many entries.
+#[derive(Default)]
+struct Tables {
+    store: MemoryStore,
+    commits: u64,
+    entries: usize,
+}
+
+impl Server {
+    /// A server that shows these writes.
+    pub(crate) fn with(planted: Planted, log: &[Arc<Entry>]) -> Self {
+        Self { planted, log: log.to_vec(), visible: log.len(), ..Self::default() }
+    }
+
+    /// Its writes up to this number.
+    pub(crate) fn through(&self, number: u64) -> &[Arc<Entry>] {
+        &self.log[..self.log.partition_point(|entry| entry.number <= number)]
+    }
+
+    pub(crate) fn visible(&self) -> &[Arc<Entry>] {
+        &self.log[..self.visible]
+    }
+
+    pub(crate) fn row(&self) -> Row {
+        self.visible().last().map(|entry| entry.row.clone()).unwrap_or_default()
+    }
+
+    /// The row with which a term ended, if it has.
+    pub(super) fn last_row(&self, term: Term) -> Option<Row> {
+        let (first, present) = (Row::default(), self.row().tenure);
+        let mut rows = self.visible().iter().rev().map(|entry| &entry.row).chain([&first]);
+        rows.find(|row| row.tenure.term == term && row.tenure != present).cloned()
+    }
+
+    pub(super) fn tables(&mut self, sight: Sight) -> &mut MemoryStore {
+        let row = self.row();
+        let is_whole = sight == Sight::End || (sight == Sight::Replica && self.planted.is(Bug::ReplicaBelieved));
+        let (tables, extent) = if is_whole { (&mut self.end, row.end) } else { (&mut self.shown, row.shown) };
+        tables.move_to(&self.log[..self.visible], extent.commits);
+        &mut tables.store
+    }
+
+    /// Adds a write that readers do not see yet, unless it breaks a constraint.
+    pub(super) fn append(&mut self, entry: &Arc<Entry>) -> Result<(), StoreError> {
+        self.written.move_to(&self.log, u64::MAX);
+        self.written.apply(entry)?;
+        self.log.push(Arc::clone(entry));
+        Ok(())
+    }
+
+    pub(super) fn show_all(&mut self) {
+        self.visible = self.log.len();
+    }
+
+    /// Replays the writes of a primary. What it has of a former one is rewound.
+    pub(crate) fn follow(&mut self, log: &[Arc<Entry>]) {
+        let last = |log: &[Arc<Entry>]| log.last().map(|entry| entry.number);
+        if last(log) <= last(&self.log) {
+            return;
+        }
+        match log.split_at_checked(self.log.len()) {
+            Some((had, new)) if last(had) == last(&self.log) => self.log.extend_from_slice(new),
+            _ => *self = Self::with(self.planted, log),
+        }
+        self.show_all();
+    }
+}
+
+impl Tables {
+    fn move_to(&mut self, log: &[Arc<Entry>], commits: u64) {
+        if commits < self.commits {
+            *self = Self::default();
+        }
+        while let Some(entry) = log.get(self.entries).filter(|_| self.commits < commits) {
+            self.apply(entry).expect("the primary has taken it");
+        }
+    }
+
+    fn apply(&mut self, entry: &Entry) -> Result<(), StoreError> {
+        if let Some(commit) = &entry.commit {
+            // The tables know no terms: only the row fences.
+            self.store.commit(&Commit { term: Term::default(), ..Commit::clone(commit) })?;
+            self.commits += 1;
+        }
+        self.entries += 1;
+        Ok(())
+    }
+}

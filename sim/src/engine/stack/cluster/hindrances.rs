@@ -1,0 +1,57 @@
+//! Which buses could lead, as far as the faults go. The time of a takeover counts only while one could.
+
+use dacapo_core::{
+    NodeName,
+    trace::{InCluster, What},
+};
+
+use super::Cluster;
+use crate::{
+    cluster::database,
+    engine::{
+        faults::LinkState,
+        stack::{network::Reachable, stage::Stage},
+    },
+};
+
+impl Cluster {
+    /// Records what has changed.
+    pub(super) fn note_hindrances(&mut self, stage: &Stage) {
+        self.servers.primary.session.take_if(|bus| reachable(stage, bus) == Some(Reachable::Refuses));
+        for index in 0..self.hindrances.len() {
+            let hindrance = self.hindrance(stage, &self.hindrances[index].0);
+            note(stage, &mut self.hindrances[index], hindrance);
+        }
+    }
+
+    pub(super) fn hinder_all(&mut self, stage: &Stage, reason: &'static str) {
+        self.hindrances.iter_mut().for_each(|noted| note(stage, noted, Some(reason)));
+    }
+
+    fn hindrance(&self, stage: &Stage, bus: &NodeName) -> Option<&'static str> {
+        let runs = reachable(stage, bus) == Some(Reachable::Runs);
+        let (faults, now_us, database) = (stage.faults(), stage.now().0, database());
+        let links = [faults.link_state(bus, &database), faults.link_state(&database, bus)];
+        let reasons = [
+            (!runs || faults.down(bus, now_us).is_some(), "it is down, or shuts down"),
+            (faults.paused_until(bus).is_some(), "it is paused"),
+            (links != [LinkState::Open; 2], "it is cut off from the database"),
+            (faults.extra_latency_us(bus, &database) + faults.extra_store_us() > 0, "the database is slow"),
+            (faults.clocks(bus, now_us).ppm < 0, "its clock is slow"),
+        ];
+        let waits = || self.open.values().any(|open| open.is_struck && open.from == *bus);
+        let own = reasons.into_iter().find_map(|(holds, reason)| holds.then_some(reason));
+        own.or_else(|| self.servers.hindrance()).or_else(|| waits().then_some("it waits for a late or lost call"))
+    }
+}
+
+fn reachable(stage: &Stage, bus: &NodeName) -> Option<Reachable> {
+    stage.id(bus).map(|id| stage.sockets.reachable(id))
+}
+
+fn note(stage: &Stage, (bus, noted): &mut (NodeName, Option<&'static str>), hindrance: Option<&'static str>) {
+    if std::mem::replace(noted, hindrance) != hindrance {
+        let hindered = hindrance.map(|reason| InCluster::Hindered { reason: reason.to_owned() });
+        stage.record(bus, What::Cluster(hindered.unwrap_or(InCluster::Unhindered {})));
+    }
+}

@@ -1,0 +1,235 @@
+//! What the faults do to the primary and its two replicas. Commits wait for one of them; standbys read the other.
+
+use std::collections::BTreeMap;
+
+use dacapo_backends::cluster::{Replica, Replication, Written};
+use dacapo_core::{
+    planted::Planted,
+    trace::{InCluster, What},
+};
+
+use super::{
+    Cluster,
+    calls::{Step, broken},
+};
+use crate::{
+    cluster::database,
+    database::{primary::Primary, server::Server},
+    engine::{
+        faults::{Down, FaultTable},
+        stack::stage::Stage,
+    },
+    fault::Harm,
+    liveness::LogProgress,
+    marks::cluster as marks,
+};
+
+/// So long after a failover the replica of the standbys still shows what it had of the former primary.
+const REWIND_US: u64 = 500_000;
+
+/// The combined effect of the active faults.
+#[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
+pub(super) struct Condition {
+    primary: Option<Down>,
+    pub(super) is_paused: bool,
+    pub(super) is_asynchronous: bool,
+    replica_is_down: bool,
+    replica_lags: bool,
+    /// Waits are cancelled: with a warning, or with their connections.
+    warns: Option<bool>,
+    /// When it changes by itself.
+    pub(super) until_us: u64,
+}
+
+/// A failover that is under way.
+#[derive(Default)]
+struct Promotion {
+    /// Of a replica that is behind: its last write, and the last step that it knows of.
+    behind: Option<(u64, u64)>,
+    lingers_us: u64,
+    clock_us: i64,
+}
+
+/// All servers of the database.
+#[derive(Default)]
+pub(super) struct Servers {
+    pub(super) primary: Primary,
+    pub(super) replica: Server,
+    /// A primary that was replaced, and until when it answers.
+    pub(super) former: Option<(Server, u64)>,
+    pub(super) condition: Condition,
+    pub(super) crashes: u64,
+    /// By fault.
+    promotions: BTreeMap<u32, Promotion>,
+    rewinds_at_us: u64,
+    clock_ahead_us: i64,
+    /// Of an empty log.
+    no_progress: LogProgress,
+}
+
+impl Condition {
+    fn of(faults: &FaultTable, now_us: u64) -> Self {
+        let refused = faults.refuses(&database()).map(|hangs| if hangs { Down::Silent } else { Down::Killed });
+        let mut it = Self {
+            primary: faults.down(&database(), now_us).max(refused),
+            is_paused: faults.paused_until(&database()).is_some(),
+            until_us: u64::MAX,
+            ..Self::default()
+        };
+        for (fault, begun_us) in faults.active() {
+            let mut down = |after_us: u64, for_us: u64, how: Down| {
+                let from_us = begun_us.saturating_add(after_us);
+                let to_us = from_us.saturating_add(for_us);
+                it.primary = it.primary.max((from_us..to_us).contains(&now_us).then_some(how));
+                it.until_us = [from_us, to_us].into_iter().filter(|us| *us > now_us).fold(it.until_us, u64::min);
+            };
+            match fault.what {
+                Harm::DatabaseRestart { after_us, down_us } => down(after_us, down_us, Down::Killed),
+                Harm::Failover { after_us, silent: true, .. } => down(after_us, u64::MAX, Down::Silent),
+                Harm::Failover { after_us, .. } | Harm::LossyFailover { after_us } => {
+                    down(after_us, u64::MAX, Down::Killed);
+                }
+                Harm::WaitCancelled { warned } => it.warns = Some(warned),
+                Harm::ReplicaLags {} => it.replica_lags = true,
+                Harm::AsynchronousReplica {} => it.is_asynchronous = true,
+                _ => {}
+            }
+            it.replica_is_down |= matches!(
+                fault.what,
+                Harm::ReplicaDown {}
+                    | Harm::WaitCancelled { .. }
+                    | Harm::DatabaseRestart { .. }
+                    | Harm::Failover { .. }
+            );
+        }
+        it
+    }
+
+    pub(super) fn is_silent(&self) -> bool {
+        self.primary == Some(Down::Silent)
+    }
+
+    fn replicates(&self) -> bool {
+        self.primary.is_none() && !self.replica_is_down && !self.is_paused
+    }
+}
+
+impl Servers {
+    pub(super) fn new(planted: Planted, no_progress: LogProgress) -> Self {
+        Self { primary: Primary::new(planted), replica: Server::with(planted, &[]), no_progress, ..Self::default() }
+    }
+
+    pub(super) fn tell_time(&mut self, now_us: u64) {
+        self.primary.clock_us = self.clock_ahead_us.saturating_add_unsigned(now_us);
+        self.former.take_if(|(_, until_us)| *until_us <= now_us);
+    }
+
+    /// Whether a connection still works that was opened after so many crashes.
+    pub(super) fn is_connected(&self, crashes: u64) -> bool {
+        self.condition.primary.is_none() && crashes == self.crashes
+    }
+
+    pub(super) fn confirm(&mut self, number: u64) {
+        if self.condition.replicates() {
+            self.primary.confirm(number);
+        } else if let Some(warns) = self.condition.warns {
+            let warning = Written::Warned("the wait for the replica was cancelled".to_owned());
+            self.primary.end_wait(if warns { Ok(warning) } else { Err(broken()) });
+        }
+    }
+
+    pub(super) fn replay(&mut self, number: u64, now_us: u64) {
+        if !self.condition.replica_lags && self.condition.primary.is_none() && now_us >= self.rewinds_at_us {
+            self.replica.follow(self.primary.server.through(number));
+        }
+    }
+
+    pub(super) fn replication(&self) -> Replication {
+        let waits = !self.condition.is_asynchronous;
+        let replica = |name: &str, is_synchronous| Replica { name: name.to_owned(), is_synchronous, lag_bytes: None };
+        let successor = (!self.condition.replica_is_down).then(|| replica("successor", waits));
+        let replicas = successor.into_iter().chain([replica("reads", false)]).collect();
+        Replication { awaited: usize::from(waits), replicas, unsafe_setting: None }
+    }
+
+    /// Why no bus may be able to lead.
+    pub(super) fn hindrance(&self) -> Option<&'static str> {
+        let is_halted = self.primary.server.visible().last().is_some_and(|entry| entry.row.lost.is_some());
+        let reasons = [
+            (!self.condition.replicates(), "the primary or its replica is down"),
+            (self.condition.is_asynchronous, "the replica is asynchronous"),
+            (self.former.is_some(), "a former primary still answers"),
+            (is_halted, "a loss has halted the buses"),
+        ];
+        reasons.into_iter().find_map(|(holds, reason)| holds.then_some(reason))
+    }
+}
+
+impl Cluster {
+    /// Brings the servers to where the faults want them.
+    pub(super) fn follow_faults(&mut self, stage: &Stage) {
+        let condition = Condition::of(&stage.faults(), stage.now().0);
+        let before = std::mem::replace(&mut self.servers.condition, condition);
+        if before.primary.is_none() && self.servers.condition.primary.is_some() {
+            self.crash(stage);
+        }
+        for promotion in self.due_promotions(stage) {
+            self.promote(stage, &promotion);
+        }
+        self.servers.former.take_if(|_| stage.faults().is_healed());
+        let Servers { condition, primary, .. } = &self.servers;
+        if before.primary.is_some() && condition.primary.is_none() && primary.has_commit_after(primary.replicated) {
+            stage.mark(&database(), marks::UNREPLICATED_VISIBLE);
+        }
+        if !before.replicates() {
+            self.plan(stage, 0, Step::Confirm(primary.written));
+        }
+    }
+
+    /// Takes note of the failovers that have begun, and returns those that have ended.
+    fn due_promotions(&mut self, stage: &Stage) -> Vec<Promotion> {
+        let behind = stage.with_recorder(|recorder| (self.servers.primary.replicated, recorder.step()));
+        let mut ended = std::mem::take(&mut self.servers.promotions);
+        for (fault, _) in stage.faults().active() {
+            let begun = match fault.what {
+                Harm::Failover { lingers_us, clock_us, .. } => Promotion { behind: None, lingers_us, clock_us },
+                Harm::LossyFailover { .. } => Promotion { behind, ..Promotion::default() },
+                _ => continue,
+            };
+            self.servers.promotions.insert(fault.id, ended.remove(&fault.id).unwrap_or(begun));
+        }
+        ended.into_values().collect()
+    }
+
+    fn crash(&mut self, stage: &Stage) {
+        self.servers.crashes += 1;
+        for call in self.servers.primary.crash() {
+            self.break_off(stage, call);
+        }
+    }
+
+    fn promote(&mut self, stage: &Stage, promotion: &Promotion) {
+        self.crash(stage);
+        self.hinder_all(stage, "the database fails over");
+        let (servers, now_us) = (&mut self.servers, stage.now().0);
+        let durable = servers.primary.replicated;
+        let kept = promotion.behind.map_or(durable, |(kept, _)| kept.min(durable));
+        let former = servers.primary.promote(kept);
+        let lost = (former.through(durable).len() - former.through(kept).len()) as u64;
+        servers.former = Some((former, now_us.saturating_add(promotion.lingers_us)));
+        servers.rewinds_at_us = now_us + REWIND_US;
+        servers.clock_ahead_us = servers.clock_ahead_us.saturating_add(promotion.clock_us);
+        let position = servers.primary.server.row().end.position;
+        stage.record(&database(), What::Cluster(InCluster::FailedOver { kept, lost, position }));
+        if let Some((_, as_of)) = promotion.behind.filter(|_| lost > 0) {
+            let mut progress = servers.no_progress.clone();
+            for commit in servers.primary.server.visible().iter().filter_map(|entry| entry.commit.as_ref()) {
+                progress.observe(commit);
+            }
+            *stage.progress() = progress;
+            stage.record(&database(), What::LogReplaced { as_of, position });
+        }
+        self.drain(stage);
+    }
+}
