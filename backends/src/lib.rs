@@ -41,6 +41,7 @@ pub mod cluster;
 pub mod location;
 pub mod memory;
 mod page;
+pub mod personal;
 pub mod port;
 #[cfg(feature = "postgres")]
 pub mod postgres;

@@ -54,7 +54,7 @@ pub(crate) enum Verb {
     /// Check every possible order of a few events and faults
     Search(SearchArguments),
     /// Test the SQLite store against power cuts, on a simulated disk
-    Crash(CrashArguments),
+    Crash(crate::crash::CrashArguments),
     /// Run a demonstration bank: bus, services, customers, web page
     Demo(DemoArguments),
     /// Run the bus on a SQLite file or on PostgreSQL
@@ -87,6 +87,10 @@ pub(crate) enum Verb {
     Backup(BackupArguments),
     /// Replace a store by a backup
     Restore(RestoreArguments),
+    /// Say which fields of events are personal, or list them
+    Personal(crate::forget::PersonalArguments),
+    /// Delete the personal values of a person
+    Forget(crate::forget::ForgetArguments),
     /// Show in a browser what caused what, in a store or in runs
     View(ViewArguments),
     /// Write a recorded run or a selection of events to one file
@@ -195,6 +199,9 @@ pub(crate) struct SimArguments {
     /// Plant this bug and see it found; needs a build with `--features planted-bugs`
     #[arg(long, value_name = "NAME", conflicts_with = "program")]
     pub(crate) bug: Option<String>,
+    /// Its share of a campaign on many machines
+    #[command(flatten)]
+    pub(crate) share: crate::sim_command::partition::PartitionArguments,
     /// What differs from the profile
     #[command(flatten)]
     pub(crate) shape: ShapeArguments,
@@ -333,23 +340,6 @@ impl DiskName {
     }
 }
 
-/// `crash`
-#[derive(Debug, Args)]
-pub(crate) struct CrashArguments {
-    /// How many runs [default: 10000; 1 with --seed]
-    #[arg(short = 'n', long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) runs: Option<u64>,
-    /// The first seed: decimal, hexadecimal with 0x, or a commit hash
-    #[arg(long)]
-    pub(crate) seed: Option<Seed>,
-    /// How the disk behaves
-    #[arg(long, value_enum, default_value = "honest")]
-    pub(crate) disk: DiskName,
-    /// Threads [default: the number of cores]
-    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1024))]
-    pub(crate) jobs: Option<u64>,
-}
-
 /// `demo`
 #[derive(Debug, Args)]
 pub(crate) struct DemoArguments {
@@ -365,6 +355,9 @@ pub(crate) struct DemoArguments {
     /// The address of the bus
     #[arg(long, value_name = "ADDR", value_parser = address, default_value = "127.0.0.1:7171")]
     pub(crate) listen: SocketAddr,
+    /// Or buses that run already
+    #[command(flatten)]
+    pub(crate) running: crate::demo::RunningArguments,
     /// The port of the first service; the others use the following ones. 0 uses free ports
     #[arg(long, value_name = "PORT", default_value_t = 7181, value_parser = clap::value_parser!(u16).range(0..=65_500))]
     pub(crate) service_port: u16,
@@ -405,8 +398,8 @@ pub(crate) struct ServiceArguments {
     /// bank:transactions
     #[arg(value_name = "FILE.lua")]
     pub(crate) script: PathBuf,
-    /// The address of the bus
-    #[arg(long, value_name = "URL", default_value = "ws://127.0.0.1:7171")]
+    /// The address of the bus, or several with commas; `DACAPO_BUS` sets the default
+    #[arg(long, value_name = "URL", default_value_t = crate::client::default_bus("ws"))]
     pub(crate) bus: String,
     /// Serve the HTTP routes of the service at this address
     #[arg(long, value_name = "ADDR", value_parser = address)]

@@ -25,6 +25,7 @@ const GROUPS: &[(&str, &[&str])] = &[
         ],
     ),
     ("Look into it", &["events", "view", "why", "verify", "export", "diff", "list"]),
+    ("Forget a person", &["personal", "forget"]),
     ("Set up your shell", &["completions", "man"]),
 ];
 

@@ -55,6 +55,7 @@ pub mod logs;
 pub mod lua;
 pub mod marks;
 pub mod neighbours;
+pub mod partition;
 pub mod plan;
 pub mod profile;
 pub mod recorder;

@@ -3,12 +3,14 @@
 //! What can be checked within a commit is checked here; what needs the log is checked by the function.
 
 use std::{
+    borrow::Cow,
     collections::BTreeMap,
     sync::{Arc, PoisonError},
 };
 
 use dacapo_core::{
     Event, EventId, EventType, InstanceName, Position, Version, digest,
+    personal::{self, Change},
     store::{Commit, Completion, Ended, LaneChange, StoreError},
 };
 use serde::Serialize;
@@ -32,14 +34,15 @@ impl Log {
         let hash = if commit.events.is_empty() { Some([0; 32]) } else { self.hash_at(seen).await? };
         let Some(hash) = hash else { return Ok(Written::TooLate) };
         let heads = heads(seen.end.position, &commit.events)?;
+        let stored: Vec<_> = commit.events.iter().map(|event| personal::stored(event)).collect();
         let mut arguments = Arguments::default();
         for row in [seen, &next] {
             arguments.one(numbers(row)).one(vec![row.leader.clone(), row.lost.as_ref().map(json)]);
         }
         arguments.one(commit.events.iter().filter(|event| event.version == Version(1)).count() as i64);
         arguments.one(distinct(commit.events.iter().map(|event| &event.correlation)));
-        arguments.events(&commit.events, hash).heads(&heads).completions(&commit.completions);
-        arguments.services(commit).lanes(&commit.lanes);
+        arguments.events(&commit.events, &stored, hash).heads(&heads).completions(&commit.completions);
+        arguments.services(commit).lanes(&commit.lanes).one(personal_rows(&commit.events));
         let borrowed: Vec<_> = arguments.0.iter().map(|argument| &**argument as Argument<'_>).collect();
         self.change(&writes::WRITE, &borrowed).await
     }
@@ -83,6 +86,20 @@ fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("names and numbers are always JSON")
 }
 
+/// The values of these events, and whom they forget at which position.
+fn personal_rows(events: &[Arc<Event>]) -> Option<String> {
+    let (mut values, mut forgotten) = (Vec::new(), Vec::new());
+    for event in events {
+        values.extend(personal::values(event).map(
+            |it| serde_json::json!({"place": event.position, "part": it.part, "salted": it.salted, "about": it.about}),
+        ));
+        if let Some(Change::Forgotten(persons)) = Change::of(event) {
+            forgotten.extend(persons.into_iter().map(|person| (person, event.position)));
+        }
+    }
+    (values.len() + forgotten.len() > 0).then(|| json(&serde_json::json!({"values": values, "forgotten": forgotten})))
+}
+
 /// What a commit adds to a key.
 struct Advance<'a> {
     events: u64,
@@ -122,12 +139,12 @@ impl<'a> Arguments<'a> {
         self.one(of.iter().map(value).collect::<Vec<_>>())
     }
 
-    fn events(&mut self, events: &'a [Arc<Event>], mut hash: [u8; 32]) -> &mut Self {
+    fn events(&mut self, shown: &[Arc<Event>], events: &'a [Cow<'a, Event>], mut hash: [u8; 32]) -> &mut Self {
         self.each(events, |event| event.position.0 as i64)
             .each(events, |event| event.version.0 as i64)
             .each(events, |event| event.time.0 as i64)
             .each(events, |event| digest::checksum(event) as i64)
-            .each(events, |event| size_of_event(event) as i64)
+            .each(shown, |event| size_of_event(event) as i64)
             .each(events, |event| event.id.as_str())
             .each(events, |event| event.event_type.as_str())
             .each(events, |event| event.key.as_str())

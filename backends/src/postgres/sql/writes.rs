@@ -49,6 +49,7 @@ pub(in crate::postgres) static WRITE: LazyLock<Function> = LazyLock::new(|| {
         .completions()
         .services()
         .lanes()
+        .personal()
 });
 
 pub(in crate::postgres) static HALT: LazyLock<Function> = LazyLock::new(|| {
@@ -145,6 +146,35 @@ impl Function {
                  VALUES (_l_service[_index], _l_key[_index], _l_next[_index], _l_failures[_index], _l_parked[_index])
                  ON CONFLICT (service, key) DO UPDATE
                  SET next_version = excluded.next_version, failures = excluded.failures, parked = excluded.parked",
+            )
+    }
+
+    /// One argument, which is null in most commits. An event's size must not stay above what it takes of a page, or a
+    /// page that was cut would pass for the last one.
+    fn personal(self) -> Self {
+        self.taking(&Type::TEXT, &["_personal"])
+            .within(
+                "IF _personal IS NOT NULL THEN …;",
+                "WITH given AS (
+                    SELECT * FROM json_to_recordset(_personal::json -> 'values')
+                        v(place bigint, part integer, salted text, about text[])),
+                kept AS (INSERT INTO @.personal_values SELECT place, part, salted FROM given)
+                INSERT INTO @.personal_about SELECT place, part, unnest(about) FROM given",
+            )
+            .then(
+                "FOR _person, _end IN SELECT f ->> 0, (f ->> 1)::bigint
+                    FROM json_array_elements(_personal::json -> 'forgotten') f LOOP",
+            )
+            .within(
+                "FOR _place, _index IN … LOOP",
+                "DELETE FROM @.personal_about WHERE person = _person AND position < _end RETURNING position, part",
+            )
+            .within(
+                "…; END LOOP; END LOOP; END IF;",
+                "WITH gone AS (
+                    DELETE FROM @.personal_values WHERE position = _place AND part = _index RETURNING salted)
+                UPDATE @.events SET size = greatest(size - coalesce((SELECT octet_length(salted) FROM gone), 0), 0)
+                WHERE position = _place",
             )
     }
 
