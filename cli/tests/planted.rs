@@ -79,6 +79,34 @@ fn a_bus_that_ignores_releases_is_found_in_a_rolling_update() {
     assert_eq!(violation(&stdout(&output)).0, "releases_work_side_by_side");
 }
 
+/// The bugs of a cluster, with the kinds of faults of their schedules, and how the promise that catches them begins.
+const OF_CLUSTER: &[(Bug, &str, &str)] = &[
+    (Bug::ReadBackAcknowledged, "wait-cancelled", "shown_"),
+    (Bug::WarningIgnored, "wait-cancelled", "shown_"),
+    (Bug::PrimaryBelieved, "database-restart", "shown_"),
+    (Bug::RecoveryInOneStatement, "replica-down", "shown_"),
+    (Bug::TermAlone, "lossy-failover", "loss_halts_the_buses"),
+    (Bug::FencePipelined, "writes-late", "one_bus_writes"),
+    (Bug::AdvisoryLock, "leader-down", "takeover_is_timely"),
+    (Bug::ReplicaBelieved, "failover", "shown_"),
+    (Bug::AsynchronousAccepted, "asynchronous-replica", "shown_"),
+    (Bug::LeaseByDatabaseClock, "failover+leader-down", "takeover_is_timely"),
+    (Bug::BeatApart, "writes-late", "takeover_is_timely"),
+];
+
+#[test]
+fn the_bugs_of_a_cluster_are_found_in_seeds_that_pass_without_them() {
+    let scratch = Scratch::new("planted-cluster");
+    for (bug, faults, promise) in OF_CLUSTER {
+        let (name, profile) = (bug.name(), format!("cluster:operations=24:lasting=6s:faults={faults}"));
+        let dacapo = |first: &[&str]| run(scratch.path(), &[first, &["--profile", &profile, "--json"]].concat());
+        let found = stdout(&dacapo(&["sim", "--seeds", "60", "--bug", name, "--no-shrink"]));
+        assert!(violation(&found).0.starts_with(promise), "{name}: {:?}", violation(&found));
+        let seed = lines(&found, "summary").pop().expect("the last line")["failed"][0]["seed"].to_string();
+        assert_eq!(code(&dacapo(&["replay", &seed])), 0, "seed {seed} without {name}");
+    }
+}
+
 #[test]
 fn without_a_bug_the_same_build_finds_nothing() {
     let scratch = Scratch::new("unplanted");

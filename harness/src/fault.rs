@@ -434,7 +434,7 @@ pub enum Harm {
         after_us: u64,
         /// Calls hang; else they fail.
         silent: bool,
-        /// So long after the end, half of the calls still reach the former primary, in microseconds.
+        /// So long after the end, some buses still reach the former primary, in microseconds.
         lingers_us: u64,
         /// By how many microseconds the replica's clock is ahead.
         clock_us: i64,

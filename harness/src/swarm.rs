@@ -28,6 +28,8 @@ pub fn mask(seed: u64, profile: &Profile) -> BTreeMap<Family, u32> {
         if *family == Family::Restore {
             on = on && stream.chance(profile.family_permille) && stream.chance(profile.family_permille);
         }
+        // A profile has it only to see it.
+        on |= *family == Family::LossyFailover;
         if on && count > 0 {
             mask.insert(*family, count);
         }

@@ -105,7 +105,17 @@ pub(crate) struct Knowledge {
 impl Knowledge {
     /// No answer of this member may end before this.
     pub(crate) fn shown(&self) -> Extent {
-        self.known.map_or(self.row.shown, |known| known.extent.max(self.row.shown))
+        self.watched().max(self.row.shown)
+    }
+
+    /// Up to where this member would notice a loss.
+    pub(super) fn watched(&self) -> Extent {
+        self.known.map(|known| known.extent).unwrap_or_default()
+    }
+
+    /// Whether it could notice the loss of what this row shows. A bare takeover does not say whose commits those are.
+    pub(super) fn can_watch(&self, row: &Row) -> bool {
+        row.known_to_reader().is_some() || row.shown <= self.watched()
     }
 
     /// Takes note of a row that continues all that is known.

@@ -43,7 +43,8 @@ impl Node {
                     }
                     let Snapshot { row, answer } = ask(deadline, Sight::Shown).await?;
                     // A new tenure is shown once a poll has found that it continues the log.
-                    let polled = node.knowledge.wait_until(|knowledge| knowledge.row.tenure.term >= row.tenure.term);
+                    let polled =
+                        node.knowledge.wait_until(|now| now.row.tenure.term >= row.tenure.term && now.can_watch(&row));
                     let _ = timeout(node.config.call_deadline, polled).await;
                     if node.may_show(&before, &row) { Ok(answer) } else { Err(behind(before.shown().position)) }
                 }
@@ -74,8 +75,8 @@ impl Node {
         let now = self.knowledge.get();
         let is_checked = row.tenure == now.row.tenure || row.tenure == before.row.tenure;
         let is_same_log = row.lost.is_none() && before.row.generation == now.row.generation;
-        let may_show = is_checked && is_same_log && row.shown >= before.shown();
-        if may_show && row.shown > now.shown() {
+        let may_show = is_checked && is_same_log && now.can_watch(row) && row.shown >= before.shown();
+        if may_show && row.shown > now.watched() {
             self.knowledge.update(|knowledge| knowledge.learn(row.known_to_reader()));
         }
         may_show

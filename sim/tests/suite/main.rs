@@ -3,6 +3,7 @@
 mod blame;
 mod bugbase;
 mod calls;
+mod cluster;
 mod determinism;
 mod disk;
 mod event;

@@ -426,3 +426,9 @@ fn the_environment_overrides_the_seeds() {
     let said = run("DACAPO_SEEDS", "few");
     assert!(said.contains("DACAPO_SEEDS: \"few\" is not a number of seeds"), "{said}");
 }
+
+#[test]
+fn own_services_run_on_a_cluster() {
+    let simulation = boards(BOARDS).always(said_once()).faults(Faults::cluster()).lasting(Duration::from_secs(4));
+    simulation.planned([at(Duration::from_secs(1)).cut("bus-1", "database")]).check(seeds(2));
+}

@@ -189,7 +189,11 @@ impl Cluster {
 
     fn arrive(&mut self, stage: &Stage, id: u64, from: &NodeName, call: Call) {
         let (servers, identity) = (&mut self.servers, (from, stage.now()));
-        let former = servers.former.as_mut().filter(|_| stage.chance.happens("former primary", &identity, 500));
+        // Some hosts have connections to both.
+        let former = servers.former.as_mut().filter(|(_, until_us)| {
+            stage.chance.happens("reaches the former primary", &(from, *until_us), 500)
+                && stage.chance.happens("asks the former primary", &identity, 750)
+        });
         match call {
             // It has no replica any more, so the write waits for ever.
             Call::Write(_) if former.is_some() => self.strike(id),

@@ -5,7 +5,7 @@ use dacapo_core::{
     trace::{InCluster, What},
 };
 
-use super::Cluster;
+use super::{Cluster, calls::Step};
 use crate::{
     cluster::database,
     engine::{
@@ -19,7 +19,9 @@ impl Cluster {
     pub(super) fn note_hindrances(&mut self, stage: &Stage) {
         self.servers.primary.session.take_if(|bus| reachable(stage, bus) == Some(Reachable::Refuses));
         for index in 0..self.hindrances.len() {
-            let hindrance = self.hindrance(stage, &self.hindrances[index].0);
+            let bus = &self.hindrances[index].0;
+            self.paused_until.extend(stage.faults().paused_until(bus).map(|until| (bus.clone(), until)));
+            let hindrance = self.hindrance(stage, bus);
             note(stage, &mut self.hindrances[index], hindrance);
         }
     }
@@ -34,14 +36,21 @@ impl Cluster {
         let links = [faults.link_state(bus, &database), faults.link_state(&database, bus)];
         let reasons = [
             (!runs || faults.down(bus, now_us).is_some(), "it is down, or shuts down"),
-            (faults.paused_until(bus).is_some(), "it is paused"),
+            (self.paused_until.get(bus).is_some_and(|until| until.0 > now_us), "it is paused"),
             (links != [LinkState::Open; 2], "it is cut off from the database"),
             (faults.extra_latency_us(bus, &database) + faults.extra_store_us() > 0, "the database is slow"),
             (faults.clocks(bus, now_us).ppm < 0, "its clock is slow"),
         ];
-        let waits = || self.open.values().any(|open| open.is_struck && open.from == *bus);
         let own = reasons.into_iter().find_map(|(holds, reason)| holds.then_some(reason));
-        own.or_else(|| self.servers.hindrance()).or_else(|| waits().then_some("it waits for a late or lost call"))
+        own.or_else(|| self.servers.hindrance())
+            .or_else(|| self.has_struck_call(bus).then_some("a call is late or lost"))
+    }
+
+    /// Whether a bus waits in vain, or a call is still on its way that it or a former process has given up.
+    fn has_struck_call(&self, bus: &NodeName) -> bool {
+        let is_orphan =
+            |step: &Step| matches!(step, Step::Arrive { id, from, .. } if from == bus && !self.open.contains_key(id));
+        self.open.values().any(|open| open.is_struck && open.from == *bus) || self.agenda.values().any(is_orphan)
     }
 }
 

@@ -17,7 +17,7 @@ mod servers;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use dacapo_backends::cluster::{Config, Member, accept_loss};
-use dacapo_core::{NodeName, hooks::World};
+use dacapo_core::{NodeName, Timestamp, hooks::World};
 use tokio::time::{sleep, timeout};
 
 use self::{
@@ -44,6 +44,8 @@ pub(crate) struct Cluster {
     pub(super) leader: NodeName,
     /// Each bus with what was last recorded of it.
     hindrances: Vec<(NodeName, Option<&'static str>)>,
+    /// A process sleeps through its pause, also if the healing ends the fault before.
+    paused_until: BTreeMap<NodeName, Timestamp>,
 }
 
 impl Cluster {
@@ -55,6 +57,7 @@ impl Cluster {
             planned: 0,
             open: BTreeMap::new(),
             leader,
+            paused_until: BTreeMap::new(),
             hindrances: buses().map(|bus| (bus, Some("it has not started"))).into(),
         }
     }
