@@ -83,11 +83,8 @@ impl Node {
     }
 
     /// Waits until reads reach this position, or until it is certain that the log had not come so far. False if
-    /// neither happens in time.
+    /// neither happens in time. A leader waits too: it may be deposed, and read from a former primary.
     pub(crate) async fn catch_up(&self, position: Position) -> bool {
-        if matches!(self.role.get(), Role::Leader(_)) {
-            return true;
-        }
         let rows = self.knowledge.get().rows + ROWS_TO_CATCH_UP;
         let caught_up = self
             .knowledge

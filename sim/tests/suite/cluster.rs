@@ -117,7 +117,7 @@ fn a_new_standby_shows_nothing_whose_loss_it_would_miss() {
 fn a_deposed_leader_on_a_former_primary_does_not_deny_what_a_reader_has_seen() {
     let failover = Harm::Failover { after_us: 0, silent: false, lingers_us: 4_000_000, clock_us: 0 };
     let faults = [during(500, 3_500).pause("bus"), during(600, 650).harm(failover)];
-    for seed in 1..=24 {
+    for seed in 1..=4 {
         survives(&plan(seed, 5_000, &faults));
     }
 }

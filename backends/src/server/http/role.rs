@@ -18,7 +18,7 @@ use crate::{
     server::shared::{Phase, Shared},
 };
 
-/// With this header a standby answers only once it shows that position.
+/// With this header a bus of a cluster answers only once it shows that position.
 const MIN_POSITION: &str = "dacapo-min-position";
 
 /// Lets a request in while the bus runs, and not while the process is stopped.
@@ -34,14 +34,15 @@ pub(super) async fn gate(State(shared): State<Arc<Shared>>, request: Request, ne
         // In vain, if it takes longer; then it is told to come again.
         let _ = timeout(shared.config.request_deadline, recovered).await;
     }
-    let admitted = if is_read && shared.phase() == Phase::Standby {
-        match min_position(&request) {
-            Ok(position) => catch_up(&shared, position).await,
-            Err(error) => Err(error),
-        }
-    } else {
-        running(&shared)
-    };
+    let admitted =
+        if is_read && shared.node().is_some() && (shared.phase() == Phase::Standby || running(&shared).is_ok()) {
+            match min_position(&request) {
+                Ok(position) => catch_up(&shared, position).await,
+                Err(error) => Err(error),
+            }
+        } else {
+            running(&shared)
+        };
     if let Err(error) = admitted {
         return error.into_response();
     }
@@ -66,7 +67,7 @@ pub(super) fn running(shared: &Shared) -> Result<(), HttpError> {
     Err(HttpError::unavailable(reason))
 }
 
-/// A standby is behind the leader: it must not say that the log lacks what a client was told there.
+/// A standby or a deposed bus is behind the leader: it must not say that the log lacks what a client was told there.
 pub(super) async fn catch_up(shared: &Shared, position: Position) -> Result<(), HttpError> {
     match shared.node() {
         Some(node) if !node.catch_up(position).await => {
