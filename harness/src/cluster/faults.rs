@@ -49,7 +49,11 @@ pub(crate) fn draw(family: Family, seed: u64, stream: &mut Stream, cast: &Cast, 
             let clock_us = ms(stream, 0, 20_000) as i64 - 10_000_000;
             (after_us + lasts_us / 3, Harm::Failover { after_us, silent, lingers_us, clock_us })
         }
-        Family::LossyFailover => (lasts_us + ms(stream, 0, 500), Harm::LossyFailover { after_us: lasts_us }),
+        Family::LossyFailover => {
+            // Behind a proxy, a leader may meet the new primary without any error before.
+            let down_us = if stream.chance(500) { 0 } else { ms(stream, 1, 500) };
+            (lasts_us + down_us, Harm::LossyFailover { after_us: lasts_us })
+        }
         _ => unreachable!("{family} is no fault of a cluster"),
     };
     (Trigger::At { us: us / MS * MS }, lasts_us, harm)
