@@ -3,14 +3,18 @@
 use std::{future::pending, path::PathBuf, time::Duration};
 
 use clap::Args;
-use dacapo_backends::server::{self, ServerConfig, Trigger};
+use dacapo_backends::{
+    location,
+    server::{self, ServerConfig, Trigger},
+};
 use dacapo_core::access::Secret;
 use dacapo_service::{Client, driver::BusConnect};
 use tokio::task::JoinHandle;
 
+use super::DemoArguments;
 use crate::{
-    arguments::DemoArguments,
     client::ClientArguments,
+    exit::Usage,
     production, serve,
     settings::{self, SettingArguments},
 };
@@ -41,6 +45,11 @@ pub(super) struct DemoBus {
 impl DemoBus {
     /// Starts one on this thread's local set, unless the command line names one.
     pub(super) async fn of(arguments: &DemoArguments) -> anyhow::Result<Self> {
+        if location::is_address(&arguments.db) {
+            return Err(Usage::error(
+                "the demo's --db is a file; on PostgreSQL, start `dacapo serve`, then `dacapo demo --bus URL --store ADDRESS`",
+            ));
+        }
         let Some(urls) = arguments.running.bus.clone() else { return Self::start(arguments).await };
         let client = ClientArguments::default();
         let bus = client.bus(&urls)?;
