@@ -38,6 +38,8 @@
 
 pub mod clock;
 pub mod cluster;
+pub mod copy;
+pub mod forks;
 pub mod location;
 pub mod memory;
 mod page;

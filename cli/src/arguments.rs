@@ -76,10 +76,22 @@ pub(crate) enum Verb {
     Bench(BenchArguments),
     /// Query the events of a store or of a running bus
     Events(EventsArguments),
+    /// Show what a key held at any moment
+    State(crate::past::state::StateArguments),
+    /// Take the decisions in a log again with new code, and compare
+    Rehearse(crate::past::rehearse::RehearseArguments),
     /// Explain why a lane makes no progress, and what to do
     Why(WhyArguments),
     /// List or change the types of events that a service takes
     Types(TypesArguments),
+    /// Make a new store of the log up to a moment, on which nothing happens twice
+    Fork(crate::forks::ForkArguments),
+    /// Make one store of two, or list where they conflict
+    Join(crate::forks::JoinArguments),
+    /// Tell who still takes or reads some types, with lag and last read
+    Readers(crate::streams::ReadersArguments),
+    /// Mark types as deprecated, and refuse new subscriptions and readers
+    Retire(crate::streams::RetireArguments),
     /// Deliver parked keys of a service again
     Retry(RetryArguments),
     /// Pass over the event at which a key is parked, for ever
@@ -92,6 +104,8 @@ pub(crate) enum Verb {
     Personal(crate::forget::PersonalArguments),
     /// Delete the personal values of a person
     Forget(crate::forget::ForgetArguments),
+    /// Copy a store into a new one: a file, or a log on PostgreSQL
+    Copy(crate::copy::CopyArguments),
     /// Show in a browser what caused what, in a store or in runs
     View(ViewArguments),
     /// Write a recorded run or a selection of events to one file
@@ -149,7 +163,7 @@ pub(crate) struct SimArguments {
     #[arg(default_value = "bank")]
     pub(crate) scenario: String,
     /// Simulate your own services instead: the Lua scripts in this directory
-    #[arg(long, value_name = "DIR", requires = "workload", group = "own")]
+    #[arg(long, value_name = "DIR", requires = "asking", group = "own")]
     pub(crate) services: Option<PathBuf>,
     /// The requests to send to your services or programs and the invariants to check, in Lua
     #[arg(long, value_name = "FILE.lua", requires = "own")]
@@ -206,6 +220,8 @@ pub(crate) struct SimArguments {
     /// What differs from the profile
     #[command(flatten)]
     pub(crate) shape: ShapeArguments,
+    #[command(flatten)]
+    pub(crate) recorded: crate::past::recorded::FromArguments,
     /// Programs instead of services
     #[command(flatten)]
     pub(crate) programs: ProgramArguments,
@@ -420,6 +436,9 @@ pub(crate) struct EventsArguments {
     /// Print a tree: each event below its cause
     #[arg(long, conflicts_with = "follow")]
     pub(crate) tree: bool,
+    /// List every set of fields that the events were written with, with counts and first positions
+    #[arg(long, conflicts_with_all = ["tree", "follow", "limit"])]
+    pub(crate) forms: bool,
     /// Keep printing new events
     #[arg(long)]
     pub(crate) follow: bool,
@@ -489,6 +508,9 @@ pub(crate) struct ViewArguments {
     /// Accept requests for this host name, besides localhost and IP addresses; repeatable
     #[arg(long, value_name = "NAME")]
     pub(crate) host: Vec<String>,
+    /// Show what keys held, by the Lua scripts in this directory; `bank:` for the demonstration bank
+    #[arg(long, value_name = "DIR")]
+    pub(crate) services: Option<PathBuf>,
     /// Which events move money, as JSON [default: those of the demonstration bank]
     #[arg(long, value_name = "FILE")]
     pub(crate) money: Option<PathBuf>,
@@ -588,7 +610,8 @@ impl Arguments {
             Some(term) if is_term(term) => OsString::from(format!("!{term}")),
             _ => argument,
         };
-        let matches = Self::command_in_groups().get_matches_from(serviced::command_line().map(respell));
+        let matches = Self::command_in_groups().try_get_matches_from(serviced::command_line().map(respell));
+        let matches = matches.unwrap_or_else(|error| crate::store::without_password(error).exit());
         Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
     }
 

@@ -20,12 +20,14 @@ const GROUPS: &[(&str, &[&str])] = &[
             "token",
             "backup",
             "restore",
+            "copy",
             "accept-loss",
             "bench",
         ],
     ),
-    ("Look into it", &["events", "view", "why", "verify", "export", "diff", "list"]),
+    ("Look into it", &["events", "state", "view", "why", "verify", "export", "diff", "list"]),
     ("Forget a person", &["personal", "forget"]),
+    ("Change it", &["fork", "join", "readers", "retire"]),
     ("Set up your shell", &["completions", "man"]),
 ];
 

@@ -12,6 +12,7 @@ mod bugs;
 mod client;
 mod cluster;
 mod completions;
+mod copy;
 mod crash;
 mod demo;
 mod diagnose;
@@ -20,11 +21,14 @@ mod events;
 mod exit;
 mod files;
 mod forget;
+mod forks;
 mod help;
 mod interrupt;
 mod list;
 mod logging;
+mod moving_consumer;
 mod new_service;
+mod past;
 mod production;
 mod programs;
 mod provenance;
@@ -40,6 +44,7 @@ mod settings;
 mod sim_command;
 mod stopwatch;
 mod store;
+mod streams;
 mod terminal;
 mod token;
 mod verify;
@@ -86,11 +91,18 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Bench(arguments) => bench::run(terminal, &arguments),
         Verb::Events(arguments) => events::run(terminal, &arguments),
         Verb::Backup(arguments) => backup::run(terminal, &arguments),
+        Verb::Copy(arguments) => copy::run(terminal, &arguments),
         Verb::Restore(arguments) => restore::run(terminal, &arguments),
+        Verb::State(arguments) => past::state::run(terminal, &arguments),
+        Verb::Rehearse(arguments) => past::rehearse::run(terminal, &arguments),
         Verb::Personal(arguments) => forget::personal(terminal, arguments),
         Verb::Forget(arguments) => forget::forget(terminal, &arguments),
         Verb::Why(arguments) => why::run(terminal, &arguments),
         Verb::Types(arguments) => administer::types(terminal, arguments),
+        Verb::Fork(arguments) => forks::fork(terminal, arguments),
+        Verb::Join(arguments) => forks::join(terminal, &arguments),
+        Verb::Readers(arguments) => streams::readers(terminal, &arguments),
+        Verb::Retire(arguments) => streams::retire(terminal, &arguments),
         Verb::Retry(arguments) => administer::retry(terminal, arguments),
         Verb::Skip(arguments) => administer::skip(terminal, &arguments),
         Verb::View(arguments) => view::run(terminal, &arguments),

@@ -5,7 +5,7 @@ use dacapo_harness::{Engine, Outcome, Plan, PlanError, Profile, RunOptions, Runn
 use dacapo_properties::Scenario;
 use dacapo_sim::lua::{LuaScenario, PREFIX};
 
-use crate::{exit::Usage, programs, rolling_update};
+use crate::{exit::Usage, past::recorded, programs, rolling_update};
 
 /// Those of the bank.
 pub(crate) fn all() -> Vec<Box<dyn Scenario>> {
@@ -17,6 +17,9 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Box<dyn Scenario>> {
     if programs::flags(name).is_some() {
         return programs::scenario(name);
     }
+    if let Some((file, scenario)) = recorded::parts(name) {
+        return recorded::scenario(file, scenario);
+    }
     if name.starts_with(PREFIX) {
         let scenario = LuaScenario::named(name).map_err(|error| Usage::error(error.to_string()))?;
         return Ok(Box::new(scenario));
@@ -24,6 +27,9 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Box<dyn Scenario>> {
     if let Some(folder) = name.strip_prefix(dacapo_bank::lua::PREFIX) {
         let scenario = dacapo_bank::lua::bank_in(folder.as_ref()).map_err(|error| Usage::error(error.to_string()))?;
         return Ok(Box::new(scenario));
+    }
+    if name == crate::moving_consumer::NAME {
+        return Ok(Box::new(crate::moving_consumer::scenario()));
     }
     if name == rolling_update::NAME {
         return Ok(Box::new(rolling_update::scenario()));

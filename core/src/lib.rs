@@ -31,12 +31,15 @@
 //! | [`bus`] | the machine itself |
 //! | [`access`] | tokens, what they allow, and judging frames by them |
 //! | [`personal`] | personal values, and forgetting them |
+//! | [`streams`] | public streams: moves of consumers, retirements, last reads |
+//! | [`origin`] | where a forked or joined log came from |
 //! | [`sizes`] | which sizes a machine records |
 //! | [`narrate`] | records as sentences |
 //! | [`readable`] | what programs wrote, without codes of terminals |
 //! | [`trace`] | the records of a run, their codec and fingerprint |
 //! | [`text_file`] | text files of users, in any encoding that editors write |
 //! | [`calendar`], [`duration`] | times and durations as people write them |
+//! | [`moment`], [`recorded`] | a place in a log as people name it; requests on record |
 //! | [`glob`] | patterns of names |
 //! | [`system`] | the clock and the entropy of the operating system |
 //! | [`underway`] | what a simulated run is doing |
@@ -64,14 +67,18 @@ pub mod hooks;
 pub mod json;
 pub mod limits;
 pub mod marks;
+pub mod moment;
 pub mod names;
 pub mod narrate;
 pub mod notice;
+pub mod origin;
 pub mod personal;
 pub mod planted;
 pub mod readable;
+pub mod recorded;
 pub mod sizes;
 pub mod store;
+pub mod streams;
 pub mod system;
 mod text;
 pub mod text_file;

@@ -6,17 +6,24 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use dacapo_core::{
     access::{Denied, Judgement, Secret, Speaker, TokenBook},
-    event::Event,
+    bookkeeping::REQUEST_ANSWERED,
+    event::{Event, NewEvent, Receipt, Refusal},
     hooks::World,
     limits::Limits,
-    names::{Position, TokenName},
+    names::{EventType, Position, TokenName},
+    origin::{Origin, TIMERS_HELD},
+    recorded::Answered,
     store::{Query, StoreError},
-    wire::ToBus,
+    streams::{READINGS_NOTED, Readings, Retirements},
+    wire::{Receipts, ToBus},
 };
 
 use super::{
@@ -26,19 +33,31 @@ use super::{
 };
 use crate::port::StorePort;
 
-/// The tokens of this bus.
+/// The tokens of this bus, and what else decides or tells who reads.
 #[derive(Debug)]
 pub(super) struct Access {
     tokens: Tokens,
     limits: Limits,
     book: Mutex<TokenBook>,
+    retirements: Mutex<Arc<Retirements>>,
+    readings: Mutex<Readings>,
+    /// The log is a fork on which timers have no effect.
+    holds_timers: AtomicBool,
     paces: Mutex<BTreeMap<TokenName, Arc<TokenUsage>>>,
 }
 
 impl Access {
     pub(super) fn new(config: &ServerConfig) -> Self {
         let (tokens, limits) = (config.tokens.clone(), config.limits.clone());
-        Self { tokens, limits, book: Mutex::default(), paces: Mutex::default() }
+        Self {
+            tokens,
+            limits,
+            book: Mutex::default(),
+            retirements: Mutex::default(),
+            readings: Mutex::default(),
+            holds_timers: AtomicBool::new(false),
+            paces: Mutex::default(),
+        }
     }
 
     pub(super) fn book(&self) -> MutexGuard<'_, TokenBook> {
@@ -46,7 +65,20 @@ impl Access {
         self.book.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads the tokens from the log up to a position: all of them anew, or what has changed after another one.
+    pub(super) fn retirements(&self) -> Arc<Retirements> {
+        Arc::clone(&self.retirements.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    pub(super) fn readings(&self) -> MutexGuard<'_, Readings> {
+        self.readings.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether [`load`](Self::load) reads the log.
+    pub(super) fn is_from_the_log(&self) -> bool {
+        matches!(self.tokens, Tokens::Kept | Tokens::Demanded)
+    }
+
+    /// Reads tokens and retirements from the log up to a position: all anew, or what has changed after another one.
     pub(super) async fn load(
         &self,
         port: &dyn StorePort,
@@ -62,12 +94,15 @@ impl Access {
             Tokens::Kept | Tokens::Demanded => {}
         }
         let mut book = after.map(|_| self.book().clone()).unwrap_or_default();
+        let mut retirements = after.map(|_| Retirements::clone(&self.retirements())).unwrap_or_default();
         let mut cursor = after;
         loop {
-            let query = Query { cursor, types: TokenBook::types(), ..Query::default() };
+            let query =
+                Query { cursor, types: [TokenBook::types(), Retirements::types()].concat(), ..Query::default() };
             let answer = port.query(query).await?;
             for event in answer.events.iter().filter(|event| event.position <= through) {
                 book.apply(event);
+                retirements.apply(event);
             }
             cursor = answer.next;
             if cursor.is_none() {
@@ -75,6 +110,17 @@ impl Access {
             }
         }
         *self.book() = book;
+        *self.retirements.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(retirements);
+        if after.is_some() {
+            return Ok(());
+        }
+        let origin = port.query(Origin::query()).await?.events.first().and_then(|event| Origin::of(event));
+        self.holds_timers.store(origin.is_some_and(|it| it.holds_timers), Ordering::Relaxed);
+        let newest =
+            Query { types: vec![EventType::of(READINGS_NOTED)], newest_first: true, limit: 1, ..Query::default() };
+        if let Some(noted) = port.query(newest).await?.events.first() {
+            self.readings().apply(noted);
+        }
         Ok(())
     }
 
@@ -83,6 +129,9 @@ impl Access {
         let mut about_tokens = events.iter().filter(|event| event.key.is_reserved()).peekable();
         if about_tokens.peek().is_none() {
             return false;
+        }
+        for event in events.iter().filter(|event| Retirements::concern(event)) {
+            Arc::make_mut(&mut self.retirements.lock().unwrap_or_else(PoisonError::into_inner)).apply(event);
         }
         let mut book = self.book();
         // Every one is taken in, not only the first that changes something.
@@ -128,6 +177,21 @@ impl Access {
         if let ToBus::Hello(hello) = frame {
             hello.bearer = None;
         }
-        judgement
+        match (judgement, frame) {
+            (Judgement::Pass, ToBus::Publish(publish))
+                if self.holds_timers.load(Ordering::Relaxed) && publish.events.iter().any(is_of_a_timer) =>
+            {
+                let refused = Receipt::Refused { reason: Refusal::Forbidden, message: TIMERS_HELD.to_owned() };
+                Judgement::Answer(
+                    Receipts { request: publish.request, receipts: vec![refused; publish.events.len()] }.into(),
+                )
+            }
+            (judgement, _) => judgement,
+        }
     }
+}
+
+fn is_of_a_timer(event: &NewEvent) -> bool {
+    event.event_type.as_str() == REQUEST_ANSWERED
+        && event.data.to::<Answered>().is_ok_and(|answered| answered.request.is_some_and(|it| it.is_timer()))
 }

@@ -63,6 +63,7 @@ impl<S: Service> Instance<S> {
         if former.last_forgetting().map_or(latest.position <= self.personal.kept, |known| known == latest) {
             return;
         }
+        self.forms.forget_data();
         let [states, view] =
             [&self.types, &self.view_types].map(|types| types.iter().any(|it| self.personal.may_lack_values(it)));
         if states {

@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use dacapo_core::{
     Now, Position, Timestamp, WallTime,
+    origin::TIMERS_HELD,
     trace::{Check, What},
 };
 
@@ -40,6 +41,8 @@ struct Running {
 pub(super) struct Timers {
     all: Vec<Running>,
     requests: u64,
+    /// It was logged that a fork holds them.
+    were_held: bool,
 }
 
 impl Timers {
@@ -49,7 +52,7 @@ impl Timers {
             assert!(is_new, "two timers have the name {}; rename one of them", timer.name());
         }
         let running = |timer| Running { timer, interval: None, asked: None, again_at: None };
-        Self { all: timers.into_iter().map(running).collect(), requests: OWN_FROM }
+        Self { all: timers.into_iter().map(running).collect(), requests: OWN_FROM, were_held: false }
     }
 
     pub(super) fn due(&self, now: Now) -> Option<Timestamp> {
@@ -109,6 +112,12 @@ impl<S: Service> Instance<S> {
         if *status == UNKNOWN {
             tracing::info!(timer, "the outcome of a timer is not known, so it is called again: {body}");
             running.again_at = Some(self.now.monotonic + AGAIN_AFTER);
+            return true;
+        }
+        if body.contains(TIMERS_HELD) {
+            if !std::mem::replace(&mut self.timers.were_held, true) {
+                tracing::warn!("{TIMERS_HELD}");
+            }
             return true;
         }
         let flaw = (*status >= 400).then(|| format!("{place}: the timer {timer} fails with {status}: {body}"));

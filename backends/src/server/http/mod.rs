@@ -24,6 +24,8 @@ pub(super) mod old_clients;
 mod personal;
 mod place;
 mod publish;
+mod readers;
+mod retirements;
 mod role;
 mod services;
 mod tokens;
@@ -81,9 +83,13 @@ const ROUTES: &[&str] = &[
     "GET /v1/services/{service}/lanes/{key}/why",
     "POST /v1/services/{service}/lanes/{key}/retry",
     "POST /v1/services/{service}/lanes/{key}/skip",
+    "POST /v1/services/{service}/lanes/{key}/skip/{position}",
     "GET /v1/services/{service}/types",
     "POST /v1/services/{service}/types",
     "PUT /v1/services/{service}/types",
+    "GET /v1/readers/{types}",
+    "PUT /v1/retirements/{types}",
+    "DELETE /v1/retirements/{types}",
     "GET /v1/tokens",
     "POST /v1/tokens",
     "DELETE /v1/tokens/{name}",
@@ -110,10 +116,13 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .route("/v1/services/{service}/lanes/{key}/why", get(why::why))
         .route("/v1/services/{service}/lanes/{key}/retry", post(services::retry))
         .route("/v1/services/{service}/lanes/{key}/skip", post(services::skip))
+        .route("/v1/services/{service}/lanes/{key}/skip/{position}", post(services::skip_unreadable))
         .route(
             "/v1/services/{service}/types",
             get(services::types).post(services::edit_types).put(services::change_types),
         )
+        .route("/v1/readers/{types}", get(readers::list))
+        .route("/v1/retirements/{types}", put(retirements::retire).delete(retirements::cancel))
         .route("/v1/tokens", get(tokens::list).post(tokens::make))
         .route("/v1/tokens/{name}", delete(tokens::revoke))
         .route("/v1/personal", get(personal::list).post(personal::declare))

@@ -77,7 +77,28 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
             add(lua, arguments, |registered| &mut registered.receipts, registered)
         }),
     )?;
+    method(
+        lua,
+        &bus,
+        "bus:add_form(type, function)",
+        registering(|lua, arguments, registered| {
+            if is_old(lua) {
+                return fail(
+                    lua,
+                    "bus:add_form does not work with the old meaning, whose state is not folded from events",
+                );
+            }
+            add(lua, arguments, |registered| &mut registered.forms, registered)
+        }),
+    )?;
+    method(
+        lua,
+        &bus,
+        "bus:secret(field)",
+        registering(|_, arguments, registered| arguments.text().map(|field| registered.secrets.push(field))),
+    )?;
     method(lua, &bus, "bus:add_route(path, method, function)", registering(add_route))?;
+    method(lua, &bus, "bus:take_instead(new_type, old_type)", registering(take_instead))?;
     method(
         lua,
         &bus,
@@ -265,6 +286,12 @@ fn named(lua: &Lua, arguments: &mut Arguments<'_>, handlers: &mut BTreeMap<Strin
     }
 }
 
+fn take_instead(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
+    let instead = crate::Instead::new(arguments.name(EventType::new)?, arguments.name(EventType::new)?);
+    registered.instead.push(instead.or_else(|error| fail(lua, format!("with both names in it, {error}")))?);
+    Ok(())
+}
+
 fn add_route(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
     let path = arguments.text()?;
     let text = arguments.text()?.to_ascii_uppercase();
@@ -308,7 +335,7 @@ fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &Shared, limits: &LuaL
                     "a rebuild handler cannot send events, since it handles past ones; send in a listener"
                 }
                 Doing::Loading => "events cannot be sent before the service runs; send in a listener or route",
-                _ => "an invariant cannot send events",
+                _ => "a form or an invariant cannot send events",
             },
         );
     }

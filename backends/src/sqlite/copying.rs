@@ -1,0 +1,60 @@
+//! A file as the source or the target of a [copy](crate::copy).
+
+use std::path::Path;
+
+use dacapo_core::{
+    Position, Term,
+    store::{Commit, Completion, Reader, Store as _, StoreError},
+};
+
+use super::{ChainHead, Options, Snapshot, SqliteReader, Unnamed, chain, error};
+use crate::copy::{Frozen, Source, Unfinished};
+
+/// Holds the pages that one large commit changes.
+const CACHE_KIB: u32 = 128 << 10;
+
+/// One read transaction lasts as long as the source. Meanwhile the write-ahead log of a bus cannot be emptied.
+pub(crate) fn source(path: &Path) -> Result<Source, StoreError> {
+    let mut reader = SqliteReader::open_read_only(path)?;
+    let head = {
+        let mut db = reader.db.lock();
+        db.connection.execute_batch("BEGIN").map_err(error::map)?;
+        db.is_frozen = true;
+        db.snapshot(head)?
+    };
+    let standing = reader.standing()?;
+    Ok(Source::new(reader, standing, head.hash))
+}
+
+fn head(snapshot: &mut Snapshot<'_>) -> Result<ChainHead, StoreError> {
+    let position = snapshot.end()?;
+    Ok(ChainHead { position, hash: chain::end(snapshot.connection, position)? })
+}
+
+impl Frozen for SqliteReader {
+    fn reader(&mut self) -> &mut dyn Reader {
+        self
+    }
+
+    fn completions(&mut self, positions: Vec<Position>) -> Result<Vec<Completion>, StoreError> {
+        Reader::completions(self, &positions)
+    }
+}
+
+pub(crate) fn target(to: &Path, term: Term) -> Result<Unnamed, StoreError> {
+    Unnamed::begin(to, &Options { writer_cache_kib: CACHE_KIB, ..Options::default() }, term)
+}
+
+impl Unfinished for Unnamed {
+    fn append(&mut self, commit: Commit) -> Result<(), StoreError> {
+        self.store.commit(&Commit { term: self.term, ..commit })
+    }
+
+    fn head(&mut self) -> Result<ChainHead, StoreError> {
+        self.store.db.lock().snapshot(head)
+    }
+
+    fn finish(self: Box<Self>) -> Result<(), StoreError> {
+        self.name(|_| Ok(()))
+    }
+}
