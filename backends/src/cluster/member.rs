@@ -105,7 +105,17 @@ pub(crate) struct Knowledge {
 impl Knowledge {
     /// No answer of this member may end before this.
     pub(crate) fn shown(&self) -> Extent {
-        self.known.map_or(self.row.shown, |known| known.extent.max(self.row.shown))
+        self.watched().max(self.row.shown)
+    }
+
+    /// Up to where this member would notice a loss.
+    pub(super) fn watched(&self) -> Extent {
+        self.known.map(|known| known.extent).unwrap_or_default()
+    }
+
+    /// Whether it could notice the loss of what this row shows. A bare takeover does not say whose commits those are.
+    pub(super) fn can_watch(&self, row: &Row) -> bool {
+        row.known_to_reader().is_some() || row.shown <= self.watched()
     }
 
     /// Takes note of a row that continues all that is known.
@@ -259,7 +269,11 @@ impl Node {
 
     /// Replaces the row; whether it was still `seen`.
     pub(super) async fn write(&self, seen: &Row, next: &Row, commit: Option<Arc<Commit>>) -> Result<bool, StoreError> {
-        let is_written = self.call(|database| database.write(seen.clone(), next.clone(), commit)).await?.is_done()?;
+        let written = match self.commit_mistakenly(seen, next, commit.as_ref()).await {
+            Some(written) => written,
+            None => self.call(|database| database.write(seen.clone(), next.clone(), commit)).await,
+        };
+        let is_written = written?.is_done()?;
         if is_written {
             self.knowledge.update(|knowledge| knowledge.follow(next.clone(), Some(next.known_to_writer()), self.now()));
         }

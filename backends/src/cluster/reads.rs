@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dacapo_core::{Position, store::StoreError};
+use dacapo_core::{Position, planted::Bug, store::StoreError};
 use tokio::time::timeout;
 
 use super::{
@@ -31,6 +31,10 @@ impl Node {
                     error = node.deposed() => Err(error),
                     answer = node.once_acknowledged(tenure, &before.row, ask(deadline, Sight::End)) => answer,
                 },
+                Role::Standby if node.config.planted.is(Bug::PrimaryBelieved) => {
+                    let Snapshot { row, answer } = ask(deadline, Sight::End).await?;
+                    if node.may_show(&before, &row) { Ok(answer) } else { Err(behind(before.shown().position)) }
+                }
                 Role::Standby => {
                     if let Ok(Snapshot { row, answer }) = ask(node.config.call_deadline, Sight::Replica).await
                         && node.may_show(&before, &row)
@@ -39,7 +43,8 @@ impl Node {
                     }
                     let Snapshot { row, answer } = ask(deadline, Sight::Shown).await?;
                     // A new tenure is shown once a poll has found that it continues the log.
-                    let polled = node.knowledge.wait_until(|knowledge| knowledge.row.tenure.term >= row.tenure.term);
+                    let polled =
+                        node.knowledge.wait_until(|now| now.row.tenure.term >= row.tenure.term && now.can_watch(&row));
                     let _ = timeout(node.config.call_deadline, polled).await;
                     if node.may_show(&before, &row) { Ok(answer) } else { Err(behind(before.shown().position)) }
                 }
@@ -70,19 +75,16 @@ impl Node {
         let now = self.knowledge.get();
         let is_checked = row.tenure == now.row.tenure || row.tenure == before.row.tenure;
         let is_same_log = row.lost.is_none() && before.row.generation == now.row.generation;
-        let may_show = is_checked && is_same_log && row.shown >= before.shown();
-        if may_show && row.shown > now.shown() {
+        let may_show = is_checked && is_same_log && now.can_watch(row) && row.shown >= before.shown();
+        if may_show && row.shown > now.watched() {
             self.knowledge.update(|knowledge| knowledge.learn(row.known_to_reader()));
         }
         may_show
     }
 
     /// Waits until reads reach this position, or until it is certain that the log had not come so far. False if
-    /// neither happens in time.
+    /// neither happens in time. A leader waits too: it may be deposed, and read from a former primary.
     pub(crate) async fn catch_up(&self, position: Position) -> bool {
-        if matches!(self.role.get(), Role::Leader(_)) {
-            return true;
-        }
         let rows = self.knowledge.get().rows + ROWS_TO_CATCH_UP;
         let caught_up = self
             .knowledge

@@ -129,7 +129,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
             arguments.bug.as_deref(),
             arguments.verify,
         )?
-    };
+    }
+    .fitted()?;
     let provenance = Provenance::here();
     let reports = partition::report_directory(arguments);
     // Otherwise a long campaign might end without its report.
