@@ -15,6 +15,7 @@ use crate::{
     exit::{Exit, Usage},
     production,
     settings::ClusterSettings,
+    store,
     terminal::Terminal,
 };
 
@@ -52,7 +53,7 @@ pub(crate) async fn join(
                 }
                 sleep(RETRY).await;
             }
-            opened => break opened.map_err(usage)?,
+            opened => break opened.map_err(store::told)?,
         }
     };
     if let Some(risk) = replication.risk().filter(|_| !settings.allow_asynchronous) {
@@ -71,10 +72,10 @@ pub(crate) fn accept_loss(terminal: &Terminal, arguments: &AcceptLossArguments) 
     struct Accepted {
         loss: Option<Loss>,
     }
-    let address = Address::parse(&arguments.store).map_err(usage)?;
+    let address = Address::parse(&arguments.store).map_err(store::told)?;
     let holder = production::world("operator").entropy.next_u64();
     let accepting = in_time(async { cluster::accept_loss(&Postgres::open_existing(&address).await?, holder).await });
-    let loss = production::runtime()?.block_on(accepting).map_err(usage)?;
+    let loss = production::runtime()?.block_on(accepting).map_err(store::told)?;
     terminal.object("accepted", &Accepted { loss });
     match loss {
         None => terminal.line(format_args!("{address} has no loss on record; nothing was changed")),
@@ -90,12 +91,4 @@ pub(crate) fn accept_loss(terminal: &Terminal, arguments: &AcceptLossArguments) 
 async fn in_time<T>(work: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
     let late = format!("the database did not answer within {DEADLINE:?}; a synchronous replica may be missing");
     timeout(DEADLINE, work).await.unwrap_or(Err(StoreError::Io(late)))
-}
-
-pub(crate) fn usage(error: StoreError) -> anyhow::Error {
-    match error {
-        StoreError::NotAStore(sentence) => Usage::error(sentence),
-        StoreError::Io(sentence) => anyhow::Error::msg(sentence),
-        error => error.into(),
-    }
 }

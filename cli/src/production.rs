@@ -103,7 +103,7 @@ pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
     let port: Arc<dyn StorePort> = match store {
         Store::File(store) => Arc::new(store),
         Store::Postgres(db, settings) => {
-            let address = Address::parse(&db.to_string_lossy()).map_err(cluster::usage)?;
+            let address = Address::parse(&db.to_string_lossy()).map_err(crate::store::told)?;
             let member = tokio::select! {
                 biased;
                 () = shutdown.requested() => return Ok(()),

@@ -73,7 +73,8 @@ impl Node {
     /// Whether a standby may show what came with this row. If so, it is remembered, so that its loss is noticed.
     fn may_show(&self, before: &Knowledge, row: &Row) -> bool {
         let now = self.knowledge.get();
-        let is_checked = row.tenure == now.row.tenure || row.tenure == before.row.tenure;
+        let is_checked =
+            row.tenure == now.row.tenure || (row.tenure == before.row.tenure && row.shown <= before.shown());
         let is_same_log = row.lost.is_none() && before.row.generation == now.row.generation;
         let may_show = is_checked && is_same_log && now.can_watch(row) && row.shown >= before.shown();
         if may_show && row.shown > now.watched() {

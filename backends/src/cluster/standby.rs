@@ -57,6 +57,10 @@ impl Node {
         if let Some(known) = before.known {
             self.check_for_loss(&row, known).await?;
         }
+        if row.tenure != before.row.tenure && self.knowledge.get().known != before.known {
+            // A reader was shown more of the former tenure than was checked. The next poll checks that, too.
+            return Ok(None);
+        }
         let since = before.since.filter(|_| before.row == row);
         if since.is_none() {
             self.knowledge.update(|knowledge| knowledge.follow(row.clone(), row.known_to_reader(), self.now()));
@@ -84,7 +88,10 @@ impl Node {
         {
             return Err(StoreError::Io(format!("{risk}; change that, or start the bus with --allow-asynchronous")));
         }
-        let row = seen.taken_over(self.world.entropy.next_u64(), &self.config.address);
+        // An attempt without an answer may still enter. With one holder for a term, this member knows it as its own.
+        let former = own.filter(|own| own.term == seen.tenure.term.next());
+        let holder = former.map_or_else(|| self.world.entropy.next_u64(), |own| own.holder);
+        let row = seen.taken_over(holder, &self.config.address);
         *own = Some(row.tenure);
         if !self.write(seen, &row, None).await? {
             return Ok(None);
