@@ -84,13 +84,13 @@ pub(crate) enum Verb {
     Why(WhyArguments),
     /// List or change the types of events that a service takes
     Types(TypesArguments),
-    /// Make a new store of the log up to a moment, on which nothing happens twice
+    /// Make a new store of the log up to a moment
     Fork(crate::forks::ForkArguments),
     /// Make one store of two, or list where they conflict
     Join(crate::forks::JoinArguments),
     /// Tell who still takes or reads some types, with lag and last read
     Readers(crate::streams::ReadersArguments),
-    /// Mark types as deprecated, and refuse new subscriptions and readers
+    /// Mark types as deprecated, and refuse new readers
     Retire(crate::streams::RetireArguments),
     /// Deliver parked keys of a service again
     Retry(RetryArguments),

@@ -7,7 +7,7 @@ use clap::Command;
 /// The groups, each with its verbs.
 const GROUPS: &[(&str, &[&str])] = &[
     ("Start here", &["sim", "demo", "new", "doctor"]),
-    ("Find bugs", &["rehearse", "replay", "shrink", "blame", "bugs", "search", "crash"]),
+    ("Find bugs", &["replay", "shrink", "blame", "bugs", "search", "crash"]),
     (
         "Run it",
         &[
@@ -27,7 +27,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ),
     ("Look into it", &["events", "state", "view", "why", "verify", "export", "diff", "list"]),
     ("Forget a person", &["personal", "forget"]),
-    ("Change it", &["fork", "join", "readers", "retire"]),
+    ("Change it", &["rehearse", "fork", "join", "readers", "retire"]),
     ("Set up your shell", &["completions", "man"]),
 ];
 

@@ -44,14 +44,32 @@ const FREQUENCIES: &[(&[&str], ByProfile)] = &[
     ),
     (&["backup restored behind the log"], &[("disk", 100), (ANY, 500)]),
     (&["doubtful commit kept"], &[("disk", 8), (ANY, 30)]),
-    (&["duplicate", "duplicate receipt"], &[("lying-disk", 20), ("network", 50), ("restore", 40), ("rot", 20)]),
+    (
+        &["duplicate", "duplicate receipt"],
+        &[("cluster-loss", 12), ("lying-disk", 20), ("network", 50), ("restore", 40), ("rot", 20)],
+    ),
     (&["extended"], &[("disk", 40), (ANY, 20)]),
     (&["handlers waited for answers to completions"], &[(ANY, UNSEEN)]),
     (
         &["lane_spilled"],
-        &[("calm", 200), ("disk", 25), ("lying-disk", 50), ("rot", 70), ("standard", UNSEEN), (ANY, 20)],
+        &[
+            ("calm", 200),
+            ("cluster", 30),
+            ("cluster-loss", 30),
+            ("disk", 25),
+            ("lying-disk", 50),
+            ("rot", 70),
+            ("standard", UNSEEN),
+            (ANY, 20),
+        ],
     ),
-    (&["parked_by_disconnects"], &[("swarm", 20), ("standard", 40), (ANY, 150)]),
+    // After a loss, the promise that counts this is not judged.
+    (&["healed with a backlog"], &[("cluster", 16), ("cluster-loss", 700)]),
+    (&["late commit entered"], &[(ANY, 80)]),
+    (
+        &["parked_by_disconnects"],
+        &[("cluster", UNSEEN), ("cluster-loss", UNSEEN), ("swarm", 20), ("standard", 40), (ANY, 150)],
+    ),
     (&["rebuild_meets_live"], &[(ANY, 20)]),
     (&["rebuilt"], &[("calm", 60), ("handling", 60), ("lying-disk", 40)]),
     (

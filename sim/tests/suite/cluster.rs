@@ -75,6 +75,18 @@ fn another_bus_takes_over_whatever_strikes_the_leader() {
 }
 
 #[test]
+fn a_takeover_that_is_late_is_not_held_against_the_last_bus() {
+    let faults = [
+        during(0, 5_000).crash("bus-1"),
+        during(0, 500).crash("bus-2"),
+        during(1_000, 5_000).crash("bus-0"),
+        during(1_500, 2_500).harm(Harm::WritesLate { share_permille: 1_000, delay_us: 1_400_000 }),
+    ];
+    let outcome = survives(&plan(1, 5_000, &faults));
+    assert!(matches!(leaders(&outcome)[..], [_, (_, 3_200..3_700)]), "{:?}", leaders(&outcome));
+}
+
+#[test]
 fn no_bus_leads_while_the_replica_is_asynchronous() {
     let outcome = survives(&plan(3, 4_000, &[during(0, 1_000).harm(Harm::AsynchronousReplica {})]));
     assert!(matches!(leaders(&outcome)[..], [(_, 1_000..1_300)]), "{:?}", leaders(&outcome));

@@ -65,7 +65,9 @@ impl Cluster {
     /// Does what is due; `has_changed`: faults or hosts have. When the next thing is due.
     pub(super) fn tend(&mut self, stage: &Stage, has_changed: bool) -> u64 {
         let now_us = stage.now().0;
-        if has_changed || self.due_us() <= now_us {
+        // A call that will be late hinders its bus from now on, though nothing is due before it arrives.
+        let has_struck = self.open.values().any(|open| open.is_struck);
+        if has_changed || has_struck || self.due_us() <= now_us {
             if has_changed || self.servers.condition.until_us <= now_us {
                 self.follow_faults(stage);
             }
