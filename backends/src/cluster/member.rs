@@ -204,10 +204,11 @@ impl Member {
 
 impl Node {
     async fn obey(&self, mut orders: mpsc::UnboundedReceiver<Order>) {
-        let mut own = None;
+        // One for all its tenures: whichever of its unanswered writes has entered, it need not wait for the lease.
+        let holder = self.world.entropy.next_u64();
         while let Some(order) = orders.recv().await {
             match order {
-                Order::Lead(reply) => match self.stand_by(&mut own, || !reply.is_closed()).await {
+                Order::Lead(reply) => match self.stand_by(holder, || !reply.is_closed()).await {
                     Ok(Some((row, recovered))) => {
                         self.role.set(Role::Leader(row.tenure));
                         // A server that does not wait any more is ending, and gives up next.

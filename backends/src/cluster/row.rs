@@ -17,7 +17,7 @@ pub struct Extent {
 pub struct Tenure {
     /// The term.
     pub term: Term,
-    /// Drawn at random by the bus that takes over.
+    /// Drawn at random by each process.
     pub holder: u64,
 }
 

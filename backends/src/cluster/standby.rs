@@ -7,7 +7,7 @@ use dacapo_core::{
 use tokio::time::sleep;
 
 use super::{
-    Database, Loss, Row, Tenure,
+    Database, Loss, Row,
     member::{Knowledge, Node, Role},
 };
 
@@ -15,17 +15,13 @@ use super::{
 type Lead = (Row, Recovered);
 
 impl Node {
-    /// Returns when this member leads, or when that is not wanted any more. `own` is its latest attempt to lead.
-    pub(super) async fn stand_by(
-        &self,
-        own: &mut Option<Tenure>,
-        is_wanted: impl Fn() -> bool,
-    ) -> Result<Option<Lead>, StoreError> {
+    /// Returns when this member leads, or when that is not wanted any more. `holder` marks its own rows.
+    pub(super) async fn stand_by(&self, holder: u64, is_wanted: impl Fn() -> bool) -> Result<Option<Lead>, StoreError> {
         if matches!(self.role.get(), Role::Deposed(_)) {
             self.role.set(Role::Standby);
         }
         while is_wanted() {
-            match self.poll(own).await {
+            match self.poll(holder).await {
                 Ok(lead) => {
                     self.note_trouble(None);
                     if lead.is_some() {
@@ -46,7 +42,7 @@ impl Node {
         knowledge.row.leader.clone().filter(|leader| is_alive && *leader != self.config.address)
     }
 
-    async fn poll(&self, own: &mut Option<Tenure>) -> Result<Option<Lead>, StoreError> {
+    async fn poll(&self, holder: u64) -> Result<Option<Lead>, StoreError> {
         // Taken first: the row must hold what was known before it was read, not what readers learn meanwhile.
         let (before, asked) = (self.knowledge.get(), self.now());
         let row = self.call(Database::row).await?;
@@ -72,8 +68,8 @@ impl Node {
             self.role.set(Role::Standby);
         }
         let is_expired = since.is_some_and(|since| asked.since(since) >= self.config.lease);
-        if is_expired || row.leader.is_none() || Some(row.tenure) == *own {
-            return self.take_over(&row, own).await;
+        if is_expired || row.leader.is_none() || row.tenure.holder == holder {
+            return self.take_over(&row, holder).await;
         }
         if let Some(leader) = row.leader.as_ref().filter(|_| row.tenure != before.row.tenure) {
             tracing::info!(term = %row.tenure.term, leader, "this bus stands by");
@@ -81,18 +77,14 @@ impl Node {
         Ok(None)
     }
 
-    async fn take_over(&self, seen: &Row, own: &mut Option<Tenure>) -> Result<Option<Lead>, StoreError> {
+    async fn take_over(&self, seen: &Row, holder: u64) -> Result<Option<Lead>, StoreError> {
         if !self.config.allow_asynchronous
             && !self.config.planted.is(Bug::AsynchronousAccepted)
             && let Some(risk) = self.call(Database::replication).await?.risk()
         {
             return Err(StoreError::Io(format!("{risk}; change that, or start the bus with --allow-asynchronous")));
         }
-        // An attempt without an answer may still enter. With one holder for a term, this member knows it as its own.
-        let former = own.filter(|own| own.term == seen.tenure.term.next());
-        let holder = former.map_or_else(|| self.world.entropy.next_u64(), |own| own.holder);
         let row = seen.taken_over(holder, &self.config.address);
-        *own = Some(row.tenure);
         if !self.write(seen, &row, None).await? {
             return Ok(None);
         }
