@@ -78,6 +78,8 @@ impl Connection {
                     let frames = FromBus::decode(&text)?;
                     for frame in &frames {
                         match frame {
+                            // Credit that was on its way when the stream ended is answered with an error.
+                            FromBus::Rebuilt(_) => break,
                             FromBus::Error(error) => bail!("the bus says: {}; {}", error.message, error.help),
                             FromBus::Closing(closing) => bail!("the bus ends the connection: {}", closing.reason),
                             _ => {}
