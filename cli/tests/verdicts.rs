@@ -258,7 +258,7 @@ fn a_write_is_called_lost_only_if_no_rebuild_makes_it() {
 #[test]
 fn a_disk_that_loses_only_completions_or_a_term_is_found_out() {
     let scratch = Scratch::new("verdicts-losses");
-    for (profile, seed) in [("lying-disk", "356"), ("lying-disk", "700"), ("rot", "443")] {
+    for (profile, seed) in [("lying-disk", "23"), ("lying-disk", "700"), ("rot", "23")] {
         let text = stdout(&run(scratch.path(), &["replay", seed, "--profile", profile, "--trace"]));
         has(&text, &["mark disk lost something", "passed: "]);
         let last = text.lines().rfind(|line| line.starts_with("  step ")).expect("there are records");
