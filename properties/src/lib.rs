@@ -11,9 +11,9 @@
 //! facts that every store must keep to (`conformance`).
 
 pub mod always;
-#[cfg(feature = "testing")]
 pub mod calls;
 pub mod cluster;
+#[cfg(feature = "testing")]
 pub mod conformance;
 pub mod connections;
 mod cursors;
