@@ -61,6 +61,10 @@ use arguments::{Arguments, Verb};
 use exit::Exit;
 use terminal::Terminal;
 
+/// Simulations and scripts make millions of small, short-lived values.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let Arguments { json, verb } = Arguments::read();
     let terminal = Terminal::new(json);
