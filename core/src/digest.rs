@@ -122,10 +122,12 @@ impl Hasher for StableHasher {
 struct LastingHasher(u64);
 
 impl LastingHasher {
+    #[inline]
     fn new(seed: u64) -> Self {
         Self(seed ^ START)
     }
 
+    #[inline]
     fn mix(&mut self, word: u64) {
         let product = u128::from(self.0 ^ word) * u128::from(MULTIPLIER);
         self.0 = (product as u64) ^ ((product >> 64) as u64).rotate_left(23) ^ word.wrapping_mul(MULTIPLIER);
@@ -133,33 +135,36 @@ impl LastingHasher {
 }
 
 impl Hasher for LastingHasher {
+    #[inline]
     fn write(&mut self, bytes: &[u8]) {
-        let mut chunks = bytes.chunks_exact(8);
-        for chunk in &mut chunks {
-            let mut word = [0; 8];
-            word.copy_from_slice(chunk);
-            self.mix(u64::from_le_bytes(word));
+        let (whole, rest) = bytes.as_chunks();
+        for chunk in whole {
+            self.mix(word(*chunk));
         }
-        let rest = chunks.remainder();
-        let mut word = [0; 8];
-        word[..rest.len()].copy_from_slice(rest);
-        self.mix(u64::from_le_bytes(word) ^ (bytes.len() as u64) << 56);
+        let last = rest.iter().rev().fold(0, |last, byte| last << 8 | u64::from(*byte));
+        self.mix(last ^ (bytes.len() as u64) << 56);
     }
+    #[inline]
     fn write_u8(&mut self, n: u8) {
         self.mix(u64::from(n));
     }
+    #[inline]
     fn write_u16(&mut self, n: u16) {
         self.mix(u64::from(n));
     }
+    #[inline]
     fn write_u32(&mut self, n: u32) {
         self.mix(u64::from(n));
     }
+    #[inline]
     fn write_u64(&mut self, n: u64) {
         self.mix(n);
     }
+    #[inline]
     fn write_usize(&mut self, n: usize) {
         self.mix(n as u64);
     }
+    #[inline]
     fn finish(&self) -> u64 {
         let mut x = self.0;
         x ^= x >> 32;
@@ -169,6 +174,7 @@ impl Hasher for LastingHasher {
 }
 
 /// Hashes one value, chained onto `seed`, for what lasts: ids that are derived, and draws.
+#[inline]
 pub fn digest_of<T: Hash + ?Sized>(seed: u64, value: &T) -> u64 {
     let mut hasher = LastingHasher::new(seed);
     value.hash(&mut hasher);

@@ -48,6 +48,7 @@
 //! | [`hooks`] | clock, entropy, and where a simulator injects faults |
 //! | [`limits`] | every limit, with its reason |
 //! | [`why`] | why a lane does not go on, in a paragraph |
+//! | [`unordered`] | a hash map that keeps runs deterministic |
 //! | [`marks`] | places in the code that a campaign should reach |
 //! | [`planted`] | planted bugs, with which the simulator is tested |
 
@@ -85,6 +86,7 @@ pub mod text_file;
 pub mod time;
 pub mod trace;
 pub mod underway;
+pub mod unordered;
 pub mod uri;
 pub mod why;
 pub mod wire;

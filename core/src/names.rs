@@ -47,8 +47,8 @@ fn check(what: &'static str, text: &str, bytes_max: usize) -> Result<(), NameErr
     if text.len() > bytes_max {
         return Err(NameError::TooLong { what, bytes: text.len(), bytes_max });
     }
-    // Nearly all names are plain ASCII, which is told in one pass over the bytes.
-    if text.bytes().all(|byte| (b' '..0x7F).contains(&byte)) {
+    // Nearly all names are plain ASCII, which is told many bytes at a time if nothing ends the pass early.
+    if text.bytes().fold(true, |plain, byte| plain & (b' '..0x7F).contains(&byte)) {
         return Ok(());
     }
     match text.chars().find(|character| character.is_control()) {
@@ -70,7 +70,7 @@ macro_rules! names {
             /// Checks the text: 1 to [`Self::BYTES_MAX`] bytes, no control character.
             pub fn new(text: impl AsRef<str> + Into<Arc<str>>) -> Result<Self, NameError> {
                 check($what, text.as_ref(), Self::BYTES_MAX)?;
-                Ok(Self(Text::from(text.into())))
+                Ok(Self(Text::from(text.as_ref())))
             }
 
             /// For a text that is known to be right, such as a literal.
@@ -86,6 +86,7 @@ macro_rules! names {
             }
 
             /// The text.
+            #[inline]
             pub fn as_str(&self) -> &str {
                 &self.0
             }
@@ -130,7 +131,7 @@ macro_rules! names {
 
         impl From<$name> for Arc<str> {
             fn from(name: $name) -> Arc<str> {
-                name.0.into()
+                name.as_str().into()
             }
         }
 
@@ -188,6 +189,13 @@ names! {
 impl From<ServiceName> for Source {
     fn from(service: ServiceName) -> Self {
         Self(service.0)
+    }
+}
+
+/// A correlation that an event begins is named after its id.
+impl From<&EventId> for CorrelationId {
+    fn from(id: &EventId) -> Self {
+        Self(id.0.clone())
     }
 }
 

@@ -1,46 +1,41 @@
-//! The text of a name, made for fast comparison: its first bytes are stored beside the pointer, so that comparing two
-//! different names rarely follows it. Maps are keyed by names everywhere, and searching a map is comparing.
+//! The text of a name. Names are copied into every frame and record, and maps are keyed by them everywhere.
+//!
+//! Most are short, and stand in place: copying them touches no counter, and comparing them follows no pointer. A long one
+//! is shared, and its beginning stands in place, which decides nearly every comparison.
 
 use std::{
     cmp::Ordering,
     hash::{Hash, Hasher},
     ops::Deref,
-    sync::Arc,
 };
 
-/// How many bytes stand beside the pointer.
-const HEAD_BYTES: usize = 16;
+use arcstr::ArcStr;
 
-/// A text without NUL. Its order, equality and hash are those of the `str`.
-#[derive(Clone)]
+/// How many bytes stand in place.
+const SHORT_BYTES_MAX: usize = 23;
+
+/// Its order, equality and hash are those of the `str`.
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Text {
-    /// The first bytes, as big-endian numbers, filled up with zeros. No name contains a NUL, so texts that fit are
-    /// equal exactly when their heads are.
-    head: (u64, u64),
-    text: Arc<str>,
+    /// The first bytes, filled up with zeros, and then the length; all long texts count as one byte more than fits.
+    head: [u8; SHORT_BYTES_MAX + 1],
+    long: Option<ArcStr>,
 }
 
 impl Text {
     #[inline]
-    fn fits(&self) -> bool {
-        self.text.len() <= HEAD_BYTES
+    fn word(&self, index: usize) -> u64 {
+        u64::from_be_bytes(self.head.as_chunks().0[index])
     }
 }
 
-impl From<Arc<str>> for Text {
-    fn from(text: Arc<str>) -> Self {
-        let mut head = [0; HEAD_BYTES];
-        let bytes = text.as_bytes();
-        let kept = bytes.len().min(HEAD_BYTES);
-        head[..kept].copy_from_slice(&bytes[..kept]);
-        let head = u128::from_be_bytes(head);
-        Self { head: ((head >> 64) as u64, head as u64), text }
-    }
-}
-
-impl From<Text> for Arc<str> {
-    fn from(text: Text) -> Self {
-        text.text
+impl From<&str> for Text {
+    fn from(text: &str) -> Self {
+        let mut head = [0; SHORT_BYTES_MAX + 1];
+        let kept = text.len().min(SHORT_BYTES_MAX);
+        head[..kept].copy_from_slice(&text.as_bytes()[..kept]);
+        head[SHORT_BYTES_MAX] = text.len().min(SHORT_BYTES_MAX + 1) as u8;
+        Self { head, long: (kept < text.len()).then(|| text.into()) }
     }
 }
 
@@ -48,21 +43,15 @@ impl Deref for Text {
     type Target = str;
 
     #[inline]
+    #[expect(unsafe_code, reason = "checking the bytes at every use would cost more than is saved")]
     fn deref(&self) -> &str {
-        &self.text
+        match &self.long {
+            Some(long) => long,
+            // SAFETY: without a long text, `from` has copied a whole `str` of this length, and nothing changes it.
+            None => unsafe { str::from_utf8_unchecked(&self.head[..usize::from(self.head[SHORT_BYTES_MAX])]) },
+        }
     }
 }
-
-impl PartialEq for Text {
-    #[inline]
-    fn eq(&self, other: &Self) -> bool {
-        self.head == other.head
-            && self.text.len() == other.text.len()
-            && (self.fits() || Arc::ptr_eq(&self.text, &other.text) || self.text == other.text)
-    }
-}
-
-impl Eq for Text {}
 
 impl PartialOrd for Text {
     #[inline]
@@ -74,12 +63,10 @@ impl PartialOrd for Text {
 impl Ord for Text {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        self.head.cmp(&other.head).then_with(|| {
-            if (self.fits() && other.fits()) || Arc::ptr_eq(&self.text, &other.text) {
-                Ordering::Equal
-            } else {
-                self.text.cmp(&other.text)
-            }
+        let words = |index| self.word(index).cmp(&other.word(index));
+        words(0).then_with(|| words(1)).then_with(|| words(2)).then_with(|| match (&self.long, &other.long) {
+            (Some(one), Some(other)) if !ArcStr::ptr_eq(one, other) => one.cmp(other),
+            _ => Ordering::Equal,
         })
     }
 }
@@ -87,7 +74,7 @@ impl Ord for Text {
 impl Hash for Text {
     #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.text.hash(state);
+        (**self).hash(state);
     }
 }
 
@@ -98,28 +85,17 @@ mod tests {
 
     #[test]
     fn order_equality_and_hash_are_those_of_the_text() {
-        let texts = [
-            "a",
-            "acc-1",
-            "acc-10",
-            "acc-2",
-            "accounts",
-            "accounts-1234567",
-            "accounts-12345678",
-            "accounts-12345679",
-            "accounts-1234567é",
-            "accounts-123456é",
-            "é",
-            "éé",
-            "z\u{10ffff}",
-        ];
-        for a in texts {
-            for b in texts {
-                let (one, other) = (Text::from(Arc::<str>::from(a)), Text::from(Arc::<str>::from(b)));
-                assert_eq!(one.cmp(&other), a.cmp(b), "{a} and {b}");
-                assert_eq!(one == other, a == b, "{a} and {b}");
+        let endings = ["", "\0", "a", "b", "ab", "é", "\u{10ffff}"];
+        let texts: Vec<String> =
+            (0..=SHORT_BYTES_MAX + 2).flat_map(|length| endings.map(|ending| "a".repeat(length) + ending)).collect();
+        for a in texts.iter().map(String::as_str) {
+            let one = Text::from(a);
+            for b in texts.iter().map(String::as_str) {
+                let other = Text::from(b);
+                assert_eq!((one.cmp(&other), one == other), (a.cmp(b), a == b), "{a:?} and {b:?}");
             }
-            assert_eq!(digest_of(0, &Text::from(Arc::<str>::from(a))), digest_of(0, a));
+            assert_eq!((&*one, digest_of(0, &one)), (a, digest_of(0, a)));
+            assert_eq!(one.cmp(&one.clone()), Ordering::Equal);
         }
     }
 }

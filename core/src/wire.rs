@@ -484,14 +484,20 @@ macro_rules! frames {
                     kind: std::borrow::Cow<'a, str>,
                 }
                 let malformed = |error: serde_json::Error| DecodeError::Malformed(error.to_string());
-                let Kind { kind } = serde_json::from_str(text).map_err(malformed)?;
-                match &*kind {
+                let read_as = |kind: &str| match kind {
                     $($kind => serde_json::from_str(text).map(Self::$variant).map_err(malformed),)*
                     other => Err(DecodeError::UnknownKind {
                         kind: other.chars().take(64).collect(),
                         known: Self::KINDS.join(", "),
                     }),
+                };
+                // Nearly every frame begins with its kind, and is read once.
+                let leading = text.strip_prefix(r#"{"kind":""#).and_then(|rest| rest.split_once('"'));
+                if let Some(frame @ Ok(_)) = leading.map(|(kind, _)| read_as(kind)) {
+                    return frame;
                 }
+                let Kind { kind } = serde_json::from_str(text).map_err(malformed)?;
+                read_as(&kind)
             }
 
             /// Reads a text message: one frame, or an array of frames.
