@@ -43,6 +43,8 @@ pub const TYPES_PER_KEY_MAX: usize = 64;
 
 /// Types that one service takes.
 pub const TYPES_PER_SERVICE_MAX: usize = 256;
+/// Events in memory of a service without an instance: enough to show what it waits with. The rest stays in the log.
+pub const UNATTENDED_PENDING_MAX: usize = 16;
 
 /// The most events in one page of a read or query: a page is one frame, and a frame has a limit.
 pub const PAGE_EVENTS_MAX: usize = 1_000;

@@ -61,6 +61,11 @@ impl Members {
         if members.values().all(Member::is_settled) { members.values().map(|member| member.credit).min() } else { None }
     }
 
+    /// Whether an instance of the service is connected.
+    pub(crate) fn is_attended(&self, service: &ServiceName) -> bool {
+        self.services.get(service).is_some_and(|members| members.values().any(|member| member.connection.is_some()))
+    }
+
     /// The names of a service's instances.
     pub(crate) fn names(&self, service: &ServiceName) -> impl Iterator<Item = &InstanceName> {
         self.services.get(service).into_iter().flat_map(BTreeMap::keys)

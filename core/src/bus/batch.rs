@@ -241,7 +241,7 @@ impl Bus {
                 (None, None) => {
                     let known = || self.known_event(&event.id, facts).map(|known| known.correlation.clone());
                     let correlation = event.correlation.clone().or_else(known);
-                    (correlation.unwrap_or_else(|| own_correlation(&events[0].id)), None)
+                    (correlation.unwrap_or_else(|| CorrelationId::from(&events[0].id)), None)
                 }
             };
             if earlier.insert(&event.id, index).is_some() {
@@ -335,9 +335,4 @@ impl Bus {
 
 fn refused(refusal: Refusal, message: &str) -> Outcome {
     Outcome::Refused(refusal, message.to_owned())
-}
-
-/// A correlation that an event begins is named after its id.
-fn own_correlation(id: &EventId) -> CorrelationId {
-    CorrelationId::of(id.as_str().to_owned())
 }

@@ -109,8 +109,8 @@ impl Bus {
             return;
         }
         let instances: Vec<InstanceName> = match self.services.existing(name) {
-            Some(service) => service.instances.keys().cloned().collect(),
-            None => return,
+            Some(service) if service.has_lines() => service.instances.keys().cloned().collect(),
+            _ => return,
         };
         self.try_suspects(name, Turn::BeforeOthers);
         self.find_takers(name);

@@ -159,11 +159,11 @@ fn knowledge_digest(knowledge: &Knowledge, base: &Base<'_>, to: &mut StableHashe
     let Knowledge { position, durable, durable_sequence: _, heads, heads_by_age, recent, ids, done, done_by_age } =
         knowledge;
     (position, durable, heads.len(), ids.len(), done).hash(to);
-    for (key, (head, _)) in heads {
+    for (key, (head, _)) in heads.sorted() {
         (key, head).hash(to);
     }
     // A position names its event, which the log has or will have.
-    for (id, event) in ids {
+    for (id, event) in ids.sorted() {
         (id, event.position).hash(to);
     }
     let full = |len: usize, max: usize| len * 2 > max;

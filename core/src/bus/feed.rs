@@ -4,7 +4,10 @@
 //! Each read covers the log *up to a position*, and events that are committed meanwhile are buffered. So reading meets
 //! the live events without gap or overlap.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    sync::Arc,
+};
 
 use super::{
     Bus,
@@ -17,7 +20,7 @@ use super::{
 use crate::{
     event::Event,
     marks::bus as marks,
-    names::{Key, Position, ServiceName, Version},
+    names::{EventType, Key, Position, ServiceName, Version},
     store::{Commit, KeyHead, LaneChange, Page, Read, UnhandledEvent},
 };
 
@@ -43,8 +46,18 @@ impl Arriving {
 impl Bus {
     /// Hands the events of a durable commit to the services that take them.
     pub(super) fn feed_commit(&mut self, commit: &Commit, before: &[ByType], durable_before: Position) {
-        let names: Vec<ServiceName> = self.services.keys().cloned().collect();
-        for name in names {
+        let types: BTreeSet<&EventType> = commit.events.iter().map(|event| &event.event_type).collect();
+        let mut concerned = Vec::new();
+        // Of many services, most have nothing to do with a commit.
+        for (name, service) in &mut self.services {
+            let is_up_to_date = service.loaded == durable_before && service.reading.is_none();
+            if is_up_to_date && service.lanes.is_empty() && types.iter().all(|it| service.since(it).is_none()) {
+                service.loaded = self.knowledge.durable;
+            } else if is_up_to_date || service.reading.is_some() || !service.instances.is_empty() {
+                concerned.push(name.clone());
+            }
+        }
+        for name in concerned {
             self.feed_commit_to(&name, commit, before, durable_before);
             self.dirty.insert(name);
         }
@@ -65,7 +78,7 @@ impl Bus {
         }
         for (event, before) in commit.events.iter().zip(before) {
             let Some(service) = self.services.existing_mut(name) else { return };
-            if service.pending >= self.config.limits.service_pending_max {
+            if service.pending >= service.window(&self.config.limits) {
                 self.mark(marks::SERVICE_WINDOW_FULL);
                 return; // The window is full: from here on it is behind.
             }
@@ -137,9 +150,10 @@ impl Bus {
         if service.reading.is_some() || service.loaded >= durable {
             return;
         }
-        let room = limits.service_pending_max.saturating_sub(service.pending);
+        let window = service.window(limits);
+        let room = window.saturating_sub(service.pending);
         // Half of the window must be free, so that a full one is not refilled event by event.
-        if room == 0 || room < limits.service_pending_max / 2 {
+        if room == 0 || room < window / 2 {
             return;
         }
         let read = Read::Undone {
@@ -178,7 +192,7 @@ impl Bus {
                 if undone.event.position <= service.loaded {
                     continue;
                 }
-                if service.pending >= self.config.limits.service_pending_max {
+                if service.pending >= service.window(&self.config.limits) {
                     break;
                 }
                 service.loaded = undone.event.position;

@@ -126,7 +126,7 @@ impl Bus {
     /// Takes back the deliveries that show forgotten values. They come again at once, and count as no failure.
     fn fence_forgotten(&mut self) {
         let (book, durable) = (&self.personal.book, Some(self.knowledge.durable_sequence));
-        self.knowledge.ids.values_mut().for_each(|event| _ = hide(book, event));
+        self.knowledge.ids.change_each(|_, event| _ = hide(book, event));
         let (mut lanes, mut fenced) = (Vec::new(), Vec::new());
         for (name, service) in &mut self.services {
             for (key, lane) in &mut service.lanes {

@@ -7,7 +7,7 @@
 //! [`Knowledge::forget`].
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeSet, VecDeque},
     sync::Arc,
 };
 
@@ -16,6 +16,7 @@ use crate::{
     limits::Limits,
     names::{EventId, Key, Position, ServiceName},
     store::KeyHead,
+    unordered::Unordered,
     wire::Produced,
 };
 
@@ -27,11 +28,11 @@ pub(super) struct Knowledge {
     pub(super) durable: Position,
     /// The last commit that is durable.
     pub(super) durable_sequence: u64,
-    pub(super) heads: BTreeMap<Key, (KeyHead, u64)>,
+    pub(super) heads: Unordered<Key, (KeyHead, u64)>,
     pub(super) heads_by_age: BTreeSet<(u64, Key)>,
     pub(super) recent: VecDeque<(u64, EventId)>,
-    pub(super) ids: BTreeMap<EventId, Arc<Event>>,
-    pub(super) done: BTreeMap<(ServiceName, Position), Arc<[Produced]>>,
+    pub(super) ids: Unordered<EventId, Arc<Event>>,
+    pub(super) done: Unordered<(ServiceName, Position), Arc<[Produced]>>,
     pub(super) done_by_age: VecDeque<(u64, (ServiceName, Position))>,
 }
 

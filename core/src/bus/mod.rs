@@ -61,6 +61,7 @@ use crate::{
     store::{KeyHead, Recovered, StoreError, service_key},
     time::{Now, Timestamp},
     trace::What,
+    unordered::Unordered,
     wire::{Error, ErrorCode, FromBus, ToBus},
 };
 use batch::Apart;
@@ -72,6 +73,9 @@ use reads::{OpenRead, Stream};
 use service::{Lane, Service};
 use sessions::Conn;
 use timers::{Timer, Timers};
+
+/// Frontiers of services without work that are written for each page of events, on average.
+const FRONTIERS_PER_PAGE: usize = 16;
 
 /// How a bus is set up.
 #[derive(Debug, Clone, Default)]
@@ -108,7 +112,7 @@ pub struct Bus {
     services: BTreeMap<ServiceName, Service>,
     moves: moves::Moves,
     /// The lane of each open delivery.
-    open_keys: BTreeMap<(ServiceName, Position), Key>,
+    open_keys: Unordered<(ServiceName, Position), Key>,
     reads: BTreeMap<u64, OpenRead>,
     read_number: u64,
     /// The last session given.
@@ -151,7 +155,7 @@ impl Bus {
             dirty: services.keys().cloned().collect(),
             services,
             moves: moves::Moves::default(),
-            open_keys: BTreeMap::new(),
+            open_keys: Unordered::default(),
             reads: BTreeMap::new(),
             read_number: 0,
             session: 0,
@@ -320,12 +324,15 @@ impl Bus {
         }
         let early = self.config.planted.is(Bug::CursorBeforeCommit);
         let commit = &mut self.gather.commit;
-        for (name, service) in &mut self.services {
+        // A service's row is written when it worked, or when its frontier lags by a page. Many services may lag further,
+        // and are looked at less often, so that they cost an event no more than a few do.
+        let worked: BTreeSet<&ServiceName> = commit.completions.iter().map(|completion| &completion.service).collect();
+        let pages = self.services.len().div_ceil(FRONTIERS_PER_PAGE);
+        let lag_max = self.config.limits.read_page_events.saturating_mul(pages) as u64;
+        let is_turn_of_all = commit.sequence.is_multiple_of(pages as u64);
+        for (name, service) in self.services.iter_mut().filter(|(name, _)| is_turn_of_all || worked.contains(name)) {
             let frontier = if early { service.loaded } else { service.frontier_now() };
-            // A service row is written when the service worked, or when its frontier lags by a page.
-            let worked = commit.completions.iter().any(|completion| completion.service == *name);
-            let lag = frontier.0.saturating_sub(service.frontier.0);
-            if frontier > service.frontier && (worked || lag >= self.config.limits.read_page_events as u64) {
+            if frontier > service.frontier && (frontier.0 - service.frontier.0 >= lag_max || worked.contains(name)) {
                 service.frontier = frontier;
                 commit.frontiers.push((name.clone(), frontier));
             }
@@ -431,7 +438,7 @@ impl Bus {
         let id = self.system_event_id();
         let (causation, correlation) = match cause {
             Some((id, correlation)) => (Some(id), correlation),
-            None => (None, CorrelationId::of(id.as_str().to_owned())),
+            None => (None, CorrelationId::from(&id)),
         };
         let head = self.services.existing(name).map(|service| service.head.clone()).unwrap_or_default();
         let event = Arc::new(Event {

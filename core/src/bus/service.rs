@@ -10,10 +10,10 @@ use std::{
     sync::Arc,
 };
 
-use super::{ConnId, feed::Arriving, moves::Matched, takers::Wanted, types::LastChange};
+use super::{ConnId, existing::Existing, feed::Arriving, moves::Matched, takers::Wanted, types::LastChange};
 use crate::{
     event::Event,
-    limits::Limits,
+    limits::{Limits, UNATTENDED_PENDING_MAX},
     names::{EventType, InstanceName, Key, Position, ServiceName, Version},
     sizes::SizesTold,
     store::{EVERY_TYPE, KeyHead, LaneRecord, ServiceRecord, Taken},
@@ -124,12 +124,48 @@ impl Service {
         after.or_else(|| self.instances.iter().find(free)).map(|(name, _)| name.clone())
     }
 
+    /// With so many events in memory it takes no more, and falls behind.
+    pub(super) fn window(&self, limits: &Limits) -> usize {
+        let window = limits.service_pending_max;
+        if self.instances.is_empty() { window.min(UNATTENDED_PENDING_MAX) } else { window }
+    }
+
+    /// Its last instance has left: lets go of the events beyond its window, which are read again for the next one. What
+    /// the log cannot tell stays in memory: how often an event was delivered, and what a lane waits for.
+    pub(super) fn fall_behind(&mut self, limits: &Limits) {
+        let mut beyond = self.outstanding.keys().skip(self.window(limits) - 1);
+        let (Some(last), Some(_)) = (beyond.next(), beyond.next()) else { return };
+        let remembered = self.lanes.values().filter(|lane| !lane.listed).filter_map(|lane| {
+            let tried = lane.pending.iter().rfind(|pending| pending.attempts > 0);
+            tried.or(lane.pending.front().filter(|_| lane.wants.is_some()))
+        });
+        self.loaded = remembered.map(|pending| pending.event.position).fold(*last, Position::max);
+        self.reading = None;
+        // What has arrived for them would arrive a second time.
+        for reading in self.lanes.values_mut().filter_map(|lane| lane.reading.as_mut()) {
+            reading.overflown = true;
+        }
+        for key in self.outstanding.split_off(&self.loaded.next()).values() {
+            let Some(lane) = self.lanes.existing_mut(key) else { continue };
+            lane.pending.pop_back();
+            self.pending -= 1;
+        }
+        self.lanes.retain(|_, lane| !lane.is_drained());
+        self.unowned.retain(|key| self.lanes.contains_key(key));
+    }
+
     /// How many events its lanes may hold in memory: a spilled lane may load beyond the window, as many events as a
     /// lane may hold.
     pub(super) fn pending_max(&self, limits: &Limits) -> usize {
         let window = limits.service_pending_max;
         // Counting the lanes takes a walk over them.
         if self.pending <= window { window } else { window + self.lanes_behind() * limits.lane_pending_max }
+    }
+
+    /// Whether any lane stands in line to be delivered.
+    pub(super) fn has_lines(&self) -> bool {
+        let is_queued = self.instances.values().any(|instance| !instance.queue.is_empty());
+        is_queued || !(self.unowned.is_empty() && self.suspects.is_empty() && self.wanted.is_empty())
     }
 
     pub(super) fn lanes_behind(&self) -> usize {

@@ -216,6 +216,7 @@ impl Bus {
             service.instances.insert(name.clone(), instance);
             service.wanted.values_mut().for_each(|wanted| wanted.told = false);
         }
+        self.dirty.insert(service.clone()); // Its window may have widened.
     }
 
     /// Whether this instance may be one; registers its service when it is the first.
@@ -333,6 +334,9 @@ impl Bus {
         // Lanes that stood in its queue although it had lost them go on as well.
         for key in lanes.iter().chain(&gone.queue) {
             self.enqueue(name, key);
+        }
+        if let Some(service) = self.services.existing_mut(name).filter(|service| service.instances.is_empty()) {
+            service.fall_behind(&self.config.limits);
         }
         if let Some(until) = gone.grace {
             self.timers.cancel(until, &Timer::Grace(name.clone(), instance_name.clone()));

@@ -15,8 +15,9 @@
 //! * no credit: more events of the service are not done than the smallest credit of its instances;
 //! * the lane's owner may be away: not all of the service's instances are connected and ready, or one is being
 //!   replaced;
-//! * the service is catching up from the log: it has just started, its types changed, or its window was full. It has
-//!   certainly caught up when the last event of the whole log was delivered to it.
+//! * the service is catching up from the log: it has just started, its types changed, or its window was full, which
+//!   is small while it has no instance. It has certainly caught up when the last event of the whole log was delivered
+//!   to it.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,12 +27,15 @@ use std::{
 use dacapo_core::{
     Key, Limits, NodeName, Position, ServiceName, Timestamp,
     digest::StableHasher,
+    limits::UNATTENDED_PENDING_MAX,
     store::{Commit, LaneChange},
     trace::{Frame, Record, What},
+    unordered::Unordered,
     wire::{Deliver, FromBus},
 };
 
 use crate::{
+    kinds::Kinds,
     known::Known,
     log::{Log, ServiceLog},
     members::Members,
@@ -65,7 +69,7 @@ struct Service {
     /// What it has not done.
     open: BTreeMap<Position, Key>,
     /// How many of these each lane has.
-    lanes: BTreeMap<Key, usize>,
+    lanes: Unordered<Key, usize>,
     /// Lanes that wait after failures, or are parked.
     failed: BTreeSet<Key>,
     /// It has caught up with the log, and its window was never full since.
@@ -92,6 +96,21 @@ pub struct LanesAreIndependent {
 impl Observer for LanesAreIndependent {
     fn promise(&self) -> &'static Promise {
         &PROMISE
+    }
+
+    fn looks_at(&self) -> Kinds {
+        Kinds::COMMIT_SUBMITTED
+            .and(Kinds::COMMIT_DURABLE)
+            .and(Kinds::LOG_REPLACED)
+            .and(Kinds::RECOVERED)
+            .and(Kinds::DRAINING)
+            .and(Kinds::DELIVER)
+            .and(Kinds::HELLO)
+            .and(Kinds::WELCOME)
+            .and(Kinds::HEARD_OTHER)
+            .and(Kinds::CREDIT)
+            .and(Kinds::BYE)
+            .and(Kinds::DISCONNECTED)
     }
 
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
@@ -187,6 +206,7 @@ impl LanesAreIndependent {
     /// Looks again whether anything keeps a service from getting what is its.
     fn settle(&mut self, name: &ServiceName) {
         if let Some(service) = self.services.get_mut(name) {
+            service.live &= service.open.len() < window(self.pending_max, &self.members, name);
             service.settle(self.members.settled_credit(name), self.submitted);
         }
     }
@@ -226,7 +246,7 @@ impl LanesAreIndependent {
             if !commit.services.iter().any(|record| record.name == *name) {
                 service.arrive(known, commit, now, submitted);
             }
-            service.live &= service.open.len() < pending_max;
+            service.live &= service.open.len() < window(pending_max, &self.members, name);
             service.settle(self.members.settled_credit(name), submitted);
         }
     }
@@ -284,6 +304,11 @@ impl LanesAreIndependent {
         }
         Ok(())
     }
+}
+
+/// With so many events that are not done, a service falls behind.
+fn window(pending_max: usize, members: &Members, name: &ServiceName) -> usize {
+    if members.is_attended(name) { pending_max } else { pending_max.min(UNATTENDED_PENDING_MAX) }
 }
 
 impl Service {

@@ -1,11 +1,15 @@
 //! Every limit is reached by a story: beyond it there is a clear error or back-pressure, never a drop.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use dacapo_core::{
-    Data, EventType, Key, Limits, Receipt, Refusal, ServiceName,
-    limits::{BATCH_EVENTS_MAX, BATCH_GUARDS_MAX, DATA_BYTES_MAX, TYPES_PER_KEY_MAX, TYPES_PER_SERVICE_MAX},
-    wire::{ErrorCode, FromBus, Hello, Publish, Read, ReadWhat, Rebuild, Start},
+    Data, EventType, Key, Limits, NewEvent, Receipt, Refusal, ServiceName,
+    bus::{Admin, AdminAnswer},
+    limits::{
+        BATCH_EVENTS_MAX, BATCH_GUARDS_MAX, DATA_BYTES_MAX, TYPES_PER_KEY_MAX, TYPES_PER_SERVICE_MAX,
+        UNATTENDED_PENDING_MAX,
+    },
+    wire::{Bye, ErrorCode, FromBus, Hello, Publish, Read, ReadWhat, Rebuild, Start},
 };
 
 use crate::world::{World, at, event, guard};
@@ -150,6 +154,48 @@ fn service_pending_max_and_lane_pending_max_leave_the_rest_in_the_log_and_lose_n
             seen.iter().filter(|(of, _)| of.as_str() == key).map(|(_, version)| *version).collect();
         assert!(versions.is_sorted(), "{key}: {versions:?}");
     }
+}
+
+fn pending(world: &mut World) -> usize {
+    let AdminAnswer::Services(services) = world.admin(Admin::Services) else { panic!("services were asked for") };
+    services[0].pending
+}
+
+#[test]
+fn a_service_without_an_instance_leaves_its_events_in_the_log_and_loses_nothing() {
+    let mut world = World::new();
+    let note = |world: &mut World, index: u64| world.note(&format!("e{index}"), &format!("k{}", index % 5));
+    let leaving = world.instance("one", "a", 2);
+    (0..100).for_each(|index| drop(note(&mut world, index)));
+    assert_eq!(pending(&mut world), 100);
+    world.say(leaving, Bye {});
+    assert_eq!(pending(&mut world), UNATTENDED_PENDING_MAX, "what was in memory is let go");
+    (100..200).for_each(|index| drop(note(&mut world, index)));
+    assert_eq!(pending(&mut world), UNATTENDED_PENDING_MAX, "and nothing is added");
+
+    let conn = world.instance("one", "b", 2);
+    let mut seen: BTreeMap<Key, Vec<u64>> = BTreeMap::new();
+    let mut open = world.delivered(conn);
+    while let Some(deliver) = open.pop() {
+        seen.entry(deliver.event.key.clone()).or_default().push(deliver.event.version.0);
+        world.complete(conn, &deliver, vec![]);
+        open.extend(world.delivered(conn));
+    }
+    assert_eq!(seen.into_values().collect::<Vec<_>>(), vec![(1..=40).collect::<Vec<_>>(); 5]);
+}
+
+#[test]
+fn the_frontiers_of_many_services_without_work_follow_the_log() {
+    let mut world = World::with(|limits| limits.read_page_events = 4);
+    for index in 0..40 {
+        world.instance(&format!("s{index}"), "a", 1);
+    }
+    for index in 0..100 {
+        world.publish(vec![NewEvent { event_type: EventType::of("Other"), ..event(&format!("e{index}"), "k") }]);
+    }
+    let recovered = world.log.recover();
+    let lags: Vec<u64> = recovered.services.iter().map(|it| recovered.position.0 - it.frontier.0).collect();
+    assert!(lags.len() == 40 && lags.iter().all(|lag| *lag <= 3 * 4 + 3), "three pages and three commits: {lags:?}");
 }
 
 #[test]
