@@ -11,6 +11,7 @@ use dacapo_core::{
     Event, EventId, EventType, Key, Position, ServiceName, Term, Version,
     digest::StableHasher,
     store::{Commit, Completion, Ended, LaneChange, LaneRecord, ServiceRecord, Taken},
+    unordered::Unordered,
 };
 
 use crate::{connections::Delivery, property::Moment};
@@ -131,9 +132,9 @@ impl ServiceLog {
 #[derive(Debug, Clone, Default)]
 pub struct Log {
     entries: Vec<Entry>,
-    ids: BTreeMap<EventId, Position>,
+    ids: Unordered<EventId, Position>,
     /// The positions of a key's events: version v stands at index v - 1.
-    keys: BTreeMap<Key, Vec<Position>>,
+    keys: Unordered<Key, Vec<Position>>,
     services: BTreeMap<ServiceName, ServiceLog>,
     /// Completions of the last commit that repeat one, with how it ended first.
     repeated: Vec<(Completion, Done)>,

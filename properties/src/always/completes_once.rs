@@ -1,12 +1,13 @@
 //! Promise 7: a completion takes effect once, together with what it produced, or not at all.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use dacapo_core::{
     Event, EventId, Position, ServiceName, Source, Timestamp,
     digest::StableHasher,
     store::{Commit, Completion},
     trace::{Frame, Record, What},
+    unordered::Unordered,
     wire::{Complete, FromBus, ToBus},
 };
 use std::hash::Hash as _;
@@ -31,9 +32,9 @@ pub const PROMISE: Promise = Promise {
 #[derive(Debug, Clone, Default)]
 pub struct CompletesOnce {
     /// Ids that were sent with completions that are not in the log: by which service, of which event, when last.
-    sent: BTreeMap<EventId, (ServiceName, Position, Moment)>,
+    sent: Unordered<EventId, (ServiceName, Position, Moment)>,
     /// The same, by what they complete.
-    of: BTreeMap<(ServiceName, Position), BTreeSet<EventId>>,
+    of: Unordered<(ServiceName, Position), BTreeSet<EventId>>,
     already: u64,
     checks: u64,
 }
@@ -73,7 +74,7 @@ impl Observer for CompletesOnce {
     }
 
     fn memory(&self, _known: &Known, _now: Timestamp, to: &mut StableHasher) {
-        for (id, (service, position, _)) in &self.sent {
+        for (id, (service, position, _)) in self.sent.sorted() {
             (id, service, position).hash(to);
         }
         self.of.hash(to);

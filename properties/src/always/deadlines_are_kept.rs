@@ -14,10 +14,12 @@ use dacapo_core::{
     digest::StableHasher,
     store::{Commit, LaneChange},
     trace::{Frame, Record, What},
+    unordered::Unordered,
     wire::{Deliver, FromBus, ToBus, Token},
 };
 
 use crate::{
+    kinds::Kinds,
     known::Known,
     observer::Observer,
     property::{Moment, Promise, Verdict},
@@ -63,7 +65,7 @@ type Lane = (ServiceName, Key);
 pub struct DeadlinesAreKept {
     lanes: BTreeMap<Lane, BTreeMap<Position, Open>>,
     /// The lane of each open position, by service.
-    keys: BTreeMap<(ServiceName, Position), Key>,
+    keys: Unordered<(ServiceName, Position), Key>,
     /// Before this nothing is late.
     look_at_us: u64,
     checks: u64,
@@ -72,6 +74,21 @@ pub struct DeadlinesAreKept {
 impl Observer for DeadlinesAreKept {
     fn promise(&self) -> &'static Promise {
         &PROMISE
+    }
+
+    fn looks_at(&self) -> Kinds {
+        Kinds::COMMIT_SUBMITTED
+            .and(Kinds::COMMIT_DURABLE)
+            .and(Kinds::DELIVER)
+            .and(Kinds::COMPLETED)
+            .and(Kinds::FENCED)
+            .and(Kinds::CONFLICT)
+            .and(Kinds::REJECTED)
+            .and(Kinds::COMPLETE)
+            .and(Kinds::EXTEND)
+            .and(Kinds::NACK)
+            .and(Kinds::DISCONNECTED)
+            .and(Kinds::RECOVERED)
     }
 
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {

@@ -16,6 +16,7 @@ use dacapo_core::{
     digest::StableHasher,
     hashed::Hashed,
     trace::{Frame, Record, What},
+    unordered::Unordered,
     wire::{FromBus, ToBus, Token},
 };
 use std::hash::Hash as _;
@@ -70,7 +71,7 @@ type Waiting = BTreeMap<(u64, Asked), VecDeque<Open>>;
 #[derive(Debug, Clone, Default)]
 pub struct ExpectationsHold {
     /// Batches that may yet enter the log, by their first event's id.
-    batches: BTreeMap<EventId, Vec<Batch>>,
+    batches: Unordered<EventId, Vec<Batch>>,
     waiting: BTreeMap<NodeName, Waiting>,
     /// When a bus last recovered: what came before the one before can no longer enter.
     recovered: u64,
@@ -154,7 +155,7 @@ impl Observer for ExpectationsHold {
     }
 
     fn memory(&self, _known: &Known, _now: Timestamp, to: &mut StableHasher) {
-        for (first, batches) in &self.batches {
+        for (first, batches) in self.batches.sorted() {
             for batch in batches {
                 let (events, guards) = (batch.events(), batch.guards());
                 (first, batch.from, batch.asked, events, guards, batch.received.step >= self.recovered).hash(to);
@@ -284,7 +285,8 @@ impl ExpectationsHold {
     }
 
     fn unexplained(&self, record: &Record, event: &Event) -> Verdict {
-        let inside = self.batches.values().flatten().find(|batch| batch.events().iter().any(|new| new.id == event.id));
+        let mut batches = self.batches.sorted().into_values().flatten();
+        let inside = batches.find(|batch| batch.events().iter().any(|new| new.id == event.id));
         let (reason, earlier) = match inside {
             Some(batch) => {
                 (format!("it is in the middle of {}, which is not whole", batch.describe()), vec![batch.received])

@@ -13,6 +13,7 @@ use dacapo_core::{
     digest::StableHasher,
     store::{Commit, Completion, Ended, LaneChange},
     trace::{Frame, Record, What},
+    unordered::Unordered,
     wire::{Deliver, FromBus},
 };
 use std::hash::Hash as _;
@@ -53,7 +54,7 @@ pub struct LaneOrder {
     /// Whether a lane may have several deliveries open.
     windowed: bool,
     cursors: Cursors,
-    lanes: BTreeMap<ServiceName, BTreeMap<Key, Lane>>,
+    lanes: BTreeMap<ServiceName, Unordered<Key, Lane>>,
     redeliveries: u64,
     parked: u64,
     retried: u64,
@@ -88,7 +89,7 @@ impl Observer for LaneOrder {
     fn memory(&self, known: &Known, _now: Timestamp, to: &mut StableHasher) {
         for (name, lanes) in &self.lanes {
             let service = known.log().service(name);
-            for (key, lane) in lanes {
+            for (key, lane) in lanes.sorted() {
                 let Lane { through: _, types_changed, failed, parked } = lane; // `through` is found again from the log.
                 let effective = failed.map(|(_, commit)| known.log().commits() > commit);
                 (name, key, types_changed.is_some(), effective, parked).hash(to);
@@ -264,7 +265,7 @@ impl LaneOrder {
 }
 
 fn lane_of<'a>(
-    lanes: &'a mut BTreeMap<ServiceName, BTreeMap<Key, Lane>>,
+    lanes: &'a mut BTreeMap<ServiceName, Unordered<Key, Lane>>,
     service: &ServiceLog,
     name: &ServiceName,
     key: &Key,

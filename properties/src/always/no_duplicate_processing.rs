@@ -6,6 +6,7 @@ use dacapo_core::{
     InstanceName, Key, ServiceName, Timestamp, Version,
     digest::StableHasher,
     trace::{How, Record, What},
+    unordered::Unordered,
 };
 use std::hash::Hash as _;
 
@@ -26,7 +27,7 @@ pub const PROMISE: Promise = Promise {
 };
 
 /// The states of one incarnation: the last version that went into each, and when.
-type States = BTreeMap<Key, (Version, Moment)>;
+type States = Unordered<Key, (Version, Moment)>;
 
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
@@ -73,7 +74,7 @@ impl Observer for NoDuplicateProcessing {
             for (instance, lives) in instances {
                 for (incarnation, states) in lives {
                     (service, instance, incarnation).hash(to);
-                    for (key, (version, _)) in states {
+                    for (key, (version, _)) in states.sorted() {
                         (key, version).hash(to);
                     }
                 }

@@ -10,6 +10,7 @@ use dacapo_core::{
     digest::StableHasher,
     store::{Commit, Completion, Ended},
     trace::{Frame, Record, What},
+    unordered::Unordered,
     wire::{Deliver, FromBus, ToBus, Token},
 };
 use std::hash::Hash as _;
@@ -46,7 +47,7 @@ struct Owned {
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub struct OneOwnerPerLane {
-    lanes: BTreeMap<ServiceName, BTreeMap<Key, Owned>>,
+    lanes: BTreeMap<ServiceName, Unordered<Key, Owned>>,
     /// The newest term that a bus recovered with, and when.
     term: (Term, Moment),
     fenced: u64,
@@ -115,7 +116,7 @@ impl Observer for OneOwnerPerLane {
     fn memory(&self, known: &Known, now: Timestamp, to: &mut StableHasher) {
         self.term.0.hash(to);
         for (service, lanes) in &self.lanes {
-            for (key, Owned { bus, position, delivery, renewed, closed }) in lanes {
+            for (key, Owned { bus, position, delivery, renewed, closed }) in lanes.sorted() {
                 (service, key, bus, position, closed).hash(to);
                 delivery.memory(to);
                 // What is over cannot become late.

@@ -11,6 +11,7 @@ use dacapo_core::{
     InstanceName, Key, Position, ServiceName, Timestamp, Version,
     digest::StableHasher,
     trace::{Check, How, Record, What},
+    unordered::Unordered,
 };
 use std::hash::Hash as _;
 
@@ -50,7 +51,7 @@ struct Seen {
 /// Judges [`PROMISE`]. The first digest that is seen is what the others are held against.
 #[derive(Debug, Clone, Default)]
 pub struct RebuildEqualsLive {
-    states: BTreeMap<(Release, u32), BTreeMap<Key, BTreeMap<Version, Seen>>>,
+    states: BTreeMap<(Release, u32), Unordered<Key, BTreeMap<Version, Seen>>>,
     views: BTreeMap<Release, BTreeMap<Position, Seen>>,
     streams: Streams,
     rebuilds: u64,
@@ -130,7 +131,7 @@ impl Observer for RebuildEqualsLive {
 
     fn memory(&self, _known: &Known, _now: Timestamp, to: &mut StableHasher) {
         for (code, states) in &self.states {
-            for (key, versions) in states {
+            for (key, versions) in states.sorted() {
                 (code, key).hash(to);
                 for (version, seen) in versions {
                     (version, seen.digest).hash(to);
@@ -158,8 +159,8 @@ impl Observer for RebuildEqualsLive {
 impl RebuildEqualsLive {
     /// The log is another one: behind its end, versions and positions will be of other events.
     fn begin_anew(&mut self, log: &Log) {
-        for (key, versions) in self.states.values_mut().flatten() {
-            versions.split_off(&log.head(key).next());
+        for states in self.states.values_mut() {
+            states.change_each(|key, versions| drop(versions.split_off(&log.head(key).next())));
         }
         for views in self.views.values_mut() {
             views.split_off(&log.end().next());

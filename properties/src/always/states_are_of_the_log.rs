@@ -10,6 +10,7 @@ use dacapo_core::{
     InstanceName, Key, Position, ServiceName, Timestamp,
     digest::StableHasher,
     trace::{Record, What},
+    unordered::Unordered,
 };
 
 use crate::{
@@ -45,7 +46,7 @@ type Incarnation = (ServiceName, InstanceName, u64);
 #[derive(Debug, Clone, Default)]
 pub struct StatesAreOfTheLog {
     /// By key; the view has none.
-    lives: BTreeMap<Incarnation, BTreeMap<Option<Key>, Folded>>,
+    lives: BTreeMap<Incarnation, Unordered<Option<Key>, Folded>>,
     replaced: u64,
     forgotten: u64,
     checks: u64,
@@ -79,7 +80,7 @@ impl Observer for StatesAreOfTheLog {
                 if key.is_some() {
                     folded.remove(key);
                 } else {
-                    self.forgotten += u64::from(folded.values().any(gone));
+                    self.forgotten += u64::from(folded.sorted().into_values().any(gone));
                     folded.clear();
                 }
                 Ok(())
@@ -87,10 +88,12 @@ impl Observer for StatesAreOfTheLog {
             What::LogReplaced { .. } => {
                 self.replaced += 1;
                 let end = known.log().end();
-                for folded in self.lives.values_mut().flat_map(BTreeMap::values_mut) {
-                    if folded.last > end {
-                        folded.gone = Some((folded.last, folded.when));
-                    }
+                for life in self.lives.values_mut() {
+                    life.change_each(|_, folded| {
+                        if folded.last > end {
+                            folded.gone = Some((folded.last, folded.when));
+                        }
+                    });
                 }
                 Ok(())
             }

@@ -2,12 +2,11 @@
 //!
 //! It keeps heads of its own, because the shared log leaves out what does not fit.
 
-use std::collections::BTreeMap;
-
 use dacapo_core::{
     Event, Key, Position, Timestamp, Version,
     digest::StableHasher,
     trace::{Record, What},
+    unordered::Unordered,
 };
 
 use crate::{
@@ -29,7 +28,7 @@ pub const PROMISE: Promise = Promise {
 #[derive(Debug, Clone, Default)]
 pub struct VersionsAreGapFree {
     end: (Position, Moment),
-    heads: BTreeMap<Key, (Version, Moment)>,
+    heads: Unordered<Key, (Version, Moment)>,
     checks: u64,
 }
 

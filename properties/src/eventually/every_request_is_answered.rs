@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::{
-    Timestamp,
+    NodeName, ServiceName, Timestamp,
     digest::StableHasher,
     trace::{Record, What},
 };
@@ -27,11 +27,21 @@ pub const PROMISE: Promise = Promise {
 /// The status of "ask again": what became of the request is not known.
 const UNKNOWN: u16 = 503;
 
+/// The last attempt at an operation.
+#[derive(Debug, Clone)]
+struct Asked {
+    customer: NodeName,
+    service: ServiceName,
+    request: String,
+    attempt: u32,
+    sent: Moment,
+}
+
 /// Judges [`PROMISE`].
 #[derive(Debug, Clone, Default)]
 pub struct EveryRequestIsAnswered {
-    /// Operations without an answer: what was asked, and when it was sent last.
-    unanswered: BTreeMap<u64, (String, Moment)>,
+    /// Operations without an answer.
+    unanswered: BTreeMap<u64, Asked>,
     healed: Option<Moment>,
     unknown: u64,
     checks: u64,
@@ -54,11 +64,10 @@ impl Observer for EveryRequestIsAnswered {
         match &record.what {
             What::OperationSent { operation, attempt, service, method, path, .. } => {
                 self.checks += 1;
-                let asked = format!(
-                    "{} asked {service} for {method} {path} (operation {operation}, attempt {attempt})",
-                    record.node
-                );
-                self.unanswered.insert(*operation, (asked, Moment::from(record)));
+                let (customer, service) = (record.node.clone(), service.clone());
+                let request = [method, " ", path].concat();
+                self.unanswered
+                    .insert(*operation, Asked { customer, service, request, attempt: *attempt, sent: record.into() });
             }
             What::OperationAnswered { operation, status, .. } if *status != UNKNOWN => {
                 self.unanswered.remove(operation);
@@ -73,7 +82,9 @@ impl Observer for EveryRequestIsAnswered {
 
     fn finish(&mut self, _known: &Known) -> Verdict {
         let Some(healed) = self.healed else { return Ok(()) };
-        let Some((asked, sent)) = self.unanswered.values().next() else { return Ok(()) };
+        let Some((operation, asked)) = self.unanswered.first_key_value() else { return Ok(()) };
+        let Asked { customer, service, request, attempt, sent } = asked;
+        let asked = format!("{customer} asked {service} for {request} (operation {operation}, attempt {attempt})");
         let message = format!(
             "{asked} at {sent} and had no answer at the end, although the faults had stopped at {healed}; {} operations \
              in all have none",
