@@ -10,6 +10,7 @@ use dacapo_core::{
     digest::digest_of,
     personal::{self, Change},
     store::{Commit, Completion, KeyHead, LaneChange, LaneRecord, ServiceRecord, StoreError},
+    unordered::Unordered,
 };
 
 /// One key's events.
@@ -26,7 +27,7 @@ pub(super) struct MemoryLog {
     pub(super) term: Term,
     /// Position p at p - 1.
     pub(super) events: Vec<Arc<Event>>,
-    pub(super) ids: BTreeMap<EventId, Position>,
+    pub(super) ids: Unordered<EventId, Position>,
     pub(super) keys: BTreeMap<Key, Chain>,
     pub(super) completions: BTreeMap<(ServiceName, Position), Completion>,
     pub(super) services: BTreeMap<ServiceName, ServiceRecord>,

@@ -6,7 +6,7 @@ use dacapo_core::{
     Event, EventId, Position, ServiceName, digest,
     store::{Commit, Completion, Ended, LaneChange, ServiceRecord, StoreError},
 };
-use rusqlite::{Connection, ErrorCode, OptionalExtension, ToSql, Transaction, TransactionBehavior};
+use rusqlite::{Connection, ErrorCode, OptionalExtension, ToSql};
 
 use super::{
     Db, Snapshot, chain, error,
@@ -14,9 +14,11 @@ use super::{
     rows::{
         correlation,
         head::Heads,
-        row::{self, Names},
+        row,
         seal::{self, CompletionSeal},
+        seen::Seen,
     },
+    transaction::Transaction,
 };
 
 impl Db {
@@ -32,7 +34,7 @@ impl Db {
             ids.add_all(commit);
         }
         self.try_commit(commit).inspect_err(|error| {
-            self.names.clear();
+            self.seen.clear();
             self.heads.clear();
             if let StoreError::Io(why) = error {
                 self.unknown_ground = Some(why.clone());
@@ -49,9 +51,8 @@ impl Db {
     }
 
     fn try_commit(&mut self, commit: &Commit) -> Result<(), StoreError> {
-        let transaction =
-            Transaction::new_unchecked(&self.connection, TransactionBehavior::Immediate).map_err(error::map)?;
-        let mut writer = Writer { connection: &transaction, names: &mut self.names, heads: &mut self.heads };
+        let transaction = Transaction::to_write(&self.connection)?;
+        let mut writer = Writer { connection: &self.connection, seen: &mut self.seen, heads: &mut self.heads };
         writer.check_term(commit)?;
         writer.append(commit)?;
         for completion in &commit.completions {
@@ -66,7 +67,9 @@ impl Db {
         for change in &commit.lanes {
             writer.change_lane(change)?;
         }
-        transaction.commit().map_err(error::map).inspect_err(|error| {
+        #[cfg(target_os = "linux")]
+        let _gathering = self.log.as_ref().filter(|log| log.is_synced()).map(|_| super::fdatasync::Gathering::begin());
+        transaction.commit().inspect_err(|error| {
             // The disk filled up in the midst of the commit itself: whether a crash would bring it back is unknown.
             if let StoreError::Full(why) = error {
                 self.unknown_ground = Some(why.clone());
@@ -78,13 +81,13 @@ impl Db {
 /// A transaction that writes.
 struct Writer<'a> {
     connection: &'a Connection,
-    names: &'a mut Names,
+    seen: &'a mut Seen,
     heads: &'a mut Heads,
 }
 
 impl Writer<'_> {
     fn check_term(&mut self, commit: &Commit) -> Result<(), StoreError> {
-        let current = Snapshot { connection: self.connection, names: self.names }.current_term()?;
+        let current = Snapshot { connection: self.connection, seen: self.seen }.current_term()?;
         if commit.term < current {
             return Err(StoreError::Fenced { mine: commit.term, current });
         }
@@ -122,13 +125,13 @@ impl Writer<'_> {
 
     fn append_event(&mut self, event: &Event, correlation: i64, hash: &chain::Hash) -> Result<(), StoreError> {
         let Event { position, id, event_type, version, causation, time, source, data, attributes, .. } = event;
-        let head = self.heads.of(&mut Snapshot { connection: self.connection, names: self.names }, &event.key)?;
+        let head = self.heads.of(&mut Snapshot { connection: self.connection, seen: self.seen }, &event.key)?;
         let next = head.version.next();
         if *version != next {
             return violation(format!("event {id} has version {version} of {}, the next one is {next}", event.key));
         }
-        let event_type = self.names.intern(self.connection, event_type.as_str())?;
-        let source = self.names.intern(self.connection, source.as_str())?;
+        let event_type = self.seen.intern(self.connection, event_type.as_str())?;
+        let source = self.seen.intern(self.connection, source.as_str())?;
         self.connection
             .prepare_cached("INSERT INTO events VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13)")
             .and_then(|mut statement| {
@@ -177,9 +180,9 @@ impl Writer<'_> {
         if !stands {
             return violation(format!("{service} completes {key}@{version} at {position}, where it does not stand"));
         }
-        let number = self.names.intern(self.connection, service.as_str())?;
+        let number = self.seen.intern(self.connection, service.as_str())?;
         let instance = match instance {
-            Some(instance) => Some(self.names.intern(self.connection, instance.as_str())?),
+            Some(instance) => Some(self.seen.intern(self.connection, instance.as_str())?),
             None => None,
         };
         let produced = encode_produced(produced);

@@ -1,18 +1,19 @@
-//! Commits wait for the log's data, not for its time of modification.
+//! A commit is one write and one `fdatasync` of the write-ahead log.
 //!
 //! SQLite syncs with `fsync` unless it was compiled with `HAVE_FDATASYNC`, which a crate cannot pass to the build of
-//! `libsqlite3-sys`. So the connection that writes opens its files through a VFS of ours. It is SQLite's own except for
-//! one function: a write-ahead log is synced with `fdatasync`.
+//! `libsqlite3-sys`. And it writes each page and its header with a system call each. So the connection that writes opens
+//! its files through a VFS of ours. It is SQLite's own except for how a write-ahead log is written and synced.
 //!
 //! SQLite does not give away the log's descriptor, so the log is opened a second time. This would not do for the store
 //! itself: closing any descriptor of a file drops all locks that the process has on it. Nobody locks a log.
 #![expect(unsafe_code, reason = "SQLite's interface for file systems is C")]
 
 use std::{
-    ffi::{CStr, OsStr, c_int},
+    cell::RefCell,
+    ffi::{CStr, OsStr, c_int, c_void},
     fs::File,
     os::unix::ffi::OsStrExt as _,
-    ptr,
+    ptr, slice,
     sync::OnceLock,
 };
 
@@ -28,12 +29,47 @@ const NAME: &CStr = c"dacapo-fdatasync";
 /// functions below find the rest.
 #[repr(C)]
 struct OpenLog {
-    /// SQLite's, with [`sync`] and [`close`] in place of its own.
+    /// SQLite's, with the functions below in place of its own.
     methods: ffi::sqlite3_io_methods,
     system: *const ffi::sqlite3_io_methods,
     file: File,
     /// SQLite has synced the log once, and with it the directory that it is in.
     is_in_directory: bool,
+}
+
+/// SQLite's own function writes less than 128 KiB at once.
+const WRITE_BYTES_MAX: usize = (128 << 10) - 1;
+
+/// Bytes for one place of a log.
+#[derive(Default)]
+struct Gathered {
+    offset: i64,
+    bytes: Vec<u8>,
+}
+
+thread_local! {
+    /// None outside of a [`Gathering`].
+    static GATHERED: RefCell<Option<Gathered>> = const { RefCell::new(None) };
+}
+
+/// While it lives, this thread's writes to a log wait until it is synced or read.
+///
+/// It must span one `COMMIT` of a connection that syncs, and no more. SQLite shows a commit to others after its sync, so
+/// nobody misses what waits. What still waits at the end is of a commit that has failed, and is dropped: by then another
+/// process may be writing to that place.
+pub(super) struct Gathering(());
+
+impl Gathering {
+    pub(super) fn begin() -> Self {
+        GATHERED.set(Some(Gathered::default()));
+        Self(())
+    }
+}
+
+impl Drop for Gathering {
+    fn drop(&mut self) {
+        GATHERED.set(None);
+    }
 }
 
 /// The name of the VFS for connections that write; none if SQLite refuses it, and syncs in its own way.
@@ -78,7 +114,12 @@ unsafe extern "C" fn open(
         // SAFETY: the file is open, so it has methods.
         unsafe {
             let system = (*file).pMethods;
-            let methods = ffi::sqlite3_io_methods { xClose: Some(close), xSync: Some(sync), ..*system };
+            let mut methods = ffi::sqlite3_io_methods { xClose: Some(close), xSync: Some(sync), ..*system };
+            // Otherwise SQLite fills a sector up after the sync, and that write would wait for ever.
+            if methods.xDeviceCharacteristics.is_some_and(|of| of(file) & ffi::SQLITE_IOCAP_POWERSAFE_OVERWRITE != 0) {
+                methods.xWrite = Some(write);
+                methods.xRead = Some(read);
+            }
             let log = Box::into_raw(Box::new(OpenLog { methods, system, file: log, is_in_directory: false }));
             (*file).pMethods = log.cast();
         }
@@ -86,9 +127,85 @@ unsafe extern "C" fn open(
     code
 }
 
+/// SQLite's own methods of a log.
+///
+/// # Safety
+/// [`open`] must have given the file its methods.
+unsafe fn system(file: *mut ffi::sqlite3_file) -> &'static ffi::sqlite3_io_methods {
+    // SAFETY: an `OpenLog` begins with those methods, and SQLite's own are constants.
+    unsafe { &*(*(*file).pMethods.cast::<OpenLog>()).system }
+}
+
+/// Writes at once.
+///
+/// # Safety
+/// As for [`system`].
+unsafe fn write_now(file: *mut ffi::sqlite3_file, bytes: &[u8], offset: i64) -> c_int {
+    #[cfg(test)]
+    tests::WRITES.set(tests::WRITES.get() + 1);
+    let (data, length) = (bytes.as_ptr().cast(), bytes.len() as c_int);
+    // SAFETY: SQLite reads no more than that length.
+    unsafe { system(file).xWrite.map_or(ffi::SQLITE_IOERR_WRITE, |write| write(file, data, length, offset)) }
+}
+
+/// Writes what waits, and goes on if that succeeds.
+///
+/// # Safety
+/// As for [`system`].
+unsafe fn flushed(file: *mut ffi::sqlite3_file, then: impl FnOnce() -> c_int) -> c_int {
+    let waiting = GATHERED.with_borrow_mut(|gathered| gathered.as_mut().map(std::mem::take));
+    // SAFETY: the caller vouches for the file.
+    match waiting.filter(|it| !it.bytes.is_empty()).map(|it| unsafe { write_now(file, &it.bytes, it.offset) }) {
+        None | Some(ffi::SQLITE_OK) => then(),
+        Some(failure) => failure,
+    }
+}
+
+/// Lets bytes wait, if writes are gathered and these fit behind what waits.
+fn gather(bytes: &[u8], offset: i64) -> bool {
+    GATHERED.with_borrow_mut(|gathered| {
+        let Some(gathered) = gathered else { return false };
+        if gathered.bytes.is_empty() {
+            *gathered = Gathered { offset, bytes: Vec::with_capacity(WRITE_BYTES_MAX) };
+        }
+        let length = gathered.bytes.len();
+        let fits = gathered.offset + length as i64 == offset && length + bytes.len() <= WRITE_BYTES_MAX;
+        if fits {
+            gathered.bytes.extend_from_slice(bytes);
+        }
+        fits
+    })
+}
+
+unsafe extern "C" fn write(file: *mut ffi::sqlite3_file, data: *const c_void, length: c_int, offset: i64) -> c_int {
+    // SAFETY: SQLite hands over so many bytes, and only `open` gives this function to a file.
+    unsafe {
+        let bytes = slice::from_raw_parts(data.cast(), length as usize);
+        if gather(bytes, offset) {
+            return ffi::SQLITE_OK;
+        }
+        flushed(file, || if gather(bytes, offset) { ffi::SQLITE_OK } else { write_now(file, bytes, offset) })
+    }
+}
+
+unsafe extern "C" fn read(file: *mut ffi::sqlite3_file, to: *mut c_void, length: c_int, offset: i64) -> c_int {
+    // SAFETY: only `open` gives this function to a file; the arguments are SQLite's.
+    unsafe {
+        flushed(file, || system(file).xRead.map_or(ffi::SQLITE_IOERR_READ, |read| read(file, to, length, offset)))
+    }
+}
+
 unsafe extern "C" fn sync(file: *mut ffi::sqlite3_file, flags: c_int) -> c_int {
-    // SAFETY: only `open` gives this function to a file, with methods that an `OpenLog` begins with; SQLite uses a file
-    // from one thread at a time.
+    // SAFETY: as in `read`.
+    unsafe { flushed(file, || sync_now(file, flags)) }
+}
+
+/// Syncs what was written.
+///
+/// # Safety
+/// As for [`system`].
+unsafe fn sync_now(file: *mut ffi::sqlite3_file, flags: c_int) -> c_int {
+    // SAFETY: an `OpenLog` begins with its methods; SQLite uses a file from one thread at a time.
     let log = unsafe { &mut *(*file).pMethods.cast_mut().cast::<OpenLog>() };
     if log.is_in_directory {
         #[cfg(test)]
@@ -102,7 +219,7 @@ unsafe extern "C" fn sync(file: *mut ffi::sqlite3_file, flags: c_int) -> c_int {
 }
 
 unsafe extern "C" fn close(file: *mut ffi::sqlite3_file) -> c_int {
-    // SAFETY: as in `sync`; a file is closed once, and `open` got the pointer from `Box::into_raw`.
+    // SAFETY: as in `sync_now`; a file is closed once, and `open` got the pointer from `Box::into_raw`.
     unsafe {
         let log = Box::from_raw((*file).pMethods.cast_mut().cast::<OpenLog>());
         (*file).pMethods = log.system;
@@ -114,19 +231,69 @@ unsafe extern "C" fn close(file: *mut ffi::sqlite3_file) -> c_int {
 mod tests {
     use std::{cell::Cell, env, fs, path::Path, process};
 
+    use dacapo_core::{
+        EventId, EventType, Key, NewEvent, Position, Version, WallTime,
+        digest::digest_of,
+        store::{Commit, Query, Reader as _, Store as _},
+    };
     use rusqlite::Connection;
 
-    use crate::sqlite::{Options, SqliteStore};
+    use crate::sqlite::{Options, SqliteReader, SqliteStore, Synchronous};
 
     thread_local! {
         /// How often this thread has synced a log with `fdatasync`.
         pub(super) static SYNCS: Cell<u64> = const { Cell::new(0) };
+        /// How often it has written to one.
+        pub(super) static WRITES: Cell<u64> = const { Cell::new(0) };
     }
 
     /// Descriptors of this process for files in the directory.
     fn open_files(directory: &Path) -> usize {
         let files = fs::read_dir("/proc/self/fd").expect("Linux tells them");
         files.flatten().filter(|file| fs::read_link(file.path()).is_ok_and(|file| file.starts_with(directory))).count()
+    }
+
+    /// Makes commits of so many events, and returns how many writes each took. After each, a copy of the files, as a killed
+    /// process would leave them, has to hold all of them.
+    fn writes_of(name: &str, options: Options, sizes: &[u64]) -> Vec<u64> {
+        let directory = env::temp_dir().join(format!("dacapo-{name}-{}", process::id()));
+        fs::create_dir_all(&directory).unwrap();
+        let mut store = SqliteStore::open_with(directory.join("bus.db"), options).unwrap();
+        let (term, mut end) = (store.recover().unwrap().term, 0);
+        let event = |position: u64| {
+            let name = digest_of(0, &position).to_string();
+            let event = NewEvent::new(EventId::of(&*name), EventType::of("Noted"), Key::of(&*name), &name.repeat(20));
+            event.accepted(Position(position), Version(1), WallTime(0)).into()
+        };
+        let commit = |size: &u64| {
+            let (events, before) = ((end + 1..=end + size).map(event).collect(), WRITES.get());
+            store.commit(&Commit { term, events, ..Commit::default() }).unwrap();
+            end += size;
+            for ending in ["db", "db-wal"] {
+                fs::copy(directory.join(format!("bus.{ending}")), directory.join(format!("{end}.{ending}"))).unwrap();
+            }
+            let mut copy = SqliteReader::open_read_only(directory.join(format!("{end}.db"))).unwrap();
+            assert_eq!((copy.check(), copy.query(&Query::default()).unwrap().read_at), (Ok(()), Position(end)));
+            WRITES.get() - before
+        };
+        let writes = sizes.iter().map(commit).collect();
+        drop(store);
+        fs::remove_dir_all(&directory).unwrap();
+        writes
+    }
+
+    #[test]
+    fn a_usual_commit_is_one_write() {
+        assert_eq!(writes_of("one-write", Options::default(), &[1, 32, 5]), [1; 3]);
+    }
+
+    #[test]
+    fn commits_are_whole_that_outgrow_a_write_or_the_cache_or_are_not_synced() {
+        let spilling = Options { writer_cache_kib: 64, checkpoint_pages: 300, ..Options::default() };
+        let unsynced = Options { synchronous: Synchronous::Off, ..Options::default() };
+        for options in [Options::default(), spilling, unsynced] {
+            assert!(writes_of("many-writes", options, &[1_000, 1, 1_000, 3, 500])[0] > 1);
+        }
     }
 
     #[test]

@@ -12,7 +12,7 @@
 //! | `former` | files of former schemas, for tests of what becomes of them |
 //! | `schema` | the tables, and how an older file becomes a newer one |
 //! | `open` | opening files, and the settings of connections |
-//! | `fdatasync` | how the write-ahead log is synced |
+//! | `fdatasync` | how the write-ahead log is written and synced |
 //! | `moved`, `page_one` | detecting that the files of an open store were replaced |
 //! | `ending` | closing: everything goes into one file |
 //! | `unwritable` | reading from read-only disks |
@@ -21,14 +21,15 @@
 //! | `files` | the file system beside SQLite |
 //! | `recover` | handing out a term |
 //! | `commit` | applying a commit as one transaction |
+//! | `transaction` | beginning and ending one cheaply |
 //! | `reads` | look-ups, pages and queries |
 //! | `rows` | what a row holds, and its checksum |
 //! | `chain` | tamper evidence: each event's hash over itself and the one before |
 //! | `personal` | personal values: their tables, cleaning, their file beside a backup |
 //! | `verify` | checking a whole file |
 //!
-//! This module caches no events (the log is the truth; only that an id is new is known from memory), never retries a
-//! commit whose outcome is unknown, and accepts none after it without a recovery.
+//! This module answers with no event that it has not read from the file, never retries a commit whose outcome is unknown,
+//! and accepts none after it without a recovery.
 
 mod backup;
 mod chain;
@@ -54,6 +55,7 @@ mod rows;
 mod schema;
 #[cfg(test)]
 mod tests;
+mod transaction;
 mod unnamed;
 mod unwritable;
 mod verify;
@@ -72,7 +74,7 @@ use dacapo_core::{
         Recovered, Store, StoreError,
     },
 };
-use rusqlite::{Connection, Transaction, TransactionBehavior};
+use rusqlite::Connection;
 
 pub use backup::check_name as check_backup_name;
 #[cfg(feature = "postgres")]
@@ -85,7 +87,8 @@ use moved::{OpenFiles, Watched};
 pub use personal::backup::{RestoreOptions, move_values_out, values_beside};
 pub use reads::standing::Standing;
 pub use restore::{After, Former, Restored, lacks_log, restore, restore_with};
-use rows::{head::Heads, ids::Ids, row::Names};
+use rows::{head::Heads, ids::Ids, seen::Seen};
+use transaction::Transaction;
 pub(crate) use unnamed::Unnamed;
 use unwritable::Still;
 use wal::{checkpoint::LogLength, spare::Spare};
@@ -162,7 +165,7 @@ impl Options {
 #[derive(Debug)]
 struct Db {
     connection: Connection,
-    names: Names,
+    seen: Seen,
     /// Of the connection that writes.
     heads: Heads,
     /// Why commits are refused until the next recovery: the outcome of an earlier one is unknown.
@@ -187,7 +190,7 @@ impl Db {
     fn new(connection: Connection) -> Self {
         Self {
             connection,
-            names: Names::default(),
+            seen: Seen::default(),
             heads: Heads::default(),
             unknown_ground: None,
             is_cleaning_due: false,
@@ -206,7 +209,7 @@ impl Db {
         let Some(watched) = self.watched.as_ref().filter(|watched| watched.is_replaced()) else { return };
         if let Ok((connection, still, watched)) = watched.again() {
             (self.connection, self.still, self.watched) = (connection, still, Some(watched));
-            self.names.clear();
+            self.seen.clear();
         }
     }
 
@@ -219,17 +222,20 @@ impl Db {
             if self.still.as_ref().is_some_and(Still::is_over) {
                 return Err(StoreError::Io("a bus has begun to write to it while it was read".to_owned()));
             }
-            return answer(&mut Snapshot { connection: &self.connection, names: &mut self.names });
+            return answer(&mut Snapshot { connection: &self.connection, seen: &mut self.seen });
         }
         self.follow_name();
+        if self.watched.is_some() {
+            // Only a bus notices that its file was overwritten in place.
+            self.seen.clear_events();
+        }
         if let Some(still) = self.still.as_ref().filter(|still| still.is_over()) {
             (self.connection, self.still) = still.again()?;
-            self.names.clear();
+            self.seen.clear();
         }
-        let transaction =
-            Transaction::new_unchecked(&self.connection, TransactionBehavior::Deferred).map_err(error::map)?;
-        let answer = answer(&mut Snapshot { connection: &transaction, names: &mut self.names })?;
-        transaction.commit().map_err(error::map)?;
+        let transaction = Transaction::to_read(&self.connection)?;
+        let answer = answer(&mut Snapshot { connection: &self.connection, seen: &mut self.seen })?;
+        transaction.commit()?;
         Ok(answer)
     }
 }
@@ -242,7 +248,7 @@ fn resolved(path: &Path, options: &Options) -> PathBuf {
 /// One state of the log, to read from.
 struct Snapshot<'a> {
     connection: &'a Connection,
-    names: &'a mut Names,
+    seen: &'a mut Seen,
 }
 
 /// A connection that several handles may share.

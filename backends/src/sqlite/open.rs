@@ -3,10 +3,16 @@
 //! Only cheap checks are done here: the header, the file's marks, the last event; in a small file, everything. The rest
 //! is checked when it is read.
 
-use std::{fs, fs::File, io::Read as _, path::Path};
+use std::{
+    fs,
+    fs::File,
+    io::Read as _,
+    path::Path,
+    sync::{Mutex, PoisonError},
+};
 
 use dacapo_core::{Position, store::StoreError};
-use rusqlite::{Connection, ErrorCode, OpenFlags, config::DbConfig};
+use rusqlite::{Connection, ErrorCode, OpenFlags, backup::Backup, config::DbConfig};
 
 #[cfg(target_os = "linux")]
 use super::fdatasync;
@@ -113,12 +119,20 @@ fn open_existing_reader(path: &Path, options: &Options) -> Result<(Connection, O
     }
 }
 
-/// Opens a store in memory.
+/// Opens a store in memory. It is a copy of an empty one: a campaign opens one for each run, and making the tables costs
+/// as much as a few hundred events.
 pub(super) fn in_memory() -> Result<Connection, StoreError> {
+    static EMPTY: Mutex<Option<Connection>> = Mutex::new(None);
+    let mut empty = EMPTY.lock().unwrap_or_else(PoisonError::into_inner);
+    let empty = match &mut *empty {
+        Some(empty) => empty,
+        none => none.insert(Connection::open_in_memory().map_err(error::map)?),
+    };
+    schema::migrate(empty)?;
+    let mut connection = Connection::open_in_memory().map_err(error::map)?;
+    Backup::new(empty, &mut connection).and_then(|copy| copy.step(-1)).map_err(error::map)?;
     let options = Options::default();
-    let connection = Connection::open_in_memory().map_err(error::map)?;
     configure(&connection, options.writer_cache_kib, &options)?;
-    schema::migrate(&connection)?;
     Ok(connection)
 }
 

@@ -19,7 +19,7 @@ impl Db {
     /// system's cache, marked as written after a failed sync. Copied into the file they are written again, and that
     /// sync counts.
     pub(super) fn recover(&mut self) -> Result<Recovered, StoreError> {
-        self.names.clear();
+        self.seen.clear();
         self.heads.clear();
         checkpoint::all(&self.connection)?;
         if let Some(log) = &self.log {
@@ -27,13 +27,13 @@ impl Db {
         }
         let transaction =
             Transaction::new_unchecked(&self.connection, TransactionBehavior::Immediate).map_err(error::map)?;
-        let snapshot = Snapshot { connection: &transaction, names: &mut self.names };
+        let snapshot = Snapshot { connection: &transaction, seen: &mut self.seen };
         let term = snapshot.current_term()?.0 as i64 + 1;
         transaction
             .execute("UPDATE meta SET term = ?1, checksum = ?2", (term, seal::term(term).close()))
             .map_err(error::map)?;
         let services = services(&transaction)?;
-        let mut snapshot = Snapshot { connection: &transaction, names: &mut self.names };
+        let mut snapshot = Snapshot { connection: &transaction, seen: &mut self.seen };
         let mut service_heads = Vec::new();
         let personal = super::personal::has_tables(&transaction)?.then(dacapo_core::personal::key);
         for key in services.iter().map(|service| service_key(&service.name)).chain(personal) {
@@ -44,7 +44,7 @@ impl Db {
         }
         let position = row::end(&transaction)?;
         if let Some(ids) = &self.ids {
-            ids.recovered(&Snapshot { connection: &transaction, names: &mut self.names }, position)?;
+            ids.recovered(&Snapshot { connection: &transaction, seen: &mut self.seen }, position)?;
         }
         let lanes = lanes(&transaction)?;
         transaction.commit().map_err(error::map)?;

@@ -1,6 +1,13 @@
 //! Tests that need private access: a full disk, commits with an unknown outcome, readers that block a checkpoint.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use dacapo_core::{
     CorrelationId, Event, EventId, EventType, Key, NewEvent, Position, Source, Term, Version, WallTime,
@@ -250,4 +257,39 @@ fn a_correlation_that_bears_the_id_of_its_first_event_is_found_like_any_other() 
     assert_eq!(reader.standing().unwrap().correlations, 4);
     drop((store, reader));
     std::fs::remove_dir_all(directory).unwrap();
+}
+
+#[test]
+fn a_page_of_a_long_key_costs_little_wherever_its_cursor_is() {
+    const EVENTS: u64 = 20_000;
+    let mut store = SqliteStore::open_in_memory().unwrap();
+    let term = store.recover().unwrap().term;
+    let event = |position: u64| {
+        let key = Key::of(if position % 2 == 1 { "odd" } else { "even" });
+        let event = NewEvent::new(EventId::of(position.to_string()), EventType::of("Noted"), key, "");
+        Arc::new(event.accepted(Position(position), Version(position.div_ceil(2)), WallTime(1)))
+    };
+    store
+        .commit(&Commit { sequence: 1, term, events: (1..=EVENTS).map(event).collect(), ..Commit::default() })
+        .unwrap();
+    let steps = Arc::new(AtomicU64::new(0));
+    let counted = Arc::clone(&steps);
+    let count = move || counted.fetch_add(1, Ordering::Relaxed) == u64::MAX;
+    store.db.lock().connection.progress_handler(1, Some(count)).unwrap();
+    for cursor in [0, 1, 2, 9_999, 10_000, EVENTS - 1, EVENTS, u64::MAX] {
+        for newest_first in [false, true] {
+            let query = Query {
+                key: Some(Key::of("odd")),
+                cursor: Some(Position(cursor)),
+                newest_first,
+                limit: 1,
+                ..Query::default()
+            };
+            let found = store.query(&query).unwrap().events.first().map(|event| event.position.0);
+            let mut odd = (1..=EVENTS).filter(|position| position % 2 == 1);
+            assert_eq!(found, if newest_first { odd.rfind(|it| *it < cursor) } else { odd.find(|it| *it > cursor) });
+            let steps = steps.swap(0, Ordering::Relaxed);
+            assert!(steps < 2_000, "{steps} steps of SQLite for {query:?}");
+        }
+    }
 }

@@ -16,7 +16,7 @@ impl Db {
         if found != "ok" {
             return Err(StoreError::Damaged(found));
         }
-        self.names.clear();
+        self.seen.clear();
         self.snapshot(|snapshot| {
             snapshot.current_term()?;
             snapshot.verify_events()?;

@@ -47,11 +47,8 @@ pub(super) fn write(connection: &Connection, event: &Event) -> Result<(), StoreE
     write_rows(connection, event, change.as_ref()).map_err(error::map)
 }
 
-/// The event of a row with its values.
+/// The event of a row that has personal fields, with their values.
 pub(super) fn shown(connection: &Connection, stored: Event) -> Result<Event, StoreError> {
-    if !personal::has_parts(&stored) {
-        return Ok(stored);
-    }
     let ids = [id(stored.position, 0), id(stored.position, u16::MAX)];
     let rows: Vec<(i64, Vec<u8>)> = connection
         .prepare_cached("SELECT id, salted FROM personal_values WHERE id BETWEEN ?1 AND ?2")

@@ -59,7 +59,7 @@ impl Snapshot<'_> {
 
     /// What a completion produced, as the log has it; none if the service has not ended the event.
     fn produced(&mut self, service: &ServiceName, position: Position) -> Result<Option<Vec<Produced>>, StoreError> {
-        let Some(number) = self.names.find(self.connection, service.as_str())? else {
+        let Some(number) = self.seen.find(self.connection, service.as_str())? else {
             return Ok(None);
         };
         let row: Option<CompletionRow> = self
@@ -121,8 +121,8 @@ impl Snapshot<'_> {
     fn completion(&mut self, position: Position, row: CompletionRow) -> Result<Completion, StoreError> {
         row.check(position)?;
         let told = |_| damaged(position);
-        let service = self.names.name(self.connection, row.service)?;
-        let instance = row.instance.map(|number| self.names.name(self.connection, number)).transpose()?;
+        let service = self.seen.name(self.connection, row.service)?;
+        let instance = row.instance.map(|number| self.seen.name(self.connection, number)).transpose()?;
         Ok(Completion {
             service: ServiceName::new(service).map_err(told)?,
             position,

@@ -2,7 +2,7 @@
 //! way.
 
 use dacapo_core::{
-    EventId, Position,
+    EventId, Key, Position,
     store::{Query, QueryPage, StoreError},
 };
 use rusqlite::OptionalExtension;
@@ -80,7 +80,7 @@ impl Snapshot<'_> {
             scan = scan.and("causation = ?", causation.as_str().to_owned());
         }
         if let Some(source) = &query.source {
-            let Some(number) = self.names.find(self.connection, source.as_str())? else { return Ok(None) };
+            let Some(number) = self.seen.find(self.connection, source.as_str())? else { return Ok(None) };
             scan = scan.and("source = ?", number);
         }
         if let Some(from) = query.from {
@@ -95,24 +95,40 @@ impl Snapshot<'_> {
     /// The walk from a cursor on. One that is led by a key goes by version, so that it needs the cursor's version to
     /// begin there instead of passing over the key's events before it.
     fn behind(&self, scan: Scan, cursor: Position, query: &Query) -> Result<Scan, StoreError> {
-        let at_key: Option<i64> = match &query.key {
-            Some(key) if query.id.is_none() => self
-                .connection
-                .prepare_cached(
-                    "SELECT version FROM events
-                     WHERE position = ?1 AND key = (SELECT id FROM keys WHERE keys.key = ?2)",
-                )
-                .and_then(|mut statement| {
-                    statement.query_row((int(cursor.0), key.as_str()), |row| row.get(0)).optional()
-                })
-                .map_err(error::map)?,
-            _ => None,
-        };
-        Ok(match (at_key, query.newest_first) {
-            (Some(version), false) => scan.and("events.version > ?", version),
-            (Some(version), true) => scan.and("events.version < ?", version),
-            (None, false) => scan.and("events.position > ?", int(cursor.0)),
-            (None, true) => scan.and("events.position < ?", int(cursor.0)),
+        let cursor = int(cursor.0);
+        Ok(match (query.key.as_ref().filter(|_| query.id.is_none()), query.newest_first) {
+            (Some(key), false) => scan.and("events.version > ?", self.version_at(key, cursor)?),
+            (Some(key), true) => scan.and("events.version <= ?", self.version_at(key, cursor - 1)?),
+            (None, false) => scan.and("events.position > ?", cursor),
+            (None, true) => scan.and("events.position < ?", cursor),
         })
+    }
+
+    /// The version that a key had when the log ended at a position. Versions have no gaps, so they can be bisected.
+    fn version_at(&self, key: &Key, position: i64) -> Result<i64, StoreError> {
+        let Some(number) = self.key_number(key)? else { return Ok(0) };
+        let mut statement = self
+            .connection
+            .prepare_cached(
+                "SELECT version, position FROM events INDEXED BY events_key
+                 WHERE key = ?1 AND version <= ?2 ORDER BY version DESC LIMIT 1",
+            )
+            .map_err(error::map)?;
+        // No version is greater than its position.
+        let (mut low, mut high) = (0, position);
+        while low < high {
+            let middle = high - (high - low) / 2;
+            let last: Option<(i64, i64)> = statement
+                .query_row([number, middle], |row| Ok((row.get(0)?, row.get(1)?)))
+                .optional()
+                .map_err(error::map)?;
+            match last {
+                Some((version, at)) if at > position => high = version.min(middle) - 1,
+                // The key's head.
+                Some((version, _)) if version < middle => return Ok(version),
+                _ => low = middle,
+            }
+        }
+        Ok(low)
     }
 }

@@ -3,14 +3,17 @@
 use std::{ops::ControlFlow, sync::Arc};
 
 use dacapo_core::{
-    Event, Key, Position, ServiceName, Version,
+    Event, EventType, Key, Position, ServiceName, Version,
     store::{Page, Read, StoreError, Taken, UnhandledEvent},
 };
 use rusqlite::{OptionalExtension, types::Value};
 
 use super::scan::{Order, Scan, TAKEN, Types, int};
 use crate::page::{Room, page_limit};
-use crate::sqlite::{Snapshot, error, rows::head::KeyRow};
+use crate::sqlite::{
+    Snapshot, error,
+    rows::head::{Head, KeyRow},
+};
 
 /// Holds for events that the service has not ended.
 pub(in crate::sqlite) const NOT_ENDED: &str =
@@ -60,16 +63,12 @@ impl Snapshot<'_> {
             }
             Read::Key { key, after, types, limit } => {
                 let mut room = Room::new(*limit);
-                let mut events = Vec::new();
-                if let Some(number) = self.key_number(key)? {
-                    let mut scan = Scan::key(number, Order::Oldest).and("events.version > ?", int(after.0));
-                    if !types.is_empty() {
-                        scan = scan.and(TAKEN, self.types(types)?.json());
-                    }
-                    events = self.fill(&mut room, &self.positions(&scan, page_limit(*limit))?)?;
-                    check_key(key, &events)?;
-                }
-                let head = self.head(key)?.version;
+                let (head, positions) = match self.stored_head(key)? {
+                    Some((head, _)) => (head.version, self.behind_version(&head, *after, types, page_limit(*limit))?),
+                    None => (Version::ZERO, Vec::new()),
+                };
+                let events = self.fill(&mut room, &positions)?;
+                check_key(key, &events)?;
                 Ok(Page::Key { events, head, read_at: self.end()?, more: room.is_full() })
             }
             Read::Log { after, types, limit } => {
@@ -95,6 +94,34 @@ impl Snapshot<'_> {
                 Ok(Page::Keys { more: heads.len() == limit, heads, read_at: self.end()? })
             }
         }
+    }
+
+    /// A key's first events of these types behind a version; no types means all. The head often saves the walk, or the
+    /// look at each event's type.
+    fn behind_version(
+        &mut self,
+        head: &Head,
+        after: Version,
+        types: &[EventType],
+        limit: usize,
+    ) -> Result<Vec<Position>, StoreError> {
+        let (mut wanted, mut is_mixed) = (Vec::new(), false);
+        for (number, _) in head.by_type.iter().filter(|(_, last)| *last > after) {
+            let name = self.seen.name(self.connection, *number)?;
+            if types.is_empty() || types.iter().any(|it| it.as_str() == &*name) {
+                wanted.push((*number, Position::ZERO));
+            } else {
+                is_mixed = true;
+            }
+        }
+        if wanted.is_empty() {
+            return Ok(Vec::new());
+        }
+        if after.next() == head.version {
+            return Ok(vec![head.position]);
+        }
+        let scan = Scan::key(head.number, Order::Oldest).and("events.version > ?", int(after.0));
+        self.positions(&if is_mixed { scan.and(TAKEN, Types(wanted).json()) } else { scan }, limit)
     }
 
     /// The events at these positions, as far as there is room.
@@ -178,7 +205,7 @@ impl Snapshot<'_> {
     }
 
     fn number_of(&mut self, service: &ServiceName) -> Result<Value, StoreError> {
-        let number = self.names.find(self.connection, service.as_str())?;
+        let number = self.seen.find(self.connection, service.as_str())?;
         Ok(Value::Integer(number.unwrap_or(NOBODY)))
     }
 }

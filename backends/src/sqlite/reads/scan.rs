@@ -20,7 +20,7 @@ pub(in crate::sqlite) fn int(number: u64) -> i64 {
 }
 
 /// Types by their numbers, each with the position behind which it counts. Types that no event ever had are left out.
-pub(in crate::sqlite) struct Types(Vec<(i64, Position)>);
+pub(in crate::sqlite) struct Types(pub(super) Vec<(i64, Position)>);
 
 impl Types {
     /// `{"<number>": <since>, …}`
@@ -89,7 +89,8 @@ impl Scan {
         let Self { lead, sorted_by, order, conditions, .. } = self;
         let direction = if *order == Order::Newest { "DESC" } else { "ASC" };
         let conditions = conditions.join(" AND ");
-        format!("SELECT position FROM events {lead} WHERE {conditions} ORDER BY {sorted_by} {direction} LIMIT ?")
+        ["SELECT position FROM events", lead, "WHERE", &conditions, "ORDER BY", sorted_by, direction, "LIMIT ?"]
+            .join(" ")
     }
 
     fn values(&self, limit: usize) -> impl Iterator<Item = Value> {
@@ -132,7 +133,7 @@ impl Snapshot<'_> {
     fn numbers<'a>(&mut self, types: impl Iterator<Item = (&'a EventType, Position)>) -> Result<Types, StoreError> {
         let mut numbers = Vec::new();
         for (event_type, since) in types {
-            if let Some(number) = self.names.find(self.connection, event_type.as_str())? {
+            if let Some(number) = self.seen.find(self.connection, event_type.as_str())? {
                 numbers.push((number, since));
             }
         }
@@ -192,7 +193,7 @@ mod tests {
             by_type.clone().and("events.position > ?", 5).and(NOT_ENDED, 1),
             by_type.and("events.position < ?", 5),
             Scan::key(1, order).and("events.version > ?", 5).and(TAKEN, Types(Vec::new()).json()).and(NOT_ENDED, 1),
-            Scan::key(1, order).and("events.version < ?", 5),
+            Scan::key(1, order).and("events.version <= ?", 5),
             Scan::correlation(1, order).and("events.position > ?", 5),
             Scan::id("e", order),
         ]

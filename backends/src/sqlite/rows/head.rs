@@ -8,13 +8,12 @@
 //! The writing connection caches the heads of the keys that it wrote last. No other process writes between two of its
 //! commits, since each checks the term.
 
-use std::collections::BTreeMap;
-
 use dacapo_core::{
     EventId, Key, Position, Version,
     store::{Commit, StoreError},
+    unordered::Unordered,
 };
-use rusqlite::{Connection, OptionalExtension, Row};
+use rusqlite::{Connection, Row};
 
 use super::seal;
 use crate::sqlite::{Snapshot, error};
@@ -84,7 +83,7 @@ impl Head {
 /// The heads that the connection that writes remembers. Whatever it forgets is read again.
 #[derive(Debug, Default)]
 pub(in crate::sqlite) struct Heads {
-    known: BTreeMap<Key, Head>,
+    known: Unordered<Key, Head>,
     /// The number that the next new key takes; none if that is to be read. Keys are never removed.
     next: Option<i64>,
 }
@@ -139,20 +138,12 @@ impl Heads {
 impl Snapshot<'_> {
     /// A key's head, and the id of the event there; none if the key has no event.
     pub(in crate::sqlite) fn stored_head(&mut self, key: &Key) -> Result<Option<(Head, EventId)>, StoreError> {
-        let row: Option<(KeyRow, Pointed)> = self
-            .connection
-            .prepare_cached(
-                "SELECT keys.id, keys.version, head, by_type, keys.checksum, keys.key, events.id, events.version, events.key
-                 FROM keys LEFT JOIN events ON events.position = head WHERE keys.key = ?1",
-            )
-            .and_then(|mut statement| {
-                let read = |row: &Row<'_>| Ok((KeyRow::read(row)?, (row.get(6)?, row.get(7)?, row.get(8)?)));
-                statement.query_row([key.as_str()], read).optional()
-            })
-            .map_err(error::map)?;
-        let Some((row, pointed)) = row else {
-            return Ok(None);
-        };
+        let sql = "SELECT keys.id, keys.version, head, by_type, keys.checksum, keys.key, events.id, events.version, events.key
+                   FROM keys LEFT JOIN events ON events.position = head WHERE keys.key = ?1";
+        let mut statement = self.connection.prepare_cached(sql).map_err(error::map)?;
+        let mut rows = statement.query([key.as_str()]).map_err(error::map)?;
+        let Some(row) = rows.next().map_err(error::map)? else { return Ok(None) };
+        let (row, pointed) = KeyRow::read(row).and_then(|own| Ok((own, pointed(row)?))).map_err(error::map)?;
         row.check()?;
         let KeyRow { number, version, position, by_type, .. } = row;
         let damaged = |why: &str| StoreError::Damaged(format!("the head of key {key} {why}"));
@@ -162,7 +153,7 @@ impl Snapshot<'_> {
             }
             _ => return Err(damaged("points to another event")),
         };
-        let by_type = decode(&by_type).ok_or_else(|| damaged("cannot be decoded"))?;
+        let by_type = decode(by_type).ok_or_else(|| damaged("cannot be decoded"))?;
         let (version, position) = (Version(version as u64), Position(position as u64));
         let mut head = Head { number, row: Some(version), version, position, by_type };
         for position in self.since(number, version)? {
@@ -170,7 +161,7 @@ impl Snapshot<'_> {
             if event.key != *key || event.version != head.version.next() {
                 return Err(damaged("is not where the index of keys leads to"));
             }
-            let Some(event_type) = self.names.find(self.connection, event.event_type.as_str())? else {
+            let Some(event_type) = self.seen.find(self.connection, event.event_type.as_str())? else {
                 return Err(damaged("has a type without a number"));
             };
             head.advance(position, event.version, event_type);
@@ -194,32 +185,34 @@ impl Snapshot<'_> {
 }
 
 /// A row of `keys`.
-pub(in crate::sqlite) struct KeyRow {
+pub(in crate::sqlite) struct KeyRow<'a> {
     number: i64,
     pub(in crate::sqlite) version: i64,
     position: i64,
-    by_type: String,
+    by_type: &'a str,
     checksum: Option<i64>,
-    pub(in crate::sqlite) key: String,
+    pub(in crate::sqlite) key: &'a str,
 }
 
 /// Id, version and key of the event that a row points to.
-type Pointed = (Option<String>, Option<i64>, Option<i64>);
+fn pointed<'a>(row: &'a Row<'_>) -> rusqlite::Result<(Option<&'a str>, Option<i64>, Option<i64>)> {
+    Ok((row.get_ref(6)?.as_str_or_null()?, row.get(7)?, row.get(8)?))
+}
 
-impl KeyRow {
-    pub(in crate::sqlite) fn read(row: &Row<'_>) -> rusqlite::Result<Self> {
+impl<'a> KeyRow<'a> {
+    pub(in crate::sqlite) fn read(row: &'a Row<'_>) -> rusqlite::Result<Self> {
         Ok(Self {
             number: row.get(0)?,
             version: row.get(1)?,
             position: row.get(2)?,
-            by_type: row.get(3)?,
+            by_type: row.get_ref(3)?.as_str()?,
             checksum: row.get(4)?,
-            key: row.get(5)?,
+            key: row.get_ref(5)?.as_str()?,
         })
     }
 
     pub(in crate::sqlite) fn check(&self) -> Result<(), StoreError> {
-        seal::key(self.number, &self.key, self.version, self.position, &self.by_type)
+        seal::key(self.number, self.key, self.version, self.position, self.by_type)
             .check(self.checksum, || format!("the head of key {}", self.key))
     }
 }

@@ -33,6 +33,9 @@ const BLOCK: usize = size_of::<Block>();
 /// Bits that an id sets in its block.
 const BITS: u32 = 5;
 
+/// With more, the filter would take two new ids of three for known: reading them is not worth it.
+const IDS_PER_BLOCK_MAX: u64 = 256;
+
 /// Ids that a recovery reads itself, some ten milliseconds' worth; more are read beside everything else.
 const AT_ONCE: u64 = 10_000;
 
@@ -125,10 +128,11 @@ impl Ids {
         Ok(())
     }
 
-    /// Reads the ids that are not known yet, if there are any.
+    /// Reads the ids that are not known yet, if there are any and the filter has room for them.
     pub(in crate::sqlite) fn reading(&self) -> Option<IdReading<'_>> {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
-        (!known.all && known.beginnings > 0).then(|| IdReading {
+        let fits = self.end.load(Ordering::Acquire) <= self.blocks.len() as u64 * IDS_PER_BLOCK_MAX;
+        (!known.all && known.beginnings > 0 && fits).then(|| IdReading {
             ids: self,
             beginning: known.beginnings,
             last: String::new(),

@@ -2,7 +2,8 @@
 //!
 //! | module | what lives there |
 //! |---|---|
-//! | `row` | events and names, from rows |
+//! | `row` | events, from rows |
+//! | `seen` | names and events that need not be read again |
 //! | `head` | a key's row, and what came since |
 //! | `correlation` | the numbers of correlations |
 //! | `ids` | which ids are certainly new |
@@ -13,3 +14,4 @@ pub(super) mod head;
 pub(super) mod ids;
 pub(super) mod row;
 pub(super) mod seal;
+pub(super) mod seen;

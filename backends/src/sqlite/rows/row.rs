@@ -1,6 +1,6 @@
-//! Events, heads and names, from rows. A row that cannot be decoded is damaged.
+//! Events and heads, from rows. A row that cannot be decoded is damaged.
 
-use std::{cmp::Ordering, collections::BTreeMap, fmt::Display, ops::ControlFlow, sync::Arc};
+use std::{cmp::Ordering, fmt::Display, ops::ControlFlow, sync::Arc};
 
 use dacapo_core::{
     Attributes, CorrelationId, Data, Event, EventId, EventType, Key, Position, Source, Version, WallTime, digest,
@@ -8,85 +8,7 @@ use dacapo_core::{
 };
 use rusqlite::{Connection, OptionalExtension, Row};
 
-use super::seal;
 use crate::sqlite::{Snapshot, error, personal};
-
-/// Names remembered per connection; beyond it they are read again.
-const NAMES_MAX: usize = 4_096;
-
-/// The numbered names that a connection has seen. They never change, so what was committed once stays right.
-#[derive(Debug, Default)]
-pub(in crate::sqlite) struct Names {
-    by_id: BTreeMap<i64, Arc<str>>,
-    by_name: BTreeMap<Arc<str>, i64>,
-}
-
-impl Names {
-    /// Forgets all: after a transaction that was rolled back, for its new names are in no file.
-    pub(in crate::sqlite) fn clear(&mut self) {
-        self.by_id.clear();
-        self.by_name.clear();
-    }
-
-    /// The name of a number.
-    pub(in crate::sqlite) fn name(&mut self, connection: &Connection, id: i64) -> Result<Arc<str>, StoreError> {
-        if let Some(name) = self.by_id.get(&id) {
-            return Ok(Arc::clone(name));
-        }
-        let row: Option<(String, Option<i64>)> = connection
-            .prepare_cached("SELECT name, checksum FROM names WHERE id = ?1")
-            .and_then(|mut statement| statement.query_row([id], |row| Ok((row.get(0)?, row.get(1)?))).optional())
-            .map_err(error::map)?;
-        match row {
-            Some((name, stored)) => {
-                seal::name(id, &name).check(stored, || format!("the name number {id}"))?;
-                Ok(self.remember(id, name.into()))
-            }
-            None => Err(StoreError::Damaged(format!("the name number {id} is missing"))),
-        }
-    }
-
-    /// The number of a name; none if nothing in the store bears it.
-    pub(in crate::sqlite) fn find(&mut self, connection: &Connection, name: &str) -> Result<Option<i64>, StoreError> {
-        if let Some(id) = self.by_name.get(name) {
-            return Ok(Some(*id));
-        }
-        let row: Option<(i64, Option<i64>)> = connection
-            .prepare_cached("SELECT id, checksum FROM names WHERE name = ?1")
-            .and_then(|mut statement| statement.query_row([name], |row| Ok((row.get(0)?, row.get(1)?))).optional())
-            .map_err(error::map)?;
-        let Some((id, stored)) = row else { return Ok(None) };
-        seal::name(id, name).check(stored, || format!("the name number {id}"))?;
-        self.remember(id, name.into());
-        Ok(Some(id))
-    }
-
-    /// The number of a name, a new one if it has none. Only within a transaction that writes.
-    pub(in crate::sqlite) fn intern(&mut self, connection: &Connection, name: &str) -> Result<i64, StoreError> {
-        if let Some(id) = self.find(connection, name)? {
-            return Ok(id);
-        }
-        let id: i64 = connection
-            .prepare_cached("SELECT coalesce(max(id), 0) + 1 FROM names")
-            .and_then(|mut statement| statement.query_row([], |row| row.get(0)))
-            .map_err(error::map)?;
-        connection
-            .prepare_cached("INSERT INTO names (id, name, checksum) VALUES (?1, ?2, ?3)")
-            .and_then(|mut statement| statement.execute((id, name, seal::name(id, name).close())))
-            .map_err(error::map)?;
-        self.remember(id, name.into());
-        Ok(id)
-    }
-
-    fn remember(&mut self, id: i64, name: Arc<str>) -> Arc<str> {
-        if self.by_id.len() >= NAMES_MAX {
-            self.clear();
-        }
-        self.by_name.insert(Arc::clone(&name), id);
-        self.by_id.insert(id, Arc::clone(&name));
-        name
-    }
-}
 
 /// Events between two positions, in order.
 const EVENTS: &str = "
@@ -135,9 +57,15 @@ impl Snapshot<'_> {
         mut take: impl FnMut(Arc<Event>) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
         let connection = self.connection;
-        for near in
+        for mut near in
             positions.chunk_by(|one, next| next.0.checked_sub(one.0).is_some_and(|gap| (1..=NEAR).contains(&gap)))
         {
+            while let Some(event) = near.first().and_then(|position| self.seen.event(*position)) {
+                if take(Arc::clone(event)).is_break() {
+                    return Ok(());
+                }
+                near = &near[1..];
+            }
             let (Some(first), Some(last)) = (near.first(), near.last()) else { continue };
             let mut statement = connection.prepare_cached(EVENTS).map_err(error::map)?;
             let mut rows = statement.query([first.0 as i64, last.0 as i64]).map_err(error::map)?;
@@ -161,9 +89,9 @@ impl Snapshot<'_> {
         Ok(())
     }
 
-    fn decoded(&mut self, position: Position, row: EventRow) -> Result<Arc<Event>, StoreError> {
-        let event_type = self.names.name(self.connection, row.event_type)?;
-        let source = self.names.name(self.connection, row.source)?;
+    fn decoded(&mut self, position: Position, row: EventRow<'_>) -> Result<Arc<Event>, StoreError> {
+        let event_type = self.seen.name(self.connection, row.event_type)?;
+        let source = self.seen.name(self.connection, row.source)?;
         let checksum = row.checksum;
         let event = row
             .into_event(position, &event_type, &source)
@@ -171,7 +99,12 @@ impl Snapshot<'_> {
         if digest::checksum(&event) as i64 != checksum {
             return Err(damaged(position, &"does not match its checksum"));
         }
-        personal::shown(self.connection, event).map(Arc::new)
+        if dacapo_core::personal::has_parts(&event) {
+            return personal::shown(self.connection, event).map(Arc::new);
+        }
+        let event = Arc::new(event);
+        self.seen.keep(&event);
+        Ok(event)
     }
 
     /// A key's head; version 0 if the key has no event.
@@ -181,7 +114,7 @@ impl Snapshot<'_> {
         };
         let mut by_type = Vec::with_capacity(head.by_type.len());
         for (number, version) in head.by_type {
-            let name = self.names.name(self.connection, number)?;
+            let name = self.seen.name(self.connection, number)?;
             let name = EventType::new(name)
                 .map_err(|error| StoreError::Damaged(format!("the head of key {key} cannot be decoded ({error})")))?;
             by_type.push((name, version));
@@ -194,20 +127,20 @@ impl Snapshot<'_> {
 /// Where the log ends: one step to the last leaf, however long it is.
 pub(in crate::sqlite) fn end(connection: &Connection) -> Result<Position, StoreError> {
     connection
-        .prepare_cached("SELECT coalesce(max(position), 0) FROM events")
-        .and_then(|mut statement| statement.query_row([], |row| row.get(0)))
-        .map(|end: i64| Position(end as u64))
+        .prepare_cached("SELECT position FROM events ORDER BY position DESC LIMIT 1")
+        .and_then(|mut statement| statement.query_row([], |row| row.get(0)).optional())
+        .map(|end: Option<i64>| Position(end.unwrap_or(0) as u64))
         .map_err(error::map)
 }
 
 /// A row of `events` with its key, before its numbers are names.
-struct EventRow {
-    id: String,
+struct EventRow<'a> {
+    id: &'a str,
     event_type: i64,
-    key: String,
+    key: &'a str,
     version: i64,
-    correlation: String,
-    causation: Option<String>,
+    correlation: &'a str,
+    causation: Option<&'a str>,
     source: i64,
     time: i64,
     data: String,
@@ -216,15 +149,15 @@ struct EventRow {
     attributes: Option<String>,
 }
 
-impl EventRow {
-    fn read(row: &Row<'_>) -> rusqlite::Result<Self> {
+impl<'a> EventRow<'a> {
+    fn read(row: &'a Row<'_>) -> rusqlite::Result<Self> {
         Ok(Self {
-            id: row.get(1)?,
+            id: row.get_ref(1)?.as_str()?,
             event_type: row.get(2)?,
-            key: row.get(3)?,
+            key: row.get_ref(3)?.as_str()?,
             version: row.get(4)?,
-            correlation: row.get(5)?,
-            causation: row.get(6)?,
+            correlation: row.get_ref(5)?.as_str()?,
+            causation: row.get_ref(6)?.as_str_or_null()?,
             source: row.get(7)?,
             time: row.get(8)?,
             data: row.get(9)?,

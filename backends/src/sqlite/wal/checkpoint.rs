@@ -49,6 +49,12 @@ impl LogLength {
         self.mark.as_ref().map_or(Ok(()), Mark::clear)
     }
 
+    /// Whether each commit syncs the log.
+    #[cfg(target_os = "linux")]
+    pub(in crate::sqlite) fn is_synced(&self) -> bool {
+        self.mark.is_some()
+    }
+
     /// Pages in the log after the last commit.
     pub(in crate::sqlite) fn pages(&self) -> u32 {
         self.pages.load(Ordering::Relaxed)
