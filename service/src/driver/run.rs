@@ -129,6 +129,7 @@ where
         http_state,
         inbox,
         socket: None,
+        closing: None,
         connecting: None,
         connections: 0,
         asked: BTreeMap::new(),
@@ -216,6 +217,8 @@ struct Driver<'a, C: Connect> {
     http_state: Arc<HttpState>,
     inbox: mpsc::UnboundedReceiver<FromHttp>,
     socket: Option<Socket<C::Io>>,
+    /// The former socket, after a `bye` on it.
+    closing: Option<Socket<C::Io>>,
     connecting: Awaited<'a, Opened<C>>,
     connections: u64,
     asked: BTreeMap<u64, Asked>,
@@ -250,8 +253,8 @@ impl<C: Connect> Driver<'_, C> {
             told |= matches!(happened, Happened::Shutdown);
             self.take(happened).await?;
         }
-        if let Some(mut socket) = self.socket.take() {
-            let _ = timeout(FAREWELL_DEADLINE, socket.flush()).await;
+        if let Some(mut socket) = self.closing.take().or_else(|| self.socket.take()) {
+            let _ = timeout(FAREWELL_DEADLINE, socket.finish()).await;
             socket.close().await;
         }
         Ok(())
@@ -448,8 +451,10 @@ impl<C: Connect> Driver<'_, C> {
             Output::Send(frame) => self.send(frame).await,
             Output::Close => {
                 self.connecting = None;
-                if let Some(socket) = self.drop_socket() {
-                    socket.close().await;
+                match self.drop_socket() {
+                    Some(socket) if socket.said_bye => self.closing = Some(socket),
+                    Some(socket) => socket.close().await,
+                    None => {}
                 }
             }
             Output::Respond { id, response } => {
@@ -480,6 +485,7 @@ impl<C: Connect> Driver<'_, C> {
         let Some(socket) = &mut self.socket else { return };
         let text = frame.encode();
         let connection = socket.connection;
+        socket.said_bye |= matches!(frame, ToBus::Bye(_));
         if self.world.hooks.recording() {
             self.world.record(What::FrameSent { connection, frame: frame.into() });
         }

@@ -28,6 +28,7 @@ pub(super) struct Socket<Io> {
     stream: WebSocketStream<Io>,
     /// The driver's number of the connection.
     pub(super) connection: u64,
+    pub(super) said_bye: bool,
     /// Bounded by what the machine may have open at once.
     queue: VecDeque<Message>,
     flushed: bool,
@@ -35,7 +36,7 @@ pub(super) struct Socket<Io> {
 
 impl<Io: AsyncRead + AsyncWrite + Unpin> Socket<Io> {
     pub(super) fn new(stream: WebSocketStream<Io>, connection: u64) -> Self {
-        Self { stream, connection, queue: VecDeque::new(), flushed: true }
+        Self { stream, connection, said_bye: false, queue: VecDeque::new(), flushed: true }
     }
 
     /// Hands a frame to the network, or queues it if the network does not take it now.
@@ -52,10 +53,12 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Socket<Io> {
         self.write_what_goes().await;
     }
 
-    /// Waits until everything queued is out.
-    pub(super) async fn flush(&mut self) {
+    /// Waits until everything queued is out, and until the bus has answered a `bye` by closing. By then the lanes have
+    /// moved; and closing over unread frames would reset the connection, which may lose the `bye`.
+    pub(super) async fn finish(&mut self) {
         // An error is the end of the connection, which is what follows anyway.
         let _ = poll_fn(|context| self.poll_write(context)).await;
+        while self.said_bye && matches!(self.hear().await, Heard::Text(_)) {}
     }
 
     /// The next thing that comes; writes meanwhile. May be dropped and called again at any time.
