@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `script`, `limits` | a script with its modules; the limits of a call |
 //! | `vm`, `prelude.lua`, `api`, `date`, `decimal`, `http` | the sandbox, and the tables that a script can use |
-//! | `registered`, `run`, `value` | the functions that a script registers; one call; conversion between Lua and JSON |
+//! | `registered`, `run`, `value`, `stack` | the functions that a script registers; one call; conversion between Lua and JSON |
 //! | `state`, `gathered`, `store` | the state of a key; state over several keys; saving state |
 //! | `calls`, `ground` | the arguments of calls; the state that a call sees |
 //! | `service`, `machine` | the script as a [`Service`](crate::Service); timers |
@@ -46,6 +46,7 @@ mod run;
 mod script;
 mod sent_from;
 mod service;
+mod stack;
 mod state;
 mod store;
 #[cfg(test)]

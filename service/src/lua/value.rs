@@ -4,18 +4,20 @@
 //! them would be lost. A list that was read from JSON stays one when it is empty: it has a mark. One with nulls keeps its
 //! length and them.
 
+use std::ffi::c_void;
+
 use dacapo_core::limits::DATA_DEPTH_MAX;
-use mlua::{Error, Lua, Table, Value as LuaValue};
+use mlua::{AppDataRef, Error, Function, Lua, Table, Value as LuaValue};
 use serde_json::{Map, Number, Value};
 
-use super::vm::is_old;
+use super::{
+    stack::{self, Item, NoRoom},
+    vm::is_old,
+};
 
 /// Deeper tables are mistakes, or lead to themselves. What a script saves may hold the data of an event, which may be
 /// as deep as the bus allows, a few levels down; readers of JSON give up at 128.
 pub(super) const DEPTH_MAX: usize = DATA_DEPTH_MAX + 16;
-
-/// Where the mark of lists is kept.
-const LIST_MARK: &str = "dacapo.list";
 
 /// Where the length of a list with nulls is kept, in a metatable that has the mark itself; and how many of its items
 /// are not null.
@@ -27,16 +29,32 @@ const LENGTH_MAX: usize = 1 << 20;
 
 const HOLES: &str = "is a list with holes; fill them, or use texts as keys";
 
+/// The metatables of lists.
+struct Lists {
+    mark: Table,
+    /// Makes that of a list with nulls: a table does not tell nil from nothing, so the length stands beside it.
+    beside: Function,
+}
+
 /// Makes the mark of lists, once for a state of Lua.
 pub(super) fn install(lua: &Lua) -> mlua::Result<()> {
-    let mark = lua.create_table()?;
-    mark.raw_set("__name", "list")?;
-    lua.set_named_registry_value(LIST_MARK, mark)
+    let mark = lua.create_table_from([("__name", "list")])?;
+    let beside = lua.create_function(|lua, (length, values): (usize, usize)| {
+        let beside = lua.create_table_from([(LENGTH, length), (VALUES, values)])?;
+        beside.raw_set("__name", "list")?;
+        mark_as_list(lua, &beside).map(|()| beside)
+    })?;
+    lua.set_app_data(Lists { mark, beside });
+    Ok(())
+}
+
+fn lists(lua: &Lua) -> AppDataRef<'_, Lists> {
+    lua.app_data_ref().expect("they are installed with the prelude")
 }
 
 /// Makes a table a list also while it is empty.
 pub(super) fn mark_as_list(lua: &Lua, table: &Table) -> mlua::Result<()> {
-    table.set_metatable(Some(lua.named_registry_value(LIST_MARK)?))
+    table.set_metatable(Some(lists(lua).mark.clone()))
 }
 
 /// A float as the old platform wrote it: with 14 digits, and without a fraction of zero.
@@ -46,66 +64,15 @@ fn with_14_digits(float: f64) -> Value {
 }
 
 /// As Lua sees it; JSON's null is nil.
-///
-/// Where memory has a limit, every single step of the interpreter that may allocate is guarded against running out of
-/// it, which costs several times as much as the step. So the limit is lifted for the whole of a value, and asked for
-/// afterwards: it can be exceeded by one value, and no script gets to see that value then.
 pub(super) fn to_lua(lua: &Lua, value: &Value) -> mlua::Result<LuaValue> {
-    if !matches!(value, Value::Array(_) | Value::Object(_)) {
-        return made(lua, value);
-    }
-    let limit = lua.set_memory_limit(0)?;
-    let made = made(lua, value);
-    lua.set_memory_limit(limit)?;
-    if limit > 0 && lua.used_memory() > limit {
-        lua.gc_collect()?;
-        if lua.used_memory() > limit {
-            return Err(Error::MemoryError("not enough memory".to_owned()));
-        }
-    }
-    made
-}
-
-fn made(lua: &Lua, value: &Value) -> mlua::Result<LuaValue> {
-    Ok(match value {
-        Value::Null => LuaValue::Nil,
-        Value::Bool(truth) => LuaValue::Boolean(*truth),
-        Value::Number(number) => match number.as_i64() {
-            Some(integer) => LuaValue::Integer(integer),
-            None => LuaValue::Number(number.as_f64().unwrap_or(f64::INFINITY)),
-        },
-        Value::String(text) => LuaValue::String(lua.create_string(text)?),
-        Value::Array(items) => {
-            let list = lua.create_table_with_capacity(items.len(), 0)?;
-            for (index, item) in (1..).zip(items) {
-                list.raw_set(index, made(lua, item)?)?;
-            }
-            if items.contains(&Value::Null) {
-                // A table does not tell nil from nothing, so the length stands beside it.
-                let beside = lua.create_table()?;
-                beside.raw_set("__name", "list")?;
-                beside.raw_set(LENGTH, items.len())?;
-                beside.raw_set(VALUES, items.iter().filter(|item| !item.is_null()).count())?;
-                beside.set_metatable(Some(lua.named_registry_value(LIST_MARK)?))?;
-                list.set_metatable(Some(beside))?;
-            } else {
-                mark_as_list(lua, &list)?;
-            }
-            LuaValue::Table(list)
-        }
-        Value::Object(fields) => {
-            let table = lua.create_table_with_capacity(0, fields.len())?;
-            for (name, field) in fields {
-                table.raw_set(name.as_str(), made(lua, field)?)?;
-            }
-            LuaValue::Table(table)
-        }
-    })
+    let lists = lists(lua);
+    stack::make(lua, value, &lists.mark, &lists.beside)
 }
 
 /// As JSON has it; why not, in a sentence that names the place.
 pub(super) fn of_lua(lua: &Lua, value: &LuaValue) -> mlua::Result<Value> {
-    convert(lua, value, 0).map_err(|unfit| Error::RuntimeError(unfit.sentence()))
+    let reading = Reading { mark: lists(lua).mark.to_pointer(), is_old: is_old(lua) };
+    stack::read(lua, value, |item| reading.value(item, 0))?.map_err(|unfit| Error::RuntimeError(unfit.sentence()))
 }
 
 /// Why a value cannot be said in JSON, and where in it.
@@ -135,116 +102,140 @@ impl Unfit {
     }
 }
 
-fn convert(lua: &Lua, value: &LuaValue, depth: usize) -> Result<Value, Unfit> {
-    if depth >= DEPTH_MAX && matches!(value, LuaValue::Table(_)) {
-        return Err(Unfit::here(format!("is nested more than {DEPTH_MAX} deep, or contains itself; save plain data")));
-    }
-    match value {
-        LuaValue::Nil => Ok(Value::Null),
-        null if null.is_null() => Ok(Value::Null),
-        LuaValue::Number(float) if float.is_finite() && is_old(lua) => Ok(with_14_digits(*float)),
-        LuaValue::Boolean(truth) => Ok(Value::Bool(*truth)),
-        LuaValue::Integer(integer) => Ok(Value::Number((*integer).into())),
-        LuaValue::Number(float) => Number::from_f64(*float)
-            .map(Value::Number)
-            .ok_or_else(|| Unfit::here(format!("is {float}, which JSON does not support; check the calculation"))),
-        LuaValue::String(text) => match text.to_str() {
-            Ok(text) => Ok(Value::String(text.to_owned())),
-            Err(_) => Err(Unfit::here("is a text that is not valid UTF-8; encode it")),
-        },
-        LuaValue::Table(table) => convert_table(lua, table, depth),
-        other => Err(Unfit::here(format!(
-            "is a {}, which cannot be saved or sent; use numbers, texts, booleans and tables",
-            other.type_name()
-        ))),
+impl From<NoRoom> for Unfit {
+    fn from(_: NoRoom) -> Self {
+        Self::here("cannot be read: the script needs more memory than allowed")
     }
 }
 
-/// The length of a list that was read from JSON with nulls in it, and how many other items it had.
-fn length_with_nulls(lua: &Lua, table: &Table) -> Option<(usize, usize)> {
-    let beside = table.metatable()?;
-    let mark: Table = lua.named_registry_value(LIST_MARK).ok()?;
-    if beside.metatable()? != mark {
-        return None;
+/// What its metatable says of a table.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Marked {
+    Not,
+    List,
+    /// A list that was read from JSON with nulls in it, and how many other items it had.
+    WithNulls {
+        length: usize,
+        values: usize,
+    },
+}
+
+/// How the values of one script are read.
+struct Reading {
+    /// The address of the mark of lists.
+    mark: *const c_void,
+    is_old: bool,
+}
+
+impl Reading {
+    fn value(&self, item: Item<'_>, depth: usize) -> Result<Value, Unfit> {
+        match item {
+            Item::Nil => Ok(Value::Null),
+            Item::Boolean(truth) => Ok(truth.into()),
+            Item::Integer(integer) => Ok(integer.into()),
+            Item::Float(float) if float.is_finite() && self.is_old => Ok(with_14_digits(float)),
+            Item::Float(float) => Number::from_f64(float)
+                .map(Value::Number)
+                .ok_or_else(|| Unfit::here(format!("is {float}, which JSON does not support; check the calculation"))),
+            Item::Text(text) => str::from_utf8(text)
+                .map(Value::from)
+                .map_err(|_| Unfit::here("is a text that is not valid UTF-8; encode it")),
+            Item::Table(_) if depth >= DEPTH_MAX => {
+                Err(Unfit::here(format!("is nested more than {DEPTH_MAX} deep, or contains itself; save plain data")))
+            }
+            Item::Table(table) => self.table(table, depth),
+            Item::Other(kind) => Err(Unfit::here(format!(
+                "is a {kind}, which cannot be saved or sent; use numbers, texts, booleans and tables"
+            ))),
+        }
     }
-    let length = beside.raw_get(LENGTH).ok().filter(|length| *length <= LENGTH_MAX)?;
-    Some((length, beside.raw_get(VALUES).ok()?))
+
+    fn marked_by(&self, meta: stack::Table<'_>) -> Result<Marked, NoRoom> {
+        if meta.address() == self.mark {
+            return Ok(Marked::List);
+        }
+        let (mut length, mut values) = (None, None);
+        if meta.meta(|its| its.address() == self.mark)? == Some(true) {
+            meta.each::<NoRoom>(|name, number| {
+                match (name, number) {
+                    (Item::Text(name), Item::Integer(n)) if name == LENGTH.as_bytes() => length = n.try_into().ok(),
+                    (Item::Text(name), Item::Integer(n)) if name == VALUES.as_bytes() => values = n.try_into().ok(),
+                    _ => {}
+                }
+                Ok(())
+            })?;
+        }
+        let told = length.filter(|length| *length <= LENGTH_MAX).zip(values);
+        Ok(told.map_or(Marked::Not, |(length, values)| Marked::WithNulls { length, values }))
+    }
+
+    fn table(&self, table: stack::Table<'_>, depth: usize) -> Result<Value, Unfit> {
+        let marked = table.meta(|meta| self.marked_by(meta))?.unwrap_or(Ok(Marked::Not))?;
+        let length = match (table.length(), marked) {
+            (own, _) if own > LENGTH_MAX && entries(table)? < own => return Err(Unfit::here(HOLES)),
+            (own, Marked::WithNulls { length, .. }) => own.max(length),
+            (own, _) => own,
+        };
+        let (mut items, mut fields) = (vec![Value::Null; length], Map::new());
+        let (mut filled, mut last) = (0, 0);
+        table.each(|key, value| {
+            match key {
+                Item::Integer(index) if index >= 1 && index as u64 <= length as u64 => {
+                    items[index as usize - 1] =
+                        self.value(value, depth + 1).map_err(|unfit| unfit.below(index.to_string()))?;
+                    filled += 1;
+                    last = last.max(index as usize);
+                }
+                Item::Text(name) => {
+                    let name = str::from_utf8(name).map_err(|_| Unfit::here("has a name that is not UTF-8"))?;
+                    fields.insert(name.to_owned(), self.value(value, depth + 1).map_err(|unfit| unfit.below(name))?);
+                }
+                other => return Err(unfit_key(other)),
+            }
+            Ok(())
+        })?;
+        match (filled, fields.is_empty()) {
+            // Once a script took something out, it is a list of the script's own, and ends where that ends.
+            (_, true) if matches!(marked, Marked::WithNulls { values, .. } if filled >= values) => {
+                Ok(Value::Array(items))
+            }
+            (0, true) if self.is_old || marked != Marked::Not => Ok(Value::Array(Vec::new())),
+            (0, _) => Ok(Value::Object(fields)),
+            (_, true) if filled == last => {
+                items.truncate(last);
+                Ok(Value::Array(items))
+            }
+            (_, true) => Err(Unfit::here(HOLES)),
+            (_, false) => Err(Unfit::here("mixes a list and an object; use two tables")),
+        }
+    }
+}
+
+fn unfit_key(key: Item<'_>) -> Unfit {
+    let key = match key {
+        Item::Nil => "null".to_owned(),
+        Item::Boolean(truth) => truth.to_string(),
+        Item::Integer(integer) => integer.to_string(),
+        Item::Float(float) => float.to_string(),
+        Item::Text(text) => String::from_utf8_lossy(text).into_owned(),
+        Item::Table(_) => "table".to_owned(),
+        Item::Other(kind) => kind.to_owned(),
+    };
+    Unfit::here(format!(
+        "has the key {key}: a table that is saved or sent has either the keys 1 to n, or texts; use \
+         tostring({key}) as key"
+    ))
 }
 
 /// How many entries a table has. Its length may be far more: where items are missing, Lua may end a list behind any of
 /// them.
-fn entries(table: &Table) -> usize {
+fn entries(table: stack::Table<'_>) -> Result<usize, NoRoom> {
     let mut entries = 0;
-    // Values of any kind are taken, so that nothing can fail.
-    let _ = table.for_each(|_: LuaValue, _: LuaValue| {
+    table.each::<NoRoom>(|_, _| {
         entries += 1;
         Ok(())
-    });
-    entries
-}
-
-fn convert_table(lua: &Lua, table: &Table, depth: usize) -> Result<Value, Unfit> {
-    let with_nulls = length_with_nulls(lua, table);
-    let own_length = table.raw_len();
-    if own_length > LENGTH_MAX && entries(table) < own_length {
-        return Err(Unfit::here(HOLES));
-    }
-    let length = own_length.max(with_nulls.map_or(0, |(length, _)| length));
-    let (mut items, mut fields) = (vec![Value::Null; length], Map::new());
-    let (mut filled, mut last) = (0, 0);
-    let mut visit = |key: LuaValue, value: LuaValue| -> Result<(), Unfit> {
-        match key {
-            LuaValue::Integer(index) if index >= 1 && index as u64 <= length as u64 => {
-                items[index as usize - 1] =
-                    convert(lua, &value, depth + 1).map_err(|unfit| unfit.below(index.to_string()))?;
-                filled += 1;
-                last = last.max(index as usize);
-            }
-            LuaValue::String(name) => {
-                let name = name.to_str().map_err(|_| Unfit::here("has a name that is not UTF-8"))?.to_owned();
-                match convert(lua, &value, depth + 1) {
-                    Ok(value) => drop(fields.insert(name, value)),
-                    Err(unfit) => return Err(unfit.below(name)),
-                }
-            }
-            other => {
-                let key = other.to_string().unwrap_or_else(|_| other.type_name().to_owned());
-                return Err(Unfit::here(format!(
-                    "has the key {key}: a table that is saved or sent has either the keys 1 to n, or texts; use \
-                     tostring({key}) as key"
-                )));
-            }
-        }
-        Ok(())
-    };
-    let mut unfit = None;
-    let walked = table.for_each(|key, value| {
-        visit(key, value).map_err(|found| {
-            unfit = Some(found);
-            Error::RuntimeError(String::new())
-        })
-    });
-    if let Some(unfit) = unfit {
-        return Err(unfit);
-    }
-    walked.map_err(|error| Unfit::here(format!("cannot be read: {error}")))?;
-    match (filled, fields.is_empty()) {
-        // Once a script took something out, it is a list of the script's own, and ends where that ends.
-        (_, true) if with_nulls.is_some_and(|(_, values)| filled >= values) => Ok(Value::Array(items)),
-        (0, true) => {
-            let is_marked =
-                |metatable| lua.named_registry_value::<Table>(LIST_MARK).is_ok_and(|mark| mark == metatable);
-            let is_list = is_old(lua) || with_nulls.is_some() || table.metatable().is_some_and(is_marked);
-            Ok(if is_list { Value::Array(Vec::new()) } else { Value::Object(fields) })
-        }
-        (0, false) => Ok(Value::Object(fields)),
-        (_, true) if filled == last => {
-            items.truncate(last);
-            Ok(Value::Array(items))
-        }
-        (_, true) => Err(Unfit::here(HOLES)),
-        (_, false) => Err(Unfit::here("mixes a list and an object; use two tables")),
-    }
+    })?;
+    Ok(entries)
 }
 
 #[cfg(test)]

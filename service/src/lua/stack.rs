@@ -1,0 +1,189 @@
+//! Tables read and made on the interpreter's stack.
+//!
+//! Every `redis:get` and `redis:set` converts a whole value. `mlua` takes a lock and a reference for each name and each
+//! field, which costs several times as much as the conversion. What the values mean is in [`value`](super::value).
+#![expect(unsafe_code, reason = "the interpreter's stack is reached through C")]
+
+use std::{
+    ffi::{CStr, c_int, c_void},
+    marker::PhantomData,
+    slice,
+};
+
+use mlua::{Lua, ffi};
+
+/// A value on the stack, for as long as it is there.
+#[derive(Clone, Copy)]
+pub(super) enum Item<'a> {
+    /// Also `json.null`.
+    Nil,
+    Boolean(bool),
+    Integer(i64),
+    Float(f64),
+    Text(&'a [u8]),
+    Table(Table<'a>),
+    /// The name of its type.
+    Other(&'a str),
+}
+
+/// A table on the stack. Reading it runs no code of the script, and raises no error of Lua.
+#[derive(Clone, Copy)]
+pub(super) struct Table<'a> {
+    state: *mut ffi::lua_State,
+    /// From the bottom.
+    place: c_int,
+    life: PhantomData<&'a ()>,
+}
+
+/// The stack cannot grow within the script's limit of memory.
+pub(super) struct NoRoom;
+
+/// Shows a value to `look`.
+pub(super) fn read<R>(lua: &Lua, value: &mlua::Value, look: impl FnOnce(Item<'_>) -> R) -> mlua::Result<R> {
+    let mut seen = None;
+    // SAFETY: the value is on the top, and stays until `look` has returned.
+    unsafe { lua.exec_raw::<()>(value, |state| seen = Some(look(item(state, ffi::lua_gettop(state))))) }?;
+    Ok(seen.expect("the function was called"))
+}
+
+/// # Safety
+/// A value must be at this place for as long as the item lives.
+unsafe fn item<'a>(state: *mut ffi::lua_State, place: c_int) -> Item<'a> {
+    // SAFETY: each function is called for its own type, so none converts, allocates or fails.
+    unsafe {
+        match ffi::lua_type(state, place) {
+            ffi::LUA_TNIL => Item::Nil,
+            ffi::LUA_TLIGHTUSERDATA if ffi::lua_touserdata(state, place).is_null() => Item::Nil,
+            ffi::LUA_TBOOLEAN => Item::Boolean(ffi::lua_toboolean(state, place) != 0),
+            ffi::LUA_TNUMBER if ffi::lua_isinteger(state, place) != 0 => {
+                Item::Integer(ffi::lua_tointeger(state, place))
+            }
+            ffi::LUA_TNUMBER => Item::Float(ffi::lua_tonumber(state, place)),
+            ffi::LUA_TSTRING => {
+                let mut length = 0;
+                let bytes = ffi::lua_tolstring(state, place, &raw mut length);
+                Item::Text(slice::from_raw_parts(bytes.cast(), length))
+            }
+            ffi::LUA_TTABLE => Item::Table(Table { state, place, life: PhantomData }),
+            other => Item::Other(CStr::from_ptr(ffi::lua_typename(state, other)).to_str().unwrap_or_default()),
+        }
+    }
+}
+
+impl Table<'_> {
+    /// Which table it is.
+    pub(super) fn address(self) -> *const c_void {
+        // SAFETY: the table is at its place.
+        unsafe { ffi::lua_topointer(self.state, self.place) }
+    }
+
+    /// Its length as a list.
+    pub(super) fn length(self) -> usize {
+        // SAFETY: the table is at its place.
+        unsafe { ffi::lua_rawlen(self.state, self.place) }
+    }
+
+    /// Shows each key with its value to `look`, until that fails.
+    pub(super) fn each<E: From<NoRoom>>(
+        self,
+        mut look: impl FnMut(Item<'_>, Item<'_>) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let Self { state, place, .. } = self;
+        // SAFETY: there is room for key and value. `look` leaves the stack as it was, and cannot change the table.
+        self.with_room(|free| unsafe {
+            ffi::lua_pushnil(state);
+            while ffi::lua_next(state, place) != 0 {
+                look(item(state, free), item(state, free + 1))?;
+                ffi::lua_settop(state, free);
+            }
+            Ok(())
+        })?
+    }
+
+    /// Shows its metatable to `look`, if it has one.
+    pub(super) fn meta<R>(self, look: impl FnOnce(Table<'_>) -> R) -> Result<Option<R>, NoRoom> {
+        self.with_room(|free| {
+            // SAFETY: there is room for the metatable.
+            let has_one = unsafe { ffi::lua_getmetatable(self.state, self.place) } != 0;
+            has_one.then(|| look(Table { place: free, ..self }))
+        })
+    }
+
+    /// Lends two places on the top, and tells the first.
+    fn with_room<R>(self, work: impl FnOnce(c_int) -> R) -> Result<R, NoRoom> {
+        // SAFETY: only what `work` has put there is taken off again.
+        unsafe {
+            if ffi::lua_checkstack(self.state, 2) == 0 {
+                return Err(NoRoom);
+            }
+            let top = ffi::lua_gettop(self.state);
+            let done = work(top + 1);
+            ffi::lua_settop(self.state, top);
+            Ok(done)
+        }
+    }
+}
+
+/// Makes a value of Lua. A list gets `mark` as its metatable; one with nulls gets what `beside` returns for its length and
+/// the number of its other items.
+pub(super) fn make(
+    lua: &Lua,
+    value: &serde_json::Value,
+    mark: &mlua::Table,
+    beside: &mlua::Function,
+) -> mlua::Result<mlua::Value> {
+    // SAFETY: the two arguments are at the places 1 and 2; the value takes their place.
+    unsafe {
+        lua.exec_raw((mark, beside), |state| {
+            push(state, value);
+            ffi::lua_replace(state, 1);
+            ffi::lua_settop(state, 1);
+        })
+    }
+}
+
+/// # Safety
+/// Only within [`make`].
+unsafe fn push(state: *mut ffi::lua_State, value: &serde_json::Value) {
+    use serde_json::Value;
+    // SAFETY: each table makes room for what is put above it. An error of Lua jumps over these frames, which own nothing.
+    unsafe {
+        match value {
+            Value::Null => ffi::lua_pushnil(state),
+            Value::Bool(truth) => ffi::lua_pushboolean(state, c_int::from(*truth)),
+            Value::Number(number) => match number.as_i64() {
+                Some(integer) => ffi::lua_pushinteger(state, integer),
+                None => ffi::lua_pushnumber(state, number.as_f64().unwrap_or(f64::INFINITY)),
+            },
+            Value::String(text) => _ = ffi::lua_pushlstring(state, text.as_ptr().cast(), text.len()),
+            Value::Array(items) => {
+                ffi::luaL_checkstack(state, 4, std::ptr::null());
+                ffi::lua_createtable(state, items.len() as c_int, 0);
+                for (index, item) in (1..).zip(items) {
+                    push(state, item);
+                    ffi::lua_rawseti(state, -2, index);
+                }
+                let values = items.iter().filter(|item| !item.is_null()).count();
+                if values == items.len() {
+                    ffi::lua_pushvalue(state, 1);
+                } else {
+                    ffi::lua_pushvalue(state, 2);
+                    ffi::lua_pushinteger(state, items.len() as i64);
+                    ffi::lua_pushinteger(state, values as i64);
+                    ffi::lua_call(state, 2, 1);
+                    ffi::luaL_checktype(state, -1, ffi::LUA_TTABLE);
+                }
+                ffi::lua_setmetatable(state, -2);
+            }
+            Value::Object(fields) => {
+                ffi::luaL_checkstack(state, 3, std::ptr::null());
+                ffi::lua_createtable(state, 0, fields.len() as c_int);
+                for (name, field) in fields {
+                    ffi::lua_pushlstring(state, name.as_ptr().cast(), name.len());
+                    push(state, field);
+                    ffi::lua_rawset(state, -3);
+                }
+            }
+        }
+    }
+}
