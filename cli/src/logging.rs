@@ -41,12 +41,14 @@ pub(crate) fn start_at(level: Option<&str>) {
     let quiet = LOGS_PAYLOADS.iter().filter_map(|library| format!("{library}=info").parse::<Directive>().ok());
     let filter = quiet.fold(asked, EnvFilter::add_directive);
     let steps = LAYOUT_STEPS.iter().map(|step| (*step, LevelFilter::WARN));
+    // With a finer level here, libraries would ask both filters about every message that they pass on.
+    let finest = filter.max_level_hint().unwrap_or(LevelFilter::TRACE);
     tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr)
         .with_ansi(std::io::stderr().is_terminal())
         .with_target(false)
         .finish()
-        .with(Targets::new().with_default(LevelFilter::TRACE).with_targets(steps))
+        .with(Targets::new().with_default(finest).with_targets(steps))
         .init();
 }

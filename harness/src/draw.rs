@@ -61,6 +61,7 @@ impl Draw for Stream {
 }
 
 /// A number that depends on the seed, the concern and the identity alone.
+#[inline]
 pub fn stateless<I: Hash + ?Sized>(seed: u64, concern: &str, identity: &I) -> u64 {
     digest_of(digest_of(seed, concern), identity)
 }

@@ -1,7 +1,7 @@
 //! The operations that customers still have to do. They are stored outside the hosts, as on a customer's disk, so that
 //! a customer continues after a crash.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use dacapo_properties::Operation;
 
@@ -47,8 +47,8 @@ pub enum Next {
 #[derive(Debug, Default)]
 pub struct Book {
     entries: BTreeMap<u64, Entry>,
-    /// What has not ended, by customer, in the order in which it is done.
-    queues: BTreeMap<u32, Vec<u64>>,
+    /// What has not ended, by customer, in the order in which it is done: time and id.
+    queues: BTreeMap<u32, VecDeque<(u64, u64)>>,
     answers: Answers,
 }
 
@@ -57,40 +57,25 @@ impl Book {
     pub fn new(operations: &[Operation]) -> Self {
         let mut book = Self::default();
         for operation in operations {
-            book.put(operation.clone());
+            book.add(operation.clone());
         }
-        book.sort();
         book
     }
 
     /// One more.
     pub fn add(&mut self, operation: Operation) {
-        self.put(operation);
-        self.sort();
-    }
-
-    fn put(&mut self, operation: Operation) {
         self.answers.look_at(&operation);
-        let (id, customer) = (operation.id, operation.customer);
+        enqueue(self.queues.entry(operation.customer).or_default(), &operation);
+        let id = operation.id;
         let entry = Entry { operation, status: Status::Waiting, attempts: 0, in_flight: false };
         let former = self.entries.insert(id, entry);
         assert!(former.is_none(), "operation {id} is in the plan once");
-        self.queues.entry(customer).or_default().push(id);
-    }
-
-    fn sort(&mut self) {
-        for queue in self.queues.values_mut() {
-            queue.sort_by_key(|id| (self.entries[id].operation.at_us, *id));
-        }
     }
 
     /// What this customer does now: the first of its operations that has begun, or that may begin.
     pub fn next(&self, customer: u32, now_us: u64) -> Next {
-        let queue = self.queues.get(&customer).map_or(&[][..], Vec::as_slice);
-        if queue.is_empty() {
-            return Next::Finished;
-        }
-        for entry in queue.iter().map(|id| &self.entries[id]) {
+        let Some(queue) = self.queues.get(&customer).filter(|queue| !queue.is_empty()) else { return Next::Finished };
+        for entry in queue.iter().map(|(_, id)| &self.entries[id]) {
             if entry.status == Status::Begun {
                 return Next::Do(self.answers.fill(&entry.operation));
             }
@@ -112,8 +97,7 @@ impl Book {
 
     /// When the next operation of this customer may begin that is too early now.
     pub fn next_due_us(&self, customer: u32, now_us: u64) -> Option<u64> {
-        let queue = self.queues.get(&customer).map_or(&[][..], Vec::as_slice);
-        queue.iter().map(|id| self.entries[id].operation.at_us).find(|at_us| *at_us > now_us)
+        self.queues.get(&customer)?.iter().map(|(at_us, _)| *at_us).find(|at_us| *at_us > now_us)
     }
 
     fn entry(&mut self, operation: u64) -> &mut Entry {
@@ -159,8 +143,10 @@ impl Book {
     /// What has ended stands in nobody's way.
     fn end(&mut self, operation: u64) {
         let customer = self.entry(operation).operation.customer;
-        if let Some(queue) = self.queues.get_mut(&customer) {
-            queue.retain(|id| *id != operation);
+        if let Some(queue) = self.queues.get_mut(&customer)
+            && let Some(place) = queue.iter().position(|(_, id)| *id == operation)
+        {
+            queue.remove(place);
         }
     }
 
@@ -179,9 +165,8 @@ impl Book {
                 told.push((customer, *id, entry.attempts));
             }
             entry.status = Status::Waiting;
-            self.queues.entry(customer).or_default().push(*id);
+            enqueue(self.queues.entry(customer).or_default(), &entry.operation);
         }
-        self.sort();
         told
     }
 
@@ -217,6 +202,11 @@ impl Book {
         let count = |status| self.entries.values().filter(|entry| entry.status == status).count() as u64;
         (count(Status::Succeeded), count(Status::Refused), count(Status::Skipped))
     }
+}
+
+fn enqueue(queue: &mut VecDeque<(u64, u64)>, operation: &Operation) {
+    let turn = (operation.at_us, operation.id);
+    queue.insert(queue.partition_point(|other| *other < turn), turn);
 }
 
 fn is_ended(status: Status) -> bool {

@@ -43,6 +43,7 @@ impl Chance {
         self.step.store(step, Ordering::Relaxed);
     }
 
+    #[inline]
     fn seed(&self) -> u64 {
         match self.branch {
             Some(branch) if self.step.load(Ordering::Relaxed) > branch.after_step => branch.seed,
@@ -51,6 +52,7 @@ impl Chance {
     }
 
     /// A number.
+    #[inline]
     pub fn number<I: Hash + ?Sized>(&self, concern: &str, identity: &I) -> u64 {
         stateless(self.seed(), concern, identity)
     }

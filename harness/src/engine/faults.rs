@@ -92,6 +92,8 @@ pub struct FaultTable {
     at_points: Vec<usize>,
     /// Those that have to do with a disk, by index: it is asked about with every call of the store.
     on_disk: Vec<usize>,
+    /// Those that change a clock, by index: it is read with every input.
+    on_clocks: Vec<usize>,
     /// The active faults, by index, with when they began: asked for with every message, and made anew with every
     /// change.
     active: Vec<(usize, u64)>,
@@ -113,6 +115,9 @@ impl FaultTable {
             states: vec![State::default(); faults.len()],
             at_points: those(|fault| matches!(fault.trigger, Trigger::On { .. })),
             on_disk: those(disk_faults::concerns_disk),
+            on_clocks: those(|fault| {
+                matches!(fault.what, Harm::ClockOffset { .. } | Harm::ClockDrift { .. } | Harm::ClockStep { .. })
+            }),
             active: Vec::new(),
             healed: false,
             changes: 0,
@@ -392,7 +397,7 @@ impl FaultTable {
     /// What the host's clocks show at a time of the run.
     pub fn clocks(&self, name: &NodeName, now_us: u64) -> ClocksOff {
         let mut off = ClocksOff::default();
-        for (fault, state) in self.faults.iter().zip(&self.states) {
+        for (fault, state) in self.on_clocks.iter().map(|index| (&self.faults[*index], &self.states[*index])) {
             let Some(begun) = state.begun_us else { continue };
             match &fault.what {
                 Harm::ClockOffset { host, offset_us } if host == name && !state.ended => off.wall_us += offset_us,

@@ -1,6 +1,6 @@
 //! From an HTTP path and query to a route of the service and its parameters. Pure functions; no HTTP library.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use dacapo_core::uri::{decoded, decoded_field};
 
@@ -36,7 +36,7 @@ pub fn resolve(
     query: &str,
 ) -> Result<(Route, BTreeMap<String, String>), Refused> {
     let refuse = |status: u16, sentence: &str| Err(Refused::Answer(Response::error(status, sentence)));
-    let (route, path_parameters) = match route(routes, method, path) {
+    let (route, mut parameters) = match route(routes, method, path) {
         Routed::To(route, parameters) => (route, parameters),
         Routed::OtherMethods(methods) => return Err(Refused::OtherMethods(methods)),
         Routed::Malformed => return refuse(400, "the path is not UTF-8 with valid percent-escapes; encode it"),
@@ -46,10 +46,12 @@ pub fn resolve(
             return refuse(404, &format!("there is no such route; there are: {}", known.join(", ")));
         }
     };
-    let Some(mut parameters) = query_of(query) else {
+    let Some(fields) = query_of(query) else {
         return refuse(400, "the query is not UTF-8 with valid percent-escapes; encode it");
     };
-    parameters.extend(path_parameters);
+    for (name, value) in fields {
+        parameters.entry(name).or_insert(value);
+    }
     Ok((route, parameters))
 }
 
@@ -87,26 +89,29 @@ fn route(routes: &[Route], method: Option<Method>, path: &str) -> Routed {
     if methods.is_empty() { Routed::Nowhere } else { Routed::OtherMethods(methods) }
 }
 
-fn segments_of(path: &str) -> Option<Vec<String>> {
-    path.trim_matches('/').split('/').map(decoded).collect()
+fn parts_of(path: &str) -> impl Iterator<Item = &str> {
+    path.trim_matches('/').split(['/'])
 }
 
-fn matched(template: &str, segments: &[String]) -> Option<BTreeMap<String, String>> {
-    let template: Vec<&str> = template.trim_matches('/').split('/').collect();
-    if template.len() != segments.len() {
-        return None;
-    }
-    let mut parameters = BTreeMap::new();
-    for (part, segment) in template.into_iter().zip(segments) {
+fn segments_of(path: &str) -> Option<Vec<Cow<'_, str>>> {
+    parts_of(path)
+        .map(|part| if part.contains('%') { decoded(part).map(Cow::Owned) } else { Some(part.into()) })
+        .collect()
+}
+
+fn matched(template: &str, segments: &[Cow<'_, str>]) -> Option<BTreeMap<String, String>> {
+    let (mut parts, mut parameters) = (parts_of(template), BTreeMap::new());
+    for segment in segments {
+        let part = parts.next()?;
         match part.strip_prefix('{').and_then(|part| part.strip_suffix('}')) {
             Some(name) if !segment.is_empty() => {
-                parameters.insert(name.to_owned(), segment.clone());
+                parameters.insert(name.to_owned(), segment.to_string());
             }
             None if part == segment => {}
             _ => return None,
         }
     }
-    Some(parameters)
+    parts.next().is_none().then_some(parameters)
 }
 
 /// The fields of a query; the first of a name wins. None if it is no text.

@@ -4,17 +4,14 @@
 //! an administrator has skipped the event. Skips are events on the service's own key. They are read only when a run is
 //! about to fail, so a state is the same fold whenever its instance learns of them.
 
-use std::{
-    borrow::Cow,
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
 
 use dacapo_core::{
     Data, Event, EventType, Position, Version,
     bookkeeping::{SKIPS, is_bookkeeping},
     store::service_key,
     underway::{self, Doing},
+    unordered::Unordered,
     wire::{Events, Read, ReadWhat},
 };
 use serde::Deserialize;
@@ -33,7 +30,7 @@ const REMEMBERED_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Forms {
-    remembered: BTreeMap<u64, Remembered>,
+    remembered: Unordered<u64, Remembered>,
     /// What administrators have skipped, as far as it was read.
     skipped: BTreeSet<Position>,
     /// How far the service's key was read.

@@ -20,18 +20,23 @@ pub(super) fn wide<T: Hash + ?Sized>(value: &T) -> Wide {
 }
 
 pub(super) fn hex((a, b): Wide) -> String {
-    format!("{a:016x}{b:016x}")
+    let digits = |half: u64| (0..16).rev().map(move |place| b"0123456789abcdef"[(half >> (4 * place)) as usize & 15]);
+    String::from_utf8(digits(a).chain(digits(b)).collect()).expect("digits are ASCII")
+}
+
+fn derived(service: &ServiceName, from: Wide) -> String {
+    [service.as_str(), "-", &hex(from)].concat()
 }
 
 /// The id of the event that the handling of `handled` produced at this place. Not of its content: a handling takes
 /// effect once, so the same id can never stand for two contents in the log.
 pub(super) fn produced(service: &ServiceName, handled: &EventId, ordinal: usize) -> EventId {
-    EventId::of(format!("{service}-{}", hex(wide(&("produced", service, handled, ordinal)))))
+    EventId::of(derived(service, wide(&("produced", service, handled, ordinal))))
 }
 
 /// The id under which a service declares personal fields.
 pub(super) fn declared(service: &ServiceName, rule: &Data) -> EventId {
-    EventId::of(format!("{service}-{}", hex(wide(&("declared", service, rule)))))
+    EventId::of(derived(service, wide(&("declared", service, rule))))
 }
 
 /// What makes two requests the same: the idempotency key within its scope (service, method and route, caller).
@@ -51,11 +56,11 @@ impl RequestIdentity {
     pub(crate) fn of(service: &ServiceName, request: &Request) -> Option<Self> {
         let idempotency_key = request.idempotency_key.as_ref()?;
         let wide_scope = wide(&("request", service, request.method, request.route, &request.caller, idempotency_key));
-        let digits = hex(wide_scope);
+        let correlation = derived(service, wide_scope);
         Some(Self {
             wide: wide_scope,
-            key: Key::of(format!("request-{service}-{digits}")),
-            correlation: CorrelationId::of(format!("{service}-{digits}")),
+            key: Key::of(["request-", &correlation].concat()),
+            correlation: CorrelationId::of(correlation),
             hash: hex(wide(&("content", request.method, request.route, &request.parameters, &request.body))),
         })
     }
@@ -77,9 +82,7 @@ impl RequestIdentity {
     /// The same, derived from anything else that no other batch of the request has.
     pub(super) fn batch_of(&self, service: &ServiceName, own: &impl Hash, count: usize) -> Vec<EventId> {
         let content = wide(own);
-        (0..count)
-            .map(|ordinal| EventId::of(format!("{service}-{}", hex(wide(&("batch", self.wide, content, ordinal))))))
-            .collect()
+        (0..count).map(|ordinal| EventId::of(derived(service, wide(&("batch", self.wide, content, ordinal))))).collect()
     }
 }
 

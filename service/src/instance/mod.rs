@@ -490,7 +490,7 @@ impl<S: Service> Instance<S> {
         self.requests.check_invariants();
         assert!(self.requests.len() <= self.config.requests_max, "more requests are open than may be");
         let surplus = self.states.len().saturating_sub(self.config.states_max);
-        assert!(surplus <= self.needed().len(), "{surplus} states too many are in memory");
+        assert!(surplus == 0 || surplus <= self.needed().len(), "{surplus} states too many are in memory");
         if let Some(session) = self.connection.session() {
             let (open, credit) = (self.deliveries.unanswered(), session.welcome.credit as usize);
             assert!(open <= handling::OPEN_PER_CREDIT * credit, "{open} deliveries are open, the credit is {credit}");

@@ -13,7 +13,10 @@
 //!
 //! An answer that is not kept rests on states that were compared with the bus after the request came.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 pub use dacapo_core::bookkeeping::REQUEST_ANSWERED;
 use dacapo_core::{
@@ -64,18 +67,15 @@ enum Phase {
 }
 
 impl Phase {
-    fn first(request: &Request, identity: Option<&RequestIdentity>) -> Self {
-        // A GET has no effect to look up.
-        match identity {
-            Some(_) if request.method != Method::Get => Self::LookUp { asked: false },
-            _ => Self::Run,
-        }
+    fn first(identity: Option<&RequestIdentity>) -> Self {
+        if identity.is_some() { Self::LookUp { asked: false } } else { Self::Run }
     }
 }
 
 #[derive(Debug, Clone)]
 struct Open {
-    request: Request,
+    request: Arc<Request>,
+    /// None without an idempotency key, and for a GET until it emits something.
     identity: Option<RequestIdentity>,
     came: Moment,
     deadline: Timestamp,
@@ -91,7 +91,7 @@ struct Open {
 impl Open {
     /// Forgets what was found out and decided.
     fn begin_anew(&mut self) {
-        self.phase = Phase::first(&self.request, self.identity.as_ref());
+        self.phase = Phase::first(self.identity.as_ref());
         self.refused = None;
         self.heads.clear();
     }
@@ -181,8 +181,9 @@ impl<S: Service> Instance<S> {
         if self.requests.len() >= self.config.requests_max {
             return self.respond(id, Response::error(503, "too many requests are open; repeat the request later"));
         }
-        let identity = RequestIdentity::of(&self.name, &request);
-        let phase = Phase::first(&request, identity.as_ref());
+        // A GET has no effect to look up.
+        let identity = if request.method == Method::Get { None } else { RequestIdentity::of(&self.name, &request) };
+        let (phase, request) = (Phase::first(identity.as_ref()), Arc::new(request));
         let came = Moment { input: self.input, at: self.now.monotonic };
         let deadline = self.now.monotonic + self.config.request_deadline;
         let (heads, needs) = (Vec::new(), BTreeSet::new());
@@ -257,7 +258,7 @@ impl<S: Service> Instance<S> {
 
     fn run_route(&mut self, id: u64) {
         let Some(open) = self.requests.open.get(&id) else { return };
-        let (request, came, heads) = (open.request.clone(), open.came, open.heads.clone());
+        let (request, came, heads) = (Arc::clone(&open.request), open.came, open.heads.clone());
         let behind = heads.iter().filter(|head| self.states.version(&head.key).is_some_and(|v| v < head.version));
         let behind: Vec<Key> = behind.map(|head| head.key.clone()).collect();
         if !behind.is_empty() {
@@ -335,7 +336,9 @@ impl<S: Service> Instance<S> {
     }
 
     fn publish(&mut self, id: u64, mut ran: HandlerRun, response: Response) {
-        let Some(identity) = self.requests.open.get(&id).and_then(|open| open.identity.clone()) else {
+        let Some(open) = self.requests.open.get_mut(&id) else { return };
+        open.identity = open.identity.take().or_else(|| RequestIdentity::of(&self.name, &open.request));
+        let Some(identity) = open.identity.clone() else {
             let sentence = "this request changes something, so it needs an Idempotency-Key header: any text that you do \
                             not use for another request; repeat the request with the same one if its outcome is unknown";
             return self.respond(id, Response::error(400, sentence));

@@ -30,7 +30,8 @@ impl Restored {
 /// Opens a copy as its owner would.
 pub(crate) fn restore(copy: &[u8]) -> Result<Restored, StoreError> {
     let disk = Disk::restored(copy);
-    let options = disk.told(&Options::default());
+    // Nothing is published to it, so it needs no filter of ids.
+    let options = disk.told(&Options { ids_kib: 1, ..Options::default() });
     let mut store = disk.open(&options)?;
     store.check()?;
     let chain = SqliteReader::open_read_only_with(FILE, &options)?.verify_chain(None)?;

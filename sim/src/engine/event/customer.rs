@@ -20,12 +20,13 @@ use crate::{
 
 /// An attempt under way.
 struct Attempt {
-    operation: Operation,
+    operation: u64,
     number: u32,
     to: HostId,
     connection: ConnectionId,
     until_us: u64,
-    asked: Asked,
+    /// Until it is sent.
+    asked: Option<Asked>,
     /// Which log the instance went by when it was asked, if that was the present one.
     log: Option<usize>,
 }
@@ -100,7 +101,7 @@ impl CustomerProcess {
         }
     }
 
-    fn begin(&mut self, stage: &mut Stage, operation: Operation) {
+    fn begin(&mut self, stage: &mut Stage, mut operation: Operation) {
         let number = stage.book.begin(operation.id);
         let among = stage.instances_of(&operation.service);
         let to = asking::instance(&stage.chance, &operation, number, among);
@@ -119,8 +120,8 @@ impl CustomerProcess {
         );
         let asked = Asked::Service {
             method: operation.method,
-            path: operation.path.clone(),
-            body: operation.body.clone(),
+            path: std::mem::take(&mut operation.path),
+            body: std::mem::take(&mut operation.body),
             idempotency_key: asking::idempotency_key(operation.id),
             caller: stage.names[self.host].as_str().to_owned(),
             at_least,
@@ -132,7 +133,8 @@ impl CustomerProcess {
         }
         let until_us = stage.now_us + stage.plan.settings.attempt_deadline_us;
         let log = stage.recorder.log_of(&stage.names[to]);
-        self.attempt = Some(Attempt { operation, number, to, connection, until_us, asked, log });
+        self.attempt =
+            Some(Attempt { operation: operation.id, number, to, connection, until_us, asked: Some(asked), log });
     }
 
     fn ask_twice(&mut self, stage: &mut Stage, operation: &Operation, number: u32, asked: Asked) {
@@ -156,9 +158,9 @@ impl CustomerProcess {
             }
             return;
         }
-        let Some(attempt) = self.attempt.as_ref().filter(|attempt| attempt.connection == connection) else { return };
+        let Some(attempt) = self.attempt.as_mut().filter(|attempt| attempt.connection == connection) else { return };
         match heard {
-            Heard::Opened => stage.request(connection, attempt.asked.clone()),
+            Heard::Opened => stage.request(connection, attempt.asked.take().expect("a connection opens once")),
             // What rests on a log that a backup has replaced says nothing about the present one.
             Heard::Response(_)
                 if attempt.log.is_none() || attempt.log != stage.recorder.log_of(&stage.names[attempt.to]) =>
@@ -179,10 +181,10 @@ impl CustomerProcess {
     fn learn(&mut self, stage: &mut Stage, response: Response) {
         let Some(Attempt { operation, number, .. }) = self.attempt.take() else { return };
         let Response { status, body, .. } = response;
-        stage.book.heard(operation.id, &body);
-        stage.book.answered(operation.id, status);
+        stage.book.heard(operation, &body);
+        stage.book.answered(operation, status);
         (stage.progressed, stage.operation_ended) = (true, true);
-        stage.record(self.host, What::OperationAnswered { operation: operation.id, attempt: number, status, body });
+        stage.record(self.host, What::OperationAnswered { operation, attempt: number, status, body });
     }
 
     fn learn_nothing(&mut self, stage: &mut Stage, why: &str) {
@@ -194,9 +196,9 @@ impl CustomerProcess {
     fn give_up(&mut self, stage: &mut Stage, error: String) {
         let Some(Attempt { operation, number, connection, .. }) = self.attempt.take() else { return };
         stage.close(connection, self.host);
-        stage.book.unknown(operation.id);
-        stage.record(self.host, What::OperationUnknown { operation: operation.id, attempt: number, error });
-        let wait_us = asking::back_off_us(&stage.plan.settings, &stage.chance, operation.id, number);
+        stage.book.unknown(operation);
+        stage.record(self.host, What::OperationUnknown { operation, attempt: number, error });
+        let wait_us = asking::back_off_us(&stage.plan.settings, &stage.chance, operation, number);
         self.rests_until_us = stage.now_us + wait_us;
     }
 }

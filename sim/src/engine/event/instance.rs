@@ -171,15 +171,7 @@ impl InstanceProcess {
                 stage.wake_at(self.host, until_us);
                 return None;
             }
-            let Some(input) = self.next_input(stage) else {
-                if let Some(due) = self.machine.poll_timeout() {
-                    stage.wake_at_local(self.host, due);
-                }
-                if let Some((_, until_us)) = self.connecting {
-                    stage.wake_at(self.host, until_us);
-                }
-                return None;
-            };
+            let input = self.next_input(stage).or_else(|| self.time_out_or_wait(stage))?;
             let now = stage.clock(self.host);
             self.machine.handle_input(now, input);
             self.turns += 1;
@@ -210,19 +202,30 @@ impl InstanceProcess {
             stage.close(connection, self.host);
             return Some(Input::Disconnected);
         }
-        match self.called.pop_front() {
-            Some(Called::Request { id, connection, request }) => {
+        Some(match self.called.pop_front()? {
+            Called::Request { id, connection, request } => {
                 self.open.insert(id, Open { connection, identity: identity_of_request(&request) });
-                return Some(Input::Request { id, request });
+                Input::Request { id, request }
             }
-            Some(Called::Gone { id }) => {
+            Called::Gone { id } => {
                 self.open.remove(&id);
-                return Some(Input::RequestGone { id });
+                Input::RequestGone { id }
             }
+        })
+    }
+
+    /// The time-out, if one is due. Otherwise the process is woken for the next.
+    fn time_out_or_wait(&self, stage: &mut Stage) -> Option<Input> {
+        let now = stage.clock(self.host).monotonic;
+        match self.machine.poll_timeout() {
+            Some(due) if due <= now => return Some(Input::Timeout),
+            Some(due) => stage.wake_at_local(self.host, due),
             None => {}
         }
-        let now = stage.clock(self.host).monotonic;
-        self.machine.poll_timeout().is_some_and(|due| due <= now).then_some(Input::Timeout)
+        if let Some((_, until_us)) = self.connecting {
+            stage.wake_at(self.host, until_us);
+        }
+        None
     }
 
     fn listen(&mut self, stage: &mut Stage, said: Said) -> Option<Input> {

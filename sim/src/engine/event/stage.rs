@@ -310,6 +310,7 @@ impl Stage {
     // Faults.
 
     /// What the active faults mean to the host.
+    #[inline]
     pub(super) fn view(&mut self, host: HostId) -> &View {
         if self.views[host].changes != Some(self.faults.changes()) {
             self.look_again(host);
@@ -318,6 +319,7 @@ impl Stage {
     }
 
     /// The faults have changed since the host was looked at.
+    #[cold]
     fn look_again(&mut self, host: HostId) {
         let name = &self.names[host];
         self.views[host] = View {
