@@ -4,6 +4,8 @@ mod support;
 
 use std::process::Command;
 
+use dacapo_backends::sqlite::SqliteReader;
+use dacapo_core::store::{Query, Reader as _};
 use support::Scratch;
 
 fn bench(scratch: &Scratch, arguments: &[&str]) -> (Option<i32>, String, String) {
@@ -42,6 +44,18 @@ fn a_load_is_carried_out_measured_and_checked() {
     assert!(std::fs::read_to_string(chart).expect("there is a chart").contains("publish to completed"));
     let left: Vec<_> = std::fs::read_dir(scratch.path()).expect("lists").filter_map(Result::ok).collect();
     assert_eq!(left.len(), 1, "the chart alone is left: {left:?}");
+}
+
+#[test]
+fn a_store_that_is_kept_holds_the_load() {
+    let scratch = Scratch::new("bench-kept");
+    let (code, stdout, stderr) = bench(&scratch, &["--keep", "--publishers", "1"]);
+    assert_eq!(code, Some(0), "{stdout}{stderr}");
+    let kept = std::fs::read_dir(scratch.path()).expect("lists").flatten().next().expect("something is left");
+    let store = kept.path().join("bench.db");
+    assert!(format!("{stdout}{stderr}").contains(&*store.to_string_lossy()), "{stdout}{stderr}");
+    let mut reader = SqliteReader::open_read_only(store).expect("is a store");
+    assert!(!reader.query(&Query::default()).expect("is read").events.is_empty());
 }
 
 #[test]

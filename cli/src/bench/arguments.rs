@@ -3,6 +3,7 @@
 use std::{fmt, path::PathBuf, time::Duration};
 
 use clap::{Args, ValueEnum};
+use dacapo_core::limits::BATCH_EVENTS_MAX;
 use dacapo_reporting::words::count;
 use serde::{Serialize, Serializer};
 
@@ -30,6 +31,10 @@ pub(crate) struct BenchArguments {
     /// The directory of the temporary store
     #[arg(long, value_name = "DIR", conflicts_with = "bus")]
     pub(crate) directory: Option<PathBuf>,
+    /// Leave the temporary SQLite store in --directory
+    #[arg(long, requires = "directory")]
+    #[serde(skip)]
+    pub(crate) keep: bool,
     /// Measure PostgreSQL after SQLite, on a temporary log in this database
     #[arg(long, value_name = "URL", conflicts_with = "bus")]
     #[serde(skip)]
@@ -45,7 +50,7 @@ pub(crate) struct BenchArguments {
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(crate) window: u32,
     /// Events per publish
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=100))]
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=BATCH_EVENTS_MAX as i64))]
     pub(crate) batch: u32,
     /// The version that publishers expect of a key
     #[arg(long, value_enum, default_value = "version")]
@@ -63,7 +68,7 @@ pub(crate) struct BenchArguments {
     #[arg(long, value_name = "BYTES", default_value_t = 100, value_parser = clap::value_parser!(u32).range(0..=100_000))]
     pub(crate) payload: u32,
     /// How many services process each event
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(0..=100))]
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(0..=1_000))]
     pub(crate) services: u32,
     /// Instances per service
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u32).range(1..=1_000))]

@@ -21,6 +21,9 @@ const COMMIT_EVENTS: u64 = 10_000;
 const COMMIT_BYTES: u64 = 8 << 20;
 /// Each key of the past has so many events, far apart in the log.
 const EVENTS_PER_KEY: u64 = 100;
+/// So many keys take turns; when they have their events, the next ones follow.
+const KEYS_AT_A_TIME: u64 = 10_000;
+
 /// Pages that a rebuild has under way.
 const CREDIT: u32 = 4;
 
@@ -37,12 +40,15 @@ pub(super) struct Restart {
 pub(super) fn fill(store: &Path, arguments: &BenchArguments, interrupt: &Interrupt) -> Result<(), StoreError> {
     let mut target = Target::create(store, Term::ZERO)?;
     let (all, payload) = (arguments.events.unwrap_or(0), "x".repeat(arguments.payload as usize));
-    let (keys, step) = (all.div_ceil(EVENTS_PER_KEY), (COMMIT_BYTES / (payload.len() as u64 + 1)).min(COMMIT_EVENTS));
+    let keys = all.div_ceil(EVENTS_PER_KEY).min(KEYS_AT_A_TIME);
+    let step = (COMMIT_BYTES / (payload.len() as u64 + 1)).min(COMMIT_EVENTS);
     let (event_type, service) = (EventType::of(EVENT_TYPE), ServiceName::of(SERVICE));
     let event = |index: u64| {
-        let (id, key) = (EventId::of(format!("past-{index:012x}")), Key::of(format!("past-{}", index % keys)));
+        let round = index / keys;
+        let key = round / EVENTS_PER_KEY * keys + index % keys;
+        let (id, key) = (EventId::of(format!("past-{index:012x}")), Key::of(format!("past-{key}")));
         let event = NewEvent::new(id, event_type.clone(), key, &payload);
-        Arc::new(event.accepted(Position(index + 1), Version(index / keys + 1), WallTime(index)))
+        Arc::new(event.accepted(Position(index + 1), Version(round % EVENTS_PER_KEY + 1), WallTime(index)))
     };
     let completion = |event: &Arc<Event>| Completion {
         service: service.clone(),

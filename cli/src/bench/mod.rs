@@ -132,6 +132,9 @@ fn measure(
         faults,
     };
     tell(terminal, &report);
+    if let Some(store) = store.filter(|_| arguments.keep && directory.is_some()) {
+        terminal.status("kept", store.location().display());
+    }
     if let Some(path) = &arguments.chart {
         std::fs::write(path, chart::draw(&report))
             .with_context(|| format!("cannot write the chart {}; choose another path", path.display()))?;

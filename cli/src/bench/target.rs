@@ -20,8 +20,8 @@ const READY_POLL: Duration = Duration::from_millis(5);
 
 /// A store that goes with this.
 pub(super) enum Temporary<'a> {
-    /// In this directory.
-    File(PathBuf),
+    /// A file, unless it is kept.
+    File { directory: PathBuf, is_kept: bool },
     /// A log of its own, whichever one the address named.
     Log { url: String, address: Address, terminal: &'a Terminal },
 }
@@ -32,7 +32,7 @@ impl<'a> Temporary<'a> {
         let directory = parent.join(name());
         std::fs::create_dir_all(&directory)
             .with_context(|| format!("cannot make {}; choose another --directory", directory.display()))?;
-        Ok(Self::File(directory))
+        Ok(Self::File { directory, is_kept: arguments.keep })
     }
 
     /// The log is made at once, so that a wrong address is told before anything is measured.
@@ -49,14 +49,14 @@ impl<'a> Temporary<'a> {
 
     pub(super) fn location(&self) -> PathBuf {
         match self {
-            Self::File(directory) => directory.join("bench.db"),
+            Self::File { directory, .. } => directory.join("bench.db"),
             Self::Log { url, .. } => url.into(),
         }
     }
 
     pub(super) fn directory(&self) -> Option<&Path> {
         match self {
-            Self::File(directory) => Some(directory),
+            Self::File { directory, .. } => Some(directory),
             Self::Log { .. } => None,
         }
     }
@@ -70,7 +70,8 @@ fn name() -> String {
 impl Drop for Temporary<'_> {
     fn drop(&mut self) {
         match self {
-            Self::File(directory) => drop(std::fs::remove_dir_all(directory)),
+            Self::File { is_kept: true, .. } => {}
+            Self::File { directory, .. } => drop(std::fs::remove_dir_all(directory)),
             Self::Log { address, terminal, .. } => {
                 let remove = || production::runtime()?.block_on(Postgres::remove(address)).map_err(store::told);
                 if let Err(error) = remove() {

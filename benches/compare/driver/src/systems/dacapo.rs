@@ -14,7 +14,12 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 use serde_json::{json, value::RawValue};
-use tungstenite::{Error, Message, WebSocket, client::IntoClientRequest as _, http::HeaderValue};
+use tungstenite::{
+    Error, Message, WebSocket,
+    client::{IntoClientRequest as _, client_with_config},
+    http::HeaderValue,
+    protocol::WebSocketConfig,
+};
 
 use crate::{
     contract::{
@@ -154,7 +159,9 @@ impl Connection {
         stream.set_nodelay(true)?;
         let mut request = format!("ws://127.0.0.1:{port}/v1/bus").into_client_request()?;
         request.headers_mut().insert("Sec-WebSocket-Protocol", HeaderValue::from_static("dacapo.v1+json"));
-        let (socket, _) = tungstenite::client(request, stream).context("no bus answers")?;
+        // The library fills this buffer with zeros for every read; it has 128 KiB by default.
+        let config = WebSocketConfig::default().read_buffer_size(8 << 10);
+        let (socket, _) = client_with_config(request, stream, Some(config)).context("no bus answers")?;
         Ok(Self { socket, spoke: Instant::now() })
     }
 

@@ -1,0 +1,84 @@
+"""Starting a build of Dacapo, asking it, and timing it: what `turns` and `growth` share."""
+
+import contextlib
+import json
+import subprocess
+import time
+import urllib.request
+from pathlib import Path
+
+PATIENCE_S = 120
+DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+def run(dacapo, *arguments, cwd=None):
+    """Runs a verb to its end, and returns the last object that it printed."""
+    done = subprocess.run([dacapo, "--json", *map(str, arguments)], capture_output=True, text=True, cwd=cwd)
+    if done.returncode:
+        raise SystemExit(f"dacapo {arguments[0]} failed:\n{done.stdout[-2000:]}{done.stderr[-2000:]}")
+    return json.loads(done.stdout.splitlines()[-1])
+
+
+@contextlib.contextmanager
+def running(dacapo, *arguments):
+    """A verb that runs until the block ends."""
+    command = [dacapo, "--json", *map(str, arguments)]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as process:
+        try:
+            yield process
+        finally:
+            process.terminate()
+
+
+class Server:
+    """A process whose first line names its address in this field."""
+
+    def __init__(self, process, field):
+        self.process = process
+        self.url = json.loads(process.stdout.readline())[field].rstrip("/")
+        self.address = self.url.removeprefix("http://")
+
+    def ask(self, path, body=None):
+        with DIRECT.open(self.url + path, body and json.dumps(body).encode(), PATIENCE_S) as answer:
+            return answer.read()
+
+    def peak_mb(self):
+        status = Path(f"/proc/{self.process.pid}/status").read_text()
+        return int(status.split("VmHWM:")[1].split()[0]) / 1024
+
+
+@contextlib.contextmanager
+def serving(dacapo, store):
+    """A bus that is ready."""
+    with running(dacapo, "serve", "--listen", "127.0.0.1:0", "--db", store) as process:
+        bus = Server(process, "bus")
+        wait_until("the bus is ready", lambda: bus.ask("/readyz"))
+        yield bus
+
+
+def wait_until(what, holds):
+    deadline = time.monotonic() + PATIENCE_S
+    while time.monotonic() < deadline:
+        with contextlib.suppress(OSError):
+            if holds():
+                return
+        time.sleep(0.005)
+    raise SystemExit(f"waited {PATIENCE_S} s in vain until {what}")
+
+
+def seconds(work):
+    begun = time.perf_counter()
+    work()
+    return time.perf_counter() - begun
+
+
+def print_row(*cells):
+    def shown(cell):
+        return cell if isinstance(cell, str) else f"{cell:,.0f}" if cell >= 100 else f"{cell:.3g}"
+
+    print("|", " | ".join(map(shown, cells)), "|", flush=True)
+
+
+def print_head(*cells):
+    print_row(*cells)
+    print("|---|" + "---:|" * (len(cells) - 1))
