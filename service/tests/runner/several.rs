@@ -111,6 +111,8 @@ async fn pair() -> (Bus, Mock, Mock, String) {
     let limits = Limits { heartbeat_deadline: Duration::from_millis(1_500), ..Limits::default() };
     let bus =
         Bus::with(MemoryStore::new(), None, ServerConfig { limits, ..ServerConfig::default() }, Arc::new(NoHooks));
+    // A client turns away from a bus that is still recovering, whatever its mock says.
+    bus.client().await.ready().await.expect("it recovers");
     let one = Mock::before(&bus, Role::Leader(1)).await;
     let other = Mock::before(&bus, one.follower()).await;
     let both = format!("{}, {}", one.url, other.url);
