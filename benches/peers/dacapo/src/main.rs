@@ -9,7 +9,7 @@ use dacapo_service::prelude::*;
 use dacapo_sim::{Engine, Outcome, Plan, Profile, RunOptions, Settings, plan::StoreKind, prelude::*, run};
 
 const CALLS_OF_A_SEED: usize = 20;
-/// A plan is a list of tens or hundreds of operations, and what a customer does next is looked up in all that is left.
+/// A plan holds all its operations, usually tens or hundreds.
 const CALLS_OF_A_RUN: usize = 500;
 const SECOND_US: u64 = 1_000_000;
 
