@@ -10,7 +10,7 @@ use rusqlite::{Connection, ErrorCode, OptionalExtension, ToSql};
 
 use super::{
     Db, Snapshot, chain, error,
-    reads::look_up::encode_produced,
+    reads::completions::encode_produced,
     rows::{
         correlation,
         head::Heads,

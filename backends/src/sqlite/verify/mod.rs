@@ -1,6 +1,10 @@
 //! Checking a whole file: every page, every index against its table, every row's checksum, every head against the log.
 //! It costs as much as reading the file, so only small files are checked when they are opened.
 
+mod indexes;
+
+use std::ops::ControlFlow;
+
 use dacapo_core::{Key, Position, store::StoreError};
 
 use super::{
@@ -8,16 +12,23 @@ use super::{
     rows::{head::LAG, seal},
 };
 
+/// Events that are read in one walk.
+const WALK: u64 = 4_096;
+
 impl Db {
     /// Checks everything; what is found first is told.
     pub(super) fn verify(&mut self) -> Result<(), StoreError> {
-        let found: String =
-            self.connection.query_row("PRAGMA integrity_check(1)", [], |row| row.get(0)).map_err(error::map)?;
-        if found != "ok" {
-            return Err(StoreError::Damaged(found));
-        }
+        // In KiB, negative.
+        let cache: i64 =
+            self.connection.pragma_query_value(None, "cache_size", |row| row.get(0)).map_err(error::map)?;
+        let fits_cache = self.size_kib()? <= cache.unsigned_abs();
         self.seen.clear();
         self.snapshot(|snapshot| {
+            if fits_cache {
+                indexes::judge(snapshot.connection, "integrity_check(1)")?;
+            } else {
+                indexes::check(snapshot.connection)?;
+            }
             snapshot.current_term()?;
             snapshot.verify_events()?;
             snapshot.verify_keys()?;
@@ -52,10 +63,10 @@ impl Db {
 
 impl Snapshot<'_> {
     fn verify_events(&mut self) -> Result<(), StoreError> {
-        let mut position = Position::ZERO;
-        while position < self.end()? {
-            position = position.next();
-            self.event(position)?;
+        let end = self.end()?.0;
+        for first in (1..=end).step_by(WALK as usize) {
+            let positions: Vec<_> = (first..=end.min(first + WALK - 1)).map(Position).collect();
+            self.events(&positions, |_| ControlFlow::Continue(()))?;
         }
         Ok(())
     }
@@ -113,23 +124,6 @@ impl Snapshot<'_> {
             let read = || -> rusqlite::Result<(i64, String, Option<i64>)> { row.try_into() };
             let (id, name, stored) = read().map_err(error::map)?;
             seal::name(id, &name).check(stored, || format!("the name number {id}"))?;
-        }
-        Ok(())
-    }
-
-    fn verify_completions(&mut self) -> Result<(), StoreError> {
-        let mut statement = self.connection.prepare("SELECT DISTINCT position FROM completions").map_err(error::map)?;
-        let positions: Vec<i64> =
-            statement.query_map([], |row| row.get(0)).and_then(Iterator::collect).map_err(error::map)?;
-        let end = self.end()?;
-        for position in positions {
-            let position = Position(position as u64);
-            if position > end {
-                return Err(StoreError::Damaged(format!(
-                    "position {position} is completed, and the log ends at {end}"
-                )));
-            }
-            self.completions(&[position])?;
         }
         Ok(())
     }
