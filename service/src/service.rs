@@ -168,6 +168,13 @@ pub trait Service: Clone + Send + Sync + 'static {
         self.follow(event)
     }
 
+    /// Whether an event of this type goes into its key's state as soon as it is followed, if that state is in memory and
+    /// has all before it. For a service whose `apply` can use what `follow` has just computed.
+    fn applies_when_followed(&self, event_type: &EventType) -> bool {
+        let _ = event_type;
+        false
+    }
+
     /// Called in the place of [`follow`](Self::follow) for an event that [`form`](Self::form) does not read.
     fn cannot_follow(&self, event: &Event, why: &Unreadable) {
         let _ = (event, why);

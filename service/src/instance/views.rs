@@ -11,7 +11,7 @@ use std::{
 use dacapo_core::{
     Event, Key, Position, Timestamp,
     digest::StableHasher,
-    trace::What,
+    trace::{How, What},
     underway::{self, Doing},
     wire::{Credit, Events, Rebuild},
 };
@@ -131,10 +131,20 @@ impl<S: Service> Instance<S> {
                 self.view.position = event.position;
                 self.turns.followed(event);
                 self.contribute(event);
+                self.apply_followed(event);
             }
         }
         self.give_credit(request);
         self.view_reached(page.position);
+    }
+
+    fn apply_followed(&mut self, event: &Event) {
+        if self.service.applies_when_followed(&event.event_type)
+            && self.types.binary_search(&event.event_type).is_ok()
+            && self.states.version(&event.key).is_some_and(|version| version.next() == event.version)
+        {
+            self.apply(event, How::Hydrated);
+        }
     }
 
     /// Gives a page's credit back. A followed log comes commit by commit, for as long as the session lasts: there the

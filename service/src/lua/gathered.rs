@@ -58,6 +58,8 @@ struct Recent {
     position: Position,
     event: Arc<Event>,
     before: Writes,
+    /// Nobody will ask what was there, so `before` has only the names.
+    lacks_values: bool,
 }
 
 /// What gathers over keys.
@@ -136,9 +138,15 @@ impl Gathered {
         self.values.keys().filter(|key| !is_hidden(key) && !self.live.contains_key(*key)).chain(live)
     }
 
-    /// Takes in what an event makes.
-    pub(super) fn take(&mut self, event: &Event, writes: BTreeMap<String, Written>) -> Change {
-        self.take_values(event, writes.into_iter().map(|(key, written)| (key, written.value)).collect())
+    /// Takes in what an event makes. The former values are kept if somebody may ask for them.
+    pub(super) fn take(&mut self, event: &Event, writes: BTreeMap<String, Written>, is_asked_for: bool) -> Change {
+        let change = self.take_values(event, writes.into_iter().map(|(key, written)| (key, written.value)).collect());
+        if let Some(latest) = self.recent.back_mut().filter(|recent| !is_asked_for && recent.position == event.position)
+        {
+            latest.before.values_mut().for_each(|value| *value = None);
+            latest.lacks_values = true;
+        }
+        change
     }
 
     pub(super) fn take_values(&mut self, event: &Event, writes: Writes) -> Change {
@@ -164,7 +172,7 @@ impl Gathered {
                 self.recent.pop_front();
             }
             let event = Arc::new(event.clone());
-            self.recent.push_back(Recent { position: event.position, event, before });
+            self.recent.push_back(Recent { position: event.position, event, before, lacks_values: false });
         }
         self.versions.insert(event.key.clone(), event.version);
         self.position = event.position;
@@ -199,7 +207,7 @@ impl Gathered {
 
     /// What the values that an event changed were before it, as far as that is known.
     pub(super) fn found_by(&self, position: Position) -> Writes {
-        if let Ok(place) = self.recent.binary_search_by_key(&position, |recent| recent.position) {
+        if let Some(place) = self.place_of(position) {
             return self.recent[place].before.clone();
         }
         let saved = self.values.get(&name_of_found(position));
@@ -208,11 +216,17 @@ impl Gathered {
 
     /// What the values were before an event, and the events that changed one of them afterwards.
     pub(super) fn before(&self, position: Position) -> Option<(Writes, Vec<Arc<Event>>)> {
-        let place = self.recent.binary_search_by_key(&position, |recent| recent.position).ok()?;
+        let place = self.place_of(position)?;
         let before = self.recent[place].before.clone();
         let touches = |recent: &&Recent| recent.before.keys().any(|key| before.contains_key(key));
         let later = self.recent.range(place + 1..).filter(touches).map(|recent| Arc::clone(&recent.event)).collect();
         Some((before, later))
+    }
+
+    /// Where among the recent events it is told what this one found.
+    fn place_of(&self, position: Position) -> Option<usize> {
+        let place = self.recent.binary_search_by_key(&position, |recent| recent.position).ok()?;
+        (!self.recent[place].lacks_values).then_some(place)
     }
 
     /// Keeps what a listener wrote and nothing rebuilds.

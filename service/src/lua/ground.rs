@@ -154,10 +154,10 @@ impl LuaService {
         if event.event_type.as_str() == SCRIPT_COUNTED {
             return self.gather_number(event);
         }
-        let own = self.gathered().value(event.key.as_str());
+        let (own, is_asked_for) = (self.gathered().value(event.key.as_str()), self.is_handled(&event.event_type));
         if let Some(After(value)) = self.remembered(event, own.as_ref()) {
             let written = Written { value, line: String::new() };
-            return self.gathered().take(event, [(event.key.as_str().to_owned(), written)].into());
+            return self.gathered().take(event, [(event.key.as_str().to_owned(), written)].into(), is_asked_for);
         }
         let mut looked_elsewhere = false;
         let called = self.rebuild(event, &mut |asked| {
@@ -186,13 +186,11 @@ impl LuaService {
                 .is_some_and(|(alone, _)| alone.run.writes.get(key) != run.writes.get(key));
         let (changed, registered) = (run.changed(&event.key), &self.vm.registered);
         let mut gathered = self.gathered();
-        let mut change = gathered.take(event, run.writes);
+        let mut change = gathered.take(event, run.writes, is_asked_for);
         if holds_a_number {
             gathered.make_foreign(&event.key, &mut change);
         }
-        let is_heard =
-            registered.listeners.contains_key(&event.event_type) || registered.receipts.contains_key(&event.event_type);
-        if is_heard && !registered.only_folds(&event.event_type) {
+        if registered.hears(&event.event_type) && !registered.only_folds(&event.event_type) {
             gathered.save_found(&changed, &mut change);
         }
         change
@@ -200,7 +198,7 @@ impl LuaService {
 
     /// What the handler made of the event's key, if it was asked before.
     pub(super) fn remembered(&self, event: &Event, before: Option<&Arc<Value>>) -> Option<After> {
-        self.memo.lock().unwrap_or_else(PoisonError::into_inner).after(event.position, before)
+        self.memo.lock().unwrap_or_else(PoisonError::into_inner).take(event.position, before)
     }
 
     /// Keeps what the handler made of the event's key, if it minded nothing else.

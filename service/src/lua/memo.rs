@@ -10,8 +10,7 @@ use std::{collections::VecDeque, sync::Arc};
 use dacapo_core::Position;
 use serde_json::Value;
 
-/// Events that are remembered: the one way is ahead of the other by what is open on the lanes, and by what waits for
-/// them after a burst. What gathers holds the values of as many events anyway.
+/// Calls that wait for the other way. Of keys that other instances own, it never comes.
 const EVENTS_MAX: usize = 1_024;
 
 type Found = Option<Arc<Value>>;
@@ -32,15 +31,15 @@ struct Made {
 }
 
 impl Memo {
-    /// What an event's handler made of its key's value, if it was asked about this value.
-    pub(super) fn after(&self, position: Position, before: Option<&Arc<Value>>) -> Option<After> {
+    /// What an event's handler made of its key's value, if it was asked about this value. It is told once.
+    pub(super) fn take(&mut self, position: Position, before: Option<&Arc<Value>>) -> Option<After> {
         let is_same = |made: &Made| match (&made.before, before) {
             (Some(former), Some(before)) => Arc::ptr_eq(former, before) || former == before,
             (None, None) => true,
             _ => false,
         };
-        let made = self.0.iter().rev().find(|made| made.position == position && is_same(made))?;
-        Some(After(made.after.clone()))
+        let place = self.0.iter().rposition(|made| made.position == position && is_same(made))?;
+        self.0.remove(place).map(|made| After(made.after))
     }
 
     /// The log is another one: its positions hold other events.
@@ -67,11 +66,11 @@ mod tests {
         let mut memo = Memo::default();
         let (before, after) = (Arc::new(json!(1)), Arc::new(json!(2)));
         memo.keep(Position(7), Some(Arc::clone(&before)), Some(Arc::clone(&after)));
-        assert_eq!(memo.after(Position(7), Some(&before)), Some(After(Some(Arc::clone(&after)))));
-        assert_eq!(memo.after(Position(7), Some(&Arc::new(json!(1)))), Some(After(Some(after))));
-        assert_eq!(memo.after(Position(8), Some(&before)), None);
-        assert_eq!(memo.after(Position(7), None), None);
-        assert_eq!(memo.after(Position(7), Some(&Arc::new(json!(1.0)))), None, "a float is another value");
+        assert_eq!(memo.take(Position(8), Some(&before)), None);
+        assert_eq!(memo.take(Position(7), None), None);
+        assert_eq!(memo.take(Position(7), Some(&Arc::new(json!(1.0)))), None, "a float is another value");
+        assert_eq!(memo.take(Position(7), Some(&Arc::new(json!(1)))), Some(After(Some(after))));
+        assert_eq!(memo.take(Position(7), Some(&before)), None, "it was told");
     }
 
     #[test]
@@ -80,7 +79,7 @@ mod tests {
         for position in 1..=EVENTS_MAX as u64 + 1 {
             memo.keep(Position(position), None, None);
         }
-        assert_eq!(memo.after(Position(1), None), None);
-        assert_eq!(memo.after(Position(2), None), Some(After(None)));
+        assert_eq!(memo.take(Position(1), None), None);
+        assert_eq!(memo.take(Position(2), None), Some(After(None)));
     }
 }

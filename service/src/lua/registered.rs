@@ -73,6 +73,11 @@ impl Registered {
         both.is_some_and(|(one, other)| one.function == other.function) && !self.receipts.contains_key(event_type)
     }
 
+    /// Whether a listener or a receipt listener is called for events of this type.
+    pub(super) fn hears(&self, event_type: &EventType) -> bool {
+        self.listeners.contains_key(event_type) || self.receipts.contains_key(event_type)
+    }
+
     /// The first function of a service that it has called, as scripts call it.
     pub(super) fn of_a_service(&self) -> Option<&'static str> {
         let calls = [

@@ -154,11 +154,8 @@ impl LuaService {
     }
 
     /// Whether a call may be about an event of this type, and will be shown the state without it.
-    fn is_handled(&self, event_type: &EventType) -> bool {
-        let registered = &self.vm.registered;
-        self.settings.compares
-            || registered.listeners.contains_key(event_type)
-            || registered.receipts.contains_key(event_type)
+    pub(super) fn is_handled(&self, event_type: &EventType) -> bool {
+        self.settings.compares || self.vm.registered.hears(event_type)
     }
 
     /// Holds a call against the rebuild handler, and against itself.
@@ -301,8 +298,7 @@ impl Service for LuaService {
             return self.handle_old(event, context);
         }
         let registered = &self.vm.registered;
-        let (listened, received) = (&registered.listeners, &registered.receipts);
-        if !listened.contains_key(&event.event_type) && !received.contains_key(&event.event_type) {
+        if !registered.hears(&event.event_type) {
             // A rebuild handler alone has nothing to decide; whether it works is asked where everything is asked.
             if self.settings.compares && registered.rebuilds.contains_key(&event.event_type) {
                 context.unguarded();
@@ -368,6 +364,11 @@ impl Service for LuaService {
             changed(self.gather(event), stored);
         }
         digest
+    }
+
+    fn applies_when_followed(&self, event_type: &EventType) -> bool {
+        // A listener is shown the state without its event: that costs a call for each later one that is in it.
+        !self.is_old && !self.vm.registered.hears(event_type)
     }
 
     fn cannot_follow(&self, event: &Event, why: &Unreadable) {

@@ -272,6 +272,28 @@ fn what_is_too_long_ago_is_folded_again_from_the_keys_events() {
 }
 
 #[test]
+fn an_event_that_nobody_listens_to_costs_one_call_and_leaves_no_former_value() {
+    let script = "bus:register('shop')
+         local calls = 0
+         bus:add_rebuild_handler('Noted', function(event_type, key)
+           calls = calls + 1
+           redis:set(key, calls)
+         end)";
+    let (service, key, noted_type) = (loaded(script).unwrap(), Key::of("k"), EventType::of("Noted"));
+    assert!(service.applies_when_followed(&noted_type));
+    let mut state = LuaState::default();
+    for version in 1..=3 {
+        let former = state.value.clone();
+        service.follow(&noted(&key, version));
+        service.apply(&key, &mut state, &noted(&key, version));
+        assert_eq!(state.value(), Some(&json!(version)));
+        assert!(former.is_none_or(|former| Arc::strong_count(&former) == 1));
+    }
+    let listening = loaded(&format!("{script} bus:add_event_listener('Noted', function() end)")).unwrap();
+    assert!(!listening.applies_when_followed(&noted_type));
+}
+
+#[test]
 fn a_rebuild_handler_that_counts_in_a_variable_is_told_with_its_line() {
     let service = loaded(
         "bus:register('shop')

@@ -206,7 +206,7 @@ fn a_head_that_a_request_was_told_to_wait_for_may_be_gone() {
 
 #[test]
 fn a_view_follows_another_log_from_its_beginning() {
-    let mut rig = Rig::idle(Ledger { view: true }, |_| {});
+    let mut rig = Rig::idle(Ledger::WithView, |_| {});
     rig.input(Input::Started);
     rig.welcome();
     let stream = rig.stream();
@@ -229,7 +229,7 @@ fn a_view_follows_another_log_from_its_beginning() {
 
 #[test]
 fn a_view_goes_back_to_the_latest_event_where_a_stream_has_told_of_more() {
-    let mut rig = Rig::idle(Ledger { view: true }, |_| {});
+    let mut rig = Rig::idle(Ledger::WithView, |_| {});
     rig.input(Input::Started);
     rig.welcome();
     let stream = rig.stream();
@@ -247,7 +247,7 @@ fn a_view_goes_back_to_the_latest_event_where_a_stream_has_told_of_more() {
 
 #[test]
 fn a_view_that_passes_over_much_reads_an_event_there() {
-    let mut rig = Rig::idle(Ledger { view: true }, |_| {});
+    let mut rig = Rig::idle(Ledger::WithView, |_| {});
     rig.input(Input::Started);
     rig.welcome();
     let stream = rig.stream();
@@ -271,7 +271,7 @@ fn a_view_that_passes_over_much_reads_an_event_there() {
 
 #[test]
 fn a_rebuild_at_the_start_begins_again_on_another_log() {
-    let mut rig = Rig::idle(Ledger { view: false }, |config| config.rebuild_at_start = true);
+    let mut rig = Rig::idle(Ledger::Plain, |config| config.rebuild_at_start = true);
     let events = [rig.put("a", 1), rig.put("a", 2), rig.put("b", 4)];
     rig.input(Input::Started);
     rig.welcome();

@@ -10,7 +10,7 @@ fn error(code: ErrorCode) -> Error {
 
 #[test]
 fn hello_names_the_types_in_order() {
-    let mut rig = Rig::idle(Ledger { view: false }, |_| {});
+    let mut rig = Rig::idle(Ledger::Plain, |_| {});
     rig.input(Input::Started);
     rig.welcome();
     let sent = rig.take_sent();
@@ -21,7 +21,7 @@ fn hello_names_the_types_in_order() {
 
 #[test]
 fn waits_double_up_to_the_longest_and_never_end() {
-    let mut rig = Rig::idle(Ledger { view: false }, |config| {
+    let mut rig = Rig::idle(Ledger::Plain, |config| {
         config.reconnect_first = Duration::from_millis(100);
         config.reconnect_max = Duration::from_secs(2);
     });
@@ -44,7 +44,7 @@ fn waits_double_up_to_the_longest_and_never_end() {
 #[test]
 fn two_instances_with_one_seed_wait_alike() {
     let wait = |seed| {
-        let mut rig = Rig::idle(Ledger { view: false }, |config| config.seed = seed);
+        let mut rig = Rig::idle(Ledger::Plain, |config| config.seed = seed);
         rig.input(Input::Started);
         rig.input(Input::Disconnected);
         rig.instance.poll_timeout()
@@ -61,7 +61,7 @@ fn refusals_that_pass_are_tried_again_soon_and_lasting_ones_late() {
         (ErrorCode::LimitReached, Duration::from_millis(50)),
         (ErrorCode::TypesDiffer, Duration::from_secs(5)),
     ] {
-        let mut rig = Rig::idle(Ledger { view: false }, |_| {});
+        let mut rig = Rig::idle(Ledger::Plain, |_| {});
         rig.input(Input::Started);
         rig.input(Input::Connected);
         rig.frame(error(code));
@@ -75,7 +75,7 @@ fn refusals_that_pass_are_tried_again_soon_and_lasting_ones_late() {
 
 #[test]
 fn a_bus_that_does_not_welcome_is_given_up() {
-    let mut rig = Rig::idle(Ledger { view: false }, |_| {});
+    let mut rig = Rig::idle(Ledger::Plain, |_| {});
     rig.input(Input::Started);
     rig.input(Input::Connected);
     rig.pass(Duration::from_millis(4_999));

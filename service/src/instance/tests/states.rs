@@ -86,7 +86,7 @@ fn a_key_is_read_page_by_page_and_only_once_for_many_waiters() {
 
 #[test]
 fn a_rebuild_at_the_start_plays_the_past_before_ready() {
-    let mut rig = Rig::idle(Ledger { view: false }, |config| {
+    let mut rig = Rig::idle(Ledger::Plain, |config| {
         config.rebuild_at_start = true;
         config.states_max = 2;
     });
@@ -113,7 +113,7 @@ fn a_rebuild_at_the_start_plays_the_past_before_ready() {
 
 #[test]
 fn a_rebuild_leaves_a_state_that_missed_some_of_what_was_played_to_its_hydration() {
-    let mut rig = Rig::idle(Ledger { view: false }, |config| {
+    let mut rig = Rig::idle(Ledger::Plain, |config| {
         config.rebuild_at_start = true;
         config.states_max = 1;
     });

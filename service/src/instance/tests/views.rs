@@ -8,7 +8,7 @@ fn gathered(key: &str, at_least: u64) -> Request {
 
 /// An instance with a view, welcomed; its stream.
 fn viewing() -> (Rig, u64) {
-    let mut rig = Rig::idle(Ledger { view: true }, |_| {});
+    let mut rig = Rig::idle(Ledger::WithView, |_| {});
     rig.input(Input::Started);
     rig.welcome();
     assert_eq!(rig.sent.iter().map(ToBus::kind).collect::<Vec<_>>(), ["hello", "rebuild", "ready"]);
@@ -30,6 +30,29 @@ fn the_view_gathers_the_last_contribution_of_each_source() {
     assert_eq!(rig.answers[&1].body, r#"[["x-1","2"],["x-2","1"]]"#);
     let viewed = rig.records.iter().filter(|what| matches!(what, What::Viewed { .. })).count();
     assert_eq!(viewed, 4, "an event that comes twice counts once");
+}
+
+#[test]
+fn a_followed_event_goes_into_a_state_that_has_all_before_it_if_the_service_wants_that() {
+    for (ledger, ahead) in [(Ledger::WithView, vec![1]), (Ledger::Eager, vec![1, 2])] {
+        let mut rig = Rig::idle(ledger, |_| {});
+        rig.input(Input::Started);
+        rig.welcome();
+        let stream = rig.stream().request;
+        let (first, second, elsewhere) = (rig.put("x-1", 1), rig.put("x-1", 1), rig.put("y-1", 1));
+        let (unseen, behind_it) = (rig.log("x-1", "Poison", &json!({})), rig.put("x-1", 1));
+        rig.deliver(&first);
+        let complete = rig.take_complete();
+        rig.commit(complete);
+        rig.page(stream, &[first, Arc::clone(&second), elsewhere, behind_it]);
+        let folded = |rig: &Rig, key| rig.sum(key).map(|(_, folded, _)| folded);
+        assert_eq!((folded(&rig, "x-1"), folded(&rig, "y-1")), (Some(ahead), None));
+        rig.deliver(&second);
+        let complete = rig.take_complete();
+        rig.commit(complete);
+        rig.deliver(&unseen);
+        assert_eq!(folded(&rig, "x-1"), Some(vec![1, 2, 3]), "each went in once");
+    }
 }
 
 #[test]

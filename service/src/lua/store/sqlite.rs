@@ -137,7 +137,7 @@ impl Keeper for File {
             match value {
                 Some(value) => {
                     let mut insert = transaction.prepare_cached("INSERT OR REPLACE INTO state VALUES (?1, ?2)")?;
-                    insert.execute(params![key, value.to_string()])?;
+                    insert.execute(params![key, serde_json::to_string(value)?])?;
                 }
                 None => drop(transaction.prepare_cached("DELETE FROM state WHERE key = ?1")?.execute([key])?),
             }
