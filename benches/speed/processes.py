@@ -42,6 +42,17 @@ class Server:
         with DIRECT.open(self.url + path, body and json.dumps(body).encode(), PATIENCE_S) as answer:
             return answer.read()
 
+    def wait_until_idle(self):
+        def ticks():
+            return sum(map(int, Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")")[-1].split()[11:13]))
+
+        def is_idle():
+            before = ticks()
+            time.sleep(0.25)
+            return ticks() == before
+
+        wait_until("it is idle", is_idle)
+
     def peak_mb(self):
         status = Path(f"/proc/{self.process.pid}/status").read_text()
         return int(status.split("VmHWM:")[1].split()[0]) / 1024
