@@ -223,7 +223,7 @@ impl Gathered {
         Some((before, later))
     }
 
-    /// Where among the recent events it is told what this one found.
+    /// The event's place among the recent ones, if the values before it were kept.
     fn place_of(&self, position: Position) -> Option<usize> {
         let place = self.recent.binary_search_by_key(&position, |recent| recent.position).ok()?;
         (!self.recent[place].lacks_values).then_some(place)

@@ -10,7 +10,7 @@ use std::{collections::VecDeque, sync::Arc};
 use dacapo_core::Position;
 use serde_json::Value;
 
-/// Calls that wait for the other way. Of keys that other instances own, it never comes.
+/// Results that wait for their second use. Those of keys that other instances own never get one, and are pushed out.
 const EVENTS_MAX: usize = 1_024;
 
 type Found = Option<Arc<Value>>;
