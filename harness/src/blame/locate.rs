@@ -14,6 +14,10 @@ const GRID: u64 = 8;
 /// With a second look, so many times as many continuations were tried in all.
 const SURER: u64 = 3;
 
+/// Rises that get a second look. Where the share does not jump, chance makes ever new ones: a second look that comes out
+/// higher than the first is itself a rise over the step before.
+const CANDIDATES_MAX: usize = 4;
+
 /// Estimates by step: of the continuations that branch off after it, so many fail.
 pub(super) type Curve = BTreeMap<u64, Share>;
 
@@ -37,13 +41,15 @@ impl Look {
 }
 
 /// Narrows the rise down to two neighbouring steps, and looks at both again: among many estimates one is now and then
-/// so far off that it looks like a rise. The curve holds what was estimated, even if the estimating ends early; it must
-/// hold an estimate of `last` before.
+/// so far off that it looks like a rise. If another rise is steeper then, it is narrowed down next. Returns the steepest
+/// of the pairs that were looked at twice.
+///
+/// The curve holds what was estimated, even if the estimating ends early; it must hold an estimate of `last` before.
 pub(super) fn locate<E>(
     curve: &mut Curve,
     last: u64,
     estimate: &mut dyn FnMut(u64, Look) -> Result<Share, E>,
-) -> Result<(), E> {
+) -> Result<(u64, u64), E> {
     assert!(curve.contains_key(&last), "the end is known");
     for index in 0..GRID {
         let step = last * index / GRID;
@@ -51,29 +57,37 @@ pub(super) fn locate<E>(
             e.insert(estimate(step, Look::First)?);
         }
     }
-    let mut looked_again = BTreeSet::new();
-    loop {
-        let (low, high) = steepest(curve);
-        if high - low > 1 {
+    let (mut candidates, mut looked_again) = (Vec::new(), BTreeSet::new());
+    while candidates.len() < CANDIDATES_MAX {
+        let (mut low, mut high) = steepest(curve);
+        if candidates.contains(&(low, high)) {
+            break;
+        }
+        while high - low > 1 {
             let middle = low + (high - low) / 2;
             curve.insert(middle, estimate(middle, Look::First)?);
-            continue;
+            (low, high) = steepest_of(curve, [(low, middle), (middle, high)]);
         }
-        let Some(step) = [low, high].into_iter().find(|step| !looked_again.contains(step)) else { return Ok(()) };
-        let again = estimate(step, Look::Again)?;
-        curve.entry(step).and_modify(|share| *share = share.and(again));
-        looked_again.insert(step);
+        for step in [low, high] {
+            if looked_again.insert(step) {
+                let again = estimate(step, Look::Again)?;
+                curve.entry(step).and_modify(|share| *share = share.and(again));
+            }
+        }
+        candidates.push((low, high));
     }
+    Ok(steepest_of(curve, candidates))
 }
 
-/// The neighbouring estimates between which the share rises most; of equal ones the later.
-///
-/// A gap that was halved competes with all others again: noise at one step does not lead astray for good.
+/// The neighbouring estimates between which the share rises most.
 pub(super) fn steepest(curve: &Curve) -> (u64, u64) {
-    let gaps = curve.iter().zip(curve.iter().skip(1));
-    let rise = |low: &Share, high: &Share| high.permille() as i64 - low.permille() as i64;
-    let steepest = gaps.max_by_key(|((low, before), (high, after))| (rise(before, after), **low, **high));
-    steepest.map_or((0, 0), |((low, _), (high, _))| (*low, *high))
+    steepest_of(curve, curve.keys().copied().zip(curve.keys().copied().skip(1)))
+}
+
+/// Of these pairs of estimated steps, the one between which the share rises most; of equal ones the later.
+fn steepest_of(curve: &Curve, gaps: impl IntoIterator<Item = (u64, u64)>) -> (u64, u64) {
+    let rise = |low, high| curve[&high].permille() as i64 - curve[&low].permille() as i64;
+    gaps.into_iter().max_by_key(|&(low, high)| (rise(low, high), low, high)).unwrap_or((0, 0))
 }
 
 #[cfg(test)]
@@ -96,10 +110,12 @@ mod tests {
 
     fn located(last: u64, share: impl Fn(u64, Look) -> Share) -> (u64, u64, usize) {
         let mut curve = Curve::from([(last, Share::CERTAIN)]);
-        let result: Result<(), Infallible> = locate(&mut curve, last, &mut |step, look| Ok(share(step, look)));
-        assert_eq!(result, Ok(()));
-        let (low, high) = steepest(&curve);
-        (low, high, curve.len())
+        let mut estimates = 0;
+        let Ok((low, high)) = locate::<Infallible>(&mut curve, last, &mut |step, look| {
+            estimates += 1;
+            Ok(share(step, look))
+        });
+        (low, high, estimates)
     }
 
     proptest! {
@@ -118,6 +134,31 @@ mod tests {
             prop_assert_eq!((low, high), (at - 1, at));
             prop_assert!(estimates < 64, "{estimates} estimates");
         }
+
+        #[test]
+        fn where_the_share_rises_evenly_or_not_at_all_the_search_ends_soon(
+            last in 2_u64..60_000,
+            from in 0_u64..=1_000,
+            salt in any::<u64>(),
+        ) {
+            let share = |step, look| sampled(from + (1_000 - from) * step / last, salt, step, look);
+            let (low, high, estimates) = located(last, share);
+            prop_assert_eq!(low + 1, high);
+            // The grid; then four times 13 halvings and two second looks.
+            prop_assert!(estimates <= 68, "{estimates} estimates");
+        }
+    }
+
+    #[test]
+    fn second_looks_that_come_out_higher_are_not_followed_back_step_by_step() {
+        // The same continuation passes from every step, and none of those of the second look does.
+        let share = |_, look: Look| {
+            let samples = look.samples(SAMPLES);
+            Share { of: samples.end - samples.start, failing: samples.filter(|sample| *sample != 0).count() as u64 }
+        };
+        let (_, _, estimates) =
+            located(1_000, |step, look| if step < 800 { share(step, look) } else { sampled(1_000, 0, step, look) });
+        assert!(estimates < 48, "{estimates} estimates");
     }
 
     #[test]

@@ -148,8 +148,10 @@ pub fn blame(runner: &dyn Runner, plan: &Plan, options: &BlameOptions) -> Result
     if estimates.strayed > 0 && curve.values().all(|share| share.of == 0 || *share == Share::CERTAIN) {
         return Err(BlameError::NoBranches);
     }
-    let (before_step, step) = steepest(&curve);
-    let mut certainty = if located.is_ok() { Certainty::Located } else { Certainty::TimeRanOut };
+    let ((before_step, step), mut certainty) = match located {
+        Ok(steps) => (steps, Certainty::Located),
+        Err(OutOfTime) => (steepest(&curve), Certainty::TimeRanOut),
+    };
     let (before, after) = (curve.get(&before_step).copied(), curve.get(&step).copied());
     let (before, after) = (before.unwrap_or_default(), after.unwrap_or(Share::CERTAIN));
     let start = curve.get(&0).copied().unwrap_or_default();
