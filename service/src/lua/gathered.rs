@@ -140,16 +140,15 @@ impl Gathered {
 
     /// Takes in what an event makes. The former values are kept if somebody may ask for them.
     pub(super) fn take(&mut self, event: &Event, writes: BTreeMap<String, Written>, is_asked_for: bool) -> Change {
-        let change = self.take_values(event, writes.into_iter().map(|(key, written)| (key, written.value)).collect());
-        if let Some(latest) = self.recent.back_mut().filter(|recent| !is_asked_for && recent.position == event.position)
-        {
-            latest.before.values_mut().for_each(|value| *value = None);
-            latest.lacks_values = true;
-        }
-        change
+        self.put(event, writes.into_iter().map(|(key, written)| (key, written.value)).collect(), is_asked_for)
     }
 
+    /// Takes in values that the host makes of an event, and keeps the former ones.
     pub(super) fn take_values(&mut self, event: &Event, writes: Writes) -> Change {
+        self.put(event, writes, true)
+    }
+
+    fn put(&mut self, event: &Event, writes: Writes, is_asked_for: bool) -> Change {
         let mut before = Writes::new();
         let mut change =
             Change { position: event.position, version: Some((event.key.clone(), event.version)), ..Change::default() };
@@ -164,7 +163,7 @@ impl Gathered {
                 Some(value) => self.values.insert(key.clone(), Arc::clone(value)),
                 None => self.values.remove(&key),
             };
-            before.insert(key.clone(), former);
+            before.insert(key.clone(), former.filter(|_| is_asked_for));
             change.values.push((key, value));
         }
         if !before.is_empty() {
@@ -172,7 +171,7 @@ impl Gathered {
                 self.recent.pop_front();
             }
             let event = Arc::new(event.clone());
-            self.recent.push_back(Recent { position: event.position, event, before, lacks_values: false });
+            self.recent.push_back(Recent { position: event.position, event, before, lacks_values: !is_asked_for });
         }
         self.versions.insert(event.key.clone(), event.version);
         self.position = event.position;
