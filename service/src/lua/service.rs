@@ -367,8 +367,8 @@ impl Service for LuaService {
     }
 
     fn applies_when_followed(&self, event_type: &EventType) -> bool {
-        // A handled event is shown the state without itself: that costs a call for each later one that is in it.
-        !self.is_old && !self.is_handled(event_type)
+        // A listener is shown the state without its event: that costs a call for each later one that is in it.
+        !self.is_old && !self.vm.registered.hears(event_type)
     }
 
     fn cannot_follow(&self, event: &Event, why: &Unreadable) {
