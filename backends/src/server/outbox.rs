@@ -23,7 +23,7 @@ pub(super) enum Item {
     Answer(AdminAnswer),
 }
 
-/// The connection's peer does not read: what waits for it has reached the limit.
+/// What waits for the connection's peer has passed the limit: the connection must be ended.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Full;
 
@@ -66,7 +66,7 @@ impl Outbox {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Puts something behind what waits. After the end, nothing is put any more.
+    /// Puts something behind what waits, also the item that passes the limit. After the end, nothing is put any more.
     pub(super) fn push(&self, item: Item) -> Result<(), Full> {
         let weight = waiting_weight(&item);
         let mut state = self.state();
@@ -74,12 +74,13 @@ impl Outbox {
             return Ok(());
         }
         let queued = (!state.items.is_empty()).then_some(state.bytes);
-        let bytes = queued_weight(queued, weight, self.bytes_max).ok_or(Full)?;
+        let fitting = queued_weight(queued, weight, self.bytes_max);
+        let bytes = fitting.unwrap_or(weight);
         state.bytes += bytes;
         state.items.push_back((item, bytes));
         drop(state);
         self.changed.notify_one();
-        Ok(())
+        fitting.map(drop).ok_or(Full)
     }
 
     /// Ends the connection after what waits.
@@ -89,15 +90,11 @@ impl Outbox {
         self.ended.notify_one();
     }
 
-    /// Frees what waits, at once, and ends the connection after this item.
+    /// Ends a full connection after what waits and this item. Its peer may well read, and only have asked for many pages
+    /// at once: if it got none of them, it would ask for the same on its next connection, for ever.
     pub(super) fn cut(&self, item: Item, end: CloseReason) {
-        let mut state = self.state();
-        state.bytes = weight(&item);
-        state.items = VecDeque::from([(item, state.bytes)]);
-        state.end.get_or_insert(end);
-        drop(state);
-        self.changed.notify_one();
-        self.ended.notify_one();
+        let (Ok(()) | Err(Full)) = self.push(item);
+        self.close(end);
     }
 
     /// The next items, at least one and about so many bytes; none when the connection is to end.
@@ -244,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "current_thread")]
-    async fn a_peer_that_does_not_read_loses_its_queue_and_nothing_else() {
+    async fn a_peer_that_is_cut_off_can_still_read_all_up_to_the_frame_that_was_too_much() {
         let outbox = Outbox::new(1_000);
         let mut pushed = 0;
         while outbox.push(pong(pushed)).is_ok() {
@@ -253,7 +250,7 @@ mod tests {
         assert_eq!(pushed, 3, "1000 bytes hold three frames of 256");
         outbox.cut(pong(99), CloseReason { code: 1008, reason: "does not read" });
         assert_eq!(outbox.push(Item::Frame(Resume {}.into())), Ok(()), "ignored: the connection ends");
-        assert_eq!(nonces(outbox.next(usize::MAX).await), Some(vec![99]));
+        assert_eq!(nonces(outbox.next(usize::MAX).await), Some(vec![0, 1, 2, 3, 99]));
         assert_eq!(nonces(outbox.next(usize::MAX).await), None);
         outbox.ended().await;
     }
