@@ -5,7 +5,10 @@ mod support;
 use std::{collections::BTreeMap, fs, path::Path};
 
 use dacapo_bank::lua;
-use dacapo_core::trace::What;
+use dacapo_core::{
+    trace::{Frame, What},
+    wire::{ErrorCode, FromBus},
+};
 use dacapo_properties::Scenario;
 use dacapo_sim::{Engine, Plan, Profile, RunOptions, recorder::Keep, run};
 use support::Scratch;
@@ -115,4 +118,19 @@ fn a_script_of_ones_own_in_the_bank_fails_with_its_line() {
     assert_eq!(violation.property, "no_overdraft");
     assert!(violation.message.contains("; sent at accounts.lua:85"), "{}", violation.message);
     assert!(lua::bank_in(&scratch.path().join("lib")).is_err(), "there are no services in it");
+}
+
+#[test]
+fn an_instance_whose_first_pages_overfill_its_connection_comes_up() {
+    // It loses its state, then follows the log and rebuilds at once, with a queue of 64 KiB.
+    let bank = lua::bank();
+    let options = RunOptions { engine: Engine::Stack, keep: Keep::All, ..RunOptions::default() };
+    let outcome = run(&bank, &Plan::draw(&bank, 260, &Profile::swarm()), &options).expect("the plan is right");
+    assert_eq!(outcome.violation, None);
+    let is_cut_off =
+        outcome.records.iter().filter(|record| record.node.as_str().starts_with("accounts")).any(|record| {
+            let What::FrameReceived { frame: Frame::FromBus(frame), .. } = &record.what else { return false };
+            matches!(&**frame, FromBus::Error(error) if error.code == ErrorCode::SlowReader)
+        });
+    assert!(is_cut_off, "this seed no longer overfills a connection");
 }
