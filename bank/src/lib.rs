@@ -1,6 +1,6 @@
 //! The demonstration bank: users, accounts, transactions, and a workload of customers.
 //!
-//! For those who want to read a larger example than `seats/`, and for Dacapo's own campaigns, which run it. It is not a
+//! For those who want to read a larger example than `examples/seats/`, and for Dacapo's own campaigns, which run it. It is not a
 //! library for other programs.
 //!
 //! | module | content |

@@ -194,7 +194,7 @@ async fn reducers_are_pure(ada: &mut Person) {
 }
 
 /// What a person types: what it stands for is read by the page and by the server alike.
-const AMOUNTS: &str = include_str!("../../web/tests/amounts.json");
+const AMOUNTS: &str = include_str!("../../bank/web/tests/amounts.json");
 
 #[test]
 fn an_amount_is_shown_before_it_leaves_and_the_page_reads_it_as_the_server_does() {

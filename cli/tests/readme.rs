@@ -130,14 +130,14 @@ fn the_sources_that_are_shown_are_those_that_are_tested() {
         ("docs/RUST.md", "program", "cli/tests/readme/program.rs"),
         ("docs/RUST.md", "client", "cli/tests/readme/client.rs"),
         ("docs/TESTING.md", "test", "cli/tests/readme/greeting.rs"),
-        ("README.md", "test", "shop/tests/simulated/main.rs"),
-        ("docs/PROGRAMS.md", "test", "shop/tests/simulated/main.rs"),
+        ("README.md", "test", "examples/shop/tests/simulated/main.rs"),
+        ("docs/PROGRAMS.md", "test", "examples/shop/tests/simulated/main.rs"),
         ("docs/CALLS.md", "call", "orders/src/lib.rs"),
         ("docs/CALLS.md", "provider", "orders/tests/provider.rs"),
         ("docs/CALLS.md", "script", "cli/tests/lua/calls/services/welcome.lua"),
         ("docs/RUST.md", "timer", "orders/src/lib.rs"),
-        ("seats/README.md", "test", "seats/tests/simulation/main.rs"),
-        ("seats/README.md", "promise", "seats/tests/simulation/promises.rs"),
+        ("examples/seats/README.md", "test", "examples/seats/tests/simulation/main.rs"),
+        ("examples/seats/README.md", "promise", "examples/seats/tests/simulation/promises.rs"),
     ] {
         let source = fs::read_to_string(root().join(file)).expect("is there").replace("pub(crate) ", "");
         let shown = Page::of(page).block(name).join("\n").replace("pub(crate) ", "");

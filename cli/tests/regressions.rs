@@ -5,7 +5,7 @@ use std::{fs, path::Path};
 
 use dacapo_sim::{Engine, Plan, RunOptions, run};
 
-/// One file of `regressions/`.
+/// One file of `bank/regressions/`.
 #[derive(serde::Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Regression {
@@ -25,9 +25,9 @@ struct Regression {
 
 #[test]
 fn what_a_seed_once_found_stays_mended() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../regressions");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../bank/regressions");
     let mut files: Vec<_> = fs::read_dir(&folder)
-        .expect("regressions/ is there")
+        .expect("bank/regressions/ is there")
         .map(|entry| entry.expect("it can be read").path())
         .collect();
     files.sort();

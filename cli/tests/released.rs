@@ -294,7 +294,7 @@ fn what_a_release_called_turmoil_runs_on_the_engine_that_it_was() {
     put("plan.json", of_seed(25).replacen("\"version\": 1,", "\"version\": 2,", 1));
     assert_eq!(engines(&["replay", "plan.json"]), serde_json::json!({ "turmoil": 1 }));
 
-    let regression = "../regressions/a-refusal-and-a-late-copy.json";
+    let regression = "../bank/regressions/a-refusal-and-a-late-copy.json";
     let regression = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(regression)).expect("can be read");
     put("regression.json", regression);
     assert_eq!(engines(&["replay", "regression.json"]), serde_json::json!({ "stack": 1 }));

@@ -14,18 +14,18 @@ const LINES_MAX: usize = 700;
 /// Each package, and on which others it may depend; for its tests and benches, too.
 const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("core", &[]),
-    ("disk", &["core"]),
-    ("http", &[]),
+    ("sim/disk", &["core"]),
+    ("backends/http", &[]),
     // Its tests run services on a real bus.
-    ("service", &["core", "http", "backends"]),
-    ("backends", &["core", "http"]),
+    ("service", &["core", "backends/http", "backends"]),
+    ("backends", &["core", "backends/http"]),
     ("properties", &["core", "service"]),
     ("bank", &["core", "service", "properties"]),
-    ("picture", &["core"]),
-    ("harness", &["core", "disk", "picture", "service", "properties"]),
-    ("sim", &["core", "disk", "service", "backends", "properties", "harness"]),
-    ("reporting", &["core", "picture", "backends"]),
-    ("web", &["core", "service", "backends", "properties", "bank", "reporting"]),
+    ("reporting/picture", &["core"]),
+    ("sim/harness", &["core", "sim/disk", "reporting/picture", "service", "properties"]),
+    ("sim", &["core", "sim/disk", "service", "backends", "properties", "sim/harness"]),
+    ("reporting", &["core", "reporting/picture", "backends"]),
+    ("bank/web", &["core", "service", "backends", "properties", "bank", "reporting"]),
     (
         "cli",
         &[
@@ -33,27 +33,30 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "service",
             "backends",
             "properties",
-            "harness",
-            "programs",
-            "programs/preload",
+            "sim/harness",
+            "sim/programs",
+            "sim/programs/preload",
             "bank",
             "sim",
             "reporting",
-            "web",
+            "bank/web",
         ],
     ),
     ("benches", &["core", "service", "backends", "properties", "bank", "sim"]),
-    ("seats", &["core", "service", "backends", "properties", "sim"]),
-    ("orders", &["service", "sim"]),
-    ("programs/preload", &[]),
+    ("examples/seats", &["core", "service", "backends", "properties", "sim"]),
+    ("examples/orders", &["service", "sim"]),
+    ("sim/programs/preload", &[]),
     // Its tests run the bank as it is deployed.
-    ("programs", &["core", "disk", "properties", "harness", "service", "programs/preload", "backends", "bank"]),
+    (
+        "sim/programs",
+        &["core", "sim/disk", "properties", "sim/harness", "service", "sim/programs/preload", "backends", "bank"],
+    ),
     // It is written as if Dacapo did not exist. Its tests are not.
-    ("shop", &["programs"]),
+    ("examples/shop", &["sim/programs"]),
 ];
 
 /// The only package with a build script: it compiles the library that is loaded into simulated programs.
-const BUILT_BY_SCRIPT: &str = "programs/preload";
+const BUILT_BY_SCRIPT: &str = "sim/programs/preload";
 
 /// Packages that are no members of the workspace: what they are compared with must not come into its lock file.
 const APART: &[&str] = &["benches/peers", "benches/compare"];
@@ -129,7 +132,7 @@ fn packages_depend_on_each_other_one_way() {
 
 #[test]
 fn a_program_that_is_deployed_links_nothing_that_simulates_it() {
-    let manifest = manifest("shop");
+    let manifest = manifest("examples/shop");
     let dependencies = manifest["dependencies"].as_table().expect("has some");
     let ours: Vec<&String> = dependencies.keys().filter(|name| name.starts_with("dacapo")).collect();
     assert!(ours.is_empty(), "{ours:?} would be in the deployed shop; they belong to its dev-dependencies");
@@ -157,7 +160,12 @@ fn there_is_one_binary_beside_the_examples_and_no_build_script() {
         .filter(|path| path.ends_with("src/main.rs") || path.to_string_lossy().contains("src/bin/"))
         .collect();
     let mains: BTreeSet<&str> = mains.iter().filter_map(|main| main.to_str()).collect();
-    let examples = ["orders/src/main.rs", "seats/src/main.rs", "shop/src/main.rs", "shop/src/bin/payments.rs"];
+    let examples = [
+        "examples/orders/src/main.rs",
+        "examples/seats/src/main.rs",
+        "examples/shop/src/main.rs",
+        "examples/shop/src/bin/payments.rs",
+    ];
     assert_eq!(mains, BTreeSet::from(examples).into_iter().chain(["cli/src/main.rs"]).collect());
     for (package, _) in DEPENDENCIES {
         let has_script = root().join(package).join("build.rs").exists();
@@ -189,18 +197,18 @@ fn every_file_is_reached_from_its_crate() {
     let all: BTreeSet<PathBuf> = rust_files().into_iter().collect();
     let mut reached = BTreeSet::new();
     let roots = all.iter().filter(|path| {
-        let parts: Vec<_> = path.components().map(|part| part.as_os_str().to_string_lossy().into_owned()).collect();
-        match parts.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-            [_, "tests" | "benches" | "examples", name] => name != "mod.rs",
-            [_, "src", "lib.rs" | "main.rs"]
-            | [_, "src", "bin", _]
-            | ["programs", "preload", "build.rs"]
-            | ["programs", "preload", "src", "lib.rs"]
-            | ["fuzz", "fuzz_targets", _]
-            | [_, "tests", _, "main.rs"]
-            | ["benches", "peers" | "compare", _, "src", "main.rs"] => true,
-            _ => false,
-        }
+        let Some(package) = path.ancestors().find(|folder| root().join(folder).join("Cargo.toml").exists()) else {
+            return false;
+        };
+        let within = path.strip_prefix(package).expect("is below").to_string_lossy().into_owned();
+        matches!(
+            within.split('/').collect::<Vec<_>>()[..],
+            ["build.rs"]
+                | ["src", "lib.rs" | "main.rs"]
+                | ["src", "bin", _]
+                | ["tests" | "benches" | "fuzz_targets", _]
+                | ["tests", _, "main.rs"]
+        )
     });
     let mut open: Vec<PathBuf> = roots.cloned().collect();
     while let Some(path) = open.pop() {
@@ -322,14 +330,14 @@ fn every_link_in_the_pages_leads_to_a_file_and_a_heading() {
 #[test]
 fn every_path_in_the_pages_exists() {
     let folders: Vec<&str> =
-        DEPENDENCIES.iter().map(|(package, _)| *package).chain(["docs", "fuzz", "ops", "tools"]).collect();
+        DEPENDENCIES.iter().map(|(package, _)| *package).chain(["docs", "examples", "ops", "tools"]).collect();
     for page in pages() {
         let text = prose(&read(&page));
         for path in text.split('`').skip(1).step_by(2) {
             let is_one = path.split_once('/').is_some_and(|(folder, _)| folders.contains(&folder))
                 && path.chars().all(|letter| letter.is_ascii_alphanumeric() || "/._-".contains(letter));
             // What the fuzzers find is there once they have found something.
-            let is_made = path == "fuzz/artifacts";
+            let is_made = path == "tools/fuzz/artifacts";
             assert!(!is_one || is_made || root().join(path).exists(), "{} names {path}", page.display());
         }
     }

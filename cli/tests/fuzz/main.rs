@@ -1,6 +1,6 @@
 //! Nonsense that resembles what is right: examples, with bytes changed, cut out, repeated and put together anew.
 //!
-//! It is no match for a fuzzer that sees which branches were taken (`fuzz/` has the same targets for cargo-fuzz, and
+//! It is no match for a fuzzer that sees which branches were taken (`tools/fuzz/` has the same targets for cargo-fuzz, and
 //! docs/CONTRIBUTING.md says how they are run), but it runs everywhere. Each target gets a second;
 //! `DACAPO_FUZZ_SECONDS=600 cargo test --test fuzz` gives it ten minutes. What fails is printed with its number, which
 //! repeats it: `DACAPO_FUZZ_FROM=n`.
@@ -177,10 +177,10 @@ fn every_target_has_examples_to_begin_with() {
         ("traces", corpora::traces()),
     ];
     fs::remove_dir_all(&directory).expect("can be removed");
-    let manifest = include_str!("../../../fuzz/Cargo.toml");
+    let manifest = include_str!("../../../tools/fuzz/Cargo.toml");
     let wanted: Vec<String> = all.iter().map(|(name, _)| format!("name = \"{name}\"")).collect();
     let targets: Vec<&str> = manifest.lines().filter(|line| line.starts_with("name = ")).skip(1).collect();
-    assert_eq!(targets, wanted, "fuzz/Cargo.toml has the same targets");
+    assert_eq!(targets, wanted, "tools/fuzz/Cargo.toml has the same targets");
     let into = std::env::var_os("DACAPO_FUZZ_CORPUS").map(PathBuf::from);
     for (name, corpus) in all {
         assert!(!corpus.is_empty(), "{name} has none");

@@ -1,5 +1,5 @@
 //! What is fed with nonsense: each takes any bytes, and must come back, without a panic, with an answer that is
-//! consistent in itself. Shared by the driver of this suite and by the targets of cargo-fuzz in `fuzz/`.
+//! consistent in itself. Shared by the driver of this suite and by the targets of cargo-fuzz in `tools/fuzz/`.
 
 #[path = "server.rs"]
 mod server;

@@ -26,7 +26,9 @@ impl Page {
         let pages = files.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
         let named = |path: PathBuf| Some(format!("docs/{}", path.file_name()?.to_string_lossy()));
         let mut pages: Vec<String> = pages.filter_map(named).collect();
-        pages.extend(["README.md", "ARCHITECTURE.md", "seats/README.md", "shop/README.md"].map(str::to_owned));
+        pages.extend(
+            ["README.md", "ARCHITECTURE.md", "examples/seats/README.md", "examples/shop/README.md"].map(str::to_owned),
+        );
         pages.sort();
         pages.into_iter().map(Self).collect()
     }

@@ -1,6 +1,6 @@
 //! Simulation tests of your own services, with your own properties.
 //!
-//! [The crate's front page](crate) has an example; the directory `seats/` of the repository contains a complete one.
+//! [The crate's front page](crate) has an example; the directory `examples/seats/` of the repository contains a complete one.
 //!
 //! For each seed, a plan is generated: the requests of customers, and the faults. The services run on the real bus,
 //! under crashes, partitions and lost answers. The properties of the bus are checked together with yours. A violation
