@@ -1,6 +1,6 @@
 //! An example: selling the seats of a hall, each once.
 //!
-//! The README beside this crate tells the story; the test in `tests/simulation/` is what it is about.
+//! The README beside this crate tells the story; the test in `tests/suite/simulation/` is what it is about.
 //!
 //! | module | what lives there |
 //! |---|---|

@@ -1,7 +1,7 @@
-//! See `cli/tests/fuzz/targets.rs`, where the target is.
+//! See `cli/tests/suite/fuzz/targets.rs`, where the target is.
 #![no_main]
 
-#[path = "../../../cli/tests/fuzz/targets.rs"]
+#[path = "../../../cli/tests/suite/fuzz/targets.rs"]
 #[allow(dead_code, unused_imports, reason = "each program has one target")]
 mod targets;
 

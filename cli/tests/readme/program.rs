@@ -1,8 +1,0 @@
-//! What runs the service in docs/RUST.md, word for word.
-
-use crate::Greeter;
-
-#[tokio::main(flavor = "current_thread")]
-async fn main() -> Result<(), dacapo_service::RunError> {
-    dacapo_service::ServiceRunner::new(Greeter, "ws://127.0.0.1:7171").listen("127.0.0.1:8080").run().await
-}

@@ -1,0 +1,25 @@
+//! Personal values under simulated faults.
+
+use std::fs;
+
+use super::ends;
+use crate::support::Scratch;
+
+#[test]
+fn forgetting_holds_under_power_cuts_and_failing_syncs() {
+    let scratch = Scratch::new("forget-crash");
+    for disk in ["honest", "failing"] {
+        ends(0, scratch.path(), &format!("crash --forget --runs 20 --disk {disk}"));
+    }
+}
+
+#[test]
+fn a_service_with_personal_fields_keeps_every_promise() {
+    let scratch = Scratch::new("forget-sim");
+    let here = scratch.path();
+    ends(0, here, "new service stock");
+    let script = here.join("stock/services/stock.lua");
+    let text = fs::read_to_string(&script).expect("is there") + "bus:personal(\"Added\", { \"count\" })\n";
+    fs::write(script, text).expect("can be written");
+    ends(0, &here.join("stock"), "sim --services services --workload workload.lua --seeds 12");
+}

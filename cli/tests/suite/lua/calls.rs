@@ -1,0 +1,112 @@
+//! Calls of a script to another system: for real, and simulated.
+
+use std::{
+    fs,
+    io::{Read as _, Write as _},
+    net::{TcpListener, TcpStream},
+    sync::mpsc::{Receiver, channel},
+    thread,
+    time::Duration,
+};
+
+use serde_json::json;
+
+use crate::support::{
+    Scratch, code,
+    process::{bus, service},
+    run, stderr, stdout,
+};
+
+const SCRIPT: &str = include_str!("calls/services/welcome.lua");
+const WORKLOAD: &str = include_str!("calls/workload.lua");
+
+/// The other system. The test answers for it.
+struct Mail(Receiver<TcpStream>);
+
+impl Mail {
+    /// With the value of `--outside`.
+    fn open() -> (Self, String) {
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+        let flag = format!("mail=http://{}/v2/", listener.local_addr().expect("is bound"));
+        let (called, calls) = channel();
+        thread::spawn(move || listener.incoming().flatten().try_for_each(|stream| called.send(stream)));
+        (Self(calls), flag)
+    }
+
+    fn request(&self) -> (String, TcpStream) {
+        let mut stream = self.0.recv_timeout(Duration::from_secs(60)).expect("it is called");
+        let (mut request, mut byte) = (String::new(), [0]);
+        while !request.ends_with('}') {
+            stream.read_exact(&mut byte).expect("the request is whole");
+            request.push(byte[0].into());
+        }
+        (request, stream)
+    }
+
+    fn answer(&self, status: u16, headers: &str, body: &str) -> String {
+        let (request, mut stream) = self.request();
+        let head = format!("HTTP/1.1 {status} So\r\n{headers}content-length: {}\r\nconnection: close", body.len());
+        write!(stream, "{head}\r\n\r\n{body}").expect("is heard");
+        request
+    }
+}
+
+#[test]
+fn a_call_outlives_errors_and_its_process_and_is_answered_once() {
+    let scratch = Scratch::new("lua-calls");
+    let directory = scratch.path();
+    fs::write(directory.join("welcome.lua"), SCRIPT).expect("can be written");
+    fs::write(directory.join("headers"), "\u{feff}# mail\r\nAuthorization: Bearer sesame\r\n").expect("can be written");
+    let (bus, (mail, address)) = (bus(directory), Mail::open());
+    let refused = run(directory, &["service", "welcome.lua", "--bus", &bus.url]);
+    assert!(code(&refused) == 2 && stderr(&refused).contains("--outside mail=URL"), "{refused:?}");
+
+    let flags = ["--outside", &address, "--outside-headers", "mail=headers"];
+    let mut first = service(directory, &bus, "welcome.lua", &flags);
+    assert_eq!(first.ask("POST", "/guests/ada", "").0, 202);
+    let asked = mail.answer(500, "", "");
+    for part in ["POST /v2/letters HTTP/1.1", "authorization: Bearer sesame", "idempotency-key: ", r#"{"to":"ada"}"#] {
+        assert!(asked.contains(part), "{part}: {asked}");
+    }
+    assert_eq!(mail.request().0, asked, "the connection breaks");
+    let _unanswered = mail.request();
+    first.running.kill();
+    let mut second = service(directory, &bus, "welcome.lua", &flags);
+    assert_eq!(mail.answer(201, "", r#"{"letter":7}"#), asked);
+    let events = bus.until("ada", |events| events.len() >= 3);
+    let types: Vec<_> = events.iter().map(|event| &event["type"]).collect();
+    assert_eq!(types, ["CallRequested.welcome.mail", "MailAnswered", "Welcomed"]);
+    assert_eq!((&events[2]["data"], &events[2]["correlation"]), (&json!({"letter": 7}), &events[0]["correlation"]));
+    assert!(!json!(events).to_string().contains("sesame"));
+
+    let large = "x".repeat(200_000);
+    for (guest, status, headers, body, told, error) in [
+        ("bob", 404, "", "", json!(404), ""),
+        ("cleo", 429, "retry-after: 9999\r\n", "", json!(null), "last: status 429"),
+        ("dan", 200, "", &large, json!(200), "the body has 200000 bytes"),
+    ] {
+        assert_eq!(second.ask("POST", &format!("/guests/{guest}"), "").0, 202);
+        mail.answer(status, headers, body);
+        let outcome = &bus.until(guest, |events| events.len() == 2)[1]["data"];
+        assert!(outcome["status"] == told && outcome["error"].to_string().contains(error), "{outcome}");
+    }
+    assert_eq!(second.ask("POST", "/guests/eve", "").0, 202);
+    let _unanswered = mail.request();
+    assert_eq!(second.running.end(), Some(0), "an open call does not keep it");
+}
+
+#[test]
+fn a_workload_stands_in_for_the_other_system_and_objects() {
+    let scratch = Scratch::new("lua-calls-simulated");
+    let directory = scratch.path();
+    fs::write(directory.join("welcome.lua"), SCRIPT).expect("can be written");
+    let simulate = |workload: &str| {
+        fs::write(directory.join("workload.lua"), workload).expect("can be written");
+        run(directory, &["sim", "--services", ".", "--workload", "workload.lua", "--seeds", "10", "--engine", "event"])
+    };
+    let passed = simulate(WORKLOAD);
+    assert_eq!(code(&passed), 0, "{passed:?}");
+    // A system that ignores idempotency keys.
+    let failed = simulate(&WORKLOAD.replace(" or sent[to] == request.idempotency_key", ""));
+    assert!(code(&failed) == 1 && stdout(&failed).contains("gets a second letter"), "{failed:?}");
+}

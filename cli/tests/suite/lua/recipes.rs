@@ -1,0 +1,104 @@
+//! The recipes of docs/LUA.md, run as they stand there.
+
+use std::{collections::BTreeSet, fs, path::Path};
+
+use serde_json::json;
+
+use crate::support::{
+    Scratch, code,
+    process::{at_once, bus, impatient_bus, service},
+    run, stdout,
+};
+
+/// The blocks of code below a heading.
+fn recipe(heading: &str) -> Vec<String> {
+    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/LUA.md")).expect("is there");
+    let section = page.split("\n##").find(|section| section.starts_with(&format!("# {heading}\n"))).expect(heading);
+    section.split("```").skip(1).step_by(2).filter_map(|block| Some(block.split_once('\n')?.1.to_owned())).collect()
+}
+
+fn save(directory: &Path, blocks: &[&str]) {
+    fs::write(directory.join("s.lua"), blocks.concat()).expect("can be written");
+}
+
+#[test]
+fn the_next_number_is_given_once_by_routes_and_listeners_of_all_instances() {
+    let scratch = Scratch::new("recipe-number");
+    let directory = scratch.path();
+    save(directory, &[&recipe("Take the next number")[0]]);
+    let bus = bus(directory);
+    let start = |name| service(directory, &bus, "s.lua", &["--instance", name, "--state", "memory"]);
+    let desks = ["one", "two"].map(start);
+    let taken = at_once(10, |n| {
+        bus.publish("Arrived", &[format!("guest-{n}")], &json!({}));
+        desks[n % 2].ask_once(&n.to_string(), "POST", "/tickets", "").1
+    });
+    let given = bus.until("queue", |given| given.len() == 10);
+    let all = taken.iter().chain(given.iter().map(|event| &event["data"]));
+    assert_eq!(all.filter_map(|it| it["number"].as_u64()).collect::<BTreeSet<_>>(), (1..=20).collect());
+    drop(desks);
+    let desk = start("three");
+    assert_eq!(desk.ask_once("4", "POST", "/tickets", "").1, taken[4]);
+    assert_eq!(desk.ask("POST", "/tickets", "").1, json!({"number": 21}));
+}
+
+#[test]
+fn an_empty_list_is_returned() {
+    let scratch = Scratch::new("recipe-list");
+    let directory = scratch.path();
+    save(directory, &[&recipe("Return an empty list")[0]]);
+    let bus = bus(directory);
+    assert_eq!(service(directory, &bus, "s.lua", &[]).ask("GET", "/books", "").1, json!({"books": [], "next": null}));
+}
+
+#[test]
+fn an_event_type_is_added_and_its_parked_key_retried_with_either_meaning() {
+    for flags in [&[][..], &["--old"]] {
+        let scratch = Scratch::new("recipe-type");
+        let directory = scratch.path();
+        let (first, added) = (&recipe("Take the next number")[0], &recipe("Add an event type")[0]);
+        save(directory, &[first]);
+        let bus = impatient_bus(directory);
+        let desk = service(directory, &bus, "s.lua", flags);
+        let release = |added: &str, path: &str| {
+            save(directory, &[first, added, &format!("bus:add_route('{path}', GET, function() return 200 end)")]);
+            desk.until("GET", path, |status, _| status == 200);
+            desk.until("GET", "/health_check", |status, _| status == 200);
+        };
+        release(&added.replace("bus:send", "bus:sned"), "/wrong");
+        bus.publish("Left", &["ann"], &json!({}));
+        bus.parked("desk");
+        release(added, "/right");
+        let mut said = String::new();
+        for command in recipe("Retry a parked key")[0].replace("http://127.0.0.1:7171", &bus.url).lines() {
+            said += &stdout(&run(directory, &command.split(' ').skip(2).collect::<Vec<_>>()));
+        }
+        assert!(said.contains("sned"), "{said}");
+        assert_eq!(bus.until("ann", |events| events.len() == 2)[1]["type"], "Thanked");
+    }
+}
+
+#[test]
+fn a_balance_is_guarded_unless_a_receipt_listener_sends_the_same_again() {
+    const WORKLOAD: &str = "bus:publisher('bank')
+bus:workload(function(customers)
+  local list = { { event = { type = 'Moved', key = 'ann', data = { pence = 525 } } } }
+  for place = 2, 7 do
+    list[place] = { customer = place % customers, at = 1, service = 'till', path = '/take/ann', body = { pence = 400 } }
+  end
+  return list
+end)
+bus:invariant('one_debit', function(event) return event.type ~= 'Moved' or event.version <= 2 end)
+bus:sometimes('a_debit', function(event) return event.type == 'Moved' and event.version == 2 end)";
+    let scratch = Scratch::new("recipe-balance");
+    let directory = scratch.path();
+    fs::write(directory.join("w.lua"), WORKLOAD).expect("can be written");
+    let receipts = recipe("What a receipt listener must not do");
+    for (receipt, exit, words) in
+        [("", 0, "passed"), (&receipts[0], 1, "sent at s.lua:15"), (&receipts[1], 0, "passed")]
+    {
+        save(directory, &[&recipe("Guard a balance")[0], receipt]);
+        let simulated = run(directory, &["sim", "--services", ".", "--workload", "w.lua", "-n", "8", "--no-shrink"]);
+        assert!(code(&simulated) == exit && stdout(&simulated).contains(words), "{receipt}: {simulated:?}");
+    }
+}

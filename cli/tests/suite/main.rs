@@ -1,0 +1,34 @@
+//! The binary as its users run it, and what needs several packages.
+
+mod bank_plans;
+mod bench;
+mod bugs;
+mod cli;
+mod conformance;
+mod engines;
+mod forget;
+mod fuzz;
+mod guarded;
+mod kill9;
+mod lua;
+mod lua_bank;
+mod lua_table;
+mod machine;
+mod operate;
+mod packages;
+mod page;
+mod past;
+mod planted;
+mod postgres;
+mod programs;
+mod readme;
+mod regressions;
+mod released;
+mod released_program;
+mod saved;
+mod serve;
+mod streams;
+mod support;
+mod verdicts;
+mod viewer;
+mod workers;

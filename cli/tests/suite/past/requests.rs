@@ -1,0 +1,65 @@
+//! What is on record of a request, and what never is.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::{has, objects, said};
+use crate::support::{
+    Scratch,
+    process::{bus, service},
+};
+
+const DOOR: &str = r#"
+bus:register("door")
+bus:secret("iban")
+local function enter(_, _, args) return redis:get(args.id) and HTTP_OK or HTTP_FORBIDDEN end
+bus:add_route("/enter/{id}", POST, enter)
+bus:add_route("/enter/{id}", GET, enter)
+"#;
+
+#[test]
+fn a_refusal_is_on_record_with_what_it_read_and_without_secrets() {
+    let scratch = Scratch::new("past-secrets");
+    let (directory, bus) = (scratch.path(), bus(scratch.path()));
+    fs::write(directory.join("door.lua"), DOOR).expect("can be written");
+    bus.publish("Knocked", &["ann", "ann"], &json!({}));
+    let door = service(directory, &bus, "door.lua", &[]);
+    let body =
+        json!({"shipping": 2, "newPassword": "hush", "cards": [{"cardPIN": "hush", "iban": "hush"}]}).to_string();
+    let with_headers = "k\r\ncaller: bob\r\ncookie: id=hush\r\nauthorization: Bearer hush";
+    assert_eq!(door.ask_once(with_headers, "POST", "/enter/ann?access_token=hush", &body).0, 403);
+    assert_eq!(door.ask("GET", "/enter/ann", "").0, 403);
+    assert_eq!(door.ask("POST", "/enter/ann", &json!({"long": "hush".repeat(5_000)}).to_string()).0, 403);
+    let kept = objects(directory, "events --db bus.db type:RequestAnswered", 0);
+    assert_eq!(kept.len(), 2, "a plain read is not kept");
+    assert!(!json!(kept).to_string().contains("hush"), "{kept:?}");
+    let asked = &kept[0]["data"]["request"];
+    assert_eq!(json!([asked["caller"], asked["body"]["shipping"], asked["read"]]), json!(["bob", 2, {"ann": 2}]));
+    let rehearsed = said(directory, "rehearse door.lua --db bus.db", 3);
+    has(&rehearsed, "access_token is not on record");
+    has(&rehearsed, "the body is not on record");
+}
+
+#[test]
+fn personal_values_stay_out_of_simulations_and_forgotten_ones_cannot_be_rehearsed() {
+    let scratch = Scratch::new("past-personal");
+    let (directory, bus) = (scratch.path(), bus(scratch.path()));
+    said(directory, &format!("personal UserCreated name --about user --bus {}", bus.url), 0);
+    let users = service(directory, &bus, "bank:users", &[]);
+    for (key, id, name, status) in [("a", "1", "Zelda", 201), ("b", "1", "Zelda", 409), ("c", "2", "Yorick", 201)] {
+        assert_eq!(users.ask_once(key, "POST", "/users", &json!({"id": id, "name": name}).to_string()).0, status);
+    }
+    let names = |more: &str| {
+        let line = format!("sim --from bus.db --at user-1@1 --seed 1 --profile calm{more}");
+        let file = objects(directory, &line, 0).remove(0)["file"].take();
+        let excerpt = fs::read_to_string(directory.join(file.as_str().expect("is named"))).expect("can be read");
+        ["Zelda", "Yorick"].map(|name| excerpt.contains(name))
+    };
+    assert_eq!([names(""), names(" --with-personal")], [[false, false], [true, true]]);
+    said(directory, "rehearse bank:users --db bus.db", 0);
+    said(directory, &format!("forget user-1 --bus {}", bus.url), 0);
+    assert!(!said(directory, "events --db bus.db --json", 0).contains("Zelda"));
+    assert_eq!(names(" --with-personal"), [false, true]);
+    has(&said(directory, "rehearse bank:users --db bus.db", 3), "2 POST /users: personal values were forgotten");
+}

@@ -1,0 +1,206 @@
+//! `dacapo sim --program`: finished programs, as somebody uses it who has nothing but them and a workload.
+
+#![expect(clippy::print_stdout, reason = "whoever reads the test's output learns what was skipped")]
+#![cfg(target_os = "linux")]
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+    process::{Command, Output},
+};
+
+use object::{Object as _, ObjectSymbol as _};
+use serde_json::Value;
+
+use crate::support::{Scratch, code, dacapo, run, stderr, stdout};
+
+/// A directory with the programs' sources and workloads.
+fn scratch(test: &str) -> Scratch {
+    let scratch = Scratch::for_programs(test);
+    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/programs");
+    for file in fs::read_dir(sources).expect("is there").flatten() {
+        fs::copy(file.path(), scratch.path().join(file.file_name())).expect("can be copied");
+    }
+    scratch
+}
+
+/// Compiles the program in C; none if there is no compiler, or it cannot link in this way.
+fn compiled(directory: &Path, flags: &[&str]) -> Option<()> {
+    let compiled = Command::new("cc").args(["-o", "notes", "notes.c"]).args(flags).current_dir(directory).status();
+    let works = compiled.is_ok_and(|status| status.success());
+    if !works {
+        println!("skipped: there is no C compiler that links with {flags:?}");
+    }
+    works.then_some(())
+}
+
+/// The interpreter itself, not a script that looks for it.
+fn python() -> Option<String> {
+    let asked = Command::new("python3").args(["-c", "import sqlite3, sys; print(sys.executable)"]).output();
+    let path = asked.ok().filter(|output| output.status.success()).map(|output| stdout(&output).trim().to_owned());
+    if path.is_none() {
+        println!("skipped: there is no python3 with sqlite3");
+    }
+    path
+}
+
+/// A campaign, with its last line.
+fn sim(directory: &Path, arguments: &[&str]) -> (Output, Value) {
+    let output = dacapo(directory).args(["sim", "--json"]).args(arguments).output().expect("starts");
+    let text = stdout(&output);
+    let last = text.lines().last().unwrap_or_else(|| panic!("it printed nothing: {output:?}"));
+    (output.clone(), serde_json::from_str(last).expect("is JSON"))
+}
+
+#[test]
+fn a_program_in_c_keeps_its_notes_and_one_that_does_not_sync_loses_them() {
+    let scratch = scratch("program-c");
+    let directory = scratch.path();
+    let Some(()) = compiled(directory, &[]) else { return };
+    let synced = "notes=./notes 8080 /var/lib/notes";
+    let (output, last) = sim(directory, &["--program", synced, "--workload", "notes.lua", "--seeds", "6", "--verify"]);
+    assert_eq!((code(&output), &last["passed"]), (0, &Value::Bool(true)), "{output:?}");
+
+    let unsynced = "notes=./notes 8080 /var/lib/notes unsynced";
+    let flags = ["sim", "--program", unsynced, "--workload", "notes.lua", "--profile", "disk", "--seeds", "40"];
+    let found = run(directory, &flags);
+    let report = stdout(&found);
+    assert_eq!(code(&found), 1, "{found:?}");
+    assert!(report.contains("VIOLATED written_is_there") && report.contains("was confirmed, and is"), "{report}");
+    assert!(report.contains("1 operation and 1 fault"), "{report}");
+
+    // What was printed can be copied; the saved plan knows its program.
+    let repeat = report.lines().find_map(|line| line.strip_prefix("repeat")).expect("it says how to repeat it");
+    let words = shlex::split(repeat).expect("a shell can read it");
+    let again = dacapo(directory).args(&words[1..]).output().expect("starts");
+    assert_eq!(code(&again), 1, "{again:?}");
+    let bugs = run(directory, &["bugs", "list", "--json"]);
+    let bug: Value = serde_json::from_str(stdout(&bugs).lines().next().expect("there is one")).expect("is JSON");
+    let id = bug["id"].as_str().expect("is a text");
+    for verb in [&["replay", id][..], &["shrink", id], &["blame", id, "--time", "5s"], &["bugs", "rerun"]] {
+        let output = run(directory, verb);
+        assert!(stdout(&output).contains("written_is_there"), "{verb:?}: {output:?}");
+    }
+    // The same plan with another build.
+    let fixed = run(directory, &["replay", id, "--program", synced, "--workload", "notes.lua"]);
+    assert_eq!(code(&fixed), 0, "{fixed:?}");
+}
+
+#[test]
+fn python_serves_http_and_keeps_its_notes_in_sqlite() {
+    let scratch = scratch("program-python");
+    let Some(python) = python() else { return };
+    let program = format!("notes:2={python} notes.py 8080");
+    let script = format!("#!{python}\n{}", fs::read_to_string(scratch.path().join("notes.py")).expect("is there"));
+    fs::write(scratch.path().join("notes.py"), script).expect("can be written");
+    let flags = ["--workload", "notes.lua", "--shared-files", "notes", "--variable", "notes:NOTES=/var/lib/notes.db"];
+    let (output, last) = sim(scratch.path(), &[&["--program", &program, "--seeds", "3"][..], &flags].concat());
+    assert_eq!((code(&output), &last["passed"]), (0, &Value::Bool(true)), "{output:?}");
+
+    let made = Command::new("chmod").args(["+x", "notes.py"]).current_dir(scratch.path()).status();
+    assert!(made.is_ok_and(|status| status.success()));
+    let (script, last) =
+        sim(scratch.path(), &[&["--program", "notes:2=./notes.py 8080", "--seeds", "1"][..], &flags].concat());
+    assert_eq!((code(&script), &last["passed"]), (0, &Value::Bool(true)), "{script:?}");
+}
+
+#[test]
+fn the_example_shop_keeps_its_promises_as_finished_programs() {
+    let scratch = scratch("program-shop");
+    let folder = Path::new(env!("CARGO_BIN_EXE_dacapo")).parent().expect("has one");
+    let [shop, payments] = ["dacapo-example-shop", "payments"].map(|name| folder.join(name));
+    if !shop.exists() || !payments.exists() {
+        println!("skipped: build the example shop first: cargo build -p dacapo-example-shop");
+        return;
+    }
+    let shop = format!("shop:2={}", shop.display());
+    let payments = format!("payments={}", payments.display());
+    let variables = [
+        "shop:SHOP_LISTEN=0.0.0.0:8080",
+        "shop:SHOP_DATABASE=/var/lib/shop.db",
+        "shop:SHOP_PAYMENTS=http://payments:8081",
+        "shop:SHOP_RETRY_MS=1000",
+        "payments:PAYMENTS_LISTEN=0.0.0.0:8081",
+        "payments:PAYMENTS_DATABASE=/var/lib/payments.db",
+    ];
+    let mut flags = vec!["--program", &shop, "--program", &payments, "--shared-files", "shop", "--settling", "20s"];
+    flags.extend(variables.iter().flat_map(|variable| ["--variable", variable]));
+    flags.extend(["--workload", "shop.lua", "--seeds", "5"]);
+    let (output, last) = sim(scratch.path(), &flags);
+    assert_eq!((code(&output), &last["passed"]), (0, &Value::Bool(true)), "{output:?}");
+
+    flags.extend(["--variable", "shop:SHOP_CHARGE_KEYS=off", "--keep-going", "--no-shrink"]);
+    flags.retain(|flag| *flag != "5");
+    flags.retain(|flag| *flag != "--seeds");
+    flags.extend(["--seeds", "20"]);
+    let (output, last) = sim(scratch.path(), &flags);
+    assert_eq!(code(&output), 1, "{output:?}");
+    assert_eq!(last["failed"][0]["property"], "charged_once", "{output:?}");
+}
+
+#[test]
+fn what_cannot_be_run_is_refused_before_anything_starts() {
+    let scratch = scratch("program-refused");
+    let directory = scratch.path();
+    let refusal = |program: &str, workload: &str, more: &[&str]| {
+        let flags = [&["sim", "--program", program, "--workload", workload][..], more].concat();
+        let output = run(directory, &flags);
+        assert_eq!(code(&output), 2, "{output:?}");
+        stderr(&output)
+    };
+    assert!(refusal("notes=./nowhere", "notes.lua", &[]).contains("nowhere does not exist; build the program first"));
+    assert!(refusal("notes=./notes.c", "notes.lua", &[]).contains("is not executable"));
+    if compiled(directory, &["-static"]).is_some() {
+        let refused = refusal("notes=./notes", "notes.lua", &[]);
+        assert!(refused.contains("linked statically") && refused.contains("link it dynamically"), "{refused}");
+    }
+    if compiled(directory, &[]).is_some() {
+        let service = "bus:add_event_listener('Sold', print)\nbus:workload(function() return {} end)\n";
+        fs::write(directory.join("service.lua"), service).expect("can be written");
+        let refused = refusal("notes=./notes", "service.lua", &[]);
+        assert!(refused.contains("bus:add_event_listener") && refused.contains("without a bus"), "{refused}");
+        let refused = refusal("notes=./notes", "notes.lua", &["--profile", "handling"]);
+        assert!(refused.contains("only faults of a bus"), "{refused}");
+        let refused = refusal("other=./notes", "notes.lua", &[]);
+        assert!(refused.contains("asks \"notes\", which does not exist; the services are: other"), "{refused}");
+    }
+}
+
+#[test]
+fn an_installed_binary_needs_nothing_beside_it() {
+    let scratch = scratch("program-installed");
+    let Some(()) = compiled(scratch.path(), &[]) else { return };
+    let installed = scratch.path().join("bin");
+    fs::create_dir(&installed).expect("can be made");
+    let installed: PathBuf = installed.join("dacapo");
+    fs::copy(env!("CARGO_BIN_EXE_dacapo"), &installed).expect("can be copied");
+    let flags = ["sim", "--program", "notes=./notes 8080 /var/lib/notes", "--workload", "notes.lua", "--seeds", "2"];
+    let output = Command::new(&installed).args(flags).current_dir(scratch.path()).env_clear().output().expect("starts");
+    assert_eq!(code(&output), 0, "{output:?}");
+}
+
+/// The names that the loaded library takes from the C library. If the binary had them itself, its own calls would go
+/// there.
+#[test]
+fn the_binary_has_none_of_the_functions_that_the_library_replaces() {
+    fn defined(data: &[u8]) -> BTreeSet<String> {
+        let file = object::File::parse(data).expect("is a program");
+        let symbols = file.symbols().chain(file.dynamic_symbols()).filter(object::ObjectSymbol::is_definition);
+        symbols.filter_map(|symbol| symbol.name().ok().map(str::to_owned)).collect()
+    }
+    let binary = defined(&fs::read(env!("CARGO_BIN_EXE_dacapo")).expect("can be read"));
+    assert!(binary.contains("main"), "its symbols were read: {}", binary.len());
+    let Some(library) = dacapo_preload::LIBRARY else {
+        println!("skipped: this build carries no library for programs");
+        return;
+    };
+    let mut replaced = defined(library);
+    // Each has one of its own; neither calls the other's.
+    replaced.remove("rust_eh_personality");
+    for name in ["clock_gettime", "epoll_wait", "connect", "read", "__libc_start_main"] {
+        assert!(replaced.contains(name), "the library replaces {name}");
+    }
+    let both: Vec<&String> = binary.intersection(&replaced).collect();
+    assert!(both.is_empty(), "the binary defines {both:?} itself");
+}

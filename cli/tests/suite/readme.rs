@@ -1,0 +1,248 @@
+//! What the README and the pages below docs/ show is what happens.
+//!
+//! `DACAPO_UPDATE_README=1` writes what happens into the pages instead, from a release build (with `--features
+//! planted-bugs` for the failures): `DACAPO_UPDATE_README=1 cargo test --release --package dacapo --test readme`.
+
+#[expect(dead_code, clippy::print_stdout, reason = "that it compiles is what is tested")]
+mod client;
+mod greeter;
+mod greeting;
+mod pages;
+mod picture;
+#[expect(dead_code, reason = "that it compiles is what is tested")]
+mod program;
+
+use std::{collections::BTreeSet, fs, path::Path, process::Output};
+
+use dacapo_core::{Limits, planted::Bug};
+use dacapo_properties::{Judge, Scenario as _};
+use greeter::Greeter;
+use pages::{Page, root};
+
+use crate::support::{self, Running, Scratch, code, run, stderr, stdout};
+
+const SUCCESS: &str = "dacapo sim";
+const FAILURE: &str = "dacapo sim --bug overdraft-unguarded";
+/// How the report of a failure begins.
+const VIOLATED: &str = "VIOLATED ";
+
+#[test]
+fn the_table_of_planted_bugs_names_every_bug_and_how_it_was_measured() {
+    let text = Page::of("docs/PLANTED-BUGS.md").text();
+    let (_, rest) = text.split_once("<!-- planted bugs: begin -->").expect("the table begins");
+    let (table, _) = rest.split_once("<!-- planted bugs: end -->").expect("the table ends");
+    for bug in Bug::ALL {
+        let row = table.lines().find(|line| line.starts_with(&format!("| `{bug}`: ")));
+        let row = row.unwrap_or_else(|| panic!("{bug} has no row"));
+        assert!(row.contains(bug.story()), "{row}");
+        let cells: Vec<&str> = row.split('|').map(str::trim).collect();
+        let [_, _, median, p95, shrunk, caught_by, _] = cells[..] else { panic!("{row}") };
+        assert!(median.parse::<u64>().is_ok(), "half of the campaigns find {bug}: {median}");
+        assert!(!p95.is_empty() && shrunk.contains("operation") && caught_by.starts_with('`'), "{row}");
+    }
+    let (_, measured) = table.split_once("Measured by `dacapo bugs planted").expect("it says by what command");
+    let (_, commit) = measured.split_once("at commit `").expect("it says of which commit");
+    let (commit, _) = commit.split_once('`').expect("the commit ends");
+    assert!(commit.len() == 40 && commit.chars().all(|digit| digit.is_ascii_hexdigit()), "{commit}");
+    assert!(Page::of("README.md").text().contains(&format!("each of {} planted bugs", Bug::ALL.len())));
+}
+
+/// The property and the story of a failure.
+fn in_short(printed: &str) -> String {
+    let parts: Vec<&str> = printed.split("\n\n").skip_while(|part| !part.starts_with(VIOLATED)).take(2).collect();
+    parts.join("\n\n") + "\n…"
+}
+
+/// Runs the binary elsewhere, but of this commit.
+fn run_here(directory: &Path, arguments: &[&str]) -> Output {
+    let mut command = support::dacapo(directory);
+    command.env("GIT_DIR", root().join(".git")).env("GIT_WORK_TREE", root()).env("COLUMNS", "100");
+    command.args(arguments).output().expect("the binary can be started")
+}
+
+/// What the lines are about: the first word of each line that does not go on with the one before.
+fn heads<S: AsRef<str>>(lines: impl IntoIterator<Item = S>) -> Vec<String> {
+    lines
+        .into_iter()
+        .filter(|line| line.as_ref().starts_with(|first: char| first.is_alphabetic()))
+        .map(|line| line.as_ref().split([' ', ':']).next().unwrap_or_default().to_owned())
+        .collect()
+}
+
+#[test]
+fn the_campaign_that_is_shown_prints_what_it_shows() {
+    let (scratch, page) = (Scratch::new("readme"), Page::of("docs/TESTING.md"));
+    if std::env::var_os("DACAPO_UPDATE_README").is_some() {
+        page.update("success", SUCCESS, &stdout(&run_here(scratch.path(), &["sim"])));
+    }
+    let shown = page.block("success");
+    assert_eq!(shown[0], format!("$ {SUCCESS}"));
+    let output = run(scratch.path(), &["sim", "--seeds", "3"]);
+    assert_eq!(code(&output), 0, "{output:?}");
+    let printed = stdout(&output);
+    assert_eq!(heads(&shown[1..]), heads(printed.lines()), "{printed}");
+    let verdict = printed.lines().last().expect("it prints something").replace("3 seeds", "100 seeds");
+    assert_eq!(shown.last(), Some(&verdict));
+}
+
+#[test]
+fn the_failure_that_is_shown_names_the_promise_in_its_words() {
+    let (whole, short) = (Page::of("docs/FAILURES.md"), Page::of("README.md"));
+    let printed = dacapo_core::planted::BUILT_IN.then(|| {
+        let scratch = Scratch::new("readme-failure");
+        let output = run_here(scratch.path(), &["sim", "--bug", "overdraft-unguarded"]);
+        assert_eq!(code(&output), 1, "{output:?}");
+        let printed = stdout(&output);
+        whole.update("failure", FAILURE, &printed);
+        // A campaign has little time for shrinking, and a busy machine may need more.
+        let id = printed.split_whitespace().find(|word| word.starts_with("bug-")).expect("it is saved");
+        let shrunk = run_here(scratch.path(), &["shrink", id, "--time", "10m"]);
+        short.update("failure in short", FAILURE, &in_short(&stdout(&shrunk)));
+        assert_eq!(short.block("failure in short")[1..].join("\n"), in_short(&stdout(&shrunk)));
+        picture::is_of_the_bug_in(scratch.path());
+        printed
+    });
+    let judged = Judge::new(&Limits::default(), dacapo_bank::bank().properties()).summary();
+    for shown in [whole.block("failure"), short.block("failure in short")] {
+        assert_eq!(shown[0], format!("$ {FAILURE}"));
+        let violated = shown.iter().find_map(|line| line.strip_prefix(VIOLATED)).expect("a promise is broken");
+        let in_its_words = |name: &str, sentence: &str| violated == format!("{name}: {sentence}");
+        assert!(judged.iter().any(|judged| in_its_words(judged.name, judged.sentence)), "{violated}");
+    }
+    if let Some(printed) = printed {
+        // Whether the deciding step is found in time depends on the machine.
+        let labels =
+            |text: &str| heads(text.lines().filter(|line| line.contains("  ") && !line.starts_with("decided")));
+        assert_eq!(labels(&whole.block("failure").join("\n")), labels(&printed), "{printed}");
+    }
+}
+
+#[test]
+fn the_sources_that_are_shown_are_those_that_are_tested() {
+    for (page, name, file) in [
+        ("docs/RUST.md", "service", "cli/tests/suite/readme/greeter.rs"),
+        ("docs/RUST.md", "program", "cli/tests/suite/readme/program.rs"),
+        ("docs/RUST.md", "client", "cli/tests/suite/readme/client.rs"),
+        ("docs/TESTING.md", "test", "cli/tests/suite/readme/greeting.rs"),
+        ("README.md", "test", "examples/shop/tests/suite/simulated/mod.rs"),
+        ("docs/PROGRAMS.md", "test", "examples/shop/tests/suite/simulated/mod.rs"),
+        ("docs/CALLS.md", "call", "examples/orders/src/lib.rs"),
+        ("docs/CALLS.md", "provider", "examples/orders/tests/suite/provider.rs"),
+        ("docs/CALLS.md", "script", "cli/tests/suite/lua/calls/services/welcome.lua"),
+        ("docs/RUST.md", "timer", "examples/orders/src/lib.rs"),
+        ("examples/seats/README.md", "test", "examples/seats/tests/suite/simulation/mod.rs"),
+        ("examples/seats/README.md", "promise", "examples/seats/tests/suite/simulation/promises.rs"),
+    ] {
+        let source = fs::read_to_string(root().join(file)).expect("is there").replace("pub(crate) ", "");
+        let shown = Page::of(page).block(name).join("\n").replace("pub(crate) ", "");
+        assert!(source.contains(shown.trim()), "{page} shows another {name} than {file} has");
+    }
+}
+
+#[test]
+fn every_command_of_every_page_is_one() {
+    let scratch = Scratch::new("readme-commands");
+    let mut tried = 0;
+    for command in Page::all().iter().flat_map(Page::commands) {
+        if let Some(mut arguments) = command.of_dacapo() {
+            // Whatever stands before it is read first: verbs, flags and their values.
+            arguments.push("--help");
+            let output = run(scratch.path(), &arguments);
+            assert_eq!(code(&output), 0, "{}: {:?}: {}", command.page, command.words, stderr(&output));
+            tried += 1;
+        } else if command.words[0] == "cargo" {
+            names_what_there_is(&command);
+        }
+    }
+    assert!(tried > 30, "the pages show commands: {tried}");
+}
+
+/// Packages and suites of a command for cargo.
+fn names_what_there_is(command: &pages::Command) {
+    let members = [
+        "core",
+        "service",
+        "backends",
+        "properties",
+        "bank",
+        "sim",
+        "reporting",
+        "web",
+        "cli",
+        "seats",
+        "orders",
+        "shop",
+        "benches",
+    ];
+    let mut packages = BTreeSet::new();
+    let mut suites = BTreeSet::new();
+    for member in members {
+        let manifest = fs::read_to_string(root().join(member).join("Cargo.toml")).expect("is there");
+        let name = manifest.lines().find_map(|line| line.strip_prefix("name = ")).expect("has a name");
+        packages.insert(name.trim_matches('"').to_owned());
+        let Ok(tests) = fs::read_dir(root().join(member).join("tests")) else { continue };
+        suites.extend(
+            tests
+                .map(|entry| entry.expect("can be read").path().with_extension(""))
+                .filter_map(|path| path.file_name().map(|name| name.to_string_lossy().into_owned())),
+        );
+    }
+    for pair in command.words.windows(2) {
+        let there = match pair[0].as_str() {
+            "-p" | "--package" => packages.contains(&pair[1]),
+            "--test" => suites.contains(&pair[1]),
+            _ => true,
+        };
+        assert!(there, "{}: {:?}: there is no {}", command.page, command.words, pair[1]);
+    }
+}
+
+/// How a command of the README is tried here.
+enum Tried {
+    /// To its end, with these flags besides, which make it short; and its exit code.
+    ToItsEnd(&'static [&'static str], i32),
+    /// Until it serves, on free ports; then it is asked to end.
+    UntilItServes(&'static [&'static str]),
+    /// By the suite that installs packages; here its names are looked at.
+    Installing,
+}
+
+#[test]
+fn every_command_of_the_readme_works() {
+    const ANY: &str = "127.0.0.1:0";
+    let with_the_bug = if dacapo_core::planted::BUILT_IN { 1 } else { 2 };
+    let tried = [
+        ("cargo install --git <address of this repository> dacapo --features planted-bugs", Tried::Installing),
+        (
+            "dacapo demo",
+            Tried::UntilItServes(&["--listen", ANY, "--page", ANY, "--viewer", ANY, "--service-port", "0"]),
+        ),
+        ("dacapo serve --db dacapo.db", Tried::UntilItServes(&["--listen", ANY])),
+        ("dacapo sim", Tried::ToItsEnd(&["--seeds", "3"], 0)),
+        ("dacapo sim --bug overdraft-unguarded", Tried::ToItsEnd(&["--no-shrink"], with_the_bug)),
+        ("dacapo new service shop", Tried::ToItsEnd(&[], 0)),
+    ];
+    let commands = Page::of("README.md").commands();
+    let shown: Vec<String> = commands.iter().map(|command| command.words.join(" ")).collect();
+    assert_eq!(shown, tried.each_ref().map(|(line, _)| *line), "each command of the README is tried");
+
+    let scratch = Scratch::new("readme-tried");
+    for (command, (line, how)) in commands.iter().zip(&tried) {
+        let arguments = command.of_dacapo().unwrap_or_default();
+        match how {
+            Tried::ToItsEnd(besides, expected) => {
+                let output = run(scratch.path(), &[&arguments[..], besides].concat());
+                assert_eq!(code(&output), *expected, "{line}: {output:?}");
+            }
+            Tried::UntilItServes(besides) => {
+                let mut running = Running::start(scratch.path(), &[&arguments[..], besides].concat());
+                assert!(running.line()["kind"].is_string(), "{line} says where it listens");
+                assert_eq!(running.end(), Some(0), "{line}");
+            }
+            Tried::Installing => {
+                let manifest = fs::read_to_string(root().join("cli/Cargo.toml")).expect("is there");
+                assert!(manifest.contains("name = \"dacapo\"") && manifest.contains("planted-bugs = ["), "{line}");
+            }
+        }
+    }
+}

@@ -1,0 +1,334 @@
+//! What released versions wrote opens whole, and goes on being used.
+//!
+//! The files below `released/` were made by the released binaries (`released/make`), and are never made again.
+//! docs/FORMATS.md tells when something is to be added.
+
+use std::{
+    fs,
+    io::{Read as _, Write as _},
+    net::TcpStream,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use dacapo_backends::{SqliteReader, SqliteStore};
+use dacapo_core::{
+    CorrelationId, Event, EventId, EventType, InstanceName, Key, NewEvent, Position, ServiceName, Source, Term,
+    Version, WallTime,
+    store::{Commit, Completion, Ended, Query, Reader as _, Store as _},
+};
+use dacapo_reporting::{log::Log, run::Run};
+
+use crate::support::{Running, Scratch, code, run, stderr, stdout};
+
+/// The commits that were released.
+const RELEASED: [&str; 1] = ["dd4c435"];
+
+fn folder(release: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/released").join(release)
+}
+
+/// Puts a release's files where they are used, under the names that they had.
+fn put(release: &str, name: &str, to: &Path) {
+    for ending in ["", "-wal", "-mark"] {
+        let kept = folder(release).join(format!("{name}{ending}"));
+        if kept.exists() {
+            fs::copy(kept, format!("{}{ending}", to.display())).expect("can be copied");
+        }
+    }
+}
+
+fn put_text(name: &str, to: &Path) {
+    fs::copy(folder(name), to).expect("can be copied");
+}
+
+fn told(event: &Event) -> String {
+    let Event { position, id, event_type, key, version, correlation, causation, source, data, .. } = event;
+    let causation = causation.as_ref().map_or("nothing", EventId::as_str);
+    format!(
+        "{position} {id} {event_type} {key}@{version} of {correlation} after {causation} by {source}: {data}\n",
+        data = data.as_str()
+    )
+}
+
+/// All that a store of these releases holds: two services, one of which failed at two events; a token that counts and
+/// one that was revoked; correlations of every kind; and what the last bus wrote before it was killed, which is in the
+/// log beside the file.
+fn holds_everything(reader: &mut SqliteReader) {
+    let log = reader.query(&Query::default()).expect("can be read").events;
+    let log_told: String = log.iter().map(|event| told(event)).collect();
+    assert_eq!(log_told, include_str!("released/log.txt"));
+    let note = log[11].attributes.get("note");
+    assert_eq!(note, Some("für später"));
+    assert_eq!(log[23].time, WallTime(1_797_540_373_141_125));
+    // It covers every field of every event.
+    let chain = reader.verify_chain(None).expect("can be read");
+    assert_eq!(chain.altered, None);
+    assert_eq!(chain.head.to_string(), "25:fc920fa613ae6a42c38b9b0fb1fe4d76ae3302bbb579ae4bba3009608adfa97f");
+    reader.check().expect("every row fits its checksum");
+
+    let standing = reader.standing().expect("can be read");
+    let services: Vec<_> = standing
+        .services
+        .iter()
+        .map(|service| {
+            let types: Vec<_> = service.types.iter().map(|taken| taken.event_type.as_str()).collect();
+            (service.name.as_str(), types.join(" "), service.frontier.0)
+        })
+        .collect();
+    assert_eq!(services, [("ledger", "Entered Moved".to_owned(), 17), ("purses", "Moved".to_owned(), 21)]);
+    let [lane] = &standing.lanes[..] else { panic!("{:?}", standing.lanes) };
+    assert_eq!(
+        (lane.service.as_str(), lane.key.as_str(), lane.next_version, lane.failures),
+        ("ledger", "parked", Version(1), 2)
+    );
+    assert_eq!(lane.parked.as_deref(), Some("ledger.lua:4: there is no such entry"));
+    assert_eq!((standing.term, standing.end, standing.correlations), (Term(5), Position(25), 15));
+
+    let positions: Vec<Position> = (1..=25).map(Position).collect();
+    let completions = reader.completions(&positions).expect("can be read");
+    let ended: Vec<_> = completions
+        .iter()
+        .map(|done| {
+            let produced: Vec<u64> = done.produced.iter().map(|position| position.0).collect();
+            (done.position.0, done.service.as_str(), done.ended == Ended::Skipped, produced)
+        })
+        .collect();
+    for (position, produced) in [(6, 9), (7, 11), (8, 10), (12, 15)] {
+        assert!(ended.contains(&(position, "ledger", false, vec![produced])), "{ended:?}");
+        assert!(ended.contains(&(position, "purses", false, vec![])), "{ended:?}");
+    }
+    assert!(ended.contains(&(16, "ledger", true, vec![])), "what was skipped: {ended:?}");
+    assert_eq!(ended.len(), 16);
+}
+
+#[test]
+fn a_store_of_every_release_opens_whole_and_goes_on() {
+    for release in RELEASED {
+        let scratch = Scratch::new("released-store");
+        let db = scratch.path().join("bus.db");
+        put(release, "bus.store", &db);
+        holds_everything(&mut SqliteReader::open_read_only(&db).expect("can be read as it lies there"));
+
+        let mut store = SqliteStore::open(&db).expect("can be written to");
+        let term = store.recover().expect("recovers").term;
+        assert_eq!(term, Term(6));
+        let event = NewEvent::new(
+            EventId::of("m-7"),
+            EventType::of("Moved"),
+            Key::of("Börse Zoë"),
+            &serde_json::json!({ "pence": 7 }),
+        )
+        .with_correlation(CorrelationId::of("Auftrag №7"))
+        .with_source(Source::of("Schalter 1"))
+        .with_causation(EventId::of("m-5"))
+        .accepted(Position(26), Version(4), WallTime(1_797_540_400_000_000));
+        let completion = Completion {
+            service: ServiceName::of("purses"),
+            position: Position(24),
+            key: event.key.clone(),
+            version: Version(3),
+            ended: Ended::Completed,
+            instance: Some(InstanceName::of("purses-1")),
+            epoch: 1,
+            attempt: 1,
+            time: event.time,
+            produced: vec![Position(26)],
+        };
+        let commit = Commit {
+            sequence: 1,
+            term,
+            events: vec![Arc::new(event.clone())],
+            completions: vec![completion.clone()],
+            ..Commit::default()
+        };
+        store.commit(&commit).expect("follows all rules");
+        store.check().expect("is whole");
+        let of_order = Query { correlation: Some(event.correlation.clone()), ..Query::default() };
+        let positions: Vec<_> =
+            store.query(&of_order).expect("reads").events.iter().map(|event| event.position.0).collect();
+        assert_eq!(positions, [7, 11, 26], "what is new joins what was there");
+        assert_eq!(store.completions(&[Position(24)]), Ok(vec![completion]));
+        drop(store);
+        assert!(!scratch.path().join("bus.db-wal").exists(), "it is one file");
+    }
+}
+
+/// One request, on a connection of its own: head and body.
+fn ask(link: &str, method: &str, path: &str, cookie: &str, form: &[(&str, &str)]) -> (String, String) {
+    let authority = link.strip_prefix("http://").expect("is a link").trim_end_matches('/');
+    let encoded = |text: &str| text.bytes().map(|byte| format!("%{byte:02X}")).collect::<Vec<_>>().concat();
+    let body: Vec<String> = form.iter().map(|(name, value)| format!("{name}={}", encoded(value))).collect();
+    let body = body.join("&");
+    let mut stream = TcpStream::connect(authority).expect("listens");
+    write!(
+        stream,
+        "{method} {path} HTTP/1.1\r\nhost: {authority}\r\norigin: http://{authority}\r\ncookie: {cookie}\r\n\
+         content-type: application/x-www-form-urlencoded\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}",
+        body.len()
+    )
+    .expect("can be sent");
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).expect("is answered");
+    let (head, body) = answer.split_once("\r\n\r\n").expect("has a head");
+    (head.to_owned(), body.to_owned())
+}
+
+/// Asks again until the answer holds this.
+#[expect(clippy::disallowed_methods, reason = "a real process is waited for, and nothing is simulated")]
+fn until(link: &str, path: &str, cookie: &str, wanted: &str) -> String {
+    let mut answer = String::new();
+    for _ in 0..500 {
+        answer = ask(link, "GET", path, cookie, &[]).1;
+        if answer.contains(wanted) {
+            return answer;
+        }
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
+    panic!("{path} never says {wanted}: {answer}");
+}
+
+#[test]
+fn a_script_goes_on_with_the_state_that_a_release_kept() {
+    for release in RELEASED {
+        let scratch = Scratch::new("released-state");
+        put(release, "bus.store", &scratch.path().join("bus.db"));
+        put(release, "purses.state", &scratch.path().join("purses-1.state.db"));
+        put_text("purses.lua", &scratch.path().join("purses.lua"));
+        let mut bus = Running::start(scratch.path(), &["serve", "--db", "bus.db", "--listen", "127.0.0.1:0"]);
+        let at = bus.line()["bus"].as_str().expect("says where").replace("http", "ws");
+        let arguments = ["service", "purses.lua", "--bus", &at, "--listen", "127.0.0.1:0"];
+        let mut service = Running::start(scratch.path(), &arguments);
+        let http = service.line()["http"].as_str().expect("says where").to_owned();
+        // 500 − 120 when the state was kept, and 80 less since.
+        let purse = until(&http, "/purses/B%C3%B6rse%20Zo%C3%AB", "", "300");
+        let purse: serde_json::Value = serde_json::from_str(&purse).expect("is JSON");
+        assert_eq!(purse, serde_json::json!({ "pence": 300, "moves": 3, "by": "Zoë Müller" }));
+        assert_eq!(service.end(), Some(0));
+        assert_eq!(bus.end(), Some(0));
+    }
+}
+
+#[test]
+fn whoever_signed_up_at_a_release_signs_in_and_finds_their_money() {
+    for release in RELEASED {
+        let scratch = Scratch::new("released-page");
+        put(release, "demo.store", &scratch.path().join("demo.db"));
+        put(release, "demo.web.store", &scratch.path().join("demo.web.db"));
+        let any = "127.0.0.1:0";
+        let arguments =
+            ["demo", "--listen", any, "--page", any, "--viewer", any, "--service-port", "0", "--customers", "0"];
+        let mut demo = Running::start(scratch.path(), &arguments);
+        let page = demo.line()["page"].as_str().expect("says where").to_owned();
+        let cookie = |head: &str| {
+            let cookie = head.lines().find_map(|line| line.strip_prefix("set-cookie: ")).expect("a cookie is set");
+            cookie.split(';').next().unwrap_or_default().to_owned()
+        };
+        let (head, body) = ask(&page, "GET", "/", "", &[]);
+        let (_, rest) = body.split_once("name=\"token\" value=\"").expect("there is a form");
+        let token = rest.split('"').next().unwrap_or_default();
+        let form = [("token", token), ("name", "ada"), ("password", "a few good words")];
+        let (entered, why) = ask(&page, "POST", "/log-in", &cookie(&head), &form);
+        assert!(entered.starts_with("HTTP/1.1 303"), "{entered}\n{why}");
+        until(&page, "/", &cookie(&entered), "£12.50");
+        assert_eq!(demo.end(), Some(0));
+        let mut left: Vec<_> = fs::read_dir(scratch.path())
+            .expect("is there")
+            .filter_map(|file| file.ok()?.file_name().into_string().ok())
+            .filter(|name| name.starts_with("demo.db"))
+            .collect();
+        left.sort();
+        assert_eq!(left, ["demo.db"], "the log is one file");
+    }
+}
+
+#[test]
+fn plans_and_bugs_of_every_release_are_replayed() {
+    for release in RELEASED {
+        let scratch = Scratch::new("released-plan");
+        for directory in ["services", "bugs"] {
+            fs::create_dir(scratch.path().join(directory)).expect("can be made");
+        }
+        put_text("shop.lua", &scratch.path().join("services/shop.lua"));
+        put_text("workload.lua", &scratch.path().join("workload.lua"));
+        put(release, "plan.json", &scratch.path().join("plan.json"));
+        let bug = "bugs/no_shelf_holds_more_than_12-bug-6d4c03c4.json";
+        put(release, "bug.json", &scratch.path().join(bug));
+        let listed = run(scratch.path(), &["bugs", "list", "--bugs", "bugs"]);
+        assert!(stdout(&listed).contains("bug-6d4c03c4"), "{}{}", stdout(&listed), stderr(&listed));
+        for what in ["plan.json", "bug-6d4c03c4"] {
+            let replayed = run(scratch.path(), &["replay", what, "--bugs", "bugs"]);
+            assert_eq!(code(&replayed), 1, "{what} still breaks what it broke: {}", stderr(&replayed));
+            assert!(stdout(&replayed).contains("no_shelf_holds_more_than_12"), "{}", stdout(&replayed));
+        }
+    }
+}
+
+#[test]
+fn what_a_release_called_turmoil_runs_on_the_engine_that_it_was() {
+    let scratch = Scratch::new("released-engine");
+    fs::create_dir_all(scratch.path().join("services")).expect("can be made");
+    put_text("shop.lua", &scratch.path().join("services/shop.lua"));
+    put_text("workload.lua", &scratch.path().join("workload.lua"));
+    let kept = |name: &str| fs::read_to_string(folder("dd4c435").join(name)).expect("can be read");
+    let put = |name: &str, text: String| fs::write(scratch.path().join(name), text).expect("can be written");
+    let on_turmoil = |text: String| text.replace("\"engine\": \"event\"", "\"engine\": \"turmoil\"");
+    let engines = |arguments: &[&str]| {
+        let output = run(scratch.path(), &[arguments, &["--json"]].concat());
+        let last = stdout(&output).lines().last().map(str::to_owned);
+        let last = last.unwrap_or_else(|| panic!("{arguments:?} says nothing: {}", stderr(&output)));
+        serde_json::from_str::<serde_json::Value>(&last).expect("is an object")["engines"].clone()
+    };
+
+    put("bug.json", on_turmoil(kept("bug.json")));
+    assert_eq!(engines(&["replay", "bug.json"]), serde_json::json!({ "stack": 1 }));
+    assert_eq!(engines(&["replay", "bug.json", "--engine", "turmoil"]), serde_json::json!({ "turmoil": 1 }));
+
+    // A plan names no engine: the seed says it, as it did then.
+    let of_seed = |seed: u64| kept("plan.json").replacen("\"seed\": 1,", &format!("\"seed\": {seed},"), 1);
+    for (seed, engine) in [(10, "stack"), (25, "event")] {
+        put("plan.json", of_seed(seed));
+        assert_eq!(engines(&["replay", "plan.json"]), serde_json::json!({ engine: 1 }), "seed {seed}");
+    }
+    put("plan.json", of_seed(25).replacen("\"version\": 1,", "\"version\": 2,", 1));
+    assert_eq!(engines(&["replay", "plan.json"]), serde_json::json!({ "turmoil": 1 }));
+
+    let regression = "../bank/regressions/a-refusal-and-a-late-copy.json";
+    let regression = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(regression)).expect("can be read");
+    put("regression.json", regression);
+    assert_eq!(engines(&["replay", "regression.json"]), serde_json::json!({ "stack": 1 }));
+
+    let recorded = on_turmoil(kept("run/run.json")).replace("dacapo replay", "dacapo replay --engine turmoil");
+    put("run.json", recorded);
+    let manifest = dacapo_reporting::run::manifest(scratch.path()).expect("can be read");
+    assert_eq!(manifest.engine, "stack");
+    assert!(manifest.replay.contains(" --engine stack"), "{}", manifest.replay);
+}
+
+#[test]
+fn a_run_that_a_release_recorded_can_be_looked_at() {
+    for release in RELEASED {
+        let scratch = Scratch::new("released-run");
+        let path = scratch.path().join("run");
+        fs::create_dir(&path).expect("can be made");
+        put(release, "run/run.json", &path.join("run.json"));
+        put(release, "run/trace.jsonl", &path.join("trace.jsonl"));
+        put(release, "run/log.store", &path.join("log.db"));
+        let recorded = Run::open(&path).expect("is a recorded run");
+        assert_eq!((recorded.manifest.seed, recorded.records.len()), (1, 95));
+        let violation = recorded.manifest.violation.as_ref().expect("something broke");
+        assert_eq!((violation.property.as_str(), violation.step), ("no_shelf_holds_more_than_12", 95));
+        let replayed = run(scratch.path(), &["replay", "run"]);
+        assert_eq!(code(&replayed), 2, "{replayed:?}");
+        let how = format!("run is a recorded run, not a plan; to repeat it: {}", recorded.manifest.replay);
+        assert!(stderr(&replayed).contains(&how), "{replayed:?}");
+        let exported = run(scratch.path(), &["export", "run", "id:nothing", "-o", "none.svg"]);
+        assert!(code(&exported) == 0 && stderr(&exported).contains("no event matches"), "{exported:?}");
+        let mut log = Log::of_run(&recorded).expect("its log is a store");
+        let newest = log.newest(2).expect("can be read");
+        assert_eq!(newest[0].data.as_str(), r#"{"count":10}"#);
+        assert_eq!(log.standing().expect("can be read").end, Position(17));
+        let exported = run(scratch.path(), &["export", "run", "-o", "run.html"]);
+        assert_eq!(code(&exported), 0, "{}", stderr(&exported));
+    }
+}

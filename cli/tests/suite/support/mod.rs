@@ -1,0 +1,134 @@
+//! What the tests of the binary share: running it, and a directory of one's own.
+
+pub(crate) mod browser;
+pub(crate) mod postgres;
+pub(crate) mod process;
+pub(crate) mod traffic;
+
+use std::{
+    fs,
+    io::{BufRead as _, BufReader},
+    path::{Path, PathBuf},
+    process::{Child, ChildStdout, Command, Output, Stdio},
+};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+/// A directory that goes with its test.
+pub(crate) struct Scratch(PathBuf);
+
+impl Scratch {
+    /// A fresh one, named after the test.
+    pub(crate) fn new(test: &str) -> Self {
+        Self::below(&std::env::temp_dir(), test)
+    }
+
+    /// The same where simulated programs can read it: their temporary folders are their own.
+    pub(crate) fn for_programs(test: &str) -> Self {
+        Self::below(Path::new(env!("CARGO_TARGET_TMPDIR")), test)
+    }
+
+    fn below(folder: &Path, test: &str) -> Self {
+        let path = folder.join(format!("dacapo-{test}-{}", std::process::id()));
+        // Left behind by a process of the same number, if at all.
+        let _ = fs::remove_dir_all(&path);
+        fs::create_dir_all(&path).expect("the directory for temporary files can be written to");
+        Self(path)
+    }
+
+    /// Where it is.
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+/// A verb that runs, with its JSON Lines; it ends with its test.
+pub(crate) struct Running {
+    child: Child,
+    lines: BufReader<ChildStdout>,
+}
+
+impl Running {
+    /// Starts a verb in a directory.
+    pub(crate) fn start(directory: &Path, arguments: &[&str]) -> Self {
+        Self::of(dacapo(directory).args(arguments).env("RUST_LOG", "error"))
+    }
+
+    /// Starts this command, which may have a place for its log.
+    pub(crate) fn of(command: &mut Command) -> Self {
+        let mut child = command.arg("--json").stdout(Stdio::piped()).spawn().expect("starts");
+        let lines = BufReader::new(child.stdout.take().expect("is piped"));
+        Self { child, lines }
+    }
+
+    /// The number of its process.
+    pub(crate) fn id(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// The next line that it prints.
+    pub(crate) fn line(&mut self) -> serde_json::Value {
+        let mut line = String::new();
+        self.lines.read_line(&mut line).expect("can be read");
+        serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line:?}"))
+    }
+
+    /// Asks it to end, as Ctrl-C and service managers do; its exit code.
+    pub(crate) fn end(&mut self) -> Option<i32> {
+        let pid = Pid::from_child(&self.child);
+        kill_process(pid, Signal::TERM).expect("can be asked");
+        self.wait()
+    }
+
+    /// Waits until it has ended by itself; its exit code.
+    pub(crate) fn wait(&mut self) -> Option<i32> {
+        self.child.wait().expect("ends").code()
+    }
+
+    /// As a power cut would.
+    pub(crate) fn kill(&mut self) {
+        self.child.kill().expect("runs");
+        self.wait();
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        // If the test failed half-way; else it is gone already.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// The binary, in a directory, without colours and without stdin.
+pub(crate) fn dacapo(directory: &Path) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_dacapo"));
+    command.current_dir(directory).env("NO_COLOR", "1").env_remove("RUST_LOG").stdin(Stdio::null());
+    command
+}
+
+/// Runs it to its end.
+pub(crate) fn run(directory: &Path, arguments: &[&str]) -> Output {
+    dacapo(directory).args(arguments).output().expect("the binary can be started")
+}
+
+/// Its exit code.
+pub(crate) fn code(output: &Output) -> i32 {
+    output.status.code().unwrap_or_else(|| panic!("it ended by a signal: {output:?}"))
+}
+
+/// What it said on stdout.
+pub(crate) fn stdout(output: &Output) -> String {
+    String::from_utf8(output.stdout.clone()).expect("it speaks UTF-8")
+}
+
+/// What it said on stderr.
+pub(crate) fn stderr(output: &Output) -> String {
+    String::from_utf8(output.stderr.clone()).expect("it speaks UTF-8")
+}

@@ -1,0 +1,156 @@
+//! A campaign in partitions, merged, is one run; and what is lacking is named.
+
+use std::{fs, path::Path, process::Command};
+
+use dacapo_harness::simulation::{Check, Demands, Environment, mark, seeds, situation};
+use dacapo_sim::{Engine, Engines, Profile, partition::Partition, run::Simulator};
+use serde_json::{Value, json};
+
+use super::seeds_begun;
+use crate::support::{Running, Scratch, code, run, stderr, stdout};
+
+const SMALL: &str = "sim --profile calm --operations 40 --lasting 1s --jobs 1 --no-shrink";
+
+/// The exit code and the JSON Lines of a command line.
+fn said(at: &Path, line: &str) -> (i32, Vec<Value>) {
+    let output = run(at, &line.split(' ').chain(["--json"]).collect::<Vec<_>>());
+    let objects: Vec<Value> = stdout(&output).lines().map(|it| serde_json::from_str(it).expect("is JSON")).collect();
+    assert!(!objects.is_empty(), "{line}: {}", stderr(&output));
+    (code(&output), objects)
+}
+
+/// Runs a campaign whole and in three partitions, and compares all that they say; returns the exit code.
+fn same_as_one_run(at: &Path, campaign: &str) -> i32 {
+    let outcome = |line: &str| {
+        let _ = fs::remove_dir_all(at.join(".dacapo/bugs"));
+        let (code, mut objects) = said(at, line);
+        objects.retain(|object| object.get("in_flight").is_none());
+        objects.last_mut().expect("has a summary")["wall_s"].take();
+        (code, objects)
+    };
+    let whole = outcome(campaign);
+    for number in 1..=3 {
+        assert_ne!(said(at, &format!("{campaign} --partition {number}/3")).0, 3, "a partition is not judged");
+    }
+    assert_eq!(outcome("bugs merge .dacapo/partitions --no-shrink"), whole);
+    whole.0
+}
+
+#[test]
+fn partitions_are_disjoint_and_share_each_engine_evenly() {
+    let mut all = Vec::new();
+    for number in 1..=10 {
+        let partition: Partition = format!("{number}/10").parse().unwrap();
+        let own: Vec<u64> = partition.deal(1..=1_000, |seed| Engines::Both.of(seed)).map(|(_, seed)| seed).collect();
+        let on = |engine| own.iter().filter(|seed| Engines::Both.of(**seed) == engine).count();
+        assert_eq!([Engine::Event, Engine::Stack, Engine::Turmoil].map(on), [89, 10, 1]);
+        all.extend(own);
+    }
+    all.sort_unstable();
+    assert!(all.into_iter().eq(1..=1_000));
+    for text in ["0/4", "5/4", "3", "1/0", "-1/2", "1/100001"] {
+        assert!(text.parse::<Partition>().is_err(), "{text}");
+    }
+}
+
+#[test]
+fn merged_partitions_have_the_fingerprint_and_the_verdict_of_one_run() {
+    let scratch = Scratch::new("partitions");
+    same_as_one_run(scratch.path(), &format!("{SMALL} --seed 19 --seeds 8"));
+    assert_eq!(same_as_one_run(scratch.path(), "sim --profile calm --operations 1 --lasting 1s --seeds 2"), 3);
+}
+
+#[test]
+fn merged_partitions_have_the_findings_of_one_run() {
+    let scratch = Scratch::new("partitions-fail");
+    let at = scratch.path();
+    fs::create_dir(at.join("s")).unwrap();
+    fs::write(at.join("s/purses.lua"), include_str!("../verdicts/purses.lua")).unwrap();
+    fs::write(at.join("w.lua"), include_str!("../verdicts/workload.lua")).unwrap();
+    for more in ["", " --keep-going"] {
+        assert_eq!(same_as_one_run(at, &format!("{SMALL} --services s --workload w.lua --seeds 6{more}")), 1);
+    }
+    for is_new in [true, false] {
+        assert_eq!(said(at, "bugs merge .dacapo/bugs --bugs all").1[0]["new"], is_new);
+    }
+    fs::write(at.join("w.lua"), "").unwrap();
+    assert!(stderr(&run(at, &["bugs", "merge", ".dacapo"])).contains("other code"));
+}
+
+#[test]
+fn missing_duplicate_and_foreign_partitions_are_named() {
+    let scratch = Scratch::new("partitions-named");
+    let at = scratch.path();
+    for rest in ["1/3 --report a", "3/3 --report a", "3/3 --report b", "2/3 --report foreign --seed 5"] {
+        said(at, &format!("{SMALL} --seeds 3 --partition {rest}"));
+    }
+    let (exit, objects) = said(at, "bugs merge a b");
+    assert_eq!((exit, &objects[0]["missing"], &objects.last().unwrap()["seeds"]), (3, &json!([2]), &json!(2)));
+    assert!(objects[0]["duplicate"]["3"].is_array());
+    let refused = run(at, &["bugs", "merge", "a", "foreign"]);
+    assert_eq!(code(&refused), 2);
+    assert!(stderr(&refused).contains("foreign/partition-2-of-3"), "{}", stderr(&refused));
+}
+
+#[test]
+fn the_seed_in_flight_is_named_when_a_machine_dies_and_after_its_restart() {
+    let scratch = Scratch::new("partitions-die");
+    let at = scratch.path();
+    let campaign = "sim --engine turmoil --seeds 2 --partition 2/2";
+    let mut dying = Running::start(at, &campaign.split(' ').collect::<Vec<_>>());
+    seeds_begun(at, 1);
+    dying.kill();
+    // However far it came, the power went while the result was written.
+    let journal = at.join(".dacapo/partitions/partition-2-of-2/sim.journal.jsonl");
+    let synced: String = fs::read_to_string(&journal).unwrap().split_inclusive('\n').take(2).collect();
+    fs::write(&journal, synced + "{\"done\":{\"pl").unwrap();
+    let (exit, objects) = said(at, "bugs merge .dacapo");
+    assert_eq!((exit, &objects[0]["unfinished"], &objects[0]["in_flight"]), (3, &json!([2]), &json!({"2": [2]})));
+    said(at, campaign);
+    let (_, objects) = said(at, "bugs merge .dacapo");
+    assert_eq!((&objects[0]["unfinished"], &objects[0]["in_flight"]), (&json!([]), &json!({"2": [2]})));
+}
+
+#[test]
+fn checks_in_rust_are_judged_after_merging() {
+    let check = |demands: &Demands| {
+        Check {
+            runner: &Simulator(&dacapo_bank::bank()),
+            profile: &Profile { operations: 9, duration_us: 1_000_000, ..Profile::named("calm").unwrap() },
+            change: &|_| {},
+            engine_of: &|_| Engine::Event,
+            demands,
+            shrink_within: std::time::Duration::ZERO,
+            jobs: 1,
+            twice: false,
+            regressions: None,
+            plans: Some(Path::new("plans")),
+        }
+        .run(seeds(3), Environment::read().unwrap())
+    };
+    let whole = check(&Demands::default()).unwrap();
+    let mut demands = Demands::default();
+    demands.sometimes(situation("the moon").events(0, |_, _| false));
+    // The fourth partition has no seed, and so meets nothing.
+    demands.sometimes(mark("service_registered"));
+    let demanding = check(&demands);
+    // The test runs itself as the partitions.
+    if std::env::var_os("DACAPO_PARTITION").is_some() {
+        assert!(demanding.unwrap().seeds.len() <= 1);
+        return;
+    }
+    assert!(demanding.is_err());
+    let scratch = Scratch::new("partitions-rust");
+    for partition in ["1/4", "2/4", "3/4", "4/4"] {
+        let mut own = Command::new(std::env::current_exe().unwrap());
+        own.arg("checks_in_rust").env("DACAPO_PARTITION", partition).current_dir(scratch.path());
+        assert_eq!(code(&own.output().unwrap()), 0);
+    }
+    let (exit, objects) = said(scratch.path(), "bugs merge plans");
+    let checks: Vec<_> = objects.iter().filter(|object| object["test"].is_string()).collect();
+    assert_eq!((exit, checks.len()), (3, 2));
+    assert!(checks.iter().all(|check| check["fingerprint"] == json!(whole.fingerprint)), "{checks:?}");
+    for untested in [json!([]), json!(["`the moon` never happened"])] {
+        assert!(checks.iter().any(|check| check["untested"] == untested), "{checks:?}");
+    }
+}

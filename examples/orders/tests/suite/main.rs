@@ -1,0 +1,3 @@
+//! The order service in a simulation.
+
+mod provider;

@@ -1,0 +1,4 @@
+//! The services in a simulation, and on a real bus.
+
+mod on_a_bus;
+mod simulation;

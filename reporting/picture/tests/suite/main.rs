@@ -1,0 +1,3 @@
+//! Pictures of recorded runs.
+
+mod programs;

@@ -1,0 +1,10 @@
+//! Pages and exports, from stores and recorded runs.
+
+mod contrast;
+mod golden;
+mod large;
+mod pages;
+mod programs;
+mod runs;
+mod support;
+mod tokens;

@@ -1,0 +1,46 @@
+//! Recorded runs of programs: there is no bus, so there is no log, and no page of one.
+
+use std::sync::Arc;
+
+use dacapo_core::{
+    NodeName, Timestamp,
+    trace::{Record, What},
+};
+use dacapo_reporting::{
+    run::{self, LOG, Manifest, VERSION},
+    site::{Shown, Site},
+};
+
+use crate::support::{Scratch, get, page};
+
+fn records(lines: u64) -> Vec<Record> {
+    let started = What::Started { incarnation: 1 };
+    let said = (1..=lines).map(|line| What::Said { text: format!("line {line} of <shop>") });
+    let record =
+        |(step, what): (u64, What)| Record { step, at: Timestamp(step * 1_000), node: NodeName::of("shop-0"), what };
+    (1..).zip(std::iter::once(started).chain(said)).map(record).collect()
+}
+
+#[test]
+fn a_run_without_a_bus_has_a_page_and_no_log() {
+    let scratch = Scratch::new("programs");
+    let manifest = |name: &str| Manifest { version: VERSION, name: name.to_owned(), ..Manifest::default() };
+    // In the place of a run that had a log.
+    std::fs::create_dir_all(scratch.path("one")).expect("can be made");
+    std::fs::write(scratch.path("one").join(LOG), "of another run").expect("can be written");
+    run::write(&scratch.path("one"), &manifest("one"), records(300)).expect("is written");
+    run::write(&scratch.path("two"), &manifest("two"), records(299)).expect("is written");
+    assert!(!scratch.path("one").join(LOG).exists());
+
+    let shown = Shown { runs: Some(scratch.path("")), ..Shown::default() };
+    let mut site = Site::open(Arc::new(shown)).expect("opens");
+    let last = page(&mut site, "/run/one");
+    assert!(last.contains("<code>line 300 of &lt;shop&gt;</code>") && !last.contains("<code>line 1 of"));
+    assert!(!last.contains("/in/one") && !last.contains("name=\"key\""), "it links no log, and asks for no key");
+    assert!(page(&mut site, "/run/one?step=3").contains("<code>line 1 of"));
+    assert!(page(&mut site, "/compare?a=one&b=two").contains("The first difference is at"));
+    for (kind, begins) in [("html", "<!DOCTYPE html>"), ("jsonl", "{\"step\":1"), ("svg", "<?xml")] {
+        assert!(page(&mut site, &format!("/run/one?as={kind}")).starts_with(begins), "{kind}");
+    }
+    assert_eq!(get(&mut site, "/in/one/events").status, 404);
+}

@@ -1,0 +1,7 @@
+//! Clients and services on a real bus.
+
+mod client;
+mod common;
+mod replaced_log;
+mod runner;
+mod state_stores;

@@ -1,0 +1,7 @@
+//! Programs under simulation.
+
+mod bank;
+mod ends;
+mod network;
+mod others;
+mod service;

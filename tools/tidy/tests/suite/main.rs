@@ -1,0 +1,4 @@
+//! What the documents and manifests say of the tree is true of the tree.
+
+mod manifests;
+mod tree;

@@ -1,0 +1,95 @@
+//! What the manifests promise: the oldest Rust, and packages that could be published as they are.
+
+use std::{fs, path::Path, process::Command};
+
+use serde_json::Value;
+
+/// Where the workspace is.
+fn root() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the workspace is above")
+}
+
+/// What cargo knows, of the crates that are compiled here; it asks nobody.
+fn metadata() -> Value {
+    let target = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
+    let arguments = ["metadata", "--locked", "--offline", "--format-version", "1", "--filter-platform", &target];
+    let output = Command::new(env!("CARGO")).args(arguments).current_dir(root()).output().expect("cargo is here");
+    assert!(output.status.success(), "{output:?}");
+    serde_json::from_slice(&output.stdout).expect("is JSON")
+}
+
+/// `1.89` and `1.89.0` as numbers.
+fn version(text: &str) -> (u32, u32) {
+    let mut parts = text.split('.').map(|part| part.parse().expect("is a number"));
+    (parts.next().expect("has a major version"), parts.next().unwrap_or_default())
+}
+
+/// The oldest Rust that the workspace promises to compile with. Clippy's `incompatible_msrv` holds our code to it.
+fn oldest() -> (u32, u32) {
+    version(env!("CARGO_PKG_RUST_VERSION"))
+}
+
+#[test]
+fn no_dependency_needs_a_newer_rust_than_we_promise() {
+    let metadata = metadata();
+    let packages = metadata["packages"].as_array().expect("is a list");
+    assert!(packages.len() > 100, "{} packages were looked at", packages.len());
+    for package in packages {
+        let needed = package["rust_version"].as_str().map_or((0, 0), version);
+        assert!(needed <= oldest(), "{} {} needs Rust {needed:?}", package["name"], package["version"]);
+    }
+}
+
+#[test]
+fn the_documents_tell_the_oldest_rust() {
+    for document in ["README.md", "docs/CONTRIBUTING.md"] {
+        let text = fs::read_to_string(root().join(document)).expect("is there");
+        assert!(text.contains("Rust 1."), "{document} does not tell it");
+        for (at, _) in text.match_indices("Rust 1.") {
+            let told = text[at + "Rust ".len()..].split(|c: char| !c.is_ascii_digit() && c != '.').next();
+            let told = version(told.expect("begins with a number").trim_end_matches('.'));
+            assert_eq!(told, oldest(), "{document} and `rust-version` differ");
+        }
+    }
+}
+
+/// The first release had no feature `testing`: programs written against it name none, and use what it brings.
+#[test]
+fn a_crate_of_which_no_feature_is_named_has_all_that_the_first_release_had() {
+    let metadata = metadata();
+    let packages = metadata["packages"].as_array().expect("is a list");
+    for name in ["dacapo-backends", "dacapo-properties", "dacapo-sim"] {
+        let package = packages.iter().find(|package| package["name"] == name).expect("is ours");
+        assert_eq!(package["features"]["default"], serde_json::json!(["testing"]), "{name}");
+    }
+}
+
+#[test]
+fn every_package_can_be_published() {
+    let metadata = metadata();
+    let is_ours = |package: &&Value| package["source"].is_null();
+    for package in metadata["packages"].as_array().expect("is a list").iter().filter(is_ours) {
+        let name = package["name"].as_str().expect("is a text");
+        // `publish = false`
+        if package["publish"].as_array().is_some_and(Vec::is_empty) {
+            continue;
+        }
+        for field in ["description", "license", "readme", "rust_version"] {
+            assert!(package[field].is_string(), "{name} has no {field}");
+        }
+        let folder = Path::new(package["manifest_path"].as_str().expect("is a path")).parent().expect("is in a folder");
+        for file in ["LICENSE-MIT", "LICENSE-APACHE"] {
+            assert_eq!(
+                fs::read(folder.join(file)).expect("can be read"),
+                fs::read(root().join(file)).expect("can be read"),
+                "{name}: {file}"
+            );
+        }
+        for dependency in package["dependencies"].as_array().expect("is a list") {
+            if dependency["path"].is_string() {
+                let wanted = format!("^{}", env!("CARGO_PKG_VERSION"));
+                assert_eq!(dependency["req"], wanted, "{name} depends on {}", dependency["name"]);
+            }
+        }
+    }
+}
