@@ -1,6 +1,6 @@
 //! What the manifests promise: the oldest Rust, and packages that could be published as they are.
 
-use std::{fs, path::Path, process::Command};
+use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
 use serde_json::Value;
 
@@ -86,10 +86,40 @@ fn every_package_can_be_published() {
             );
         }
         for dependency in package["dependencies"].as_array().expect("is a list") {
-            if dependency["path"].is_string() {
+            // Packages are published without the development dependencies that have no version.
+            if dependency["path"].is_string() && dependency["name"] != "dacapo-testkit" {
                 let wanted = format!("^{}", env!("CARGO_PKG_VERSION"));
                 assert_eq!(dependency["req"], wanted, "{name} depends on {}", dependency["name"]);
             }
         }
     }
+}
+
+/// Every package that a selection compiles, with its features. Those of build scripts and macros are among them.
+fn resolved(selection: &[&str]) -> BTreeSet<String> {
+    let arguments = ["tree", "--locked", "--offline", "--prefix", "none", "--format", "{p} {f}"];
+    let output = Command::new(env!("CARGO")).args(arguments).args(selection).current_dir(root()).output();
+    let output = output.expect("cargo is here");
+    assert!(output.status.success(), "{output:?}");
+    let text = String::from_utf8(output.stdout).expect("is text");
+    text.lines()
+        .filter(|line| !line.is_empty())
+        .map(|line| line.trim_end_matches("(*)").trim_end().to_owned())
+        .collect()
+}
+
+/// Any selection has at least the features of `dacapo-features`, and at most those of the workspace.
+#[test]
+fn every_selection_of_tests_has_the_features_of_the_whole_workspace() {
+    let (whole, least) = (resolved(&["--workspace"]), resolved(&["--package", "dacapo-features"]));
+    let missing: Vec<&String> = whole.difference(&least).filter(|line| !line.starts_with("dacapo-tidy ")).collect();
+    assert!(missing.is_empty(), "tools/features/Cargo.toml has to ask for these too: {missing:#?}");
+    assert!(whole.iter().any(|line| line.starts_with("dacapo-core ") && line.contains("planted-bugs")));
+}
+
+#[test]
+fn the_binary_is_installed_without_planted_bugs() {
+    let installed = resolved(&["--package", "dacapo", "--edges", "normal"]);
+    let core = installed.iter().find(|line| line.starts_with("dacapo-core ")).expect("is a dependency");
+    assert!(!core.ends_with("planted-bugs"), "{core}");
 }

@@ -53,7 +53,9 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     // It is written as if Dacapo did not exist. Its tests are not.
     ("examples/shop", &["sim/programs"]),
+    ("tools/testkit", &[]),
     ("tools/tidy", &[]),
+    ("tools/features", &["cli", "benches", "properties", "sim", "examples/orders", "examples/seats", "examples/shop"]),
 ];
 
 /// The only package with a build script: it compiles the library that is loaded into simulated programs.
@@ -122,10 +124,14 @@ fn packages_depend_on_each_other_one_way() {
             let Some(dependencies) = manifest.get(section).and_then(|section| section.as_table()) else { continue };
             for (name, value) in dependencies {
                 if let Some(other) = by_package.get(name) {
-                    assert!(may.contains(other), "{package} may not depend on {other} ({section})");
+                    let is_for_tests = *other == "tools/testkit" && section == "dev-dependencies";
+                    assert!(is_for_tests || may.contains(other), "{package} may not depend on {other} ({section})");
                 }
                 let inherited = value.get("workspace").and_then(toml::Value::as_bool) == Some(true);
-                assert!(inherited, "{package}: the version of {name} belongs into the workspace's Cargo.toml");
+                assert!(
+                    inherited || value.get("path").is_some(),
+                    "{package}: the version of {name} belongs into the workspace's Cargo.toml"
+                );
             }
         }
     }
@@ -171,7 +177,54 @@ fn there_is_one_binary_beside_the_examples_and_no_build_script() {
     for (package, _) in DEPENDENCIES {
         let has_script = root().join(package).join("build.rs").exists();
         assert_eq!(has_script, *package == BUILT_BY_SCRIPT, "{package} has a build script, or has none any more");
-        assert!(!manifest(package).contains_key("bin"), "{package} declares a binary");
+        let declared = manifest(package).get("bin").and_then(|bins| bins.as_array().cloned()).unwrap_or_default();
+        for bin in declared {
+            let path = format!("{package}/{}", bin["path"].as_str().expect("a path"));
+            assert!(root().join(&path).exists() && (path == "cli/src/main.rs" || examples.contains(&&*path)), "{path}");
+        }
+    }
+}
+
+#[test]
+fn a_package_has_one_program_of_integration_tests() {
+    for (package, _) in DEPENDENCIES {
+        let tests = Path::new(package).join("tests");
+        for path in rust_files().iter().filter(|path| path.starts_with(&tests)) {
+            assert!(path.starts_with(tests.join("suite")), "{} belongs into tests/suite", path.display());
+        }
+    }
+}
+
+#[test]
+fn no_test_is_left_out_in_silence() {
+    // Spelt in two parts, so that this file does not have them either.
+    let forbidden =
+        [["#[ign", "ore"], ["\"skip", "ped: "], ["feature = \"plan", "ted-bugs\""]].map(|parts| parts.concat());
+    let exempt = ["tools/testkit/src/lib.rs", "core/src/planted.rs"].map(Path::new);
+    for path in rust_files().iter().filter(|path| !exempt.contains(&path.as_path())) {
+        let text = read(path);
+        for word in &forbidden {
+            assert!(!text.contains(word), "{} has {word}; call `dacapo_testkit::skip`", path.display());
+        }
+    }
+}
+
+#[test]
+fn no_test_is_in_a_target_whose_tests_are_switched_off() {
+    for (package, _) in DEPENDENCIES {
+        let manifest = manifest(package);
+        let is_off = |key| manifest.get("lib").and_then(|lib| lib.get(key)?.as_bool()) == Some(false);
+        let (test, doctest) = (is_off("test"), is_off("doctest"));
+        for path in rust_files().iter().filter(|path| path.starts_with(Path::new(package).join("src"))) {
+            let text = read(path);
+            let is_binary =
+                path.ends_with("src/main.rs") || path.parent().is_some_and(|folder| folder.ends_with("bin"));
+            assert!(!((test || is_binary) && text.contains("test]")), "the tests of {} never run", path.display());
+            let comments = text.lines().filter_map(|line| line.trim().strip_prefix("///").or(line.strip_prefix("//!")));
+            let mut examples = comments.filter_map(|line| line.trim().strip_prefix("```")).step_by(2);
+            let is_rust = |language: &str| !["text", "console", "lua", "json", "toml"].contains(&language);
+            assert!(!(doctest && examples.any(is_rust)), "the examples of {} never run", path.display());
+        }
     }
 }
 
@@ -204,7 +257,7 @@ fn every_file_is_reached_from_its_crate() {
         let within = path.strip_prefix(package).expect("is below").to_string_lossy().into_owned();
         matches!(
             within.split('/').collect::<Vec<_>>()[..],
-            ["build.rs"]
+            ["build.rs" | "nothing.rs"]
                 | ["src", "lib.rs" | "main.rs"]
                 | ["src", "bin", _]
                 | ["tests" | "benches" | "fuzz_targets", _]
