@@ -326,8 +326,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_backup_that_nobody_waits_for_any_more_is_removed() {
-        let directory = std::env::temp_dir().join(format!("dacapo-untaken-{}", std::process::id()));
-        fs::create_dir_all(&directory).expect("is made");
+        let directory = dacapo_testkit::Scratch::new("untaken");
         let path = directory.join("bank.db");
         let store = ThreadedStore::start(SqliteStore::open(&path).expect("opens"), 1).expect("starts");
         store.recover().await.expect("recovers");
@@ -338,13 +337,11 @@ mod tests {
         drop(store);
         let left: Vec<_> = fs::read_dir(&directory).expect("is there").flatten().map(|file| file.file_name()).collect();
         assert_eq!(left, ["bank.db"]);
-        fs::remove_dir_all(&directory).expect("can be removed");
     }
 
     #[tokio::test]
     async fn a_backup_is_stopped_once_nobody_waits_for_it_and_when_the_port_is_dropped() {
-        let directory = std::env::temp_dir().join(format!("dacapo-stopped-{}", std::process::id()));
-        fs::create_dir_all(&directory).expect("is made");
+        let directory = dacapo_testkit::Scratch::new("stopped");
         let path = directory.join("bank.db");
         let store = ThreadedStore::start(SqliteStore::open(&path).expect("opens"), 1).expect("starts");
         let term = store.recover().await.expect("recovers").term;
@@ -372,18 +369,12 @@ mod tests {
         assert!(told.contains("the backup was stopped"), "{told}");
         let left: Vec<_> = fs::read_dir(&directory).expect("is there").flatten().map(|file| file.file_name()).collect();
         assert_eq!(left, ["bank.db"]);
-        fs::remove_dir_all(&directory).expect("can be removed");
     }
 
     #[tokio::test]
     async fn dropping_the_port_finishes_what_is_queued_and_closes_the_file() {
-        let path = std::env::temp_dir().join(format!("dacapo-threaded-{}.db", std::process::id()));
-        let remove = || {
-            for suffix in ["", "-wal", "-shm"] {
-                let _ = std::fs::remove_file(format!("{}{suffix}", path.display()));
-            }
-        };
-        remove();
+        let scratch = dacapo_testkit::Scratch::new("threaded");
+        let path = scratch.join("bus.db");
         let store = ThreadedStore::start(SqliteStore::open(&path).expect("opens"), 2).expect("starts");
         let term = store.recover().await.expect("recovers").term;
         for sequence in 1..=20 {
@@ -393,6 +384,5 @@ mod tests {
         let mut store = SqliteStore::open(&path).expect("opens again");
         assert_eq!(store.recover().expect("recovers").services.len(), 20);
         drop(store);
-        remove();
     }
 }

@@ -299,8 +299,7 @@ mod tests {
 
     #[test]
     fn a_renewed_certificate_is_used_and_a_broken_one_leaves_the_former() {
-        let directory = std::env::temp_dir().join(format!("dacapo-tls-{}", std::process::id()));
-        fs::create_dir_all(&directory).expect("can be made");
+        let directory = dacapo_testkit::Scratch::new("tls");
         let (chain, key) = (directory.join("bus.pem"), directory.join("bus.key"));
         let write = |pem: &str, of: &rcgen::KeyPair, written: u64| {
             fs::write(&key, of.serialize_pem()).expect("writes");
@@ -327,7 +326,6 @@ mod tests {
         write(&signed(&other), &other, 3_000);
         assert!(certificate.refresh().expect("is one again"));
         assert_ne!(shown(), first);
-        fs::remove_dir_all(&directory).expect("can be removed");
     }
 
     #[test]
@@ -339,7 +337,8 @@ mod tests {
 
     #[test]
     fn what_is_wrong_with_a_file_is_told_in_words() {
-        let path = std::env::temp_dir().join(format!("dacapo-pem-{}", std::process::id()));
+        let scratch = dacapo_testkit::Scratch::new("pem");
+        let path = scratch.join("file");
         let own = rcgen::KeyPair::generate().expect("draws");
         let parameters = rcgen::CertificateParams::new(vec!["localhost".to_owned()]).expect("is a name");
         let signed = parameters.self_signed(&own).expect("signs");
@@ -354,6 +353,5 @@ mod tests {
             let error = PrivateKeyDer::from_pem_slice(key.as_bytes()).expect_err(why);
             assert!(explained(&error, key.as_bytes()).contains(why), "{error}");
         }
-        fs::remove_file(&path).expect("can be removed");
     }
 }

@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn a_changed_script_is_noticed() {
-        let folder = std::env::temp_dir().join(format!("dacapo-scenario-files-{}", std::process::id()));
+        let folder = dacapo_testkit::Scratch::new("scenario-files");
         fs::create_dir_all(folder.join("services/lib")).expect("can be made");
         let write = |name: &str, text: &str| fs::write(folder.join(name), text).expect("can be written");
         write("services/shop.lua", "bus:register('shop')");
@@ -116,6 +116,5 @@ mod tests {
         write("services/lib/money.lua", "return { 1 }");
         assert_ne!(digest(&name), before);
         assert_eq!(digest("bank"), None);
-        fs::remove_dir_all(folder).expect("can be removed");
     }
 }

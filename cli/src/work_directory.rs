@@ -52,7 +52,7 @@ mod tests {
 
     #[test]
     fn seeds_are_written_down_and_the_file_stays_small() {
-        let path = std::env::temp_dir().join(format!("dacapo-home-{}", std::process::id()));
+        let path = dacapo_testkit::Scratch::new("home");
         let mut directory = WorkDirectory::open_at(&path).expect("opens");
         directory.record_start(&serde_json::json!({"seed": 7})).expect("writes");
         let seeds = path.join("seeds.jsonl");
@@ -60,6 +60,5 @@ mod tests {
         fs::write(&seeds, vec![b'x'; SEEDS_BYTES_MAX as usize + 1]).expect("writes");
         WorkDirectory::open_at(&path).expect("opens");
         assert_eq!(fs::metadata(&seeds).expect("is there").len(), 0);
-        fs::remove_dir_all(&path).expect("can be removed");
     }
 }

@@ -229,7 +229,7 @@ unsafe extern "C" fn close(file: *mut ffi::sqlite3_file) -> c_int {
 
 #[cfg(test)]
 mod tests {
-    use std::{cell::Cell, env, fs, path::Path, process};
+    use std::{cell::Cell, fs, path::Path};
 
     use dacapo_core::{
         EventId, EventType, Key, NewEvent, Position, Version, WallTime,
@@ -256,8 +256,7 @@ mod tests {
     /// Makes commits of so many events, and returns how many writes each took. After each, a copy of the files, as a killed
     /// process would leave them, has to hold all of them.
     fn writes_of(name: &str, options: Options, sizes: &[u64]) -> Vec<u64> {
-        let directory = env::temp_dir().join(format!("dacapo-{name}-{}", process::id()));
-        fs::create_dir_all(&directory).unwrap();
+        let directory = dacapo_testkit::Scratch::new(name);
         let mut store = SqliteStore::open_with(directory.join("bus.db"), options).unwrap();
         let (term, mut end) = (store.recover().unwrap().term, 0);
         let event = |position: u64| {
@@ -278,7 +277,6 @@ mod tests {
         };
         let writes = sizes.iter().map(commit).collect();
         drop(store);
-        fs::remove_dir_all(&directory).unwrap();
         writes
     }
 
@@ -298,8 +296,7 @@ mod tests {
 
     #[test]
     fn every_commit_of_a_store_is_one_fdatasync_of_its_log() {
-        let directory = env::temp_dir().join(format!("dacapo-fdatasync-{}", process::id()));
-        fs::create_dir_all(&directory).unwrap();
+        let directory = dacapo_testkit::Scratch::new("fdatasync");
         let store = SqliteStore::open_with(directory.join("bank.db"), Options::default()).unwrap();
         let commit = |name: u32| {
             let before = SYNCS.get();
@@ -315,6 +312,5 @@ mod tests {
         let tables = "SELECT count(*) FROM sqlite_schema WHERE name IN ('t0', 't5')";
         let connection = Connection::open(directory.join("bank.db")).unwrap();
         assert_eq!(connection.query_row(tables, [], |row| row.get(0)), Ok(2));
-        drop(fs::remove_dir_all(&directory));
     }
 }

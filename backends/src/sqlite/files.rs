@@ -257,7 +257,8 @@ mod tests {
 
     #[test]
     fn a_pause_is_as_long_as_the_rate_demands_and_ends_when_the_copy_is_not_wanted_any_more() {
-        let path = std::env::temp_dir().join(format!("dacapo-pace-{}", std::process::id()));
+        let scratch = dacapo_testkit::Scratch::new("pace");
+        let path = scratch.join("file");
         fs::write(&path, [0_u8; 2_500]).expect("can be written");
         let clock = SystemClock::new();
         let mut pace = SystemFiles.pace(&path, Some(10_000)).expect("there is a rate");
@@ -267,6 +268,5 @@ mod tests {
         // Due in three quarters of an hour.
         let mut pace = SystemFiles.pace_while(&path, Some(1), &(Arc::new(|| false) as GoOn)).expect("there is a rate");
         (pace.between)();
-        fs::remove_file(&path).expect("can be removed");
     }
 }

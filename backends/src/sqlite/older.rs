@@ -12,14 +12,6 @@ use rusqlite::Connection;
 
 use super::{Options, SqliteReader, SqliteStore, Synchronous, former, schema};
 
-fn fresh(name: &str) -> PathBuf {
-    let directory = std::env::temp_dir().join(format!("dacapo-older-{name}-{}", std::process::id()));
-    // Left behind by a process of the same number, if at all.
-    let _ = std::fs::remove_dir_all(&directory);
-    std::fs::create_dir_all(&directory).expect("the directory for temporary files can be written to");
-    directory.join("bank.db")
-}
-
 fn service() -> ServiceName {
     ServiceName::of("accounts")
 }
@@ -80,7 +72,8 @@ fn fill(store: &mut SqliteStore) {
 
 /// A file as a Dacapo of this schema left it.
 fn as_of(version: i32) -> PathBuf {
-    let path = fresh(&format!("v{version}"));
+    let scratch = dacapo_testkit::Scratch::new("older");
+    let path = scratch.join("bank.db");
     let now = path.with_extension("now");
     let options = Options { synchronous: Synchronous::Off, ..Options::default() };
     fill(&mut SqliteStore::open_with(&now, options).expect("can be made"));
@@ -129,7 +122,8 @@ fn a_store_of_every_former_schema_is_brought_forward_and_keeps_everything() {
 
 #[test]
 fn a_store_of_a_later_schema_is_refused_and_left_as_it_is() {
-    let path = fresh("later");
+    let scratch = dacapo_testkit::Scratch::new("later");
+    let path = scratch.join("bank.db");
     drop(SqliteStore::open(&path).expect("can be made"));
     let connection = Connection::open(&path).expect("is a file");
     connection.pragma_update(None, "user_version", schema::PERSONAL + 1).expect("can be set");

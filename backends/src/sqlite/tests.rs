@@ -39,26 +39,18 @@ struct Beside {
     store: SqliteStore,
     term: Term,
     other: Connection,
-    directory: PathBuf,
+    directory: dacapo_testkit::Scratch,
 }
 
 impl Beside {
     fn new(name: &str) -> Self {
-        let directory = std::env::temp_dir().join(format!("dacapo-{}-{name}", std::process::id()));
-        drop(std::fs::remove_dir_all(&directory));
-        std::fs::create_dir_all(&directory).unwrap();
+        let directory = dacapo_testkit::Scratch::new(name);
         let path = directory.join("bank.db");
         let options = Options { busy_timeout: Duration::from_millis(20), ..Options::default() };
         let mut store = SqliteStore::open_with(&path, options).unwrap();
         let term = store.recover().unwrap().term;
         store.commit(&commit(term, 1, "first")).unwrap();
         Self { store, term, other: Connection::open(path).unwrap(), directory }
-    }
-}
-
-impl Drop for Beside {
-    fn drop(&mut self) {
-        drop(std::fs::remove_dir_all(&self.directory));
     }
 }
 
@@ -149,15 +141,14 @@ fn a_schema_number_below_zero_is_damage_and_not_the_beginning_of_migrations() {
 
 /// What a power cut leaves of a store that has gone through a checkpoint and two commits behind it.
 struct Dead {
-    directory: PathBuf,
+    _directory: dacapo_testkit::Scratch,
     path: PathBuf,
     log: PathBuf,
 }
 
 impl Dead {
     fn new(name: &str) -> Self {
-        let directory = std::env::temp_dir().join(format!("dacapo-{}-{name}", std::process::id()));
-        drop(std::fs::remove_dir_all(&directory));
+        let directory = dacapo_testkit::Scratch::new(name);
         let living = directory.join("living");
         std::fs::create_dir_all(&living).unwrap();
         let options = Options { checkpoint_pages: 30, ..Options::default() };
@@ -176,7 +167,7 @@ impl Dead {
                 std::fs::copy(&path, directory.join(path.file_name().unwrap())).unwrap();
             }
         }
-        Self { path: directory.join("bank.db"), log: directory.join("bank.db-wal"), directory }
+        Self { path: directory.join("bank.db"), log: directory.join("bank.db-wal"), _directory: directory }
     }
 
     /// Rot in a byte of the log.
@@ -184,12 +175,6 @@ impl Dead {
         let mut content = std::fs::read(&self.log).unwrap();
         content[at] ^= 1;
         std::fs::write(&self.log, content).unwrap();
-    }
-}
-
-impl Drop for Dead {
-    fn drop(&mut self) {
-        drop(std::fs::remove_dir_all(&self.directory));
     }
 }
 
@@ -218,9 +203,7 @@ fn a_log_that_is_whole_is_taken_and_so_is_one_that_is_gone_after_its_checkpoint(
 
 #[test]
 fn a_correlation_that_bears_the_id_of_its_first_event_is_found_like_any_other() {
-    let directory = std::env::temp_dir().join(format!("dacapo-{}-begun", std::process::id()));
-    drop(std::fs::remove_dir_all(&directory));
-    std::fs::create_dir_all(&directory).unwrap();
+    let directory = dacapo_testkit::Scratch::new("begun");
     let mut store = SqliteStore::open(directory.join("bank.db")).unwrap();
     let term = store.recover().unwrap().term;
     // (id, correlation): begun by its id, joined in the same commit and in a later one; a name that is given; an id
@@ -256,7 +239,6 @@ fn a_correlation_that_bears_the_id_of_its_first_event_is_found_like_any_other() 
     let mut reader = super::SqliteReader::open_read_only(directory.join("bank.db")).unwrap();
     assert_eq!(reader.standing().unwrap().correlations, 4);
     drop((store, reader));
-    std::fs::remove_dir_all(directory).unwrap();
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tamper evidence: what was altered in a store's file is found, and where.
 
-use std::{fs, path::PathBuf};
+use std::path::PathBuf;
 
 use dacapo_backends::{
     SqliteReader, SqliteStore,
@@ -12,19 +12,11 @@ use dacapo_core::{
 };
 use rusqlite::Connection;
 
-struct Scratch(PathBuf);
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
+struct Scratch(dacapo_testkit::Scratch);
 
 impl Scratch {
     fn new(test: &str) -> Self {
-        let directory = std::env::temp_dir().join(format!("dacapo-chain-{test}-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&directory);
-        fs::create_dir_all(&directory).expect("can be made");
+        let directory = dacapo_testkit::Scratch::new(test);
         Self(directory)
     }
 

@@ -426,8 +426,9 @@ async fn what_the_python_sdk_sends_it_reads_again() {
     let python = std::env::var("DACAPO_PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let has_it = Command::new(&python).args(["-c", "import cloudevents.core.bindings.http"]).output();
     if !has_it.is_ok_and(|output| output.status.success()) {
-        println!("skipped: {python} has no cloudevents 2; pip install cloudevents, and name it in DACAPO_PYTHON");
-        return;
+        return dacapo_testkit::skip(&format!(
+            "{python} has no cloudevents 2; pip install cloudevents, and name it in DACAPO_PYTHON"
+        ));
     }
     let server = Server::start().await;
     let bus = format!("http://{}", server.address);

@@ -165,12 +165,9 @@ async fn the_manual_names_every_metric_and_the_dashboard_no_other() {
 
 #[tokio::test]
 async fn a_store_in_a_file_tells_its_size() {
-    let path = std::env::temp_dir().join(format!("dacapo-metrics-{}.db", std::process::id()));
+    let scratch = dacapo_testkit::Scratch::new("metrics");
+    let path = scratch.join("bus.db");
     let store = ThreadedStore::start(SqliteStore::open(&path).expect("opens"), 1).expect("starts").at(&path);
     let size = dacapo_backends::port::StorePort::size(&store).expect("it is on disk");
     assert!(size.store_bytes >= 4_096, "{size:?}");
-    drop(store);
-    for end in ["", "-wal", "-shm", "-spare"] {
-        let _ = std::fs::remove_file(format!("{}{end}", path.display()));
-    }
 }

@@ -231,23 +231,16 @@ async fn a_page_shows_its_token_once_and_the_browser_shows_it_from_then_on() {
 }
 
 /// A store in a folder of its own.
-struct Folder(PathBuf);
+struct Folder(dacapo_testkit::Scratch);
 
 impl Folder {
     fn new(name: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("dacapo-{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&path).expect("can be made");
+        let path = dacapo_testkit::Scratch::new(name);
         Self(path)
     }
 
     fn store(&self) -> PathBuf {
         self.0.join("bus.db")
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 

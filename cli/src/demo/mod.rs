@@ -176,8 +176,7 @@ mod tests {
 
     #[test]
     fn what_was_kept_beside_a_former_log_goes_and_nothing_else() {
-        let directory = std::env::temp_dir().join(format!("dacapo-old-state-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).unwrap();
+        let directory = dacapo_testkit::Scratch::new("old-state");
         let kept = ["demo.web.db", "demo.web.db-wal", "demo.nectar-1.state.db"];
         let others = ["other.web.db", "demo.txt", "demo.backup.db"];
         for name in kept.iter().chain(&others) {
@@ -187,6 +186,5 @@ mod tests {
         let mut left: Vec<_> = directory.read_dir().unwrap().map(|file| file.unwrap().file_name()).collect();
         left.sort();
         assert_eq!(left, ["demo.backup.db", "demo.txt", "other.web.db"]);
-        std::fs::remove_dir_all(&directory).unwrap();
     }
 }

@@ -433,16 +433,16 @@ mod tests {
     }
 
     fn of_file(test: &str, text: &str, environment: &dyn Fn(&str) -> Option<String>) -> Result<Settings, String> {
-        let path = std::env::temp_dir().join(format!("dacapo-settings-{test}-{}.toml", std::process::id()));
+        let scratch = dacapo_testkit::Scratch::new(test);
+        let path = scratch.join("dacapo.toml");
         fs::write(&path, text).expect("writes");
         let arguments = SettingArguments {
             config: Some(path.clone()),
             set: vec!["grace=900".to_owned()],
             ..SettingArguments::default()
         };
-        let settings = gather(&arguments, environment).map_err(|error| format!("{error:#}"));
-        fs::remove_file(&path).expect("can be removed");
-        settings
+
+        gather(&arguments, environment).map_err(|error| format!("{error:#}"))
     }
 
     #[test]

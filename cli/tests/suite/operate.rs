@@ -290,8 +290,7 @@ fn a_store_on_a_disk_that_takes_no_writes_is_read_by_every_verb_that_only_reads(
             std::process::Command::new("unshare").args(["-Urm", "sh", "-c", &script]).output()
         };
         if !inside(&format!("! touch {shown}/new")).is_ok_and(|output| output.status.success()) {
-            use std::io::Write as _;
-            let _ = writeln!(std::io::stderr(), "skipped: nothing can be mounted read-only here");
+            crate::support::skip("nothing can be mounted read-only here");
             return;
         }
         let db = format!("{shown}/kill.db");
@@ -318,8 +317,7 @@ fn on_a_small_disk(scratch: &Scratch) -> Option<(Server, std::path::PathBuf)> {
     let mount = format!("mount -t tmpfs -o size=3m tmpfs {0} && cd {0}", disk.display());
     let may = std::process::Command::new("unshare").args(["-Urm", "sh", "-c", &mount]).output();
     if !may.is_ok_and(|output| output.status.success()) {
-        use std::io::Write as _;
-        let _ = writeln!(std::io::stderr(), "skipped: no file system can be mounted here");
+        crate::support::skip("no file system can be mounted here");
         return None;
     }
     let bus = env!("CARGO_BIN_EXE_dacapo");

@@ -4,19 +4,17 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::{Command, Output},
-    sync::LazyLock,
 };
 
 use crate::support::{Running, Scratch, code, run, stdout};
 
-/// Where the packages are; made once for all tests.
-static PACKAGES: LazyLock<PathBuf> = LazyLock::new(|| {
-    let packages = Path::new(env!("CARGO_TARGET_TMPDIR")).join("package");
-    let _ = fs::remove_dir_all(&packages);
+/// Makes the packages in a test's folder, and returns where they are.
+fn packages(scratch: &Path) -> PathBuf {
+    let packages = scratch.join("packages");
     let mut script = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/package"));
     succeeds(script.arg(&packages).env("DACAPO_BINARY", env!("CARGO_BIN_EXE_dacapo")));
     packages
-});
+}
 
 fn succeeds(command: &mut Command) -> Output {
     let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
@@ -25,8 +23,8 @@ fn succeeds(command: &mut Command) -> Output {
 }
 
 /// The only package with this ending.
-fn package(ending: &str) -> PathBuf {
-    let files = fs::read_dir(&*PACKAGES).expect("was made").map(|entry| entry.expect("can be read").path());
+fn package(scratch: &Path, ending: &str) -> PathBuf {
+    let files = fs::read_dir(packages(scratch)).expect("was made").map(|entry| entry.expect("can be read").path());
     let found: Vec<PathBuf> = files.filter(|path| path.to_string_lossy().ends_with(ending)).collect();
     let [package] = found.as_slice() else { panic!("one file ends with {ending}: {found:?}") };
     package.clone()
@@ -47,8 +45,9 @@ fn unpacked(file: &Path) -> String {
 #[test]
 fn the_archive_holds_all_that_a_user_needs() {
     let scratch = Scratch::new("archive");
-    succeeds(Command::new("tar").arg("--extract").arg("--file").arg(package(".tar.gz")).current_dir(scratch.path()));
-    let entries: Vec<_> = fs::read_dir(scratch.path()).expect("is there").flatten().collect();
+    let (archive, into) = (package(&scratch, ".tar.gz"), Scratch::below(&scratch, "unpacked"));
+    succeeds(Command::new("tar").arg("--extract").arg("--file").arg(archive).current_dir(&into));
+    let entries: Vec<_> = fs::read_dir(&into).expect("is there").flatten().collect();
     assert_eq!(entries.len(), 1, "everything is in one directory: {entries:?}");
     let root = entries[0].path();
     works(&root.join("bin/dacapo"), scratch.path());
@@ -64,7 +63,7 @@ fn the_archive_holds_all_that_a_user_needs() {
 /// The root directory of a system on which the package was installed: by `dpkg` if this is Debian's and the user may,
 /// else by hand.
 fn installed(scratch: &Path) -> PathBuf {
-    let (root, package) = (scratch.join("root"), package(".deb"));
+    let (root, package) = (scratch.join("root"), package(scratch, ".deb"));
     for directory in ["etc", "var/lib/dpkg/info", "var/lib/dpkg/updates"] {
         fs::create_dir_all(root.join(directory)).expect("can be made");
     }
@@ -90,6 +89,7 @@ fn installed(scratch: &Path) -> PathBuf {
 fn dpkg(root: &Path, action: &str, package: &Path) -> bool {
     let has_dpkg = Command::new("dpkg").arg("--version").output().is_ok_and(|output| output.status.success());
     if !has_dpkg || !rustix::process::geteuid().is_root() {
+        crate::support::skip("installing with dpkg needs dpkg and root; the package is only unpacked");
         return false;
     }
     // Nothing else is installed there, such as a shell.
@@ -127,7 +127,7 @@ fn words(dockerfile: &str, instruction: &str) -> Vec<String> {
 #[test]
 fn the_image_serves_as_another_user_and_knows_whether_it_is_healthy() {
     let scratch = Scratch::new("image");
-    let context = PACKAGES.join("container");
+    let context = packages(&scratch).join("container");
     let dockerfile = fs::read_to_string(context.join("Dockerfile")).expect("is there");
     for line in dockerfile.lines().filter_map(|line| line.strip_prefix("COPY ")) {
         let file = line.split(' ').next().expect("names a file");

@@ -1,12 +1,9 @@
 //! The harness's own test: bugs that were planted are found, and their replays fail in the same step.
-//!
-//! Only in a build that carries them: `cargo test --package dacapo --features planted-bugs --test planted`.
-#![cfg(feature = "planted-bugs")]
 
-use dacapo_core::planted::Bug;
+use dacapo_core::planted::{BUILT_IN, Bug};
 use serde_json::Value;
 
-use crate::support::{Scratch, code, run, stdout};
+use crate::support::{Scratch, code, run, skip, stdout};
 
 /// A campaign from the first seed finds each of them within so many seeds. `dacapo bugs planted` tells how soon on
 /// average.
@@ -29,8 +26,32 @@ const FOUND: &[(Bug, u32)] = &[
     (Bug::StickyLost, 100),
     (Bug::CursorBeforeCommit, 20),
     (Bug::LastEventLost, 50),
+    (Bug::WalUnsynced, 50),
+    (Bug::DirectoryUnsynced, 50),
     (Bug::ForeignLogBelieved, 100),
 ];
+
+/// The bugs that the bank cannot show, each with a scenario that can, and the property that it breaks there.
+const IN_SCENARIOS: &[(Bug, &str, &str)] = &[
+    (Bug::OldReleaseGetsNewType, "rolling-update", "releases_work_side_by_side"),
+    (Bug::MoveForgetsLateEvents, "moving-consumer", "each_order_has_one_mail"),
+];
+
+#[test]
+fn every_planted_bug_is_looked_for_here() {
+    let of_bank = FOUND.iter().map(|(bug, _)| *bug);
+    let mut listed: Vec<Bug> = of_bank.chain(IN_SCENARIOS.iter().chain(OF_CLUSTER).map(|(bug, ..)| *bug)).collect();
+    listed.sort();
+    assert_eq!(listed, Bug::ALL);
+}
+
+/// A folder for a test; none in a build without planted bugs.
+fn scratch(test: &str) -> Option<Scratch> {
+    if !BUILT_IN {
+        skip("this build has no planted bugs");
+    }
+    BUILT_IN.then(|| Scratch::new(test))
+}
 
 /// The lines of this kind.
 fn lines(stdout: &str, kind: &str) -> Vec<Value> {
@@ -48,7 +69,7 @@ fn violation(stdout: &str) -> (String, u64) {
 
 #[test]
 fn planted_bugs_are_found_and_replayed_in_the_same_step() {
-    let scratch = Scratch::new("planted");
+    let Some(scratch) = scratch("planted") else { return };
     for (bug, seeds) in FOUND {
         let name = bug.name();
         let output =
@@ -69,13 +90,14 @@ fn planted_bugs_are_found_and_replayed_in_the_same_step() {
 }
 
 #[test]
-fn a_bus_that_ignores_releases_is_found_in_a_rolling_update() {
-    let scratch = Scratch::new("planted-update");
-    let bug = Bug::OldReleaseGetsNewType.name();
-    let output =
-        run(scratch.path(), &["sim", "rolling-update", "--seeds", "20", "--bug", bug, "--no-shrink", "--json"]);
-    assert_eq!(code(&output), 1, "{}", stdout(&output));
-    assert_eq!(violation(&stdout(&output)).0, "releases_work_side_by_side");
+fn the_bugs_that_need_a_scenario_of_their_own_are_found_in_it() {
+    let Some(scratch) = scratch("planted-scenarios") else { return };
+    for (bug, scenario, property) in IN_SCENARIOS {
+        let arguments = ["sim", scenario, "--seeds", "20", "--bug", bug.name(), "--no-shrink", "--json"];
+        let output = run(scratch.path(), &arguments);
+        assert_eq!(code(&output), 1, "{bug}: {}", stdout(&output));
+        assert_eq!(violation(&stdout(&output)).0, *property);
+    }
 }
 
 /// The bugs of a cluster, with the kinds of faults of their schedules, and how the promise that catches them begins.
@@ -95,7 +117,7 @@ const OF_CLUSTER: &[(Bug, &str, &str)] = &[
 
 #[test]
 fn the_bugs_of_a_cluster_are_found_in_seeds_that_pass_without_them() {
-    let scratch = Scratch::new("planted-cluster");
+    let Some(scratch) = scratch("planted-cluster") else { return };
     for (bug, faults, promise) in OF_CLUSTER {
         let (name, profile) = (bug.name(), format!("cluster:operations=24:lasting=6s:faults={faults}"));
         let dacapo = |first: &[&str]| run(scratch.path(), &[first, &["--profile", &profile, "--json"]].concat());
@@ -115,7 +137,7 @@ fn without_a_bug_the_same_build_finds_nothing() {
 
 #[test]
 fn the_first_failure_is_the_same_however_many_workers_there_are() {
-    let scratch = Scratch::new("first-failure");
+    let Some(scratch) = scratch("first-failure") else { return };
     let first = |jobs: &str| {
         let arguments =
             ["sim", "--seeds", "60", "--bug", "backoff-blocks-others", "--no-shrink", "--jobs", jobs, "--json"];
@@ -131,7 +153,7 @@ fn the_first_failure_is_the_same_however_many_workers_there_are() {
 
 #[test]
 fn the_table_does_not_depend_on_the_workers() {
-    let scratch = Scratch::new("table");
+    let Some(scratch) = scratch("table") else { return };
     let table = |jobs: &str| {
         let arguments = [
             "bugs",
@@ -164,7 +186,7 @@ fn the_table_does_not_depend_on_the_workers() {
 
 #[test]
 fn the_table_is_written_as_the_readme_shows_it() {
-    let scratch = Scratch::new("markdown");
+    let Some(scratch) = scratch("markdown") else { return };
     let output = run(
         scratch.path(),
         &["bugs", "planted", "--bug", "debit-twice", "--campaigns", "2", "--shrink", "5s", "--markdown"],
@@ -188,7 +210,7 @@ const SMALL: &[(Bug, u64, u64)] = &[
 
 #[test]
 fn failures_are_shrunk_to_a_handful_of_items_and_kept_once() {
-    let scratch = Scratch::new("planted-shrunk");
+    let Some(scratch) = scratch("planted-shrunk") else { return };
     for (bug, operations_max, faults_max) in SMALL {
         let name = bug.name();
         let found = |extra: &[&str]| {
@@ -238,7 +260,7 @@ fn failures_are_shrunk_to_a_handful_of_items_and_kept_once() {
 
 #[test]
 fn blame_names_a_step_before_the_one_at_which_a_promise_was_seen_broken() {
-    let scratch = Scratch::new("planted-blamed");
+    let Some(scratch) = scratch("planted-blamed") else { return };
     let found = ["sim", "-n", "100", "--engine", "event", "--bug", "id-window", "--no-shrink", "--json"];
     let output = run(scratch.path(), &found);
     let bug = lines(&stdout(&output), "bug").pop().expect("it is kept");

@@ -1,6 +1,5 @@
 //! `dacapo sim --program`: finished programs, as somebody uses it who has nothing but them and a workload.
 
-#![expect(clippy::print_stdout, reason = "whoever reads the test's output learns what was skipped")]
 #![cfg(target_os = "linux")]
 
 use std::{
@@ -17,7 +16,7 @@ use crate::support::{Scratch, code, dacapo, run, stderr, stdout};
 
 /// A directory with the programs' sources and workloads.
 fn scratch(test: &str) -> Scratch {
-    let scratch = Scratch::for_programs(test);
+    let scratch = crate::support::scratch_for_programs(test);
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/programs");
     for file in fs::read_dir(sources).expect("is there").flatten() {
         fs::copy(file.path(), scratch.path().join(file.file_name())).expect("can be copied");
@@ -30,7 +29,7 @@ fn compiled(directory: &Path, flags: &[&str]) -> Option<()> {
     let compiled = Command::new("cc").args(["-o", "notes", "notes.c"]).args(flags).current_dir(directory).status();
     let works = compiled.is_ok_and(|status| status.success());
     if !works {
-        println!("skipped: there is no C compiler that links with {flags:?}");
+        dacapo_testkit::skip(&format!("there is no C compiler that links with {flags:?}"));
     }
     works.then_some(())
 }
@@ -40,7 +39,7 @@ fn python() -> Option<String> {
     let asked = Command::new("python3").args(["-c", "import sqlite3, sys; print(sys.executable)"]).output();
     let path = asked.ok().filter(|output| output.status.success()).map(|output| stdout(&output).trim().to_owned());
     if path.is_none() {
-        println!("skipped: there is no python3 with sqlite3");
+        dacapo_testkit::skip("there is no python3 with sqlite3");
     }
     path
 }
@@ -111,7 +110,7 @@ fn the_example_shop_keeps_its_promises_as_finished_programs() {
     let folder = Path::new(env!("CARGO_BIN_EXE_dacapo")).parent().expect("has one");
     let [shop, payments] = ["dacapo-example-shop", "payments"].map(|name| folder.join(name));
     if !shop.exists() || !payments.exists() {
-        println!("skipped: build the example shop first: cargo build -p dacapo-example-shop");
+        dacapo_testkit::skip("the example shop is not built; `tools/test shop` builds it");
         return;
     }
     let shop = format!("shop:2={}", shop.display());
@@ -192,7 +191,7 @@ fn the_binary_has_none_of_the_functions_that_the_library_replaces() {
     let binary = defined(&fs::read(env!("CARGO_BIN_EXE_dacapo")).expect("can be read"));
     assert!(binary.contains("main"), "its symbols were read: {}", binary.len());
     let Some(library) = dacapo_preload::LIBRARY else {
-        println!("skipped: this build carries no library for programs");
+        dacapo_testkit::skip("this build carries no library for programs");
         return;
     };
     let mut replaced = defined(library);

@@ -5,8 +5,6 @@
 
 use std::{
     fs,
-    io::{Read as _, Write as _},
-    net::TcpStream,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -160,18 +158,10 @@ fn ask(link: &str, method: &str, path: &str, cookie: &str, form: &[(&str, &str)]
     let encoded = |text: &str| text.bytes().map(|byte| format!("%{byte:02X}")).collect::<Vec<_>>().concat();
     let body: Vec<String> = form.iter().map(|(name, value)| format!("{name}={}", encoded(value))).collect();
     let body = body.join("&");
-    let mut stream = TcpStream::connect(authority).expect("listens");
-    write!(
-        stream,
-        "{method} {path} HTTP/1.1\r\nhost: {authority}\r\norigin: http://{authority}\r\ncookie: {cookie}\r\n\
-         content-type: application/x-www-form-urlencoded\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{body}",
-        body.len()
-    )
-    .expect("can be sent");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("is answered");
-    let (head, body) = answer.split_once("\r\n\r\n").expect("has a head");
-    (head.to_owned(), body.to_owned())
+    let (origin, cookie) = (format!("origin: http://{authority}"), format!("cookie: {cookie}"));
+    let headers = [&*origin, &*cookie, "content-type: application/x-www-form-urlencoded"];
+    let answer = crate::support::http::request(authority, &format!("{method} {path}"), &headers, &body);
+    (answer.head, answer.body)
 }
 
 /// Asks again until the answer holds this.

@@ -2,25 +2,13 @@
 
 mod old_clients;
 
-use std::{
-    io::{Read as _, Write as _},
-    net::TcpStream,
-};
-
 use crate::support::{Running, Scratch, code, run, stderr, stdout};
 
 fn post(bus: &str, path: &str, body: &str) -> String {
     let authority = bus.strip_prefix("http://").expect("is a link");
-    let mut stream = TcpStream::connect(authority).expect("the bus listens");
-    let length = body.len();
-    write!(
-        stream,
-        "POST {path} HTTP/1.1\r\nhost: {authority}\r\ncontent-type: application/json\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}"
-    )
-    .expect("can be sent");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("is answered");
-    answer
+    let answer =
+        crate::support::http::request(authority, &format!("POST {path}"), &["content-type: application/json"], body);
+    answer.head + &answer.body
 }
 
 fn published(bus: &str, id: &str, key: &str) {

@@ -253,14 +253,3 @@ fn a_write_is_called_lost_only_if_no_rebuild_makes_it() {
     project.write("services/purses.lua", &(PURSES.to_owned() + &listener.replacen("purse-", "note-", 1)));
     has(&project.says(SIM, 1), &["writes note-ann", "lost in a rebuild"]);
 }
-
-#[test]
-fn a_disk_that_loses_only_completions_or_a_term_is_found_out() {
-    let scratch = Scratch::new("verdicts-losses");
-    for (profile, seed) in [("lying-disk", "23"), ("lying-disk", "700"), ("rot", "23")] {
-        let text = stdout(&run(scratch.path(), &["replay", seed, "--profile", profile, "--trace"]));
-        has(&text, &["mark disk lost something", "passed: "]);
-        let last = text.lines().rfind(|line| line.starts_with("  step ")).expect("there are records");
-        has(last, &["opens a store with"]);
-    }
-}

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::support::{
     Scratch,
     browser::{Browser, WIDTHS},
-    code, dacapo, process, run, stdout,
+    code, dacapo, run, stdout,
 };
 
 /// A viewer that runs, and where.
@@ -319,7 +319,7 @@ fn a_page_that_stands_alone_needs_nobody() {
 #[test]
 fn a_failing_seed_leaves_a_picture_whose_command_fails_again() {
     if !dacapo_core::planted::BUILT_IN {
-        return;
+        return dacapo_testkit::skip("this build has no planted bugs");
     }
     in_browser("viewer-failing", async |scratch, browser| {
         let output = run(scratch.path(), &["sim", "--bug", "overdraft-unguarded", "--json"]);
@@ -352,7 +352,7 @@ const PICTURE: [&str; 4] = ["export", "overdraft", "--rows", "34"];
 #[test]
 fn the_pictures_of_the_readme_are_what_their_command_makes() {
     if !dacapo_core::planted::BUILT_IN {
-        return;
+        return dacapo_testkit::skip("this build has no planted bugs");
     }
     let scratch = Scratch::new("viewer-pictures");
     assert_eq!(code(&run(scratch.path(), &["sim", "--bug", "overdraft-unguarded"])), 1);

@@ -1,4 +1,4 @@
-//! How long pages take on a long log. `DACAPO_EVENTS=10000000 cargo test --release -p dacapo-reporting --test large --
+//! How long pages take on a long log. `DACAPO_EVENTS=10000000 cargo test --release -p dacapo-reporting --test suite large --
 //! --nocapture` measures what docs/PERFORMANCE.md says; without it, the log is short and only the answers are looked
 //! at.
 

@@ -2,7 +2,6 @@
 
 use std::{
     net::SocketAddr,
-    path::PathBuf,
     sync::{
         Arc,
         atomic::{AtomicBool, AtomicU32, Ordering},
@@ -176,8 +175,8 @@ async fn a_publish_whose_answer_is_lost_is_sent_again_and_takes_effect_once() {
 
 #[tokio::test]
 async fn followers_and_publishers_go_on_when_the_bus_comes_back() {
-    let scratch = Scratch::new("follow");
-    let open = || SqliteStore::open(scratch.0.join("bus.db")).expect("opens");
+    let scratch = dacapo_testkit::Scratch::new("follow");
+    let open = || SqliteStore::open(scratch.join("bus.db")).expect("opens");
     let bus = Bus::on(open(), None);
     let (address, client) = (bus.address, bus.client().await);
     client.publish(paid("a", "k")).await.expect("is taken");
@@ -228,21 +227,4 @@ async fn a_bus_that_recovers_is_waited_for() {
     client.publish(paid("a", "k")).await.expect("is taken when the bus has recovered");
     assert_eq!(slow.0.load(Ordering::Relaxed), 1);
     bus.stop().await;
-}
-
-/// A directory of its own, which goes with this.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn new(name: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("dacapo-client-{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&path).expect("can be made");
-        Self(path)
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
 }

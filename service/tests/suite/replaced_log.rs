@@ -134,13 +134,11 @@ impl Played {
 }
 
 /// A state file of its own.
-struct File(PathBuf);
+struct File(dacapo_testkit::Scratch);
 
 impl File {
     fn new(name: &str) -> Self {
-        let folder = std::env::temp_dir().join(format!("dacapo-{name}-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&folder);
-        fs::create_dir_all(&folder).expect("can be made");
+        let folder = dacapo_testkit::Scratch::new(name);
         Self(folder)
     }
 
@@ -154,12 +152,6 @@ impl File {
         let opened = StateAt::Sqlite(self.path()).open("purses", "purses-1", service.code());
         let opened = opened.expect("can be opened").expect("keeps something");
         Played::new(service.kept_in(opened.snapshot, opened.store), log)
-    }
-}
-
-impl Drop for File {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
     }
 }
 

@@ -3,8 +3,7 @@
 #![cfg(feature = "lua")]
 
 use std::{
-    net::{TcpListener, TcpStream},
-    path::PathBuf,
+    net::TcpStream,
     process::{Child, Command, Stdio},
     sync::Arc,
 };
@@ -97,35 +96,17 @@ fn keeps_the_event_that_was_followed_last(place: &StateAt) {
     assert_eq!(third.snapshot, Snapshot { position: Position(1), live, versions, ..Snapshot::default() });
 }
 
-/// A folder that goes with its test.
-struct Folder(PathBuf);
-
-impl Folder {
-    fn new(name: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("dacapo-{name}-{}", std::process::id()));
-        let _ = std::fs::remove_dir_all(&path);
-        std::fs::create_dir_all(&path).expect("can be made");
-        Self(path)
-    }
-}
-
-impl Drop for Folder {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
-}
-
 #[test]
 fn a_file_keeps_a_state_for_its_instance_and_its_code() {
-    let folder = Folder::new("state-file");
-    keeps_what_it_is_given(&StateAt::Sqlite(folder.0.join("state.db")));
-    keeps_the_event_that_was_followed_last(&StateAt::Sqlite(folder.0.join("other.db")));
+    let folder = dacapo_testkit::Scratch::new("state-file");
+    keeps_what_it_is_given(&StateAt::Sqlite(folder.join("state.db")));
+    keeps_the_event_that_was_followed_last(&StateAt::Sqlite(folder.join("other.db")));
 }
 
 #[test]
 fn two_processes_cannot_have_one_file() {
-    let folder = Folder::new("state-twice");
-    let place = StateAt::Sqlite(folder.0.join("state.db"));
+    let folder = dacapo_testkit::Scratch::new("state-twice");
+    let place = StateAt::Sqlite(folder.join("state.db"));
     let first = place.open("purses", "purses-1", 1).expect("can be opened").expect("keeps something");
     first.store.save(changes().remove(0));
     let error = place.open("purses", "purses-2", 1).err().expect("it is taken").to_string();
@@ -143,12 +124,11 @@ impl Drop for Server {
 
 #[test]
 fn a_redis_server_keeps_a_state_for_its_instance_and_its_code() {
-    let port = TcpListener::bind("127.0.0.1:0").expect("a port is free").local_addr().expect("has one").port();
+    let port = dacapo_testkit::free_port();
     let mut command = Command::new("redis-server");
     command.args(["--port", &port.to_string(), "--save", "", "--appendonly", "no"]);
     let Ok(server) = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn() else {
-        assert!(std::env::var_os("DACAPO_DEMAND_REDIS").is_none(), "there is no redis-server, and one is demanded");
-        println!("skipped: there is no redis-server here; install Debian's package redis-server");
+        dacapo_testkit::skip("there is no redis-server here; install Debian's package redis-server");
         return;
     };
     let server = Server(server);

@@ -1,6 +1,6 @@
 //! The bug base: what is found is kept, once, and can be read again.
 
-use std::{fs, path::PathBuf};
+use std::fs;
 
 use dacapo_sim::{
     Engine, Minimality, Plan,
@@ -10,24 +10,16 @@ use dacapo_sim::{
 use crate::support::plan;
 
 /// A directory that goes with its test.
-struct Directory(PathBuf);
+struct Directory(dacapo_testkit::Scratch);
 
 impl Directory {
     fn new(test: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("dacapo-bugbase-{test}-{}", std::process::id()));
-        // Left behind by a process of the same number, if at all.
-        let _ = fs::remove_dir_all(&path);
+        let path = dacapo_testkit::Scratch::new(test);
         Self(path)
     }
 
     fn base(&self) -> BugBase {
         BugBase::at(self.0.join("bugs"))
-    }
-}
-
-impl Drop for Directory {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
     }
 }
 

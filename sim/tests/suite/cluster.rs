@@ -104,14 +104,12 @@ fn a_bus_whose_term_was_handed_out_again_halts_the_others() {
     // An idle leader wakes up to a beat, and not to a read that would tell it.
     let plan = Plan { operations: Vec::new(), ..plan(4, 8_000, &faults) };
     assert_eq!(survives(&plan).reached.count(marks::LOSS_ACCEPTED), 1);
-    if BUILT_IN {
-        let outcome = run(&TALLY, &plan.with_bug(Bug::TermAlone), &RunOptions::default()).expect("is right");
-        let message = outcome.violation.expect("is found").message;
-        assert!(
-            message.contains("bus-1 in term 2 entered the database after a takeover of bus-0 in term 2"),
-            "{message}"
-        );
+    if !BUILT_IN {
+        return dacapo_testkit::skip("this build has no planted bugs");
     }
+    let outcome = run(&TALLY, &plan.with_bug(Bug::TermAlone), &RunOptions::default()).expect("is right");
+    let message = outcome.violation.expect("is found").message;
+    assert!(message.contains("bus-1 in term 2 entered the database after a takeover of bus-0 in term 2"), "{message}");
 }
 
 #[test]

@@ -184,7 +184,8 @@ fn an_address_in_memory_is_found() {
 
 #[test]
 fn a_file_that_the_first_run_changed_is_found() {
-    let path = std::env::temp_dir().join(format!("dacapo-leak-{}", std::process::id()));
+    let scratch = dacapo_testkit::Scratch::new("leak");
+    let path = scratch.join("file");
     std::fs::write(&path, "").expect("can be written");
     let leaking = path.clone();
     leak(move || {
@@ -192,7 +193,6 @@ fn a_file_that_the_first_run_changed_is_found() {
         std::fs::write(&leaking, format!("{text}.")).expect("can be written");
         text.len().to_string()
     });
-    std::fs::remove_file(&path).expect("is there");
 }
 
 #[test]

@@ -174,6 +174,34 @@ fn a_disk_that_lies_is_found_out_or_has_lost_nothing() {
     assert!(lost > 10 && noticed > 50, "{lost} lost something, {noticed} were noticed");
 }
 
+/// What is noticed when syncs lie from this moment, and a power cut then takes all that was written since.
+fn noticed_after_lies_from(ms: u64, seed: u64, also: Option<(Trigger, u64, Harm)>, operations: usize) -> String {
+    let cut =
+        Harm::PowerCut { host: NodeName::of("bus"), written_permille: 0, torn_permille: 0, entries_lost_permille: 0 };
+    let lies = (at(ms), 1_000_000, Harm::FsyncLies { share_permille: 1_000 });
+    let mut plan = plan(seed, [lies, (at(ms + 900), 100_000, cut)].into_iter().chain(also).collect());
+    plan.operations.truncate(operations);
+    plan.operations.iter_mut().for_each(|operation| operation.at_us = 500_000);
+    let outcome = carry_out(&plan, Engine::Event);
+    assert_eq!(outcome.end, End::Passed, "{:#?}", outcome.violation);
+    outcome.noticed.unwrap_or_default()
+}
+
+#[test]
+fn a_disk_that_loses_only_completions_is_found_out() {
+    // The last commits of an addition hold nothing but completions. Some of these lies begin just before them.
+    let noticed: Vec<String> = (500..540).map(|ms| noticed_after_lies_from(ms, 1, None, 1)).collect();
+    assert!(noticed.iter().any(|how| how.contains("completions, but had made")), "{noticed:#?}");
+}
+
+#[test]
+fn a_disk_that_loses_only_a_term_is_found_out() {
+    // The bus has nothing to do, so the term is all that it writes after this restart.
+    let restart = (at(1_100), 10_000, Harm::Crash { host: NodeName::of("bus"), silent: false });
+    let noticed = noticed_after_lies_from(1_000, 1, Some(restart), 0);
+    assert!(noticed.contains("gives out term 2, but had made term 2 durable"), "{noticed}");
+}
+
 #[test]
 fn bits_that_rot_are_refused_and_never_served() {
     let mut refused = 0;

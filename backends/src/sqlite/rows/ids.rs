@@ -208,7 +208,7 @@ fn decoded(id: &str) -> Result<EventId, StoreError> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::{Path, PathBuf};
+    use std::path::Path;
 
     use dacapo_core::{
         CorrelationId, Data, Event, EventType, Key, Source, Term, Version, WallTime,
@@ -217,13 +217,6 @@ mod tests {
 
     use super::*;
     use crate::sqlite::{Options, SqliteStore, Synchronous};
-
-    fn fresh(name: &str) -> PathBuf {
-        let directory = std::env::temp_dir().join(format!("dacapo-ids-{}-{name}", std::process::id()));
-        drop(std::fs::remove_dir_all(&directory));
-        std::fs::create_dir_all(&directory).unwrap();
-        directory.join("bank.db")
-    }
 
     fn open(path: &Path) -> (SqliteStore, Term, Position) {
         let options = Options { synchronous: Synchronous::Off, ..Options::default() };
@@ -260,7 +253,8 @@ mod tests {
 
     #[test]
     fn an_id_that_is_new_is_told_without_reading_and_one_that_is_not_is_looked_up() {
-        let (mut store, term, _) = open(&fresh("new"));
+        let scratch = dacapo_testkit::Scratch::new("new");
+        let (mut store, term, _) = open(&scratch.join("bank.db"));
         append(&mut store, term, 1, 50);
         assert_eq!(glance(&store, 51).unwrap().read_at, Position(50));
         for position in 1..=50 {
@@ -272,14 +266,16 @@ mod tests {
 
     #[test]
     fn what_asks_for_more_than_ids_is_looked_up() {
-        let (store, ..) = open(&fresh("more"));
+        let scratch = dacapo_testkit::Scratch::new("more");
+        let (store, ..) = open(&scratch.join("bank.db"));
         let glance = store.glance().unwrap();
         assert_eq!(glance.look_up(&LookUp { heads: vec![Key::of("acc-1")], ..LookUp::default() }), None);
     }
 
     #[test]
     fn of_a_long_log_nothing_is_certain_until_its_ids_are_read_once() {
-        let path = fresh("long");
+        let scratch = dacapo_testkit::Scratch::new("long");
+        let path = scratch.join("bank.db");
         let long = AT_ONCE + 5;
         let (mut store, term, _) = open(&path);
         append(&mut store, term, 1, long);
@@ -298,7 +294,8 @@ mod tests {
 
     #[test]
     fn what_another_process_wrote_meanwhile_is_known_after_the_next_recovery() {
-        let path = fresh("meanwhile");
+        let scratch = dacapo_testkit::Scratch::new("meanwhile");
+        let path = scratch.join("bank.db");
         let (mut one, term, _) = open(&path);
         append(&mut one, term, 1, 3);
         let (mut other, term, _) = open(&path);

@@ -211,8 +211,8 @@ mod tests {
 
     #[test]
     fn damage_is_found_wherever_sqlite_finds_it() {
-        let path = std::env::temp_dir().join(format!("dacapo-indexes-{}.db", std::process::id()));
-        drop(std::fs::remove_file(&path));
+        let scratch = dacapo_testkit::Scratch::new("indexes");
+        let path = scratch.join("bus.db");
         drop(filled(Connection::open(&path).unwrap()));
         let sound = std::fs::read(&path).unwrap();
         let mut only_in_indexes = 0;

@@ -128,8 +128,8 @@ mod tests {
 
     /// A log that SQLite wrote, of three commits, and how many frames SQLite says it has.
     fn written(name: &str) -> (Vec<u8>, u64) {
-        let path = std::env::temp_dir().join(format!("dacapo-{}-{name}.db", std::process::id()));
-        drop(fs::remove_file(&path));
+        let scratch = dacapo_testkit::Scratch::new(name);
+        let path = scratch.join("bus.db");
         let connection = Connection::open(&path).unwrap();
         connection.pragma_update(None, "journal_mode", "wal").unwrap();
         connection.execute_batch("CREATE TABLE a (b)").unwrap();
@@ -139,7 +139,6 @@ mod tests {
         let frames: i64 = connection.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |row| row.get(1)).unwrap();
         let log = fs::read(path.with_extension("db-wal")).unwrap();
         drop(connection);
-        fs::remove_file(path).unwrap();
         (log, frames as u64)
     }
 

@@ -177,7 +177,32 @@ impl Taken {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
+    use rusqlite::Connection;
+
     use super::*;
+    use crate::sqlite::files::SystemFiles;
+
+    #[test]
+    fn a_torn_frame_that_only_fills_a_sector_is_no_damage_and_a_torn_commit_is() {
+        let scratch = dacapo_testkit::Scratch::new("padding");
+        let store = scratch.join("bus.db");
+        // Without `psow`, SQLite repeats the last frame of a commit until the sector is full.
+        let connection = Connection::open(format!("file:{}?psow=0", store.display())).unwrap();
+        connection.execute_batch("PRAGMA journal_mode = wal; PRAGMA synchronous = full; CREATE TABLE a (b)").unwrap();
+        let content = fs::read(beside(&store, "-wal")).unwrap();
+        let (header, frames) = (Header::read(&content).unwrap(), WalContent::read(&content).unwrap().frames);
+        let frame = |number| &content[header.start_of(number) as usize..][..header.frame_size()];
+        let commit = (1..=frames).find(|number| log::repeats(frame(frames), frame(*number))).unwrap();
+        assert!(commit < frames, "the log ends with padding");
+
+        let mark = Mark::of(&store, Arc::new(SystemFiles));
+        drop(mark.begin(frames).unwrap());
+        let torn_in = |number| mark.check(&content[..header.start_of(number) as usize + 100]);
+        assert_eq!(torn_in(commit + 1), Ok(()));
+        assert!(matches!(torn_in(commit), Err(StoreError::Damaged(_))));
+    }
 
     #[test]
     fn marks_never_change_since_they_stand_in_files() {

@@ -73,8 +73,7 @@ fn a_session_ends_when_it_is_told_to_or_its_time_is_over() {
 
 #[test]
 fn a_vault_that_was_closed_is_one_file_with_everything_in_it() {
-    let directory = std::env::temp_dir().join(format!("dacapo-vault-{}", std::process::id()));
-    std::fs::create_dir_all(&directory).unwrap();
+    let directory = dacapo_testkit::Scratch::new("vault");
     let (path, copy) = (directory.join("web.db"), directory.join("copy.db"));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
@@ -89,7 +88,6 @@ fn a_vault_that_was_closed_is_one_file_with_everything_in_it() {
         assert!(copied.check("ada", "a long password".to_owned()).await.unwrap().is_some());
         copied.close().await.unwrap();
     });
-    std::fs::remove_dir_all(&directory).unwrap();
 }
 
 #[test]

@@ -1,10 +1,6 @@
 //! What publishers, handlers and readers see of a forgetting.
 
-use std::{
-    fs,
-    io::{Read as _, Write as _},
-    net::TcpStream,
-};
+use std::fs;
 
 use serde_json::json;
 
@@ -48,9 +44,7 @@ fn an_id_stays_a_duplicate_and_late_values_are_not_stored_until_that_is_lifted()
     for (path, shown) in
         [("event/p1", "shows a stand-in"), ("event/p4", "kept beside the log"), ("key/%24personal", "user-7")]
     {
-        let (mut stream, mut page) = (TcpStream::connect(address).expect("listens"), String::new());
-        write!(stream, "GET /{path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").expect("is sent");
-        stream.read_to_string(&mut page).expect("is answered");
+        let page = crate::support::http::request(address, &format!("GET /{path}"), &[], "").body;
         assert!(page.contains(shown), "{page}");
     }
 }

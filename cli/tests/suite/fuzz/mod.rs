@@ -2,7 +2,7 @@
 //!
 //! It is no match for a fuzzer that sees which branches were taken (`tools/fuzz/` has the same targets for cargo-fuzz, and
 //! docs/CONTRIBUTING.md says how they are run), but it runs everywhere. Each target gets a second;
-//! `DACAPO_FUZZ_SECONDS=600 cargo test --test fuzz` gives it ten minutes. What fails is printed with its number, which
+//! `DACAPO_FUZZ_SECONDS=600 tools/test dacapo fuzz::` gives it ten minutes. What fails is printed with its number, which
 //! repeats it: `DACAPO_FUZZ_FROM=n`.
 
 #![expect(
@@ -100,13 +100,6 @@ fn feed(name: &str, corpus: &[Vec<u8>], target: impl Fn(&[u8])) -> u64 {
     number - from
 }
 
-/// A directory of a test's own.
-fn scratch(of: &str) -> PathBuf {
-    let directory = std::env::temp_dir().join(format!("dacapo-fuzz-{of}-{}", std::process::id()));
-    fs::create_dir_all(&directory).expect("can be made");
-    directory
-}
-
 #[test]
 fn frames_that_resemble_right_ones_never_end_the_process() {
     let corpus = corpora::frames();
@@ -146,7 +139,7 @@ fn plans_that_resemble_right_ones_are_read_as_they_are_written_or_refused() {
 
 #[test]
 fn traces_that_resemble_right_ones_are_shown_or_refused() {
-    let directory = scratch("traces");
+    let directory = dacapo_testkit::Scratch::new("fuzz-traces");
     let fed = feed("traces", &corpora::traces(), |bytes| targets::trace(bytes, &directory));
     fs::remove_dir_all(&directory).expect("can be removed");
     assert!(fed > 5, "{fed} traces in the time");
@@ -154,7 +147,7 @@ fn traces_that_resemble_right_ones_are_shown_or_refused() {
 
 #[test]
 fn files_that_resemble_a_store_are_refused_or_read_and_never_end_the_process() {
-    let directory = scratch("stores");
+    let directory = dacapo_testkit::Scratch::new("fuzz-stores");
     let at = directory.join("mutated.db");
     let fed = feed("stores", &corpora::stores(&directory), |bytes| targets::store(bytes, &at));
     fs::remove_dir_all(&directory).expect("can be removed");
@@ -164,7 +157,7 @@ fn files_that_resemble_a_store_are_refused_or_read_and_never_end_the_process() {
 /// Writes what cargo-fuzz begins with, where `DACAPO_FUZZ_CORPUS` says.
 #[test]
 fn every_target_has_examples_to_begin_with() {
-    let directory = scratch("corpus");
+    let directory = dacapo_testkit::Scratch::new("fuzz-corpus");
     let all = [
         ("filters", corpora::filters()),
         ("frames", corpora::frames()),

@@ -1,13 +1,10 @@
 //! A whole server, in this process and on a memory store, whose connections are pipes: what a stranger writes to it.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     future::pending,
     io, panic,
-    sync::{
-        Arc, Once,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::{Arc, Once},
     time::Duration,
 };
 
@@ -37,8 +34,11 @@ const QUIET: Duration = Duration::from_millis(20);
 const LOOK_EVERY: u64 = 64;
 const LOOKS_MAX: u32 = 1_000;
 
-/// How often anything panicked; a task that does is otherwise only a connection that broke off.
-static PANICS: AtomicU64 = AtomicU64::new(0);
+thread_local! {
+    /// How often this thread, which runs all of its server's tasks, has panicked. A task that panics is otherwise only a
+    /// connection that broke off.
+    static PANICS: Cell<u64> = const { Cell::new(0) };
+}
 
 /// Writes the bytes to a server, whatever they are, and reads what it answers; it must go on serving.
 pub(crate) fn requests(bytes: &[u8]) {
@@ -46,21 +46,21 @@ pub(crate) fn requests(bytes: &[u8]) {
     WATCHED.call_once(|| {
         let before = panic::take_hook();
         panic::set_hook(Box::new(move |panicked| {
-            PANICS.fetch_add(1, Ordering::Relaxed);
+            PANICS.set(PANICS.get() + 1);
             before(panicked);
         }));
     });
     thread_local! {
         static SERVER: RefCell<Option<Server>> = const { RefCell::new(None) };
     }
-    let panics = PANICS.load(Ordering::Relaxed);
+    let panics = PANICS.get();
     SERVER.with_borrow_mut(|server| {
         if server.as_ref().is_some_and(|server| server.asked >= REQUESTS_MAX) {
             *server = None;
         }
         server.get_or_insert_with(Server::open).ask(bytes);
     });
-    assert_eq!(PANICS.load(Ordering::Relaxed), panics, "the server panicked");
+    assert_eq!(PANICS.get(), panics, "the server panicked");
 }
 
 /// See the module.

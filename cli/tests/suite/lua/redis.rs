@@ -12,7 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::support::{
-    Running, Scratch, code, dacapo,
+    Running, Scratch, code, dacapo, free_port,
     process::{Bus, Service, bus, connected},
     stderr, stdout,
 };
@@ -40,11 +40,9 @@ struct Site {
 
 impl Site {
     /// Without a running server yet; none if none is installed.
-    #[expect(clippy::print_stdout, reason = "a skipped test says so")]
     fn new(test: &str) -> Option<Self> {
         if Command::new("redis-server").arg("--version").output().is_err() {
-            assert!(std::env::var_os("DACAPO_DEMAND_REDIS").is_none(), "there is no redis-server, and one is demanded");
-            println!("skipped: there is no redis-server here; install Debian's package redis-server");
+            dacapo_testkit::skip("there is no redis-server here; install Debian's package redis-server");
             return None;
         }
         let scratch = Scratch::new(test);
@@ -135,10 +133,6 @@ impl Drop for Site {
     fn drop(&mut self) {
         self.kill_redis();
     }
-}
-
-fn free_port() -> u16 {
-    std::net::TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr()).expect("a port is free").port()
 }
 
 /// Waits for the count, and ends the service; its last answer.

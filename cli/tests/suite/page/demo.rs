@@ -1,18 +1,11 @@
 //! A demo that runs, and what its log comes to.
 
 use std::{
-    collections::BTreeSet,
     fs,
-    net::TcpListener,
     path::{Path, PathBuf},
-    sync::Mutex,
 };
 
 use serde_json::Value;
-use tokio::{
-    io::{AsyncReadExt as _, AsyncWriteExt as _},
-    net::TcpStream,
-};
 
 use crate::support::Running;
 
@@ -31,7 +24,7 @@ impl Demo {
     /// Starts one on ports that are free, and waits until it says where it is.
     pub(crate) fn start(directory: &Path, arguments: &[&str]) -> Self {
         // The page keeps its port when the demo is started again, as its visitors do.
-        let free = free_port();
+        let free = format!("127.0.0.1:{}", crate::support::free_port());
         let own =
             ["demo", "--listen", "127.0.0.1:0", "--viewer", "127.0.0.1:0", "--service-port", "0", "--page", &free];
         let arguments: Vec<String> = own.iter().chain(arguments).map(|argument| (*argument).to_owned()).collect();
@@ -80,28 +73,9 @@ impl Demo {
     }
 
     /// The bus's answer to a question.
-    async fn ask(&self, path: &str) -> Value {
-        let mut stream = TcpStream::connect(&self.bus).await.expect("the bus is there");
-        let request = format!("GET {path} HTTP/1.1\r\nhost: {}\r\nconnection: close\r\n\r\n", self.bus);
-        stream.write_all(request.as_bytes()).await.expect("can be sent");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.expect("UTF-8");
-        let (_, body) = answer.split_once("\r\n\r\n").expect("a body");
-        serde_json::from_str(body).unwrap_or_else(|error| panic!("{error}: {answer}"))
+    fn ask(&self, path: &str) -> Value {
+        crate::support::http::request(&self.bus, &format!("GET {path}"), &[], "").json()
     }
-}
-
-/// A port that is free and stays so while nobody listens there: whoever asks for any port, as the other demos do, is
-/// given one from further up.
-fn free_port() -> String {
-    static TAKEN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    let first = 12_000 + std::process::id() % 16_000;
-    let mut candidates = (first..first + 4_000).map(|port| format!("127.0.0.1:{port}"));
-    let mut taken = TAKEN.lock().expect("no test panics here");
-    let is_free = |address: &String| !taken.contains(address) && TcpListener::bind(address).is_ok();
-    let free = candidates.find(is_free).expect("one of so many is free");
-    taken.insert(free.clone());
-    free
 }
 
 /// A process, its page and its bus.
@@ -116,7 +90,7 @@ fn begin(directory: &Path, arguments: &[String]) -> (Running, String, String) {
 
 /// What an account holds according to the log alone.
 pub(crate) async fn fold(demo: &Demo, account: &str) -> i64 {
-    let page = demo.ask(&format!("/v1/events?key=acc-{account}&limit=1000")).await;
+    let page = demo.ask(&format!("/v1/events?key=acc-{account}&limit=1000"));
     let events = page["events"].as_array().expect("events");
     assert!(page["next"].is_null(), "an account of a test has few events");
     events

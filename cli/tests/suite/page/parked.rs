@@ -1,10 +1,6 @@
 //! The bus's page for parked lanes, as an administrator uses it.
 
-use std::{
-    fs,
-    io::{self, Write as _},
-    net::TcpStream,
-};
+use std::fs;
 
 use dacapo_core::{Data, EventType, NewEvent, store::Query};
 use dacapo_service::Client;
@@ -140,8 +136,8 @@ fn a_parked_lane_is_looked_at_retried_and_skipped_by_an_administrator_alone() {
 
 /// The answer to a request of a page of this origin.
 fn post(url: &str, path: &str, origin: &str, token: &str) -> String {
-    let host = url.trim_start_matches("http://");
-    let mut stream = TcpStream::connect(host).expect("the bus is there");
-    write!(stream, "POST {path} HTTP/1.1\r\nhost: {host}\r\norigin: {origin}\r\nauthorization: Bearer {token}\r\nconnection: close\r\n\r\n").expect("can be sent");
-    io::read_to_string(stream).expect("UTF-8")
+    let headers = [&*format!("origin: {origin}"), &*format!("authorization: Bearer {token}")];
+    let answer =
+        crate::support::http::request(url.trim_start_matches("http://"), &format!("POST {path}"), &headers, "");
+    answer.head + &answer.body
 }

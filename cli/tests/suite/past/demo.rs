@@ -81,8 +81,10 @@ fn simulate(directory: &Path) {
     for (services, broken) in [("bank", "no_overdraft"), ("--services lua", "no_balance_is_below_zero")] {
         let line = format!("sim {services} --from demo.db --at {at} --requests 60");
         has(&said(directory, &format!("{line} --seed 9 --seeds 2"), 0), "send 60 recorded requests");
-        if cfg!(feature = "planted-bugs") {
+        if dacapo_core::planted::BUILT_IN {
             has(&said(directory, &format!("{line} --bug overdraft-unguarded --no-shrink"), 1), broken);
+        } else {
+            dacapo_testkit::skip("this build has no planted bugs");
         }
     }
     has(&said(directory, "sim --from demo.db --at now", 2), "no request on record");

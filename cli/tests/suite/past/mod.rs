@@ -5,12 +5,7 @@ mod forms;
 mod rehearsal;
 mod requests;
 
-use std::{
-    fs,
-    io::{Read as _, Write as _},
-    net::TcpStream,
-    path::Path,
-};
+use std::{fs, path::Path};
 
 use rusqlite::{Connection, OpenFlags};
 use serde_json::{Value, json};
@@ -80,9 +75,7 @@ fn pages<const N: usize>(directory: &Path, services: &str, paths: [&str; N]) -> 
     let link = viewer.line();
     let host = link["viewer"].as_str().and_then(|link| link.split('/').nth(2)).expect("says where");
     paths.map(|path| {
-        let (mut stream, mut page) = (TcpStream::connect(host).expect("listens"), String::new());
-        write!(stream, "GET {path} HTTP/1.1\r\nhost: {host}\r\nconnection: close\r\n\r\n").expect("takes it");
-        stream.read_to_string(&mut page).expect("answers");
-        page
+        let page = crate::support::http::request(host, &format!("GET {path}"), &[], "");
+        page.head + &page.body
     })
 }

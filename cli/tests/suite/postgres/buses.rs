@@ -3,15 +3,14 @@
 use std::{
     fs::File,
     io::{Read as _, Write as _},
-    net::TcpStream,
 };
 
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::Value;
 
 use crate::support::{
-    Running, Scratch, dacapo,
-    postgres::{free_port, until},
+    Running, Scratch, dacapo, free_port,
+    http::{self, Answer},
+    postgres::until,
 };
 
 pub(crate) struct Bus {
@@ -19,19 +18,6 @@ pub(crate) struct Bus {
     pub(crate) port: u16,
     arguments: Vec<String>,
     directory: Scratch,
-}
-
-#[derive(Debug)]
-pub(crate) struct Answer {
-    pub(crate) status: u16,
-    pub(crate) head: String,
-    pub(crate) body: String,
-}
-
-impl Answer {
-    pub(crate) fn json(&self) -> Value {
-        serde_json::from_str(&self.body).unwrap_or_else(|error| panic!("{error}: {self:?}"))
-    }
 }
 
 impl Bus {
@@ -74,13 +60,7 @@ impl Bus {
 
     /// One request; no redirect is followed.
     pub(crate) fn ask(&self, request: &str, headers: &[&str], body: &str) -> Answer {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.port)).expect("the bus listens");
-        let first = format!("{request} HTTP/1.0\r\ncontent-length: {}", body.len());
-        stream.write_all([&[first.as_str()], headers, &["", body]].concat().join("\r\n").as_bytes()).expect("is sent");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("is answered");
-        let (head, body) = answer.split_once("\r\n\r\n").expect("has a head");
-        Answer { status: head[9..12].parse().expect("has a status"), head: head.to_owned(), body: body.to_owned() }
+        http::request(&format!("127.0.0.1:{}", self.port), request, headers, body)
     }
 }
 

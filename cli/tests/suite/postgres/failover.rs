@@ -14,8 +14,8 @@ use super::{
     buses::Bus,
 };
 use crate::support::{
-    code,
-    postgres::{self, Replicates, Server, free_port, until},
+    code, free_port,
+    postgres::{Replicates, Server, until, url},
     run,
     traffic::{PATIENCE, judge},
 };
@@ -84,7 +84,7 @@ fn nothing_acknowledged_is_lost_whoever_is_killed_or_paused() {
     let (rounds, seed) = (number("DACAPO_FAILOVER_ROUNDS").unwrap_or(FAULTS.len()), number("DACAPO_FAILOVER_SEED"));
     let Some(primary) = Server::start() else { return };
     let replica = primary.replica(free_port(), Replicates::Synchronously);
-    let store = servers::url(&[primary.port(), replica.port()]);
+    let store = url(&[primary.port(), replica.port()]);
     let mut cluster = Cluster { buses: [(); 3].map(|()| Bus::start(&store, &[])), primary, replica };
     let buses = cluster.buses.each_ref().map(Bus::url).join(",");
 

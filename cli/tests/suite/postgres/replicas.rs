@@ -12,7 +12,10 @@ use super::{
     store::{events, open},
     verbs::doctor,
 };
-use crate::support::postgres::{Replicates, Server, free_port, until, url};
+use crate::support::{
+    free_port,
+    postgres::{Replicates, Server, until, url},
+};
 
 #[test]
 fn without_its_synchronous_replica_a_write_is_never_acknowledged_and_none_pile_up() {

@@ -5,10 +5,11 @@ use std::{net::TcpStream, path::Path};
 use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::{self, Message};
 
-use super::buses::{Answer, Bus};
+use super::buses::Bus;
 use crate::support::{
-    code,
-    postgres::{self, Replicates, Server, free_port, until},
+    code, free_port,
+    http::Answer,
+    postgres::{Replicates, Server, until, url},
     run, stderr, stdout,
     traffic::PATIENCE,
 };
@@ -119,7 +120,7 @@ fn a_commit_that_no_replica_has_is_neither_acknowledged_nor_shown() {
 fn a_loss_halts_all_buses_until_it_is_accepted() {
     let Some(mut primary) = Server::start() else { return };
     let mut replica = primary.replica(free_port(), Replicates::Asynchronously);
-    let store = servers::url(&[primary.port(), replica.port()]);
+    let store = url(&[primary.port(), replica.port()]);
     let refused = run(Path::new("."), &["serve", "--store", &store, "--listen", "127.0.0.1:0"]);
     assert!(code(&refused) == 2 && stderr(&refused).contains("--allow-asynchronous"), "{refused:?}");
 

@@ -1,10 +1,6 @@
 //! The verbs on an address, as somebody types them.
 
-use std::{
-    io::{Read as _, Write as _},
-    net::TcpStream,
-    path::Path,
-};
+use std::path::Path;
 
 use dacapo_backends::{
     SqliteStore, Standing,
@@ -91,10 +87,9 @@ fn the_bank_runs_on_it_and_its_log_reads_the_same_wherever_it_is_copied() {
     let mut viewer = Running::start(scratch.path(), &["view", &url, "--listen", "127.0.0.1:0"]);
     let told = viewer.line();
     let address = told["viewer"].as_str().expect("is told").trim_start_matches("http:").trim_matches('/');
-    let (mut stream, mut page) = (TcpStream::connect(address).expect("listens"), told.to_string());
-    write!(stream, "GET / HTTP/1.0\r\nhost: {address}\r\n\r\n").expect("is sent");
-    stream.read_to_string(&mut page).expect("is answered");
-    assert!(page.contains("200 OK") && page.contains("accounts") && !page.contains("s3cret"), "{page}");
+    let page = crate::support::http::request(address, "GET /", &[], "");
+    assert!(page.status == 200 && page.body.contains("accounts"), "{page:?}");
+    assert!(!format!("{told}{page:?}").contains("s3cret"), "{told}{page:?}");
 
     for (change, found) in [
         ("UPDATE dacapo_back.heads SET version = version + 1", "the head of key"),

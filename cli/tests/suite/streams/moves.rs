@@ -142,8 +142,9 @@ fn both_versions_call_an_outside_under_the_same_keys() {
 fn a_mailer_moves_in_the_simulator_and_a_bus_that_forgets_it_is_found() {
     let site = Site::new("move-simulated");
     site.says("sim moving-consumer --seeds 10 --no-shrink", 0, "");
-    if dacapo_core::planted::BUILT_IN {
-        let line = "sim moving-consumer --seeds 20 --engine event --no-shrink --bug move-forgets-late-events";
-        site.says(line, 1, "has 2 mails");
+    if !dacapo_core::planted::BUILT_IN {
+        return dacapo_testkit::skip("this build has no planted bugs");
     }
+    let line = "sim moving-consumer --seeds 20 --engine event --no-shrink --bug move-forgets-late-events";
+    site.says(line, 1, "has 2 mails");
 }

@@ -88,10 +88,10 @@ pub(crate) fn authority(url: &Value) -> String {
 
 /// The text of an answer, up to some words.
 pub(crate) fn fetch(address: &str, path: &str, headers: &str, last: &str) -> String {
-    use std::io::{Read as _, Write as _};
-    let mut stream = std::net::TcpStream::connect(address).expect("listens");
+    use std::io::Read as _;
+    let headers: Vec<&str> = headers.lines().collect();
+    let mut stream = crate::support::http::send(address, &format!("GET {path}"), &headers, "").expect("listens");
     stream.set_read_timeout(Some(Duration::from_secs(40))).expect("can be set");
-    write!(stream, "GET {path} HTTP/1.1\r\nhost: {address}\r\n{headers}connection: close\r\n\r\n").expect("is heard");
     let (mut text, mut piece) = (String::new(), [0; 4_096]);
     while !text.contains(last) {
         let length = stream.read(&mut piece).expect("answers");

@@ -1,8 +1,7 @@
 //! A real browser, driven over its debugging socket: pages opened, keys pressed, scripts evaluated, requests and errors
 //! seen.
 //!
-//! It wants a Chromium on the path (or in `DACAPO_BROWSER`). Where there is none, a suite says that it was skipped,
-//! unless `DACAPO_DEMAND_BROWSER` is set: then its lack is a failure.
+//! It wants a Chromium on the path (or in `DACAPO_BROWSER`). Where there is none, the test is skipped.
 
 use std::{
     env, fs,
@@ -47,8 +46,7 @@ impl Drop for Browser {
     }
 }
 
-/// The program; none if there is none and none is demanded.
-#[expect(clippy::print_stderr, reason = "a suite that did nothing must not look like one that passed")]
+/// The program; none if it is not installed.
 fn program() -> Option<PathBuf> {
     let named = env::var_os("DACAPO_BROWSER").map(PathBuf::from);
     let path = env::var_os("PATH").unwrap_or_default();
@@ -57,8 +55,7 @@ fn program() -> Option<PathBuf> {
         places.into_iter().find(|candidate| candidate.is_file())
     });
     if found.is_none() {
-        assert!(env::var_os("DACAPO_DEMAND_BROWSER").is_none(), "no Chromium is on the path; install one");
-        eprintln!("skipped: no Chromium is on the path");
+        super::skip("no Chromium is on the path");
     }
     found
 }

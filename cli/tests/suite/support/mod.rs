@@ -1,51 +1,23 @@
 //! What the tests of the binary share: running it, and a directory of one's own.
 
 pub(crate) mod browser;
+pub(crate) mod http;
 pub(crate) mod postgres;
 pub(crate) mod process;
 pub(crate) mod traffic;
 
 use std::{
-    fs,
     io::{BufRead as _, BufReader},
-    path::{Path, PathBuf},
+    path::Path,
     process::{Child, ChildStdout, Command, Output, Stdio},
 };
 
+pub(crate) use dacapo_testkit::{Scratch, free_port, skip};
 use rustix::process::{Pid, Signal, kill_process};
 
-/// A directory that goes with its test.
-pub(crate) struct Scratch(PathBuf);
-
-impl Scratch {
-    /// A fresh one, named after the test.
-    pub(crate) fn new(test: &str) -> Self {
-        Self::below(&std::env::temp_dir(), test)
-    }
-
-    /// The same where simulated programs can read it: their temporary folders are their own.
-    pub(crate) fn for_programs(test: &str) -> Self {
-        Self::below(Path::new(env!("CARGO_TARGET_TMPDIR")), test)
-    }
-
-    fn below(folder: &Path, test: &str) -> Self {
-        let path = folder.join(format!("dacapo-{test}-{}", std::process::id()));
-        // Left behind by a process of the same number, if at all.
-        let _ = fs::remove_dir_all(&path);
-        fs::create_dir_all(&path).expect("the directory for temporary files can be written to");
-        Self(path)
-    }
-
-    /// Where it is.
-    pub(crate) fn path(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
+/// A new folder that simulated programs can read: their temporary folders are their own.
+pub(crate) fn scratch_for_programs(test: &str) -> Scratch {
+    Scratch::below(Path::new(env!("CARGO_TARGET_TMPDIR")), test)
 }
 
 /// A verb that runs, with its JSON Lines; it ends with its test.

@@ -4,21 +4,18 @@
 
 use std::{
     env, fs,
-    io::Write as _,
-    net::TcpListener,
     os::unix::{
         fs::{PermissionsExt as _, chown},
         process::CommandExt as _,
     },
     path::{Path, PathBuf},
-    process::{self, Child, Command, Stdio},
-    sync::atomic::{AtomicU32, Ordering},
+    process::{Child, Command, Stdio},
     time::{Duration, Instant},
 };
 
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 
-use crate::support::{Scratch, stderr, stdout};
+use crate::support::{Scratch, free_port, stderr, stdout};
 
 /// Who runs the servers in place of root, whom PostgreSQL refuses.
 const NOBODY: u32 = 65_534;
@@ -48,12 +45,10 @@ pub(crate) enum Replicates {
 }
 
 impl Server {
-    /// A new primary; none if PostgreSQL is not installed, and not demanded.
+    /// A new primary; none if PostgreSQL is not installed.
     pub(crate) fn start() -> Option<Self> {
         let Some(programs) = programs() else {
-            assert!(env::var_os("DACAPO_DEMAND_POSTGRES").is_none(), "PostgreSQL is demanded, and not installed");
-            // Past the harness, which hides what a passing test prints.
-            let _ = writeln!(std::io::stderr(), "skipped: PostgreSQL is not installed");
+            super::skip("PostgreSQL is not installed");
             return None;
         };
         let mut server = Self::new(programs, free_port());
@@ -166,8 +161,7 @@ impl Server {
     }
 
     fn new(programs: PathBuf, port: u16) -> Self {
-        static MADE: AtomicU32 = AtomicU32::new(0);
-        let directory = Scratch::new(&format!("postgres-{}", MADE.fetch_add(1, Ordering::Relaxed)));
+        let directory = Scratch::new("postgres");
         hand_over(directory.path());
         Self { programs, directory, port, process: None }
     }
@@ -214,16 +208,6 @@ impl Drop for Server {
 pub(crate) fn url(ports: &[u16]) -> String {
     let hosts: Vec<_> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
     format!("postgres://dacapo@{}/postgres", hosts.join(","))
-}
-
-/// Below those that the system hands out by itself, so that it stays free while its server is down.
-pub(crate) fn free_port() -> u16 {
-    static TRIED: AtomicU32 = AtomicU32::new(0);
-    let next = || (12_000 + (process::id() % 200 * 100 + TRIED.fetch_add(1, Ordering::Relaxed)) % 20_000) as u16;
-    std::iter::repeat_with(next)
-        .take(1_000)
-        .find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
-        .expect("one is free")
 }
 
 /// Waits until something holds of another process.

@@ -1,8 +1,6 @@
 //! Processes that talk HTTP: a bus, and services in Lua on it.
 
 use std::{
-    io::{Read as _, Write as _},
-    net::TcpStream,
     path::Path,
     sync::atomic::{AtomicU64, Ordering},
     thread,
@@ -11,7 +9,7 @@ use std::{
 
 use serde_json::Value;
 
-use crate::support::Running;
+use crate::support::{Running, http};
 
 /// Between two looks.
 const LOOK_EVERY: Duration = Duration::from_millis(25);
@@ -160,16 +158,6 @@ pub(crate) fn ask(authority: &str, method: &str, path: &str, body: &str) -> (u16
 }
 
 pub(crate) fn ask_with(authority: &str, method: &str, path: &str, headers: &str, body: &str) -> (u16, Value) {
-    let Ok(mut stream) = TcpStream::connect(authority) else { return (0, Value::Null) };
-    let length = body.len();
-    let head = format!(
-        "{method} {path} HTTP/1.1\r\nhost: {authority}\r\n{headers}content-length: {length}\r\nconnection: close\r\n\r\n"
-    );
-    // Whoever finds the body too large may answer and close before all of it is sent.
-    let _ = stream.write_all(head.as_bytes()).and_then(|()| stream.write_all(body.as_bytes()));
-    let mut answer = String::new();
-    let _ = stream.read_to_string(&mut answer);
-    let status = answer.get(9..12).and_then(|status| status.parse().ok()).unwrap_or_default();
-    let body = answer.split_once("\r\n\r\n").map(|(_, body)| body).unwrap_or_default();
-    (status, serde_json::from_str(body).unwrap_or(Value::Null))
+    let answer = http::try_request(authority, &format!("{method} {path}"), &headers.lines().collect::<Vec<_>>(), body);
+    answer.map_or((0, Value::Null), |answer| (answer.status, serde_json::from_str(&answer.body).unwrap_or(Value::Null)))
 }

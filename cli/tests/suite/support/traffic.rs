@@ -5,7 +5,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
-    io::{BufRead as _, BufReader, Read as _, Write as _},
+    io::{BufRead as _, BufReader},
     net::SocketAddr,
     path::Path,
     process::{Child, Command, Stdio},
@@ -303,16 +303,8 @@ impl Server {
 
     /// Status and body of one request.
     pub(crate) fn ask(&self, method: &str, path: &str, body: &str) -> (u16, String) {
-        let mut stream = std::net::TcpStream::connect(self.address).expect("the bus listens");
-        let length = body.len();
-        let head = format!(
-            "{method} {path} HTTP/1.1\r\nhost: localhost\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n"
-        );
-        stream.write_all(format!("{head}{body}").as_bytes()).expect("can be sent");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("is answered");
-        let (head, body) = answer.split_once("\r\n\r\n").expect("has a head");
-        (head.split(' ').nth(1).and_then(|status| status.parse().ok()).expect("has a status"), body.to_owned())
+        let answer = super::http::request(&self.address.to_string(), &format!("{method} {path}"), &[], body);
+        (answer.status, answer.body)
     }
 
     /// SIGTERM, as service managers do; its exit code.

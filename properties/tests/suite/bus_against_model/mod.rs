@@ -1,7 +1,7 @@
 //! The bus machine against the reference model: random sequences of what clients, store, clock and crashes may do,
 //! judged after every output, healed at the end, shrunk when they fail.
 //!
-//! * `DACAPO_CASES=10000 cargo test -p dacapo-properties --test bus_against_model` runs more cases.
+//! * `DACAPO_CASES=10000 tools/test properties bus_against_model::` runs more cases.
 //! * A failure names its case as JSON. `DACAPO_CASE='…'` with the test `a_case_from_outside` tells its whole story.
 
 mod acts;
@@ -181,12 +181,11 @@ const IN_THE_MACHINE: [Bug; 14] = [
     Bug::CursorBeforeCommit,
 ];
 
-/// `cargo test -p dacapo-properties --features dacapo-core/planted-bugs --test bus_against_model -- --ignored`
 #[test]
-#[ignore = "needs a build with the feature dacapo-core/planted-bugs"]
 fn every_planted_bug_is_caught() {
-    let built_in = BUILT_IN;
-    assert!(built_in, "build with --features dacapo-core/planted-bugs");
+    if !BUILT_IN {
+        return dacapo_testkit::skip("this build has no planted bugs");
+    }
     let mut escaped = vec![];
     for bug in IN_THE_MACHINE {
         let caught = drawn(2, 2_000).enumerate().find_map(|(n, case)| Some((n, case.run(Planted::bug(bug)).err()?)));
@@ -211,10 +210,12 @@ fn what_failed_once_does_not_fail_again() {
 
 #[test]
 fn a_case_from_outside() {
-    let Ok(text) = std::env::var("DACAPO_CASE") else { return };
+    let first_regression = || include_str!("regressions.jsonl").lines().next().expect("there is one").to_owned();
+    let text = std::env::var("DACAPO_CASE").unwrap_or_else(|_| first_regression());
     let case: Case = serde_json::from_str(&text).expect("is a case");
     let mut world = World::new(case.setup, Planted::NONE).with_transcript();
     let judged = case.run_in(&mut world);
     println!("{}", world.transcript());
     assert_eq!(judged, Ok(()));
+    assert!(!world.transcript().is_empty(), "its story is told");
 }

@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -24,26 +23,18 @@ use dacapo_reporting::{
 use serde_json::{Value, json};
 
 /// A directory that goes with its test.
-pub(crate) struct Scratch(PathBuf);
+pub(crate) struct Scratch(dacapo_testkit::Scratch);
 
 impl Scratch {
     /// A fresh one.
     pub(crate) fn new(test: &str) -> Self {
-        let path = std::env::temp_dir().join(format!("dacapo-view-{test}-{}", std::process::id()));
-        let _ = fs::remove_dir_all(&path);
-        fs::create_dir_all(&path).expect("the directory for temporary files can be written to");
+        let path = dacapo_testkit::Scratch::new(test);
         Self(path)
     }
 
     /// A path in it.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.0.join(name)
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
     }
 }
 

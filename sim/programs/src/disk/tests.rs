@@ -26,7 +26,7 @@ mod sqlite;
 fn staged(keep: fn(UnixStream)) -> Option<String> {
     let stage = match Stage::start(keep) {
         Err(StageError::Unsupported) => {
-            eprintln!("skipped: programs cannot be simulated here");
+            dacapo_testkit::skip("programs cannot be simulated here");
             return None;
         }
         stage => stage.expect("this program can be started again"),

@@ -11,12 +11,11 @@ use tokio::{
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Where a program is; none if it is not installed.
-#[expect(clippy::print_stderr, reason = "whoever reads the test's output has to know")]
 fn installed(name: &str) -> Option<PathBuf> {
     let folders = ["/usr/bin", "/usr/sbin", "/usr/local/bin"];
     let found = folders.iter().map(|folder| Path::new(folder).join(name)).find(|path| path.is_file());
     if found.is_none() {
-        eprintln!("skipped: {name} is not installed");
+        dacapo_testkit::skip(&format!("{name} is not installed"));
     }
     found
 }

@@ -7,10 +7,10 @@ use std::{fs, path::PathBuf};
 const BEGIN: &str = "<!-- the mistake: kept true by tests/suite/simulation/readme.rs -->\n```text\n";
 const END: &str = "\n```\n<!-- end of the mistake -->";
 
-/// What does not change with every change of an engine: steps and times do.
+/// What does not change with every change of an engine: steps, times and the size of the plan that was drawn do.
 fn lasting(told: &str) -> Vec<String> {
     let of_the_plan = |line: &&str| ["VIOLATED ", "plan ", "keep "].iter().any(|head| line.starts_with(head));
-    told.lines().filter(of_the_plan).map(str::to_owned).collect()
+    told.lines().filter(of_the_plan).map(|line| line.split(", shrunk from").next().unwrap_or(line).to_owned()).collect()
 }
 
 /// The README shows this failure.

@@ -10,14 +10,15 @@ use super::*;
 use crate::disk::Trouble;
 
 const PYTHON: &str = "/usr/bin/python3";
+const COMPILER: &str = "/usr/bin/cc";
 
-/// What a Python program writes on a machine of its own; none where there is no Python.
-fn python(machine: &mut Machine, script: &str) -> Option<String> {
-    if !Path::new(PYTHON).exists() {
-        eprintln!("skipped: there is no {PYTHON}");
-        return None;
+/// Whether this program is installed; if not, the test is skipped.
+fn has(program: &str) -> bool {
+    let is_there = Path::new(program).exists();
+    if !is_there {
+        dacapo_testkit::skip(&format!("there is no {program}"));
     }
-    Some(machine.call(PYTHON, &["-c", script]))
+    is_there
 }
 
 const LOOKS_AROUND: &str = r"
@@ -46,13 +47,16 @@ print(len(os.urandom(10_000)), len(open('/dev/urandom', 'rb').read(10_000)))
 
 #[test]
 fn a_machine_has_files_of_its_own_and_the_real_ones_stay_as_they_are() {
+    if !has(PYTHON) {
+        return;
+    }
     let users = fs::read("/etc/passwd").ok();
     let text = staged(|mut out| {
         let mut machine = Machine::new("python", false);
-        let text = python(&mut machine, LOOKS_AROUND).unwrap_or_default();
+        let text = machine.call(PYTHON, &["-c", LOOKS_AROUND]);
         out.write_all(text.as_bytes()).expect("somebody reads");
     });
-    let Some(text) = text.filter(|text| !text.is_empty()) else { return };
+    let Some(text) = text else { return };
     assert_eq!(
         text,
         "False 2 [] []\n[(7,)] ['orders.db']\nTrue True\nFalse False\nroot shop\n/data/d ['a', 'c'] /data/d/a\n\
@@ -101,31 +105,34 @@ int main(void) {
 
 #[test]
 fn a_program_in_c_reads_what_it_has_written() {
+    if !has(COMPILER) {
+        return;
+    }
     let text = staged(|mut out| {
         let mut machine = Machine::new("c", true);
         let (source, program) = (machine.folder.join("program.c"), machine.folder.join("program"));
         fs::write(&source, BUFFERED).expect("there is room");
-        let compiler = Command::new("cc").env("PATH", "/usr/bin:/bin").arg("-o").args([&program, &source]).status();
-        let is_compiled = compiler.is_ok_and(|status| status.success());
-        let text = if is_compiled { machine.call(program.to_str().expect("is text"), &[]) } else { String::new() };
+        let compiler = Command::new(COMPILER).env("PATH", "/usr/bin:/bin").arg("-o").args([&program, &source]).status();
+        assert!(compiler.is_ok_and(|status| status.success()), "the program compiles");
+        let text = machine.call(program.to_str().expect("is text"), &[]);
         out.write_all(text.as_bytes()).expect("somebody reads");
     });
-    match text.as_deref() {
-        None => {}
-        Some("") => eprintln!("skipped: there is no compiler for C"),
-        Some(text) => assert_eq!(text, "4999\n23890 bytes\n1\n. .. ledger /var/lib/ledger\nCode(0)\n"),
-    }
+    let Some(text) = text else { return };
+    assert_eq!(text, "4999\n23890 bytes\n1\n. .. ledger /var/lib/ledger\nCode(0)\n");
 }
 
 #[test]
 fn the_journal_knows_every_change() {
+    if !has(PYTHON) {
+        return;
+    }
     let text = staged(|mut out| {
         let mut machine = Machine::new("changes", true);
-        let text = python(&mut machine, include_str!("changes.py")).unwrap_or_default();
-        let different = if text.is_empty() { Vec::new() } else { differences(&mut machine) };
+        let text = machine.call(PYTHON, &["-c", include_str!("changes.py")]);
+        let different = differences(&mut machine);
         write!(out, "{text}{}", different.join("\n")).expect("somebody reads");
     });
-    let Some(text) = text.filter(|text| !text.is_empty()) else { return };
+    let Some(text) = text else { return };
     let (files, rest) = text.split_once('\n').expect("the number of files stands first");
     assert!(files.parse::<u32>().is_ok_and(|files| files > 20) && rest == "Code(0)\n", "{text}");
 }
