@@ -28,8 +28,8 @@ use tokio::{net::TcpSocket, sync::Notify, task::LocalSet, time::timeout};
 
 use crate::{
     entry::{self, AnyError},
-    keeper,
-    order::Order,
+    run_request::Order,
+    supervisor,
 };
 
 /// The largest answer that a customer reads.
@@ -98,7 +98,7 @@ fn record(customer: u32, what: &What) {
     let mut out = std::io::stdout().lock();
     let what = serde_json::to_string(what).unwrap_or_default();
     // The other end is memory.
-    let _ = writeln!(out, "{}@{} {what}", keeper::MARK, cast::customer(customer));
+    let _ = writeln!(out, "{}@{} {what}", supervisor::MARK, cast::customer(customer));
 }
 
 async fn run(all: Rc<Customers>, customer: u32) {
@@ -160,7 +160,7 @@ async fn attempt(all: &Customers, customer: u32, operation: &Operation) {
 
 /// The address of a host, at a port that is found where the call arrives.
 fn address(host: usize) -> SocketAddr {
-    SocketAddrV4::new(Ipv4Addr::from_bits(keeper::host::address(host)), 0).into()
+    SocketAddrV4::new(Ipv4Addr::from_bits(supervisor::host::address(host)), 0).into()
 }
 
 async fn ask(all: &Work, customer: u32, to: &NodeName, operation: &Operation) -> Result<(u16, String), AnyError> {

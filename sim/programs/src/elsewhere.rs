@@ -5,7 +5,7 @@ pub(crate) mod engine {
     use dacapo_harness::{Outcome, Plan, PlanError, RunOptions, Runner};
     use dacapo_properties::Scenario;
 
-    use crate::{error::StageError, order::HostOrder};
+    use crate::{error::StageError, run_request::HostOrder};
 
     /// There is none.
     pub(crate) struct Engine<S> {
@@ -65,6 +65,6 @@ pub(crate) mod file {
     }
 }
 
-pub(crate) mod stage {
+pub(crate) mod fork_server {
     pub(crate) use crate::error::StageError;
 }

@@ -16,9 +16,9 @@ use dacapo_properties::{Judge, Scenario, Violation};
 
 use crate::{
     ends::Ends,
-    keeper::keep,
-    order::{Ending, HostOrder, Line, Order},
-    stage::{Stage, StageError},
+    fork_server::{Stage, StageError},
+    run_request::{Ending, HostOrder, Line, Order},
+    supervisor::keep,
 };
 
 /// Runs the programs of a scenario.

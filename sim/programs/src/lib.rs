@@ -33,9 +33,9 @@
 #![cfg_attr(any(not(target_os = "linux"), elsewhere), allow(dead_code, reason = "nothing is started"))]
 
 mod error;
-mod order;
 mod program;
 mod promise;
+mod run_request;
 mod runner;
 mod simulation;
 mod swarm;
@@ -58,16 +58,16 @@ mod entry;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 mod file;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
-mod keeper;
-#[cfg(all(target_os = "linux", not(elsewhere)))]
 #[allow(unsafe_code, reason = "it splits processes in two; each block says why it is right")]
-mod stage;
+mod fork_server;
+#[cfg(all(target_os = "linux", not(elsewhere)))]
+mod supervisor;
 
 #[cfg(any(not(target_os = "linux"), elsewhere))]
 #[allow(dead_code, reason = "nothing is started")]
 mod elsewhere;
 #[cfg(any(not(target_os = "linux"), elsewhere))]
-use elsewhere::{engine, entry, file, stage};
+use elsewhere::{engine, entry, file, fork_server};
 
 pub use dacapo_harness::{
     self,

@@ -9,7 +9,7 @@ use dacapo_core::{NodeName, ServiceName};
 
 use crate::{
     file::{self, FileError, Start},
-    order::{CodeOrder, HostOrder},
+    run_request::{CodeOrder, HostOrder},
 };
 
 /// A program, with its number of instances. Each is a host of its own: `shop-0`, `shop-1`. The name alone stands for all

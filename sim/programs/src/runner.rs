@@ -7,9 +7,9 @@ use dacapo_properties::Scenario;
 
 use crate::{
     engine::Engine,
+    fork_server::StageError,
     program::Program,
     simulation::ASKED_FOR,
-    stage::StageError,
     swarm::{self, FAMILIES},
 };
 

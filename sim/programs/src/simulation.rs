@@ -18,8 +18,8 @@ use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Dr
 use crate::{
     engine::Engine,
     entry::{self, AnyError},
+    fork_server::StageError,
     program::Program,
-    stage::StageError,
     swarm,
 };
 

@@ -2,8 +2,8 @@
 
 use crate::{
     abi::{self, SockAddrIn, SockAddrIn6, errno},
-    desk::{LONG, SHORT},
     raw::failed,
+    shared_page::{LONG, SHORT},
 };
 
 /// An address that a program names.

@@ -8,10 +8,11 @@ use core::{
 
 use crate::{
     abi::nr,
-    desk::{DESK_FD, Desk, LAYOUT, VARIABLE},
     files,
     libc::Original,
-    process, raw, threads, trap,
+    process, raw,
+    shared_page::{DESK_FD, Desk, LAYOUT, VARIABLE},
+    threads, trap,
 };
 
 /// From here on this process is simulated: its desk and its door are where they belong.

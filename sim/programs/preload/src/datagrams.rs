@@ -6,9 +6,9 @@ use core::sync::atomic::Ordering::Relaxed;
 use crate::{
     abi::{self, IoVec, MsgHdr, POLLIN, errno, nr},
     addresses::{self, Named},
-    desk::{Stamp, Tell},
     names,
     raw::{self, Arguments, WOULD_WAIT, failed},
+    shared_page::{Stamp, Tell},
     sockets::{self, Socket, State},
     threads,
     threads::Woken,

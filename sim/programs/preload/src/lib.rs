@@ -5,14 +5,14 @@
 //! run, which is another process. Files are real ones, in a folder of the host.
 //!
 //! This crate is compiled twice. As an ordinary dependency it is [`LIBRARY`], the library as data, and the layout of what
-//! both sides share ([`desk`]). Only the library itself has the C library's names.
+//! both sides share ([`shared_page`]). Only the library itself has the C library's names.
 //!
 //! Nothing in the library allocates, locks or unwinds: it runs inside of signal handlers, and between two instructions of
 //! any program.
 //!
 //! | module | content |
 //! |---|---|
-//! | [`desk`] | what a process shares with its keeper |
+//! | [`shared_page`] | what a process shares with its keeper |
 //! | [`threads`] | one thread at a time, and who is next |
 //! | [`time`], [`timers`] | clocks, sleeps, words of memory that are waited for |
 //! | [`signals`] | who gets a signal, and when |
@@ -43,8 +43,6 @@ pub mod calls;
 #[cfg(target_os = "linux")]
 pub mod datagrams;
 #[cfg(target_os = "linux")]
-pub mod desk;
-#[cfg(target_os = "linux")]
 pub mod exports;
 #[cfg(target_os = "linux")]
 pub mod files;
@@ -56,6 +54,8 @@ pub mod names;
 pub mod process;
 #[cfg(target_os = "linux")]
 pub mod raw;
+#[cfg(target_os = "linux")]
+pub mod shared_page;
 #[cfg(target_os = "linux")]
 pub mod signals;
 #[cfg(target_os = "linux")]

@@ -7,9 +7,9 @@ use core::{
 
 use crate::{
     abi::{self, SockAddrIn, SockAddrIn6},
-    addresses,
-    desk::{Desk, LONG, Name, SHORT},
-    libc, raw, threads,
+    addresses, libc, raw,
+    shared_page::{Desk, LONG, Name, SHORT},
+    threads,
     threads::Wait,
 };
 

@@ -2,8 +2,8 @@
 
 use crate::{
     abi::{self, errno, nr},
-    desk::{ABORTED, ENDED},
     raw::{self, Arguments, failed},
+    shared_page::{ABORTED, ENDED},
     signals, threads, time,
 };
 

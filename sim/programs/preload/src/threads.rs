@@ -15,8 +15,9 @@ use core::{
 
 use crate::{
     abi::{PollFd, errno, nr},
-    desk::Desk,
-    libc, raw, signals, timers, trap,
+    libc, raw,
+    shared_page::Desk,
+    signals, timers, trap,
 };
 
 /// Threads that a process can have at once.

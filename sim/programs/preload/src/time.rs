@@ -4,8 +4,8 @@ use core::sync::atomic::{AtomicU32, Ordering::Relaxed, Ordering::SeqCst};
 
 use crate::{
     abi::{self, Timespec, errno},
-    desk::{Desk, ORIGIN_NS},
     raw::{Arguments, failed},
+    shared_page::{Desk, ORIGIN_NS},
     threads::{self, Wait, Woken},
 };
 

@@ -5,8 +5,8 @@ use core::sync::atomic::{AtomicU8, AtomicU32, Ordering::Relaxed};
 use crate::{
     abi::{self, IoVec, MMsgHdr, MsgHdr, POLLIN, POLLOUT, PollFd, Timespec, nr},
     datagrams,
-    desk::FDS_MAX,
     raw::{self, Arguments, WOULD_WAIT},
+    shared_page::FDS_MAX,
     sockets, threads,
     threads::{Wait, Woken},
     time,

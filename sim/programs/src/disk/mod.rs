@@ -21,12 +21,12 @@ use std::{
 use dacapo_disk::{Cut, Inode};
 use dacapo_preload::{
     abi::{S_IFDIR, S_IFLNK, S_IFMT, S_IFREG},
-    desk::Desk,
     files::{
         journal::{DURABLE, Record, What},
         machine::{self, JOURNAL, STATE},
         marks,
     },
+    shared_page::Desk,
 };
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT, utimensat};
 

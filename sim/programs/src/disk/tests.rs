@@ -15,8 +15,8 @@ use dacapo_preload::abi::{S_IFDIR, S_IFLNK, S_IFMT};
 
 use super::Disk;
 use crate::{
-    keeper::process::{Code, Process, Turn},
-    stage::{PRELOAD, Stage, StageError},
+    fork_server::{PRELOAD, Stage, StageError},
+    supervisor::process::{Code, Process, Turn},
 };
 
 mod programs;

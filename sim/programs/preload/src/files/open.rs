@@ -15,8 +15,9 @@ use super::{
 };
 use crate::{
     abi::{self, errno, nr},
-    desk::FDS_MAX,
-    raw, threads, waiting,
+    raw,
+    shared_page::FDS_MAX,
+    threads, waiting,
 };
 
 /// On the host's own disk.

@@ -11,7 +11,7 @@ use std::{
 
 use dacapo_preload::{
     abi::errno,
-    desk::{CONNECTED, Caller, FDS_MAX, SHORT, Told},
+    shared_page::{CONNECTED, Caller, FDS_MAX, SHORT, Told},
 };
 use rustix::{
     event::epoll,

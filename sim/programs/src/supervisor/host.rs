@@ -4,14 +4,14 @@ use std::{ffi::CString, io, sync::atomic::Ordering::Relaxed};
 
 use dacapo_core::NodeName;
 use dacapo_harness::engine::{EPOCH_US, faults::ClocksOff, faults::Down};
-use dacapo_preload::desk::{Desk, NAME_BYTES_MAX};
+use dacapo_preload::shared_page::{Desk, NAME_BYTES_MAX};
 use rustix::process::Signal;
 
 use super::process::{Code, End, Process, Turn};
 use crate::{
     entry,
-    order::{CodeOrder, HostOrder},
-    stage::PRELOAD,
+    fork_server::PRELOAD,
+    run_request::{CodeOrder, HostOrder},
 };
 
 /// How long a program that was asked to end has for it, as with most supervisors.
@@ -122,7 +122,7 @@ pub(super) fn code(order: &HostOrder) -> Code {
             let path = path.to_string_lossy();
             let arguments = [&*path].into_iter().chain(arguments.iter().map(String::as_str)).map(text).collect();
             let variables = order.variables.iter().map(|(name, value)| text(&format!("{name}={value}")));
-            let ours = [text(PRELOAD), text(&format!("{}=host", dacapo_preload::desk::VARIABLE))];
+            let ours = [text(PRELOAD), text(&format!("{}=host", dacapo_preload::shared_page::VARIABLE))];
             Code::Program { path: text(&path), arguments, variables: variables.chain(ours).collect() }
         }
     }

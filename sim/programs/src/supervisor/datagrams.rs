@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, os::fd::OwnedFd};
 
 use dacapo_preload::{
     abi::errno,
-    desk::{SHORT, Stamp, Told},
+    shared_page::{SHORT, Stamp, Told},
 };
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 

@@ -13,7 +13,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use dacapo_preload::{desk::VARIABLE, process::LIBRARY_FD};
+use dacapo_preload::{process::LIBRARY_FD, shared_page::VARIABLE};
 use rustix::{
     fs::{MemfdFlags, memfd_create},
     net::{

@@ -17,8 +17,8 @@ use std::{
 };
 
 use dacapo_preload::{
-    desk::{self, Caller, Desk, Tell, Told},
     process::{LIBRARY_FD, SAID_FD},
+    shared_page::{self, Caller, Desk, Tell, Told},
 };
 use rustix::{
     fs::{MemfdFlags, memfd_create},
@@ -120,7 +120,7 @@ impl Process {
         let memory = memfd_create("desk", MemfdFlags::CLOEXEC)?;
         rustix::fs::ftruncate(&memory, size_of::<Desk>() as u64)?;
         let desk = Shared::new(&memory)?;
-        desk.layout.store(desk::LAYOUT, Relaxed);
+        desk.layout.store(shared_page::LAYOUT, Relaxed);
         prepare(&desk);
         let (door, theirs) = socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?;
         let said = File::from(memfd_create("said", MemfdFlags::CLOEXEC)?);
@@ -261,14 +261,14 @@ fn live(code: Code, [memory, door, said]: [RawFd; 3]) -> ! {
     // SAFETY: numbers only; this process has one thread.
     unsafe {
         libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
-        libc::dup2(memory, desk::DESK_FD);
-        libc::dup2(door, desk::DOOR_FD);
+        libc::dup2(memory, shared_page::DESK_FD);
+        libc::dup2(door, shared_page::DOOR_FD);
         libc::dup2(said, SAID_FD);
         libc::dup2(said, 1);
         libc::dup2(said, 2);
         let nothing = libc::open(c"/dev/null".as_ptr(), libc::O_RDWR);
         libc::dup2(nothing, 0);
-        libc::syscall(libc::SYS_close_range, 3, desk::DESK_FD - 1, 0);
+        libc::syscall(libc::SYS_close_range, 3, shared_page::DESK_FD - 1, 0);
         libc::syscall(libc::SYS_close_range, LIBRARY_FD + 1, u32::MAX, 0);
     }
     match code {

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, io, path::PathBuf};
 
 use dacapo_harness::engine::disk_faults::DiskFaults;
-use dacapo_preload::desk::Desk;
+use dacapo_preload::shared_page::Desk;
 
 use crate::disk::{Disk, Trouble};
 

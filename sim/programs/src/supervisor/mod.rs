@@ -5,10 +5,11 @@
 //! | `process` | one life of a host |
 //! | `host` | a host through all its lives |
 //! | `machines` | the disks |
-//! | `network`, `datagrams`, `weather` | TCP and UDP between processes; what faults do to them |
+//! | `network`, `datagrams`, `link_faults` | TCP and UDP between processes; what faults do to them |
 
 mod datagrams;
 pub(crate) mod host;
+mod link_faults;
 mod machines;
 mod network;
 #[allow(
@@ -16,7 +17,6 @@ mod network;
     reason = "it splits processes in two, and shares memory with them; each block says why it is right"
 )]
 pub(crate) mod process;
-mod weather;
 
 use std::{
     collections::BTreeSet,
@@ -35,18 +35,18 @@ use dacapo_harness::{
     },
     liveness,
 };
-use dacapo_preload::desk::Tell;
+use dacapo_preload::shared_page::Tell;
 
 use self::{
     host::{Host, Role},
+    link_faults::Faulty,
     machines::Machines,
     network::{Network, News},
     process::{Code, End, Turn},
-    weather::Faulty,
 };
 use crate::{
     customers,
-    order::{Ending, Line, Order},
+    run_request::{Ending, Line, Order},
 };
 
 const US_NS: u64 = 1_000;
