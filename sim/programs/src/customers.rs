@@ -28,7 +28,7 @@ use tokio::{net::TcpSocket, sync::Notify, task::LocalSet, time::timeout};
 
 use crate::{
     entry::{self, AnyError},
-    run_request::Order,
+    run_request::RunRequest,
     supervisor,
 };
 
@@ -49,14 +49,14 @@ pub(crate) struct Work {
 
 impl Work {
     /// What customers do in this run, or what they look at when it is over.
-    pub(crate) fn of(order: &Order, at_the_end: bool) -> Self {
-        let operations = if at_the_end { &order.inspections } else { &order.plan.operations };
+    pub(crate) fn of(request: &RunRequest, at_the_end: bool) -> Self {
+        let operations = if at_the_end { &request.inspections } else { &request.plan.operations };
         Self {
             operations: operations.clone(),
-            settings: order.plan.settings.clone(),
-            chance: Chance::new(order.plan.seed, None),
-            client: order.client,
-            hosts: order.hosts.iter().map(|host| (host.name.clone(), host.service.to_string())).collect(),
+            settings: request.plan.settings.clone(),
+            chance: Chance::new(request.plan.seed, None),
+            client: request.client,
+            hosts: request.hosts.iter().map(|host| (host.name.clone(), host.service.to_string())).collect(),
         }
     }
 

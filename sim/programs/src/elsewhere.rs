@@ -5,7 +5,7 @@ pub(crate) mod engine {
     use dacapo_harness::{Outcome, Plan, PlanError, RunOptions, Runner};
     use dacapo_properties::Scenario;
 
-    use crate::{error::StageError, run_request::HostOrder};
+    use crate::{error::ForkServerError, run_request::HostSpec};
 
     /// There is none.
     pub(crate) struct Engine<S> {
@@ -13,8 +13,8 @@ pub(crate) mod engine {
     }
 
     impl<S: Scenario> Engine<S> {
-        pub(crate) fn start(_: S, _: Vec<HostOrder>, _: u64, _: Option<usize>) -> Result<Self, StageError> {
-            Err(StageError::Unsupported)
+        pub(crate) fn start(_: S, _: Vec<HostSpec>, _: u64, _: Option<usize>) -> Result<Self, ForkServerError> {
+            Err(ForkServerError::Unsupported)
         }
     }
 
@@ -66,5 +66,5 @@ pub(crate) mod file {
 }
 
 pub(crate) mod fork_server {
-    pub(crate) use crate::error::StageError;
+    pub(crate) use crate::error::ForkServerError;
 }

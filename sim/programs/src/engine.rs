@@ -1,4 +1,4 @@
-//! Carries plans out: sends them to a keeper, and judges the records that come back.
+//! Carries plans out: sends them to a supervisor, and judges the records that come back.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,43 +16,43 @@ use dacapo_properties::{Judge, Scenario, Violation};
 
 use crate::{
     ends::Ends,
-    fork_server::{Stage, StageError},
-    run_request::{Ending, HostOrder, Line, Order},
-    supervisor::keep,
+    fork_server::{ForkServer, ForkServerError},
+    run_request::{Ending, HostSpec, Line, RunRequest},
+    supervisor::supervise,
 };
 
 /// Runs the programs of a scenario.
 pub(crate) struct Engine<S> {
     pub(crate) scenario: S,
-    pub(crate) hosts: Vec<HostOrder>,
+    pub(crate) hosts: Vec<HostSpec>,
     pub(crate) settle_us: u64,
     /// What customers do instead of a request over HTTP.
     pub(crate) client: Option<usize>,
     /// Processes that wait for a run.
-    stages: Mutex<Vec<Stage>>,
+    servers: Mutex<Vec<ForkServer>>,
 }
 
 impl<S: Scenario> Engine<S> {
     /// Starts the process in which runs are made.
     pub(crate) fn start(
         scenario: S,
-        hosts: Vec<HostOrder>,
+        hosts: Vec<HostSpec>,
         settle_us: u64,
         client: Option<usize>,
-    ) -> Result<Self, StageError> {
-        Ok(Self { scenario, hosts, settle_us, client, stages: Mutex::new(vec![Stage::start(keep)?]) })
+    ) -> Result<Self, ForkServerError> {
+        Ok(Self { scenario, hosts, settle_us, client, servers: Mutex::new(vec![ForkServer::start(supervise)?]) })
     }
 
-    fn stages(&self) -> std::sync::MutexGuard<'_, Vec<Stage>> {
-        self.stages.lock().unwrap_or_else(PoisonError::into_inner)
+    fn servers(&self) -> std::sync::MutexGuard<'_, Vec<ForkServer>> {
+        self.servers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends the order, and gives each record to the recorder, which may have seen enough before the end.
-    fn carry_out(&self, order: &Order, recorder: &mut Recorder) -> Result<Run, StageError> {
-        let stage = self.stages().pop();
-        let stage = stage.map_or_else(|| Stage::start(keep), Ok)?;
-        let mut socket = stage.begin()?;
-        let text = serde_json::to_vec(order).map_err(std::io::Error::from)?;
+    /// Sends the request, and gives each record to the recorder, which may have seen enough before the end.
+    fn carry_out(&self, request: &RunRequest, recorder: &mut Recorder) -> Result<Run, ForkServerError> {
+        let server = self.servers().pop();
+        let server = server.map_or_else(|| ForkServer::start(supervise), Ok)?;
+        let mut socket = server.begin()?;
+        let text = serde_json::to_vec(request).map_err(std::io::Error::from)?;
         socket.write_all(&(text.len() as u64).to_le_bytes())?;
         socket.write_all(&text)?;
         let mut run = Run::default();
@@ -61,7 +61,7 @@ impl<S: Scenario> Engine<S> {
         while !recorder.is_closed() {
             line.clear();
             if lines.read_line(&mut line)? == 0 {
-                return Err(StageError::Ended);
+                return Err(ForkServerError::Ended);
             }
             match serde_json::from_str(&line).map_err(std::io::Error::from)? {
                 Line::Record(at_us, node, what) => {
@@ -78,7 +78,7 @@ impl<S: Scenario> Engine<S> {
             }
         }
         drop(lines);
-        self.stages().push(stage);
+        self.servers().push(server);
         Ok(run)
     }
 }
@@ -114,10 +114,10 @@ impl Run {
         }
     }
 
-    fn stuck(&self, order: &Order, why: &str) -> Violation {
+    fn stuck(&self, request: &RunRequest, why: &str) -> Violation {
         let tried =
             self.open.iter().map(|(id, attempts)| format!("operation {id} has no answer after {attempts} attempts"));
-        let all = order.plan.operations.iter().chain(&order.inspections).map(|operation| operation.id);
+        let all = request.plan.operations.iter().chain(&request.inspections).map(|operation| operation.id);
         let never = all.filter(|id| !self.open.contains_key(id) && !self.ended.contains(id));
         let never = never.map(|id| format!("operation {id} was never tried"));
         let why = Some(why.to_owned()).filter(|why| !why.is_empty());
@@ -139,7 +139,7 @@ impl<S: Scenario> Runner for Engine<S> {
 
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
         plan.check(&self.scenario)?;
-        let order = Order {
+        let request = RunRequest {
             plan: plan.clone(),
             hosts: self.hosts.clone(),
             inspections: phases::inspections(&self.scenario, plan),
@@ -150,7 +150,7 @@ impl<S: Scenario> Runner for Engine<S> {
         let judge = Judge::without_bus(self.scenario.properties());
         let mut recorder =
             Recorder::new(judge, options.keep, options.until, options.tamper.clone()).tapped_by(options.tap.clone());
-        let run = self.carry_out(&order, &mut recorder);
+        let run = self.carry_out(&request, &mut recorder);
         let run = run.unwrap_or_else(|error| panic!("{error}"));
         let (mut panicked, mut stuck) = (false, false);
         match &run.ending {
@@ -162,7 +162,7 @@ impl<S: Scenario> Runner for Engine<S> {
                 recorder.finish();
                 stuck = true;
                 if recorder.violation().is_none() {
-                    recorder.accuse(run.stuck(&order, why));
+                    recorder.accuse(run.stuck(&request, why));
                 }
             }
             Some(Ending::Done) => recorder.finish(),

@@ -75,9 +75,9 @@ pub enum FileError {
     },
 }
 
-/// Why there is no stage.
+/// Why the fork server, the process in which runs are made, cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum StageError {
+pub enum ForkServerError {
     /// Not on this system.
     #[error(
         "programs are simulated on Linux with glibc on x86-64 and aarch64 only; this program was built for something \

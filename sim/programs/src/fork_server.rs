@@ -1,6 +1,6 @@
-//! The process in which runs are made: this very program once more, with the library loaded, at fixed addresses.
+//! The fork server, in which runs are made: this very program once more, with the library loaded, at fixed addresses.
 //!
-//! It stands still between two runs, so that all begin alike. For each run it splits off a keeper.
+//! It stands still between two runs, so that all begin alike. For each run it splits off a supervisor.
 
 use std::{
     fs::File,
@@ -22,41 +22,41 @@ use rustix::{
     },
 };
 
-pub(crate) use crate::error::StageError;
+pub(crate) use crate::error::ForkServerError;
 
-/// Where the stage finds the socket over which it is told of runs.
-const ORDERS_FD: RawFd = LIBRARY_FD + 1;
+/// Where the fork server finds the socket over which it is told of runs.
+const REQUESTS_FD: RawFd = LIBRARY_FD + 1;
 
 /// Where the library is, for the loader of the system.
 pub(crate) const PRELOAD: &str = "LD_PRELOAD=/proc/self/fd/1003";
 
-/// What a keeper does with its end of a run's socket.
-pub(crate) type Keep = fn(UnixStream);
+/// What a supervisor does with its end of a run's socket.
+pub(crate) type Supervise = fn(UnixStream);
 
 /// See the module.
 #[derive(Debug)]
-pub(crate) struct Stage {
+pub(crate) struct ForkServer {
     process: Child,
-    orders: OwnedFd,
+    requests: OwnedFd,
 }
 
-impl Stage {
+impl ForkServer {
     /// Starts the process.
-    pub(crate) fn start(keep: Keep) -> Result<Self, StageError> {
-        let library = dacapo_preload::LIBRARY.ok_or(StageError::Unsupported)?;
+    pub(crate) fn start(supervise: Supervise) -> Result<Self, ForkServerError> {
+        let library = dacapo_preload::LIBRARY.ok_or(ForkServerError::Unsupported)?;
         let mut file = File::from(memfd_create("libdacapo.so", MemfdFlags::CLOEXEC).map_err(io::Error::from)?);
         file.write_all(library)?;
         let kind = SocketType::SEQPACKET;
         let pair = socketpair(AddressFamily::UNIX, kind, SocketFlags::CLOEXEC, None).map_err(io::Error::from)?;
-        let (orders, theirs) = pair;
+        let (requests, theirs) = pair;
         // Both are of this program, which is somewhere else in memory there.
         let entry = serve as *const () as usize - dacapo_preload::begin::beginning();
-        let what = keep as usize - dacapo_preload::begin::beginning();
+        let what = supervise as usize - dacapo_preload::begin::beginning();
         let mut command = Command::new(std::env::current_exe()?);
         let (name, value) = PRELOAD.split_once('=').unwrap_or_default();
-        command.env_clear().env(name, value).env(VARIABLE, format!("call:{entry}")).env(KEEP, what.to_string());
+        command.env_clear().env(name, value).env(VARIABLE, format!("call:{entry}")).env(SUPERVISE, what.to_string());
         command.stdin(Stdio::null());
-        let fds = [(file.as_raw_fd(), LIBRARY_FD), (theirs.as_raw_fd(), ORDERS_FD)];
+        let fds = [(file.as_raw_fd(), LIBRARY_FD), (theirs.as_raw_fd(), REQUESTS_FD)];
         // SAFETY: between the split and the new program, only calls that take numbers.
         unsafe {
             command.pre_exec(move || {
@@ -65,28 +65,28 @@ impl Stage {
                         return Err(io::Error::last_os_error());
                     }
                 }
-                // Where it is refused, runs of one stage are equal all the same.
+                // Where it is refused, runs of one fork server are equal all the same.
                 libc::personality(libc::ADDR_NO_RANDOMIZE as libc::c_ulong);
                 Ok(())
             });
         }
-        Ok(Self { process: command.spawn()?, orders })
+        Ok(Self { process: command.spawn()?, requests })
     }
 
-    /// Splits off a keeper: our end of its socket.
-    pub(crate) fn begin(&self) -> Result<UnixStream, StageError> {
+    /// Splits off a supervisor: our end of its socket.
+    pub(crate) fn begin(&self) -> Result<UnixStream, ForkServerError> {
         let (ours, theirs) = UnixStream::pair()?;
         let fds = [theirs.as_fd()];
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
         let mut beside = SendAncillaryBuffer::new(&mut space);
         beside.push(SendAncillaryMessage::ScmRights(&fds));
-        let sent = sendmsg(&self.orders, &[io::IoSlice::new(b"run")], &mut beside, SendFlags::NOSIGNAL);
-        sent.map_err(|_| StageError::Ended)?;
+        let sent = sendmsg(&self.requests, &[io::IoSlice::new(b"run")], &mut beside, SendFlags::NOSIGNAL);
+        sent.map_err(|_| ForkServerError::Ended)?;
         Ok(ours)
     }
 }
 
-impl Drop for Stage {
+impl Drop for ForkServer {
     fn drop(&mut self) {
         // It may have ended by itself.
         let _ = self.process.kill();
@@ -94,25 +94,25 @@ impl Drop for Stage {
     }
 }
 
-/// The variable that says where [`Keep`] is.
-const KEEP: &str = "DACAPO_KEEPER";
+/// The variable that says where [`Supervise`] is.
+const SUPERVISE: &str = "DACAPO_SUPERVISOR";
 
 /// What the program does there instead of its `main`.
 extern "C" fn serve() -> libc::c_int {
-    let place = std::env::var(KEEP).ok().and_then(|place| place.parse::<usize>().ok());
+    let place = std::env::var(SUPERVISE).ok().and_then(|place| place.parse::<usize>().ok());
     let Some(place) = place else { return 75 };
     // SAFETY: the other process of this very program has worked out where this function is.
-    let keep: Keep = unsafe { transmute(dacapo_preload::begin::beginning() + place) };
+    let supervise: Supervise = unsafe { transmute(dacapo_preload::begin::beginning() + place) };
     // SAFETY: it was left open under this number, for this one taker.
-    let orders = unsafe { OwnedFd::from_raw_fd(ORDERS_FD) };
+    let requests = unsafe { OwnedFd::from_raw_fd(REQUESTS_FD) };
     stay_on_one_processor();
-    while let Some(socket) = next(&orders) {
+    while let Some(socket) = next(&requests) {
         // SAFETY: this process has one thread, so the child is whole.
         match unsafe { libc::fork() } {
             0 => {
-                drop(orders);
-                keep(UnixStream::from(socket));
-                // SAFETY: nothing is registered for the end of a keeper.
+                drop(requests);
+                supervise(UnixStream::from(socket));
+                // SAFETY: nothing is registered for the end of a supervisor.
                 unsafe { libc::_exit(0) }
             }
             child => {
@@ -126,11 +126,11 @@ extern "C" fn serve() -> libc::c_int {
 }
 
 /// The socket of the next run; none when nobody is left to ask for one.
-fn next(orders: &OwnedFd) -> Option<OwnedFd> {
+fn next(requests: &OwnedFd) -> Option<OwnedFd> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut beside = RecvAncillaryBuffer::new(&mut space);
     let mut word = [0; 8];
-    let received = recvmsg(orders, &mut [io::IoSliceMut::new(&mut word)], &mut beside, RecvFlags::CMSG_CLOEXEC);
+    let received = recvmsg(requests, &mut [io::IoSliceMut::new(&mut word)], &mut beside, RecvFlags::CMSG_CLOEXEC);
     received.ok().filter(|message| message.bytes > 0)?;
     beside.drain().find_map(|message| match message {
         RecvAncillaryMessage::ScmRights(mut fds) => fds.next(),

@@ -80,12 +80,16 @@ pub use dacapo_harness::{
 pub use dacapo_properties::{self, Operation, scenario::Draw};
 
 pub use self::{
-    error::{FileError, StageError},
+    error::{FileError, ForkServerError},
     program::{Program, executable, program, try_executable},
     promise::{Promise, Seen, promise},
     runner::{ProgramRunner, draw},
     simulation::Simulation,
 };
+
+/// The former name of [`ForkServerError`].
+#[deprecated(note = "renamed to `ForkServerError`")]
+pub type StageError = ForkServerError;
 
 /// Everything that a test of programs needs.
 pub mod prelude {

@@ -9,16 +9,16 @@ use dacapo_core::{NodeName, ServiceName};
 
 use crate::{
     file::{self, FileError, Start},
-    run_request::{CodeOrder, HostOrder},
+    run_request::{CodeSpec, HostSpec},
 };
 
-/// A program, with its number of instances. Each is a host of its own: `shop-0`, `shop-1`. The name alone stands for all
-/// of them, and `http://shop/` reaches one.
+/// A program, with its number of instances. Each is a host of its own: `shop-0`, `shop-1`. The name alone stands for
+/// all of them, and `http://shop/` reaches one.
 #[derive(Debug, Clone)]
 pub struct Program {
     pub(crate) name: ServiceName,
     pub(crate) instances: usize,
-    code: CodeOrder,
+    code: CodeSpec,
     variables: Vec<(String, String)>,
     files: Vec<(PathBuf, Vec<u8>)>,
     shares_files: bool,
@@ -35,7 +35,7 @@ pub struct Program {
 /// When the name is no name of a service.
 #[track_caller]
 pub fn program<M: Fn() -> T + Copy + Send + 'static, T: Termination>(name: &str, instances: usize, main: M) -> Program {
-    Program::new(name, instances, CodeOrder::Function(crate::entry::of(main)))
+    Program::new(name, instances, CodeSpec::Function(crate::entry::of(main)))
 }
 
 /// A finished program in a file, such as `env!("CARGO_BIN_EXE_shop")`, or a script that begins with `#!`. It must be
@@ -64,12 +64,12 @@ pub fn try_executable(name: &str, instances: usize, file: impl AsRef<Path>) -> R
         // Nothing can be simulated here, which the simulation says.
         Start { path: file.to_owned(), arguments: Vec::new() }
     };
-    Ok(Program::new(name, instances, CodeOrder::Program(start.path, start.arguments)))
+    Ok(Program::new(name, instances, CodeSpec::Program(start.path, start.arguments)))
 }
 
 impl Program {
     #[track_caller]
-    fn new(name: &str, instances: usize, code: CodeOrder) -> Self {
+    fn new(name: &str, instances: usize, code: CodeSpec) -> Self {
         let name = ServiceName::of(name);
         Self { name, instances, code, variables: Vec::new(), files: Vec::new(), shares_files: false, port: None }
     }
@@ -89,14 +89,14 @@ impl Program {
     #[track_caller]
     pub fn argument(mut self, argument: impl Into<String>) -> Self {
         match &mut self.code {
-            CodeOrder::Program(_, arguments) => arguments.push(argument.into()),
-            CodeOrder::Function(_) => panic!("{} is a function, which has no arguments; use a variable", self.name),
+            CodeSpec::Program(_, arguments) => arguments.push(argument.into()),
+            CodeSpec::Function(_) => panic!("{} is a function, which has no arguments; use a variable", self.name),
         }
         self
     }
 
-    /// Puts a file on the disk before the run, such as a configuration. Programs read other files of the real machine as
-    /// they are, and write none of them.
+    /// Puts a file on the disk before the run, such as a configuration. Programs read other files of the real machine
+    /// as they are, and write none of them.
     #[must_use]
     pub fn file(mut self, path: impl Into<PathBuf>, content: impl Into<Vec<u8>>) -> Self {
         self.files.push((path.into(), content.into()));
@@ -118,10 +118,10 @@ impl Program {
     }
 
     /// Its hosts.
-    pub(crate) fn hosts(&self) -> impl Iterator<Item = HostOrder> {
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = HostSpec> {
         (0..self.instances).map(|n| {
             let name: NodeName = dacapo_harness::cast::instance(&self.name, n);
-            HostOrder {
+            HostSpec {
                 machine: if self.shares_files { self.name.to_string() } else { name.to_string() },
                 name,
                 service: self.name.clone(),

@@ -1,4 +1,4 @@
-//! What a keeper is told of a run, and what it tells back.
+//! What a supervisor is told of a run, and what it tells back.
 
 use std::path::PathBuf;
 
@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 /// A run, as it is to be carried out.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Order {
+pub(crate) struct RunRequest {
     pub(crate) plan: Plan,
-    pub(crate) hosts: Vec<HostOrder>,
+    pub(crate) hosts: Vec<HostSpec>,
     /// What customers ask at the end.
     pub(crate) inspections: Vec<Operation>,
     /// Draw with another seed from a step on: the last step before that, and the seed.
@@ -22,7 +22,7 @@ pub(crate) struct Order {
     pub(crate) client: Option<usize>,
 }
 
-impl Order {
+impl RunRequest {
     pub(crate) fn branch(&self) -> Option<Branch> {
         self.branch.map(|(after_step, seed)| Branch { after_step, seed })
     }
@@ -30,10 +30,10 @@ impl Order {
 
 /// A host that runs a program.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct HostOrder {
+pub(crate) struct HostSpec {
     pub(crate) name: NodeName,
     pub(crate) service: ServiceName,
-    pub(crate) code: CodeOrder,
+    pub(crate) code: CodeSpec,
     pub(crate) variables: Vec<(String, String)>,
     /// What is on its disk before the run.
     pub(crate) files: Vec<(PathBuf, Vec<u8>)>,
@@ -45,14 +45,14 @@ pub(crate) struct HostOrder {
 
 /// What a host runs.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) enum CodeOrder {
+pub(crate) enum CodeSpec {
     /// A function, as an offset in this program.
     Function(usize),
     /// A finished program with its arguments.
     Program(PathBuf, Vec<String>),
 }
 
-/// What the keeper tells.
+/// What the supervisor tells.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Line {
     /// A record of the trace, with the run's time in microseconds.

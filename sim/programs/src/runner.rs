@@ -7,7 +7,7 @@ use dacapo_properties::Scenario;
 
 use crate::{
     engine::Engine,
-    fork_server::StageError,
+    fork_server::ForkServerError,
     program::Program,
     simulation::ASKED_FOR,
     swarm::{self, FAMILIES},
@@ -19,7 +19,7 @@ pub struct ProgramRunner<S>(Engine<S>);
 impl<S: Scenario> ProgramRunner<S> {
     /// Starts the process in which runs are made. When all operations of a run have ended, it goes on for as long as
     /// `settling`, for what programs do by themselves. The scenario's [cast](Scenario::cast) is these programs.
-    pub fn start(scenario: S, programs: &[Program], settling: Duration) -> Result<Self, StageError> {
+    pub fn start(scenario: S, programs: &[Program], settling: Duration) -> Result<Self, ForkServerError> {
         let hosts = programs.iter().flat_map(Program::hosts).collect();
         Engine::start(scenario, hosts, settling.as_micros() as u64, None).map(Self)
     }
@@ -35,8 +35,8 @@ impl<S: Scenario> Runner for ProgramRunner<S> {
     }
 }
 
-/// Draws the plan of a seed for programs; none if they can meet no fault of this profile. The profile `swarm` is without
-/// disks that are full or fail, which most programs do not survive, and need not.
+/// Draws the plan of a seed for programs; none if they can meet no fault of this profile. The profile `swarm` is
+/// without disks that are full or fail, which most programs do not survive, and need not.
 pub fn draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Option<Plan> {
     let mut profile = profile.clone();
     if profile.name == Profile::swarm().name {

@@ -18,7 +18,7 @@ use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Dr
 use crate::{
     engine::Engine,
     entry::{self, AnyError},
-    fork_server::StageError,
+    fork_server::ForkServerError,
     program::Program,
     swarm,
 };
@@ -220,10 +220,10 @@ impl Simulation {
         let hosts = self.programs.iter().flat_map(Program::hosts).collect();
         let engine = match Engine::start(Composed(self.clone()), hosts, self.settle.as_micros() as u64, self.client) {
             Ok(engine) => engine,
-            Err(StageError::Unsupported) => {
+            Err(ForkServerError::Unsupported) => {
                 #[expect(clippy::print_stderr, reason = "whoever reads the test's output has to know")]
                 {
-                    eprintln!("skipped: {}", StageError::Unsupported);
+                    eprintln!("skipped: {}", ForkServerError::Unsupported);
                 }
                 return Ok(Checked::default());
             }

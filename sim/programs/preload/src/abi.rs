@@ -1,8 +1,8 @@
 //! Numbers and layouts of Linux, for the two processors that are supported. The loaded library depends on nothing, so
 //! they stand here; a test compares each with the crate `libc`.
 
-/// The numbers of system calls. Where a processor lacks an older call, functions of the C library still do what it did: it
-/// has a number from [`MADE_UP`](nr::MADE_UP) on, which the system never sees.
+/// The numbers of system calls. Where a processor lacks an older call, functions of the C library still do what it did:
+/// it has a number from [`MADE_UP`](nr::MADE_UP) on, which the system never sees.
 pub mod nr {
     /// No processor has calls with such numbers.
     pub const MADE_UP: usize = 0x1_0000;

@@ -11,26 +11,26 @@ use crate::{
     files,
     libc::Original,
     process, raw,
-    shared_page::{DESK_FD, Desk, LAYOUT, VARIABLE},
+    shared_page::{LAYOUT, SHARED_PAGE_FD, SharedPage, VARIABLE},
     threads, trap,
 };
 
-/// From here on this process is simulated: its desk and its door are where they belong.
+/// From here on this process is simulated: its shared page and its control socket are where they belong.
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub extern "C" fn dacapo_begin() {
     const READ_AND_WRITE: usize = 3;
     const SHARED: usize = 1;
-    let arguments = [0, size_of::<Desk>(), READ_AND_WRITE, SHARED, DESK_FD as usize, 0];
+    let arguments = [0, size_of::<SharedPage>(), READ_AND_WRITE, SHARED, SHARED_PAGE_FD as usize, 0];
     // SAFETY: a new place in memory, which stays for as long as the process lives.
-    let desk = unsafe {
+    let page = unsafe {
         let place = raw::call(nr::MMAP, arguments);
-        if place < 0 { raw::exit(72) } else { &*(place as *const Desk) }
+        if place < 0 { raw::exit(72) } else { &*(place as *const SharedPage) }
     };
-    if desk.layout.load(Relaxed) != LAYOUT {
+    if page.layout.load(Relaxed) != LAYOUT {
         raw::exit(73);
     }
     trap::prepare_thread();
-    threads::begin(desk);
+    threads::begin(page);
     files::machine::begin();
     if !trap::begin() {
         process::say(&[
@@ -67,12 +67,12 @@ pub unsafe extern "C" fn __libc_start_main(
     }
 }
 
-/// What the variable says: `host` for a program that is a host; `call:` and a number for one that calls a function of its
-/// own instead, so many bytes after its beginning.
+/// What the variable says: `host` for a program that is a host; `call:` and a number for one that calls a function of
+/// its own instead, so many bytes after its beginning.
 extern "C" fn our_main(count: c_int, arguments: *mut *mut c_char, variables: *mut *mut c_char) -> c_int {
     // SAFETY: a program's variables, as the C library hands them on.
-    let order = unsafe { take_variable(variables) };
-    match order {
+    let mode = unsafe { take_variable(variables) };
+    match mode {
         Some(b"host") => dacapo_begin(),
         Some([b'c', b'a', b'l', b'l', b':', digits @ ..]) => {
             let offset = digits.iter().fold(0, |number, digit| number * 10 + usize::from(digit - b'0'));

@@ -142,7 +142,7 @@ const fn is_quiet(number: usize) -> bool {
 unsafe fn close(me: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     // What is the simulation's own stays open, whatever a program tidies up.
-    if (crate::shared_page::DESK_FD..=files::journal::JOURNAL_FD).contains(&fd) {
+    if (crate::shared_page::SHARED_PAGE_FD..=files::journal::JOURNAL_FD).contains(&fd) {
         return failed(errno::EBADF);
     }
     sockets::closes(me, fd);

@@ -91,7 +91,7 @@ pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isi
     }
     let is_known = addresses::is_loopback(stamp.address)
         || addresses::is_group(stamp.address)
-        || threads::desk().is_some_and(|desk| names::of(desk, stamp.address).is_some());
+        || threads::shared_page().is_some_and(|page| names::of(page, stamp.address).is_some());
     if socket.has_port() {
         receives(me, fd, socket);
     }
@@ -111,7 +111,7 @@ pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isi
         threads::is_active();
         // SAFETY: the parts live for as long as the call.
         match unsafe { raw::call(nr::SENDMSG, [fd as usize, &raw const message as usize, flags, 0, 0, 0]) } {
-            WOULD_WAIT => threads::let_keeper_work(me),
+            WOULD_WAIT => threads::let_supervisor_work(me),
             sent if sent < 0 => return sent,
             _ => return length as isize,
         }

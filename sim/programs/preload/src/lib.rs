@@ -1,18 +1,18 @@
 //! The library that Dacapo loads into simulated programs.
 //!
 //! A program that it is loaded into keeps its code, its threads and its memory. Its system calls are answered here:
-//! waiting gives the turn to another thread, time is the run's, and what goes to another host goes to the keeper of the
-//! run, which is another process. Files are real ones, in a folder of the host.
+//! waiting gives the turn to another thread, time is the run's, and what goes to another host goes to the supervisor of
+//! the run, which is another process. Files are real ones, in a folder of the host.
 //!
-//! This crate is compiled twice. As an ordinary dependency it is [`LIBRARY`], the library as data, and the layout of what
-//! both sides share ([`shared_page`]). Only the library itself has the C library's names.
+//! This crate is compiled twice. As an ordinary dependency it is [`LIBRARY`], the library as data, and the layout of
+//! what both sides share ([`shared_page`]). Only the library itself has the C library's names.
 //!
-//! Nothing in the library allocates, locks or unwinds: it runs inside of signal handlers, and between two instructions of
-//! any program.
+//! Nothing in the library allocates, locks or unwinds: it runs inside of signal handlers, and between two instructions
+//! of any program.
 //!
 //! | module | content |
 //! |---|---|
-//! | [`shared_page`] | what a process shares with its keeper |
+//! | [`shared_page`] | what a process shares with its supervisor |
 //! | [`threads`] | one thread at a time, and who is next |
 //! | [`time`], [`timers`] | clocks, sleeps, words of memory that are waited for |
 //! | [`signals`] | who gets a signal, and when |
@@ -70,6 +70,16 @@ pub mod timers;
 pub mod trap;
 #[cfg(target_os = "linux")]
 pub mod waiting;
+
+/// The former name of [`shared_page`].
+#[cfg(target_os = "linux")]
+#[deprecated(note = "renamed to `shared_page`")]
+pub mod desk {
+    pub use crate::shared_page::{
+        ABORTED, CONNECTED, CONTROL_SOCKET_FD as DOOR_FD, Caller, ENDED, FDS_MAX, LAYOUT, LONG, NAME_BYTES_MAX,
+        NAMES_MAX, Name, ORIGIN_NS, SHARED_PAGE_FD as DESK_FD, SHORT, SharedPage as Desk, Stamp, Tell, Told, VARIABLE,
+    };
+}
 
 /// The library, to be loaded into programs; none where it cannot work.
 #[cfg(carried)]

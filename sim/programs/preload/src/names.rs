@@ -8,14 +8,14 @@ use core::{
 use crate::{
     abi::{self, SockAddrIn, SockAddrIn6},
     addresses, libc, raw,
-    shared_page::{Desk, LONG, Name, SHORT},
+    shared_page::{LONG, Name, SHORT, SharedPage},
     threads,
     threads::Wait,
 };
 
 /// The name of the host at an address.
-pub fn of(desk: &Desk, address: u32) -> Option<impl Iterator<Item = u8>> {
-    let name = desk.names.iter().find(|name| name.address.load(Relaxed) == address)?;
+pub fn of(page: &SharedPage, address: u32) -> Option<impl Iterator<Item = u8>> {
+    let name = page.names.iter().find(|name| name.address.load(Relaxed) == address)?;
     Some(letters(name))
 }
 
@@ -26,8 +26,8 @@ fn letters(name: &Name) -> impl Iterator<Item = u8> {
 /// Writes all names to a file, as `/etc/hosts` has them.
 pub fn write(fd: i32) {
     raw::write(fd, b"127.0.0.1 localhost\n::1 localhost\n");
-    let Some(desk) = threads::desk() else { return };
-    for name in desk.names.iter().take_while(|name| name.address.load(Relaxed) != 0) {
+    let Some(page) = threads::shared_page() else { return };
+    for name in page.names.iter().take_while(|name| name.address.load(Relaxed) != 0) {
         let (mut line, mut length) = ([0_u8; 80], 0);
         let mut put = |byte: u8| {
             line[length] = byte;
@@ -49,7 +49,7 @@ pub fn write(fd: i32) {
 }
 
 /// The addresses of a name, each a whole number of entries.
-fn look_up(desk: &Desk, wanted: &[u8], found: &mut [u32]) -> usize {
+fn look_up(page: &SharedPage, wanted: &[u8], found: &mut [u32]) -> usize {
     if wanted.eq_ignore_ascii_case(b"localhost") {
         found[0] = 0x7f00_0001;
         return 1;
@@ -58,7 +58,7 @@ fn look_up(desk: &Desk, wanted: &[u8], found: &mut [u32]) -> usize {
         found[0] = address;
         return 1;
     }
-    let known = desk.names.iter().take_while(|name| name.address.load(Relaxed) != 0);
+    let known = page.names.iter().take_while(|name| name.address.load(Relaxed) != 0);
     let same = known.filter(|name| letters(name).eq(wanted.iter().map(u8::to_ascii_lowercase)));
     let mut count = 0;
     for (place, name) in found.iter_mut().zip(same) {
@@ -67,7 +67,7 @@ fn look_up(desk: &Desk, wanted: &[u8], found: &mut [u32]) -> usize {
     }
     // Most programs take the first: it is another one each time.
     let nth = LOOKED_UP.fetch_add(1, Relaxed);
-    let first = threads::draw(desk.seed.load(Relaxed), 2, u64::from(nth)) as usize;
+    let first = threads::draw(page.seed.load(Relaxed), 2, u64::from(nth)) as usize;
     found[..count].rotate_left(first % count.max(1));
     count
 }
@@ -122,7 +122,7 @@ pub unsafe fn resolve(
     hints: *const Found,
     out: *mut *mut Found,
 ) -> c_int {
-    let Some(desk) = threads::desk() else { return EAI_AGAIN };
+    let Some(page) = threads::shared_page() else { return EAI_AGAIN };
     // SAFETY: as promised.
     let (name, service, hints) = unsafe {
         let text = |text: *const c_char| (!text.is_null()).then(|| CStr::from_ptr(text).to_bytes());
@@ -140,14 +140,14 @@ pub unsafe fn resolve(
     let (mut addresses, mut count) = ([0_u32; 32], 1);
     if let Some(name) = name {
         let is_looked_up = numeric(name).is_none() && name != b"localhost";
-        let delay_ns = desk.lookup_ns.load(Relaxed);
+        let delay_ns = page.lookup_ns.load(Relaxed);
         if is_looked_up && delay_ns > 0 {
             threads::wait(me, Wait::Time, Some(threads::now_ns() + delay_ns));
         }
-        if is_looked_up && desk.lookup_fails.load(Relaxed) != 0 {
+        if is_looked_up && page.lookup_fails.load(Relaxed) != 0 {
             return EAI_AGAIN;
         }
-        count = look_up(desk, name, &mut addresses);
+        count = look_up(page, name, &mut addresses);
         if count == 0 {
             crate::process::say(&[b"unknown host ", name]);
             return EAI_NONAME;

@@ -135,9 +135,9 @@ pub unsafe fn machine(me: usize, [info, ..]: Arguments) -> isize {
 pub unsafe fn system(arguments: Arguments) -> isize {
     // SAFETY: as promised.
     let result = unsafe { raw::call(nr::UNAME, arguments) };
-    let Some(desk) = threads::desk().filter(|_| result == 0) else { return result };
-    let address = desk.address.load(core::sync::atomic::Ordering::Relaxed);
-    let Some(name) = crate::names::of(desk, address) else { return result };
+    let Some(page) = threads::shared_page().filter(|_| result == 0) else { return result };
+    let address = page.address.load(core::sync::atomic::Ordering::Relaxed);
+    let Some(name) = crate::names::of(page, address) else { return result };
     // SAFETY: the second of its fields of 65 bytes is the name; ours are shorter.
     unsafe {
         let field = (arguments[0] as *mut u8).add(65);

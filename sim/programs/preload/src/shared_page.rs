@@ -1,17 +1,18 @@
-//! What a simulated process and its keeper share: one page of memory with the time, the turn and a few facts, and a
-//! socket (the *door*) over which the process says what it opens, and hands over the other ends of its sockets.
+//! What a simulated process and its supervisor share: one page of memory with the time, the turn and a few facts, and
+//! the *control socket*, over which the process says what it opens, and hands over the other ends of its sockets.
 //!
-//! Either the process runs or the keeper does. Who has the turn may write everything.
+//! Either the process runs or the supervisor does. Who has the turn may write everything.
 
 use core::sync::atomic::{AtomicI64, AtomicU8, AtomicU32, AtomicU64};
 
 /// The version of all this; both sides come from one build.
 pub const LAYOUT: u32 = 1;
 
-/// The file descriptors under which a process finds its desk and its door. Programs get the numbers below.
-pub const DESK_FD: i32 = 1_000;
-/// See [`DESK_FD`].
-pub const DOOR_FD: i32 = 1_001;
+/// The file descriptors under which a process finds its shared page and its control socket. Programs get the
+/// numbers below.
+pub const SHARED_PAGE_FD: i32 = 1_000;
+/// See [`SHARED_PAGE_FD`].
+pub const CONTROL_SOCKET_FD: i32 = 1_001;
 
 /// The environment variable by which a started program knows that it is simulated.
 pub const VARIABLE: &str = "DACAPO_SIMULATED";
@@ -40,7 +41,7 @@ pub struct Name {
 
 /// See the module.
 #[repr(C)]
-pub struct Desk {
+pub struct SharedPage {
     /// [`LAYOUT`].
     pub layout: AtomicU32,
     /// 1 if the process may run.
@@ -99,7 +100,7 @@ pub const ENDED: u32 = 0x100;
 /// With a signal.
 pub const ABORTED: u32 = 0x200;
 
-/// What the process tells its keeper.
+/// What the process tells its supervisor.
 #[repr(u32)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tell {
@@ -132,7 +133,7 @@ impl Tell {
     }
 }
 
-/// One message over the door.
+/// One message over the control socket.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Told {
@@ -173,7 +174,7 @@ pub struct Caller {
     pub families: u32,
 }
 
-/// What stands before the bytes of each datagram between a process and its keeper.
+/// What stands before the bytes of each datagram between a process and its supervisor.
 #[repr(C)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Stamp {

@@ -1,5 +1,5 @@
-//! TCP. Each socket is one end of a real pair, so that every way to wait for it works. The keeper has the other end, and
-//! carries the bytes.
+//! TCP. Each socket is one end of a real pair, so that every way to wait for it works. The supervisor has the other
+//! end, and carries the bytes.
 
 use core::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
@@ -8,7 +8,7 @@ use crate::{
     addresses::{LOOPBACK, Named, is_group, is_loopback, named, tell_name},
     datagrams,
     raw::{self, Arguments, WOULD_WAIT, failed},
-    shared_page::{CONNECTED, Caller, DOOR_FD, FDS_MAX, LONG, SHORT, Tell, Told},
+    shared_page::{CONNECTED, CONTROL_SOCKET_FD, Caller, FDS_MAX, LONG, SHORT, Tell, Told},
     threads,
     threads::{Wait, Woken},
     time, waiting,
@@ -188,18 +188,18 @@ fn place(fd: i32, number: u32, domain: u32) -> &'static Socket {
 }
 
 fn fate(socket: &Socket) -> Option<&'static AtomicU32> {
-    threads::desk()?.fates.get(socket.number.load(Relaxed) as usize % FDS_MAX)
+    threads::shared_page()?.fates.get(socket.number.load(Relaxed) as usize % FDS_MAX)
 }
 
-/// Tells the keeper; if its ears are full, it has its turn first.
+/// Tells the supervisor; if its ears are full, it has its turn first.
 fn tell(me: usize, told: Told, beside: Option<i32>) {
     threads::is_active();
-    while raw::send_with(DOOR_FD, told.as_bytes(), beside) == WOULD_WAIT {
-        threads::let_keeper_work(me);
+    while raw::send_with(CONTROL_SOCKET_FD, told.as_bytes(), beside) == WOULD_WAIT {
+        threads::let_supervisor_work(me);
     }
 }
 
-/// Tells the keeper something of a socket.
+/// Tells the supervisor something of a socket.
 pub fn tell_of(me: usize, fd: i32, what: Tell, [address, port]: [u32; 2], local: [u32; 2], families: u32) {
     let number = SOCKETS[fd as usize].number.load(Relaxed);
     tell(me, Told { what: what as u32, socket: number, fd: fd as u32, address, port, local, families }, None);
@@ -242,7 +242,7 @@ pub fn open(me: usize, arguments: Arguments) -> isize {
 }
 
 fn own_address() -> u32 {
-    threads::desk().map_or(0, |desk| desk.address.load(Relaxed))
+    threads::shared_page().map_or(0, |page| page.address.load(Relaxed))
 }
 
 fn free_port() -> u32 {
@@ -297,7 +297,8 @@ fn takes(other: &Socket, socket: &Socket, address: u32, port: u32) -> bool {
 fn is_own(address: u32) -> bool {
     let own = own_address();
     address == own
-        || threads::desk().is_some_and(|desk| crate::names::of(desk, own).is_none_or(|name| name.eq(*b"customers")))
+        || threads::shared_page()
+            .is_some_and(|page| crate::names::of(page, own).is_none_or(|name| name.eq(*b"customers")))
 }
 
 /// `listen`
@@ -599,20 +600,20 @@ fn hears_reset(socket: &Socket) -> bool {
     })
 }
 
-/// What was sent since the keeper last heard of it, with what the system needs for each part.
+/// What was sent since the supervisor last heard of it, with what the system needs for each part.
 static SENT: AtomicUsize = AtomicUsize::new(0);
 
-/// Something was sent, with this result. After a lot of it the program may wait until there is room again, and the keeper
-/// has to tell it when that is.
+/// Something was sent, with this result. After a lot of it the program may wait until there is room again, and the
+/// supervisor has to tell it when that is.
 pub fn sent(result: isize) {
     const PART_BYTES: usize = 1_024;
     let new = result.max(0) as usize + PART_BYTES;
     let all = SENT.fetch_add(new, Relaxed) + new;
     if (all > SEND_BYTES as usize / 4 || result == WOULD_WAIT)
-        && let Some(desk) = threads::desk()
+        && let Some(page) = threads::shared_page()
     {
         SENT.store(0, Relaxed);
-        desk.is_full.store(1, Relaxed);
+        page.is_full.store(1, Relaxed);
     }
 }
 
@@ -637,7 +638,7 @@ pub fn closes(me: usize, fd: i32) {
     waiting::forget(fd);
     let Some(socket) = socket(fd) else { return };
     let number = socket.number.load(Relaxed);
-    // The keeper sees by itself when a connection is closed.
+    // The supervisor sees by itself when a connection is closed.
     if socket.has_datagrams() || socket.is(State::Listens) || socket.is(State::Fresh) {
         let same = sockets().filter(|other| other.number.load(Relaxed) == number).count();
         if same == 1 {

@@ -1,7 +1,7 @@
 //! The threads of a simulated process: one runs at a time, and gives its turn away only where it would wait.
 //!
 //! Who goes on next depends on the run's seed and on what each thread is and has done, not on the system's scheduler.
-//! When all wait, the keeper has its turn, and time passes.
+//! When all wait, the supervisor has its turn, and time passes.
 //!
 //! All of this is written by whoever has the turn. The atomics order nothing; they make that sound.
 
@@ -16,7 +16,7 @@ use core::{
 use crate::{
     abi::{PollFd, errno, nr},
     libc, raw,
-    shared_page::Desk,
+    shared_page::SharedPage,
     signals, timers, trap,
 };
 
@@ -152,7 +152,7 @@ static THREADS: [Thread; THREADS_MAX] = [const { Thread::new() }; THREADS_MAX];
 /// All threads have lower numbers.
 static USED: AtomicUsize = AtomicUsize::new(0);
 static BORN: AtomicU64 = AtomicU64::new(0);
-static DESK: AtomicPtr<Desk> = AtomicPtr::new(null_mut());
+static SHARED_PAGE: AtomicPtr<SharedPage> = AtomicPtr::new(null_mut());
 /// Under this key each thread keeps its place in [`THREADS`], plus one.
 static KEY: AtomicU32 = AtomicU32::new(0);
 /// Something was written or closed, or has arrived: files may be ready.
@@ -161,22 +161,28 @@ static PROCESS: AtomicI32 = AtomicI32::new(0);
 /// The thread that is about to leave the system, whose end the next one awaits.
 static LEAVES: AtomicI32 = AtomicI32::new(0);
 
-/// The desk, if this process is simulated.
-pub fn desk() -> Option<&'static Desk> {
+/// The shared page, if this process is simulated.
+pub fn shared_page() -> Option<&'static SharedPage> {
     // SAFETY: it was mapped for as long as the process lives, before anybody could ask.
-    unsafe { DESK.load(Relaxed).as_ref() }
+    unsafe { SHARED_PAGE.load(Relaxed).as_ref() }
 }
 
-fn here() -> &'static Desk {
-    match desk() {
-        Some(desk) => desk,
+/// The former name of [`shared_page()`].
+#[deprecated(note = "renamed to `shared_page`")]
+pub fn desk() -> Option<&'static SharedPage> {
+    shared_page()
+}
+
+fn here() -> &'static SharedPage {
+    match shared_page() {
+        Some(page) => page,
         None => raw::exit(70),
     }
 }
 
 /// Which thread this is; none if it is not simulated.
 pub fn me() -> Option<usize> {
-    if DESK.load(Relaxed).is_null() {
+    if SHARED_PAGE.load(Relaxed).is_null() {
         return None;
     }
     libc::specific(KEY.load(Relaxed)).checked_sub(1)
@@ -241,7 +247,7 @@ pub fn process() -> i32 {
 }
 
 /// This thread is the process's first. From here on it is simulated.
-pub fn begin(desk: &'static Desk) {
+pub fn begin(page: &'static SharedPage) {
     KEY.store(libc::new_key(leaves), Relaxed);
     // SAFETY: it takes no arguments.
     let process = unsafe { raw::call(nr::GETPID, [0; 6]) };
@@ -250,12 +256,12 @@ pub fn begin(desk: &'static Desk) {
     THREADS[me].set(State::Runs);
     THREADS[me].system.store(own_system_number(), Relaxed);
     libc::set_specific(KEY.load(Relaxed), me + 1);
-    DESK.store(core::ptr::from_ref(desk).cast_mut(), Relaxed);
+    SHARED_PAGE.store(core::ptr::from_ref(page).cast_mut(), Relaxed);
     // Everything before this was not the program's.
-    desk.rests.store(1, SeqCst);
-    raw::futex_wake(&desk.rests);
-    while desk.go.swap(0, SeqCst) == 0 {
-        raw::futex_wait(&desk.go, 0, None);
+    page.rests.store(1, SeqCst);
+    raw::futex_wake(&page.rests);
+    while page.go.swap(0, SeqCst) == 0 {
+        raw::futex_wait(&page.go, 0, None);
     }
 }
 
@@ -396,10 +402,10 @@ pub fn requeue(from: usize, to: usize, count: usize) -> usize {
     waiting.take(count).map(|thread| thread.what.store(to, Relaxed)).count()
 }
 
-/// The process does something that the keeper has to look at.
+/// The process does something that the supervisor has to look at.
 pub fn is_active() {
-    if let Some(desk) = desk() {
-        desk.active.store(1, Relaxed);
+    if let Some(page) = shared_page() {
+        page.active.store(1, Relaxed);
     }
 }
 
@@ -417,8 +423,8 @@ pub fn now_ns() -> u64 {
 /// longer it asks.
 pub fn clock_ns(me: usize) -> u64 {
     static PAUSE_NS: AtomicU64 = AtomicU64::new(0);
-    let desk = here();
-    let reads = desk.clock_reads.fetch_add(1, Relaxed);
+    let page = here();
+    let reads = page.clock_reads.fetch_add(1, Relaxed);
     if reads == 0 {
         PAUSE_NS.store(1_000, Relaxed);
     }
@@ -426,24 +432,30 @@ pub fn clock_ns(me: usize) -> u64 {
         let pause_ns = PAUSE_NS.load(Relaxed);
         wait(me, Wait::Time, Some(now_ns() + pause_ns));
         PAUSE_NS.store((pause_ns + pause_ns / 64).min(CLOCK_PAUSE_NS_MAX), Relaxed);
-        desk.clock_reads.store(CLOCK_READS_MAX - 100, Relaxed);
+        page.clock_reads.store(CLOCK_READS_MAX - 100, Relaxed);
     }
     now_ns()
 }
 
-/// Gives the turn to the keeper, although threads may be able to go on.
-pub fn let_keeper_work(me: usize) {
+/// Gives the turn to the supervisor, although threads may be able to go on.
+pub fn let_supervisor_work(me: usize) {
     let now = now_ns();
     wait(me, Wait::Time, Some(now));
 }
 
+/// The former name of [`let_supervisor_work`].
+#[deprecated(note = "renamed to `let_supervisor_work`")]
+pub fn let_keeper_work(me: usize) {
+    let_supervisor_work(me);
+}
+
 /// The process ends: nobody runs any more.
 pub fn end(how: u32) {
-    let desk = here();
-    desk.ended.store(how, SeqCst);
-    desk.wake_ns.store(u64::MAX, Relaxed);
-    desk.rests.store(1, SeqCst);
-    raw::futex_wake(&desk.rests);
+    let page = here();
+    page.ended.store(how, SeqCst);
+    page.wake_ns.store(u64::MAX, Relaxed);
+    page.rests.store(1, SeqCst);
+    raw::futex_wake(&page.rests);
 }
 
 fn take_turns(me: usize) {
@@ -482,7 +494,7 @@ fn await_turn(me: usize) {
     }
 }
 
-/// Who goes on. As long as all wait, the keeper works.
+/// Who goes on. As long as all wait, the supervisor works.
 fn next() -> usize {
     loop {
         look_at_files();
@@ -512,22 +524,22 @@ fn look_at_files() {
     }
 }
 
-/// All wait: the keeper works until something arrives for this process, or a thread's time has come.
+/// All wait: the supervisor works until something arrives for this process, or a thread's time has come.
 fn rest() {
-    let desk = here();
+    let page = here();
     let used = || THREADS[..USED.load(Relaxed)].iter().filter(|thread| !thread.is(State::Free));
     let due = |thread: &Thread| Some(thread.due_ns.load(Relaxed)).filter(|due| *due > 0);
     let wakes = used().filter_map(due).chain(timers::due_ns()).min().unwrap_or(u64::MAX);
-    desk.wake_ns.store(wakes, Relaxed);
+    page.wake_ns.store(wakes, Relaxed);
     let locked = used().filter(|thread| thread.is(State::Futex) && thread.is_locked.load(Relaxed));
-    desk.locked.store(locked.count() as u32, Relaxed);
-    desk.rests.store(1, SeqCst);
-    raw::futex_wake(&desk.rests);
-    while desk.go.swap(0, SeqCst) == 0 {
-        raw::futex_wait(&desk.go, 0, None);
+    page.locked.store(locked.count() as u32, Relaxed);
+    page.rests.store(1, SeqCst);
+    raw::futex_wake(&page.rests);
+    while page.go.swap(0, SeqCst) == 0 {
+        raw::futex_wait(&page.go, 0, None);
     }
-    desk.clock_reads.store(0, Relaxed);
-    if desk.delivered.swap(0, Relaxed) != 0 {
+    page.clock_reads.store(0, Relaxed);
+    if page.delivered.swap(0, Relaxed) != 0 {
         touch();
     }
     let now = now_ns();
@@ -538,7 +550,7 @@ fn rest() {
         }
     }
     timers::expire(now);
-    let signal = desk.signal.swap(0, Relaxed);
+    let signal = page.signal.swap(0, Relaxed);
     if signal != 0 {
         interrupt(None, signal as i32);
     }

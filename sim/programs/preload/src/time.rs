@@ -5,24 +5,24 @@ use core::sync::atomic::{AtomicU32, Ordering::Relaxed, Ordering::SeqCst};
 use crate::{
     abi::{self, Timespec, errno},
     raw::{Arguments, failed},
-    shared_page::{Desk, ORIGIN_NS},
+    shared_page::{ORIGIN_NS, SharedPage},
     threads::{self, Wait, Woken},
 };
 
 /// How far the host's clocks are ahead of the run's time.
-fn ahead_ns(desk: &Desk, now_ns: u64) -> i64 {
-    let since = now_ns.saturating_sub(desk.clock_since_ns.load(Relaxed));
-    let drift = i128::from(since) * i128::from(desk.clock_drift_ppb.load(Relaxed)) / 1_000_000_000;
-    desk.clock_ahead_ns.load(Relaxed) + drift as i64
+fn ahead_ns(page: &SharedPage, now_ns: u64) -> i64 {
+    let since = now_ns.saturating_sub(page.clock_since_ns.load(Relaxed));
+    let drift = i128::from(since) * i128::from(page.clock_drift_ppb.load(Relaxed)) / 1_000_000_000;
+    page.clock_ahead_ns.load(Relaxed) + drift as i64
 }
 
 /// What a clock of the host shows.
 pub fn shows(clock: i32, now_ns: u64) -> i64 {
-    let Some(desk) = threads::desk() else { return 0 };
-    let ahead = ahead_ns(desk, now_ns);
+    let Some(page) = threads::shared_page() else { return 0 };
+    let ahead = ahead_ns(page, now_ns);
     let passed = now_ns as i64 + ahead;
     match clock {
-        abi::CLOCK_REALTIME | abi::CLOCK_REALTIME_COARSE | abi::CLOCK_TAI => desk.wall_origin_ns.load(Relaxed) + passed,
+        abi::CLOCK_REALTIME | abi::CLOCK_REALTIME_COARSE | abi::CLOCK_TAI => page.wall_origin_ns.load(Relaxed) + passed,
         // Work takes no simulated time.
         abi::CLOCK_PROCESS_CPUTIME_ID | abi::CLOCK_THREAD_CPUTIME_ID => passed / 100,
         _ => ORIGIN_NS as i64 + passed,

@@ -214,9 +214,9 @@ const NO_DEFER: usize = 0x4000_0000;
 static FAULT_HANDLER: AtomicUsize = AtomicUsize::new(0);
 
 #[cfg(target_arch = "x86_64")]
-core::arch::global_asm!(".hidden dacapo_restore", ".globl dacapo_restore", "dacapo_restore:", "mov rax, 15", "syscall",);
+core::arch::global_asm!(".hidden dacapo_restore", ".globl dacapo_restore", "dacapo_restore:", "mov rax, 15", "syscall");
 #[cfg(target_arch = "aarch64")]
-core::arch::global_asm!(".hidden dacapo_restore", ".globl dacapo_restore", "dacapo_restore:", "mov x8, #139", "svc #0",);
+core::arch::global_asm!(".hidden dacapo_restore", ".globl dacapo_restore", "dacapo_restore:", "mov x8, #139", "svc #0");
 
 unsafe extern "C" {
     static dacapo_restore: u8;
@@ -334,8 +334,8 @@ extern "C" fn on_call(_: i32, _: *const u8, context: *mut u8) {
     registers.set(Registers::RESULT, result as usize);
 }
 
-/// A stack of its own for this thread's signal handlers, if it has none: a thread whose stack has overflowed needs one to
-/// say so.
+/// A stack of its own for this thread's signal handlers, if it has none: a thread whose stack has overflowed needs one
+/// to say so.
 pub fn prepare_thread() {
     const READ_AND_WRITE: usize = 3;
     const PRIVATE_AND_ANONYMOUS: usize = 0x22;

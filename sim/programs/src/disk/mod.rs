@@ -26,7 +26,7 @@ use dacapo_preload::{
         machine::{self, JOURNAL, STATE},
         marks,
     },
-    shared_page::Desk,
+    shared_page::SharedPage,
 };
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT, utimensat};
 
@@ -107,11 +107,11 @@ impl Disk {
     }
 
     /// Tells a new process of the machine where it is.
-    pub(crate) fn prepare(&self, desk: &Desk) {
+    pub(crate) fn prepare(&self, page: &SharedPage) {
         let root = self.root.as_os_str().as_bytes();
-        debug_assert!(root.len() <= desk.root.len(), "folders of runs have short names");
-        desk.root.iter().zip(root).for_each(|(to, from)| to.store(*from, Relaxed));
-        desk.root_length.store(root.len() as u32, Relaxed);
+        debug_assert!(root.len() <= page.root.len(), "folders of runs have short names");
+        page.root.iter().zip(root).for_each(|(to, from)| to.store(*from, Relaxed));
+        page.root_length.store(root.len() as u32, Relaxed);
     }
 
     /// What goes wrong from now on.

@@ -15,24 +15,24 @@ use dacapo_preload::abi::{S_IFDIR, S_IFLNK, S_IFMT};
 
 use super::Disk;
 use crate::{
-    fork_server::{PRELOAD, Stage, StageError},
+    fork_server::{ForkServer, ForkServerError, PRELOAD},
     supervisor::process::{Code, Process, Turn},
 };
 
 mod programs;
 mod sqlite;
 
-/// What a keeper of a process of its own has written; none where programs cannot be simulated.
-fn staged(keep: fn(UnixStream)) -> Option<String> {
-    let stage = match Stage::start(keep) {
-        Err(StageError::Unsupported) => {
+/// What a supervisor of a process of its own has written; none where programs cannot be simulated.
+fn supervised(supervise: fn(UnixStream)) -> Option<String> {
+    let server = match ForkServer::start(supervise) {
+        Err(ForkServerError::Unsupported) => {
             dacapo_testkit::skip("programs cannot be simulated here");
             return None;
         }
-        stage => stage.expect("this program can be started again"),
+        server => server.expect("this program can be started again"),
     };
     let mut text = String::new();
-    stage.begin().expect("it waits for runs").read_to_string(&mut text).expect("it writes text");
+    server.begin().expect("it waits for runs").read_to_string(&mut text).expect("it writes text");
     Some(text)
 }
 
@@ -60,10 +60,10 @@ impl Machine {
 
     fn start(&mut self, code: Code) -> Process {
         self.lives += 1;
-        let process = Process::start(code, |desk| {
-            desk.seed.store(self.lives, Relaxed);
-            desk.wall_origin_ns.store(1_767_225_600_000_000_000, Relaxed);
-            self.disk.prepare(desk);
+        let process = Process::start(code, |page| {
+            page.seed.store(self.lives, Relaxed);
+            page.wall_origin_ns.store(1_767_225_600_000_000_000, Relaxed);
+            self.disk.prepare(page);
         });
         process.expect("a process can be started")
     }

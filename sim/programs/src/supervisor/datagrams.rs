@@ -9,7 +9,7 @@ use dacapo_preload::{
 };
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 
-use super::network::{Host, LOOPBACK_NS, Link, MS_NS, Socket, Weather, is_loopback};
+use super::network::{Host, LOOPBACK_NS, Link, LinkFaults, MS_NS, Socket, is_loopback};
 
 /// A datagram under way.
 #[derive(Debug)]
@@ -63,7 +63,7 @@ impl Datagrams {
         &mut self,
         host: Host,
         hosts: &BTreeMap<u32, Host>,
-        weather: &dyn Weather,
+        link_faults: &dyn LinkFaults,
     ) -> Vec<(u64, Datagram)> {
         let mut all = Vec::new();
         let mut buffer = vec![0; 0];
@@ -89,12 +89,16 @@ impl Datagrams {
                     receiver.sent += 1;
                     let identity = u64::from(own[1]) << 32 | u64::from(stamp.port);
                     let is_lost = from != to
-                        && (weather.link(from, to) == Link::Cut || weather.loses(from, to, identity, receiver.sent, 0));
+                        && (link_faults.link(from, to) == Link::Cut
+                            || link_faults.loses(from, to, identity, receiver.sent, 0));
                     if is_lost {
                         continue;
                     }
-                    let takes_ns =
-                        if from == to { LOOPBACK_NS } else { weather.latency_ns(from, to, identity, receiver.sent) };
+                    let takes_ns = if from == to {
+                        LOOPBACK_NS
+                    } else {
+                        link_faults.latency_ns(from, to, identity, receiver.sent)
+                    };
                     let address = if is_loopback(stamp.address) { stamp.address } else { address_of(hosts, from) };
                     let sender = [address, own[1]];
                     all.push((
@@ -108,13 +112,17 @@ impl Datagrams {
     }
 
     /// A datagram is there: the hosts that have something to read, or the datagram and how long it waits.
-    pub(super) fn arrives(&self, datagram: Datagram, weather: &dyn Weather) -> Result<Option<Host>, (u64, Datagram)> {
+    pub(super) fn arrives(
+        &self,
+        datagram: Datagram,
+        link_faults: &dyn LinkFaults,
+    ) -> Result<Option<Host>, (u64, Datagram)> {
         let Datagram { from, to, stamp, sender, bytes } = &datagram;
         let (to, is_own) = (*to, from.0 == *to);
-        match weather.link(from.0, to) {
+        match link_faults.link(from.0, to) {
             Link::Held if !is_own => return Err((5 * MS_NS, datagram)),
             Link::Cut if !is_own => return Ok(None),
-            _ if weather.is_silent(to) => return Ok(None),
+            _ if link_faults.is_silent(to) => return Ok(None),
             _ => {}
         }
         let hears = |receiver: &&Receiver| {

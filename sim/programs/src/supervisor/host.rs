@@ -4,14 +4,14 @@ use std::{ffi::CString, io, sync::atomic::Ordering::Relaxed};
 
 use dacapo_core::NodeName;
 use dacapo_harness::engine::{EPOCH_US, faults::ClocksOff, faults::Down};
-use dacapo_preload::shared_page::{Desk, NAME_BYTES_MAX};
+use dacapo_preload::shared_page::{NAME_BYTES_MAX, SharedPage};
 use rustix::process::Signal;
 
 use super::process::{Code, End, Process, Turn};
 use crate::{
     entry,
     fork_server::PRELOAD,
-    run_request::{CodeOrder, HostOrder},
+    run_request::{CodeSpec, HostSpec},
 };
 
 /// How long a program that was asked to end has for it, as with most supervisors.
@@ -26,7 +26,7 @@ pub(crate) fn address(host: usize) -> u32 {
 #[derive(Debug)]
 pub(super) enum Role {
     /// It runs a program.
-    Program(HostOrder),
+    Program(HostSpec),
     /// It is a customer: an address alone, from which the process of all customers calls.
     Customer,
 }
@@ -53,7 +53,7 @@ impl Host {
     }
 
     /// Begins a life.
-    pub(super) fn start(&mut self, code: Code, now_ns: u64, prepare: impl FnOnce(&Desk)) -> io::Result<()> {
+    pub(super) fn start(&mut self, code: Code, now_ns: u64, prepare: impl FnOnce(&SharedPage)) -> io::Result<()> {
         self.life += 1;
         self.asked_ns = None;
         self.process = Some(Process::start(code, prepare)?);
@@ -65,10 +65,10 @@ impl Host {
     pub(super) fn run(&mut self, now_ns: u64, has_mail: bool) -> Option<Turn> {
         let process = self.process.as_ref()?;
         if has_mail {
-            process.desk.delivered.store(1, Relaxed);
+            process.page.delivered.store(1, Relaxed);
         }
         let turn = process.run(now_ns);
-        let is_locked = process.desk.locked.load(Relaxed) > 0;
+        let is_locked = process.page.locked.load(Relaxed) > 0;
         self.locked_ns = is_locked.then(|| self.locked_ns.unwrap_or(now_ns));
         self.wakes_ns = match turn {
             Turn::Rests { until_ns } => until_ns,
@@ -84,7 +84,7 @@ impl Host {
             return true;
         }
         self.asked_ns.get_or_insert_with(|| {
-            process.desk.signal.store(Signal::TERM.as_raw() as u32, Relaxed);
+            process.page.signal.store(Signal::TERM.as_raw() as u32, Relaxed);
             self.wakes_ns = now_ns;
             now_ns
         });
@@ -94,7 +94,7 @@ impl Host {
     /// What its threads wait for, if that may be a deadlock.
     pub(super) fn lock(&self) -> Option<String> {
         let since = dacapo_core::Timestamp(self.locked_ns? / 1_000);
-        let threads = self.process.as_ref()?.desk.locked.load(Relaxed);
+        let threads = self.process.as_ref()?.page.locked.load(Relaxed);
         Some(format!("{}: {threads} threads wait for a lock since {since}", self.name))
     }
 
@@ -110,18 +110,18 @@ impl Host {
 }
 
 /// What a program's first life and all others begin with.
-pub(super) fn code(order: &HostOrder) -> Code {
-    match &order.code {
-        CodeOrder::Function(entry) => {
+pub(super) fn code(spec: &HostSpec) -> Code {
+    match &spec.code {
+        CodeSpec::Function(entry) => {
             let offset = *entry;
-            Code::Function(order.variables.clone(), Box::new(move || entry::call(offset)))
+            Code::Function(spec.variables.clone(), Box::new(move || entry::call(offset)))
         }
-        CodeOrder::Program(path, arguments) => {
-            // What has a zero in it was refused when the order was made.
+        CodeSpec::Program(path, arguments) => {
+            // What has a zero in it was refused when the program was defined.
             let text = |text: &str| CString::new(text).unwrap_or_default();
             let path = path.to_string_lossy();
             let arguments = [&*path].into_iter().chain(arguments.iter().map(String::as_str)).map(text).collect();
-            let variables = order.variables.iter().map(|(name, value)| text(&format!("{name}={value}")));
+            let variables = spec.variables.iter().map(|(name, value)| text(&format!("{name}={value}")));
             let ours = [text(PRELOAD), text(&format!("{}=host", dacapo_preload::shared_page::VARIABLE))];
             Code::Program { path: text(&path), arguments, variables: variables.chain(ours).collect() }
         }
@@ -129,8 +129,8 @@ pub(super) fn code(order: &HostOrder) -> Code {
 }
 
 /// Tells a process the names of all hosts, and of services, each of which is all its instances.
-pub(super) fn write_names<'a>(desk: &Desk, names: impl Iterator<Item = (&'a str, u32)>) {
-    for (place, (name, address)) in desk.names.iter().zip(names) {
+pub(super) fn write_names<'a>(page: &SharedPage, names: impl Iterator<Item = (&'a str, u32)>) {
+    for (place, (name, address)) in page.names.iter().zip(names) {
         let length = name.len().min(NAME_BYTES_MAX);
         place.address.store(address, Relaxed);
         place.length.store(length as u8, Relaxed);
@@ -141,11 +141,11 @@ pub(super) fn write_names<'a>(desk: &Desk, names: impl Iterator<Item = (&'a str,
 }
 
 /// Sets the clocks of a process.
-pub(super) fn set_clocks(desk: &Desk, now_ns: u64, off: ClocksOff) {
-    desk.wall_origin_ns.store(EPOCH_US as i64 * 1_000 + off.wall_us * 1_000, Relaxed);
-    desk.clock_ahead_ns.store(off.monotonic_us * 1_000, Relaxed);
-    desk.clock_since_ns.store(now_ns, Relaxed);
-    desk.clock_drift_ppb.store(off.ppm * 1_000, Relaxed);
+pub(super) fn set_clocks(page: &SharedPage, now_ns: u64, off: ClocksOff) {
+    page.wall_origin_ns.store(EPOCH_US as i64 * 1_000 + off.wall_us * 1_000, Relaxed);
+    page.clock_ahead_ns.store(off.monotonic_us * 1_000, Relaxed);
+    page.clock_since_ns.store(now_ns, Relaxed);
+    page.clock_drift_ppb.store(off.ppm * 1_000, Relaxed);
 }
 
 /// How a life ended, in words for the trace.

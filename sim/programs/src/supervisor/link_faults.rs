@@ -9,10 +9,10 @@ use dacapo_harness::{
     },
 };
 
-use super::network::{Host, Link, Weather};
+use super::network::{Host, Link, LinkFaults};
 
 /// The network under the active faults.
-pub(super) struct Faulty<'a> {
+pub(super) struct ActiveLinkFaults<'a> {
     pub(super) faults: &'a FaultTable,
     pub(super) settings: &'a Settings,
     pub(super) chance: &'a Chance,
@@ -21,7 +21,7 @@ pub(super) struct Faulty<'a> {
     pub(super) silent: &'a [bool],
 }
 
-impl Weather for Faulty<'_> {
+impl LinkFaults for ActiveLinkFaults<'_> {
     fn latency_ns(&self, from: Host, to: Host, connection: u64, nth: u64) -> u64 {
         let (one, other) = (&self.names[from], &self.names[to]);
         let identity = (one.as_str(), other.as_str(), connection, nth);

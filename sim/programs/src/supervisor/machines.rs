@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, io, path::PathBuf};
 
 use dacapo_harness::engine::disk_faults::DiskFaults;
-use dacapo_preload::shared_page::Desk;
+use dacapo_preload::shared_page::SharedPage;
 
 use crate::disk::{Disk, Trouble};
 
@@ -40,9 +40,9 @@ impl Machines {
     }
 
     /// Tells a new process of a machine where its files are.
-    pub(super) fn prepare(&self, machine: &str, desk: &Desk) {
+    pub(super) fn prepare(&self, machine: &str, page: &SharedPage) {
         if let Some(disk) = self.disks.get(machine) {
-            disk.prepare(desk);
+            disk.prepare(page);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The keeper of a run: it has the time, the network, the faults and the disks, and lets one process run at a time.
+//! The supervisor of a run: it has the time, the network, the faults and the disks, and lets one process run at a time.
 //!
 //! | module | content |
 //! |---|---|
@@ -39,14 +39,14 @@ use dacapo_preload::shared_page::Tell;
 
 use self::{
     host::{Host, Role},
-    link_faults::Faulty,
+    link_faults::ActiveLinkFaults,
     machines::Machines,
     network::{Network, News},
     process::{Code, End, Turn},
 };
 use crate::{
     customers,
-    run_request::{Ending, Line, Order},
+    run_request::{Ending, Line, RunRequest},
 };
 
 const US_NS: u64 = 1_000;
@@ -57,7 +57,8 @@ const TIDY_EVERY_NS: u64 = 5_000_000_000;
 /// A process that ended by itself is started again after this.
 const RESTART_NS: u64 = 100_000_000;
 
-/// The begin of a line that says more than a program's text: a record of its own, or what the loaded library has to say.
+/// The begin of a line that says more than a program's text: a record of its own, or what the loaded library has to
+/// say.
 pub(crate) const MARK: char = '\u{1e}';
 
 /// Where a run is.
@@ -81,8 +82,8 @@ impl Phase {
     }
 }
 
-/// Carries out the run that is ordered over this socket.
-pub(crate) fn keep(socket: UnixStream) {
+/// Carries out the run that is requested over this socket.
+pub(crate) fn supervise(socket: UnixStream) {
     if let Err(error) = carry_out(socket) {
         // Whoever has closed the socket has seen enough. Everything else is for people.
         if !matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset) {
@@ -96,10 +97,10 @@ fn carry_out(mut socket: UnixStream) -> io::Result<()> {
     socket.read_exact(&mut length)?;
     let mut text = vec![0; u64::from_le_bytes(length) as usize];
     socket.read_exact(&mut text)?;
-    let order: Order = serde_json::from_slice(&text)?;
+    let request: RunRequest = serde_json::from_slice(&text)?;
     drop(text);
-    let mut run = Run::new(&order, socket)?;
-    for host in &order.hosts {
+    let mut run = Run::new(&request, socket)?;
+    for host in &request.hosts {
         for (path, content) in &host.files {
             run.machines.disk(&host.machine)?.put(path, content)?;
         }
@@ -117,7 +118,7 @@ fn carry_out(mut socket: UnixStream) -> io::Result<()> {
 }
 
 struct Run<'a> {
-    order: &'a Order,
+    request: &'a RunRequest,
     out: BufWriter<UnixStream>,
     chance: Chance,
     faults: FaultTable,
@@ -139,27 +140,27 @@ struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    fn new(order: &'a Order, socket: UnixStream) -> io::Result<Self> {
-        let settings = &order.plan.settings;
-        let programs = order.hosts.iter().map(|host| Host::new(host.name.clone(), Role::Program(host.clone())));
+    fn new(request: &'a RunRequest, socket: UnixStream) -> io::Result<Self> {
+        let settings = &request.plan.settings;
+        let programs = request.hosts.iter().map(|host| Host::new(host.name.clone(), Role::Program(host.clone())));
         let customers = (0..settings.customers).map(|n| Host::new(cast::customer(n), Role::Customer));
         let all = Host::new(NodeName::of("customers"), Role::Customer);
         let hosts: Vec<Host> = programs.chain(customers).chain([all]).collect();
         let names: Vec<NodeName> = hosts.iter().map(|host| host.name.clone()).collect();
-        let chance = Chance::new(order.plan.seed, order.branch());
+        let chance = Chance::new(request.plan.seed, request.branch());
         let takes_power = |harm: &Harm| {
             matches!(
                 harm,
                 Harm::PowerCut { .. } | Harm::Crash { silent: true, .. } | Harm::CrashSeveral { silent: true, .. }
             )
         };
-        let can_lose_power = order.plan.faults.iter().any(|fault| takes_power(&fault.what));
+        let can_lose_power = request.plan.faults.iter().any(|fault| takes_power(&fault.what));
         Ok(Self {
-            machines: Machines::new(order.plan.seed, can_lose_power),
+            machines: Machines::new(request.plan.seed, can_lose_power),
             tidied_ns: 0,
-            order,
+            request,
             out: BufWriter::new(socket),
-            faults: FaultTable::new(chance.clone(), &order.plan.faults),
+            faults: FaultTable::new(chance.clone(), &request.plan.faults),
             chance,
             silent: vec![false; hosts.len()],
             mail: BTreeSet::new(),
@@ -266,14 +267,14 @@ impl<'a> Run<'a> {
     fn reset(&mut self, a: &NodeName, b: &NodeName) {
         let (Some(a), Some(b)) = (self.index(a), self.index(b)) else { return };
         let Self { network, hosts, .. } = self;
-        network.reset(a, b, &|host| hosts[host].process.as_ref().map(|process| &process.desk));
+        network.reset(a, b, &|host| hosts[host].process.as_ref().map(|process| &process.page));
     }
 
     /// Lives begin and end as the faults want it.
     fn move_hosts(&mut self) -> io::Result<()> {
         let now_us = self.now_ns / US_NS;
         let has_changed = std::mem::replace(&mut self.changes, self.faults.changes()) != self.changes;
-        for n in 0..self.order.hosts.len() {
+        for n in 0..self.request.hosts.len() {
             // The fault that has asked it to end may be over by now.
             if self.hosts[n].patience_ends_ns().is_some_and(|ends_ns| ends_ns <= self.now_ns) {
                 self.kill(n, false, "killed")?;
@@ -290,7 +291,7 @@ impl<'a> Run<'a> {
                 None => {}
             }
             if has_changed && let Some(process) = &self.hosts[n].process {
-                host::set_clocks(&process.desk, self.now_ns, self.faults.clocks(&self.names[n], now_us));
+                host::set_clocks(&process.page, self.now_ns, self.faults.clocks(&self.names[n], now_us));
                 self.set_trouble(n)?;
             }
         }
@@ -299,8 +300,8 @@ impl<'a> Run<'a> {
 
     /// How a host is to be down, if it is. A machine without power has no host that is up.
     fn down(&self, n: usize, now_us: u64) -> Option<Down> {
-        let machine = &self.order.hosts[n].machine;
-        let neighbours = self.order.hosts.iter().filter(|other| other.machine == *machine);
+        let machine = &self.request.hosts[n].machine;
+        let neighbours = self.request.hosts.iter().filter(|other| other.machine == *machine);
         let mut downs = neighbours.map(|other| (self.faults.down(&other.name, now_us), other));
         let has_power = !downs.clone().any(|(down, _)| down == Some(Down::Silent));
         if has_power {
@@ -314,11 +315,11 @@ impl<'a> Run<'a> {
     fn set_trouble(&mut self, n: usize) -> io::Result<()> {
         if let Some(process) = &self.hosts[n].process {
             let (extra_us, fails) = self.faults.lookup(&self.names[n]);
-            process.desk.lookup_ns.store(extra_us * US_NS, Relaxed);
-            process.desk.lookup_fails.store(u32::from(fails), Relaxed);
+            process.page.lookup_ns.store(extra_us * US_NS, Relaxed);
+            process.page.lookup_fails.store(u32::from(fails), Relaxed);
         }
-        let machine = &self.order.hosts[n].machine;
-        let sync_us = self.chance.between("sync", machine.as_str(), self.order.plan.settings.commit_us);
+        let machine = &self.request.hosts[n].machine;
+        let sync_us = self.chance.between("sync", machine.as_str(), self.request.plan.settings.commit_us);
         let trouble = machines::trouble(&self.faults.disk(&self.names[n]), sync_us);
         self.machines.disk(machine)?.set_trouble(&trouble)
     }
@@ -339,8 +340,8 @@ impl<'a> Run<'a> {
 
     /// What the machine of a host had not synced is kept, lost or torn, as soon as none of its hosts is left.
     fn cut_power(&mut self, n: usize) -> io::Result<()> {
-        let machine = &self.order.hosts[n].machine;
-        let mut neighbours = self.order.hosts.iter().zip(&self.hosts);
+        let machine = &self.request.hosts[n].machine;
+        let mut neighbours = self.request.hosts.iter().zip(&self.hosts);
         if neighbours.any(|(other, host)| other.machine == *machine && host.process.is_some()) {
             return Ok(());
         }
@@ -349,13 +350,13 @@ impl<'a> Run<'a> {
     }
 
     fn start(&mut self, n: usize) -> io::Result<()> {
-        let Role::Program(order) = &self.hosts[n].role else { return Ok(()) };
-        let code = host::code(order);
+        let Role::Program(spec) = &self.hosts[n].role else { return Ok(()) };
+        let code = host::code(spec);
         self.begin_life(n, code)?;
         self.set_trouble(n)?;
         if std::mem::take(&mut self.silent[n]) {
             let Self { network, hosts, .. } = self;
-            network.is_back(n, &|host| hosts[host].process.as_ref().map(|process| &process.desk));
+            network.is_back(n, &|host| hosts[host].process.as_ref().map(|process| &process.page));
         }
         let (name, life) = (self.names[n].clone(), self.hosts[n].life);
         self.record(&name, What::Started { incarnation: life })
@@ -366,30 +367,30 @@ impl<'a> Run<'a> {
         let (name, life) = (&self.names[n], self.hosts[n].life + 1);
         let seed = self.chance.number("life", &(name.as_str(), life));
         let clocks = self.faults.clocks(name, now_us);
-        let services = self.order.hosts.iter().enumerate().map(|(n, host)| (host.service.as_str(), host::address(n)));
+        let services = self.request.hosts.iter().enumerate().map(|(n, host)| (host.service.as_str(), host::address(n)));
         let names = self.names.iter().enumerate().map(|(n, name)| (name.as_str(), host::address(n)));
-        let machine = self.order.hosts.get(n).map_or("customers", |host| &host.machine);
+        let machine = self.request.hosts.get(n).map_or("customers", |host| &host.machine);
         self.machines.disk(machine)?;
         let machines = &self.machines;
-        self.hosts[n].start(code, self.now_ns, |desk| {
-            desk.seed.store(seed, Relaxed);
-            desk.address.store(host::address(n), Relaxed);
-            machines.prepare(machine, desk);
-            host::set_clocks(desk, now_us * US_NS, clocks);
-            host::write_names(desk, names.chain(services));
+        self.hosts[n].start(code, self.now_ns, |page| {
+            page.seed.store(seed, Relaxed);
+            page.address.store(host::address(n), Relaxed);
+            machines.prepare(machine, page);
+            host::set_clocks(page, now_us * US_NS, clocks);
+            host::write_names(page, names.chain(services));
         })
     }
 
     fn start_customers(&mut self, at_the_end: bool) -> io::Result<()> {
-        let work = customers::Work::of(self.order, at_the_end);
+        let work = customers::Work::of(self.request, at_the_end);
         let n = self.customers();
         self.begin_life(n, Code::Function(Vec::new(), Box::new(move || work.run())))
     }
 
     fn deliver(&mut self) -> io::Result<()> {
-        let Self { network, hosts, faults, chance, names, silent, order, now_ns, .. } = self;
-        let weather = Faulty { faults, settings: &order.plan.settings, chance, names, silent };
-        network.arrive(*now_ns, &weather, &|host| hosts[host].process.as_ref().map(|process| &process.desk));
+        let Self { network, hosts, faults, chance, names, silent, request, now_ns, .. } = self;
+        let link_faults = ActiveLinkFaults { faults, settings: &request.plan.settings, chance, names, silent };
+        network.arrive(*now_ns, &link_faults, &|host| hosts[host].process.as_ref().map(|process| &process.page));
         self.mail.append(&mut self.network.touched);
         self.tell_news()
     }
@@ -444,8 +445,8 @@ impl<'a> Run<'a> {
 
     /// Takes what a process has given to the network.
     fn carry(&mut self, n: usize) -> io::Result<()> {
-        let Self { network, hosts, faults, chance, names, silent, order, now_ns, .. } = self;
-        let weather = Faulty { faults, settings: &order.plan.settings, chance, names, silent };
+        let Self { network, hosts, faults, chance, names, silent, request, now_ns, .. } = self;
+        let link_faults = ActiveLinkFaults { faults, settings: &request.plan.settings, chance, names, silent };
         let told = hosts[n].process.as_ref().map(process::Process::told).unwrap_or_default();
         for (what, mut told, fd) in told {
             let socket = (n, told.socket);
@@ -457,24 +458,24 @@ impl<'a> Run<'a> {
                 (Tell::Bind, _) => network.receives(socket, told),
                 (Tell::Connect, _) => {
                     if told.port == 0 {
-                        // Customers take the port that the order names, or the first.
+                        // Customers take the port that the host's spec names, or the first.
                         let to = (0..hosts.len()).find(|n| host::address(*n) == told.address);
                         let port = to.and_then(|to| match &hosts[to].role {
-                            Role::Program(order) => order.port.map(u32::from).or_else(|| network.first_port(to)),
+                            Role::Program(spec) => spec.port.map(u32::from).or_else(|| network.first_port(to)),
                             Role::Customer => None,
                         });
                         told.port = port.unwrap_or(1);
                     }
-                    network.calls(*now_ns, socket, told, &weather);
+                    network.calls(*now_ns, socket, told, &link_faults);
                 }
                 _ => {}
             }
         }
-        network.collect(*now_ns, &weather);
-        network.collect_datagrams(*now_ns, n, &weather);
+        network.collect(*now_ns, &link_faults);
+        network.collect_datagrams(*now_ns, n, &link_faults);
         network.flush_to(n);
         // Whoever has sent a lot may wait for the room that there is now.
-        if hosts[n].process.as_ref().is_some_and(|process| process.desk.is_full.swap(0, Relaxed) != 0) {
+        if hosts[n].process.as_ref().is_some_and(|process| process.page.is_full.swap(0, Relaxed) != 0) {
             network.touched.insert(n);
         }
         self.mail.append(&mut self.network.touched);
@@ -532,8 +533,8 @@ impl<'a> Run<'a> {
     fn change_phase(&mut self) -> io::Result<Option<Ending>> {
         let are_done = self.hosts[self.customers()].process.is_none();
         let is_late = self.now_ns >= self.phase.until_ns();
-        let settings = &self.order.plan.settings;
-        let bound_ns = liveness::bound_us(settings, self.order.plan.operations.len() as u64) * US_NS;
+        let settings = &self.request.plan.settings;
+        let bound_ns = liveness::bound_us(settings, self.request.plan.operations.len() as u64) * US_NS;
         match self.phase {
             Phase::Faults(_) if is_late => {
                 let (ended, never) = self.faults.heal(self.now_ns / US_NS);
@@ -546,9 +547,9 @@ impl<'a> Run<'a> {
                 self.record(&simulator(), What::Healed { bound_us: bound_ns / US_NS })?;
                 self.phase = Phase::Healed(self.now_ns + bound_ns);
             }
-            Phase::Healed(_) if are_done => self.phase = Phase::Settling(self.now_ns + self.order.settle_us * US_NS),
+            Phase::Healed(_) if are_done => self.phase = Phase::Settling(self.now_ns + self.request.settle_us * US_NS),
             Phase::Settling(_) if is_late => {
-                if self.order.inspections.is_empty() {
+                if self.request.inspections.is_empty() {
                     return Ok(Some(Ending::Done));
                 }
                 self.start_customers(true)?;

@@ -55,7 +55,7 @@ pub(crate) enum Link {
 }
 
 /// What the network is like at the moment.
-pub(crate) trait Weather {
+pub(crate) trait LinkFaults {
     /// How long the `nth` part of a `connection` takes.
     fn latency_ns(&self, from: Host, to: Host, connection: u64, nth: u64) -> u64;
     /// What happens to what is sent.
@@ -275,7 +275,7 @@ impl Network {
     }
 
     /// A socket calls.
-    pub(crate) fn calls(&mut self, now_ns: u64, socket: Socket, told: Told, weather: &dyn Weather) {
+    pub(crate) fn calls(&mut self, now_ns: u64, socket: Socket, told: Told, link_faults: &dyn LinkFaults) {
         let from = socket.0;
         let to = if is_loopback(told.address) { Some(from) } else { self.addresses.get(&told.address).copied() };
         if to.is_none() {
@@ -285,13 +285,13 @@ impl Network {
         let count = self.calls.entry((caller, to.unwrap_or(usize::MAX))).or_default();
         *count += 1;
         let identity = *count;
-        let latency = latency(weather, caller, to.unwrap_or(caller), identity, 0);
+        let latency = latency(link_faults, caller, to.unwrap_or(caller), identity, 0);
         let call = Call { socket, to, told, identity, tries: 0 };
         self.at(now_ns + latency, Event::Call(call));
     }
 
     /// Takes what processes have written since this was last called.
-    pub(crate) fn collect(&mut self, now_ns: u64, weather: &dyn Weather) {
+    pub(crate) fn collect(&mut self, now_ns: u64, link_faults: &dyn LinkFaults) {
         let mut events = [const { std::mem::MaybeUninit::uninit() }; 64];
         loop {
             let now = rustix::time::Timespec { tv_sec: 0, tv_nsec: 0 };
@@ -300,7 +300,7 @@ impl Network {
             ready.sort_unstable();
             let mut more = false;
             for way in ready {
-                more |= self.take(now_ns, way >> 1, (way & 1) as usize, weather);
+                more |= self.take(now_ns, way >> 1, (way & 1) as usize, link_faults);
             }
             if !more {
                 return;
@@ -308,7 +308,7 @@ impl Network {
         }
     }
 
-    fn take(&mut self, now_ns: u64, id: u64, way: usize, weather: &dyn Weather) -> bool {
+    fn take(&mut self, now_ns: u64, id: u64, way: usize, link_faults: &dyn LinkFaults) -> bool {
         let Some(connection) = self.connections.get_mut(&id) else { return false };
         let Some(end) = &connection.ends[way] else { return false };
         if connection.flows[way].backlog.len() > BACKLOG_MAX {
@@ -337,7 +337,7 @@ impl Network {
         }
         flow.sent += 1;
         let (nth, identity) = (flow.sent * 2 + way as u64, connection.identity);
-        let latency = if from == to { LOOPBACK_NS } else { weather.latency_ns(from, to, identity, nth) };
+        let latency = if from == to { LOOPBACK_NS } else { link_faults.latency_ns(from, to, identity, nth) };
         let due_ns = (now_ns + latency).max(flow.last_ns);
         (flow.last_ns, flow.takes_ns) = (due_ns, latency);
         let is_first = flow.travelling.is_empty();
@@ -348,18 +348,23 @@ impl Network {
         true
     }
 
-    /// Everything that arrives by now. `desk` finds what a host's process shares, if there is one.
-    pub(crate) fn arrive<'a>(&mut self, now_ns: u64, weather: &dyn Weather, desk: &dyn Fn(Host) -> Option<&'a Shared>) {
+    /// Everything that arrives by now. `page` finds what a host's process shares, if there is one.
+    pub(crate) fn arrive<'a>(
+        &mut self,
+        now_ns: u64,
+        link_faults: &dyn LinkFaults,
+        page: &dyn Fn(Host) -> Option<&'a Shared>,
+    ) {
         self.now_ns = now_ns;
         while let Some(entry) = self.agenda.first_entry()
             && entry.key().0 <= now_ns
         {
             match entry.remove() {
-                Event::Call(call) => self.called(now_ns, call, weather),
-                Event::Answer { socket, fate, connection } => self.answered(socket, fate, connection, desk),
-                Event::Arrival { connection, way } => self.arrived(now_ns, connection, way, weather),
-                Event::Reset { connection, end } => self.hears_reset(connection, end, desk),
-                Event::Datagram(datagram) => match self.datagrams.arrives(datagram, weather) {
+                Event::Call(call) => self.called(now_ns, call, link_faults),
+                Event::Answer { socket, fate, connection } => self.answered(socket, fate, connection, page),
+                Event::Arrival { connection, way } => self.arrived(now_ns, connection, way, link_faults),
+                Event::Reset { connection, end } => self.hears_reset(connection, end, page),
+                Event::Datagram(datagram) => match self.datagrams.arrives(datagram, link_faults) {
                     Ok(touched) => self.touched.extend(touched),
                     Err((wait_ns, datagram)) => self.at(now_ns + wait_ns, Event::Datagram(datagram)),
                 },
@@ -367,17 +372,17 @@ impl Network {
         }
     }
 
-    fn called(&mut self, now_ns: u64, mut call: Call, weather: &dyn Weather) {
+    fn called(&mut self, now_ns: u64, mut call: Call, link_faults: &dyn LinkFaults) {
         let socket = call.socket;
         let caller = self.addresses.get(&call.told.local[0]).copied().unwrap_or(socket.0);
         let answer = |fate| Event::Answer { socket, fate, connection: None };
         let Some(to) = call.to else { return self.at(now_ns, answer(errno::ENETUNREACH as u32)) };
         // Nothing between hosts is in the way of a host that calls itself.
-        let refuses = weather.refuses(to).filter(|_| caller != to);
-        let is_lost = weather.link(caller, to) != Link::Open
+        let refuses = link_faults.refuses(to).filter(|_| caller != to);
+        let is_lost = link_faults.link(caller, to) != Link::Open
             || refuses == Some(true)
-            || weather.is_silent(to)
-            || weather.loses(caller, to, call.identity, 0, call.tries);
+            || link_faults.is_silent(to)
+            || link_faults.loses(caller, to, call.identity, 0, call.tries);
         if is_lost && caller != to {
             call.tries += 1;
             if call.tries > CALLS_MAX {
@@ -386,7 +391,7 @@ impl Network {
             let again = (1_000 * MS_NS) << (call.tries - 1).min(4);
             return self.at(now_ns + again, Event::Call(call));
         }
-        let back = now_ns + latency(weather, to, caller, call.identity, 1);
+        let back = now_ns + latency(link_faults, to, caller, call.identity, 1);
         let Some(listener) = self.listener(to, &call).filter(|_| refuses.is_none()) else {
             return self.at(back, answer(errno::ECONNREFUSED as u32));
         };
@@ -436,7 +441,7 @@ impl Network {
         socket: Socket,
         fate: u32,
         connection: Option<u64>,
-        desk: &dyn Fn(Host) -> Option<&'a Shared>,
+        page: &dyn Fn(Host) -> Option<&'a Shared>,
     ) {
         let Some(fd) = self.sockets.remove(&socket) else {
             // The caller has died meanwhile.
@@ -445,7 +450,7 @@ impl Network {
             }
             return;
         };
-        set_fate(socket, fate, desk);
+        set_fate(socket, fate, page);
         self.touched.insert(socket.0);
         // The socket was filled so that it could not be written to.
         let mut junk = [0; 8_192];
@@ -459,14 +464,14 @@ impl Network {
         }
     }
 
-    fn arrived(&mut self, now_ns: u64, id: u64, way: usize, weather: &dyn Weather) {
+    fn arrived(&mut self, now_ns: u64, id: u64, way: usize, link_faults: &dyn LinkFaults) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let (from, to) = (connection.hosts[way], connection.hosts[1 - way]);
         let identity = connection.identity;
         let flow = &mut connection.flows[way];
         let Some(first) = flow.travelling.front_mut() else { return };
-        let link = weather.link(from, to);
-        let is_lost = link == Link::Cut || weather.loses(from, to, identity, first.nth, first.tries);
+        let link = link_faults.link(from, to);
+        let is_lost = link == Link::Cut || link_faults.loses(from, to, identity, first.nth, first.tries);
         if from != to && (link == Link::Held || is_lost) {
             first.tries += 1;
             let again = if link == Link::Held { 5 * MS_NS } else { AGAIN_NS << (first.tries - 1).min(4) };
@@ -527,8 +532,8 @@ impl Network {
     }
 
     /// Takes the datagrams that a process has sent.
-    pub(crate) fn collect_datagrams(&mut self, now_ns: u64, host: Host, weather: &dyn Weather) {
-        for (takes_ns, datagram) in self.datagrams.collect(host, &self.addresses, weather) {
+    pub(crate) fn collect_datagrams(&mut self, now_ns: u64, host: Host, link_faults: &dyn LinkFaults) {
+        for (takes_ns, datagram) in self.datagrams.collect(host, &self.addresses, link_faults) {
             self.at(now_ns + takes_ns, Event::Datagram(datagram));
         }
     }
@@ -551,29 +556,29 @@ impl Network {
     }
 
     /// A connection is over for the one end that is still there.
-    fn hears_reset<'a>(&mut self, id: u64, end: usize, desk: &dyn Fn(Host) -> Option<&'a Shared>) {
+    fn hears_reset<'a>(&mut self, id: u64, end: usize, page: &dyn Fn(Host) -> Option<&'a Shared>) {
         let connection = self.connections.remove(&id);
-        self.tell_reset(connection.and_then(|connection| connection.ends.into_iter().nth(end).flatten()), desk);
+        self.tell_reset(connection.and_then(|connection| connection.ends.into_iter().nth(end).flatten()), page);
     }
 
-    fn tell_reset<'a>(&mut self, ends: impl IntoIterator<Item = End>, desk: &dyn Fn(Host) -> Option<&'a Shared>) {
+    fn tell_reset<'a>(&mut self, ends: impl IntoIterator<Item = End>, page: &dyn Fn(Host) -> Option<&'a Shared>) {
         for end in ends {
-            set_fate(end.socket, errno::ECONNRESET as u32, desk);
+            set_fate(end.socket, errno::ECONNRESET as u32, page);
             self.touched.insert(end.socket.0);
         }
     }
 
     /// These connections end, and whoever is there hears of it.
-    fn reset_all<'a>(&mut self, which: impl Fn(&Connection) -> bool, desk: &dyn Fn(Host) -> Option<&'a Shared>) {
+    fn reset_all<'a>(&mut self, which: impl Fn(&Connection) -> bool, page: &dyn Fn(Host) -> Option<&'a Shared>) {
         let all = std::mem::take(&mut self.connections);
         let (ended, others): (BTreeMap<_, _>, _) = all.into_iter().partition(|(_, connection)| which(connection));
         self.connections = others;
-        self.tell_reset(ended.into_values().flat_map(|connection| connection.ends).flatten(), desk);
+        self.tell_reset(ended.into_values().flat_map(|connection| connection.ends).flatten(), page);
     }
 
     /// All connections between two hosts end, and both hear of it.
-    pub(crate) fn reset<'a>(&mut self, a: Host, b: Host, desk: &dyn Fn(Host) -> Option<&'a Shared>) {
-        self.reset_all(|connection| connection.hosts == [a, b] || connection.hosts == [b, a], desk);
+    pub(crate) fn reset<'a>(&mut self, a: Host, b: Host, page: &dyn Fn(Host) -> Option<&'a Shared>) {
+        self.reset_all(|connection| connection.hosts == [a, b] || connection.hosts == [b, a], page);
     }
 
     /// A process is gone. What it had open is closed by the system, unless the machine is gone with it.
@@ -595,8 +600,8 @@ impl Network {
     }
 
     /// A machine without power is back, and knows none of its former connections: whoever still talks to them hears so.
-    pub(crate) fn is_back<'a>(&mut self, host: Host, desk: &dyn Fn(Host) -> Option<&'a Shared>) {
-        self.reset_all(|it| it.hosts.iter().zip(it.gone).any(|(of, gone)| *of == host && gone), desk);
+    pub(crate) fn is_back<'a>(&mut self, host: Host, page: &dyn Fn(Host) -> Option<&'a Shared>) {
+        self.reset_all(|it| it.hosts.iter().zip(it.gone).any(|(of, gone)| *of == host && gone), page);
     }
 }
 
@@ -608,13 +613,13 @@ pub(super) const fn is_loopback(address: u32) -> bool {
     address == 0 || address >> 24 == 127
 }
 
-fn latency(weather: &dyn Weather, from: Host, to: Host, connection: u64, nth: u64) -> u64 {
-    if from == to { LOOPBACK_NS } else { weather.latency_ns(from, to, connection, nth) }
+fn latency(link_faults: &dyn LinkFaults, from: Host, to: Host, connection: u64, nth: u64) -> u64 {
+    if from == to { LOOPBACK_NS } else { link_faults.latency_ns(from, to, connection, nth) }
 }
 
-fn set_fate<'a>((host, number): Socket, fate: u32, desk: &dyn Fn(Host) -> Option<&'a Shared>) {
-    if let Some(desk) = desk(host) {
-        desk.fates[number as usize % FDS_MAX].store(fate, Relaxed);
+fn set_fate<'a>((host, number): Socket, fate: u32, page: &dyn Fn(Host) -> Option<&'a Shared>) {
+    if let Some(page) = page(host) {
+        page.fates[number as usize % FDS_MAX].store(fate, Relaxed);
     }
 }
 

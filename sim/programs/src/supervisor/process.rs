@@ -1,4 +1,4 @@
-//! One life of a host: a process of its own, which runs only while the keeper waits for it.
+//! One life of a host: a process of its own, which runs only while the supervisor waits for it.
 
 use std::{
     ffi::CString,
@@ -18,7 +18,7 @@ use std::{
 
 use dacapo_preload::{
     process::{LIBRARY_FD, SAID_FD},
-    shared_page::{self, Caller, Desk, Tell, Told},
+    shared_page::{self, Caller, SharedPage, Tell, Told},
 };
 use rustix::{
     fs::{MemfdFlags, memfd_create},
@@ -32,7 +32,7 @@ use rustix::{
     thread::futex,
 };
 
-/// How long the keeper waits before it looks whether the process is still there.
+/// How long the supervisor waits before it looks whether the process is still there.
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 
 /// Work without a wait that is taken to be endless, in processor time.
@@ -72,21 +72,21 @@ pub(crate) enum End {
 }
 
 /// Memory that both sides see.
-pub(crate) struct Shared(ptr::NonNull<Desk>);
+pub(crate) struct Shared(ptr::NonNull<SharedPage>);
 
 impl Shared {
     fn new(file: impl AsFd) -> io::Result<Self> {
         let flags = ProtFlags::READ | ProtFlags::WRITE;
         // SAFETY: a new place, of the size of the file.
-        let place = unsafe { mmap(ptr::null_mut(), size_of::<Desk>(), flags, MapFlags::SHARED, file, 0)? };
+        let place = unsafe { mmap(ptr::null_mut(), size_of::<SharedPage>(), flags, MapFlags::SHARED, file, 0)? };
         ptr::NonNull::new(place.cast()).map(Self).ok_or_else(|| io::Error::other("no memory"))
     }
 }
 
 impl std::ops::Deref for Shared {
-    type Target = Desk;
+    type Target = SharedPage;
 
-    fn deref(&self) -> &Desk {
+    fn deref(&self) -> &SharedPage {
         // SAFETY: it is mapped until this is dropped, and made of atomics, for which any bytes will do.
         unsafe { self.0.as_ref() }
     }
@@ -95,7 +95,7 @@ impl std::ops::Deref for Shared {
 impl Drop for Shared {
     fn drop(&mut self) {
         // SAFETY: it was mapped with this size, and no reference outlives `self`.
-        let unmapped = unsafe { munmap(self.0.as_ptr().cast(), size_of::<Desk>()) };
+        let unmapped = unsafe { munmap(self.0.as_ptr().cast(), size_of::<SharedPage>()) };
         debug_assert!(unmapped.is_ok());
     }
 }
@@ -103,8 +103,8 @@ impl Drop for Shared {
 /// See the module.
 pub(crate) struct Process {
     pid: Pid,
-    pub(crate) desk: Shared,
-    door: OwnedFd,
+    pub(crate) page: Shared,
+    control_socket: OwnedFd,
     said: File,
     /// How much of it was read.
     heard: u64,
@@ -116,24 +116,25 @@ pub(crate) struct Process {
 
 impl Process {
     /// Starts a life. It does nothing before its first turn.
-    pub(crate) fn start(code: Code, prepare: impl FnOnce(&Desk)) -> io::Result<Self> {
-        let memory = memfd_create("desk", MemfdFlags::CLOEXEC)?;
-        rustix::fs::ftruncate(&memory, size_of::<Desk>() as u64)?;
-        let desk = Shared::new(&memory)?;
-        desk.layout.store(shared_page::LAYOUT, Relaxed);
-        prepare(&desk);
-        let (door, theirs) = socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?;
+    pub(crate) fn start(code: Code, prepare: impl FnOnce(&SharedPage)) -> io::Result<Self> {
+        let memory = memfd_create("shared page", MemfdFlags::CLOEXEC)?;
+        rustix::fs::ftruncate(&memory, size_of::<SharedPage>() as u64)?;
+        let page = Shared::new(&memory)?;
+        page.layout.store(shared_page::LAYOUT, Relaxed);
+        prepare(&page);
+        let (control_socket, theirs) =
+            socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?;
         let said = File::from(memfd_create("said", MemfdFlags::CLOEXEC)?);
         rustix::fs::fcntl_setfl(&said, rustix::fs::OFlags::APPEND)?;
-        // SAFETY: the keeper has one thread, so the child is whole; it never returns from the block below.
+        // SAFETY: the supervisor has one thread, so the child is whole; it never returns from the block below.
         let pid = match unsafe { libc::fork() } {
             -1 => return Err(io::Error::last_os_error()),
             0 => live(code, [memory.as_raw_fd(), theirs.as_raw_fd(), said.as_raw_fd()]),
             pid => pid,
         };
         let pid = Pid::from_raw(pid).ok_or_else(|| io::Error::other("no process"))?;
-        let mut process = Self { pid, desk, door, said, heard: 0, half_line: Vec::new(), stillborn: None };
-        // Until it is ready it has copies of what the keeper has open.
+        let mut process = Self { pid, page, control_socket, said, heard: 0, half_line: Vec::new(), stillborn: None };
+        // Until it is ready it has copies of what the supervisor has open.
         process.stillborn = process.wait();
         Ok(process)
     }
@@ -143,25 +144,25 @@ impl Process {
         if let Some(end) = &self.stillborn {
             return Turn::Ended(end.clone());
         }
-        self.desk.now_ns.store(now_ns, Relaxed);
-        self.desk.go.store(1, SeqCst);
-        wake(&self.desk.go);
+        self.page.now_ns.store(now_ns, Relaxed);
+        self.page.go.store(1, SeqCst);
+        wake(&self.page.go);
         if let Some(end) = self.wait() {
             return Turn::Ended(end);
         }
-        if self.desk.ended.load(SeqCst) != 0 {
+        if self.page.ended.load(SeqCst) != 0 {
             let end = self.reap(WaitOptions::empty());
             return Turn::Ended(end.unwrap_or(End::Signal(0)));
         }
-        Turn::Rests { until_ns: self.desk.wake_ns.load(Relaxed) }
+        Turn::Rests { until_ns: self.page.wake_ns.load(Relaxed) }
     }
 
     /// Waits until all its threads wait; how it ended, if it did so instead.
     fn wait(&self) -> Option<End> {
         let short = rustix::time::Timespec { tv_sec: 0, tv_nsec: LOOK_EVERY.as_nanos() as i64 };
         let (mut waited, mut worked_before) = (Duration::ZERO, None);
-        while self.desk.rests.swap(0, SeqCst) == 0 {
-            match futex::wait(&self.desk.rests, futex::Flags::empty(), 0, Some(&short)) {
+        while self.page.rests.swap(0, SeqCst) == 0 {
+            match futex::wait(&self.page.rests, futex::Flags::empty(), 0, Some(&short)) {
                 Err(Errno::TIMEDOUT) => {}
                 _ => continue,
             }
@@ -203,7 +204,7 @@ impl Process {
 
     /// Whether the process has done anything that others could see since this was last asked.
     pub(crate) fn was_active(&self) -> bool {
-        self.desk.active.swap(0, Relaxed) != 0
+        self.page.active.swap(0, Relaxed) != 0
     }
 
     /// What the process has told since its last turn, each with the other end of a socket where there is one.
@@ -215,7 +216,7 @@ impl Process {
             let mut beside = RecvAncillaryBuffer::new(&mut space);
             let mut parts = [io::IoSliceMut::new(told.as_bytes_mut())];
             let flags = RecvFlags::DONTWAIT | RecvFlags::CMSG_CLOEXEC;
-            match recvmsg(&self.door, &mut parts, &mut beside, flags) {
+            match recvmsg(&self.control_socket, &mut parts, &mut beside, flags) {
                 Ok(message) if message.bytes == size_of::<Told>() => {}
                 _ => return all,
             }
@@ -257,24 +258,24 @@ fn wake(word: &AtomicU32) {
 }
 
 /// The child: what it needs is where the library looks for it, and nothing else is open.
-fn live(code: Code, [memory, door, said]: [RawFd; 3]) -> ! {
+fn live(code: Code, [memory, control_socket, said]: [RawFd; 3]) -> ! {
     // SAFETY: numbers only; this process has one thread.
     unsafe {
         libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
-        libc::dup2(memory, shared_page::DESK_FD);
-        libc::dup2(door, shared_page::DOOR_FD);
+        libc::dup2(memory, shared_page::SHARED_PAGE_FD);
+        libc::dup2(control_socket, shared_page::CONTROL_SOCKET_FD);
         libc::dup2(said, SAID_FD);
         libc::dup2(said, 1);
         libc::dup2(said, 2);
         let nothing = libc::open(c"/dev/null".as_ptr(), libc::O_RDWR);
         libc::dup2(nothing, 0);
-        libc::syscall(libc::SYS_close_range, 3, shared_page::DESK_FD - 1, 0);
+        libc::syscall(libc::SYS_close_range, 3, shared_page::SHARED_PAGE_FD - 1, 0);
         libc::syscall(libc::SYS_close_range, LIBRARY_FD + 1, u32::MAX, 0);
     }
     match code {
         Code::Function(variables, main) => {
-            // SAFETY: this process has one thread. Before `main` Rust has a program ignore that a reader has gone: writing
-            // fails then. This process began elsewhere.
+            // SAFETY: this process has one thread. Before `main` Rust has a program ignore that a reader has gone:
+            // writing fails then. This process began elsewhere.
             unsafe {
                 libc::clearenv();
                 libc::signal(libc::SIGPIPE, libc::SIG_IGN);
@@ -284,7 +285,7 @@ fn live(code: Code, [memory, door, said]: [RawFd; 3]) -> ! {
                 unsafe { std::env::set_var(name, value) };
             }
             begin();
-            // A thread of its own, so that nothing that the keeper's has drawn is left in it.
+            // A thread of its own, so that nothing that the supervisor's has drawn is left in it.
             let main = std::thread::Builder::new().name("main".to_owned()).spawn(main);
             let code = main.ok().and_then(|main| main.join().ok()).unwrap_or(101);
             // SAFETY: what is registered for the end is the program's own.

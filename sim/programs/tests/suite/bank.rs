@@ -1,5 +1,6 @@
 //! The demonstration bank as it is deployed: a bus on a SQLite file with its threads, and its services, each started by
-//! the functions that its commands call. Judged by the bank's own properties, over the log that the bus shows in the end.
+//! the functions that its commands call. Judged by the bank's own properties, over the log that the bus shows in the
+//! end.
 
 #![expect(clippy::print_stderr, reason = "programs say why they end")]
 

@@ -1,5 +1,5 @@
-//! What programs do with the network beside plain requests: datagrams, IPv6, answers that fill every buffer, ends that are
-//! closed one after the other, timers and signals.
+//! What programs do with the network beside plain requests: datagrams, IPv6, answers that fill every buffer, ends that
+//! are closed one after the other, timers and signals.
 
 #![expect(clippy::disallowed_methods, reason = "these programs sleep as others do: in simulated time")]
 

@@ -1,4 +1,4 @@
-//! What a machine does to its files, in order, for a keeper that may cut its power.
+//! What a machine does to its files, in order, for a supervisor that may cut its power.
 //!
 //! All processes of a machine add to one file. Each [`Record`] is followed by as many bytes as it says.
 

@@ -73,8 +73,8 @@ pub fn is_empty(place: &mut Place) -> Result<bool, i32> {
     Ok(is_empty)
 }
 
-/// Calls `work` with the type, the name and the file's number of each entry after the first `skipped`, in order, until it
-/// says that it is enough.
+/// Calls `work` with the type, the name and the file's number of each entry after the first `skipped`, in order, until
+/// it says that it is enough.
 fn each(place: &mut Place, mut skipped: usize, mut work: impl FnMut(u8, &[u8], u64) -> bool) -> Result<(), i32> {
     let bytes = system::memory(NAMES_BYTES).ok_or(errno::ENOMEM)?;
     let Some(places) = system::memory(NAMES_MAX * size_of::<u32>()) else {

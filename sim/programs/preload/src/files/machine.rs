@@ -1,5 +1,5 @@
-//! What the processes of a machine share about its disk with each other and with the keeper: one page in a file beside
-//! the machine's folder. Who has the turn may write it.
+//! What the processes of a machine share about its disk with each other and with the supervisor: one page in a file
+//! beside the machine's folder. Who has the turn may write it.
 
 use core::{
     ffi::CStr,
@@ -64,7 +64,7 @@ pub fn is_journaled() -> bool {
     disk().is_some_and(|disk| disk.is_journaled.load(Relaxed) != 0)
 }
 
-/// Finds the machine's disk, where the desk says that it is.
+/// Finds the machine's disk, where the shared page says that it is.
 pub fn begin() {
     const READ_AND_WRITE: usize = 3;
     if paths::root().is_empty() {
@@ -126,7 +126,7 @@ pub fn next_sync() -> u64 {
 /// Whether something happens to a call.
 pub fn happens(concern: Concern, call: u64, permille: &AtomicU32) -> bool {
     let permille = permille.load(Relaxed);
-    let seed = threads::desk().map_or(0, |desk| desk.seed.load(Relaxed));
+    let seed = threads::shared_page().map_or(0, |page| page.seed.load(Relaxed));
     permille > 0 && threads::draw(threads::mix(seed ^ concern as u64), 2, call) % 1_000 < u64::from(permille)
 }
 

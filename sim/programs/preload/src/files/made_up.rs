@@ -22,7 +22,7 @@ pub fn open(path: &[u8], flags: i32) -> Option<isize> {
         | b"/sys/devices/system/cpu/present" => PROCESSORS,
         b"/proc/sys/kernel/random/uuid" => uuid(random::number(), random::number(), &mut text),
         b"/proc/sys/kernel/random/boot_id" | b"/etc/machine-id" => {
-            let address = threads::desk().map_or(0, |desk| u64::from(desk.address.load(Relaxed)));
+            let address = threads::shared_page().map_or(0, |page| u64::from(page.address.load(Relaxed)));
             let text = uuid(threads::mix(address), threads::mix(!address), &mut text);
             if path.starts_with(b"/etc") { without_dashes(text) } else { text }
         }
@@ -84,8 +84,8 @@ fn without_dashes(text: &mut [u8]) -> &mut [u8] {
 }
 
 fn name(text: &mut [u8; 128]) -> &[u8] {
-    let desk = threads::desk();
-    let name = desk.and_then(|desk| names::of(desk, desk.address.load(Relaxed)));
+    let page = threads::shared_page();
+    let name = page.and_then(|page| names::of(page, page.address.load(Relaxed)));
     let mut length = 0;
     for byte in name.into_iter().flatten().chain([b'\n']) {
         text[length] = byte;

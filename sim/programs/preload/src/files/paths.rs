@@ -414,10 +414,10 @@ pub fn without_root(path: &mut [u8]) -> usize {
 
 /// The folder that is the host's own disk; empty if it has none.
 pub fn root() -> &'static [u8] {
-    let Some(desk) = threads::desk() else { return &[] };
-    let length = desk.root_length.load(Relaxed) as usize;
+    let Some(page) = threads::shared_page() else { return &[] };
+    let length = page.root_length.load(Relaxed) as usize;
     // SAFETY: it is written before the process begins, and never again.
-    unsafe { core::slice::from_raw_parts(desk.root.as_ptr().cast(), length.min(desk.root.len())) }
+    unsafe { core::slice::from_raw_parts(page.root.as_ptr().cast(), length.min(page.root.len())) }
 }
 
 /// Remembers the folder in which the run was started, and leaves it: a service begins at the root.

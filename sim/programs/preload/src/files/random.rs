@@ -9,7 +9,7 @@ static DRAWN: AtomicU64 = AtomicU64::new(0);
 
 /// The next number.
 pub fn number() -> u64 {
-    let seed = threads::desk().map_or(0, |desk| desk.seed.load(Relaxed));
+    let seed = threads::shared_page().map_or(0, |page| page.seed.load(Relaxed));
     threads::draw(seed, 1, DRAWN.fetch_add(1, Relaxed))
 }
 

@@ -141,7 +141,7 @@ fn take_room(disk: &Disk, open: &Open, fd: i32, at: Option<u64>, length: u64) ->
     Ok(())
 }
 
-/// `fsync` and its like. The real system need not write anything: what a power cut leaves is the keeper's to say.
+/// `fsync` and its like. The real system need not write anything: what a power cut leaves is the supervisor's to say.
 pub fn sync(me: usize, fd: i32) -> Result<isize, i32> {
     let Some(disk) = disk() else { return Err(errno::ENOSYS) };
     let file = match open::get(fd).filter(|open| open.is(OWN)) {

@@ -51,7 +51,7 @@ fn a_machine_has_files_of_its_own_and_the_real_ones_stay_as_they_are() {
         return;
     }
     let users = fs::read("/etc/passwd").ok();
-    let text = staged(|mut out| {
+    let text = supervised(|mut out| {
         let mut machine = Machine::new("python", false);
         let text = machine.call(PYTHON, &["-c", LOOKS_AROUND]);
         out.write_all(text.as_bytes()).expect("somebody reads");
@@ -108,7 +108,7 @@ fn a_program_in_c_reads_what_it_has_written() {
     if !has(COMPILER) {
         return;
     }
-    let text = staged(|mut out| {
+    let text = supervised(|mut out| {
         let mut machine = Machine::new("c", true);
         let (source, program) = (machine.folder.join("program.c"), machine.folder.join("program"));
         fs::write(&source, BUFFERED).expect("there is room");
@@ -126,7 +126,7 @@ fn the_journal_knows_every_change() {
     if !has(PYTHON) {
         return;
     }
-    let text = staged(|mut out| {
+    let text = supervised(|mut out| {
         let mut machine = Machine::new("changes", true);
         let text = machine.call(PYTHON, &["-c", include_str!("changes.py")]);
         let different = differences(&mut machine);
@@ -169,7 +169,7 @@ fn replace() -> std::io::Result<()> {
 
 #[test]
 fn a_file_that_is_replaced_with_care_is_whole_after_each_power_cut() {
-    let text = staged(|mut out| {
+    let text = supervised(|mut out| {
         let mut machine = Machine::new("replaced", true);
         let mut all = 0;
         for round in 0..30_u64 {
@@ -198,7 +198,7 @@ fn configure() -> std::io::Result<()> {
 
 #[test]
 fn what_was_put_on_a_disk_is_there_and_stays_unless_it_is_changed() {
-    let text = staged(|mut out| {
+    let text = supervised(|mut out| {
         let mut machine = Machine::new("put", true);
         machine.disk.put(Path::new("/etc/shop/settings"), b"open = true").expect("there is room");
         let nothing_kept = Cut { written_permille: 0, torn_permille: 0, entries_lost_permille: 1_000 };
@@ -226,7 +226,7 @@ fn hold() -> std::io::Result<()> {
 
 #[test]
 fn processes_of_a_machine_wait_for_each_others_locks() {
-    let text = staged(|mut out| {
+    let text = supervised(|mut out| {
         let mut machine = Machine::new("locks", false);
         let texts = machine.run(vec![function(hold), function(hold)], u64::MAX);
         out.write_all(texts.concat().as_bytes()).expect("somebody reads");
@@ -256,7 +256,7 @@ fn meet() -> std::io::Result<()> {
 
 #[test]
 fn a_disk_is_full_slow_or_broken_when_it_is_told_to_be() {
-    let text = staged(|mut out| {
+    let text = supervised(|mut out| {
         let mut machine = Machine::new("broken", true);
         let fails = Trouble { syncs_fail_permille: 1_000, reads_fail_permille: 1_000, ..Trouble::default() };
         let full = Trouble { room_bytes: Some(7_000), ..Trouble::default() };
@@ -285,7 +285,7 @@ fn a_disk_is_full_slow_or_broken_when_it_is_told_to_be() {
 #[test]
 fn the_same_seed_leaves_the_same_files() {
     let run = || {
-        staged(|mut out| {
+        supervised(|mut out| {
             let mut machine = Machine::new("same", true);
             for round in 0..5 {
                 let text = machine.run(vec![function(replace)], 5_000_000 + round * 333_333).remove(0);

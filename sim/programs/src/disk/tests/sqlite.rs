@@ -116,21 +116,23 @@ fn reports(mut out: UnixStream, setting: Setting) {
 
 #[test]
 fn no_confirmed_commit_is_lost_when_the_log_is_synced() {
-    let Some(text) = staged(|out| reports(out, Setting { journal: "wal", synchronous: "full" })) else { return };
+    let Some(text) = supervised(|out| reports(out, Setting { journal: "wal", synchronous: "full" })) else { return };
     let (confirmed, lost) = numbers(&text);
     assert!(confirmed > 100 && lost == 0, "{confirmed} commits were confirmed, {lost} of them lost");
 }
 
 #[test]
 fn commits_are_lost_but_nothing_is_damaged_when_the_log_is_not_synced() {
-    let Some(text) = staged(|out| reports(out, Setting { journal: "wal", synchronous: "normal" })) else { return };
+    let Some(text) = supervised(|out| reports(out, Setting { journal: "wal", synchronous: "normal" })) else { return };
     let (confirmed, lost) = numbers(&text);
     assert!(confirmed > 100 && lost > 0, "{confirmed} commits were confirmed, {lost} of them lost");
 }
 
 #[test]
 fn no_confirmed_commit_is_lost_with_a_rollback_journal() {
-    let Some(text) = staged(|out| reports(out, Setting { journal: "delete", synchronous: "extra" })) else { return };
+    let Some(text) = supervised(|out| reports(out, Setting { journal: "delete", synchronous: "extra" })) else {
+        return;
+    };
     let (confirmed, lost) = numbers(&text);
     assert!(confirmed > 100 && lost == 0, "{confirmed} commits were confirmed, {lost} of them lost");
 }
