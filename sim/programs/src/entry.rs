@@ -32,7 +32,8 @@ where
 {
     const { assert!(size_of::<C>() == 0, "a client is a function, or a closure that captures nothing") };
     let client: Client = |host, operation| {
-        // SAFETY: `of_client` has seen a value of this type, which has no size: nothing is read.
+        // SAFETY: `C` has no size, as asserted above, so the aligned dangling pointer reads nothing. `of_client` was
+        // given a value of `C`, which is `Copy`, so another one may be made.
         let client: C = unsafe { NonNull::dangling().read() };
         Box::pin(client(host, operation))
     };
@@ -41,13 +42,15 @@ where
 
 /// The client at such a place.
 pub(crate) fn client(offset: usize) -> Client {
-    // SAFETY: it was worked out from such a function, in another process of this very program.
+    // SAFETY: the only caller passes an offset that `of_client` took from a `Client` in another process of the same
+    // executable. That needs the function to be in the executable itself, not in a shared library.
     unsafe { std::mem::transmute(dacapo_preload::begin::beginning() + offset) }
 }
 
 /// Calls a function that is named by its type alone.
 fn calls<M: Fn() -> T + Copy, T: Termination>() -> i32 {
-    // SAFETY: `of` has seen a value of this type, which has no size: nothing is read.
+    // SAFETY: only `of` names this function. It asserts that `M` has no size, so the aligned dangling pointer reads
+    // nothing, and it was given a value of `M`, which is `Copy`.
     let main: M = unsafe { NonNull::dangling().read() };
     code_of(main())
 }
@@ -59,7 +62,8 @@ pub(crate) fn offset(entry: Entry) -> usize {
 
 /// Calls the function at such a place.
 pub(crate) fn call(offset: usize) -> i32 {
-    // SAFETY: it was worked out from such a function, in another process of this very program.
+    // SAFETY: the only caller passes an offset that `of` took from an `Entry` in another process of the same
+    // executable. That needs the function to be in the executable itself, not in a shared library.
     let entry: Entry = unsafe { std::mem::transmute(dacapo_preload::begin::beginning() + offset) };
     entry()
 }

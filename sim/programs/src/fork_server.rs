@@ -57,7 +57,9 @@ impl ForkServer {
         command.env_clear().env(name, value).env(VARIABLE, format!("call:{entry}")).env(SUPERVISE, what.to_string());
         command.stdin(Stdio::null());
         let fds = [(file.as_raw_fd(), LIBRARY_FD), (theirs.as_raw_fd(), REQUESTS_FD)];
-        // SAFETY: between the split and the new program, only calls that take numbers.
+        // SAFETY: the closure runs between `fork` and `exec`, where it must not allocate or lock. It only makes the
+        // system calls `dup2` and `personality` and reads `errno`; `file` and `theirs` stay open until `spawn` has
+        // returned.
         unsafe {
             command.pre_exec(move || {
                 for (from, to) in fds {
@@ -101,23 +103,26 @@ const SUPERVISE: &str = "DACAPO_SUPERVISOR";
 extern "C" fn serve() -> libc::c_int {
     let place = std::env::var(SUPERVISE).ok().and_then(|place| place.parse::<usize>().ok());
     let Some(place) = place else { return 75 };
-    // SAFETY: the other process of this very program has worked out where this function is.
+    // SAFETY: `ForkServer::start` set the variable to the offset of a `Supervise` in this same executable.
     let supervise: Supervise = unsafe { transmute(dacapo_preload::begin::beginning() + place) };
-    // SAFETY: it was left open under this number, for this one taker.
+    // SAFETY: `ForkServer::start` put the socket at this number before `exec`. `serve` runs once, and nothing else in
+    // this process owns the number.
     let requests = unsafe { OwnedFd::from_raw_fd(REQUESTS_FD) };
     stay_on_one_processor();
     while let Some(socket) = next(&requests) {
-        // SAFETY: this process has one thread, so the child is whole.
+        // SAFETY: the program's `main` never ran here and `serve` starts no thread, so no other thread holds a lock
+        // that the child needs. This assumes that no constructor of the executable or its libraries has started one.
         match unsafe { libc::fork() } {
             0 => {
                 drop(requests);
                 supervise(UnixStream::from(socket));
-                // SAFETY: nothing is registered for the end of a supervisor.
+                // SAFETY: `_exit` takes a number and ends the child at once. It runs no exit handlers, which belong to
+                // the fork server.
                 unsafe { libc::_exit(0) }
             }
             child => {
                 drop(socket);
-                // SAFETY: a number, and nowhere to write to.
+                // SAFETY: `waitpid` accepts null for the status, and then writes nothing.
                 unsafe { libc::waitpid(child, std::ptr::null_mut(), 0) };
             }
         }
@@ -140,7 +145,8 @@ fn next(requests: &OwnedFd) -> Option<OwnedFd> {
 
 /// One of all processes of a run works at a time: the turn goes around faster where no other processor has to wake up.
 fn stay_on_one_processor() {
-    // SAFETY: the set outlives the calls.
+    // SAFETY: `cpu_set_t` is an array of integers, so zeros are valid, and `CPU_SET` checks its index. The kernel reads
+    // the local set with its true size.
     unsafe {
         let mut processors: libc::cpu_set_t = std::mem::zeroed();
         if let Ok(this) = usize::try_from(libc::sched_getcpu()) {

@@ -18,13 +18,15 @@ pub struct Named {
 /// What a program has written to an address.
 ///
 /// # Safety
-/// The address has this length.
+/// `address` is null or points to `length` readable bytes. An IPv6 address is read whole, so it needs 28 readable bytes
+/// even if `length` says 24 to 27.
 pub unsafe fn named(address: usize, length: usize) -> Result<Named, isize> {
     const SHORT_BYTES: usize = size_of::<SockAddrIn>();
     if address == 0 || length < SHORT_BYTES {
         return Err(failed(errno::EINVAL));
     }
-    // SAFETY: it is long enough for the one, and for the other where its family says so.
+    // SAFETY: `address` is not null and the caller guarantees `length` readable bytes, which cover a `SockAddrIn`. They
+    // cover a `SockAddrIn6` only from 28 on: with 24 to 27, which Linux accepts, up to four bytes more are read.
     unsafe {
         let short = (address as *const SockAddrIn).read_unaligned();
         match i32::from(short.family) {
@@ -70,7 +72,8 @@ pub const fn as_long(address: u32, families: u32) -> [u8; 16] {
 /// Writes an address as the domain of a socket has it.
 ///
 /// # Safety
-/// `length` is the room at `to`, if there is any.
+/// Unless one of them is null, `length` points to an aligned, writable `u32`, and `to` to as many writable bytes as
+/// that number says.
 pub unsafe fn tell_name(domain: u32, [address, port]: [u32; 2], families: u32, to: usize, length: usize) {
     if to == 0 || length == 0 {
         return;
@@ -85,7 +88,8 @@ pub unsafe fn tell_name(domain: u32, [address, port]: [u32; 2], families: u32, t
     } else {
         ((&raw const short).cast::<u8>(), size_of::<SockAddrIn>())
     };
-    // SAFETY: no more is written than there is room for.
+    // SAFETY: neither pointer is null, so the caller guarantees a `u32` at `length` and that many writable bytes at
+    // `to`. The copy takes no more than that, and no more than the local address has.
     unsafe {
         let room = length as *mut u32;
         core::ptr::copy_nonoverlapping(bytes, to as *mut u8, size.min(*room as usize));

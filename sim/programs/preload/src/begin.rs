@@ -21,7 +21,8 @@ pub extern "C" fn dacapo_begin() {
     const READ_AND_WRITE: usize = 3;
     const SHARED: usize = 1;
     let arguments = [0, size_of::<SharedPage>(), READ_AND_WRITE, SHARED, SHARED_PAGE_FD as usize, 0];
-    // SAFETY: a new place in memory, which stays for as long as the process lives.
+    // SAFETY: the kernel chooses the address, so no mapping is replaced, and this one is never unmapped. The supervisor
+    // has made the file as large as a `SharedPage`, which consists of atomics, for which any bytes are valid.
     let page = unsafe {
         let place = raw::call(nr::MMAP, arguments);
         if place < 0 { raw::exit(72) } else { &*(place as *const SharedPage) }
@@ -47,7 +48,7 @@ static MAIN: AtomicUsize = AtomicUsize::new(0);
 /// The function with which each program begins; it gets another `main`.
 ///
 /// # Safety
-/// As that of the function.
+/// Only a program's start-up code calls it, once, with the arguments that glibc's function of this name expects.
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub unsafe extern "C" fn __libc_start_main(
     main: Main,
@@ -60,7 +61,8 @@ pub unsafe extern "C" fn __libc_start_main(
 ) -> c_int {
     static REAL: Original = Original::of(c"__libc_start_main");
     MAIN.store(main as usize, Relaxed);
-    // SAFETY: this is that function.
+    // SAFETY: the next `__libc_start_main` is glibc's, which has the signature `Begin`. It gets the start-up code's own
+    // arguments, and a `main` of the same type.
     unsafe {
         let begin: Begin = transmute(REAL.address());
         begin(our_main, count, arguments, init, fini, rtld_fini, stack_end)
@@ -70,27 +72,34 @@ pub unsafe extern "C" fn __libc_start_main(
 /// What the variable says: `host` for a program that is a host; `call:` and a number for one that calls a function of
 /// its own instead, so many bytes after its beginning.
 extern "C" fn our_main(count: c_int, arguments: *mut *mut c_char, variables: *mut *mut c_char) -> c_int {
-    // SAFETY: a program's variables, as the C library hands them on.
+    // SAFETY: glibc passes `main` the process's environment: a writable array of C strings that ends with null. The
+    // strings are never freed, and the program's `main` has not run yet.
     let mode = unsafe { take_variable(variables) };
     match mode {
         Some(b"host") => dacapo_begin(),
         Some([b'c', b'a', b'l', b'l', b':', digits @ ..]) => {
             let offset = digits.iter().fold(0, |number, digit| number * 10 + usize::from(digit - b'0'));
-            // SAFETY: the same program has worked out where its function is.
+            // SAFETY: only `ForkServer::start` sets `call:`. It starts its own executable, and gives the offset in it
+            // of a function of this type.
             let function: extern "C" fn() -> c_int = unsafe { transmute(beginning() + offset) };
             return function();
         }
         _ => {}
     }
-    // SAFETY: it was stored from such a function.
+    // SAFETY: `__libc_start_main` stored a `Main` there before it let glibc call this function.
     let main: Main = unsafe { transmute(MAIN.load(Relaxed)) };
     main(count, arguments, variables)
 }
 
 /// The value of our variable. The program does not see it, nor that it was preloaded into.
+///
+/// # Safety
+/// `variables` is a writable array of C strings that ends with null, and no other thread uses it. The strings stay
+/// unchanged for `'a`.
 unsafe fn take_variable<'a>(variables: *mut *mut c_char) -> Option<&'a [u8]> {
     let (mut from, mut to, mut value) = (variables, variables, None);
-    // SAFETY: a list that ends with nothing, of texts that end with a zero.
+    // SAFETY: the caller guarantees an array of C strings that ends with null. `from` stops at that null and `to` never
+    // passes `from`, so both stay inside the array.
     unsafe {
         while !(*from).is_null() {
             let variable = CStr::from_ptr(*from).to_bytes();
@@ -122,12 +131,13 @@ unsafe extern "C" {
 /// Where the program is in memory.
 pub fn beginning() -> usize {
     extern "C" fn visit(loaded: *const Loaded, _: usize, data: *mut c_void) -> c_int {
-        // SAFETY: the first that is visited is the program; `data` is the number below.
+        // SAFETY: `dl_iterate_phdr` passes a `dl_phdr_info`, whose first field is the address, and hands on `data`,
+        // which points to the local `address` below.
         unsafe { *data.cast::<usize>() = (*loaded).address };
         1
     }
     let mut address = 0_usize;
-    // SAFETY: the number lives for as long as the call.
+    // SAFETY: `visit` has the callback's signature, and writes one `usize` to `address`, which outlives the call.
     unsafe { dl_iterate_phdr(visit, (&raw mut address).cast()) };
     address
 }

@@ -10,17 +10,22 @@ use crate::{
 /// Answers a system call of a program: simulated, or by the system where that makes no difference.
 ///
 /// # Safety
-/// As that of the call.
+/// Every pointer among `arguments` is valid and aligned for what system call `number` reads or writes through it, until
+/// this returns. Unlike the kernel, this function does not answer a bad pointer with `EFAULT`. Whatever else the call
+/// does, such as unmapping memory, is the caller's responsibility.
 pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
     let Some(me) = threads::me() else {
-        // SAFETY: as promised.
+        // SAFETY: this thread is not simulated, so the kernel gets the call unchanged, with the pointers that the
+        // caller guarantees for it.
         return unsafe { raw::call(number, arguments) };
     };
     if !is_quiet(number) {
         threads::is_active();
     }
     let [a, b, c, d, ..] = arguments;
-    // SAFETY: as promised, throughout.
+    // SAFETY: each arm takes the arguments in the meaning that Linux gives them for `number`, and the caller guarantees
+    // that their pointers are valid and aligned for that. One case is not covered: Linux lets `gettimeofday` take a
+    // null time, and its arm writes there.
     unsafe {
         match number {
             nr::READ | nr::WRITE | nr::READV | nr::WRITEV => match files::transfer::transfer(me, number, arguments) {
@@ -139,6 +144,8 @@ const fn is_quiet(number: usize) -> bool {
     )
 }
 
+/// # Safety
+/// The caller owns the file descriptor in the first argument, and does not use it afterwards.
 unsafe fn close(me: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     // What is the simulation's own stays open, whatever a program tidies up.
@@ -152,18 +159,22 @@ unsafe fn close(me: usize, arguments: Arguments) -> isize {
     raw::close(fd)
 }
 
+/// # Safety
+/// `number` is `dup`, `dup2` or `dup3`. The caller owns the file descriptor that the last two replace.
 unsafe fn duplicate(me: usize, number: usize, arguments: Arguments) -> isize {
     if number != nr::DUP && arguments[0] != arguments[1] {
         sockets::closes(me, arguments[1] as i32);
         files::open::closes(arguments[1] as i32);
     }
-    // SAFETY: it takes numbers only.
+    // SAFETY: `dup`, `dup2` and `dup3` take no pointer, and the caller owns the file descriptor that they may replace.
     let new = unsafe { raw::call(number, arguments) };
     sockets::duplicated(arguments[0] as i32, new);
     files::open::duplicated(arguments[0] as i32, new);
     new
 }
 
+/// # Safety
+/// If the `fcntl` command takes a pointer, the third argument is valid for the structure of that command.
 unsafe fn control(me: usize, arguments: Arguments) -> isize {
     let (fd, command) = (arguments[0] as i32, arguments[1] as i32);
     if command == abi::F_SETFL {
@@ -171,7 +182,7 @@ unsafe fn control(me: usize, arguments: Arguments) -> isize {
     }
     match command {
         abi::F_DUPFD | abi::F_DUPFD_CLOEXEC => {
-            // SAFETY: it takes numbers only.
+            // SAFETY: the third argument of `F_DUPFD` is a number, so the kernel touches no memory of the process.
             let new = unsafe { raw::call(nr::FCNTL, arguments) };
             sockets::duplicated(fd, new);
             files::open::duplicated(fd, new);
@@ -181,7 +192,8 @@ unsafe fn control(me: usize, arguments: Arguments) -> isize {
         abi::F_SETLKW | abi::F_OFD_SETLKW => {
             let ask = if command == abi::F_SETLKW { abi::F_SETLK } else { abi::F_OFD_SETLK };
             loop {
-                // SAFETY: as promised.
+                // SAFETY: the command that does not wait reads the same `struct flock` as the one that waits, and the
+                // caller keeps that valid until this returns.
                 let result = unsafe { raw::call(nr::FCNTL, [fd as usize, ask as usize, arguments[2], 0, 0, 0]) };
                 if !matches!(-result as i32, errno::EAGAIN | errno::EACCES) || result >= 0 {
                     return result;
@@ -189,7 +201,7 @@ unsafe fn control(me: usize, arguments: Arguments) -> isize {
                 threads::wait(me, threads::Wait::Time, Some(threads::now_ns() + 1_000_000));
             }
         }
-        // SAFETY: as promised.
+        // SAFETY: the command is unchanged, and the caller guarantees that the third argument is valid for it.
         _ => unsafe { raw::call(nr::FCNTL, arguments) },
     }
 }

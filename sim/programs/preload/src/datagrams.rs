@@ -31,14 +31,14 @@ pub fn receives(me: usize, fd: i32, socket: &Socket) {
 /// `connect`: from now on it has one peer, or again none.
 ///
 /// # Safety
-/// As that of the call.
+/// `address` is null or points to `length` readable bytes. See [`addresses::named`] for short IPv6 addresses.
 pub unsafe fn connect(me: usize, fd: i32, socket: &Socket, [_, address, length, ..]: Arguments) -> isize {
-    // SAFETY: as promised.
+    // SAFETY: `address` is not null, and the caller guarantees `length` readable bytes there, of which two are read.
     let leaves = address != 0 && length >= 2 && unsafe { (address as *const u16).read_unaligned() } == 0;
     if leaves {
         socket.set(State::Fresh);
     } else {
-        // SAFETY: as promised.
+        // SAFETY: the caller guarantees that `address` is null or points to `length` readable bytes.
         let peer = match unsafe { addresses::named(address, length) } {
             Ok(named) => named,
             Err(error) => return error,
@@ -53,13 +53,13 @@ pub unsafe fn connect(me: usize, fd: i32, socket: &Socket, [_, address, length, 
 /// The parts of a message behind a stamp.
 ///
 /// # Safety
-/// The message has as many parts as it says.
+/// Unless `message.iov_len` is 0, `message.iov` points to that many aligned `IoVec`s.
 unsafe fn stamped(stamp: &mut Stamp, message: &MsgHdr) -> Option<([IoVec; PARTS_MAX], usize)> {
     let bytes = stamp.as_bytes_mut();
     let mut parts = [IoVec { base: bytes.as_mut_ptr(), len: bytes.len() }; PARTS_MAX];
     let theirs = parts.get_mut(1..=message.iov_len)?;
     if message.iov_len > 0 {
-        // SAFETY: as promised.
+        // SAFETY: `iov_len` is not 0, so the caller guarantees that many `IoVec`s at `iov`. They are copied at once.
         theirs.copy_from_slice(unsafe { core::slice::from_raw_parts(message.iov, message.iov_len) });
     }
     Some((parts, message.iov_len + 1))
@@ -73,7 +73,8 @@ const fn with_parts(parts: &mut [IoVec], count: usize) -> MsgHdr {
 /// Sends one datagram. That never waits for its receiver.
 ///
 /// # Safety
-/// The message can be read.
+/// `message.name` is null or points to `name_len` readable bytes. `message.iov` points to `iov_len` aligned `IoVec`s,
+/// each of which describes readable memory.
 pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isize {
     let mut stamp = Stamp::default();
     if message.name.is_null() {
@@ -83,7 +84,7 @@ pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isi
         [stamp.address, stamp.port] = socket.peer.each_ref().map(|part| part.load(Relaxed));
         stamp.families = socket.speaks();
     } else {
-        // SAFETY: as promised.
+        // SAFETY: `name` is not null, so the caller guarantees `name_len` readable bytes there.
         match unsafe { addresses::named(message.name as usize, message.name_len as usize) } {
             Ok(Named { place, families }) => ([stamp.address, stamp.port], stamp.families) = (place, families),
             Err(error) => return error,
@@ -99,7 +100,7 @@ pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isi
         crate::process::say(&[b"refused a datagram to an address that no host has"]);
         return failed(errno::ENETUNREACH);
     }
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees `iov_len` aligned `IoVec`s at `message.iov`.
     let Some((mut parts, count)) = (unsafe { stamped(&mut stamp, message) }) else { return failed(errno::EMSGSIZE) };
     let length: usize = parts[1..count].iter().map(|part| part.len).sum();
     if length > BYTES_MAX {
@@ -109,7 +110,8 @@ pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isi
     let flags = (abi::MSG_DONTWAIT | abi::MSG_NOSIGNAL) as usize;
     loop {
         threads::is_active();
-        // SAFETY: the parts live for as long as the call.
+        // SAFETY: the kernel only reads. `message`, `parts` and the `stamp` in the first part are locals that outlive
+        // the loop; the caller guarantees that the other parts are readable.
         match unsafe { raw::call(nr::SENDMSG, [fd as usize, &raw const message as usize, flags, 0, 0, 0]) } {
             WOULD_WAIT => threads::let_supervisor_work(me),
             sent if sent < 0 => return sent,
@@ -121,18 +123,20 @@ pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isi
 /// Receives one datagram: its length, or as much of it as there was room for.
 ///
 /// # Safety
-/// The message can be written.
+/// `message.name` is null or points to `name_len` writable bytes. `message.iov` points to `iov_len` aligned `IoVec`s,
+/// each of which describes writable memory.
 pub unsafe fn receive(me: usize, fd: i32, socket: &Socket, message: &mut MsgHdr, flags: i32) -> isize {
     let waits = flags & abi::MSG_DONTWAIT == 0 && waiting::blocks(fd);
     let mut due_ns = None;
     loop {
         let mut stamp = Stamp::default();
-        // SAFETY: as promised.
+        // SAFETY: the caller guarantees `iov_len` aligned `IoVec`s at `message.iov` until this function returns.
         let stamped = unsafe { stamped(&mut stamp, message) };
         let Some((mut parts, count)) = stamped else { return failed(errno::EMSGSIZE) };
         let mut inner = with_parts(&mut parts, count);
         let asked = (flags & (abi::MSG_PEEK | abi::MSG_TRUNC) | abi::MSG_DONTWAIT) as usize;
-        // SAFETY: the parts live for as long as the call.
+        // SAFETY: the kernel writes to `inner` and to the `stamp` in the first part, which are locals of this round,
+        // and to the other parts, which the caller guarantees to be writable.
         let received = unsafe { raw::call(nr::RECVMSG, [fd as usize, &raw mut inner as usize, asked, 0, 0, 0]) };
         if received == WOULD_WAIT && waits {
             let due = *due_ns.get_or_insert_with(|| sockets::deadline(fd, POLLIN));
@@ -149,7 +153,8 @@ pub unsafe fn receive(me: usize, fd: i32, socket: &Socket, message: &mut MsgHdr,
         if stamp.error != 0 {
             return failed(stamp.error as i32);
         }
-        // SAFETY: as promised.
+        // SAFETY: `length` points to a field of the borrowed `message`. The caller guarantees that `name` is null or
+        // has as many writable bytes as that field says.
         unsafe {
             let length = &raw mut message.name_len as usize;
             let name = message.name as usize;

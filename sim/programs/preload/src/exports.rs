@@ -22,12 +22,14 @@ macro_rules! calls {
             #[doc = concat!("`", stringify!($name), "`")]
             ///
             /// # Safety
-            /// As that of the call.
+            /// Every pointer argument is valid and aligned for what the C function of this name reads or writes through
+            /// it.
             #[cfg_attr(preload, unsafe(no_mangle))]
             pub unsafe extern "C" fn $name($($argument: usize),*) -> isize {
                 let mut arguments = [0; 6];
                 arguments.iter_mut().zip([$($argument),*]).for_each(|(to, from)| *to = from);
-                // SAFETY: as promised.
+                // SAFETY: the C function has the arguments of its system call, in the same order, and the caller
+                // guarantees their pointers. Those that it lacks are 0, which means "none" to the call.
                 libc::returned(unsafe { answer(nr::$number, arguments) })
             }
         )*
@@ -93,12 +95,14 @@ macro_rules! calls_of_paths {
             #[doc = concat!("`", stringify!($name), "`, as the newer call that every processor has.")]
             ///
             /// # Safety
-            /// As that of the call.
+            /// Every path is a C string, and every buffer is aligned and as large as the C function of this name
+            /// requires.
             #[cfg_attr(preload, unsafe(no_mangle))]
             pub unsafe extern "C" fn $name($($argument: usize),*) -> isize {
                 let mut arguments = [0; 6];
                 arguments.iter_mut().zip([$($given),*]).for_each(|(to, from)| *to = from);
-                // SAFETY: as promised.
+                // SAFETY: the caller guarantees the paths and buffers. The table below puts them where the newer call
+                // expects them, and adds only numbers.
                 libc::returned(unsafe { answer(nr::$number, arguments) })
             }
         )*
@@ -126,21 +130,21 @@ calls_of_paths! {
 /// `syscall`
 ///
 /// # Safety
-/// As that of the call.
+/// Every pointer among the arguments is valid and aligned for what system call `number` reads or writes through it.
 #[cfg_attr(preload, unsafe(no_mangle))]
 #[expect(clippy::many_single_char_names, reason = "arguments of calls have no other names")]
 pub unsafe extern "C" fn syscall(number: c_long, a: usize, b: usize, c: usize, d: usize, e: usize, f: usize) -> c_long {
-    // SAFETY: as promised.
+    // SAFETY: number and arguments are unchanged, and the caller guarantees that the pointers are valid for that call.
     libc::returned(unsafe { answer(number as usize, [a, b, c, d, e, f]) }) as c_long
 }
 
 /// `clock_nanosleep`, which returns its error.
 ///
 /// # Safety
-/// As that of the function.
+/// `time` points to a `Timespec`, and `rest` is null or points to a writable one.
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub unsafe extern "C" fn clock_nanosleep(clock: usize, flags: usize, time: usize, rest: usize) -> c_int {
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees a `Timespec` at `time`, and a writable one or null at `rest`.
     -(unsafe { answer(nr::CLOCK_NANOSLEEP, [clock, flags, time, rest, 0, 0]) } as c_int)
 }
 
@@ -148,7 +152,7 @@ pub unsafe extern "C" fn clock_nanosleep(clock: usize, flags: usize, time: usize
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub extern "C" fn usleep(us: u32) -> c_int {
     let time = Timespec::of_ns(i64::from(us) * 1_000);
-    // SAFETY: the time lives for as long as the call.
+    // SAFETY: `time` is a local that outlives the call, and null asks for no remaining time.
     unsafe { nanosleep(&raw const time as usize, 0) as c_int }
 }
 
@@ -156,7 +160,8 @@ pub extern "C" fn usleep(us: u32) -> c_int {
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub extern "C" fn sleep(seconds: u32) -> u32 {
     let mut time = Timespec { seconds: i64::from(seconds), nanoseconds: 0 };
-    // SAFETY: the time lives for as long as the call, and may change.
+    // SAFETY: `time` is a local that outlives the call. It can serve as both arguments, because the duration is copied
+    // before the remaining time is written.
     let result = unsafe { nanosleep(&raw const time as usize, &raw mut time as usize) };
     // After a signal it is what is left.
     if result == 0 { 0 } else { time.seconds as u32 + u32::from(time.nanoseconds > 0) }
@@ -171,10 +176,10 @@ pub const extern "C" fn sched_getcpu() -> c_int {
 /// `timespec_get`, which the C library answers without a call.
 ///
 /// # Safety
-/// As that of the function.
+/// `time` points to a writable `Timespec`.
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub unsafe extern "C" fn timespec_get(time: *mut Timespec, base: c_int) -> c_int {
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees a writable `Timespec` at `time`, which is all that `clock_gettime` writes.
     unsafe { clock_gettime(abi::CLOCK_REALTIME as usize, time as usize) };
     base
 }
@@ -182,10 +187,10 @@ pub unsafe extern "C" fn timespec_get(time: *mut Timespec, base: c_int) -> c_int
 /// `getentropy`
 ///
 /// # Safety
-/// As that of the function.
+/// `bytes` points to `count` writable bytes.
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub unsafe extern "C" fn getentropy(bytes: *mut u8, count: usize) -> c_int {
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees `count` writable bytes at `bytes`, and `getrandom` fills no more.
     unsafe { getrandom(bytes as usize, count, 0) };
     0
 }
@@ -194,7 +199,7 @@ pub unsafe extern "C" fn getentropy(bytes: *mut u8, count: usize) -> c_int {
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub extern "C" fn arc4random() -> u32 {
     let mut bytes = [0; 4];
-    // SAFETY: there is room for four bytes.
+    // SAFETY: `getrandom` fills four bytes, which is the size of the local array.
     unsafe { getrandom(bytes.as_mut_ptr() as usize, 4, 0) };
     u32::from_le_bytes(bytes)
 }
@@ -203,12 +208,13 @@ pub extern "C" fn arc4random() -> u32 {
 /// would end the program.
 ///
 /// # Safety
-/// As that of the function.
+/// `set` is null or points to a `sigset_t`, and `old` is null or points to a writable one.
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub unsafe extern "C" fn pthread_sigmask(how: usize, set: *const u64, old: usize) -> c_int {
     const UNBLOCK: usize = 1;
     const OURS: u64 = 1 << (abi::SIGSYS - 1);
-    // SAFETY: as promised; the other set lives for as long as the call.
+    // SAFETY: the caller guarantees a `sigset_t` or null at `set` and at `old`; only the first eight bytes are used.
+    // The changed copy of `set` is a local that outlives the call.
     unsafe {
         let set = set.as_ref().map(|set| if how == UNBLOCK { *set } else { *set & !OURS });
         let set = set.as_ref().map_or(0, |set| core::ptr::from_ref(set) as usize);
@@ -219,10 +225,10 @@ pub unsafe extern "C" fn pthread_sigmask(how: usize, set: *const u64, old: usize
 /// `sigprocmask`
 ///
 /// # Safety
-/// As that of the function.
+/// `set` is null or points to a `sigset_t`, and `old` is null or points to a writable one.
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub unsafe extern "C" fn sigprocmask(how: usize, set: *const u64, old: usize) -> c_int {
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees a `sigset_t` or null at `set`, and a writable one or null at `old`.
     libc::returned(-unsafe { pthread_sigmask(how, set, old) } as isize) as c_int
 }
 
@@ -231,7 +237,8 @@ type Create = unsafe extern "C" fn(*mut usize, *const c_void, extern "C" fn(usiz
 /// `pthread_create`
 ///
 /// # Safety
-/// As that of the function.
+/// `thread` points to a writable `pthread_t`, `attributes` is null or initialised, and `start` may be called with
+/// `argument` on another thread.
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub unsafe extern "C" fn pthread_create(
     thread: *mut usize,
@@ -240,7 +247,9 @@ pub unsafe extern "C" fn pthread_create(
     argument: usize,
 ) -> c_int {
     static REAL: Original = Original::of(c"pthread_create");
-    // SAFETY: this is that function; the thread library writes `thread` before the new thread has its first turn.
+    // SAFETY: the next `pthread_create` is glibc's, which has the signature `Create`, and the caller guarantees
+    // `thread` and `attributes` for it. `*thread` is read only after glibc has written it, and before the new thread's
+    // first turn.
     unsafe {
         let create: Create = transmute(REAL.address());
         if threads::me().is_none() {
@@ -260,7 +269,7 @@ pub unsafe extern "C" fn pthread_create(
 extern "C" fn begin_thread(place: usize) -> usize {
     let (start, argument) = threads::arrives(place);
     trap::prepare_thread();
-    // SAFETY: `pthread_create` got it as such a function.
+    // SAFETY: `arrives` returns what `pthread_create` stored for this thread, which was a function of this type.
     let start: extern "C" fn(usize) -> usize = unsafe { transmute(start) };
     start(argument)
 }
@@ -268,7 +277,7 @@ extern "C" fn begin_thread(place: usize) -> usize {
 /// `pthread_join`
 ///
 /// # Safety
-/// As that of the function.
+/// `thread` can be joined and no other thread joins it. `out` is null or points to a writable pointer.
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub unsafe extern "C" fn pthread_join(thread: usize, out: *mut usize) -> c_int {
     static REAL: Original = Original::of(c"pthread_join");
@@ -277,7 +286,8 @@ pub unsafe extern "C" fn pthread_join(thread: usize, out: *mut usize) -> c_int {
             threads::wait(me, Wait::End(other), None);
         }
     }
-    // SAFETY: this is that function.
+    // SAFETY: the next `pthread_join` is glibc's, which has this signature. The caller guarantees that `thread` can be
+    // joined, and that `out` is null or writable.
     unsafe {
         let join: unsafe extern "C" fn(usize, *mut usize) -> c_int = transmute(REAL.address());
         join(thread, out)
@@ -289,7 +299,8 @@ type Resolve = unsafe extern "C" fn(*const c_char, *const c_char, *const names::
 /// `getaddrinfo`
 ///
 /// # Safety
-/// As that of the function.
+/// `name` and `service` are null or C strings, `hints` is null or points to an `addrinfo`, and `out` points to a
+/// writable pointer.
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub unsafe extern "C" fn getaddrinfo(
     name: *const c_char,
@@ -298,7 +309,8 @@ pub unsafe extern "C" fn getaddrinfo(
     out: *mut *mut names::Found,
 ) -> c_int {
     static REAL: Original = Original::of(c"getaddrinfo");
-    // SAFETY: as promised; the other is that function.
+    // SAFETY: the caller guarantees the two C strings, `hints` and `out`, which both branches use alike. The next
+    // `getaddrinfo` is glibc's, which has the signature `Resolve`.
     unsafe {
         match threads::me() {
             Some(me) => names::resolve(me, name, service, hints, out),
@@ -310,11 +322,12 @@ pub unsafe extern "C" fn getaddrinfo(
 /// `freeaddrinfo`
 ///
 /// # Safety
-/// As that of the function.
+/// `found` is null or a list from [`getaddrinfo`] that is not used afterwards.
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub unsafe extern "C" fn freeaddrinfo(found: *mut names::Found) {
     static REAL: Original = Original::of(c"freeaddrinfo");
-    // SAFETY: as promised; the other is that function.
+    // SAFETY: the caller gives up a list from `getaddrinfo`. Whether we or glibc made it, each entry is one block from
+    // `malloc` that begins with an `addrinfo`, so either branch can free it; the next `freeaddrinfo` is glibc's.
     unsafe {
         if threads::me().is_some() {
             names::release(found);

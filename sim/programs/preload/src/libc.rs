@@ -23,26 +23,28 @@ unsafe extern "C" {
 /// A key under which each thread keeps a number. The destructor gets it at the thread's end, unless it is 0.
 pub fn new_key(destructor: extern "C" fn(usize)) -> u32 {
     let mut key = 0;
-    // SAFETY: the key outlives the call.
+    // SAFETY: glibc writes one `pthread_key_t`, a `u32`, to the local `key`. The destructor is a function of the right
+    // type, which takes the value as a number.
     unsafe { pthread_key_create(&raw mut key, destructor) };
     key
 }
 
 /// This thread's number; 0 if it has none.
 pub fn specific(key: u32) -> usize {
-    // SAFETY: the key was created.
+    // SAFETY: `threads` passes only the key that it got from `new_key`. The value is never used as a pointer.
     unsafe { pthread_getspecific(key) }
 }
 
 /// Sets this thread's number.
 pub fn set_specific(key: u32, value: usize) {
-    // SAFETY: the key was created.
+    // SAFETY: `threads` passes only the key that it got from `new_key`. glibc stores the value and does not dereference
+    // it.
     unsafe { pthread_setspecific(key, value) };
 }
 
 /// Sets the error number of this thread, and returns what a failed call returns.
 pub fn fail(error: c_int) -> isize {
-    // SAFETY: the place belongs to this thread.
+    // SAFETY: `__errno_location` returns this thread's own `errno`, which is valid for as long as the thread lives.
     unsafe { *__errno_location() = error };
     -1
 }
@@ -54,7 +56,8 @@ pub fn returned(result: isize) -> isize {
 
 /// Memory for a `T` that `free` takes back, filled with zeros; none if there is no more.
 pub fn allocate<T>() -> *mut T {
-    // SAFETY: any size can be asked for; what was got has this size, and is aligned for everything.
+    // SAFETY: `malloc` accepts any size, and the zeros are written only if it has returned a block of one `T`. The
+    // block is aligned to 16 bytes, which is enough for `Found`, the only `T`.
     unsafe {
         let memory = malloc(size_of::<T>()).cast::<T>();
         if !memory.is_null() {
@@ -67,9 +70,9 @@ pub fn allocate<T>() -> *mut T {
 /// Gives memory back.
 ///
 /// # Safety
-/// It comes from [`allocate`], and nobody uses it any more.
+/// `memory` is a block from `malloc`, such as [`allocate`] returns, and is not used or freed afterwards.
 pub unsafe fn give_back(memory: *mut u8) {
-    // SAFETY: as promised.
+    // SAFETY: the caller gives up a block from `malloc`, so it is freed once.
     unsafe { free(memory.cast()) };
 }
 
@@ -92,7 +95,7 @@ impl Original {
             return found;
         }
         // `RTLD_NEXT` is the greatest address.
-        // SAFETY: the name ends with a zero.
+        // SAFETY: `name` is a static C string, and `RTLD_NEXT` is a handle that `dlsym` always accepts.
         let found = unsafe { dlsym(usize::MAX as *mut c_void, self.name.as_ptr()) };
         self.found.store(found, Relaxed);
         found

@@ -114,7 +114,8 @@ const AI_PASSIVE: c_int = 1;
 /// `getaddrinfo`
 ///
 /// # Safety
-/// As that of the function.
+/// `name` and `service` are null or C strings, and `out` points to a writable pointer. `hints` is null or points to an
+/// `addrinfo`; all stay unchanged until this returns.
 pub unsafe fn resolve(
     me: usize,
     name: *const c_char,
@@ -123,7 +124,9 @@ pub unsafe fn resolve(
     out: *mut *mut Found,
 ) -> c_int {
     let Some(page) = threads::shared_page() else { return EAI_AGAIN };
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees C strings at `name` and `service`, and an `addrinfo` at `hints`, wherever they are
+    // not null. The reference to `hints` is not fully covered: a `Found` is longer than an `addrinfo`, though only the
+    // fields of that are read.
     let (name, service, hints) = unsafe {
         let text = |text: *const c_char| (!text.is_null()).then(|| CStr::from_ptr(text).to_bytes());
         (text(name), text(service), hints.as_ref())
@@ -171,7 +174,8 @@ pub unsafe fn resolve(
     for address in &addresses[..count] {
         for (kind, protocol) in kinds {
             let found = libc::allocate::<Found>();
-            // SAFETY: it was allocated with this size and is zero; `place` is the caller's, or in the one before.
+            // SAFETY: `place` is `out`, which the caller guarantees to be writable, or the `next` of the previous
+            // entry. `found` is null or a new block of zeros, which is a valid `Found`.
             unsafe {
                 *place = found;
                 let Some(found) = found.as_mut() else { return EAI_MEMORY };
@@ -196,7 +200,7 @@ fn fill(found: &mut Found, address: u32, port: u16, long: Option<u32>) {
     } else {
         let short =
             SockAddrIn { family: abi::AF_INET as u16, port: port.to_be(), address: address.to_be(), rest: [0; 8] };
-        // SAFETY: the place is longer.
+        // SAFETY: `found.long` is exclusively borrowed and has 28 bytes, of which a `SockAddrIn` takes 16.
         unsafe { (&raw mut found.long).cast::<SockAddrIn>().write_unaligned(short) };
         (found.family, found.length) = (abi::AF_INET, size_of::<SockAddrIn>() as u32);
     }
@@ -206,10 +210,12 @@ fn fill(found: &mut Found, address: u32, port: u16, long: Option<u32>) {
 /// `freeaddrinfo`
 ///
 /// # Safety
-/// It comes from [`resolve`].
+/// `found` is null or begins a list like those of [`resolve`]: each entry is a block from `malloc` that begins with an
+/// `addrinfo`. The list is not used afterwards.
 pub unsafe fn release(mut found: *mut Found) {
     while !found.is_null() {
-        // SAFETY: as promised; nobody uses it any more.
+        // SAFETY: `found` is not null, so it is an entry of the list that the caller gives up. Its `next` is read
+        // before it is freed.
         unsafe {
             let next = (*found).next;
             libc::give_back(found.cast());

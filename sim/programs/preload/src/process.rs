@@ -41,7 +41,8 @@ pub fn exit(code: i32) -> ! {
 /// `kill`, `tgkill`
 ///
 /// # Safety
-/// As that of the call.
+/// `number` is `kill` or `tgkill`. No argument is a pointer, but the signal may run a handler of the program, or end
+/// the process, before this returns.
 pub unsafe fn kill(me: usize, number: usize, mut arguments: Arguments) -> isize {
     let own = threads::process() as usize;
     if !matches!(arguments[0], PROCESS | 0) && arguments[0] != own {
@@ -51,7 +52,7 @@ pub unsafe fn kill(me: usize, number: usize, mut arguments: Arguments) -> isize 
     let signal = arguments[if number == nr::KILL { 1 } else { 2 }] as i32;
     if matches!(signal, abi::SIGABRT | abi::SIGKILL) {
         threads::end(ABORTED | signal as u32);
-        // SAFETY: to this process.
+        // SAFETY: `kill` takes no pointer, and `own` is this process's real id, so no other process gets the signal.
         return unsafe { raw::call(nr::KILL, [own, signal as usize, 0, 0, 0, 0]) };
     }
     if !(1..=64).contains(&signal) {
@@ -77,12 +78,13 @@ pub const fn number() -> isize {
 /// `sched_getaffinity`: two processors, on every machine.
 ///
 /// # Safety
-/// As that of the call.
+/// `mask` points to `length` writable bytes.
 pub unsafe fn processors([_, length, mask, ..]: Arguments) -> isize {
     if length < 8 {
         return failed(errno::EINVAL);
     }
-    // SAFETY: as promised, there is room for `length` bytes.
+    // SAFETY: the caller guarantees `length` writable bytes at `mask`, and `length` is at least the eight that are
+    // written.
     unsafe { (mask as *mut u64).write_unaligned(0b11) };
     8
 }
@@ -90,10 +92,11 @@ pub unsafe fn processors([_, length, mask, ..]: Arguments) -> isize {
 /// `getcpu`
 ///
 /// # Safety
-/// As that of the call.
+/// `processor` and `node` are each null or point to an aligned, writable `u32`.
 pub unsafe fn processor([processor, node, ..]: Arguments) -> isize {
     for place in [processor, node] {
-        // SAFETY: as promised.
+        // SAFETY: the caller guarantees that each pointer is null or points to a writable `u32`; one is borrowed at a
+        // time.
         if let Some(place) = unsafe { (place as *mut u32).as_mut() } {
             *place = 0;
         }
@@ -104,12 +107,12 @@ pub unsafe fn processor([processor, node, ..]: Arguments) -> isize {
 /// `getrusage`: the time alone, of which work takes little.
 ///
 /// # Safety
-/// As that of the call.
+/// `usage` points to a writable `struct rusage` (144 bytes).
 pub unsafe fn usage(me: usize, [_, usage, ..]: Arguments) -> isize {
     let worked = time::read(me, abi::CLOCK_PROCESS_CPUTIME_ID);
     let mut numbers = [0_i64; 18];
     (numbers[0], numbers[1]) = (worked.seconds, worked.nanoseconds / 1_000);
-    // SAFETY: as promised, there is room for as many numbers.
+    // SAFETY: the caller guarantees a `struct rusage` at `usage`, which is as large as these 18 numbers.
     unsafe { (usage as *mut [i64; 18]).write_unaligned(numbers) };
     0
 }
@@ -117,13 +120,13 @@ pub unsafe fn usage(me: usize, [_, usage, ..]: Arguments) -> isize {
 /// `sysinfo`: the same on every machine, as in `/proc/meminfo`.
 ///
 /// # Safety
-/// As that of the call.
+/// `info` points to a writable `struct sysinfo` (112 bytes).
 pub unsafe fn machine(me: usize, [info, ..]: Arguments) -> isize {
     const GB: u64 = 1 << 30;
     let up = time::read(me, abi::CLOCK_MONOTONIC).seconds as u64;
     // Then come the number of processes and the unit of memory.
     let numbers = [up, 0, 0, 0, 8 * GB, 4 * GB, 0, 0, 0, 0, 1, 0, 0, 1];
-    // SAFETY: as promised, there is room for as many numbers.
+    // SAFETY: the caller guarantees a `struct sysinfo` at `info`, which is as large as these 14 numbers.
     unsafe { (info as *mut [u64; 14]).write_unaligned(numbers) };
     0
 }
@@ -131,14 +134,15 @@ pub unsafe fn machine(me: usize, [info, ..]: Arguments) -> isize {
 /// `uname`, with the host's name.
 ///
 /// # Safety
-/// As that of the call.
+/// The first argument points to a writable `struct utsname`: six fields of 65 bytes.
 pub unsafe fn system(arguments: Arguments) -> isize {
-    // SAFETY: as promised.
+    // SAFETY: the kernel writes one `struct utsname`, for which the caller guarantees room.
     let result = unsafe { raw::call(nr::UNAME, arguments) };
     let Some(page) = threads::shared_page().filter(|_| result == 0) else { return result };
     let address = page.address.load(core::sync::atomic::Ordering::Relaxed);
     let Some(name) = crate::names::of(page, address) else { return result };
-    // SAFETY: the second of its fields of 65 bytes is the name; ours are shorter.
+    // SAFETY: the kernel has just filled the `struct utsname`, whose second field of 65 bytes is the host's name. Our
+    // names have at most `NAME_BYTES_MAX`, 55, so the writes stay inside it.
     unsafe {
         let field = (arguments[0] as *mut u8).add(65);
         field.write_bytes(0, 65);

@@ -59,17 +59,20 @@ pub fn place() -> usize {
 /// Makes a system call: its result, or an error number below zero.
 ///
 /// # Safety
-/// As that of the call.
+/// Every pointer among `arguments` is valid for what the kernel reads or writes through it in call `number`. The call
+/// does not unmap memory or close a file descriptor that is still in use.
 #[expect(clippy::many_single_char_names, reason = "arguments of calls have no other names")]
 pub unsafe fn call(number: usize, arguments: Arguments) -> isize {
     let [a, b, c, d, e, f] = arguments;
-    // SAFETY: the caller answers for the call itself; the function keeps to the calling convention.
+    // SAFETY: the assembly above keeps the C calling convention and only makes the system call, whose pointers and
+    // effects the caller guarantees.
     unsafe { dacapo_system_call(number, a, b, c, d, e, f) }
 }
 
 /// A call that takes numbers only, or that this module has checked.
 fn checked(number: usize, arguments: Arguments) -> isize {
-    // SAFETY: it is used in this module only, with pointers to what lives for as long as the call.
+    // SAFETY: the callers, all in this module, pass only numbers and pointers to their own locals or borrowed
+    // arguments, with the lengths of those. None of their calls changes a mapping.
     unsafe { call(number, arguments) }
 }
 

@@ -193,13 +193,15 @@ macro_rules! bytes {
         impl $name {
             /// As it travels.
             pub fn as_bytes(&self) -> &[u8] {
-                // SAFETY: numbers of 32 bits only, without gaps.
+                // SAFETY: each of these types is `repr(C)` with only `u32` in it, so it has no padding. The slice
+                // borrows `self`.
                 unsafe { core::slice::from_raw_parts(core::ptr::from_ref(self).cast(), size_of::<Self>()) }
             }
 
             /// A buffer for one that arrives.
             pub fn as_bytes_mut(&mut self) -> &mut [u8] {
-                // SAFETY: numbers of 32 bits only, without gaps; any bytes are such numbers.
+                // SAFETY: each of these types has only `u32` in it and no padding, so any bytes are a valid value. The
+                // slice borrows `self` exclusively.
                 unsafe { core::slice::from_raw_parts_mut(core::ptr::from_mut(self).cast(), size_of::<Self>()) }
             }
         }

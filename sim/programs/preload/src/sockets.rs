@@ -210,7 +210,7 @@ pub fn open(me: usize, arguments: Arguments) -> isize {
     let (domain, kind) = (arguments[0] as i32, arguments[1] as i32);
     match (domain, kind & 0xff) {
         (abi::AF_UNIX, _) => {
-            // SAFETY: it takes numbers only.
+            // SAFETY: `socket` takes a domain, a type and a protocol, and no pointer.
             let fd = unsafe { raw::call(nr::SOCKET, arguments) };
             waiting::forget(fd as i32);
             fd
@@ -252,14 +252,14 @@ fn free_port() -> u32 {
 /// `bind`
 ///
 /// # Safety
-/// As that of the call.
+/// The second argument points to as many readable bytes as the third says. See [`named`] for short IPv6 addresses.
 pub unsafe fn bind(me: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     let Some(socket) = socket(fd) else {
-        // SAFETY: as promised.
+        // SAFETY: the kernel only reads the address, whose length the caller guarantees.
         return unsafe { raw::call(nr::BIND, arguments) };
     };
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees that the second argument has as many readable bytes as the third says.
     let Named { place: [address, port], .. } = match unsafe { named(arguments[1], arguments[2]) } {
         Ok(name) => name,
         Err(error) => return error,
@@ -304,11 +304,11 @@ fn is_own(address: u32) -> bool {
 /// `listen`
 ///
 /// # Safety
-/// As that of the call.
+/// Any arguments are safe: `listen` takes no pointer.
 pub unsafe fn listen(me: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     let Some(socket) = socket(fd) else {
-        // SAFETY: it takes numbers only.
+        // SAFETY: `listen` takes a file descriptor and a backlog, and no pointer.
         return unsafe { raw::call(nr::LISTEN, arguments) };
     };
     if socket.has_datagrams() {
@@ -340,15 +340,15 @@ fn settle(fd: i32, socket: &Socket) -> Option<i32> {
 /// `connect`
 ///
 /// # Safety
-/// As that of the call.
+/// The second argument points to as many readable bytes as the third says. See [`named`] for short IPv6 addresses.
 pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     let Some(socket) = socket(fd) else {
-        // SAFETY: as promised.
+        // SAFETY: the kernel only reads the address, whose length the caller guarantees.
         return unsafe { raw::call(nr::CONNECT, arguments) };
     };
     if socket.has_datagrams() {
-        // SAFETY: as promised.
+        // SAFETY: the address and its length, which the caller guarantees, are passed on unchanged.
         return unsafe { datagrams::connect(me, fd, socket, arguments) };
     }
     if socket.is(State::Calls) {
@@ -361,7 +361,7 @@ pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
     if socket.is(State::Connected) {
         return failed(errno::EISCONN);
     }
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees that the second argument has as many readable bytes as the third says.
     let peer = match unsafe { named(arguments[1], arguments[2]) } {
         Ok(name) => name,
         Err(error) => return error,
@@ -396,14 +396,15 @@ pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
 /// `accept` and `accept4`
 ///
 /// # Safety
-/// As that of the call.
+/// The second argument is null, or the third points to an aligned, writable `u32` and the second to that many writable
+/// bytes. Both stay valid while the call waits.
 pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
     let fd = arguments[0] as i32;
     let Some(listener) = socket(fd) else {
         if waiting::blocks(fd) {
             waiting::until_ready(me, fd, POLLIN, None);
         }
-        // SAFETY: as promised.
+        // SAFETY: the kernel writes the peer's address and its length, for which the caller guarantees room or null.
         let new = unsafe { raw::call(nr::ACCEPT4, [arguments[0], arguments[1], arguments[2], flags as usize, 0, 0]) };
         waiting::forget(new as i32);
         return new;
@@ -413,7 +414,7 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
         match raw::receive_with(fd, caller.as_bytes_mut(), flags & abi::CLOEXEC != 0) {
             Ok((_, Some(new))) if (new as usize) < FDS_MAX => {
                 if flags & abi::NONBLOCK != 0 {
-                    // SAFETY: it takes numbers only.
+                    // SAFETY: the third argument of `F_SETFL` is a number, and `new` was received just now.
                     unsafe {
                         raw::call(nr::FCNTL, [new as usize, abi::F_SETFL as usize, abi::NONBLOCK as usize, 0, 0, 0])
                     };
@@ -426,7 +427,7 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
                 socket.own[1].store(listener.own[1].load(Relaxed), Relaxed);
                 socket.peer[0].store(caller.address, Relaxed);
                 socket.peer[1].store(caller.port, Relaxed);
-                // SAFETY: as promised.
+                // SAFETY: the caller guarantees a null address, or a `u32` with the size of the address's buffer.
                 unsafe {
                     tell_name(
                         socket.domain(),
@@ -458,11 +459,12 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
 /// `getsockname` and `getpeername`
 ///
 /// # Safety
-/// As that of the call.
+/// `number` is one of these two calls. The third argument points to an aligned, writable `u32`, and the second to that
+/// many writable bytes.
 pub unsafe fn name(number: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     let Some(socket) = socket(fd) else {
-        // SAFETY: as promised.
+        // SAFETY: the kernel writes the address and its length, for which the caller guarantees room.
         return unsafe { raw::call(number, arguments) };
     };
     settle(fd, socket);
@@ -471,7 +473,7 @@ pub unsafe fn name(number: usize, arguments: Arguments) -> isize {
         return failed(errno::ENOTCONN);
     }
     let name = if wants_peer { &socket.peer } else { &socket.own }.each_ref().map(|part| part.load(Relaxed));
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees a `u32` at the third argument, and that many writable bytes at the second.
     unsafe { tell_name(socket.domain(), name, socket.speaks.load(Relaxed), arguments[1], arguments[2]) };
     0
 }
@@ -479,15 +481,16 @@ pub unsafe fn name(number: usize, arguments: Arguments) -> isize {
 /// `setsockopt`
 ///
 /// # Safety
-/// As that of the call.
+/// The fourth argument, the value, points to as many readable bytes as the fifth says.
 pub unsafe fn set_option(arguments: Arguments) -> isize {
     let [fd, level, option, value, length, _] = arguments;
     let Some(socket) = socket(fd as i32) else {
-        // SAFETY: as promised.
+        // SAFETY: the kernel gets the call unchanged, and reads the `length` bytes at `value` that the caller
+        // guarantees.
         return unsafe { raw::call(nr::SETSOCKOPT, arguments) };
     };
     let is_set = |option| {
-        // SAFETY: as promised, there is a number.
+        // SAFETY: the caller guarantees `length` bytes at `value`, and the four are read only if there are as many.
         if length >= 4 && unsafe { (value as *const i32).read_unaligned() } != 0 {
             socket.options.fetch_or(option, Relaxed);
         } else {
@@ -501,7 +504,7 @@ pub unsafe fn set_option(arguments: Arguments) -> isize {
         // Several datagrams as one, and the like: libraries ask in this way whether there is such a thing.
         (abi::IPPROTO_UDP, _) => return failed(errno::ENOPROTOOPT),
         (abi::IPPROTO_TCP, 0..64) if length >= 4 => {
-            // SAFETY: as promised, there is a number.
+            // SAFETY: the caller guarantees `length` bytes at `value`, and this arm's guard has found at least four.
             let is_on = unsafe { (value as *const i32).read_unaligned() } != 0;
             let others = socket.tcp_options.load(Relaxed) & !(1 << option);
             socket.tcp_options.store(others | u64::from(is_on) << option, Relaxed);
@@ -509,13 +512,13 @@ pub unsafe fn set_option(arguments: Arguments) -> isize {
         }
         // They mean nothing to a local pair, which remembers them.
         (abi::SOL_SOCKET, option) if REMEMBERED.contains(&option) => {
-            // SAFETY: as promised.
+            // SAFETY: the kernel reads at most the `length` bytes at `value` that the caller guarantees.
             return unsafe { raw::call(nr::SETSOCKOPT, arguments) };
         }
         _ => {}
     }
     if level as i32 == abi::SOL_SOCKET && length >= 16 {
-        // SAFETY: as promised, there are so many bytes.
+        // SAFETY: the caller guarantees `length` bytes at `value`, and there are at least the 16 that are read.
         let [seconds, micros] = unsafe { (value as *const [i64; 2]).read_unaligned() };
         let ns = seconds.saturating_mul(1_000_000_000).saturating_add(micros.saturating_mul(1_000)) as u64;
         match option as i32 {
@@ -530,16 +533,18 @@ pub unsafe fn set_option(arguments: Arguments) -> isize {
 /// `getsockopt`
 ///
 /// # Safety
-/// As that of the call.
+/// The fifth argument points to an aligned, writable `u32`, and the fourth to that many writable bytes.
 pub unsafe fn option(arguments: Arguments) -> isize {
     let [fd, level, option, value, length, _] = arguments;
     let fd = fd as i32;
     let Some(socket) = socket(fd) else {
-        // SAFETY: as promised.
+        // SAFETY: the kernel writes the `u32` at `length` and at most that many bytes at `value`; the caller guarantees
+        // both.
         return unsafe { raw::call(nr::GETSOCKOPT, arguments) };
     };
     if level as i32 == abi::SOL_SOCKET && REMEMBERED.contains(&(option as i32)) {
-        // SAFETY: as promised.
+        // SAFETY: these options are kept by the real socket. The kernel writes the `u32` at `length` and at most that
+        // many bytes at `value`; the caller guarantees both.
         return unsafe { raw::call(nr::GETSOCKOPT, arguments) };
     }
     let answer = match (level as i32, option as i32) {
@@ -558,7 +563,8 @@ pub unsafe fn option(arguments: Arguments) -> isize {
         (abi::SOL_SOCKET, abi::SO_SNDBUF | abi::SO_RCVBUF) => SEND_BYTES,
         _ => 0,
     };
-    // SAFETY: as promised, there is room for `length` bytes.
+    // SAFETY: the caller guarantees a `u32` at `length` and that many writable bytes at `value`. `size` is no larger,
+    // and at most four bytes are copied from the `i32` `answer`.
     unsafe {
         let room = length as *mut u32;
         let size = (*room).min(64) as usize;

@@ -163,7 +163,7 @@ static LEAVES: AtomicI32 = AtomicI32::new(0);
 
 /// The shared page, if this process is simulated.
 pub fn shared_page() -> Option<&'static SharedPage> {
-    // SAFETY: it was mapped for as long as the process lives, before anybody could ask.
+    // SAFETY: the pointer is null, or `begin` has stored it from a `&'static SharedPage`.
     unsafe { SHARED_PAGE.load(Relaxed).as_ref() }
 }
 
@@ -237,7 +237,7 @@ pub fn interrupt(me: Option<usize>, signal: i32) {
 }
 
 fn own_system_number() -> i32 {
-    // SAFETY: it takes no arguments.
+    // SAFETY: `gettid` takes no argument and changes nothing.
     unsafe { raw::call(nr::GETTID, [0; 6]) as i32 }
 }
 
@@ -249,7 +249,7 @@ pub fn process() -> i32 {
 /// This thread is the process's first. From here on it is simulated.
 pub fn begin(page: &'static SharedPage) {
     KEY.store(libc::new_key(leaves), Relaxed);
-    // SAFETY: it takes no arguments.
+    // SAFETY: `getpid` takes no argument and changes nothing.
     let process = unsafe { raw::call(nr::GETPID, [0; 6]) };
     PROCESS.store(process as i32, Relaxed);
     let me = born(0, 0);
@@ -486,9 +486,9 @@ fn await_turn(me: usize) {
     let leaves = LEAVES.swap(0, Relaxed);
     if leaves != 0 {
         let asked = [process() as usize, leaves as usize, 0, 0, 0, 0];
-        // SAFETY: signal 0 only asks whether the thread is there.
+        // SAFETY: `tgkill` takes no pointer, and signal 0 is not delivered: it only asks whether the thread exists.
         while unsafe { raw::call(nr::TGKILL, asked) } != raw::failed(errno::ESRCH) {
-            // SAFETY: it takes no arguments.
+            // SAFETY: `sched_yield` takes no argument and touches no memory.
             unsafe { raw::call(nr::SCHED_YIELD, [0; 6]) };
         }
     }
@@ -516,7 +516,8 @@ fn look_at_files() {
     let waiting = THREADS[..USED.load(Relaxed)].iter().filter(|thread| thread.is(State::Files));
     for thread in waiting {
         let (first, count) = (thread.what.load(Relaxed) as *mut PollFd, thread.more.load(Relaxed));
-        // SAFETY: the array is in the frame of the thread that waits, which cannot go on before this does.
+        // SAFETY: a thread is in the state `Files` only inside `wait`, which holds the exclusive borrow from which it
+        // stored this pointer and count. That thread does not use the array, or return, before it gets the turn again.
         let is_ready = first.is_null() || raw::poll(unsafe { core::slice::from_raw_parts_mut(first, count) }) != 0;
         if is_ready {
             thread.ready(false);

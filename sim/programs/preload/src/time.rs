@@ -49,7 +49,7 @@ pub fn after(ns: i64) -> u64 {
 /// `rest`.
 ///
 /// # Safety
-/// There is room for a time, or none is wanted.
+/// `rest` is null or points to an aligned, writable `Timespec`, until this returns.
 pub unsafe fn sleep(me: usize, time: Timespec, rest: usize) -> isize {
     let due_ns = after(time.ns());
     let woken = threads::wait(me, Wait::Time, Some(due_ns));
@@ -57,7 +57,7 @@ pub unsafe fn sleep(me: usize, time: Timespec, rest: usize) -> isize {
     if left == 0 || !matches!(woken, Woken::Interrupted { .. }) {
         return 0;
     }
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees that `rest` is null or points to a writable `Timespec`, also after the wait.
     if let Some(rest) = unsafe { (rest as *mut Timespec).as_mut() } {
         *rest = Timespec::of_ns(left as i64);
     }
@@ -67,10 +67,11 @@ pub unsafe fn sleep(me: usize, time: Timespec, rest: usize) -> isize {
 /// `clock_nanosleep`
 ///
 /// # Safety
-/// As that of [`sleep`].
+/// `rest` is null or points to an aligned, writable `Timespec`, until this returns.
 pub unsafe fn sleep_until(me: usize, clock: i32, flags: i32, time: Timespec, rest: usize) -> isize {
     if flags & abi::TIMER_ABSTIME == 0 {
-        // SAFETY: as promised.
+        // SAFETY: the caller guarantees that `rest` is null or points to a writable `Timespec`, which is all that
+        // `sleep` requires.
         return unsafe { sleep(me, time, rest) };
     }
     match threads::wait(me, Wait::Time, Some(time_of(clock, time.ns()))) {
@@ -85,7 +86,8 @@ const CONTENDED: usize = 2;
 /// `futex`, among the threads of this process.
 ///
 /// # Safety
-/// As that of the call: the word and the time can be read.
+/// For the operations that wait or requeue, `word` points to an aligned `u32` that is changed only atomically. For
+/// those that wait, `time` is null or points to an aligned `Timespec`.
 pub unsafe fn futex(me: usize, [word, operation, value, time, other, bits]: Arguments) -> isize {
     let operation = operation as i32;
     let command = operation & !(abi::FUTEX_PRIVATE_FLAG | abi::FUTEX_CLOCK_REALTIME);
@@ -94,12 +96,14 @@ pub unsafe fn futex(me: usize, [word, operation, value, time, other, bits]: Argu
     let bits = if has_bits { compared } else { u32::MAX };
     match command {
         abi::FUTEX_WAIT | abi::FUTEX_WAIT_BITSET => {
-            // SAFETY: as promised.
+            // SAFETY: this operation waits, so the caller guarantees an aligned `u32` at `word` that is changed only
+            // atomically.
             let now = unsafe { &*(word as *const AtomicU32) }.load(SeqCst);
             if now != value as u32 {
                 return failed(errno::EAGAIN);
             }
-            // SAFETY: as promised.
+            // SAFETY: this operation waits, so the caller guarantees a `Timespec` or null at `time`. It is read before
+            // the wait.
             let time = unsafe { (time as *const Timespec).as_ref() };
             let due = time.map(|time| {
                 if command == abi::FUTEX_WAIT {
@@ -116,7 +120,8 @@ pub unsafe fn futex(me: usize, [word, operation, value, time, other, bits]: Argu
         }
         abi::FUTEX_WAKE | abi::FUTEX_WAKE_BITSET => threads::wake(word, bits, value) as isize,
         abi::FUTEX_REQUEUE | abi::FUTEX_CMP_REQUEUE => {
-            // SAFETY: as promised.
+            // SAFETY: this operation requeues, so the caller guarantees an aligned `u32` at `word` that is changed only
+            // atomically. `other` and `time` are used as numbers only.
             let now = unsafe { &*(word as *const AtomicU32) }.load(SeqCst);
             if command == abi::FUTEX_CMP_REQUEUE && now != compared {
                 return failed(errno::EAGAIN);

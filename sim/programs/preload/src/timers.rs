@@ -97,7 +97,7 @@ pub fn closes(fd: i32) {
 pub fn create([clock, flags, ..]: Arguments) -> isize {
     let free = TIMERS.iter().find(|timer| timer.fd.load(Relaxed) < 0);
     let Some(free) = free else { return failed(errno::EMFILE) };
-    // SAFETY: it takes numbers only.
+    // SAFETY: `eventfd2` takes a count and flags, and no pointer.
     let fd = unsafe { raw::call(nr::EVENTFD2, [0, flags, 0, 0, 0, 0]) };
     if fd >= 0 {
         free.set(0, 0);
@@ -114,11 +114,13 @@ const fn times([left, every]: [u64; 2]) -> [Timespec; 2] {
 /// `timerfd_settime` and `timerfd_gettime`
 ///
 /// # Safety
-/// As that of the calls.
+/// The new setting is null or points to an aligned `itimerspec`. The old one, which is the second argument of
+/// `timerfd_gettime`, is null or points to a writable one.
 pub unsafe fn set_or_get(number: usize, [fd, flags, new, old, ..]: Arguments) -> isize {
     let Some(timer) = timer(fd as i32) else { return failed(errno::EINVAL) };
     let (new, old) = if number == nr::TIMERFD_GETTIME { (0, flags) } else { (new, old) };
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees an `itimerspec`, which is two `Timespec`s, or null at `old` and at `new`; the
+    // borrow of `old` ends before that of `new`. `read` fills the eight bytes of the local `count`.
     unsafe {
         if let Some(old) = (old as *mut [Timespec; 2]).as_mut() {
             *old = times(timer.left());
@@ -150,13 +152,14 @@ pub fn alarm(seconds: usize) -> isize {
 /// `setitimer`, for the time that passes. Work takes no time here.
 ///
 /// # Safety
-/// As that of the call.
+/// `new` is null or points to an aligned `itimerval`, and `old` is null or points to a writable one.
 pub unsafe fn set_interval([which, new, old, ..]: Arguments) -> isize {
     if which != 0 {
         return crate::process::refuses(b"a timer of work", errno::EINVAL);
     }
     let parts = |ns: u64| [ns / 1_000_000_000, ns % 1_000_000_000 / 1_000];
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees an `itimerval`, which is four 64-bit numbers, or null at `old` and at `new`. The
+    // borrow of `old` ends before that of `new`.
     unsafe {
         if let Some(old) = (old as *mut [[u64; 2]; 2]).as_mut() {
             let [left, every] = ALARM.left();

@@ -225,7 +225,8 @@ unsafe extern "C" {
 fn set_action(signal: i32, new: Option<&Action>) -> Action {
     let mut old = Action { handler: 0, flags: 0, restorer: 0, mask: 0 };
     let new = new.map_or(0, |new| core::ptr::from_ref(new) as usize);
-    // SAFETY: both are actions, and live for as long as the call.
+    // SAFETY: `Action` is laid out as the kernel's `sigaction`; `new` is null or borrowed, and `old` is a local. The
+    // callers in this module install only the default action, `on_call` or `on_fault`.
     unsafe { raw::call(nr::RT_SIGACTION, [signal as usize, new, &raw mut old as usize, 8, 0, 0]) };
     old
 }
@@ -244,7 +245,8 @@ pub fn begin() -> bool {
     set_action(abi::SIGSYS, Some(&action(on_call as *const () as usize, 0)));
     let old = set_action(abi::SIGSEGV, Some(&action(on_fault as *const () as usize, ON_STACK)));
     FAULT_HANDLER.store(old.handler, Relaxed);
-    // SAFETY: numbers only; the filter lives for as long as the call.
+    // SAFETY: the first two `prctl`s take numbers. The third reads the local `program` and the first `length` of the
+    // local `steps`, which `filter` has filled, and the kernel copies both.
     unsafe {
         if cfg!(target_arch = "x86_64") {
             raw::call(nr::PRCTL, [SET_COUNTER, 2, 0, 0, 0, 0]);
@@ -308,28 +310,34 @@ impl Registers {
 
 impl Registers {
     /// # Safety
-    /// `context` is what the system gives a handler.
+    /// `context` is the `ucontext_t` that the kernel has passed to a signal handler of this thread. The result is not
+    /// used after that handler has returned.
     unsafe fn of(context: *mut u8) -> Self {
-        // SAFETY: as promised.
+        // SAFETY: the caller guarantees a `ucontext_t`, whose general registers begin `OFFSET` bytes into it.
         Self(unsafe { context.add(Self::OFFSET) }.cast())
     }
 
     fn get(&self, register: usize) -> usize {
-        // SAFETY: the handler has not returned yet.
+        // SAFETY: `of` requires that the handler's context is still there, and this module passes only its constants
+        // for this processor's saved registers.
         unsafe { *self.0.add(register) }
     }
 
     fn set(&self, register: usize, value: usize) {
-        // SAFETY: the handler has not returned yet.
+        // SAFETY: `of` requires that the handler's context is still there, and only this thread uses it. This module
+        // passes only its constants for this processor's saved registers.
         unsafe { *self.0.add(register) = value }
     }
 }
 
 extern "C" fn on_call(_: i32, _: *const u8, context: *mut u8) {
-    // SAFETY: the system calls this.
+    // SAFETY: only the kernel calls this handler, which is installed with `SA_SIGINFO`, so `context` is a `ucontext_t`.
+    // `registers` ends with the handler.
     let registers = unsafe { Registers::of(context) };
     let arguments = Registers::ARGUMENTS.map(|register| registers.get(register));
-    // SAFETY: the program made this very call.
+    // SAFETY: number and arguments are those of the system call that the program has just made, and its thread stays in
+    // that call until this returns. The program has to pass valid pointers: a bad one faults here, and is not answered
+    // with `EFAULT`.
     let result = unsafe { calls::answer(registers.get(Registers::NUMBER), arguments) };
     registers.set(Registers::RESULT, result as usize);
 }
@@ -340,13 +348,14 @@ pub fn prepare_thread() {
     const READ_AND_WRITE: usize = 3;
     const PRIVATE_AND_ANONYMOUS: usize = 0x22;
     let mut stack = SignalStack { place: 0, flags: 0, size: 0 };
-    // SAFETY: the description lives for as long as the call.
+    // SAFETY: no new stack is given, so the kernel only writes a `stack_t` to the local `stack`, which has that layout.
     unsafe { raw::call(nr::SIGALTSTACK, [0, &raw mut stack as usize, 0, 0, 0, 0]) };
     if stack.flags != SignalStack::NONE {
         return;
     }
     let arguments = [0, SignalStack::SIZE, READ_AND_WRITE, PRIVATE_AND_ANONYMOUS, usize::MAX, 0];
-    // SAFETY: a new place in memory, which is the thread's until it ends.
+    // SAFETY: the kernel chooses the address, so no mapping is replaced. The signal stack is exactly that mapping,
+    // which stays until `leave_thread` has switched the stack off.
     unsafe {
         let place = raw::call(nr::MMAP, arguments);
         if place > 0 {
@@ -360,7 +369,9 @@ pub fn prepare_thread() {
 pub fn leave_thread() {
     let mut stack = SignalStack { place: 0, flags: 0, size: 0 };
     let none = SignalStack { place: 0, flags: SignalStack::NONE, size: 0 };
-    // SAFETY: the descriptions live for as long as the calls; nobody but `prepare_thread` makes stacks of this size.
+    // SAFETY: both descriptions are locals laid out as a `stack_t`, and the stack is switched off before it is
+    // unmapped. Only its size marks it as `prepare_thread`'s: a program's own stack of exactly that size would be
+    // unmapped too.
     unsafe {
         raw::call(nr::SIGALTSTACK, [&raw const none as usize, &raw mut stack as usize, 0, 0, 0, 0]);
         if stack.size == SignalStack::SIZE {
@@ -388,7 +399,8 @@ fn is_overflow(info: *const usize, context: *mut u8) -> bool {
     /// In numbers of the size of an address.
     const ADDRESS_AT: usize = 2;
     const NEAR: usize = 256 << 10;
-    // SAFETY: the system calls the handler, with a description that is longer.
+    // SAFETY: `on_fault` passes on what the kernel gave it: a `siginfo_t` of 128 bytes, whose third word is the address
+    // of the fault, and a `ucontext_t`. Both last until `on_fault` returns.
     let (address, registers) = unsafe { (info.add(ADDRESS_AT).read(), Registers::of(context)) };
     registers.get(Registers::STACK).abs_diff(address) < NEAR
 }
@@ -400,7 +412,9 @@ extern "C" fn on_fault(signal: i32, info: *const usize, context: *mut u8) {
     }
     let handler = FAULT_HANDLER.load(Relaxed);
     if handler > 1 {
-        // SAFETY: the program has registered this function for this.
+        // SAFETY: the value is neither `SIG_DFL` nor `SIG_IGN`, so it is the function that the program installed for
+        // `SIGSEGV`. If that takes only the signal's number, both calling conventions let it ignore the other two
+        // arguments.
         let handler: extern "C" fn(i32, *const usize, *mut u8) = unsafe { core::mem::transmute(handler) };
         handler(signal, info, context);
         return;
@@ -412,7 +426,7 @@ extern "C" fn on_fault(signal: i32, info: *const usize, context: *mut u8) {
         b"touched memory that is not its own"
     }]);
     // The next time, which comes at once, nobody is in its way.
-    // SAFETY: an action of zeros is the system's own.
+    // SAFETY: `Action` has only integer fields, so zeros are a valid value; they mean the default action.
     set_action(signal, Some(&unsafe { zeroed() }));
 }
 
@@ -422,19 +436,21 @@ fn reads_counter(context: *mut u8) -> bool {
     const RAX: usize = 13;
     const RCX: usize = 14;
     const RDX: usize = 12;
-    // SAFETY: the system calls the handler.
+    // SAFETY: `on_fault` passes on the `ucontext_t` that the kernel gave it, and `registers` ends before that returns.
     let registers = unsafe { Registers::of(context) };
     let place = registers.get(PLACE) as *const u8;
     // A jump to nowhere faults at its own target.
     if threads::me().is_none() || (place as usize) < 4096 {
         return false;
     }
-    // SAFETY: the processor has just read the instruction there; no instruction that faults ends within a page's last
-    // bytes without the next page being there, but for the shortest.
+    // SAFETY: if the processor has fetched an instruction at `place`, its first byte is readable, and so is the second
+    // unless a one-byte instruction ends a mapping. Nothing checks either: after a jump to an unmapped address from
+    // 4096 on, this read faults again.
     let (first, second) = unsafe { (*place, *place.add(1)) };
     let length = match (first, second) {
         (0x0f, 0x31) => 2,
-        // SAFETY: the instruction is longer than two bytes.
+        // SAFETY: the processor has fetched an instruction that begins with `0f 01`, and all of those have a third
+        // byte.
         (0x0f, 0x01) if unsafe { *place.add(2) } == 0xf9 => 3,
         _ => return false,
     };
@@ -452,14 +468,16 @@ fn reads_counter(context: *mut u8) -> bool {
 /// `rt_sigaction`: two signals are ours. What the program wants of the one for faults comes after us.
 ///
 /// # Safety
-/// As that of the call.
+/// The second argument is null or points to an aligned `sigaction` in the kernel's layout, whose handler can be called
+/// for the signal. The third is null or points to a writable one.
 pub unsafe fn action(arguments: raw::Arguments) -> isize {
     let (signal, new, old) = (arguments[0] as i32, arguments[1] as *const Action, arguments[2] as *mut Action);
     match signal {
         abi::SIGSYS => 0,
         abi::SIGSEGV => {
             let before = FAULT_HANDLER.load(Relaxed);
-            // SAFETY: as promised.
+            // SAFETY: the caller guarantees an `Action` or null at `old` and at `new`, and the borrow of `old` ends
+            // before that of `new`.
             unsafe {
                 if let Some(old) = old.as_mut() {
                     *old = Action { handler: before, flags: INFO | ON_STACK, restorer: 0, mask: 0 };
@@ -470,7 +488,8 @@ pub unsafe fn action(arguments: raw::Arguments) -> isize {
             }
             0
         }
-        // SAFETY: as promised.
+        // SAFETY: the kernel gets the call unchanged, with the two actions that the caller guarantees. The signal is
+        // neither of the two that this module handles.
         _ => unsafe { raw::call(nr::RT_SIGACTION, arguments) },
     }
 }

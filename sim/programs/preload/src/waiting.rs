@@ -58,7 +58,7 @@ fn kind(fd: i32) -> Kind {
         _ => {}
     }
     let mut status = [0_u32; 64];
-    // SAFETY: what the system writes is shorter.
+    // SAFETY: `fstat` writes at most 144 bytes, and the local `status` has 256.
     if unsafe { raw::call(nr::FSTAT, [fd as usize, status.as_mut_ptr() as usize, 0, 0, 0, 0]) } < 0 {
         return Kind::File;
     }
@@ -140,12 +140,13 @@ fn repeated(me: usize, fd: i32, events: i16, waits: bool, mut call: impl FnMut()
 /// `read`, `write`, `readv` and `writev`
 ///
 /// # Safety
-/// As that of the call.
+/// `number` is one of these calls. Its buffer, or its aligned array of `IoVec`s and each buffer in that, has the stated
+/// length, is writable if the call reads, and stays valid while the call waits.
 pub unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     let events = if matches!(number, nr::READ | nr::READV) { POLLIN } else { POLLOUT };
     match kind(fd) {
-        // SAFETY: as promised.
+        // SAFETY: the kernel gets the call unchanged, with the buffers that the caller guarantees for it.
         Kind::File | Kind::Unknown => unsafe { raw::call(number, arguments) },
         Kind::Socket => {
             let [_, base, len, ..] = arguments;
@@ -154,14 +155,15 @@ pub unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> isize 
             let (iov, iov_len) = if is_single { (&raw mut part, 1) } else { (base as *mut IoVec, len) };
             let none = core::ptr::null_mut();
             let mut message = MsgHdr { name: none, name_len: 0, iov, iov_len, control: none, control_len: 0, flags: 0 };
-            // SAFETY: the same memory in the same role.
+            // SAFETY: the message has no name and no control data. Its parts are the caller's array, or the local
+            // `part` with the caller's buffer, and `events` has the direction of the call.
             unsafe { send_or_receive(me, fd, events, &mut message, 0) }
         }
         Kind::Other => {
             if blocks(fd) && until_ready(me, fd, events, None) != Woken::There {
                 return INTERRUPTED;
             }
-            // SAFETY: as promised.
+            // SAFETY: the kernel gets the call unchanged, and the caller keeps its buffers valid during the wait above.
             let result = unsafe { raw::call(number, arguments) };
             if events == POLLOUT {
                 threads::touch();
@@ -174,11 +176,15 @@ pub unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> isize 
 /// `sendto`, `recvfrom`, `sendmsg` and `recvmsg`
 ///
 /// # Safety
-/// As that of the call.
+/// `number` is one of these calls. Its buffer, address and address length, or its aligned `msghdr` and all that it
+/// points to, are valid until this returns, and writable if the call receives. The `msghdr` is written to even for
+/// `sendmsg`.
 pub unsafe fn message(me: usize, number: usize, arguments: Arguments) -> isize {
     let [fd, base, len, flags, name, name_len] = arguments;
     let events = if matches!(number, nr::RECVFROM | nr::RECVMSG) { POLLIN } else { POLLOUT };
-    // SAFETY: as promised, throughout.
+    // SAFETY: the caller guarantees the `msghdr` at `base`, or else the buffer, the address and, for `recvfrom`, the
+    // `u32` at `name_len` that make up the local message. One case is not covered: C lets `sendmsg` take a read-only
+    // `msghdr`, and `send_or_receive` clears its name.
     unsafe {
         if matches!(number, nr::SENDMSG | nr::RECVMSG) {
             return match (base as *mut MsgHdr).as_mut() {
@@ -215,11 +221,13 @@ pub unsafe fn message(me: usize, number: usize, arguments: Arguments) -> isize {
 /// Every way to use a socket is this one in the end.
 ///
 /// # Safety
-/// The message is one, and its memory can be used.
+/// `message.iov` points to `iov_len` aligned `IoVec`s. Their buffers, and `name` and `control` unless null, have the
+/// stated lengths until this returns, and are writable if `events` is `POLLIN`.
 unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr, flags: i32) -> isize {
     let socket = sockets::socket(fd);
     if let Some(socket) = socket.filter(|socket| socket.has_datagrams()) {
-        // SAFETY: as promised.
+        // SAFETY: the caller guarantees the name and the parts of `message`: writable for `POLLIN`, where they are
+        // received into, and readable otherwise.
         return unsafe {
             if events == POLLIN {
                 datagrams::receive(me, fd, socket, message, flags)
@@ -240,7 +248,8 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
         repeated(me, fd, events, waits, || {
             // It may have waited since the program has made its call.
             threads::is_active();
-            // SAFETY: as promised.
+            // SAFETY: `arguments` points to the borrowed `message`. It describes the memory that the caller guarantees,
+            // or the rest of one of its parts.
             let result = unsafe { raw::call(number, arguments) };
             if socket.is_some() && events == POLLOUT {
                 sockets::sent(result);
@@ -256,14 +265,15 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
     }
     let parts = match message.iov_len {
         0 => &[],
-        // SAFETY: as promised, there are as many parts.
+        // SAFETY: `count` is not 0, so the caller guarantees that many aligned `IoVec`s at `iov`.
         count => unsafe { core::slice::from_raw_parts(message.iov, count) },
     };
     let (mut done, mut before) = (first as usize, 0);
     for part in parts {
         while done < before + part.len {
             let at = done - before;
-            // SAFETY: it is within the part.
+            // SAFETY: `before <= done < before + part.len`, so `at` is inside the buffer that the caller guarantees for
+            // this part.
             let mut rest = IoVec { base: unsafe { part.base.add(at) }, len: part.len - at };
             let more = once(&mut MsgHdr {
                 iov: &raw mut rest,
@@ -285,14 +295,16 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
 /// `sendmmsg` and `recvmmsg`
 ///
 /// # Safety
-/// As that of the call.
+/// `first` points to `count` aligned, writable `mmsghdr`s. What each points to is valid until this returns, and
+/// writable for `recvmmsg`.
 pub unsafe fn messages(me: usize, number: usize, [fd, first, count, flags, ..]: Arguments) -> isize {
     let events = if number == nr::RECVMMSG { POLLIN } else { POLLOUT };
     let mut flags = flags as i32;
     for done in 0..count {
-        // SAFETY: as promised, there are as many.
+        // SAFETY: `done` is below `count`, and the caller guarantees that many writable `MMsgHdr`s at `first`.
         let one = unsafe { &mut *(first as *mut MMsgHdr).add(done) };
-        // SAFETY: as promised.
+        // SAFETY: the caller guarantees the name, parts and control data of each message, in the direction that
+        // `events` has.
         let result = unsafe { send_or_receive(me, fd as i32, events, &mut one.message, flags) };
         if result < 0 {
             return if done == 0 { result } else { done as isize };
@@ -321,11 +333,12 @@ fn polled_for_nothing(me: usize) {
 /// `epoll_wait` and `epoll_pwait`
 ///
 /// # Safety
-/// As that of the call.
+/// `events` points to `max` writable `epoll_event`s, until this returns.
 pub unsafe fn epoll(me: usize, [fd, events, max, ms, ..]: Arguments) -> isize {
     let due_ns = due_in(ms as i32);
     loop {
-        // SAFETY: as promised.
+        // SAFETY: the kernel writes at most `max` events to `events`, for which the caller guarantees room. The signal
+        // mask is null.
         let result = unsafe { raw::call(nr::EPOLL_PWAIT, [fd, events, max, 0, 0, 8]) };
         if result != 0 {
             IDLE_POLLS.store(0, Relaxed);
@@ -348,11 +361,11 @@ pub unsafe fn epoll(me: usize, [fd, events, max, ms, ..]: Arguments) -> isize {
 /// `poll`
 ///
 /// # Safety
-/// As that of the call.
+/// `first` is null or points to `count` aligned, writable `PollFd`s that nothing else uses until this returns.
 pub unsafe fn poll(me: usize, first: usize, count: usize, due_ns: Option<u64>) -> isize {
     let fds: &mut [PollFd] = match first as *mut PollFd {
         first if first.is_null() || count == 0 => &mut [],
-        // SAFETY: as promised.
+        // SAFETY: `first` is not null, so the caller guarantees `count` writable `PollFd`s for this call alone.
         first => unsafe { core::slice::from_raw_parts_mut(first, count) },
     };
     loop {
@@ -374,18 +387,19 @@ pub unsafe fn poll(me: usize, first: usize, count: usize, due_ns: Option<u64>) -
 /// `poll`, with milliseconds.
 ///
 /// # Safety
-/// As that of the call.
+/// `first` is null or points to `count` aligned, writable `PollFd`s that nothing else uses until this returns.
 pub unsafe fn poll_ms(me: usize, [first, count, ms, ..]: Arguments) -> isize {
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees null or `count` writable `PollFd`s at `first`, which is all that `poll` requires.
     unsafe { poll(me, first, count, due_in(ms as i32)) }
 }
 
 /// `ppoll`
 ///
 /// # Safety
-/// As that of the call.
+/// `first` is null or points to `count` aligned, writable `PollFd`s that nothing else uses until this returns. `time`
+/// is null or points to an aligned `Timespec`.
 pub unsafe fn ppoll(me: usize, [first, count, time, ..]: Arguments) -> isize {
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees a `Timespec` or null at `time`, and null or `count` writable `PollFd`s at `first`.
     unsafe {
         let due_ns = (time as *const Timespec).as_ref().map(|time| time::after(time.ns()));
         poll(me, first, count, due_ns)
@@ -395,7 +409,8 @@ pub unsafe fn ppoll(me: usize, [first, count, time, ..]: Arguments) -> isize {
 /// `select` and `pselect6`; the time is in `unit_ns` after whole seconds.
 ///
 /// # Safety
-/// As that of the call.
+/// Each set is null or points to `count` writable bits, rounded up to whole 64-bit words, until this returns. `time` is
+/// null or points to two aligned `i64`s.
 pub unsafe fn select(me: usize, [count, read, write, except, time, _]: Arguments, unit_ns: i64) -> isize {
     const BYTES: usize = 128;
     let sets = [read, write, except];
@@ -403,7 +418,8 @@ pub unsafe fn select(me: usize, [count, read, write, except, time, _]: Arguments
     if bytes > BYTES {
         return raw::failed(abi::errno::EINVAL);
     }
-    // SAFETY: as promised, the sets have so many bits, and the time is two numbers.
+    // SAFETY: the caller guarantees `bytes` writable bytes for each set that is not null, and two `i64`s or null at
+    // `time`. `bytes` is at most `BYTES`, the size of each local copy, and the kernel's time-out is the local `now`.
     unsafe {
         let due_ns = (time as *const [i64; 2])
             .as_ref()

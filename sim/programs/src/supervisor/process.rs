@@ -77,7 +77,8 @@ pub(crate) struct Shared(ptr::NonNull<SharedPage>);
 impl Shared {
     fn new(file: impl AsFd) -> io::Result<Self> {
         let flags = ProtFlags::READ | ProtFlags::WRITE;
-        // SAFETY: a new place, of the size of the file.
+        // SAFETY: the kernel chooses the address, so no mapping is replaced. The only caller, `Process::start`, has
+        // made the file as large as a `SharedPage`.
         let place = unsafe { mmap(ptr::null_mut(), size_of::<SharedPage>(), flags, MapFlags::SHARED, file, 0)? };
         ptr::NonNull::new(place.cast()).map(Self).ok_or_else(|| io::Error::other("no memory"))
     }
@@ -87,14 +88,16 @@ impl std::ops::Deref for Shared {
     type Target = SharedPage;
 
     fn deref(&self) -> &SharedPage {
-        // SAFETY: it is mapped until this is dropped, and made of atomics, for which any bytes will do.
+        // SAFETY: the mapping is aligned to a page and lasts until `self` is dropped. `SharedPage` consists of atomics,
+        // so any bytes are valid and the other process may write them.
         unsafe { self.0.as_ref() }
     }
 }
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        // SAFETY: it was mapped with this size, and no reference outlives `self`.
+        // SAFETY: address and size are those that `new` has mapped, and every reference from `deref` borrows `self`, so
+        // none is left.
         let unmapped = unsafe { munmap(self.0.as_ptr().cast(), size_of::<SharedPage>()) };
         debug_assert!(unmapped.is_ok());
     }
@@ -126,7 +129,8 @@ impl Process {
             socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?;
         let said = File::from(memfd_create("said", MemfdFlags::CLOEXEC)?);
         rustix::fs::fcntl_setfl(&said, rustix::fs::OFlags::APPEND)?;
-        // SAFETY: the supervisor has one thread, so the child is whole; it never returns from the block below.
+        // SAFETY: the supervisor is a fork of the fork server and starts no thread, so no other thread holds a lock
+        // that the child needs. The child does not return from `live`.
         let pid = match unsafe { libc::fork() } {
             -1 => return Err(io::Error::last_os_error()),
             0 => live(code, [memory.as_raw_fd(), theirs.as_raw_fd(), said.as_raw_fd()]),
@@ -184,7 +188,8 @@ impl Process {
     fn worked(&self) -> Duration {
         let clock = !self.pid.as_raw_nonzero().get() << 3 | 2;
         let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-        // SAFETY: the time outlives the call.
+        // SAFETY: `clock_gettime` writes one `timespec` to the local `time`; if the process is gone, it fails and
+        // writes nothing.
         unsafe { libc::clock_gettime(clock, &raw mut time) };
         Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
     }
@@ -259,7 +264,8 @@ fn wake(word: &AtomicU32) {
 
 /// The child: what it needs is where the library looks for it, and nothing else is open.
 fn live(code: Code, [memory, control_socket, said]: [RawFd; 3]) -> ! {
-    // SAFETY: numbers only; this process has one thread.
+    // SAFETY: the only pointer is a C string literal. The file descriptors that are replaced or closed belong to the
+    // supervisor's values, which this child neither uses nor drops, unless a panic below unwinds into them.
     unsafe {
         libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
         libc::dup2(memory, shared_page::SHARED_PAGE_FD);
@@ -274,28 +280,31 @@ fn live(code: Code, [memory, control_socket, said]: [RawFd; 3]) -> ! {
     }
     match code {
         Code::Function(variables, main) => {
-            // SAFETY: this process has one thread. Before `main` Rust has a program ignore that a reader has gone:
-            // writing fails then. This process began elsewhere.
+            // SAFETY: this child of `fork` has one thread, so nothing reads the environment while it is cleared;
+            // `SIG_IGN` is no handler. Rust's start-up, which did not run here, would ignore `SIGPIPE` too, so that
+            // writing to a closed socket fails.
             unsafe {
                 libc::clearenv();
                 libc::signal(libc::SIGPIPE, libc::SIG_IGN);
             }
             for (name, value) in variables {
-                // SAFETY: the same.
+                // SAFETY: this child of `fork` still has one thread, so nothing else reads or writes the environment.
                 unsafe { std::env::set_var(name, value) };
             }
             begin();
             // A thread of its own, so that nothing that the supervisor's has drawn is left in it.
             let main = std::thread::Builder::new().name("main".to_owned()).spawn(main);
             let code = main.ok().and_then(|main| main.join().ok()).unwrap_or(101);
-            // SAFETY: what is registered for the end is the program's own.
+            // SAFETY: this is the process's only call of `exit`, unless a thread of the program makes one too, as it
+            // could after any `main`. The exit handlers are the program's own, since the supervisor registers none.
             unsafe { libc::exit(code) }
         }
         Code::Program { path, arguments, variables } => {
             let list = |texts: &[CString]| -> Vec<*const libc::c_char> {
                 texts.iter().map(|text| text.as_ptr()).chain([ptr::null()]).collect()
             };
-            // SAFETY: lists of texts that end with nothing.
+            // SAFETY: `path` is a C string, and each list is an array of C strings that ends with null and lives until
+            // the end of the statement. `_exit` takes a number.
             unsafe {
                 libc::execve(path.as_ptr(), list(&arguments).as_ptr(), list(&variables).as_ptr());
                 libc::_exit(127)
@@ -306,7 +315,8 @@ fn live(code: Code, [memory, control_socket, said]: [RawFd; 3]) -> ! {
 
 /// Calls the loaded library: from here on this process is simulated.
 fn begin() {
-    // SAFETY: the name ends with a zero; the function that is found has this type.
+    // SAFETY: the name is a C string literal. The symbol is checked not to be null, and is the preload library's
+    // `dacapo_begin`, an `extern "C" fn()`.
     unsafe {
         let begin = libc::dlsym(libc::RTLD_DEFAULT, c"dacapo_begin".as_ptr());
         assert!(!begin.is_null(), "the library for programs is loaded");

@@ -16,10 +16,11 @@ use crate::{
 /// `newfstatat`, and its older forms.
 ///
 /// # Safety
-/// There is room for a status.
+/// `out` points to as many writable bytes as a [`Status`] has: 144. That is a `struct stat` on x86-64, but 16 bytes
+/// more than one on aarch64.
 pub unsafe fn status(folder: i32, path: &[u8], out: *mut Status, flags: i32) -> Result<isize, i32> {
     if path.is_empty() && flags & abi::AT_EMPTY_PATH != 0 {
-        // SAFETY: as promised.
+        // SAFETY: the caller guarantees a writable `Status` at `out`, which is all that `status_of` requires.
         return unsafe { status_of(folder, out) };
     }
     let (place, mut status) = if let Some(found) = guessed(folder, path) {
@@ -34,7 +35,7 @@ pub unsafe fn status(folder: i32, path: &[u8], out: *mut Status, flags: i32) -> 
             system::set_times(place.seen(), read, Some(changed));
         });
     }
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees that `out` is writable for a whole `Status`; the write needs no alignment.
     unsafe { out.write_unaligned(status) };
     Ok(0)
 }
@@ -42,7 +43,8 @@ pub unsafe fn status(folder: i32, path: &[u8], out: *mut Status, flags: i32) -> 
 /// `fstat`
 ///
 /// # Safety
-/// There is room for a status.
+/// `out` points to as many writable bytes as a [`Status`] has: 144. That is a `struct stat` on x86-64, but 16 bytes
+/// more than one on aarch64.
 pub unsafe fn status_of(fd: i32, out: *mut Status) -> Result<isize, i32> {
     let mut status = system::status_of(fd)?;
     if marks::number(&status).is_some() {
@@ -50,7 +52,7 @@ pub unsafe fn status_of(fd: i32, out: *mut Status) -> Result<isize, i32> {
             system::set_times_of(fd, read, Some(changed));
         });
     }
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees that `out` is writable for a whole `Status`; the write needs no alignment.
     unsafe { out.write_unaligned(status) };
     Ok(0)
 }
@@ -81,18 +83,19 @@ pub struct Extended {
 /// `statx`
 ///
 /// # Safety
-/// There is room for what it says.
+/// `out` points to an aligned, writable `struct statx` (256 bytes) that nothing else uses during the call.
 pub unsafe fn extended(folder: i32, path: &[u8], flags: i32, mask: usize, out: *mut Extended) -> Result<isize, i32> {
     /// All that `stat` says too.
     const BASIC: usize = 0x7ff;
     let ask = |folder: i32, path: &core::ffi::CStr| {
         let arguments = [folder as usize, path.as_ptr() as usize, flags as usize, mask | BASIC, out as usize, 0];
-        // SAFETY: as promised.
+        // SAFETY: `path` is a borrowed C string, and the caller guarantees a writable `struct statx` at `out`.
         done(unsafe { raw::call(nr::STATX, arguments) })
     };
     if path.is_empty() && flags & abi::AT_EMPTY_PATH != 0 {
         ask(folder, c"")?;
-        // SAFETY: the system has just written it.
+        // SAFETY: `statx` has succeeded, so the kernel has filled all 256 bytes of an `Extended`. The caller guarantees
+        // that `out` is aligned and not used by anything else.
         let out = unsafe { &mut *out };
         out.tell(false, |read, changed| {
             system::set_times_of(folder, read, Some(changed));
@@ -101,7 +104,8 @@ pub unsafe fn extended(folder: i32, path: &[u8], flags: i32, mask: usize, out: *
     }
     let place = existing(folder, path, flags)?;
     ask(abi::AT_FDCWD, place.seen())?;
-    // SAFETY: the system has just written it.
+    // SAFETY: `statx` has succeeded for the path, so the kernel has filled all 256 bytes of an `Extended`. The caller
+    // guarantees that `out` is aligned and not used by anything else.
     let out = unsafe { &mut *out };
     out.tell(place.found == Found::Own, |read, changed| {
         system::set_times(place.seen(), read, Some(changed));
@@ -149,7 +153,7 @@ pub fn access(folder: i32, path: &[u8], what: i32) -> Result<isize, i32> {
     let is_real = place.found == Found::Real && !place.is_system();
     let what = if is_real { what & !abi::W_OK } else { what };
     let arguments = [abi::AT_FDCWD as usize, place.seen().as_ptr() as usize, what as usize, 0, 0, 0];
-    // SAFETY: the path ends with a zero.
+    // SAFETY: the only pointer of `faccessat` is the path, a C string inside `place`, which outlives the call.
     done(unsafe { raw::call(nr::FACCESSAT, arguments) })
 }
 
@@ -190,21 +194,21 @@ pub fn watch(watcher: usize, path: &[u8], what: usize) -> Result<isize, i32> {
         open::own(&mut place)?;
     }
     let arguments = [watcher, place.seen().as_ptr() as usize, what, 0, 0, 0];
-    // SAFETY: the path ends with a zero.
+    // SAFETY: the only pointer of `inotify_add_watch` is the path, a C string inside `place`, which outlives the call.
     done(unsafe { raw::call(nr::INOTIFY_ADD_WATCH, arguments) })
 }
 
 /// `statfs`: each machine has a disk of the same size.
 ///
 /// # Safety
-/// There is room for what it says.
+/// `out` points to a writable `struct statfs` (120 bytes).
 pub unsafe fn room(path: &[u8], out: *mut [u64; 15]) -> Result<isize, i32> {
     let place = existing(abi::AT_FDCWD, path, 0)?;
     if place.is_system() {
-        // SAFETY: as promised.
+        // SAFETY: the path is a C string inside `place`, and the caller guarantees a writable `struct statfs` at `out`.
         return done(unsafe { raw::call(nr::STATFS, [place.real().as_ptr() as usize, out as usize, 0, 0, 0, 0]) });
     }
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees 120 writable bytes at `out`, the size of these 15 numbers.
     unsafe { out.write_unaligned(room_now()) };
     Ok(0)
 }
@@ -256,7 +260,8 @@ pub fn change(number: usize, folder: i32, path: &[u8], rest: [usize; 3], flags: 
         return Err(errno::EPERM);
     }
     let [c, d, e] = rest;
-    // SAFETY: the path ends with a zero; the rest are numbers.
+    // SAFETY: the path is a C string inside `place`. The only caller, `of_paths`, passes `fchmodat` or `fchownat`,
+    // whose other arguments are numbers; the signature does not enforce that.
     let result = unsafe { raw::call(number, [abi::AT_FDCWD as usize, place.seen().as_ptr() as usize, c, d, e, 0]) };
     if number == nr::FCHMODAT && result == 0 {
         open::has_mode(&place, c as u32 & 0o7777);

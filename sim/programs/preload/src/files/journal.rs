@@ -78,34 +78,36 @@ impl Record {
 
     /// As it is written.
     pub const fn as_bytes(&self) -> &[u8] {
-        // SAFETY: numbers only, without gaps.
+        // SAFETY: `Record` is `repr(C)` with four `u32` and a `u64`, so it has no padding. The slice borrows `self`.
         unsafe { core::slice::from_raw_parts(core::ptr::from_ref(self).cast(), size_of::<Self>()) }
     }
 
     /// A buffer for one that is read.
     pub const fn as_bytes_mut(&mut self) -> &mut [u8] {
-        // SAFETY: numbers only, without gaps; any bytes are such numbers.
+        // SAFETY: `Record` has no padding and only integer fields, so any bytes are a valid value. The slice borrows
+        // `self` exclusively.
         unsafe { core::slice::from_raw_parts_mut(core::ptr::from_mut(self).cast(), size_of::<Self>()) }
     }
 }
 
 /// Adds a record, and the bytes that belong to it.
 pub fn note(record: Record, bytes: &[u8]) {
-    // SAFETY: the bytes live for as long as the call.
+    // SAFETY: pointer and length are those of the slice `bytes`, which is borrowed for the call.
     unsafe { note_at(record, bytes.as_ptr() as usize, bytes.len()) }
 }
 
 /// Adds a record, and bytes of the program.
 ///
 /// # Safety
-/// There are so many bytes.
+/// `base` points to `length` readable bytes.
 pub unsafe fn note_at(mut record: Record, base: usize, length: usize) {
     static IS_BROKEN: AtomicBool = AtomicBool::new(false);
     record.length = length as u32;
     let head = record.as_bytes();
     let parts =
         [IoVec { base: head.as_ptr().cast_mut(), len: head.len() }, IoVec { base: base as *mut u8, len: length }];
-    // SAFETY: as promised; the system only reads them.
+    // SAFETY: `writev` only reads the two local `parts` and what they describe: `record`, and the `length` bytes at
+    // `base` that the caller guarantees.
     let written = unsafe { raw::call(nr::WRITEV, [JOURNAL_FD as usize, parts.as_ptr() as usize, 2, 0, 0, 0]) };
     if written != (head.len() + length) as isize && !IS_BROKEN.swap(true, Relaxed) {
         let why: &[u8] = if written == raw::failed(errno::ENOSPC) { b": the real disk is full" } else { b"" };

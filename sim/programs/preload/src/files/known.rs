@@ -28,7 +28,8 @@ struct Known {
     is_used: AtomicBool,
 }
 
-// SAFETY: it is used by whoever has the turn, and by one at a time, as `is_used` says.
+// SAFETY: only `with` touches `folders`. Only simulated threads call it, one runs at a time, and passing the turn
+// orders their accesses; `is_used` keeps out a signal handler on the same thread.
 unsafe impl Sync for Known {}
 
 static KNOWN: Known = Known {
@@ -68,7 +69,8 @@ fn with<T>(path: &[u8], work: impl FnOnce(&mut Folder) -> Option<T>) -> Option<T
         return None;
     }
     let place = path.iter().fold(0_usize, |sum, byte| sum.wrapping_mul(31).wrapping_add(usize::from(*byte))) % FOLDERS;
-    // SAFETY: nobody else uses it until the next line but one.
+    // SAFETY: this call has set `is_used`, so no other reference into `folders` is made until it clears the flag. The
+    // reference does not outlive `work`, which never gives the turn away.
     let result = work(unsafe { &mut (*KNOWN.folders.get())[place] });
     KNOWN.is_used.store(false, Relaxed);
     result

@@ -81,7 +81,7 @@ fn each(place: &mut Place, mut skipped: usize, mut work: impl FnMut(u8, &[u8], u
         system::give_back(bytes);
         return Err(errno::ENOMEM);
     };
-    // SAFETY: pages are aligned for such numbers, and any bytes are some.
+    // SAFETY: any four bytes are a valid `u32`, and `align_to_mut` sees to the alignment.
     let (_, index, _) = unsafe { places.align_to_mut::<u32>() };
     let (mut used, mut count) = (0, 0);
     // Of each entry: whose it is, its type, the length of its name, the file's number, the name, and a zero.

@@ -18,13 +18,13 @@ const PATH_MAX: usize = 108;
 /// `bind` and `connect`, if the address is a path.
 ///
 /// # Safety
-/// As that of the call.
+/// `number` is `bind` or `connect`. The second argument points to as many readable bytes as the third says.
 pub unsafe fn name(number: usize, arguments: Arguments) -> Option<isize> {
     let [fd, address, length, ..] = arguments;
     if paths::root().is_empty() || !(3..=PATH_MAX + 2).contains(&length) {
         return None;
     }
-    // SAFETY: as promised, it has this length.
+    // SAFETY: the caller guarantees `length` readable bytes at `address`, and the slice ends with this function.
     let address = unsafe { core::slice::from_raw_parts(address as *const u8, length) };
     let family = [address[0], address[1]];
     let path = address[2..].split(|byte| *byte == 0).next().filter(|path| !path.is_empty())?;
@@ -65,7 +65,8 @@ fn name_at(number: usize, socket: usize, place: &Place) -> Result<isize, i32> {
         *to = *from;
         length += 1;
     }
-    // SAFETY: an address of this length, with a zero behind it.
+    // SAFETY: `bind` and `connect` read `length + 1` bytes of the local `address`. The loop stops before its last byte,
+    // so that is at most its size.
     let result = unsafe { raw::call(number, [socket, address.as_ptr() as usize, length + 1, 0, 0, 0]) };
     raw::close(folder);
     done(result)

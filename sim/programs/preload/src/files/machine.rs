@@ -55,7 +55,8 @@ static SYNCS: AtomicU64 = AtomicU64::new(0);
 
 /// The machine's disk, if it has one of its own.
 pub fn disk() -> Option<&'static Disk> {
-    // SAFETY: it was mapped for as long as the process lives, before anybody could ask.
+    // SAFETY: `DISK` is null, or `begin` has stored a mapping of a whole `Disk` that is never unmapped. Its fields are
+    // atomics, so other processes may write them.
     unsafe { DISK.load(Relaxed).as_ref() }
 }
 
@@ -74,7 +75,8 @@ pub fn begin() {
     // As in a container, whatever the user who starts the run has.
     system::set_mask(0o022);
     let Ok(fd) = open_beside(STATE, abi::O_RDWR) else { raw::exit(76) };
-    // SAFETY: a new place in memory, which stays for as long as the process lives.
+    // SAFETY: the kernel chooses the address, so no mapping is replaced. The supervisor has made the file as large as a
+    // `Disk`.
     let place = unsafe {
         raw::call(nr::MMAP, [0, size_of::<Disk>(), READ_AND_WRITE, abi::MAP_SHARED as usize, fd as usize, 0])
     };

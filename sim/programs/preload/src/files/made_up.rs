@@ -45,7 +45,7 @@ pub fn open(path: &[u8], flags: i32) -> Option<isize> {
 
 /// A new file with what `write` writes to it.
 fn with(write: impl FnOnce(i32)) -> isize {
-    // SAFETY: a text that ends with a zero, and a flag: the file is closed with the program.
+    // SAFETY: the only pointer of `memfd_create` is the name, a C string literal. The flag 1 is `MFD_CLOEXEC`.
     let fd = unsafe { raw::call(nr::MEMFD_CREATE, [c"made up".as_ptr() as usize, 1, 0, 0, 0, 0]) };
     if fd >= 0 {
         write(fd as i32);

@@ -42,18 +42,21 @@ const HERE: usize = abi::AT_FDCWD as usize;
 /// Answers a call about files; everything else is the system's.
 ///
 /// # Safety
-/// As that of the call.
+/// Every path among `arguments` is null or a C string. Every other pointer is valid and aligned for what system call
+/// `number` reads or writes through it, until this returns.
 pub unsafe fn answer(me: usize, number: usize, arguments: Arguments) -> isize {
     if paths::root().is_empty() && !matches!(number, nr::OPEN | nr::OPENAT) {
-        // SAFETY: as promised.
+        // SAFETY: the kernel gets the call unchanged, with the pointers that the caller guarantees for it.
         return unsafe { raw::call(number, arguments) };
     }
-    // SAFETY: as promised.
+    // SAFETY: both functions get `number` and `arguments` unchanged, so the caller's guarantee for paths and buffers is
+    // theirs.
     match unsafe { of_paths(number, arguments).or_else(|| of_open(me, number, arguments)) } {
         Some(Ok(result)) => result,
         // A host without a disk of its own has the real machine's.
         Some(Err(errno::ENOSYS)) | None => {
-            // SAFETY: as promised.
+            // SAFETY: the kernel gets the call unchanged, and the references that were made from the caller's pointers
+            // above have ended.
             unsafe { raw::call(number, arguments) }
         }
         Some(Err(error)) => failed(error),
@@ -61,16 +64,25 @@ pub unsafe fn answer(me: usize, number: usize, arguments: Arguments) -> isize {
 }
 
 /// A text of the program; an empty one where there is none.
+///
+/// # Safety
+/// `text` is null or points to a C string that stays unchanged for `'a`.
 unsafe fn text<'a>(text: usize) -> &'a CStr {
-    // SAFETY: as promised, it ends with a zero.
+    // SAFETY: `text` is not null here, so the caller guarantees a C string that lasts for `'a`.
     if text == 0 { c"" } else { unsafe { CStr::from_ptr(text as *const _) } }
 }
 
 /// Calls with a path. Older ones are newer ones that begin at the current folder.
+///
+/// # Safety
+/// Every path among the arguments is null or a C string. Every buffer is not null, is aligned, overlaps no path, and is
+/// as large as system call `number` or its length argument says.
 unsafe fn of_paths(number: usize, [a, b, c, d, fifth, _]: Arguments) -> Option<Result<isize, i32>> {
     const CREATES: usize = (abi::O_CREAT | abi::O_WRONLY | abi::O_TRUNC) as usize;
     const KEPT: usize = abi::AT_SYMLINK_NOFOLLOW as usize;
-    // SAFETY: as promised, throughout.
+    // SAFETY: each arm takes paths and buffers from the positions that Linux gives them for `number`, where the caller
+    // guarantees them, and no reference outlives the arm. On aarch64 the arms of `stat` are not covered: a `Status` is
+    // 16 bytes longer than the caller's `struct stat`.
     unsafe {
         let path = |text: usize| self::text(text).to_bytes();
         Some(match number {
@@ -134,10 +146,16 @@ unsafe fn of_paths(number: usize, [a, b, c, d, fifth, _]: Arguments) -> Option<R
 }
 
 /// Calls with an open file.
+///
+/// # Safety
+/// Every buffer among `arguments` is not null, and is as large as system call `number` or its length argument says. The
+/// offsets of `sendfile` and `copy_file_range` are null or point to aligned, writable `i64`s.
 unsafe fn of_open(me: usize, number: usize, arguments: Arguments) -> Option<Result<isize, i32>> {
     let [a, b, c, d, fifth, _] = arguments;
     let fd = a as i32;
-    // SAFETY: as promised, throughout.
+    // SAFETY: the caller guarantees a `struct stat` or `struct statfs` at `b`, `c` bytes there for `getdents64`, and
+    // the offsets for `copy`. Two cases are not covered: on aarch64 a `Status` is 16 bytes longer than a `struct stat`,
+    // and Linux lets both offsets be the same pointer.
     unsafe {
         Some(match number {
             nr::FSTAT => facts::status_of(fd, b as *mut _),

@@ -342,7 +342,7 @@ pub fn has_mode(place: &Place, mode: u32) {
 
 /// `fchmod`
 pub fn set_mode(fd: i32, mode: u32) -> Result<isize, i32> {
-    // SAFETY: numbers only.
+    // SAFETY: `fchmod` takes a file descriptor and a mode, and no pointer.
     done(unsafe { raw::call(nr::FCHMOD, [fd as usize, mode as usize, 0, 0, 0, 0]) })?;
     if let Some(open) = get(fd).filter(|open| open.is(OWN) && is_journaled()) {
         let file = open.file.load(Relaxed);

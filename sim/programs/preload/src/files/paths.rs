@@ -416,7 +416,8 @@ pub fn without_root(path: &mut [u8]) -> usize {
 pub fn root() -> &'static [u8] {
     let Some(page) = threads::shared_page() else { return &[] };
     let length = page.root_length.load(Relaxed) as usize;
-    // SAFETY: it is written before the process begins, and never again.
+    // SAFETY: the length is cut to that of `root`, whose page is never unmapped, and an `AtomicU8` is laid out as a
+    // `u8`. The supervisor writes `root` only before it forks this process, so plain reads race with nothing.
     unsafe { core::slice::from_raw_parts(page.root.as_ptr().cast(), length.min(page.root.len())) }
 }
 

@@ -56,13 +56,15 @@ impl Status {
 
 /// A call with a path, in which all the other arguments are numbers, or pointers that the caller answers for.
 fn with(number: usize, folder: usize, path: &CStr, [c, d, e]: [usize; 3]) -> isize {
-    // SAFETY: this module passes numbers and pointers to what lives for as long as the call.
+    // SAFETY: `path` is a borrowed C string. The callers, all in this module, pass only numbers and pointers to their
+    // own locals or borrowed slices, of the size that the call uses.
     unsafe { raw::call(number, [folder, path.as_ptr() as usize, c, d, e, 0]) }
 }
 
 /// A call that takes numbers only.
 fn numbers(number: usize, arguments: raw::Arguments) -> isize {
-    // SAFETY: this module passes numbers only.
+    // SAFETY: the callers, all in this module, pass calls through which the kernel reads and writes no memory. `mmap`
+    // gets no fixed address; `munmap` relies on `give_back` being passed only what `memory` has returned.
     unsafe { raw::call(number, arguments) }
 }
 
@@ -99,7 +101,7 @@ pub fn status_at(folder: i32, name: &CStr) -> Result<Status, i32> {
 /// What there is to say about an open file.
 pub fn status_of(fd: i32) -> Result<Status, i32> {
     let mut status = Status::default();
-    // SAFETY: the system writes a status, which is as long as this.
+    // SAFETY: `fstat` writes a `struct stat` to the local `status`, which is at least as large on both processors.
     let result = unsafe { raw::call(nr::FSTAT, [fd as usize, &raw mut status as usize, 0, 0, 0, 0]) };
     if result < 0 { Err(-result as i32) } else { Ok(status) }
 }
@@ -113,7 +115,7 @@ pub fn set_times(path: &CStr, read: Option<Timespec>, changed: Option<Timespec>)
 /// Sets the times of an open file.
 pub fn set_times_of(fd: i32, read: Option<Timespec>, changed: Option<Timespec>) -> isize {
     let times = [read.unwrap_or(OMITTED), changed.unwrap_or(OMITTED)];
-    // SAFETY: the times live for as long as the call; no path means the open file itself.
+    // SAFETY: `utimensat` reads the two local `times`. The null path means the open file itself.
     unsafe { raw::call(nr::UTIMENSAT, [fd as usize, 0, &raw const times as usize, 0, 0, 0]) }
 }
 
@@ -139,32 +141,33 @@ pub fn remove(path: &CStr, flags: i32) -> isize {
 
 /// Makes a symbolic link.
 pub fn make_link(text: &CStr, path: &CStr) -> isize {
-    // SAFETY: two texts that end with a zero.
+    // SAFETY: both pointers of `symlinkat` are C strings that are borrowed for the call.
     unsafe { raw::call(nr::SYMLINKAT, [text.as_ptr() as usize, HERE, path.as_ptr() as usize, 0, 0, 0]) }
 }
 
 /// Gives a file another name besides (`linkat`), or instead (`renameat2`).
 pub fn name_also(number: usize, old: &CStr, new: &CStr, flags: i32) -> isize {
     let (old, new) = (old.as_ptr() as usize, new.as_ptr() as usize);
-    // SAFETY: two texts that end with a zero.
+    // SAFETY: both paths are C strings that are borrowed for the call. The callers in `tree` pass `linkat` or
+    // `renameat2`, which take no other pointer; the signature does not enforce that.
     unsafe { raw::call(number, [HERE, old, HERE, new, flags as usize, 0]) }
 }
 
 /// The current folder, with a zero at its end; the bytes with it.
 pub fn current_folder(text: &mut [u8]) -> isize {
-    // SAFETY: there is room for as many bytes as it says.
+    // SAFETY: `getcwd` writes at most `text.len()` bytes to the exclusively borrowed `text`.
     unsafe { raw::call(nr::GETCWD, [text.as_mut_ptr() as usize, text.len(), 0, 0, 0, 0]) }
 }
 
 /// Goes to another folder.
 pub fn change_folder(path: &CStr) -> isize {
-    // SAFETY: the path ends with a zero.
+    // SAFETY: the only pointer of `chdir` is the path, a C string that is borrowed for the call.
     unsafe { raw::call(nr::CHDIR, [path.as_ptr() as usize, 0, 0, 0, 0, 0]) }
 }
 
 /// Entries of an open folder.
 pub fn entries(fd: i32, out: &mut [u8]) -> isize {
-    // SAFETY: there is room for as many bytes as it says.
+    // SAFETY: `getdents64` writes at most `out.len()` bytes to the exclusively borrowed `out`.
     unsafe { raw::call(nr::GETDENTS64, [fd as usize, out.as_mut_ptr() as usize, out.len(), 0, 0, 0]) }
 }
 
@@ -186,7 +189,7 @@ pub fn move_to(fd: i32, new: i32) {
 
 /// Reads.
 pub fn read(fd: i32, out: &mut [u8]) -> isize {
-    // SAFETY: there is room for as many bytes as it says.
+    // SAFETY: `read` writes at most `out.len()` bytes to the exclusively borrowed `out`.
     unsafe { raw::call(nr::READ, [fd as usize, out.as_mut_ptr() as usize, out.len(), 0, 0, 0]) }
 }
 
@@ -196,7 +199,8 @@ pub fn memory(size: usize) -> Option<&'static mut [u8]> {
     // No room is set aside for what is never touched.
     const PRIVATE_WITHOUT_FILE: usize = 0x4022;
     let place = numbers(nr::MMAP, [0, size, READ_AND_WRITE, PRIVATE_WITHOUT_FILE, usize::MAX, 0]);
-    // SAFETY: new memory of this size, filled with zeros, which nobody else knows.
+    // SAFETY: `mmap` has succeeded, so `place` is a new private mapping of `size` zeroed bytes with no other reference
+    // to it. It stays until `give_back` takes this slice.
     (place > 0).then(|| unsafe { core::slice::from_raw_parts_mut(place as *mut u8, size) })
 }
 

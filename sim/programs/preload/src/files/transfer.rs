@@ -27,12 +27,13 @@ const READS: [usize; 5] = [nr::READ, nr::PREAD64, nr::READV, nr::PREADV, nr::PRE
 /// Reads or writes, if the file is special; else it is not answered here.
 ///
 /// # Safety
-/// As that of the call.
+/// `number` is `read`, `write` or one of their forms with an offset or a vector. Its buffer, or its aligned array of
+/// `IoVec`s and each buffer in that, has the stated length, and is writable if the call reads the file.
 pub unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> Option<isize> {
     let open = open::get(arguments[0] as i32)?;
     let reads = READS.contains(&number);
     if open.is(RANDOM) && reads {
-        // SAFETY: as promised.
+        // SAFETY: `number` is one of `READS`, so the caller guarantees that its buffers are writable.
         return Some(unsafe { read_random(number, arguments) });
     }
     let disk = disk().filter(|_| open.is(OWN))?;
@@ -41,16 +42,20 @@ pub unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> Option
         if permille.load(Relaxed) > 0 && happens(Concern::ReadFails, machine::next_read(), permille) {
             return Some(failed(errno::EIO));
         }
-        // SAFETY: as promised.
+        // SAFETY: the kernel gets the read unchanged, and fills the buffers that the caller guarantees to be writable.
         return Some(unsafe { raw::call(number, arguments) });
     }
-    // SAFETY: as promised.
+    // SAFETY: `number` is none of `READS`, so it is a write, and the caller guarantees that its buffers are readable.
     Some(unsafe { write(me, disk, open, number, arguments) })
 }
 
+/// # Safety
+/// For `read` and `pread64`, `base` points to `length` writable bytes. Otherwise it points to `length` aligned
+/// `IoVec`s, each of which describes writable memory.
 unsafe fn read_random(number: usize, [_, base, length, ..]: Arguments) -> isize {
     let one = [IoVec { base: base as *mut u8, len: length }];
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees one buffer or an array of `IoVec`s at `base`, as `number` says, and that each
+    // buffer is writable. Empty ones, which may be null, are skipped, and only one is borrowed at a time.
     unsafe {
         let parts = if matches!(number, nr::READ | nr::PREAD64) { &one } else { parts(base, length) };
         for part in parts.iter().filter(|part| part.len > 0) {
@@ -60,15 +65,20 @@ unsafe fn read_random(number: usize, [_, base, length, ..]: Arguments) -> isize 
     }
 }
 
+/// # Safety
+/// Unless `count` is 0, `base` points to `count` aligned `IoVec`s that stay unchanged for `'a`.
 unsafe fn parts<'a>(base: usize, count: usize) -> &'a [IoVec] {
-    // SAFETY: as promised; none may begin nowhere.
+    // SAFETY: `count` is not 0 here, so the caller guarantees that many `IoVec`s at `base` for `'a`.
     if count == 0 { &[] } else { unsafe { core::slice::from_raw_parts(base as *const IoVec, count) } }
 }
 
+/// # Safety
+/// For `write` and `pwrite64`, the second argument points to as many readable bytes as the third says. Otherwise it
+/// points to that many aligned `IoVec`s, each of which describes readable memory.
 unsafe fn write(me: usize, disk: &Disk, open: &Open, number: usize, arguments: Arguments) -> isize {
     let [fd, base, length, offset, ..] = arguments;
     let (fd, one) = (fd as i32, [IoVec { base: base as *mut u8, len: length }]);
-    // SAFETY: as promised.
+    // SAFETY: the call takes a vector, so the caller guarantees `length` aligned `IoVec`s at `base`.
     let parts = if matches!(number, nr::WRITE | nr::PWRITE64) { &one } else { unsafe { parts(base, length) } };
     let at = match number {
         nr::WRITE | nr::WRITEV => None,
@@ -87,14 +97,15 @@ unsafe fn write(me: usize, disk: &Disk, open: &Open, number: usize, arguments: A
     if let Err(error) = fits(at.unwrap_or(0) + length as u64) {
         return failed(error);
     }
-    // SAFETY: as promised.
+    // SAFETY: the kernel gets the write unchanged, and only reads the buffers that the caller guarantees.
     let written = unsafe { raw::call(number, arguments) };
     if written > 0 {
         open.changed_ns.store(threads::now_ns(), Relaxed);
         open.flags.fetch_or(open::CHANGED, Relaxed);
         if is_journaled {
             let at = at.filter(|_| !open.is(APPENDS)).unwrap_or_else(|| size(fd) - written as u64);
-            // SAFETY: as promised.
+            // SAFETY: `parts` describes the buffers that the caller guarantees, from which the kernel has just read
+            // `written` bytes. No other thread has had a turn since.
             unsafe { note(open.file.load(Relaxed), at, parts, written as usize) };
         }
         takes(me, disk.write_ns.load(Relaxed));
@@ -102,11 +113,14 @@ unsafe fn write(me: usize, disk: &Disk, open: &Open, number: usize, arguments: A
     written
 }
 
+/// # Safety
+/// The first `left` bytes that `parts` describes are readable.
 unsafe fn note(file: u32, mut at: u64, parts: &[IoVec], mut left: usize) {
     for part in parts {
         let length = part.len.min(left);
         if length > 0 {
-            // SAFETY: as promised.
+            // SAFETY: `length` is within this part and within the first `left` bytes, which the caller guarantees to be
+            // readable.
             unsafe { journal::note_at(Record::of(What::Write, file, at), part.base as usize, length) };
         }
         at += length as u64;
@@ -212,7 +226,7 @@ pub fn allocate(fd: i32, arguments: Arguments) -> Result<isize, i32> {
     if let Some((open, disk)) = own.filter(|(_, disk)| disk.room_bytes.load(Relaxed) != u64::MAX) {
         take_room(disk, open, fd, Some(offset as u64), length as u64)?;
     }
-    // SAFETY: numbers only.
+    // SAFETY: `fallocate` takes a file descriptor, a mode, an offset and a length, and no pointer.
     done(unsafe { raw::call(nr::FALLOCATE, arguments) })?;
     let after = size(fd);
     if let Some((open, _)) = own.filter(|_| before != after) {
@@ -224,24 +238,24 @@ pub fn allocate(fd: i32, arguments: Arguments) -> Result<isize, i32> {
 /// `sendfile` and `copy_file_range`, as reading and writing. Where no place is given, a file's own position is meant.
 ///
 /// # Safety
-/// As that of the calls.
+/// `from_at` and `to_at` are each null or point to an aligned, writable `i64`, and not both to the same one.
 pub unsafe fn copy(me: usize, from: i32, from_at: usize, to: i32, to_at: usize, count: usize) -> isize {
     let (mut buffer, mut copied, mut result) = ([0_u8; 16_384], 0, 0);
-    // SAFETY: as promised.
+    // SAFETY: the caller guarantees that each pointer is null or points to an aligned `i64` of its own.
     let (from_at, to_at) = unsafe { ((from_at as *mut i64).as_mut(), (to_at as *mut i64).as_mut()) };
     let mut read_at = from_at.as_deref().copied().unwrap_or_else(|| system::seek(from, 0, 1) as i64);
     let mut write_at = to_at.as_deref().copied();
     while copied < count {
         let wanted = buffer.len().min(count - copied);
         let read = [from as usize, buffer.as_mut_ptr() as usize, wanted, read_at as usize, 0, 0];
-        // SAFETY: there is room for as many bytes.
+        // SAFETY: `pread64` writes at most `wanted` bytes to the local `buffer`, which is at least that long.
         result = unsafe { transfer(me, nr::PREAD64, read).unwrap_or_else(|| raw::call(nr::PREAD64, read)) };
         if result <= 0 {
             break;
         }
         let number = if write_at.is_some() { nr::PWRITE64 } else { nr::WRITE };
         let bytes = [to as usize, buffer.as_ptr() as usize, result as usize, write_at.unwrap_or(0) as usize, 0, 0];
-        // SAFETY: these bytes were just read.
+        // SAFETY: the write reads `result` bytes of the local `buffer`, which is what the read above has put there.
         result = unsafe { transfer(me, number, bytes).unwrap_or_else(|| waiting::transfer(me, number, bytes)) };
         if result <= 0 {
             break;
@@ -263,7 +277,7 @@ pub unsafe fn copy(me: usize, from: i32, from_at: usize, to: i32, to_at: usize, 
 /// `flock`: who would wait asks again, while others have their turn.
 pub fn lock(me: usize, fd: usize, operation: usize) -> isize {
     loop {
-        // SAFETY: numbers only.
+        // SAFETY: `flock` takes a file descriptor and an operation, and no pointer.
         let result = unsafe { raw::call(nr::FLOCK, [fd, operation | abi::LOCK_NB as usize, 0, 0, 0, 0]) };
         if result != failed(errno::EAGAIN) || operation as i32 & abi::LOCK_NB != 0 {
             return result;

@@ -30,7 +30,7 @@ pub fn make_link(text: &CStr, folder: i32, path: &[u8]) -> Result<isize, i32> {
 pub fn make_node(folder: i32, path: &[u8], mode: u32, device: usize) -> Result<isize, i32> {
     let place = new_name(folder, path)?;
     let arguments = [abi::AT_FDCWD as usize, place.own().as_ptr() as usize, mode as usize, device, 0, 0];
-    // SAFETY: the path ends with a zero.
+    // SAFETY: the only pointer of `mknodat` is the path, a C string inside `place`, which outlives the call.
     done(unsafe { raw::call(nr::MKNODAT, arguments) })?;
     named(&place, marks::mark(place.own()), mode, 0);
     Ok(0)
