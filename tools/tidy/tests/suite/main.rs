@@ -1,4 +1,5 @@
 //! What the documents and manifests say of the tree is true of the tree.
 
 mod manifests;
+mod safety;
 mod tree;
