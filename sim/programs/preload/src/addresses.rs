@@ -18,15 +18,14 @@ pub struct Named {
 /// What a program has written to an address.
 ///
 /// # Safety
-/// `address` is null or points to `length` readable bytes. An IPv6 address is read whole, so it needs 28 readable bytes
-/// even if `length` says 24 to 27.
+/// `address` is null or points to `length` readable bytes.
 pub unsafe fn named(address: usize, length: usize) -> Result<Named, isize> {
     const SHORT_BYTES: usize = size_of::<SockAddrIn>();
     if address == 0 || length < SHORT_BYTES {
         return Err(failed(errno::EINVAL));
     }
-    // SAFETY: `address` is not null and the caller guarantees `length` readable bytes, which cover a `SockAddrIn`. They
-    // cover a `SockAddrIn6` only from 28 on: with 24 to 27, which Linux accepts, up to four bytes more are read.
+    // SAFETY: `address` is not null and the caller guarantees `length` readable bytes, which cover a `SockAddrIn`. Of a
+    // `SockAddrIn6` only the fields before `scope` are read, which the arm's guard has found to be within `length`.
     unsafe {
         let short = (address as *const SockAddrIn).read_unaligned();
         match i32::from(short.family) {
@@ -35,9 +34,10 @@ pub unsafe fn named(address: usize, length: usize) -> Result<Named, isize> {
                 Ok(Named { place, families: SHORT })
             }
             abi::AF_INET6 if length >= size_of::<SockAddrIn6>() - 4 => {
-                let long = (address as *const SockAddrIn6).read_unaligned();
-                let port = u32::from(u16::from_be(long.port));
-                let (address, families) = match long.address {
+                let long = ((address + core::mem::offset_of!(SockAddrIn6, address)) as *const [u8; 16]).read();
+                // Both families have the port in the same place.
+                let port = u32::from(u16::from_be(short.port));
+                let (address, families) = match long {
                     [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, last @ (0 | 1)] => {
                         (if last == 0 { 0 } else { LOOPBACK }, LONG)
                     }

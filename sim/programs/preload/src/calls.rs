@@ -24,8 +24,7 @@ pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
     }
     let [a, b, c, d, ..] = arguments;
     // SAFETY: each arm takes the arguments in the meaning that Linux gives them for `number`, and the caller guarantees
-    // that their pointers are valid and aligned for that. One case is not covered: Linux lets `gettimeofday` take a
-    // null time, and its arm writes there.
+    // that their pointers are valid and aligned for that.
     unsafe {
         match number {
             nr::READ | nr::WRITE | nr::READV | nr::WRITEV => match files::transfer::transfer(me, number, arguments) {
@@ -45,7 +44,9 @@ pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
             }
             nr::GETTIMEOFDAY => {
                 let now = time::read(me, abi::CLOCK_REALTIME);
-                *(a as *mut [i64; 2]) = [now.seconds, now.nanoseconds / 1_000];
+                if let Some(place) = (a as *mut [i64; 2]).as_mut() {
+                    *place = [now.seconds, now.nanoseconds / 1_000];
+                }
                 0
             }
             nr::TIME => {

@@ -31,7 +31,7 @@ pub fn receives(me: usize, fd: i32, socket: &Socket) {
 /// `connect`: from now on it has one peer, or again none.
 ///
 /// # Safety
-/// `address` is null or points to `length` readable bytes. See [`addresses::named`] for short IPv6 addresses.
+/// `address` is null or points to `length` readable bytes.
 pub unsafe fn connect(me: usize, fd: i32, socket: &Socket, [_, address, length, ..]: Arguments) -> isize {
     // SAFETY: `address` is not null, and the caller guarantees `length` readable bytes there, of which two are read.
     let leaves = address != 0 && length >= 2 && unsafe { (address as *const u16).read_unaligned() } == 0;

@@ -252,7 +252,7 @@ fn free_port() -> u32 {
 /// `bind`
 ///
 /// # Safety
-/// The second argument points to as many readable bytes as the third says. See [`named`] for short IPv6 addresses.
+/// The second argument points to as many readable bytes as the third says.
 pub unsafe fn bind(me: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     let Some(socket) = socket(fd) else {
@@ -340,7 +340,7 @@ fn settle(fd: i32, socket: &Socket) -> Option<i32> {
 /// `connect`
 ///
 /// # Safety
-/// The second argument points to as many readable bytes as the third says. See [`named`] for short IPv6 addresses.
+/// The second argument points to as many readable bytes as the third says.
 pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     let Some(socket) = socket(fd) else {

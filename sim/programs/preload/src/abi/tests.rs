@@ -338,4 +338,5 @@ fn what_travels_is_laid_out_as_the_system_has_it() {
     assert_eq!(size_of::<SockAddrIn>(), size_of::<::libc::sockaddr_in>());
     assert_eq!(size_of::<SockAddrIn6>(), size_of::<::libc::sockaddr_in6>());
     assert_eq!(offset_of!(SockAddrIn6, address), offset_of!(::libc::sockaddr_in6, sin6_addr));
+    assert_eq!(size_of::<crate::files::system::Status>(), size_of::<::libc::stat>());
 }

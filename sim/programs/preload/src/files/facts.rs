@@ -16,8 +16,7 @@ use crate::{
 /// `newfstatat`, and its older forms.
 ///
 /// # Safety
-/// `out` points to as many writable bytes as a [`Status`] has: 144. That is a `struct stat` on x86-64, but 16 bytes
-/// more than one on aarch64.
+/// `out` points to a writable `struct stat`, which is as large as a [`Status`].
 pub unsafe fn status(folder: i32, path: &[u8], out: *mut Status, flags: i32) -> Result<isize, i32> {
     if path.is_empty() && flags & abi::AT_EMPTY_PATH != 0 {
         // SAFETY: the caller guarantees a writable `Status` at `out`, which is all that `status_of` requires.
@@ -43,8 +42,7 @@ pub unsafe fn status(folder: i32, path: &[u8], out: *mut Status, flags: i32) -> 
 /// `fstat`
 ///
 /// # Safety
-/// `out` points to as many writable bytes as a [`Status`] has: 144. That is a `struct stat` on x86-64, but 16 bytes
-/// more than one on aarch64.
+/// `out` points to a writable `struct stat`, which is as large as a [`Status`].
 pub unsafe fn status_of(fd: i32, out: *mut Status) -> Result<isize, i32> {
     let mut status = system::status_of(fd)?;
     if marks::number(&status).is_some() {

@@ -81,8 +81,7 @@ unsafe fn of_paths(number: usize, [a, b, c, d, fifth, _]: Arguments) -> Option<R
     const CREATES: usize = (abi::O_CREAT | abi::O_WRONLY | abi::O_TRUNC) as usize;
     const KEPT: usize = abi::AT_SYMLINK_NOFOLLOW as usize;
     // SAFETY: each arm takes paths and buffers from the positions that Linux gives them for `number`, where the caller
-    // guarantees them, and no reference outlives the arm. On aarch64 the arms of `stat` are not covered: a `Status` is
-    // 16 bytes longer than the caller's `struct stat`.
+    // guarantees them, and no reference outlives the arm.
     unsafe {
         let path = |text: usize| self::text(text).to_bytes();
         Some(match number {
@@ -154,8 +153,7 @@ unsafe fn of_open(me: usize, number: usize, arguments: Arguments) -> Option<Resu
     let [a, b, c, d, fifth, _] = arguments;
     let fd = a as i32;
     // SAFETY: the caller guarantees a `struct stat` or `struct statfs` at `b`, `c` bytes there for `getdents64`, and
-    // the offsets for `copy`. Two cases are not covered: on aarch64 a `Status` is 16 bytes longer than a `struct stat`,
-    // and Linux lets both offsets be the same pointer.
+    // the offsets for `copy`. One case is not covered: Linux lets both offsets be the same pointer.
     unsafe {
         Some(match number {
             nr::FSTAT => facts::status_of(fd, b as *mut _),

@@ -34,7 +34,7 @@ pub struct Status {
     pub changed: Timespec,
     /// When anything about it changed.
     pub touched: Timespec,
-    rest: [u64; 3],
+    rest: [u64; if cfg!(target_arch = "x86_64") { 3 } else { 1 }],
 }
 
 impl Status {
