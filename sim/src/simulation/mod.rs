@@ -13,7 +13,6 @@
 mod scenario;
 
 use std::{
-    collections::BTreeMap,
     path::PathBuf,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
@@ -24,20 +23,17 @@ pub use dacapo_harness::simulation::{
     Always, Answer, CheckError, Checked, Eventually, Failure, Faults, Outside, Planned, Promise, Seen, SetupError,
     Shape, Situation, Sometimes, Which, at, mark, outside, plan, promise, seed, seeds, situation,
 };
-use dacapo_harness::simulation::{Check, Demands, Environment, planned};
+use dacapo_harness::simulation::{Check, Definition, Environment, planned};
 use dacapo_properties::{Operation, ServiceSpec, scenario::Draw};
 use dacapo_service::Service;
 
-use self::scenario::{Composed, Inspections, StandIns, Words, Workload};
-use crate::{engine::Engine, plan::Plan, profile::Profile, run::Simulator};
+use self::scenario::{Composed, StandIns, Words};
+use crate::{engine::Engine, plan::Plan, run::Simulator};
 
 /// A service with a number of instances, for [`Simulation::of`].
 pub fn service<S: Service>(service: S, instances: usize) -> ServiceSpec {
     ServiceSpec::of(service, instances)
 }
-
-/// Longer shrinking would take too much time in a test.
-const SHRINK_WITHIN: Duration = Duration::from_secs(20);
 
 /// The full stack is much slower than the event engine, and tests a service in the same way.
 const FULL_STACK_EVERY: u64 = 10;
@@ -52,54 +48,36 @@ type Failing = Arc<dyn Fn(&Event, u32) -> Option<String> + Send + Sync>;
 #[derive(Clone)]
 #[must_use = "nothing is run before `check`"]
 pub struct Simulation {
-    name: &'static str,
+    definition: Definition,
     services: Vec<ServiceSpec>,
     former: Vec<ServiceSpec>,
-    workload: Option<Workload>,
-    inspections: Option<Inspections>,
-    demands: Demands,
-    profile: Profile,
     limits: Vec<LimitsChange>,
-    planned: Vec<Planned>,
     failing: Option<Failing>,
     untested: Vec<String>,
     words: Words,
     stand_ins: StandIns,
     engine: Option<Engine>,
-    shrink_within: Duration,
-    twice: bool,
-    regressions: Option<PathBuf>,
-    plans: Option<PathBuf>,
 }
 
 impl Simulation {
     /// Begins with services, each made by [`service`].
     pub fn of(services: impl IntoIterator<Item = ServiceSpec>) -> Self {
         Self {
-            name: "simulation",
+            definition: Definition::named("simulation"),
             services: services.into_iter().collect(),
             former: Vec::new(),
-            workload: None,
-            inspections: None,
-            demands: Demands::default(),
-            profile: Profile::swarm(),
             limits: Vec::new(),
-            planned: Vec::new(),
             failing: None,
             untested: Vec::new(),
             words: Words::default(),
             stand_ins: StandIns::new(),
             engine: None,
-            shrink_within: SHRINK_WITHIN,
-            twice: false,
-            regressions: None,
-            plans: None,
         }
     }
 
     /// The name in the files of saved plans. A plan runs only in a simulation of the same name.
     pub fn named(mut self, name: &'static str) -> Self {
-        self.name = name;
+        self.definition.name = name;
         self
     }
 
@@ -109,7 +87,7 @@ impl Simulation {
         mut self,
         workload: impl Fn(&mut dyn Draw, Shape) -> Vec<Operation> + Send + Sync + 'static,
     ) -> Self {
-        self.workload = Some(Arc::new(workload));
+        self.definition.workload = Some(Arc::new(workload));
         self
     }
 
@@ -117,7 +95,7 @@ impl Simulation {
     /// whole log. [`Promise::at_the_end`] sees the answers, with `at_the_end` set. The closure gets the operations of
     /// the plan.
     pub fn inspect(mut self, inspect: impl Fn(&[Operation]) -> Vec<Operation> + Send + Sync + 'static) -> Self {
-        self.inspections = Some(Arc::new(inspect));
+        self.definition.inspections = Some(Arc::new(inspect));
         self
     }
 
@@ -131,19 +109,19 @@ impl Simulation {
     /// A property that must hold at every step: a [`promise`], or a function that creates a
     /// [`Property`](dacapo_properties::Property), such as `NoOverdraft::default`.
     pub fn always(mut self, promise: impl Into<Always>) -> Self {
-        self.demands.always(promise);
+        self.definition.demands.always(promise);
         self
     }
 
     /// A property that must hold at the end.
     pub fn eventually(mut self, promise: impl Into<Eventually>) -> Self {
-        self.demands.eventually(promise);
+        self.definition.demands.eventually(promise);
         self
     }
 
     /// A situation that must happen with at least one seed; otherwise the check is inconclusive, and fails.
     pub fn sometimes(mut self, situation: Sometimes) -> Self {
-        self.demands.sometimes(situation);
+        self.definition.demands.sometimes(situation);
         self
     }
 
@@ -164,14 +142,14 @@ impl Simulation {
 
     /// The kinds of faults; the default is [`Faults::swarm`].
     pub fn faults(mut self, faults: Faults) -> Self {
-        self.profile = faults.in_profile(self.profile);
+        faults.apply(&mut self.definition.profile);
         self
     }
 
     /// Faults at times that the test chooses, besides those that are drawn: `at(…).crash("seats-0")`. For one certain
     /// schedule, combine them with [`Faults::calm`].
     pub fn planned(mut self, faults: impl IntoIterator<Item = Planned>) -> Self {
-        self.planned.extend(faults);
+        self.definition.planned.extend(faults);
         self
     }
 
@@ -210,20 +188,20 @@ impl Simulation {
 
     /// The number of customers; the default is 4.
     pub fn customers(mut self, customers: u32) -> Self {
-        self.profile.customers = customers;
+        self.definition.profile.customers = customers;
         self
     }
 
     /// The approximate number of operations in a run; the default is 80.
     pub fn operations(mut self, operations: usize) -> Self {
-        self.profile.operations = operations;
+        self.definition.profile.operations = operations;
         self
     }
 
     /// The time in which faults occur; the default is 12 simulated seconds. Customers start their operations in the
     /// first three quarters; what is left over is completed afterwards.
     pub fn lasting(mut self, duration: Duration) -> Self {
-        self.profile.duration_us = duration.as_micros() as u64;
+        self.definition.profile.duration_us = duration.as_micros() as u64;
         self
     }
 
@@ -242,26 +220,26 @@ impl Simulation {
 
     /// How long to shrink a failing plan, by the system's clock; the default is 20 seconds. Zero turns shrinking off.
     pub fn shrink_within(mut self, budget: Duration) -> Self {
-        self.shrink_within = budget;
+        self.definition.shrink_within = budget;
         self
     }
 
     /// Runs every seed twice and compares the traces. The default is to do this with the first seed only.
     pub fn twice(mut self) -> Self {
-        self.twice = true;
+        self.definition.twice = true;
         self
     }
 
     /// Runs the plans in this directory (`*.json`) first: saved plans of fixed bugs. A relative path starts at the
     /// package's directory.
     pub fn regressions(mut self, folder: impl Into<PathBuf>) -> Self {
-        self.regressions = Some(folder.into());
+        self.definition.regressions = Some(folder.into());
         self
     }
 
     /// The directory in which the plans of failures are saved; the default is `dacapo` in cargo's target directory.
     pub fn save_plans_in(mut self, folder: impl Into<PathBuf>) -> Self {
-        self.plans = Some(folder.into());
+        self.definition.plans = Some(folder.into());
         self
     }
 
@@ -284,21 +262,16 @@ impl Simulation {
         // A check that panicked has left nothing behind that the next one could stumble over.
         let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
         let scenario = self.composed()?;
+        let simulator = Simulator(&scenario);
         let check = Check {
-            runner: &Simulator(&scenario),
-            profile: &self.profile,
             change: &|plan: &mut Plan| {
                 self.limits.iter().for_each(|change| change(&mut plan.settings.limits));
-                planned::add(plan, &self.planned);
+                planned::add(plan, &self.definition.planned);
             },
             engine_of: &|seed| self.engine_of(seed),
-            demands: &self.demands,
-            shrink_within: self.shrink_within,
             // The random numbers of the embedded store belong to the whole process.
             jobs: 1,
-            twice: self.twice,
-            regressions: self.regressions.as_deref(),
-            plans: self.plans.as_deref(),
+            ..self.definition.check(&simulator)
         };
         check.run(which, environment)
     }
@@ -311,19 +284,10 @@ impl Simulation {
 
     /// The scenario for an engine. It checks everything that can be wrong before a plan is generated.
     fn composed(&self) -> Result<Composed, SetupError> {
-        self.check_services()?;
-        if self.workload.is_none() {
-            return Err(SetupError::NoWorkload);
-        }
-        if !(1..=100).contains(&self.profile.customers) {
-            return Err(SetupError::Customers(self.profile.customers));
-        }
-        if self.profile.duration_us < 1_000_000 {
-            return Err(SetupError::NoTime(Duration::from_micros(self.profile.duration_us)));
-        }
-        self.demands.check_names(dacapo_properties::PROMISES.iter().map(|promise| promise.name))?;
+        let cast: Vec<_> = self.services.iter().map(|spec| (&spec.name, spec.instances)).collect();
+        self.definition.validate(&cast, dacapo_properties::PROMISES.iter().map(|promise| promise.name).collect())?;
         Ok(Composed {
-            name: self.name,
+            definition: self.definition.clone(),
             services: self.services.iter().map(|spec| self.with_failures(spec)).collect(),
             untested: self.untested.clone(),
             former: self.former.iter().map(|spec| self.with_failures(spec)).collect(),
@@ -331,9 +295,6 @@ impl Simulation {
             calls: crate::outside::calls(&[&self.services[..], &self.former].concat()),
             stand_ins: self.stand_ins.clone(),
             has_timers: self.services.iter().any(|spec| !spec.sample().timers().is_empty()),
-            workload: self.workload.clone(),
-            inspections: self.inspections.clone(),
-            demands: self.demands.clone(),
         })
     }
 
@@ -341,22 +302,5 @@ impl Simulation {
     fn with_failures(&self, spec: &ServiceSpec) -> ServiceSpec {
         let Some(failing) = self.failing.clone() else { return spec.clone() };
         spec.clone().failing(move |event, attempt| failing(event, attempt))
-    }
-
-    fn check_services(&self) -> Result<(), SetupError> {
-        if self.services.is_empty() {
-            return Err(SetupError::NoServices);
-        }
-        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-        for spec in &self.services {
-            *counts.entry(spec.name.as_str()).or_default() += 1;
-            if counts[spec.name.as_str()] > 1 {
-                return Err(SetupError::ServiceTwice(spec.name.to_string()));
-            }
-            if spec.instances == 0 {
-                return Err(SetupError::NoInstances(spec.name.to_string()));
-            }
-        }
-        Ok(())
     }
 }

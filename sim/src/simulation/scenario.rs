@@ -3,19 +3,14 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_core::{Event, Key, ServiceName};
-use dacapo_harness::simulation::{Demands, INSPECTIONS_FROM};
+use dacapo_harness::simulation::{Definition, INSPECTIONS_FROM};
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec, handlers,
     scenario::{Draw, StandIn},
 };
 
-use super::Shape;
 use crate::outside;
 
-/// What customers do.
-pub(super) type Workload = Arc<dyn Fn(&mut dyn Draw, Shape) -> Vec<Operation> + Send + Sync>;
-/// What is asked at the end.
-pub(super) type Inspections = Arc<dyn Fn(&[Operation]) -> Vec<Operation> + Send + Sync>;
 /// What makes each outside for a run.
 pub(super) type StandIns = BTreeMap<ServiceName, Arc<dyn Fn() -> StandIn + Send + Sync>>;
 
@@ -32,12 +27,9 @@ pub(super) struct Words {
 /// The parts of a simulation that a run is made of.
 #[derive(Clone)]
 pub(super) struct Composed {
-    pub(super) name: &'static str,
+    pub(super) definition: Definition,
     pub(super) services: Vec<ServiceSpec>,
     pub(super) former: Vec<ServiceSpec>,
-    pub(super) workload: Option<Workload>,
-    pub(super) inspections: Option<Inspections>,
-    pub(super) demands: Demands,
     pub(super) untested: Vec<String>,
     pub(super) words: Words,
     pub(super) calls: Vec<(ServiceName, ServiceName)>,
@@ -45,19 +37,9 @@ pub(super) struct Composed {
     pub(super) has_timers: bool,
 }
 
-/// Gives a number to each that has none: its place in the list.
-fn numbered(mut operations: Vec<Operation>, first_id: u64) -> Vec<Operation> {
-    for (id, operation) in (first_id..).zip(&mut operations) {
-        if operation.id == 0 {
-            operation.id = id;
-        }
-    }
-    operations
-}
-
 impl Scenario for Composed {
     fn name(&self) -> &'static str {
-        self.name
+        self.definition.name
     }
 
     fn describe(&self) -> &'static str {
@@ -77,18 +59,12 @@ impl Scenario for Composed {
     }
 
     fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
-        let lasting = std::time::Duration::from_micros(duration_us);
-        let shape = Shape { customers, operations, lasting };
-        numbered(self.workload.as_ref().map_or_else(Vec::new, |draw_all| draw_all(draw, shape)), 1)
+        self.definition.draw(draw, customers, operations, duration_us)
     }
 
     fn inspections(&self, operations: &[Operation], first_id: u64) -> Vec<Operation> {
         assert!(first_id <= INSPECTIONS_FROM, "a workload has fewer operations");
-        let mut asked = self.inspections.as_ref().map_or_else(Vec::new, |inspect| inspect(operations));
-        for operation in &mut asked {
-            operation.id = 0;
-        }
-        numbered(asked, INSPECTIONS_FROM)
+        self.definition.inspect(operations)
     }
 
     fn former_releases(&self) -> Vec<ServiceSpec> {
@@ -109,6 +85,12 @@ impl Scenario for Composed {
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
         let of_timers = self.has_timers.then(handlers::of_timers);
-        self.demands.properties().into_iter().chain(of_timers).chain(outside::property(&self.calls)).collect()
+        self.definition
+            .demands
+            .properties()
+            .into_iter()
+            .chain(of_timers)
+            .chain(outside::property(&self.calls))
+            .collect()
     }
 }

@@ -5,6 +5,7 @@
 //! | module | content |
 //! |---|---|
 //! | `check` | running saved plans, then seeds |
+//! | `definition` | what the builders named `Simulation` share |
 //! | `demands` | what must hold, and what must happen |
 //! | `promise`, `situation` | both, made from closures |
 //! | `outside` | stand-ins for other systems |
@@ -20,6 +21,7 @@
 
 mod check;
 mod checked;
+mod definition;
 mod demands;
 mod error;
 mod failure;
@@ -38,6 +40,7 @@ mod which;
 pub use self::{
     check::Check,
     checked::Checked,
+    definition::Definition,
     demands::Demands,
     error::{CheckError, SetupError},
     failure::Failure,

@@ -1,0 +1,110 @@
+//! What every simulation test consists of, whether it runs services on the bus or programs.
+
+use std::{path::PathBuf, sync::Arc, time::Duration};
+
+use dacapo_core::ServiceName;
+use dacapo_properties::{Operation, scenario::Draw};
+
+use super::{
+    check::Check, demands::Demands, error::SetupError, planned::Planned, seen::INSPECTIONS_FROM, shape::Shape,
+};
+use crate::{engine::Engine, profile::Profile, run::Runner};
+
+/// Longer shrinking would take too much time in a test.
+const SHRINK_WITHIN: Duration = Duration::from_secs(20);
+
+type Workload = Arc<dyn Fn(&mut dyn Draw, Shape) -> Vec<Operation> + Send + Sync>;
+type Inspections = Arc<dyn Fn(&[Operation]) -> Vec<Operation> + Send + Sync>;
+
+/// The fields and checks that the builders named `Simulation` share. Their methods describe the fields.
+#[doc(hidden)]
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Definition {
+    pub name: &'static str,
+    pub workload: Option<Workload>,
+    pub inspections: Option<Inspections>,
+    pub demands: Demands,
+    pub profile: Profile,
+    pub planned: Vec<Planned>,
+    pub shrink_within: Duration,
+    pub twice: bool,
+    pub regressions: Option<PathBuf>,
+    pub plans: Option<PathBuf>,
+}
+
+impl Definition {
+    /// The defaults, under this name.
+    pub fn named(name: &'static str) -> Self {
+        Self {
+            name,
+            workload: None,
+            inspections: None,
+            demands: Demands::default(),
+            profile: Profile::swarm(),
+            planned: Vec::new(),
+            shrink_within: SHRINK_WITHIN,
+            twice: false,
+            regressions: None,
+            plans: None,
+        }
+    }
+
+    /// Finds what is wrong before a plan is drawn. `cast` has each service or program with its number of instances;
+    /// `taken` has the names of the properties that are checked besides the test's own.
+    pub fn validate(&self, cast: &[(&ServiceName, usize)], taken: Vec<&'static str>) -> Result<(), SetupError> {
+        if cast.is_empty() {
+            return Err(SetupError::NoServices);
+        }
+        for (index, (name, instances)) in cast.iter().enumerate() {
+            if cast[..index].iter().any(|(earlier, _)| earlier == name) {
+                return Err(SetupError::ServiceTwice(name.to_string()));
+            }
+            if *instances == 0 {
+                return Err(SetupError::NoInstances(name.to_string()));
+            }
+        }
+        if self.workload.is_none() {
+            return Err(SetupError::NoWorkload);
+        }
+        if !(1..=100).contains(&self.profile.customers) {
+            return Err(SetupError::Customers(self.profile.customers));
+        }
+        if self.profile.duration_us < 1_000_000 {
+            return Err(SetupError::NoTime(Duration::from_micros(self.profile.duration_us)));
+        }
+        self.demands.check_names(taken)
+    }
+
+    /// Draws the workload, for [`Scenario::workload`](dacapo_properties::Scenario::workload).
+    pub fn draw(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
+        let shape = Shape { customers, operations, lasting: Duration::from_micros(duration_us) };
+        let mut drawn = self.workload.as_ref().map_or_else(Vec::new, |workload| workload(draw, shape));
+        for (id, operation) in (1..).zip(&mut drawn).filter(|(_, operation)| operation.id == 0) {
+            operation.id = id;
+        }
+        drawn
+    }
+
+    /// The requests at the end of a run, for [`Scenario::inspections`](dacapo_properties::Scenario::inspections).
+    pub fn inspect(&self, operations: &[Operation]) -> Vec<Operation> {
+        let asked = self.inspections.as_ref().map_or_else(Vec::new, |inspect| inspect(operations));
+        (INSPECTIONS_FROM..).zip(asked).map(|(id, operation)| Operation { id, ..operation }).collect()
+    }
+
+    /// Its check by this runner. The builder replaces what it does in another way.
+    pub fn check<'a>(&'a self, runner: &'a dyn Runner) -> Check<'a> {
+        Check {
+            runner,
+            profile: &self.profile,
+            change: &|_| {},
+            engine_of: &|_| Engine::default(),
+            demands: &self.demands,
+            shrink_within: self.shrink_within,
+            jobs: 1,
+            twice: self.twice,
+            regressions: self.regressions.as_deref(),
+            plans: self.plans.as_deref(),
+        }
+    }
+}
