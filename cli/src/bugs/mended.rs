@@ -3,7 +3,7 @@
 use std::{env, fs, path::Path, sync::LazyLock};
 
 use dacapo_core::digest::digest_of;
-use dacapo_harness::{Engines, Plan, RunOptions, Runner, neighbours};
+use dacapo_harness::{Engines, Plan, Runner, neighbours::Nearby};
 use dacapo_sim::bugbase::KnownBug;
 
 use crate::{
@@ -13,51 +13,30 @@ use crate::{
     view::record::DIRECTORY,
 };
 
-/// What other timings of a plan show.
-pub(crate) enum Nearby {
-    /// None of so many fails as the bug did.
-    Passes(usize),
-    /// This one does, with this message.
-    Fails(Box<Plan>, String),
+/// Tries other timings of a bug's plan that passes.
+pub(crate) fn nearby(runner: &dyn Runner, bug: &KnownBug, plan: &Plan) -> Nearby {
+    Nearby::of(runner, plan, &|_| bug.engine, Some(&bug.property))
 }
 
-impl Nearby {
-    /// Tries other timings of a bug's plan that passes.
-    pub(crate) fn of(runner: &dyn Runner, bug: &KnownBug, plan: &Plan) -> Self {
-        let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
-        let mut tried = 0;
-        for plan in neighbours(plan) {
-            // What cannot be carried out says nothing.
-            let Ok(outcome) = runner.run(&plan, &options) else { continue };
-            tried += 1;
-            // Lines of the code may have moved, so that any violation of the property counts.
-            if let Some(violation) = outcome.violation.filter(|violation| violation.property == bug.property) {
-                return Self::Fails(Box::new(plan), violation.message);
-            }
+/// What they show, in words. A plan that fails is written to a file, which the verdict names.
+pub(crate) fn verdict(nearby: &Nearby, bug: &KnownBug) -> anyhow::Result<String> {
+    let changes = changes(bug);
+    match nearby {
+        Nearby::Passes(tried) => {
+            Ok(format!("{}: it passes with {tried} other timings, too; {changes}", good("mended")))
         }
-        Self::Passes(tried)
-    }
-
-    /// The verdict. A plan that fails is written to a file, which it names.
-    pub(crate) fn verdict(&self, bug: &KnownBug) -> anyhow::Result<String> {
-        let changes = changes(bug);
-        match self {
-            Self::Passes(tried) => {
-                Ok(format!("{}: it passes with {tried} other timings, too; {changes}", good("mended")))
-            }
-            Self::Fails(plan, message) => {
-                let file = Path::new(DIRECTORY).join(format!("{}-retimed.json", bug.id));
-                fs::create_dir_all(DIRECTORY)?;
-                fs::write(&file, plan.to_json())?;
-                let engine = engine_flag(&plan.scenario, bug.engine, Engines::Both.of(plan.seed));
-                Ok(format!(
-                    "{}: {changes}, and with another timing it still violates {}: {message}; see `{} replay {}{engine}`",
-                    bad("not mended"),
-                    bug.property,
-                    program(),
-                    word(file.display()),
-                ))
-            }
+        Nearby::Fails { plan, message, .. } => {
+            let file = Path::new(DIRECTORY).join(format!("{}-retimed.json", bug.id));
+            fs::create_dir_all(DIRECTORY)?;
+            fs::write(&file, plan.to_json())?;
+            let engine = engine_flag(&plan.scenario, bug.engine, Engines::Both.of(plan.seed));
+            Ok(format!(
+                "{}: {changes}, and with another timing it still violates {}: {message}; see `{} replay {}{engine}`",
+                bad("not mended"),
+                bug.property,
+                program(),
+                word(file.display()),
+            ))
         }
     }
 }

@@ -8,20 +8,18 @@ use std::{
 use anyhow::Context as _;
 use clap::Args;
 use dacapo_harness::{
+    bugbase::saver::{FailureSaver, Shrinking},
+    campaign::verdict::Conclusion,
     partition::{JournalError, Merged, journals_below, merge},
     simulation::MergedCheck,
 };
 use dacapo_sim::BugBase;
 
-use super::save::{FailureSaver, Shrinking};
 use crate::{
     exit::{Exit, Usage},
     sim_command::partition,
     terminal::{Terminal, bad, count, good},
 };
-
-/// The first of these that any campaign ends with is the exit code.
-const WORST_FIRST: [Exit; 4] = [Exit::Violated, Exit::NotDeterministic, Exit::Failed, Exit::Inconclusive];
 
 /// `bugs merge`
 #[derive(Debug, Args)]
@@ -81,23 +79,23 @@ fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> an
             .with_context(|| format!("cannot write the report to {}", report.display()))?;
     }
     let mut saver = FailureSaver::new(bugs, Shrinking::of(arguments.no_shrink, arguments.shrink_all));
-    let mut exits = Vec::new();
+    let mut conclusions = Vec::new();
     for merged in &campaigns {
-        if !exits.is_empty() {
+        if !conclusions.is_empty() {
             terminal.line("");
         }
         tell(terminal, merged);
-        exits.push(if merged.name == partition::NAME {
+        conclusions.push(if merged.name == partition::NAME {
             partition::conclude(terminal, merged, &mut saver, arguments.verbose, arguments.report.as_deref())?
         } else {
             conclude_check(terminal, merged)?
         });
     }
-    if exits.len() > 1 {
-        let passed = exits.iter().filter(|exit| **exit == Exit::Passed).count();
-        terminal.line(format_args!("\n{passed} of {} campaigns passed", exits.len()));
+    if conclusions.len() > 1 {
+        let passed = conclusions.iter().filter(|conclusion| **conclusion == Conclusion::Passed).count();
+        terminal.line(format_args!("\n{passed} of {} campaigns passed", conclusions.len()));
     }
-    Ok(WORST_FIRST.into_iter().find(|exit| exits.contains(exit)).unwrap_or(Exit::Passed))
+    Ok(conclusions.into_iter().max().map_or(Exit::Passed, Exit::from))
 }
 
 fn tell(terminal: &Terminal, merged: &Merged) {
@@ -119,24 +117,21 @@ fn tell(terminal: &Terminal, merged: &Merged) {
 }
 
 /// The verdict of a test in Rust.
-fn conclude_check(terminal: &Terminal, merged: &Merged) -> anyhow::Result<Exit> {
+fn conclude_check(terminal: &Terminal, merged: &Merged) -> anyhow::Result<Conclusion> {
     let check = MergedCheck::of(merged)?;
     terminal.object("check", &check);
     terminal.status("test", &check.test);
     if let Some(failure) = &check.failure {
         terminal.line(format_args!("{}: {failure}", bad("failed")));
-        return Ok(Exit::Violated);
-    }
-    if let Some(seed) = merged.differing.first() {
+    } else if let Some(seed) = merged.differing.first() {
         terminal.sentence(format_args!("{}: seed {seed} has different fingerprints in two reports", bad("failed")));
-        return Ok(Exit::NotDeterministic);
+    } else {
+        terminal.status("fingerprint", check.fingerprint);
+        let held = format!("every property held in {}", count(check.seeds as u64, "seed", "seeds"));
+        terminal.sentence(match check.conclusion {
+            Conclusion::Passed => format!("{}: {held}", good("passed")),
+            _ => format!("{}: {held}, but {}", bad("inconclusive"), check.untested.join("; ")),
+        });
     }
-    terminal.status("fingerprint", check.fingerprint);
-    let held = format!("every property held in {}", count(check.seeds as u64, "seed", "seeds"));
-    if check.untested.is_empty() {
-        terminal.sentence(format_args!("{}: {held}", good("passed")));
-        return Ok(Exit::Passed);
-    }
-    terminal.sentence(format_args!("{}: {held}, but {}", bad("inconclusive"), check.untested.join("; ")));
-    Ok(Exit::Inconclusive)
+    Ok(check.conclusion)
 }

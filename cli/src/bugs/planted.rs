@@ -10,6 +10,10 @@ use std::{collections::BTreeMap, sync::Arc, thread, time::Duration};
 use clap::{Args, ValueEnum as _, builder::PossibleValue};
 use dacapo_backends::clock::SystemClock;
 use dacapo_core::planted::{BUILT_IN, Bug};
+use dacapo_harness::{
+    campaign::result::{SeedFailure, SeedResult},
+    report::Telling,
+};
 use dacapo_sim::{Minimality, Plan, RunOptions, ShrinkOptions, shrink};
 use serde::Serialize;
 
@@ -21,7 +25,7 @@ use crate::{
     provenance::Provenance,
     scenarios,
     seed::Seed,
-    sim_command::{CampaignConfig, Failure, Pool, SeedResult, Telling, planted, word},
+    sim_command::{CampaignConfig, Pool, planted, word},
     stopwatch::Stopwatch,
     terminal::{Terminal, count, strong},
 };
@@ -202,7 +206,7 @@ fn hunt(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) -> anyhow
             break;
         }
         if let Some(result) = pool.next()? {
-            let index = (result.seed.0 - 1) / arguments.cap;
+            let index = (result.seed - 1) / arguments.cap;
             let campaign = &mut campaigns[index as usize];
             campaign.in_flight = false;
             campaign.tried += 1;
@@ -222,9 +226,9 @@ fn hunt(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) -> anyhow
 fn detection(result: SeedResult) -> anyhow::Result<Option<(String, Plan)>> {
     match result.failure {
         None => Ok(None),
-        Some(Failure::Violated(violated)) => Ok(Some((violated.property, Plan::from_json(&violated.plan)?))),
-        Some(Failure::Differs(words)) => anyhow::bail!("two runs of seed {} differ: {words}", result.seed),
-        Some(Failure::Harness(reason)) => anyhow::bail!("the simulator failed at seed {}: {reason}", result.seed),
+        Some(SeedFailure::Violated(violated)) => Ok(Some((violated.property, Plan::from_json(&violated.plan)?))),
+        Some(SeedFailure::Differs(words)) => anyhow::bail!("two runs of seed {} differ: {words}", result.seed),
+        Some(SeedFailure::Harness(reason)) => anyhow::bail!("the simulator failed at seed {}: {reason}", result.seed),
     }
 }
 

@@ -6,6 +6,7 @@
 use std::{collections::BTreeMap, fs};
 
 use anyhow::Context as _;
+use dacapo_harness::neighbours::Nearby;
 use dacapo_sim::{
     BugBase, Engine, Outcome, Plan, RunOptions,
     marks::{Needs, marks},
@@ -13,7 +14,7 @@ use dacapo_sim::{
 };
 use serde::Serialize;
 
-use super::{PromoteArguments, mended::Nearby, named};
+use super::{PromoteArguments, mended, named};
 use crate::{
     exit::{Exit, Usage},
     scenarios,
@@ -55,8 +56,8 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
         terminal.note("only a fixed bug can be promoted: fix it first");
         return Ok(Exit::Violated);
     }
-    if let nearby @ Nearby::Fails(..) = Nearby::of(&*runner, &bug, plan) {
-        terminal.aside(nearby.verdict(&bug)?);
+    if let nearby @ Nearby::Fails { .. } = mended::nearby(&*runner, &bug, plan) {
+        terminal.aside(mended::verdict(&nearby, &bug)?);
         terminal.note("only a fixed bug can be promoted: fix it first");
         return Ok(Exit::Violated);
     }

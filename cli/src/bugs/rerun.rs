@@ -1,14 +1,10 @@
 //! `dacapo bugs rerun`: whether saved bugs still fail.
 
-use dacapo_harness::Runner;
+use dacapo_harness::{Runner, neighbours::Nearby};
 use dacapo_sim::{BugBase, Plan, RunOptions, bugbase::KnownBug};
 use serde::Serialize;
 
-use super::{
-    RerunArguments, all,
-    mended::{self, Nearby},
-    named,
-};
+use super::{RerunArguments, all, mended, named};
 use crate::{
     exit::{Exit, Usage},
     scenarios,
@@ -74,8 +70,8 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &RerunArgument
         let mut found = rerun(&*runner, bug, &bug.plan)?;
         let mut small = bug.small.as_ref().map(|small| rerun(&*runner, bug, &small.plan)).transpose()?;
         let passes = found == RerunResult::PassesNow && small.as_ref().is_none_or(|it| *it == RerunResult::PassesNow);
-        let nearby = passes.then(|| Nearby::of(&*runner, bug, bug.smallest()));
-        if let Some(Nearby::Fails(_, message)) = &nearby {
+        let nearby = passes.then(|| mended::nearby(&*runner, bug, bug.smallest()));
+        if let Some(Nearby::Fails { message, .. }) = &nearby {
             *small.as_mut().unwrap_or(&mut found) = RerunResult::FailsNearby { message: message.clone() };
         }
         failing += u64::from(!matches!(nearby, Some(Nearby::Passes(_))));
@@ -86,7 +82,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &RerunArgument
         }
         let changes = mended::changes(bug);
         if let Some(nearby) = nearby {
-            terminal.item(format_args!("  {}", nearby.verdict(bug)?));
+            terminal.item(format_args!("  {}", mended::verdict(&nearby, bug)?));
         }
         terminal.object("rerun", &RerunLine { id: &bug.id, property: &bug.property, found, small, changes });
     }

@@ -2,7 +2,7 @@
 
 use dacapo_sim::{BugBase, bugbase::KnownBug};
 
-use super::{ShowArguments, list::BugLine, mended::Nearby, named};
+use super::{ShowArguments, list::BugLine, mended, named};
 use crate::{
     diagnose::plan_text,
     exit::Exit,
@@ -69,7 +69,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments
 fn as_it_is_now(terminal: &Terminal, bug: &KnownBug) -> anyhow::Result<()> {
     let (runner, plan) = (scenarios::runner(&bug.scenario)?, bug.smallest());
     let Some(violated) = violated_in(&*runner, plan, bug.engine)? else {
-        let verdict = Nearby::of(&*runner, bug, plan).verdict(bug)?;
+        let verdict = mended::verdict(&mended::nearby(&*runner, bug, plan), bug)?;
         as_it_was(terminal, bug);
         terminal.sentence(format_args!("its plan passes now; {verdict}"));
         terminal.line("");
@@ -79,7 +79,7 @@ fn as_it_is_now(terminal: &Terminal, bug: &KnownBug) -> anyhow::Result<()> {
         as_it_was(terminal, bug);
         terminal.line("its plan fails in another way or place now:\n");
     }
-    tell(terminal, &violated, false);
+    tell(terminal, &violated, plan);
     Ok(())
 }
 

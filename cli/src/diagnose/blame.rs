@@ -97,7 +97,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Re
     };
     let wall_s = watch.elapsed().as_secs_f64();
     if let Some(violated) = violated_in(&*runner, plan, engine).map_err(|error| Usage::error(error.to_string()))? {
-        tell(terminal, &violated, false);
+        tell(terminal, &violated, plan);
     }
     report(terminal, &blame, wall_s);
     let record = record_of(&blame);

@@ -77,7 +77,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
     let known = subject.known.as_ref().filter(|bug| bug.engine == engine && bug.plan == *whole);
     let file = save(arguments, known, &shrunk)?;
     if let Some(violated) = violated_in(&*runner, &shrunk.plan, engine).map_err(|no| Usage::error(no.to_string()))? {
-        tell(terminal, &violated, false);
+        tell(terminal, &violated, &shrunk.plan);
     }
     report(terminal, whole, &shrunk, other.as_ref(), wall_s);
     let again = match (&file, known) {

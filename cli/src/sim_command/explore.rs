@@ -1,14 +1,19 @@
-//! `dacapo sim`: a campaign of many seeds.
-//!
-//! Seeds are started in order. After a failure no later seed is started, and the earlier ones are completed. The
-//! results end with the first failing seed, so the same command prints the same result whatever the number of workers.
+//! `dacapo sim`: a campaign of many seeds, with processes as its workers.
 
-use std::{collections::BTreeMap, fs, thread};
+use std::{fs, thread, time::Duration};
 
 use dacapo_core::planted::Bug;
 use dacapo_harness::{
+    bugbase::saver::{FailureSaver, Shrinking},
+    campaign::{
+        end::{CampaignEnd, Coverage},
+        result::SeedResult,
+        schedule::{Schedule, Workers},
+        tally::Tally,
+        verdict::Verdict,
+    },
     marks::{Mark, one_in},
-    partition::{Journal, Partition},
+    report::Telling,
 };
 use dacapo_sim::{
     Engine, Engines,
@@ -17,19 +22,9 @@ use dacapo_sim::{
 };
 use serde::Serialize;
 
-use super::{
-    CampaignConfig, Telling,
-    campaign_end::{CampaignEnd, Coverage},
-    partition,
-    pool::Pool,
-    report::report,
-    result::{Failure, SeedResult},
-    summary::CampaignInfo,
-    tally::Tally,
-};
+use super::{CampaignConfig, partition, pool::Pool, report::report, summary::CampaignInfo};
 use crate::{
     arguments::SimArguments,
-    bugs::save::{FailureSaver, Shrinking},
     exit::{Exit, Usage},
     interrupt::Interrupt,
     provenance::Provenance,
@@ -65,7 +60,7 @@ pub(super) struct Begun<'a> {
 /// The result of a seed, for `--json`.
 #[derive(Serialize)]
 pub(super) struct SeedLine<'a> {
-    seed: Seed,
+    seed: u64,
     engine: Engine,
     passed: bool,
     property: Option<&'a str>,
@@ -77,44 +72,36 @@ pub(super) struct SeedLine<'a> {
 }
 
 impl<'a> SeedLine<'a> {
-    pub(super) fn of(result: &'a SeedResult) -> Self {
-        let step = match &result.failure {
-            Some(Failure::Violated(violated)) => Some(violated.step),
-            _ => None,
-        };
-        Self {
+    pub(super) fn write(terminal: &Terminal, result: &'a SeedResult) {
+        let line = Self {
             seed: result.seed,
             engine: result.engine,
             passed: result.failure.is_none(),
             property: result.failed(),
-            step,
+            step: result.violated().map(|violated| violated.step),
             fingerprint: format!("{:016x}", result.fingerprint),
             simulated_s: result.simulated_us as f64 / 1e6,
             events: result.events,
             records: result.records,
-        }
+        };
+        terminal.object("seed", &line);
     }
 }
 
-/// A running campaign.
-struct Campaign<'a> {
+/// The worker processes of a running campaign, and what the user sees of them.
+struct Processes<'a> {
     terminal: &'a Terminal,
-    arguments: &'a SimArguments,
-    /// The seeds in order; none when time is the limit.
-    seeds: Option<u64>,
-    first: Seed,
-    /// By the seed's place in the order.
-    results: BTreeMap<u64, SeedResult>,
-    /// The place of the first seed that failed.
-    first_failure: Option<u64>,
-    coverage: Coverage,
-    /// The place up to which it is covered.
-    covered: Option<u64>,
-    running: Tally,
-    /// Of a partition.
-    journal: Option<Journal>,
-    /// How many of the seeds are run here.
-    share: Option<u64>,
+    config: &'a CampaignConfig,
+    provenance: &'a Provenance,
+    expected: &'a [Mark],
+    pool: Pool,
+    jobs: usize,
+    directory: WorkDirectory,
+    interrupt: Interrupt,
+    watch: &'a Stopwatch,
+    time: Option<Duration>,
+    progress: Progress,
+    standing: ProgressState,
 }
 
 /// Runs a campaign.
@@ -138,7 +125,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         fs::create_dir_all(report)
             .map_err(|error| Usage::error(format!("cannot write the report to {}: {error}", report.display())))?;
     }
-    let mut directory = WorkDirectory::open()?;
+    let directory = WorkDirectory::open()?;
     let interrupt = Interrupt::listen()?;
     let watch = Stopwatch::start();
     let seeds = match (arguments.seeds, arguments.time) {
@@ -154,36 +141,43 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         expected.retain(|mark| one_in(mark.name, &config.profile).is_none_or(|runs| runs < SEEDS_UNTIL_COVERED));
     }
     let first = arguments.seed.unwrap_or(FIRST_SEED);
-    let mut campaign = Campaign {
-        terminal,
-        arguments,
-        seeds,
-        first,
-        results: BTreeMap::new(),
-        first_failure: None,
-        coverage: Coverage::default(),
-        covered: None,
-        running: Tally::of(&config.profile),
-        journal: partition::begin(arguments, &config, first, seeds, &provenance)?,
-        share: seeds,
+    let all_seeds = || (0..seeds.unwrap_or(u64::MAX)).map(move |place| first.plus(place).0);
+    let engine_of = |seed| config.engines.of(seed);
+    let mut share = partition::begin(arguments, &config, first, seeds, &provenance)?;
+    let seeds_here = match arguments.share.partition {
+        Some(partition) => seeds.map(|_| partition.deal(all_seeds(), engine_of).count() as u64),
+        None => seeds,
     };
-    let is_part = campaign.journal.is_some();
-    if is_part {
-        campaign.share = seeds.map(|_| campaign.dealt(config.engines).count() as u64);
-    }
-    campaign.announce(&config);
-    let ended = campaign.explore(&config, &expected, &mut directory, &provenance, &interrupt, &watch)?;
-
-    let cut = campaign.cut();
-    if let Some(journal) = campaign.journal.filter(|_| ended != CampaignEnd::Interrupted) {
-        journal.end(&partition::End { wall_s: watch.elapsed().as_secs_f64(), clean: provenance.clean })?;
-    }
-    let mut tally = Tally { is_part, ..Tally::of(&config.profile) };
-    for (place, result) in campaign.results {
-        if cut.is_none_or(|cut| place <= cut) {
-            terminal.object("seed", &SeedLine::of(&result));
-            tally.add(result);
-        }
+    announce(terminal, arguments, &config, first, seeds);
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    let jobs = arguments.jobs.map_or(cores, |jobs| jobs as usize);
+    let jobs = jobs.min(seeds_here.map_or(jobs, |seeds| seeds.max(1) as usize));
+    let mut processes = Processes {
+        terminal,
+        config: &config,
+        provenance: &provenance,
+        expected: &expected,
+        pool: Pool::start(&config, jobs)?,
+        jobs,
+        directory,
+        interrupt,
+        watch: &watch,
+        time: arguments.time,
+        progress: Progress::new(seeds_here),
+        standing: ProgressState { of: seeds_here, ..ProgressState::default() },
+    };
+    let schedule = Schedule {
+        seeds: &mut all_seeds(),
+        engine_of: &engine_of,
+        keep_going: arguments.keep_going,
+        until_covered: arguments.until_covered.map(|quiet| Coverage::of(&expected, quiet)),
+        share: share.as_mut(),
+    };
+    let mut tally = Tally::of(&config.profile);
+    let ended = schedule.run(&mut processes, &mut tally)?;
+    processes.finish(ended);
+    if let Some(share) = share.filter(|_| ended != CampaignEnd::Interrupted) {
+        share.end(&partition::End { wall_s: watch.elapsed().as_secs_f64(), clean: provenance.clean })?;
     }
     let info = CampaignInfo {
         scenario: &config.scenario,
@@ -196,13 +190,13 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         verbose: arguments.verbose,
         wall_s: watch.elapsed().as_secs_f64(),
         provenance: &provenance,
-        exit: tally.exit(&expected, ended),
+        verdict: Verdict::of_campaign(&tally, ended, &expected),
     };
     // Who interrupts a campaign wants its results now, and can shrink and blame later.
     let shrinking = Shrinking::of(arguments.no_shrink || ended == CampaignEnd::Interrupted, arguments.shrink_all);
     let mut saver = FailureSaver::new(&arguments.bugs, shrinking);
     report(terminal, Some(&mut saver), &tally, &info, reports.as_deref())?;
-    Ok(info.exit)
+    Ok(info.verdict.conclusion.into())
 }
 
 /// The scenario's name; for `--services` and `--program`, it says where they are.
@@ -215,149 +209,90 @@ fn scenario_of(arguments: &SimArguments) -> anyhow::Result<String> {
     }
 }
 
-impl Campaign<'_> {
-    /// The seeds that are run here, in order.
-    fn dealt(&self, engines: Engines) -> impl Iterator<Item = Seed> + use<> {
-        let (first, partition) = (self.first, self.arguments.share.partition.unwrap_or(Partition::WHOLE));
-        let all = (0..self.seeds.unwrap_or(u64::MAX)).map(move |place| first.plus(place).0);
-        partition.deal(all, move |seed| engines.of(seed)).map(|(_, seed)| Seed(seed))
+impl Workers<anyhow::Error> for Processes<'_> {
+    fn jobs(&self) -> usize {
+        self.jobs
     }
 
-    fn announce(&self, config: &CampaignConfig) {
-        let what = match (self.seeds, self.arguments.time) {
-            (Some(1), _) => format!("seed {}", self.first),
-            (Some(seeds), _) if self.arguments.until_covered.is_some() => {
-                format!("up to {seeds} seeds from {}, until everything is covered", self.first)
-            }
-            (Some(seeds), _) => {
-                format!("{} from {}", count(seeds, "seed", "seeds"), self.first)
-            }
-            (None, Some(time)) => format!("seeds from {} for {} s", self.first, time.as_secs()),
-            (None, None) => format!("seeds from {}", self.first),
-        };
-        let what = match self.arguments.share.partition.zip(partition::report_directory(self.arguments)) {
-            Some((partition, report)) => format!("partition {partition} of {what}, reported in {}", report.display()),
-            None => what,
-        };
-        let bug = config.bug.map(|bug| format!(", with the planted bug {} ({})", bug.name(), bug.story()));
-        self.terminal.aside(format_args!(
-            "{} {}, profile {}, {}: {what}{}{}",
-            strong("sim"),
-            config.scenario,
-            config.profile,
-            engines_words(&config.scenario, config.engines),
-            if config.verify { ", each run twice" } else { "" },
-            bug.unwrap_or_default(),
-        ));
+    fn start(&mut self, seed: u64) -> anyhow::Result<()> {
+        self.directory.record_start(&Begun {
+            seed: Seed(seed),
+            scenario: &self.config.scenario,
+            profile: &self.config.profile,
+            bug: self.config.bug.map(Bug::name),
+            commit: &self.provenance.commit,
+        })?;
+        let idle = self.pool.idle().expect("no more seeds run than there are workers");
+        self.pool.give(idle, Seed(seed))
     }
 
-    /// Runs seeds until the campaign ends; returns why.
-    fn explore(
-        &mut self,
-        config: &CampaignConfig,
-        expected: &[Mark],
-        directory: &mut WorkDirectory,
-        provenance: &Provenance,
-        interrupt: &Interrupt,
-        watch: &Stopwatch,
-    ) -> anyhow::Result<CampaignEnd> {
-        let cores = thread::available_parallelism().map_or(1, usize::from);
-        let jobs = self.arguments.jobs.map_or(cores, |jobs| jobs as usize);
-        let jobs = jobs.min(self.share.map_or(jobs, |seeds| seeds.max(1) as usize));
-        let mut pool = Pool::start(config, jobs)?;
-        let mut progress = Progress::new(self.share);
-        let mut dealt = self.dealt(config.engines);
-        let mut time_is_out = false;
-        let interrupted = loop {
-            if interrupt.asked() {
-                break true;
-            }
-            time_is_out |= self.arguments.time.is_some_and(|time| watch.elapsed() >= time);
-            let stop = time_is_out || self.cut().is_some();
-            while let Some(index) = pool.idle()
-                && !stop
-                && let Some(seed) = dealt.next()
-            {
-                if let Some(journal) = &mut self.journal {
-                    journal.begun(seed.0)?;
-                }
-                directory.record_start(&Begun {
-                    seed,
-                    scenario: &config.scenario,
-                    profile: &config.profile,
-                    bug: config.bug.map(Bug::name),
-                    commit: &provenance.commit,
-                })?;
-                pool.give(index, seed)?;
-            }
-            let in_flight = pool.in_flight();
-            if in_flight.is_empty() || self.none_matters(&in_flight) {
-                break false;
-            }
-            if let Some(result) = pool.next()? {
-                let place = self.place(result.seed);
-                if let Some(journal) = &mut self.journal {
-                    journal.done(place, result.seed.0, result.fingerprint, &result)?;
-                }
-                self.take(result, expected, &progress);
-            }
-            progress.show(self.terminal, &self.standing(expected));
-        };
-        progress.finish();
-        let in_flight = pool.in_flight();
-        if interrupted && !in_flight.is_empty() {
-            let seeds: Vec<String> = in_flight.iter().map(ToString::to_string).collect();
+    fn wait(&mut self, so_far: &Tally) -> anyhow::Result<Option<SeedResult>> {
+        self.standing.missing = so_far.missing(self.expected).into_iter().map(str::to_owned).collect();
+        self.progress.show(self.terminal, &self.standing);
+        let Some(result) = self.pool.next()? else { return Ok(None) };
+        self.standing.done += 1;
+        self.standing.simulated_s += result.simulated_us as f64 / 1e6;
+        if let Some(property) = result.failed() {
+            self.standing.failed += 1;
+            let note = || self.terminal.note(format_args!("{} seed {}: {property}", bad("failed"), result.seed));
+            self.progress.aside(note);
+        }
+        Ok(Some(result))
+    }
+
+    fn counted(&mut self, result: &SeedResult) {
+        if self.terminal.is_json() {
+            self.progress.aside(|| SeedLine::write(self.terminal, result));
+        }
+    }
+
+    fn is_time_over(&self) -> bool {
+        self.time.is_some_and(|time| self.watch.elapsed() >= time)
+    }
+
+    fn is_interrupted(&self) -> bool {
+        self.interrupt.asked()
+    }
+}
+
+impl Processes<'_> {
+    /// Ends the workers, and removes the progress bar.
+    fn finish(self, ended: CampaignEnd) {
+        self.progress.finish();
+        let seeds: Vec<String> = self.pool.in_flight().iter().map(ToString::to_string).collect();
+        if ended == CampaignEnd::Interrupted && !seeds.is_empty() {
             self.terminal.note(format_args!("interrupted while running seeds {}", seeds.join(", ")));
         }
-        Ok(match self.cut() {
-            _ if interrupted => CampaignEnd::Interrupted,
-            Some(cut) if self.covered == Some(cut) => CampaignEnd::Covered,
-            Some(_) => CampaignEnd::FirstFailure,
-            None if time_is_out => CampaignEnd::TimeOver,
-            None if self.arguments.until_covered.is_some() => CampaignEnd::CapReached,
-            None => CampaignEnd::SeedsDone,
-        })
     }
+}
 
-    /// The place after which results are ignored: the first failure, or where everything was covered.
-    fn cut(&self) -> Option<u64> {
-        let failed = self.first_failure.filter(|_| !self.arguments.keep_going);
-        failed.into_iter().chain(self.covered).min()
-    }
-
-    fn place(&self, seed: Seed) -> u64 {
-        seed.0.wrapping_sub(self.first.0)
-    }
-
-    /// Whether the results of all running seeds would be ignored.
-    fn none_matters(&self, in_flight: &[Seed]) -> bool {
-        self.cut().is_some_and(|cut| in_flight.iter().all(|seed| self.place(*seed) > cut))
-    }
-
-    fn take(&mut self, result: SeedResult, expected: &[Mark], progress: &Progress) {
-        let place = self.place(result.seed);
-        if let Some(property) = result.failed() {
-            self.first_failure = Some(self.first_failure.map_or(place, |first| first.min(place)));
-            progress.aside(|| {
-                self.terminal.note(format_args!("{} seed {}: {property}", bad("failed"), result.seed));
-            });
+/// Says what is about to run; `seeds` is none when time is the limit.
+fn announce(terminal: &Terminal, arguments: &SimArguments, config: &CampaignConfig, first: Seed, seeds: Option<u64>) {
+    let what = match (seeds, arguments.time) {
+        (Some(1), _) => format!("seed {first}"),
+        (Some(seeds), _) if arguments.until_covered.is_some() => {
+            format!("up to {seeds} seeds from {first}, until everything is covered")
         }
-        if let Some(quiet) = self.arguments.until_covered {
-            self.covered = self.covered.or(self.coverage.take(place, &result, expected, quiet));
+        (Some(seeds), _) => {
+            format!("{} from {first}", count(seeds, "seed", "seeds"))
         }
-        self.running.add(result.clone());
-        self.results.insert(place, result);
-    }
-
-    fn standing(&self, expected: &[Mark]) -> ProgressState {
-        ProgressState {
-            done: self.running.seeds,
-            of: self.share,
-            failed: self.running.failed.len() as u64,
-            simulated_s: self.running.simulated_us as f64 / 1e6,
-            missing: self.running.missing(expected).into_iter().map(str::to_owned).collect(),
-        }
-    }
+        (None, Some(time)) => format!("seeds from {first} for {} s", time.as_secs()),
+        (None, None) => format!("seeds from {first}"),
+    };
+    let what = match arguments.share.partition.zip(partition::report_directory(arguments)) {
+        Some((partition, report)) => format!("partition {partition} of {what}, reported in {}", report.display()),
+        None => what,
+    };
+    let bug = config.bug.map(|bug| format!(", with the planted bug {} ({})", bug.name(), bug.story()));
+    terminal.aside(format_args!(
+        "{} {}, profile {}, {}: {what}{}{}",
+        strong("sim"),
+        config.scenario,
+        config.profile,
+        engines_words(&config.scenario, config.engines),
+        if config.verify { ", each run twice" } else { "" },
+        bug.unwrap_or_default(),
+    ));
 }
 
 fn engines_words(scenario: &str, engines: Engines) -> String {

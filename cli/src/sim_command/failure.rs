@@ -1,36 +1,27 @@
-//! The report of a failure: which property, what happened, which faults were involved, and the commands to look into
-//! it.
+//! A failure on the terminal: the report of [`dacapo_harness::report`], with what was saved and the commands to look
+//! into it.
 
 use std::{fmt::Display, path::PathBuf};
 
-use dacapo_core::Timestamp;
+use dacapo_harness::{
+    campaign::result::{SeedFailure, SeedResult},
+    report::{FailureReport, Layout, Printer, Style, Violated},
+};
 use dacapo_reporting::run::Blamed;
-use dacapo_sim::{
-    Engine, Engines,
-    bugbase::{Added, Small},
-};
+use dacapo_sim::{Engine, Engines, Plan, bugbase::Added};
 
-use super::{
-    result::{Failure, FaultLine, SeedResult, StoryLine, Violated},
-    summary::CampaignInfo,
-    summary_text::some_of,
-};
+use super::{summary::CampaignInfo, summary_text::some_of};
 use crate::{
-    diagnose::plan_text,
     programs, scenarios,
-    seed::Seed,
-    terminal::{Terminal, bad, count, faint, strong},
+    terminal::{Terminal, bad, faint, strong},
 };
-
-/// How many faults are printed if it is unknown which are needed; a plan may hold dozens.
-const FAULTS_SHOWN_MAX: usize = 6;
 
 /// What was saved of a failure.
 pub(crate) struct SavedFailure {
     /// The bug.
     pub(crate) added: Added,
     /// Other seeds of the campaign that found it.
-    pub(crate) again: Vec<Seed>,
+    pub(crate) again: Vec<u64>,
     /// What its smallest plan breaks.
     pub(crate) small: Option<Violated>,
     /// A smaller plan breaks the same property in another way.
@@ -43,46 +34,51 @@ pub(crate) struct SavedFailure {
     pub(crate) blamed: Option<Blamed>,
 }
 
-/// Prints the report.
-pub(crate) fn write(terminal: &Terminal, result: &SeedResult, kept: Option<&SavedFailure>, info: &CampaignInfo<'_>) {
-    match &result.failure {
-        Some(Failure::Violated(violated)) => violation(terminal, result, violated, kept, info),
-        Some(Failure::Differs(difference)) => {
-            terminal.line(format_args!("{}: two runs of seed {} differ", bad("NOT DETERMINISTIC"), result.seed));
-            difference.lines().for_each(|line| terminal.item(line));
-            provenance(terminal, result, info);
+impl Printer for Terminal {
+    fn print(&self, layout: Layout<'_>, text: &str) {
+        match layout {
+            Layout::Sentence => self.sentence(text),
+            Layout::Item => self.item(text),
+            Layout::Status(label) => self.status(label, text),
+            Layout::Command(label) => self.command(label, text),
         }
-        Some(Failure::Harness(reason)) => {
-            terminal.line(format_args!("{} at seed {}: {reason}", bad("SIMULATOR ERROR"), result.seed));
-            terminal.line("This is a bug in Dacapo or a problem of this machine. It says nothing about your services.");
-            provenance(terminal, result, info);
+    }
+
+    fn styled(&self, style: Style, text: &dyn Display) -> String {
+        match style {
+            Style::Bad => bad(text),
+            Style::Strong => strong(text),
+            Style::Faint => faint(text),
         }
-        None => {}
     }
 }
 
-/// What is violated and what led to it, the same wherever a failure is shown. Its records are told if there is nothing
-/// else to say, or if the user wants everything.
-pub(crate) fn tell(terminal: &Terminal, violated: &Violated, with_records: bool) {
-    terminal.sentence(format_args!("{} {}: {}", bad("VIOLATED"), strong(&violated.property), violated.sentence));
-    terminal.line("");
-    for sentence in &violated.told {
-        terminal.item(format_args!("  {sentence}"));
-    }
-    if !violated.told.is_empty() {
-        terminal.line("");
-    }
-    let place = match violated.step {
-        0 => "at the end of the run".to_owned(),
-        step => format!("at step {step}, {}", Timestamp(violated.at_us)),
-    };
-    terminal.sentence(format_args!("{} ({place})", violated.message));
-    if with_records || violated.told.is_empty() {
-        for line in &violated.story {
-            terminal.item(story_line(line));
+/// Prints the report.
+pub(crate) fn write(
+    terminal: &Terminal,
+    result: &SeedResult,
+    kept: Option<&SavedFailure>,
+    info: &CampaignInfo<'_>,
+) -> anyhow::Result<()> {
+    match &result.failure {
+        Some(SeedFailure::Violated(violated)) => return violation(terminal, result, violated, kept, info),
+        Some(SeedFailure::Differs(difference)) => {
+            terminal.line(format_args!("{}: two runs of seed {} differ", bad("NOT DETERMINISTIC"), result.seed));
+            difference.lines().for_each(|line| terminal.item(line));
         }
+        Some(SeedFailure::Harness(reason)) => {
+            terminal.line(format_args!("{} at seed {}: {reason}", bad("SIMULATOR ERROR"), result.seed));
+            terminal.line("This is a bug in Dacapo or a problem of this machine. It says nothing about your services.");
+        }
+        None => return Ok(()),
     }
-    terminal.line("");
+    terminal.status("code", code(result, info));
+    Ok(())
+}
+
+/// Prints what a plan violates and what led to it, for verbs that go on in their own way.
+pub(crate) fn tell(terminal: &Terminal, violated: &Violated, plan: &Plan) {
+    FailureReport::of(violated, plan).print_story(terminal);
 }
 
 fn violation(
@@ -91,65 +87,39 @@ fn violation(
     violated: &Violated,
     kept: Option<&SavedFailure>,
     info: &CampaignInfo<'_>,
-) {
-    // The smallest plan is the easiest to understand, and the one that is examined further.
-    let small = kept.and_then(|kept| kept.small.as_ref());
-    tell(terminal, small.unwrap_or(violated), info.verbose);
-    if small.is_none() || info.verbose {
-        faults(terminal, violated);
-    }
-    terminal.status(
-        "plan",
-        format_args!(
-            "{}, {}",
-            count(result.operations, "operation", "operations"),
-            count(result.faults_planned, "fault", "faults")
-        ),
-    );
-    if let Some(SavedFailure { added, again, otherwise, blamed, .. }) = kept {
-        if let Some(Small { plan, minimality }) = &added.bug.small {
-            let told = if small.is_some() { ", told above" } else { "" };
-            terminal.status(
-                "smallest",
-                format_args!("{}{told}; {}", plan_text::size(plan), plan_text::minimality(*minimality)),
-            );
-        }
-        if let Some(blamed) = blamed {
-            terminal.status("decided", &blamed.text);
-        }
-        let times = if added.is_new { "new".to_owned() } else { format!("found {} times", added.bug.count) };
-        terminal.status("saved", format_args!("{} ({times}) in {}", strong(&added.bug.id), added.path.display()));
-        if !again.is_empty() {
-            terminal.status("other seeds", some_of(again.iter().map(Seed::to_string)));
-        }
-        if let Some(Added { bug, .. }) = otherwise {
-            let size = plan_text::size(bug.smallest());
-            terminal.status("also", format_args!("{}, another failure of this property: {size}", strong(&bug.id)));
-            terminal.status("", &bug.message);
-        }
-    }
-    if let Some((page, _)) = kept.and_then(|kept| kept.picture.as_ref()) {
-        terminal.status("picture", strong(page.display()));
-    }
-    provenance(terminal, result, info);
-    if info.as_drawn || kept.is_some() {
-        terminal.line("");
-    }
-    let say = |name: &str, command: String| terminal.command(name, format_args!("{} {command}", program()));
-    if info.as_drawn {
-        say("repeat", replay_of_seed(result, info));
-    }
-    if let Some(SavedFailure { added, bugs, picture, .. }) = kept {
+) -> anyhow::Result<()> {
+    let plan = Plan::from_json(&violated.plan)?;
+    let mut report = match kept {
+        Some(SavedFailure { small: Some(small), added: Added { bug, .. }, .. }) => FailureReport {
+            shrunk: bug.small.as_ref().map(|small| (&bug.plan, small.minimality)),
+            shrink_further: &["`dacapo shrink` with a longer --time may find a smaller one"],
+            faults_of: info.verbose.then_some(violated),
+            ..FailureReport::of(small, bug.smallest())
+        },
+        _ => FailureReport { faults_of: Some(violated), ..FailureReport::of(violated, &plan) },
+    };
+    report.with_records = info.verbose;
+    let mut commands = Vec::new();
+    commands.extend(info.as_drawn.then(|| ("repeat", replay_of_seed(result, info))));
+    if let Some(SavedFailure { added, again, otherwise, bugs, picture, blamed, .. }) = kept {
         let bug = &added.bug;
-        match bug.small {
-            Some(_) => say("trace", format!("replay {}{bugs} --trace", bug.id)),
-            None => say("shrink", format!("shrink {}{bugs}", bug.id)),
-        }
-        say("explain", format!("blame {}{bugs}", bug.id));
-        if let Some((_, run)) = picture {
-            say("view", format!("view {}", word(run.display())));
-        }
+        let times = if added.is_new { "new".to_owned() } else { format!("found {} times", bug.count) };
+        report.facts.extend(blamed.as_ref().map(|blamed| ("decided", blamed.text.clone())));
+        report.facts.push(("saved", format!("{} ({times}) in {}", strong(&bug.id), added.path.display())));
+        report.facts.extend((!again.is_empty()).then(|| ("other seeds", some_of(again.iter().map(u64::to_string)))));
+        report.otherwise = otherwise.as_ref().map(|Added { bug, .. }| (bug.message.as_str(), strong(&bug.id)));
+        report.picture = picture.as_ref().map(|(page, _)| Ok(page.as_path()));
+        commands.push(match bug.small {
+            Some(_) => ("trace", format!("replay {}{bugs} --trace", bug.id)),
+            None => ("shrink", format!("shrink {}{bugs}", bug.id)),
+        });
+        commands.push(("explain", format!("blame {}{bugs}", bug.id)));
+        commands.extend(picture.as_ref().map(|(_, run)| ("view", format!("view {}", word(run.display())))));
     }
+    report.facts.push(("code", code(result, info)));
+    report.commands = commands.into_iter().map(|(label, rest)| (label, format!("{} {rest}", program()))).collect();
+    report.print(terminal);
+    Ok(())
 }
 
 /// ` --engine stack`, unless that is the one that runs this scenario without the flag.
@@ -159,7 +129,7 @@ pub(crate) fn engine_flag(scenario: &str, engine: Engine, without: Engine) -> St
 
 /// `replay 42`, with all options that are not the default.
 pub(crate) fn replay_of_seed(result: &SeedResult, info: &CampaignInfo<'_>) -> String {
-    let without = Engines::Both.of(result.seed.0);
+    let without = Engines::Both.of(result.seed);
     let mut replay = format!("replay {}{}", result.seed, engine_flag(info.scenario, result.engine, without));
     if info.scenario != "bank" {
         replay.push_str(&programs::scenario_flag(info.scenario));
@@ -173,64 +143,9 @@ pub(crate) fn replay_of_seed(result: &SeedResult, info: &CampaignInfo<'_>) -> St
     replay
 }
 
-fn faults(terminal: &Terminal, violated: &Violated) {
-    let mut label = "faults";
-    let mut say = |text: String| {
-        terminal.status(label, text);
-        label = "";
-    };
-    let needed: Vec<&FaultLine> = violated.faults.iter().filter(|fault| fault.needed == Some(true)).collect();
-    if violated.faults.is_empty() {
-        say("none had begun".to_owned());
-    } else if violated.without_faults == Some(true) {
-        say("none needed: the property is violated without any fault".to_owned());
-    } else if let Some(first) = needed.first() {
-        // Each changes what happens after it, so that the failure may need less than all of them.
-        say("this run passes if any one of these is left out; to fail, fewer may be enough".to_owned());
-        for fault in &needed {
-            say(fault_line(fault));
-        }
-        let others = (violated.faults.len() - needed.len()) as u64;
-        say(faint(format_args!(
-            "{} had begun; to run without one: --without-fault {}",
-            count(others, "other", "others"),
-            first.fault
-        )));
-    } else {
-        if violated.without_faults.is_some() {
-            say("some are needed, but any single one can be left out; the last ones were".to_owned());
-        }
-        let hidden = violated.faults.len().saturating_sub(FAULTS_SHOWN_MAX);
-        for fault in &violated.faults[hidden..] {
-            say(fault_line(fault));
-        }
-        if hidden > 0 {
-            say(faint(format_args!("{} before them", count(hidden as u64, "other", "others"))));
-        }
-    }
-}
-
-fn fault_line(fault: &FaultLine) -> String {
-    let state = if fault.on { "still active" } else { "over by then" };
-    format!("#{} {} (began at step {}, {}; {state})", fault.fault, fault.text, fault.step, Timestamp(fault.at_us))
-}
-
-/// `  step 812   12.345s  accounts-1   completes …`
-pub(crate) fn story_line(line: &StoryLine) -> String {
-    line.to_string()
-}
-
-fn provenance(terminal: &Terminal, result: &SeedResult, info: &CampaignInfo<'_>) {
-    terminal.status(
-        "code",
-        format_args!(
-            "{}, profile {}, {}, fingerprint {:016x}",
-            info.provenance.short(),
-            info.profile,
-            scenarios::engine_words(info.scenario, result.engine),
-            result.fingerprint
-        ),
-    );
+fn code(result: &SeedResult, info: &CampaignInfo<'_>) -> String {
+    let engine = scenarios::engine_words(info.scenario, result.engine);
+    format!("{}, profile {}, {engine}, fingerprint {:016x}", info.provenance.short(), info.profile, result.fingerprint)
 }
 
 /// How this program was called, so that the printed commands can be copied.

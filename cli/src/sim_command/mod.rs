@@ -1,10 +1,9 @@
 //! `sim` and `replay`: the simulator at the command line.
 //!
-//! A campaign gives seeds to worker processes ([`pool`], [`worker`]) and adds up their results ([`tally`]); a replay
-//! runs one plan in this process. `engine` converts the simulator's results into `SeedResult`. [`failure`] and
-//! [`summary_text`] print them for people, [`summary`] for programs.
+//! A campaign is that of [`dacapo_harness::campaign`], with processes as its workers ([`pool`], [`worker`]); a replay
+//! runs one plan in this process. [`failure`] and [`summary_text`] print the results for people, [`summary`] for
+//! programs.
 
-mod campaign_end;
 pub(crate) mod catalogue;
 mod engine;
 pub(crate) mod explore;
@@ -16,22 +15,20 @@ mod profile;
 pub(crate) mod replay;
 mod report;
 mod report_files;
-mod result;
 mod summary;
 mod summary_text;
-mod tally;
 pub(crate) mod worker;
 
 use dacapo_core::trace::Record;
+pub(crate) use dacapo_harness::campaign::result::violated_in;
 use dacapo_sim::narrate;
 
-pub(crate) use engine::{CampaignConfig, Telling, planted, run_seed, violated_in};
+pub(crate) use engine::{CampaignConfig, planted, run_seed};
 pub(crate) use failure::{engine_flag, program, tell, word};
 pub(crate) use pool::Pool;
 pub(crate) use profile::ShapeArguments;
-pub(crate) use result::{Failure, SeedResult, Violated};
 
 /// A trace record as a line for people.
 pub(crate) fn record_line(record: &Record) -> String {
-    failure::story_line(&narrate::line(record))
+    narrate::line(record).to_string()
 }

@@ -3,21 +3,23 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use dacapo_harness::partition::{Journal, Merged, Partition};
+use dacapo_harness::{
+    bugbase::saver::FailureSaver,
+    campaign::{
+        end::CampaignEnd,
+        tally::Tally,
+        verdict::{Conclusion, Verdict},
+    },
+    partition::{
+        Merged, Partition,
+        share::{self, Journaled, Share},
+    },
+};
 use serde::{Deserialize, Serialize};
 
-use super::{
-    CampaignConfig, Failure, SeedResult, campaign_end::CampaignEnd, explore::SeedLine, report::report,
-    summary::CampaignInfo, tally::Tally,
-};
+use super::{CampaignConfig, explore::SeedLine, report::report, summary::CampaignInfo};
 use crate::{
-    arguments::SimArguments,
-    bugs::save::FailureSaver,
-    exit::{Exit, Usage},
-    provenance::Provenance,
-    scenario_files,
-    seed::Seed,
-    terminal::Terminal,
+    arguments::SimArguments, exit::Usage, provenance::Provenance, scenario_files, seed::Seed, terminal::Terminal,
 };
 
 /// The name of the journals of `sim`. Those of checks in Rust are named after their tests.
@@ -70,7 +72,7 @@ pub(super) fn begin(
     first: Seed,
     seeds: Option<u64>,
     provenance: &Provenance,
-) -> anyhow::Result<Option<Journal>> {
+) -> anyhow::Result<Option<Share>> {
     let Some((partition, directory)) = arguments.share.partition.zip(report_directory(arguments)) else {
         return Ok(None);
     };
@@ -83,7 +85,7 @@ pub(super) fn begin(
         commit: provenance.commit.clone(),
         files: scenario_files::digest(&config.scenario),
     };
-    Ok(Some(Journal::begin(&directory, NAME, partition, &whole)?))
+    Ok(Some(Share::begin(&directory, NAME, partition, &whole, Journaled::Results)?))
 }
 
 /// Ends the campaign as one run of it would have.
@@ -93,7 +95,7 @@ pub(crate) fn conclude(
     saver: &mut FailureSaver,
     verbose: bool,
     directory: Option<&Path>,
-) -> anyhow::Result<Exit> {
+) -> anyhow::Result<Conclusion> {
     let (whole, ends): (Whole, Vec<End>) = (merged.campaign()?, merged.ends()?);
     let config = &whole.config;
     // Failures are shrunk and drawn here.
@@ -106,24 +108,9 @@ pub(crate) fn conclude(
     }
     config.bug.map(|bug| super::planted(bug.name())).transpose()?;
     let expected = config.expected_marks()?;
-    let mut tally = Tally { gaps: merged.gaps(), ..Tally::of(&config.profile) };
-    let mut ended = if whole.seeds.is_some() { CampaignEnd::SeedsDone } else { CampaignEnd::TimeOver };
-    if !tally.gaps.is_empty() {
-        ended = CampaignEnd::Incomplete;
-    }
-    for result in merged.results() {
-        let mut result: SeedResult = result?;
-        if merged.differing.contains(&result.seed.0) {
-            let why = "two reports of its partition have different fingerprints; were they made by the same build?";
-            result.failure.get_or_insert(Failure::Differs(why.to_owned()));
-        }
-        terminal.object("seed", &SeedLine::of(&result));
-        tally.add(result);
-        if !whole.keep_going && !tally.failed.is_empty() {
-            ended = CampaignEnd::FirstFailure;
-            break;
-        }
-    }
+    let mut tally = Tally::of(&config.profile);
+    let ended = share::count(merged, whole.keep_going, &mut tally, &|result| SeedLine::write(terminal, result))?;
+    let ended = ended.unwrap_or(if whole.seeds.is_some() { CampaignEnd::SeedsDone } else { CampaignEnd::TimeOver });
     let info = CampaignInfo {
         scenario: &config.scenario,
         profile: &config.profile,
@@ -135,8 +122,8 @@ pub(crate) fn conclude(
         verbose,
         wall_s: ends.iter().map(|end| end.wall_s).fold(0.0, f64::max),
         provenance: &Provenance { commit: whole.commit, clean: ends.iter().map(|end| end.clean).min().flatten() },
-        exit: tally.exit(&expected, ended),
+        verdict: Verdict::of_campaign(&tally, ended, &expected),
     };
     report(terminal, Some(saver), &tally, &info, directory)?;
-    Ok(info.exit)
+    Ok(info.verdict.conclusion)
 }

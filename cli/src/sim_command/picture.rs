@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+use dacapo_harness::{campaign::result::SeedResult, report::Violated};
 use dacapo_reporting::run::Blamed;
 use dacapo_sim::{
     Engine, Minimality, Plan,
@@ -13,7 +14,6 @@ use dacapo_sim::{
 
 use super::{
     failure::{program, replay_of_seed, word},
-    result::{SeedResult, Violated},
     summary::CampaignInfo,
 };
 use crate::{

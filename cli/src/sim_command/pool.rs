@@ -9,8 +9,9 @@ use std::{
 };
 
 use anyhow::Context as _;
+use dacapo_harness::campaign::result::SeedResult;
 
-use super::{CampaignConfig, result::SeedResult};
+use super::CampaignConfig;
 use crate::seed::Seed;
 
 /// How often a waiting campaign checks for Ctrl-C and its deadline.
@@ -106,7 +107,7 @@ impl Pool {
                 let lost = self.workers[index].in_flight.take();
                 self.workers[index] = self.spawn(index)?;
                 let reason = format!("its worker process ended ({status}); see its output above");
-                Ok(lost.map(|seed| SeedResult::harness(seed, self.config.engines.of(seed.0), reason)))
+                Ok(lost.map(|seed| SeedResult::harness(seed.0, self.config.engines.of(seed.0), reason)))
             }
             Err(RecvTimeoutError::Timeout) => Ok(None),
             Err(RecvTimeoutError::Disconnected) => unreachable!("the pool holds a sender itself"),

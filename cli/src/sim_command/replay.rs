@@ -8,27 +8,29 @@ use dacapo_core::{
     planted::Bug,
     trace::{self, Record},
 };
-use dacapo_harness::logs::{Logged, logged};
-use dacapo_sim::{Engine, Plan, RunOptions, bugbase::KnownBug, recorder::Keep};
+use dacapo_harness::{
+    bugbase::saver::{FailureSaver, Shrinking},
+    campaign::{
+        end::CampaignEnd,
+        result::{SeedFailure, run_plan},
+        tally::Tally,
+        verdict::Verdict,
+    },
+    logs::{Logged, logged},
+    report::Telling,
+};
+use dacapo_sim::{End, Engine, Plan, RunOptions, bugbase::KnownBug, recorder::Keep};
 
 use super::{
-    campaign_end::CampaignEnd,
-    engine::{Telling, run_plan},
     explore::Begun,
-    failure::{program, story_line, word},
+    failure::{program, word},
     picture,
     report::report,
-    result::Failure,
     summary::CampaignInfo,
-    tally::Tally,
 };
 use crate::{
     arguments::ReplayArguments,
-    bugs::{
-        self,
-        mended::Nearby,
-        save::{FailureSaver, Shrinking},
-    },
+    bugs::{self, mended},
     diagnose::plan_argument::{self, PlanArgument},
     exit::{Exit, Usage},
     programs,
@@ -84,11 +86,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     let ran = ran?;
     let wall_s = watch.elapsed().as_secs_f64();
     show_records(terminal, arguments, &ran.outcome.records, &logs)?;
-    let ran_partly = ran.stopped();
+    let ran_partly = ran.outcome.end == End::Stopped;
     if let (Some(until), false) = (arguments.until, ran_partly) {
         terminal.note(format_args!("the run ended at step {}, before step {until}", ran.result.records));
     }
-    if arguments.verify && !matches!(ran.result.failure, Some(Failure::Differs(_) | Failure::Harness(_))) {
+    if arguments.verify && !matches!(ran.result.failure, Some(SeedFailure::Differs(_) | SeedFailure::Harness(_))) {
         terminal.note("the plan ran twice, and both runs are equal");
     }
     let ended = if ran_partly { CampaignEnd::StepReached } else { CampaignEnd::SeedsDone };
@@ -107,13 +109,14 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         verbose: arguments.verbose,
         wall_s,
         provenance: &provenance,
-        exit: tally.exit(&[], ended),
+        verdict: Verdict::of_campaign(&tally, ended, &[]),
     };
+    let exit = Exit::from(info.verdict.conclusion);
     // A plan from which something was left out is an experiment, and a saved bug is known: neither is saved again.
     let mut saver = FailureSaver::new(&arguments.bugs, Shrinking::None);
     report(terminal, (whole && known.is_none()).then_some(&mut saver), &tally, &info, None)?;
-    if let Some(bug) = known.filter(|_| whole && info.exit == Exit::Passed && !ran_partly && !terminal.is_json()) {
-        terminal.sentence(Nearby::of(&*runner, &bug, &plan).verdict(&bug)?);
+    if let Some(bug) = known.filter(|_| whole && exit == Exit::Passed && !ran_partly && !terminal.is_json()) {
+        terminal.sentence(mended::verdict(&mended::nearby(&*runner, &bug, &plan), &bug)?);
     }
     if arguments.view {
         let path = Path::new(record::DIRECTORY).join(format!("replay-{}", plan.seed));
@@ -121,7 +124,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         record::record(&path, picture::of_seed(&plan, engine, &info, again, Vec::new()))?;
         view::show_run(terminal, &path)?;
     }
-    Ok(info.exit)
+    Ok(exit)
 }
 
 /// The command that repeats this replay.
@@ -199,7 +202,7 @@ fn show_records(
 ) -> anyhow::Result<()> {
     let all = arguments.trace.as_deref().map_or(arguments.until.is_some(), |path| path == "-");
     for (line, record) in logs.among(records, all) {
-        terminal.item(story_line(&line));
+        terminal.item(&line);
         match record.filter(|_| all) {
             Some(record) => terminal.object("record", record),
             None => terminal.object("log", &line),

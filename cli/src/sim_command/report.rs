@@ -3,23 +3,26 @@
 use std::path::Path;
 
 use anyhow::Context as _;
+use dacapo_harness::{
+    bugbase::saver::{FailureSaver, Kept},
+    campaign::{
+        end::CampaignEnd,
+        result::{SeedResult, violated_in},
+        tally::Tally,
+    },
+    report::Violated,
+};
 
 use super::{
-    campaign_end::CampaignEnd,
-    engine::violated_by,
     failure::{self, SavedFailure},
     picture, report_files,
-    result::{Failure, SeedResult, Violated},
     summary::{self, CampaignInfo},
     summary_text,
-    tally::Tally,
 };
 use crate::{
-    bugs::{
-        self,
-        save::{FailureSaver, Kept},
-    },
+    bugs::{self, save},
     diagnose::blame,
+    scenarios,
     terminal::Terminal,
 };
 
@@ -38,19 +41,16 @@ pub(crate) fn report(
     let found = by_bug(terminal, saver, tally, info);
     for (result, saved) in &found {
         terminal.line("");
-        failure::write(terminal, result, saved.as_ref(), info);
+        told(terminal, failure::write(terminal, result, saved.as_ref(), info));
     }
     if !found.is_empty() {
         terminal.line("");
     }
     let seen = match &found[..] {
-        [
-            (_, Some(SavedFailure { small: Some(violated), .. }))
-            | (SeedResult { failure: Some(Failure::Violated(violated)), .. }, _),
-        ] => Some(violated.message.as_str()),
+        [(result, saved)] => saved.as_ref().and_then(|saved| saved.small.as_ref()).or(result.violated()),
         _ => None,
     };
-    summary_text::write_verdict(terminal, tally, seen, info);
+    summary_text::write_verdict(terminal, tally, seen.map(|violated| violated.message.as_str()), info);
     if let Some(directory) = directory {
         report_files::write(directory, tally, &found, info)
             .with_context(|| format!("cannot write the report to {}", directory.display()))?;
@@ -70,10 +70,11 @@ fn by_bug<'a>(
     let mut found: Vec<Found<'a>> = Vec::new();
     for result in &tally.failed {
         let mut saved = None;
-        if let Some(Failure::Violated(violated)) = &result.failure {
+        if let Some(violated) = result.violated() {
             terminal.object("violation", &serde_json::json!({ "seed": result.seed, "violation": violated }));
             if let Some(saver) = saver.as_deref_mut()
-                && let Some(kept) = told(terminal, saver.keep(terminal, violated, result.engine, info.provenance))
+                && let Some(kept) =
+                    told(terminal, save::keep(terminal, saver, violated, result.engine, info.provenance))
             {
                 let mut known = found.iter_mut().filter_map(|(_, saved)| saved.as_mut());
                 if let Some(same) = known.find(|known| known.added.bug.id == kept.added.bug.id) {
@@ -100,7 +101,8 @@ fn examined(
 ) -> SavedFailure {
     let Kept { added, otherwise } = kept;
     let (bug, bugs) = (&added.bug, bugs::flag(saver.directory()));
-    let small = bug.small.as_ref().filter(|_| saver.shrinks()).and_then(|_| told(terminal, violated_by(bug))?);
+    let run_smallest = || Ok(violated_in(&*scenarios::runner(&bug.scenario)?, bug.smallest(), bug.engine)?);
+    let small = bug.small.as_ref().filter(|_| saver.shrinks()).and_then(|_| told(terminal, run_smallest())?);
     let blames = is_first && info.ended != CampaignEnd::Interrupted;
     let blamed = if blames { told(terminal, blame::briefly(bug)).flatten() } else { None };
     let picture = told(terminal, picture::of_bug(terminal, violated, bug, blamed.clone(), &bugs, info));

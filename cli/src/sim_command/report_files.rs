@@ -2,9 +2,10 @@
 
 use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
 
+use dacapo_harness::campaign::tally::Tally;
 use dacapo_sim::{Engines, Plan};
 
-use super::{engine_flag, picture, report::Found, result::Failure, summary::CampaignInfo, tally::Tally};
+use super::{engine_flag, picture, report::Found, summary::CampaignInfo};
 use crate::scenario_files;
 
 /// All counters; of each failure its plan, its recording and its picture; and of each bug what repeats it elsewhere.
@@ -18,7 +19,7 @@ pub(super) fn write(
     let mut failures = String::new();
     for result in &tally.failed {
         writeln!(failures, "{}", serde_json::to_string(result)?)?;
-        if let Some(Failure::Violated(violated)) = &result.failure {
+        if let Some(violated) = result.violated() {
             fs::write(directory.join(format!("plan-{}.json", result.seed)), &violated.plan)?;
             picture::of_report(directory, result, violated, info)?;
         }

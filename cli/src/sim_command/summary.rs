@@ -2,12 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_harness::marks::Mark;
+use dacapo_harness::{
+    campaign::{
+        end::CampaignEnd,
+        tally::Tally,
+        verdict::{Conclusion, Verdict},
+    },
+    marks::Mark,
+};
 use dacapo_sim::Engines;
 use serde::Serialize;
 
-use super::{campaign_end::CampaignEnd, tally::Tally};
-use crate::{exit::Exit, provenance::Provenance, seed::Seed, terminal::Terminal};
+use crate::{exit::Exit, provenance::Provenance, terminal::Terminal};
 
 /// How a campaign was started and how it ended.
 pub(crate) struct CampaignInfo<'a> {
@@ -31,8 +37,21 @@ pub(crate) struct CampaignInfo<'a> {
     pub(crate) wall_s: f64,
     /// The code that was run.
     pub(crate) provenance: &'a Provenance,
-    /// The exit code.
-    pub(crate) exit: Exit,
+    /// What it comes to.
+    pub(crate) verdict: Verdict,
+}
+
+impl From<Conclusion> for Exit {
+    fn from(conclusion: Conclusion) -> Self {
+        match conclusion {
+            Conclusion::Passed => Self::Passed,
+            Conclusion::Inconclusive => Self::Inconclusive,
+            Conclusion::Interrupted => Self::Interrupted,
+            Conclusion::SimulatorFailed => Self::Failed,
+            Conclusion::NotDeterministic => Self::NotDeterministic,
+            Conclusion::Violated => Self::Violated,
+        }
+    }
 }
 
 #[derive(Serialize)]
@@ -54,13 +73,13 @@ struct Summary<'a> {
     events: u64,
     records: u64,
     marks_missing: Vec<&'a str>,
-    untested: Vec<String>,
+    untested: &'a [String],
     provenance: &'a Provenance,
 }
 
 #[derive(Serialize)]
 struct FailedSeed<'a> {
-    seed: Seed,
+    seed: u64,
     property: &'a str,
 }
 
@@ -71,14 +90,15 @@ pub(crate) fn write(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>)
         .iter()
         .map(|result| FailedSeed { seed: result.seed, property: result.failed().unwrap_or_default() })
         .collect();
+    let exit = Exit::from(info.verdict.conclusion);
     let summary = Summary {
-        passed: info.exit == Exit::Passed,
+        passed: exit == Exit::Passed,
         seeds: tally.seeds,
         failed,
         fingerprint: tally.fingerprint.to_string(),
         simulated_s: tally.simulated_us as f64 / 1e6,
         wall_s: (info.wall_s * 1e3).round() / 1e3,
-        exit: info.exit as u8,
+        exit: exit as u8,
         scenario: info.scenario,
         profile: info.profile,
         engine: info.engines,
@@ -89,7 +109,7 @@ pub(crate) fn write(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>)
         events: tally.events,
         records: tally.records,
         marks_missing: tally.missing(info.expected),
-        untested: tally.untested(info.expected),
+        untested: &info.verdict.untested,
         provenance: info.provenance,
     };
     terminal.object("summary", &summary);

@@ -1,10 +1,9 @@
 //! The summary of a campaign for people: a few status lines, then the verdict. `--stats` adds every counter.
 
-use std::collections::BTreeMap;
+use dacapo_harness::campaign::{end::CampaignEnd, result::SeedResult, tally::Tally, verdict::Conclusion};
 
-use super::{campaign_end::CampaignEnd, summary::CampaignInfo, tally::Tally};
+use super::summary::CampaignInfo;
 use crate::{
-    exit::Exit,
     programs, scenarios,
     terminal::{Terminal, bad, count, good, grouped, span, strong},
 };
@@ -57,34 +56,36 @@ pub(super) fn some_of(items: impl ExactSizeIterator<Item = String>) -> String {
 /// Prints the last line: whether it passed. `seen` is what the property saw, if there is just one bug.
 pub(crate) fn write_verdict(terminal: &Terminal, tally: &Tally, seen: Option<&str>, info: &CampaignInfo<'_>) {
     if !tally.failed.is_empty() {
-        let named = |result: &super::SeedResult| format!("{} ({})", result.seed, result.failed().unwrap_or_default());
+        let named = |result: &SeedResult| format!("{} ({})", result.seed, result.failed().unwrap_or_default());
         let noun = if tally.failed.len() == 1 { "seed" } else { "seeds" };
         let seen = seen.map(|seen| format!(": {seen}")).unwrap_or_default();
         terminal.sentence(format_args!("{}: {noun} {}{seen}", bad("failed"), some_of(tally.failed.iter().map(named))));
         return;
     }
-    let verdict = match info.exit {
+    let verdict = match info.verdict.conclusion {
         // The rest of the run may fail.
-        Exit::Passed if info.ended == CampaignEnd::StepReached => {
+        Conclusion::Passed if info.ended == CampaignEnd::StepReached => {
             format!("{}: every property held until then", strong("stopped"))
         }
-        Exit::Passed if tally.is_part => format!(
+        Conclusion::Passed if tally.is_part => format!(
             "{}: every property held in the {} of this partition; `dacapo bugs merge` judges the campaign",
             good("passed"),
             count(tally.seeds, "seed", "seeds")
         ),
-        Exit::Passed => format!("{}: every property held in {}", good("passed"), count(tally.seeds, "seed", "seeds")),
-        Exit::Inconclusive if tally.seeds == 0 && tally.gaps.is_empty() => {
+        Conclusion::Passed => {
+            format!("{}: every property held in {}", good("passed"), count(tally.seeds, "seed", "seeds"))
+        }
+        Conclusion::Inconclusive if tally.seeds == 0 && tally.gaps.is_empty() => {
             format!("{}: no seed was completed; run it for longer", bad("inconclusive"))
         }
-        Exit::Inconclusive => match &tally.untested(info.expected)[..] {
+        Conclusion::Inconclusive => match &info.verdict.untested[..] {
             [] => format!("{}: not everything that can happen did happen; run more seeds", bad("inconclusive")),
             [first, others @ ..] => {
                 let others = if others.is_empty() { String::new() } else { format!(" ({} more)", others.len()) };
                 format!("{}: every property held, but {first}{others}", bad("inconclusive"))
             }
         },
-        Exit::Interrupted => format!("{}: every property held until then", strong("interrupted")),
+        Conclusion::Interrupted => format!("{}: every property held until then", strong("interrupted")),
         _ => return,
     };
     terminal.sentence(verdict);
@@ -112,7 +113,7 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
         let reached = info.expected.iter().filter(|mark| tally.reached(mark.name)).count();
         terminal.status("coverage", format_args!("{reached} of {} marks reached", info.expected.len()));
     }
-    for (index, untested) in tally.untested(info.expected).iter().filter(|it| !tally.gaps.contains(it)).enumerate() {
+    for (index, untested) in info.verdict.untested.iter().filter(|it| !tally.gaps.contains(it)).enumerate() {
         terminal.status(if index == 0 { "untested" } else { "" }, untested);
     }
     match info.ended {
@@ -124,16 +125,15 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
 }
 
 fn every_counter(terminal: &Terminal, tally: &Tally) {
-    pairs(terminal, "faults", tally.faults.iter().filter(|(_, begun)| **begun > 0));
-    pairs(terminal, "checks", tally.checks.iter().filter(|(_, checks)| **checks > 0));
+    for (label, counts) in [("faults", &tally.faults), ("checks", &tally.checks)] {
+        pairs(terminal, label, counts.iter().map(|(name, n)| (name.as_str(), *n)));
+    }
     let never: Vec<&str> = tally.checks.iter().filter(|(_, checks)| **checks == 0).map(|(name, _)| &**name).collect();
     if !never.is_empty() {
         terminal.status("unchecked", never.join(", "));
     }
-    pairs(terminal, "marks", tally.marks.iter().filter(|(_, reached)| **reached > 0));
-    let engines: BTreeMap<String, u64> =
-        tally.engines.iter().map(|(name, seeds)| ((*name).to_owned(), *seeds)).collect();
-    pairs(terminal, "engines", engines.iter());
+    pairs(terminal, "marks", tally.marks.counts());
+    pairs(terminal, "engines", tally.engines.iter().map(|(name, seeds)| (*name, *seeds)));
     terminal.status(
         "trace",
         format_args!(
@@ -145,9 +145,9 @@ fn every_counter(terminal: &Terminal, tally: &Tally) {
     terminal.line("");
 }
 
-/// `name count` pairs, several on a line.
-fn pairs<'a>(terminal: &Terminal, label: &str, items: impl Iterator<Item = (&'a String, &'a u64)>) {
-    listed(terminal, label, items.map(|(name, n)| format!("{name} {}", grouped(*n))));
+/// `name count` pairs, several on a line; what never happened is left out.
+fn pairs<'a>(terminal: &Terminal, label: &str, items: impl Iterator<Item = (&'a str, u64)>) {
+    listed(terminal, label, items.filter(|(_, n)| *n > 0).map(|(name, n)| format!("{name} {}", grouped(n))));
 }
 
 /// Items, several on a line.

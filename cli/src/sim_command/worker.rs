@@ -11,9 +11,9 @@ use std::{
 };
 
 use anyhow::Context as _;
-use dacapo_harness::{Runner, Tester};
+use dacapo_harness::{Runner, Tester, campaign::result::SeedResult};
 
-use super::{CampaignConfig, result::SeedResult, run_seed};
+use super::{CampaignConfig, run_seed};
 use crate::{exit::Exit, scenarios, seed::Seed};
 
 /// Runs seeds until stdin ends.
@@ -45,6 +45,6 @@ fn run_safely(config: &CampaignConfig, runner: &dyn Runner, tester: &Tester, see
             .map(ToString::to_string)
             .or_else(|| panic.downcast_ref::<String>().cloned())
             .unwrap_or_else(|| "a panic without a message".to_owned());
-        SeedResult::harness(seed, config.engines.of(seed.0), message)
+        SeedResult::harness(seed.0, config.engines.of(seed.0), message)
     })
 }

@@ -146,6 +146,7 @@ fn the_story_is_the_same_everywhere_and_fits_a_terminal() {
         text.lines().last().is_some_and(|last| last.starts_with("failed: ") && last.contains(" holds -")),
         "{text}"
     );
+    has(&text, &["shrunk from 24 operations, 0 faults", ": customer-", ", of seed "]);
     let id = project.bug();
     for (verb, exit) in [("bugs show", 0), ("replay", 1), ("blame", 1)] {
         has(&project.says(&format!("{verb} {id}"), exit), &[story]);

@@ -5,6 +5,9 @@
 //! of the first still fails; then the second one is only counted. Bugs are never deleted automatically: a fixed one is
 //! promoted to a regression.
 
+#[doc(hidden)]
+pub mod saver;
+
 use std::{
     fs, io,
     path::{Path, PathBuf},

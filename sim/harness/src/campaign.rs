@@ -2,28 +2,35 @@
 //!
 //! Each run is single-threaded. The results are put together in the order of the seeds, so they do not depend on the
 //! threads.
+//!
+//! `dacapo sim` and the checks of tests use the same loop, sums and verdict as [`explore`], with workers of their own.
 
-use std::{
-    collections::BTreeMap,
-    ops::ControlFlow,
-    sync::{
-        atomic::{AtomicBool, AtomicUsize, Ordering},
-        mpsc,
-    },
-    thread,
-    time::Duration,
-};
+#[doc(hidden)]
+pub mod end;
+#[doc(hidden)]
+pub mod result;
+#[doc(hidden)]
+pub mod schedule;
+#[doc(hidden)]
+pub mod tally;
+mod threads;
+#[doc(hidden)]
+pub mod verdict;
+
+use std::{collections::BTreeMap, ops::ControlFlow, time::Duration};
 
 use dacapo_core::{planted::Bug, trace::Fingerprint};
 
+use self::{result::run_plan, tally::Tally};
 use crate::{
     engines::Engines,
     fault::Family,
-    marks::{Chances, Mark, Reach, Reached},
+    marks::{Mark, Reach, Reached},
     plan::{Plan, PlanError},
     profile::Profile,
-    run::{End, Outcome, RunOptions, Runner},
-    verify::{Difference, verify},
+    report::Telling,
+    run::{Outcome, RunOptions, Runner},
+    verify::Difference,
 };
 
 /// From so many seeds on, a mark that was not reached makes a campaign inconclusive.
@@ -111,37 +118,7 @@ impl Report {
     pub fn is_inconclusive(&self) -> bool {
         self.seeds.len() >= SEEDS_CONCLUSIVE && !self.missed.is_empty()
     }
-
-    fn add(&mut self, outcome: Outcome, difference: Option<Box<Difference>>) {
-        self.seeds.push(outcome.seed);
-        self.noticed += u64::from(outcome.noticed.is_some());
-        self.fingerprint = self.fingerprint.then(&outcome.fingerprint);
-        self.simulated += outcome.simulated;
-        self.events += outcome.events;
-        self.steps += outcome.steps;
-        self.operations.0 += outcome.operations_succeeded;
-        self.operations.1 += outcome.operations_refused;
-        self.operations.2 += outcome.operations_skipped;
-        for (family, (begun, never)) in outcome.faults_by_family() {
-            let count = self.faults.entry(family).or_default();
-            count.0 += begun;
-            count.1 += never;
-        }
-        for judged in &outcome.judged {
-            self.checks.entry(judged.name).or_insert((judged.sentence, 0)).1 += judged.checks;
-            for (name, count) in &judged.sometimes {
-                *self.sometimes.entry((judged.name, name)).or_default() += count;
-            }
-        }
-        self.reached.add(&outcome.reached);
-        self.differing.extend(difference.map(|difference| *difference));
-        if !matches!(outcome.end, End::Passed | End::Stopped) {
-            self.failed.push(outcome);
-        }
-    }
 }
-
-type Done = Result<(Outcome, Option<Box<Difference>>), PlanError>;
 
 /// Explores seeds. `progress` is called for each as it is done, in whatever order; it may stop the campaign.
 pub fn explore(
@@ -151,70 +128,28 @@ pub fn explore(
     progress: &mut dyn FnMut(Progress<'_>) -> ControlFlow<()>,
 ) -> Result<Report, PlanError> {
     let campaign = &Campaign { engines: campaign.engines.for_profile(&campaign.profile), ..campaign.clone() };
-    let (next, stop) = (AtomicUsize::new(0), AtomicBool::new(false));
-    let mut done: BTreeMap<usize, (Outcome, Option<Box<Difference>>)> = BTreeMap::new();
-    let (sender, receiver) = mpsc::channel::<(usize, Done)>();
-    let work = |sender: mpsc::Sender<(usize, Done)>| {
-        while !stop.load(Ordering::Relaxed) {
-            let index = next.fetch_add(1, Ordering::Relaxed);
-            let Some(seed) = seeds.get(index) else { return };
-            if sender.send((index, one(runner, *seed, campaign))).is_err() {
-                return;
-            }
-        }
+    let one = |seed| {
+        let plan = Plan { bug: campaign.bug, ..Plan::draw(runner.scenario(), seed, &campaign.profile) };
+        let options = RunOptions { engine: campaign.engines.of(seed), ..campaign.run.clone() };
+        run_plan(runner, &plan, campaign.verify, Telling::Brief, &options)
     };
-    thread::scope(|scope| {
-        for _ in 0..campaign.jobs.max(1) {
-            let sender = sender.clone();
-            scope.spawn(|| work(sender));
-        }
-        drop(sender);
-        for (index, result) in receiver {
-            // Returning early drops the receiver, at which the workers end.
-            let (outcome, difference) = result.inspect_err(|_| stop.store(true, Ordering::Relaxed))?;
-            let told = Progress {
-                done: done.len() + 1,
-                of: seeds.len(),
-                outcome: &outcome,
-                difference: difference.as_deref(),
-            };
-            let failed = !matches!(outcome.end, End::Passed | End::Stopped) || difference.is_some();
-            if progress(told).is_break() || (failed && !campaign.keep_going) {
-                stop.store(true, Ordering::Relaxed);
-            }
-            done.insert(index, (outcome, difference));
-        }
-        Ok(())
-    })?;
-    if !campaign.keep_going {
-        // Other threads may have gone on for a while; what they did is not part of the answer.
-        let failed = |(outcome, difference): &(Outcome, Option<Box<Difference>>)| {
-            !matches!(outcome.end, End::Passed | End::Stopped) || difference.is_some()
-        };
-        if let Some(first) = done.iter().find(|(_, done)| failed(done)).map(|(index, _)| *index) {
-            done.split_off(&(first + 1));
-        }
-    }
-    let mut report = Report { interrupted: done.len() < seeds.len(), ..Report::default() };
-    let mut chances = Chances::of(&campaign.profile.name);
-    for (outcome, difference) in done.into_values() {
-        let begun = outcome.faults.iter().filter(|fault| fault.begun > 0).map(|fault| fault.family.name());
-        chances.add(campaign.engines.of(outcome.seed), begun, |mark| outcome.reached.count(mark) > 0);
-        report.add(outcome, difference);
-    }
-    let reach = Reach::of(runner.scenario().name(), &campaign.profile, campaign.engines);
-    report.missed = report.reached.missed(&reach);
-    report.missed.retain(|mark| !chances.excuse(mark.name));
-    Ok(report)
-}
-
-fn one(runner: &dyn Runner, seed: u64, campaign: &Campaign) -> Done {
-    let mut plan = Plan::draw(runner.scenario(), seed, &campaign.profile);
-    plan.bug = campaign.bug;
-    let options = RunOptions { engine: campaign.engines.of(seed), ..campaign.run.clone() };
-    if campaign.verify {
-        let verified = verify(runner, &plan, &options)?;
-        return Ok((verified.outcome, verified.difference));
-    }
-    Ok((runner.run(&plan, &options)?, None))
+    let mut tally = Tally::of(&campaign.profile.name);
+    let runs = threads::run(seeds, campaign, &one, progress, &mut tally)?;
+    let mut missed = tally.marks.missed(&Reach::of(runner.scenario().name(), &campaign.profile, campaign.engines));
+    missed.retain(|mark| !tally.chances.excuse(mark.name));
+    Ok(Report {
+        noticed: tally.noticed,
+        fingerprint: tally.chained,
+        simulated: Duration::from_micros(tally.simulated_us),
+        events: tally.events,
+        steps: tally.records,
+        operations: tally.answers,
+        faults: tally.families,
+        checks: tally.properties,
+        sometimes: tally.sometimes,
+        reached: tally.marks,
+        missed,
+        interrupted: runs.seeds.len() < seeds.len(),
+        ..runs
+    })
 }

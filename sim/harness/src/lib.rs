@@ -29,6 +29,7 @@
 //! | [`tested`] | whether a campaign has tested anything |
 //! | [`liveness`] | when a run without further faults must be complete |
 //! | [`campaign`] | many seeds |
+//! | `report` | a failure in words, for tests and the command line |
 //! | [`verify`](mod@verify) | running a plan twice and comparing |
 //! | [`seed`] | parsing seeds |
 //! | [`shrink`](mod@shrink) | the smallest plan that still fails the same way |
@@ -60,6 +61,8 @@ pub mod plan;
 pub mod profile;
 pub mod recorder;
 pub mod recording;
+#[doc(hidden)]
+pub mod report;
 pub mod run;
 pub mod seed;
 pub mod shapes;

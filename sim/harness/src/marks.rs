@@ -322,7 +322,8 @@ pub fn marks() -> Vec<Mark> {
 }
 
 /// Counts what was reached.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(transparent)]
 pub struct Reached(BTreeMap<String, u64>);
 
 impl Reached {
@@ -340,7 +341,7 @@ impl Reached {
         }
     }
 
-    fn count_in(&mut self, name: &str, count: u64) {
+    pub(crate) fn count_in(&mut self, name: &str, count: u64) {
         match self.0.get_mut(name) {
             Some(counted) => *counted += count,
             None => drop(self.0.insert(name.to_owned(), count)),

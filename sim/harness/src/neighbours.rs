@@ -1,7 +1,12 @@
 //! Plans that differ from another in their timing only. A plan that has failed and passes now may have lost its timing,
 //! and not its mistake: whatever changes the number of messages moves everything after it.
 
-use crate::{fault::Trigger, plan::Plan};
+use crate::{
+    engine::Engine,
+    fault::Trigger,
+    plan::Plan,
+    run::{Outcome, RunOptions, Runner},
+};
 
 /// Runs with the same items, whose latencies are drawn anew.
 const REDRAWN: u64 = 20;
@@ -31,6 +36,42 @@ pub fn neighbours(plan: &Plan) -> impl Iterator<Item = Plan> {
         Some(plan)
     });
     redrawn.chain(moved).take(NEIGHBOURS_MAX)
+}
+
+/// What other timings of a plan show.
+#[doc(hidden)]
+#[derive(Debug)]
+pub enum Nearby {
+    /// None of so many fails.
+    Passes(usize),
+    /// This one does.
+    Fails {
+        plan: Box<Plan>,
+        outcome: Box<Outcome>,
+        /// The message of its violation.
+        message: String,
+    },
+}
+
+impl Nearby {
+    /// Runs the neighbours of a plan until one violates this property; without a name, any property.
+    pub fn of(runner: &dyn Runner, plan: &Plan, engine_of: &dyn Fn(&Plan) -> Engine, property: Option<&str>) -> Self {
+        let mut tried = 0;
+        for plan in neighbours(plan) {
+            let options = RunOptions { engine: engine_of(&plan), ..RunOptions::default() };
+            // What cannot be carried out says nothing.
+            let Ok(outcome) = runner.run(&plan, &options) else { continue };
+            tried += 1;
+            // Lines of the code may have moved, so that any violation of the property counts.
+            if let Some(violation) = &outcome.violation
+                && property.is_none_or(|property| property == violation.property)
+            {
+                let message = violation.message.clone();
+                return Self::Fails { plan: Box::new(plan), outcome: Box::new(outcome), message };
+            }
+        }
+        Self::Passes(tried)
+    }
 }
 
 #[cfg(test)]

@@ -3,6 +3,8 @@
 
 mod journal;
 mod merged;
+#[doc(hidden)]
+pub mod share;
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 

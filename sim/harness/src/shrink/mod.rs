@@ -22,8 +22,9 @@ mod lower;
 mod settings;
 mod trials;
 
-use std::fmt;
+use std::{fmt, sync::Arc, time::Duration};
 
+use dacapo_core::system::SystemClock;
 use dacapo_properties::Violation;
 
 pub use self::failure::{Failing, Kinds};
@@ -33,6 +34,7 @@ use self::{
 };
 use crate::{
     deadline::{Budget, Deadline, OutOfTime},
+    engine::Engine,
     plan::{Plan, PlanError},
     recorder::Keep,
     run::{Outcome, RunOptions, Runner},
@@ -56,6 +58,14 @@ pub struct ShrinkOptions {
     pub budget: Option<Budget>,
     /// Candidates tried at once; 0 counts as 1. It changes nothing in the result.
     pub jobs: usize,
+}
+
+impl ShrinkOptions {
+    /// On this engine, for so long by the system's clock.
+    pub(crate) fn within(budget: Duration, engine: Engine, jobs: usize) -> Self {
+        let run = RunOptions { engine, ..RunOptions::default() };
+        Self { run, budget: Some((Arc::new(SystemClock::new()), budget)), jobs }
+    }
 }
 
 impl fmt::Debug for ShrinkOptions {

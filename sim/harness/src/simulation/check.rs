@@ -3,11 +3,10 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    sync::Arc,
     time::Duration,
 };
 
-use dacapo_core::{Timestamp, system::SystemClock, text_file, trace::Fingerprint};
+use dacapo_core::{Timestamp, text_file};
 
 use super::{
     checked::Checked,
@@ -19,23 +18,30 @@ use super::{
     which::{Environment, Which},
 };
 use crate::{
+    campaign::{
+        result::{FinishedRun, SeedResult, run_plan},
+        schedule::{Schedule, Workers},
+        tally::Tally,
+        verdict::{Conclusion, Verdict},
+    },
     cast::Cast,
     engine::Engine,
     logs::logged,
-    neighbours::neighbours,
-    partition::{Journal, Partition},
+    neighbours::Nearby,
+    partition::share::Share,
     plan::{Plan, PlanError},
     profile::Profile,
     recorder::Keep,
+    report::{self, Telling, Violated},
     run::{Outcome, RunOptions, Runner},
     shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, shrink_both},
-    tested::{Tested, Tester},
-    told::{self, told},
+    tested::Tester,
+    told,
     verify::{Difference, verify},
 };
 
-/// From so many seeds on, each handler has to be called.
-const SEEDS_FOR_HANDLERS: usize = 10;
+/// Records that are told with a failure.
+const STORY_LINES_MAX: usize = 16;
 
 /// Regressions of up to so many operations and faults are run with other timings, too.
 const RETIMED_ITEMS_MAX: usize = 16;
@@ -70,35 +76,40 @@ impl Check<'_> {
     pub fn run(&self, which: Which, environment: Environment) -> Result<Checked, CheckError> {
         let asked_for = which.clone();
         let (which, demands_situations) = environment.choose(which);
-        let tester = Tester::of(self.runner.scenario());
-        let share = match (&which, environment.partition) {
+        let mut share = match (&which, environment.partition) {
             (Which::Seeds(seeds), Some(partition)) if seeds.len() > 1 => {
-                Some((partition, part::begin(self, partition, seeds, demands_situations)?))
+                Some(part::begin(self, partition, seeds, demands_situations)?)
             }
             _ => None,
         };
-        let mut campaign = Campaign { check: self, checked: Checked::default(), tester, first: None, share, place: 0 };
-        let ran = self.regressions.filter(|_| which == asked_for).map_or(Ok(()), |folder| campaign.regressions(folder));
-        let regressions = campaign.checked.fingerprint.0;
+        let tester = Tester::of(self.runner.scenario());
+        let mut runs =
+            Runs { check: self, environment, tester, first: None, latest: None, seeds: Vec::new(), regressions: 0 };
+        let mut tally = Tally::default();
+        let folder = self.regressions.filter(|_| which == asked_for);
+        let ran = folder.map_or(Ok(()), |folder| runs.regressions(folder, &mut tally));
+        let regressions = tally.chained.0;
         let ran = ran.and_then(|()| match which {
-            Which::Plan(file) => campaign.one(&read(&file)?, Origin::File(&file)).map(drop),
+            Which::Plan(file) => runs.one(&read(&file)?, Origin::File(&file)).map(|result| tally.add_run(&result)),
             Which::Seeds(seeds) if seeds.is_empty() => Err(SetupError::NoSeeds.into()),
-            Which::Seeds(seeds) => campaign.seeds(seeds, environment),
+            Which::Seeds(seeds) => runs.seeds(seeds, share.as_mut(), &mut tally),
         });
-        let Campaign { checked, tester, share, place, .. } = campaign;
-        let (tested, missed) = (tester.take(), self.demands.missed(&checked));
-        if let Some((_, journal)) = share {
+        let checked = Checked::of(&tally, runs.seeds, runs.regressions);
+        let missed = self.demands.missed(&checked);
+        if let Some(share) = share {
             // What was never tested is judged after merging.
-            let failure = ran.as_ref().err().map(|error| (place, error.to_string()));
-            let written = journal.end(&part::End { regressions, tested, missed, failure });
+            let failure = ran.as_ref().err().map(|error| (share.place, error.to_string()));
+            let written = share.end(&part::End { regressions, tested: tally.tested, missed, failure });
             return ran.and(written.map_err(CheckError::from)).map(|()| checked);
         }
         ran?;
-        let missed = if demands_situations { untested(&tested, missed, checked.seeds.len()) } else { Vec::new() };
-        if missed.is_empty() {
-            return Ok(checked);
+        if demands_situations {
+            let verdict = Verdict::of_check(&tally, Some(missed));
+            if verdict.conclusion == Conclusion::Inconclusive {
+                return Err(CheckError::Inconclusive { missed: reasons(&verdict), seeds: checked.seeds.len() });
+            }
         }
-        Err(CheckError::Inconclusive { missed, seeds: checked.seeds.len() })
+        Ok(checked)
     }
 
     /// The plan of a seed, with the test's own changes.
@@ -133,15 +144,13 @@ impl Check<'_> {
     }
 }
 
-/// Why so many seeds prove nothing, in sentences; `missed` is what the test's own demands say.
-pub(super) fn untested(tested: &Tested, missed: Vec<String>, seeds: usize) -> Vec<String> {
-    let mut untested = tested.in_vain();
-    untested.extend(missed);
-    let never = tested.never_called();
-    if !never.is_empty() && seeds >= SEEDS_FOR_HANDLERS {
-        untested.push(format!("{} (if that is meant, name it in `.untested([…])`)", never.join(", ")));
+/// Why a check is inconclusive, in sentences.
+pub(super) fn reasons(verdict: &Verdict) -> Vec<String> {
+    let mut reasons = verdict.untested.clone();
+    if let Some(last) = reasons.iter_mut().rfind(|reason| verdict.unreached.contains(reason)) {
+        last.push_str(" (if that is meant, name it in `.untested([…])`)");
     }
-    untested
+    reasons
 }
 
 fn read(file: &Path) -> Result<Plan, SetupError> {
@@ -186,43 +195,56 @@ impl Smaller {
     }
 }
 
-struct Campaign<'a> {
+/// The runs of a check. They are made on the test's thread, which has its name and captures its output. A failure is
+/// examined at once, and ends the campaign as an error.
+struct Runs<'a> {
     check: &'a Check<'a>,
-    checked: Checked,
+    environment: Environment,
     tester: Tester,
     /// The first plan, and its run with all records.
     first: Option<(Plan, Outcome)>,
-    /// If other machines run the other seeds.
-    share: Option<(Partition, Journal)>,
-    /// Of the latest seed, among all.
-    place: u64,
+    /// The result that the campaign has not taken yet.
+    latest: Option<SeedResult>,
+    /// The seeds that have passed.
+    seeds: Vec<u64>,
+    /// How many saved plans have passed.
+    regressions: usize,
 }
 
-impl Campaign<'_> {
-    fn seeds(&mut self, seeds: Vec<u64>, environment: Environment) -> Result<(), CheckError> {
-        let partition = self.share.as_ref().map_or(Partition::WHOLE, |(partition, _)| *partition);
-        for (place, seed) in partition.deal(seeds, self.check.engine_of) {
-            self.place = place;
-            if let Some((_, journal)) = &mut self.share {
-                journal.begun(seed)?;
-            }
-            let plan = self.check.draw(seed)?;
-            if environment.names_one() {
-                self.show(&plan, environment.wants_trace());
-            }
-            let fingerprint = self.one(&plan, Origin::Seed)?;
-            self.checked.seeds.push(seed);
-            if let Some((_, journal)) = &mut self.share {
-                journal.done(place, seed, fingerprint.0, &())?;
-            }
+impl Workers<CheckError> for Runs<'_> {
+    fn jobs(&self) -> usize {
+        1
+    }
+
+    fn start(&mut self, seed: u64) -> Result<(), CheckError> {
+        let plan = self.check.draw(seed)?;
+        if self.environment.names_one() {
+            self.show(&plan, self.environment.wants_trace());
         }
+        self.latest = Some(SeedResult { seed, ..self.one(&plan, Origin::Seed)? });
+        Ok(())
+    }
+
+    fn wait(&mut self, _: &Tally) -> Result<Option<SeedResult>, CheckError> {
+        Ok(self.latest.take())
+    }
+
+    fn counted(&mut self, result: &SeedResult) {
+        self.seeds.push(result.seed);
+    }
+}
+
+impl Runs<'_> {
+    fn seeds(&mut self, seeds: Vec<u64>, share: Option<&mut Share>, tally: &mut Tally) -> Result<(), CheckError> {
+        let (seeds, engine_of) = (&mut seeds.into_iter(), self.check.engine_of);
+        Schedule { seeds, engine_of, keep_going: false, until_covered: None, share }.run(self, tally)?;
         self.first_again()
     }
 
     /// Runs the first plan once more when all are done: a clock in whole seconds, a file that was written or a variable
     /// of the process may show only later.
     fn first_again(&self) -> Result<(), CheckError> {
-        let Some((plan, first)) = self.first.as_ref().filter(|_| self.checked.seeds.len() > 1) else { return Ok(()) };
+        let Some((plan, first)) = self.first.as_ref().filter(|_| self.seeds.len() > 1) else { return Ok(()) };
         let wrong = |error| SetupError::Plan { whose: Origin::Seed.whose(plan), error };
         let again = self.check.runner.run(plan, &self.keeping(plan)).map_err(wrong)?;
         Difference::between(first, &again).map_or(Ok(()), |difference| Err(CheckError::NotDeterministic(difference)))
@@ -246,7 +268,7 @@ impl Campaign<'_> {
         RunOptions { engine: (self.check.engine_of)(plan.seed).for_plan(plan), ..RunOptions::default() }
     }
 
-    fn regressions(&mut self, folder: &Path) -> Result<(), CheckError> {
+    fn regressions(&mut self, folder: &Path, tally: &mut Tally) -> Result<(), CheckError> {
         let unreadable = |error| SetupError::File { path: folder.to_owned(), error };
         let mut files: Vec<PathBuf> = Vec::new();
         for entry in fs::read_dir(folder).map_err(unreadable)? {
@@ -256,48 +278,41 @@ impl Campaign<'_> {
         files.sort();
         for file in files {
             let plan = read(&file)?;
-            self.one(&plan, Origin::Regression(&file))?;
+            tally.add_run(&self.one(&plan, Origin::Regression(&file))?);
             if plan.operations.len() + plan.faults.len() <= RETIMED_ITEMS_MAX {
                 self.retimed(&plan, Origin::Retimed(&file))?;
             }
-            self.checked.regressions += 1;
+            self.regressions += 1;
         }
         Ok(())
     }
 
     /// A plan may pass only because a change of the code has moved its timing.
     fn retimed(&self, plan: &Plan, origin: Origin<'_>) -> Result<(), CheckError> {
-        let wrong = |error| SetupError::Plan { whose: origin.whose(plan), error };
-        for other in neighbours(plan) {
-            let outcome = self.check.runner.run(&other, &self.options(&other)).map_err(wrong)?;
-            if outcome.violation.is_some() {
-                return Err(self.broken(&other, &outcome, origin).map_err(wrong)?);
+        match Nearby::of(self.check.runner, plan, &|other| self.options(other).engine, None) {
+            Nearby::Passes(_) => Ok(()),
+            Nearby::Fails { plan: other, outcome, .. } => {
+                let wrong = |error| SetupError::Plan { whose: origin.whose(plan), error };
+                Err(self.broken(&other, &outcome, origin).map_err(wrong)?)
             }
         }
-        Ok(())
     }
 
-    /// Runs one plan and adds it up.
-    fn one(&mut self, plan: &Plan, origin: Origin<'_>) -> Result<Fingerprint, CheckError> {
+    /// Runs one plan, which must pass.
+    fn one(&mut self, plan: &Plan, origin: Origin<'_>) -> Result<SeedResult, CheckError> {
         let wrong = |error| SetupError::Plan { whose: origin.whose(plan), error };
         let is_first = self.first.is_none();
         let options = self.tester.watching(if is_first { self.keeping(plan) } else { self.options(plan) });
-        let outcome = if self.check.twice || is_first {
-            let verified = verify(self.check.runner, plan, &options).map_err(wrong)?;
-            if let Some(difference) = verified.difference {
-                return Err(CheckError::NotDeterministic(difference));
-            }
-            verified.outcome
-        } else {
-            self.check.runner.run(plan, &options).map_err(wrong)?
-        };
+        let ran = run_plan(self.check.runner, plan, self.check.twice || is_first, Telling::Brief, &options);
+        let FinishedRun { result, outcome, difference } = ran.map_err(wrong)?;
+        if let Some(difference) = difference {
+            return Err(CheckError::NotDeterministic(difference));
+        }
         if outcome.violation.is_some() {
             return Err(self.broken(plan, &outcome, origin).map_err(wrong)?);
         }
-        self.checked.add(&outcome);
-        let fingerprint = outcome.fingerprint;
         self.first.get_or_insert_with(|| (plan.clone(), outcome));
-        Ok(fingerprint)
+        Ok(SeedResult { tested: self.tester.take(), ..result })
     }
 
     /// What there is to tell of a plan that breaks a promise.
@@ -315,7 +330,8 @@ impl Campaign<'_> {
         let (outcome, logged) = logged(|| self.check.runner.run(&plan, &keeping));
         let outcome = outcome?;
         let violation = outcome.violation.as_deref().expect("this very plan was seen to break a promise");
-        let at_step = outcome.records.iter().find(|record| record.step == violation.step).map(|record| record.at);
+        let Violated { property, sentence, step, at_us, message, told, .. } =
+            Violated::of(self.check.runner.scenario(), &plan, &outcome, violation, &outcome.records);
         let steps = told::steps(violation, &outcome.records);
         let test = std::thread::current().name().filter(|name| *name != "main").map(str::to_owned);
         let save = |plan: &Plan, what: &str| save::plan(self.check.plans, plan, what);
@@ -324,14 +340,14 @@ impl Campaign<'_> {
             (other.violation.message, saved)
         });
         let mut failure = Failure {
-            property: violation.property.to_owned(),
-            sentence: violation.sentence.to_owned(),
-            message: violation.message.clone(),
+            property,
+            sentence,
+            message,
             seed: drawn.seed,
-            step: violation.step,
-            at: at_step.unwrap_or(Timestamp(outcome.simulated.as_micros() as u64)),
-            told: told(self.check.runner.scenario(), &plan, &outcome.records, violation),
-            story: Failure::story(&steps, &outcome.records),
+            step,
+            at: Timestamp(at_us),
+            told,
+            story: report::story(&steps, &outcome.records, STORY_LINES_MAX),
             saved: match origin {
                 Origin::Seed | Origin::Retimed(_) => save(&plan, violation.property),
                 Origin::File(file) | Origin::Regression(file) => Ok(file.to_owned()),
@@ -360,8 +376,7 @@ impl Campaign<'_> {
         if budget.is_zero() {
             return Ok(Smaller::of(plan));
         }
-        let clock = Arc::new(SystemClock::new());
-        let options = ShrinkOptions { run: self.options(plan), budget: Some((clock, budget)), jobs: self.check.jobs };
+        let options = ShrinkOptions::within(budget, self.options(plan).engine, self.check.jobs);
         match shrink_both(self.check.runner, plan, &options) {
             Ok((Shrunk { plan, minimality, .. }, otherwise)) => {
                 Ok(Smaller { plan, minimality: Some(minimality), otherwise })

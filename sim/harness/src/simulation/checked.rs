@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 
 use dacapo_core::trace::Fingerprint;
 
-use crate::{fault::Family, marks::Reached, run::Outcome};
+use crate::{campaign::tally::Tally, fault::Family, marks::Reached};
 
 /// What a check that passed has seen.
 #[derive(Debug, Clone, Default)]
@@ -36,21 +36,24 @@ pub struct Checked {
 }
 
 impl Checked {
-    pub(super) fn add(&mut self, outcome: &Outcome) {
-        self.fingerprint = self.fingerprint.then(&outcome.fingerprint);
-        self.events += outcome.events;
-        self.steps += outcome.steps;
-        self.simulated += outcome.simulated;
-        self.succeeded += outcome.operations_succeeded;
-        self.refused += outcome.operations_refused;
-        self.skipped += outcome.operations_skipped;
-        for fault in outcome.faults.iter().filter(|fault| fault.begun > 0) {
-            *self.faults.entry(fault.family).or_default() += 1;
+    /// The sums over these seeds and so many saved plans.
+    pub(super) fn of(tally: &Tally, seeds: Vec<u64>, regressions: usize) -> Self {
+        let (succeeded, refused, skipped) = tally.answers;
+        let begun = tally.families.iter().map(|(family, (begun, _))| (*family, *begun));
+        Self {
+            seeds,
+            regressions,
+            fingerprint: tally.chained,
+            events: tally.events,
+            steps: tally.records,
+            simulated: Duration::from_micros(tally.simulated_us),
+            succeeded,
+            refused,
+            skipped,
+            faults: begun.filter(|(_, begun)| *begun > 0).collect(),
+            checks: tally.properties.iter().map(|(name, (_, checks))| (*name, *checks)).collect(),
+            met: tally.marks.clone(),
         }
-        for judged in &outcome.judged {
-            *self.checks.entry(judged.name).or_default() += judged.checks;
-        }
-        self.met.add(&outcome.reached);
     }
 }
 

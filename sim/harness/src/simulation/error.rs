@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::{plan::PlanError, simulation::failure::Failure, verify::Difference};
+use crate::{plan::PlanError, report::difference, simulation::failure::Failure, verify::Difference};
 
 /// The simulation is incomplete or contradicts itself: nothing was run, or nothing more.
 #[derive(Debug, thiserror::Error)]
@@ -109,7 +109,7 @@ pub enum CheckError {
     #[error("{0}")]
     Broken(Box<Failure>),
     /// The same plan ran in two ways: something in a service depends on more than its inputs.
-    #[error("{}", differs(.0))]
+    #[error("{}", difference::of_check(.0))]
     NotDeterministic(Box<Difference>),
     /// No property was violated, but a situation that should have been tested never occurred.
     #[error("inconclusive after {seeds} seeds: {}; run more seeds, or change the workload so that it happens more often", .missed.join(", "))]
@@ -129,32 +129,4 @@ impl CheckError {
             _ => None,
         }
     }
-}
-
-fn differs(difference: &Difference) -> String {
-    use std::fmt::Write as _;
-
-    use crate::narrate::line;
-    let mut text = format!(
-        "two runs of seed {} differ: a service depends on something besides its state and its input (the order of a \
-         `HashMap`, a clock, a random number, a global variable, a file, a thread of its own).",
-        difference.seed
-    );
-    if difference.one.is_none() && difference.other.is_none() {
-        text.push_str(" Further runs were equal, so the first record that differs is not known.");
-        return text;
-    }
-    text.push_str(" Both runs are equal up to here:");
-    for record in &difference.before {
-        let _ = write!(text, "\n{}", line(record));
-    }
-    for (which, record) in [("the first run continues with:", &difference.one), ("the second with:", &difference.other)]
-    {
-        let goes_on = record.as_ref().map_or_else(|| "  (nothing)".to_owned(), |record| line(record).to_string());
-        let _ = write!(text, "\n{which}\n{goes_on}");
-    }
-    if let Some(field) = difference.field() {
-        let _ = write!(text, "\n{field}");
-    }
-    text
 }

@@ -1,33 +1,25 @@
-//! The report of a violated property: what happened, the smallest known plan, and how to repeat it.
+//! A violated property as a test sees it, and the commands that close its report.
 
 use std::{
     fmt,
     path::{Path, PathBuf},
 };
 
-use dacapo_core::{
-    Timestamp,
-    trace::{Fingerprint, Record},
-};
-use dacapo_properties::Operation;
-use dacapo_service::Method;
+use dacapo_core::{Timestamp, trace::Fingerprint};
 
 use crate::{
     engine::Engine,
-    fault::Fault,
-    narrate::{StoryLine, line},
+    narrate::StoryLine,
     plan::Plan,
+    report::{FailureReport, Plain, Violated},
     shrink::Minimality,
 };
 
-/// Records that are told.
-const STORY_LINES_MAX: usize = 16;
-/// Operations and faults of a plan that are told one by one.
-const ITEMS_SHOWN_MAX: usize = 12;
-
 /// A crate does not inherit the optimization that its dependencies choose for themselves.
-const DEBUG_BUILD: &str = "           this is a debug build; shrinking gets further with --release, or
-           with opt-level = 2 under [profile.dev.package.\"*\"] in Cargo.toml";
+const DEBUG_BUILD: &[&str] = &[
+    "this is a debug build; shrinking gets further with --release, or",
+    "with opt-level = 2 under [profile.dev.package.\"*\"] in Cargo.toml",
+];
 
 /// A violated property.
 #[derive(Debug, Clone)]
@@ -72,54 +64,26 @@ pub struct Failure {
     pub(super) test: Option<String>,
 }
 
-impl Failure {
-    /// The last of these steps in words.
-    pub(super) fn story(steps: &[u64], records: &[Record]) -> Vec<StoryLine> {
-        let at = |step: u64| records.get(usize::try_from(step.checked_sub(1)?).ok()?);
-        let hidden = steps.len().saturating_sub(STORY_LINES_MAX);
-        steps[hidden..].iter().filter_map(|step| at(*step)).map(line).collect()
-    }
-}
-
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "VIOLATED {}: {}", self.property, self.sentence)?;
-        if let Some(file) = &self.regression {
-            writeln!(f, "this bug was fixed before: the regression {} fails again", file.display())?;
-        }
-        writeln!(f)?;
-        self.told.iter().try_for_each(|sentence| writeln!(f, "  {sentence}"))?;
-        if !self.told.is_empty() {
-            writeln!(f)?;
-        }
-        let place = if self.step == 0 { "at the end of the run".to_owned() } else { format!("at step {}", self.step) };
-        writeln!(f, "{} ({place}, {}, of seed {})", self.message, self.at, self.seed)?;
-        self.backtrace.iter().try_for_each(|backtrace| writeln!(f, "stack backtrace:\n{backtrace}"))?;
-        for line in &self.story {
-            writeln!(f, "{line}")?;
-        }
-        writeln!(f)?;
-        let counts = |plan: &Plan| {
-            let count = |count: usize, one: &str| format!("{count} {one}{}", if count == 1 { "" } else { "s" });
-            format!("{}, {}", count(plan.operations.len(), "operation"), count(plan.faults.len(), "fault"))
+        let Self { property, sentence, message, step, at, told, story, .. } = self.clone();
+        let violated = Violated { property, sentence, step, at_us: at.0, message, told, story, ..Violated::default() };
+        let place = |file: &Result<PathBuf, String>| file.as_deref().map_or_else(Clone::clone, shown);
+        let report = FailureReport {
+            seed: self.seed,
+            with_records: true,
+            regression: self.regression.as_deref(),
+            backtrace: self.backtrace.as_deref(),
+            shrunk: self.minimality.map(|minimality| (&self.drawn, minimality)),
+            shrink_further: if cfg!(debug_assertions) { DEBUG_BUILD } else { &[] },
+            commands: self.commands(),
+            otherwise: self.otherwise.as_ref().map(|(message, file)| (message.as_str(), place(file))),
+            picture: Some(self.picture.as_deref().map_err(String::as_str)),
+            ..FailureReport::of(&violated, &self.plan)
         };
-        write!(f, "plan       {}", counts(&self.plan))?;
-        match self.minimality {
-            None => writeln!(f)?,
-            Some(Minimality::Minimal) => {
-                writeln!(f, "; minimal, shrunk from {}", counts(&self.drawn))?;
-            }
-            Some(Minimality::TimeRanOut) => {
-                writeln!(f, "; shrunk from {}, and the time ran out, so it may not be minimal", counts(&self.drawn))?;
-                if cfg!(debug_assertions) {
-                    writeln!(f, "{DEBUG_BUILD}")?;
-                }
-            }
-        }
-        items(f, &self.plan.operations, operation_words)?;
-        items(f, &self.plan.faults, |fault: &Fault| format!("fault #{}: {}", fault.id, fault.describe()))?;
-        writeln!(f)?;
-        self.commands(f)
+        let plain = Plain::default();
+        report.print(&plain);
+        f.write_str(&plain.text())
     }
 }
 
@@ -130,57 +94,22 @@ impl Failure {
         self.regression.is_none().then(|| format!("DACAPO_SEED={} cargo test{test}", self.seed))
     }
 
-    fn commands(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(command) = self.repeat() {
-            writeln!(f, "repeat     {command}")?;
-        }
+    fn commands(&self) -> Vec<(&'static str, String)> {
+        let mut commands: Vec<_> = self.repeat().into_iter().map(|command| ("repeat", command)).collect();
         match &self.saved {
-            Ok(file) => {
+            Ok(file) => commands.extend([
                 // As a literal, so that it can be copied, whatever the path contains.
-                let literal = format!("{:?}", shown(file).display().to_string());
-                writeln!(f, "           .check(plan({literal}))")?;
-                writeln!(
-                    f,
-                    "keep       copy this file into the directory of `.regressions(…)`, to test it from now on"
-                )?;
-            }
-            Err(error) => writeln!(f, "           cannot save the plan: {error}")?,
+                ("", format!(".check(plan({:?}))", shown(file))),
+                ("keep", "copy this file into the directory of `.regressions(…)`, to test it from now on".to_owned()),
+            ]),
+            Err(error) => commands.push(("", format!("cannot save the plan: {error}"))),
         }
-        if let Some((message, file)) = &self.otherwise {
-            let place = file.as_ref().map_or_else(Clone::clone, |file| shown(file).display().to_string());
-            writeln!(f, "also       a smaller plan violates the same property in another way:")?;
-            writeln!(f, "           {message} ({place})")?;
-        }
-        match &self.picture {
-            Ok(file) => write!(f, "picture    {}", file.display()),
-            Err(error) => write!(f, "           cannot save the picture: {error}"),
-        }
+        commands
     }
-}
-
-fn items<T>(f: &mut fmt::Formatter<'_>, items: &[T], words: impl Fn(&T) -> String) -> fmt::Result {
-    if items.len() > ITEMS_SHOWN_MAX {
-        return Ok(());
-    }
-    items.iter().try_for_each(|item| writeln!(f, "           {}", words(item)))
-}
-
-fn operation_words(operation: &Operation) -> String {
-    let Operation { id, customer, at_us, after, service, method, path, body } = operation;
-    let method = match method {
-        Method::Get => "GET",
-        Method::Post => "POST",
-        Method::Put => "PUT",
-        Method::Delete => "DELETE",
-    };
-    let after: Vec<String> = after.iter().map(u64::to_string).collect();
-    let after = if after.is_empty() { String::new() } else { format!(", after {}", after.join(" and ")) };
-    let body = if body.is_empty() { String::new() } else { format!(" {body}") };
-    format!("operation {id}: customer-{customer} asks {service} at {}{after}: {method} {path}{body}", Timestamp(*at_us))
 }
 
 /// A path as short as it can be written from here.
-fn shown(file: &Path) -> PathBuf {
+fn shown(file: &Path) -> String {
     let here = std::env::current_dir().unwrap_or_default();
-    file.strip_prefix(here).unwrap_or(file).to_owned()
+    file.strip_prefix(here).unwrap_or(file).display().to_string()
 }

@@ -10,12 +10,19 @@ use dacapo_core::{digest::digest_of, trace::Fingerprint};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    check::{Check, untested},
+    check::{Check, reasons},
     error::{CheckError, SetupError},
     save,
 };
 use crate::{
-    partition::{Journal, JournalError, Merged, Partition},
+    campaign::{
+        tally::Tally,
+        verdict::{Conclusion, Verdict},
+    },
+    partition::{
+        JournalError, Merged, Partition,
+        share::{Journaled, Share},
+    },
     tested::Tested,
 };
 
@@ -59,6 +66,9 @@ pub struct MergedCheck {
     pub failure: Option<String>,
     /// Why it is inconclusive, in sentences.
     pub untested: Vec<String>,
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub conclusion: Conclusion,
 }
 
 impl MergedCheck {
@@ -66,20 +76,24 @@ impl MergedCheck {
     pub fn of(merged: &Merged) -> Result<Self, JournalError> {
         let (whole, ends): (Whole, Vec<End>) = (merged.campaign()?, merged.ends()?);
         let (cut, failure) = ends.iter().filter_map(|end| end.failure.clone()).min().unzip();
-        let (mut seeds, mut fingerprint) = (0, Fingerprint(ends.first().map_or(0, |end| end.regressions)));
+        let chained = Fingerprint(ends.first().map_or(0, |end| end.regressions));
+        let mut tally = Tally { chained, gaps: merged.gaps(), ..Tally::default() };
         for (_, next) in merged.fingerprints().take_while(|(place, _)| cut.is_none_or(|cut| *place < cut)) {
-            (seeds, fingerprint) = (seeds + 1, fingerprint.then(&Fingerprint(next)));
+            (tally.seeds, tally.chained) = (tally.seeds + 1, tally.chained.then(&Fingerprint(next)));
         }
-        let mut check = Self { test: whole.test, seeds, fingerprint, failure, untested: merged.gaps() };
-        if check.untested.is_empty() && check.failure.is_none() && whole.demands_situations {
-            let (mut tested, mut missed) = (Tested::default(), ends[0].missed.clone());
-            for end in &ends {
-                tested.add(&end.tested);
-                missed.retain(|sentence| end.missed.contains(sentence));
-            }
-            check.untested = untested(&tested, missed, seeds);
+        let mut missed = ends.first().map(|end| end.missed.clone()).unwrap_or_default();
+        for end in &ends {
+            tally.tested.add(&end.tested);
+            missed.retain(|sentence| end.missed.contains(sentence));
         }
-        Ok(check)
+        let verdict = Verdict::of_check(&tally, (failure.is_none() && whole.demands_situations).then_some(missed));
+        let conclusion = match failure {
+            Some(_) => Conclusion::Violated,
+            None if !merged.differing.is_empty() => Conclusion::NotDeterministic,
+            None => verdict.conclusion,
+        };
+        let (seeds, untested) = (tally.seeds as usize, reasons(&verdict));
+        Ok(Self { test: whole.test, seeds, fingerprint: tally.chained, failure, untested, conclusion })
     }
 }
 
@@ -89,14 +103,14 @@ pub(super) fn begin(
     partition: Partition,
     seeds: &[u64],
     demands_situations: bool,
-) -> Result<Journal, CheckError> {
+) -> Result<Share, CheckError> {
     let test = test_name();
     let short: String = save::safe(&test).chars().take(NAME_LETTERS_MAX).collect();
     let name = format!("{short}-{:08x}", digest_of(0, &test) >> 32);
     let digest = digest_of(0, &(seeds, check.draw(seeds[0])?.to_json()));
     let directory = save::folder(check.plans).join("partitions").join(partition.directory());
     let whole = Whole { test, seeds: seeds.len(), digest, demands_situations };
-    Ok(Journal::begin(&directory, &name, partition, &whole)?)
+    Ok(Share::begin(&directory, &name, partition, &whole, Journaled::Fingerprints)?)
 }
 
 /// The same on every machine, and another for each check: package, program, test, and which of its checks it is.

@@ -1,0 +1,178 @@
+//! One run of a campaign, and its result as a worker sends it and a journal keeps it.
+
+use std::collections::BTreeMap;
+
+use dacapo_properties::Judged;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    engine::Engine,
+    fault::Family,
+    marks::Reached,
+    plan::{Plan, PlanError},
+    report::{Telling, Violated, difference},
+    run::{Outcome, RunOptions, Runner},
+    shapes::Shapes,
+    tested::Tested,
+    verify::{Difference, verify},
+};
+
+/// The result of one run.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct SeedResult {
+    /// The seed that its plan was generated from.
+    pub seed: u64,
+    /// The engine that ran it.
+    pub engine: Engine,
+    /// The chained hash of its trace.
+    pub fingerprint: u64,
+    /// The simulated time.
+    pub simulated_us: u64,
+    /// Records in the trace.
+    pub records: u64,
+    /// Events in the log at the end.
+    pub events: u64,
+    /// Operations in the plan.
+    pub operations: u64,
+    /// Faults in the plan.
+    pub faults_planned: u64,
+    /// Faults that began, by kind.
+    pub faults: BTreeMap<String, u64>,
+    /// How often each property was checked.
+    pub checks: BTreeMap<String, u64>,
+    /// How often each mark was reached.
+    pub marks: Reached,
+    /// Whether it tested anything; whoever has watched the run adds this.
+    pub tested: Tested,
+    /// The shapes of its state.
+    pub shapes: Shapes,
+    /// What went wrong; none if the run passed.
+    pub failure: Option<SeedFailure>,
+    #[serde(skip)]
+    pub(crate) local: Local,
+}
+
+/// The part of a result that stays in the process of its run, for the reports of the library.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Local {
+    /// Whether a lying or rotting disk lost something, and that was noticed.
+    pub(crate) noticed: bool,
+    /// Operations that succeeded, were refused, were skipped.
+    pub(crate) answers: (u64, u64, u64),
+    /// Faults that began, and that never did.
+    pub(crate) families: BTreeMap<Family, (u64, u64)>,
+    pub(crate) judged: Vec<Judged>,
+}
+
+/// What went wrong in a run.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SeedFailure {
+    /// A property is violated.
+    Violated(Violated),
+    /// A second run of the plan differs; the difference, in words.
+    Differs(String),
+    /// The simulator itself failed: this is a bug of Dacapo, not of the simulated services.
+    Harness(String),
+}
+
+/// A finished run.
+#[derive(Debug)]
+pub struct FinishedRun {
+    /// Its result.
+    pub result: SeedResult,
+    /// What the engine says of it, with the records that were asked for.
+    pub outcome: Outcome,
+    /// How a second run differs, if there was one and it does.
+    pub difference: Option<Box<Difference>>,
+}
+
+/// Runs one plan; twice, to compare the runs, if asked for.
+pub fn run_plan(
+    runner: &dyn Runner,
+    plan: &Plan,
+    twice: bool,
+    telling: Telling,
+    options: &RunOptions,
+) -> Result<FinishedRun, PlanError> {
+    let (outcome, difference) = if twice {
+        let verified = verify(runner, plan, options)?;
+        (verified.outcome, verified.difference)
+    } else {
+        (runner.run(plan, options)?, None)
+    };
+    let failure = match (&difference, &outcome.violation) {
+        (Some(difference), _) => Some(SeedFailure::Differs(difference::of_seed(difference))),
+        (None, Some(violation)) => {
+            Some(SeedFailure::Violated(Violated::examined(runner, plan, options.engine, &outcome, violation, telling)?))
+        }
+        (None, None) => None,
+    };
+    Ok(FinishedRun { result: SeedResult::of(plan, options.engine, &outcome, failure), outcome, difference })
+}
+
+/// What a plan violates, and what leads to it; none if it passes.
+pub fn violated_in(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<Option<Violated>, PlanError> {
+    let finished = run_plan(runner, plan, false, Telling::Story, &RunOptions { engine, ..RunOptions::default() })?;
+    Ok(finished.result.violated().cloned())
+}
+
+impl SeedResult {
+    /// A run that the simulator could not complete.
+    pub fn harness(seed: u64, engine: Engine, reason: String) -> Self {
+        Self { seed, engine, failure: Some(SeedFailure::Harness(reason)), ..Self::default() }
+    }
+
+    /// The violated property, if that is what went wrong.
+    pub fn violated(&self) -> Option<&Violated> {
+        match &self.failure {
+            Some(SeedFailure::Violated(violated)) => Some(violated),
+            _ => None,
+        }
+    }
+
+    /// The name of the violated property; `deterministic` and `harness` stand for the two other kinds of failure.
+    pub fn failed(&self) -> Option<&str> {
+        self.failure.as_ref().map(|failure| match failure {
+            SeedFailure::Violated(violated) => violated.property.as_str(),
+            SeedFailure::Differs(_) => "deterministic",
+            SeedFailure::Harness(_) => "harness",
+        })
+    }
+
+    fn of(plan: &Plan, engine: Engine, outcome: &Outcome, failure: Option<SeedFailure>) -> Self {
+        let families = outcome.faults_by_family();
+        Self {
+            seed: plan.seed,
+            engine,
+            fingerprint: outcome.fingerprint.0,
+            simulated_us: u64::try_from(outcome.simulated.as_micros()).unwrap_or(u64::MAX),
+            records: outcome.steps,
+            events: outcome.events,
+            operations: plan.operations.len() as u64,
+            faults_planned: plan.faults.len() as u64,
+            faults: families.iter().map(|(family, (begun, _))| (family.to_string(), *begun)).collect(),
+            checks: outcome.judged.iter().map(|judged| (judged.name.to_owned(), judged.checks)).collect(),
+            marks: outcome.reached.clone(),
+            tested: Tested::default(),
+            shapes: outcome.shapes.clone(),
+            failure,
+            local: Local {
+                noticed: outcome.noticed.is_some(),
+                answers: (outcome.operations_succeeded, outcome.operations_refused, outcome.operations_skipped),
+                families,
+                judged: outcome.judged.clone(),
+            },
+        }
+    }
+
+    /// A run that has passed, and has reached these marks so often.
+    #[cfg(test)]
+    pub(super) fn reaching(seed: u64, marks: &[(&str, u64)]) -> Self {
+        let mut result = Self { seed, engine: Engine::Event, fingerprint: seed * 3, ..Self::default() };
+        for (name, count) in marks {
+            result.marks.count_in(name, *count);
+        }
+        result
+    }
+}

@@ -1,0 +1,189 @@
+//! The loop of every campaign: it gives seeds to workers, and counts their results in the order of the seeds.
+//!
+//! After a failure no later seed is started, and the earlier ones are completed. The results end with the first failing
+//! seed, so that they are the same whatever the number of workers.
+
+use std::collections::BTreeMap;
+
+use super::{
+    end::{CampaignEnd, Coverage},
+    result::SeedResult,
+    tally::Tally,
+};
+use crate::{
+    engine::Engine,
+    partition::{JournalError, Partition, share::Share},
+};
+
+/// What runs the seeds of a campaign: the calling thread, other threads, or processes. An error ends the campaign.
+pub trait Workers<E> {
+    /// How many seeds can run at once.
+    fn jobs(&self) -> usize;
+
+    /// Starts a seed.
+    fn start(&mut self, seed: u64) -> Result<(), E>;
+
+    /// Returns the result of any seed that was started; none if the campaign should look for an interrupt first.
+    fn wait(&mut self, so_far: &Tally) -> Result<Option<SeedResult>, E>;
+
+    /// A result is counted. This is called in the order of the seeds.
+    fn counted(&mut self, result: &SeedResult);
+
+    /// Whether the campaign should end with the seeds that are running.
+    fn is_time_over(&self) -> bool {
+        false
+    }
+
+    /// Whether the campaign should end at once, without the seeds that are running.
+    fn is_interrupted(&self) -> bool {
+        false
+    }
+}
+
+/// Which seeds a campaign runs, and when it ends.
+pub struct Schedule<'a> {
+    /// All seeds, in order; there may be no end to them.
+    pub seeds: &'a mut dyn Iterator<Item = u64>,
+    /// The engine of a seed.
+    pub engine_of: &'a dyn Fn(u64) -> Engine,
+    /// Whether to go on after a failure.
+    pub keep_going: bool,
+    /// Ends the campaign when everything is covered.
+    pub until_covered: Option<Coverage<'a>>,
+    /// The partition that is run here, if other machines run the other seeds.
+    pub share: Option<&'a mut Share>,
+}
+
+impl Schedule<'_> {
+    /// Runs the seeds, and adds their results to the tally.
+    pub fn run<E: From<JournalError>>(self, workers: &mut dyn Workers<E>, tally: &mut Tally) -> Result<CampaignEnd, E> {
+        let Self { seeds, engine_of, keep_going, mut until_covered, mut share } = self;
+        tally.is_part = share.is_some();
+        let mut dealt = share.as_deref().map_or(Partition::WHOLE, Share::partition).deal(seeds, engine_of);
+        // Each seed has its place among all. A result waits until all seeds before it have ended.
+        let mut running: Vec<(u64, u64)> = Vec::new();
+        let mut waiting: BTreeMap<u64, SeedResult> = BTreeMap::new();
+        let mut has_failed = false;
+        loop {
+            let is_interrupted = workers.is_interrupted();
+            let turn = running.first().filter(|_| !is_interrupted).map_or(u64::MAX, |(place, _)| *place);
+            while let Some(next) = waiting.first_entry().filter(|next| *next.key() < turn) {
+                let result = next.remove();
+                workers.counted(&result);
+                tally.add(result);
+                let is_covered = until_covered.as_mut().is_some_and(|coverage| coverage.is_complete(tally));
+                if is_covered || (!keep_going && !tally.failed.is_empty()) {
+                    let end = if is_covered { CampaignEnd::Covered } else { CampaignEnd::FirstFailure };
+                    return Ok(if is_interrupted { CampaignEnd::Interrupted } else { end });
+                }
+            }
+            if is_interrupted {
+                return Ok(CampaignEnd::Interrupted);
+            }
+            let is_time_over = workers.is_time_over();
+            while !is_time_over
+                && (keep_going || !has_failed)
+                && running.len() < workers.jobs()
+                && let Some((place, seed)) = dealt.next()
+            {
+                if let Some(share) = &mut share {
+                    share.begun(place, seed)?;
+                }
+                workers.start(seed)?;
+                running.push((place, seed));
+            }
+            if running.is_empty() {
+                return Ok(match until_covered {
+                    _ if is_time_over => CampaignEnd::TimeOver,
+                    Some(_) => CampaignEnd::CapReached,
+                    None => CampaignEnd::SeedsDone,
+                });
+            }
+            let Some(result) = workers.wait(tally)? else { continue };
+            let index = running.iter().position(|(_, seed)| *seed == result.seed);
+            let (place, _) = running.remove(index.expect("workers run the seeds that they were given"));
+            if let Some(share) = &mut share {
+                share.done(place, &result)?;
+            }
+            has_failed |= result.failure.is_some();
+            waiting.insert(place, result);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        campaign::result::SeedFailure,
+        marks::{Mark, Needs},
+    };
+
+    /// Workers that end the seed first that was started last.
+    #[derive(Default)]
+    struct Reversed {
+        jobs: usize,
+        failing: &'static [u64],
+        /// It is interrupted after so many results.
+        patience: Option<usize>,
+        running: Vec<u64>,
+        ended: usize,
+        counted: Vec<u64>,
+    }
+
+    impl Workers<JournalError> for Reversed {
+        fn jobs(&self) -> usize {
+            self.jobs
+        }
+
+        fn start(&mut self, seed: u64) -> Result<(), JournalError> {
+            self.running.push(seed);
+            Ok(())
+        }
+
+        fn wait(&mut self, _: &Tally) -> Result<Option<SeedResult>, JournalError> {
+            self.ended += 1;
+            Ok(self.running.pop().map(|seed| {
+                let marks: &[(&str, u64)] = match seed {
+                    1 => &[("parked", 1)],
+                    4 => &[("late", 1)],
+                    _ => &[],
+                };
+                let failure = self.failing.contains(&seed).then(|| SeedFailure::Differs(String::new()));
+                SeedResult { failure, ..SeedResult::reaching(seed, marks) }
+            }))
+        }
+
+        fn counted(&mut self, result: &SeedResult) {
+            self.counted.push(result.seed);
+        }
+
+        fn is_interrupted(&self) -> bool {
+            self.patience == Some(self.ended)
+        }
+    }
+
+    fn run(mut workers: Reversed, keep_going: bool, until_covered: Option<Coverage<'_>>) -> (CampaignEnd, Vec<u64>) {
+        let engine_of = &|_| Engine::Event;
+        let schedule = Schedule { seeds: &mut (1..=4), engine_of, keep_going, until_covered, share: None };
+        (schedule.run(&mut workers, &mut Tally::default()).expect("there is no journal"), workers.counted)
+    }
+
+    #[test]
+    fn the_order_in_which_results_come_changes_nothing() {
+        let expected = [Mark { name: "parked", risk: "", needs: Needs::Nothing }];
+        for jobs in 1..=4 {
+            let workers = |failing| Reversed { jobs, failing, ..Reversed::default() };
+            let coverage = Some(Coverage::of(&expected, 2));
+            assert_eq!(run(workers(&[]), false, coverage), (CampaignEnd::Covered, vec![1, 2, 3]));
+            assert_eq!(run(workers(&[2, 4]), false, None), (CampaignEnd::FirstFailure, vec![1, 2]));
+            assert_eq!(run(workers(&[2, 4]), true, None), (CampaignEnd::SeedsDone, vec![1, 2, 3, 4]));
+        }
+    }
+
+    #[test]
+    fn an_interrupted_campaign_counts_the_seeds_that_have_ended() {
+        let workers = Reversed { jobs: 2, patience: Some(2), ..Reversed::default() };
+        assert_eq!(run(workers, false, None), (CampaignEnd::Interrupted, vec![2, 3]));
+    }
+}

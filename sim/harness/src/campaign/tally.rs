@@ -1,0 +1,151 @@
+//! The sums over the seeds of a campaign.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::trace::Fingerprint;
+
+use super::result::SeedResult;
+use crate::{
+    fault::Family,
+    marks::{Chances, Mark, Reached},
+    shapes::Shapes,
+    tested::Tested,
+};
+
+/// The sums, in seed order, so that they do not depend on the speed of the workers.
+#[derive(Debug, Default)]
+pub struct Tally {
+    /// Seeds that ran.
+    pub seeds: u64,
+    /// The fingerprint of `dacapo sim`: those of the seeds, chained with their engines; of one seed, its own.
+    pub fingerprint: Fingerprint,
+    /// In the simulated world.
+    pub simulated_us: u64,
+    /// Records.
+    pub records: u64,
+    /// Events in the logs.
+    pub events: u64,
+    /// Operations in the plans.
+    pub operations: u64,
+    /// Faults that began, by family.
+    pub faults: BTreeMap<String, u64>,
+    /// Checks, by property.
+    pub checks: BTreeMap<String, u64>,
+    /// How often each mark was reached.
+    pub marks: Reached,
+    /// How many runs could have reached the rare ones.
+    pub chances: Chances,
+    /// Whether anything was tested at all.
+    pub tested: Tested,
+    /// The shapes that the state took.
+    pub shapes: Shapes,
+    /// It is one partition: what was tested is judged after merging.
+    pub is_part: bool,
+    /// Which partitions are lacking after merging, in sentences.
+    pub gaps: Vec<String>,
+    /// Seeds by the engine that ran them.
+    pub engines: BTreeMap<&'static str, u64>,
+    /// The seeds that failed.
+    pub failed: Vec<SeedResult>,
+    /// The fingerprint of the library's reports: those of all runs, chained.
+    pub(crate) chained: Fingerprint,
+    /// The rest is summed up only over runs of this process. These are the runs whose disk lost something noticeably.
+    pub(crate) noticed: u64,
+    /// Operations that succeeded, were refused, were skipped.
+    pub(crate) answers: (u64, u64, u64),
+    /// Faults that began, and that never did.
+    pub(crate) families: BTreeMap<Family, (u64, u64)>,
+    /// Each property with its sentence, and how often it was checked.
+    pub(crate) properties: BTreeMap<&'static str, (&'static str, u64)>,
+    /// Situations that properties met, by property and name.
+    pub(crate) sometimes: BTreeMap<(&'static str, &'static str), u64>,
+}
+
+impl Tally {
+    /// For a campaign with the profile of this name.
+    pub fn of(profile: &str) -> Self {
+        Self { chances: Chances::of(profile), ..Self::default() }
+    }
+
+    /// Adds the next seed's result.
+    pub fn add(&mut self, result: SeedResult) {
+        self.fingerprint = match self.seeds {
+            0 => Fingerprint(result.fingerprint),
+            // With its engine: fingerprints of different engines are not comparable.
+            _ => self.fingerprint.then(&(result.engine.name(), result.fingerprint)),
+        };
+        self.seeds += 1;
+        *self.engines.entry(result.engine.name()).or_default() += 1;
+        let begun = result.faults.iter().filter(|(_, begun)| **begun > 0).map(|(name, _)| name.as_str());
+        self.chances.add(result.engine, begun, |mark| result.marks.count(mark) > 0);
+        self.add_run(&result);
+        if result.failure.is_some() {
+            self.failed.push(result);
+        }
+    }
+
+    /// Adds the counts of a run, which may be that of a saved plan.
+    pub(crate) fn add_run(&mut self, result: &SeedResult) {
+        self.chained = self.chained.then(&Fingerprint(result.fingerprint));
+        self.simulated_us += result.simulated_us;
+        self.records += result.records;
+        self.events += result.events;
+        self.operations += result.operations;
+        self.marks.add(&result.marks);
+        self.shapes.add(&result.shapes);
+        self.tested.add(&result.tested);
+        for (sum, more) in [(&mut self.faults, &result.faults), (&mut self.checks, &result.checks)] {
+            for (name, n) in more {
+                *sum.entry(name.clone()).or_default() += n;
+            }
+        }
+        let local = &result.local;
+        self.noticed += u64::from(local.noticed);
+        self.answers.0 += local.answers.0;
+        self.answers.1 += local.answers.1;
+        self.answers.2 += local.answers.2;
+        for (family, (begun, never)) in &local.families {
+            let sum = self.families.entry(*family).or_default();
+            *sum = (sum.0 + begun, sum.1 + never);
+        }
+        for judged in &local.judged {
+            self.properties.entry(judged.name).or_insert((judged.sentence, 0)).1 += judged.checks;
+            for (name, count) in &judged.sometimes {
+                *self.sometimes.entry((judged.name, name)).or_default() += count;
+            }
+        }
+    }
+
+    /// Whether some seed has reached the mark.
+    pub fn reached(&self, mark: &str) -> bool {
+        self.marks.count(mark) > 0
+    }
+
+    /// Those of the marks that no seed has reached; rare ones only if so many runs should have.
+    pub fn missing<'a>(&self, expected: &'a [Mark]) -> Vec<&'a str> {
+        let missing = expected.iter().map(|mark| mark.name).filter(|mark| !self.reached(mark));
+        missing.filter(|mark| !self.chances.excuse(mark)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::engine::Engine;
+
+    fn fingerprint(runs: [(u64, Engine); 2]) -> Fingerprint {
+        let mut tally = Tally::of("swarm");
+        for (seed, engine) in runs {
+            tally.add(SeedResult { engine, ..SeedResult::reaching(seed, &[]) });
+        }
+        tally.fingerprint
+    }
+
+    #[test]
+    fn the_fingerprint_depends_on_the_order_of_the_seeds() {
+        let (first, second) = ((0, Engine::Event), (1, Engine::Event));
+        assert_ne!(fingerprint([first, second]), fingerprint([second, first]));
+        assert_eq!(fingerprint([first, second]), fingerprint([first, second]));
+        assert_ne!(fingerprint([first, second]), fingerprint([first, (1, Engine::Turmoil)]), "the engine counts too");
+    }
+}

@@ -1,0 +1,114 @@
+//! What a campaign or a check comes to: the worst result of any seed, and whether enough was tested.
+
+use super::{end::CampaignEnd, result::SeedFailure, tally::Tally};
+use crate::marks::Mark;
+
+/// From so many seeds on, a campaign should call each handler. Nobody expects everything of a single seed.
+const SEEDS_OF_CAMPAIGN: u64 = 2;
+
+/// The same for a check. Many tests run a few seeds, for one purpose.
+const SEEDS_OF_CHECK: u64 = 10;
+
+/// How a campaign ends. The worst is the greatest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Conclusion {
+    /// Every property held.
+    Passed,
+    /// Every property held, but too little was tested.
+    Inconclusive,
+    /// Every property held until the campaign was interrupted.
+    Interrupted,
+    /// The simulator could not complete a run.
+    SimulatorFailed,
+    /// Two runs of a plan differ.
+    NotDeterministic,
+    /// A property is violated.
+    Violated,
+}
+
+/// The judgement of a tally.
+#[derive(Debug, Clone)]
+pub struct Verdict {
+    /// How the campaign ends.
+    pub conclusion: Conclusion,
+    /// What had to be tested and was not, in sentences.
+    pub untested: Vec<String>,
+    /// The handlers and routes that were never called, in sentences.
+    pub unreached: Vec<String>,
+}
+
+impl Verdict {
+    /// Judges a campaign that should reach these marks.
+    pub fn of_campaign(tally: &Tally, ended: CampaignEnd, expected: &[Mark]) -> Self {
+        let is_own = |mark: &str| tally.chances.runs().all(|(name, _)| name != mark);
+        let is_due = |mark: &&str| tally.seeds >= SEEDS_OF_CAMPAIGN && (is_own(mark) || tally.chances.expect(mark));
+        let missed = tally.missing(expected).into_iter().filter(is_due).map(|mark| format!("`{mark}` never happened"));
+        Self::of(tally, ended, Some(missed.collect()), SEEDS_OF_CAMPAIGN)
+    }
+
+    /// Judges a check. `missed` says which of its demands were never met; none if the check has run too little of what
+    /// the test asks for to be judged by its coverage.
+    pub(crate) fn of_check(tally: &Tally, missed: Option<Vec<String>>) -> Self {
+        Self::of(tally, CampaignEnd::SeedsDone, missed, SEEDS_OF_CHECK)
+    }
+
+    fn of(tally: &Tally, ended: CampaignEnd, missed: Option<Vec<String>>, handlers_from: u64) -> Self {
+        let (mut untested, mut unreached) = (tally.gaps.clone(), Vec::new());
+        // Coverage is judged over all partitions together.
+        if let Some(missed) = missed.filter(|_| !tally.is_part && tally.gaps.is_empty()) {
+            if tally.seeds >= handlers_from {
+                unreached = tally.tested.never_called();
+            }
+            untested = [tally.tested.in_vain(), unreached.clone(), missed].concat();
+        }
+        let failures = tally.failed.iter().filter_map(|result| result.failure.as_ref()).map(|failure| match failure {
+            SeedFailure::Violated(_) => Conclusion::Violated,
+            SeedFailure::Differs(_) => Conclusion::NotDeterministic,
+            SeedFailure::Harness(_) => Conclusion::SimulatorFailed,
+        });
+        let has_run_nothing = tally.seeds == 0 && !tally.is_part;
+        let conclusion = failures.max().unwrap_or(match ended {
+            CampaignEnd::Interrupted => Conclusion::Interrupted,
+            CampaignEnd::CapReached => Conclusion::Inconclusive,
+            _ if has_run_nothing || !untested.is_empty() => Conclusion::Inconclusive,
+            _ => Conclusion::Passed,
+        });
+        Self { conclusion, untested, unreached }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{campaign::result::SeedResult, marks::Needs};
+
+    fn tally(seeds: u64) -> Tally {
+        let mut tally = Tally::of("swarm");
+        (0..seeds).for_each(|seed| tally.add(SeedResult::reaching(seed, &[("redelivered", seed % 2)])));
+        tally
+    }
+
+    #[test]
+    fn a_mark_counts_only_from_a_hundred_seeds_on() {
+        let marks = ["redelivered", "conflict"].map(|name| Mark { name, risk: "", needs: Needs::Nothing });
+        let of = |seeds, marks: &[Mark]| Verdict::of_campaign(&tally(seeds), CampaignEnd::SeedsDone, marks).conclusion;
+        assert_eq!(of(99, &marks), Conclusion::Passed);
+        assert_eq!(of(100, &marks), Conclusion::Inconclusive);
+        assert_eq!(of(100, &marks[..1]), Conclusion::Passed);
+        assert_eq!(tally(100).missing(&marks), ["conflict"]);
+        assert_eq!(of(0, &[]), Conclusion::Inconclusive);
+    }
+
+    #[test]
+    fn the_worst_that_happened_decides_the_conclusion() {
+        let of = |tally: &Tally| Verdict::of_campaign(tally, CampaignEnd::Interrupted, &[]).conclusion;
+        let failing = |seed, failure| SeedResult { failure: Some(failure), ..SeedResult::reaching(seed, &[]) };
+        let mut tally = tally(3);
+        assert_eq!(of(&tally), Conclusion::Interrupted);
+        tally.add(failing(4, SeedFailure::Harness("out of memory".to_owned())));
+        assert_eq!(of(&tally), Conclusion::SimulatorFailed);
+        tally.add(failing(5, SeedFailure::Differs("step 3".to_owned())));
+        assert_eq!(of(&tally), Conclusion::NotDeterministic);
+        assert_eq!(tally.failed[1].failed(), Some("deterministic"));
+    }
+}

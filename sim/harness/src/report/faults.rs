@@ -1,0 +1,45 @@
+//! The faults that were involved in a violation, in words.
+
+use dacapo_core::Timestamp;
+use dacapo_picture::words::count;
+
+use super::{FaultLine, Printer, Style, Violated};
+
+/// How many faults are printed if it is unknown which are needed; a plan may hold dozens.
+const FAULTS_SHOWN_MAX: usize = 6;
+
+/// Names the faults that are needed for the violation or, if that is not known, the last ones before it.
+pub(super) fn lines(violated: &Violated, out: &dyn Printer) -> Vec<String> {
+    let Violated { faults, without_faults, .. } = violated;
+    if faults.is_empty() {
+        return vec!["none had begun".to_owned()];
+    }
+    if *without_faults == Some(true) {
+        return vec!["none needed: the property is violated without any fault".to_owned()];
+    }
+    let others = |others: usize, rest: &str| {
+        out.styled(Style::Faint, &format!("{} {rest}", count(others as u64, "other", "others")))
+    };
+    let needed: Vec<&FaultLine> = faults.iter().filter(|fault| fault.needed == Some(true)).collect();
+    let mut lines = Vec::new();
+    if let Some(first) = needed.first() {
+        // Each changes what happens after it, so that the failure may need less than all of them.
+        lines.push("this run passes if any one of these is left out; to fail, fewer may be enough".to_owned());
+        lines.extend(needed.iter().copied().map(line));
+        let rest = format!("had begun; to run without one: --without-fault {}", first.fault);
+        lines.push(others(faults.len() - needed.len(), &rest));
+    } else {
+        if without_faults.is_some() {
+            lines.push("some are needed, but any single one can be left out; the last ones were".to_owned());
+        }
+        let hidden = faults.len().saturating_sub(FAULTS_SHOWN_MAX);
+        lines.extend(faults[hidden..].iter().map(line));
+        lines.extend((hidden > 0).then(|| others(hidden, "before them")));
+    }
+    lines
+}
+
+fn line(fault: &FaultLine) -> String {
+    let state = if fault.on { "still active" } else { "over by then" };
+    format!("#{} {} (began at step {}, {}; {state})", fault.fault, fault.text, fault.step, Timestamp(fault.at_us))
+}

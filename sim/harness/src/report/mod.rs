@@ -1,0 +1,172 @@
+//! The report of a failure, the same in a test and at the command line: which property, what happened, with which plan.
+//! The caller adds the closing commands, and what it has saved.
+//!
+//! | module | content |
+//! |---|---|
+//! | `violated` | the facts of a violation, and the runs that find them out |
+//! | `faults` | the faults that were involved, in words |
+//! | `difference` | two runs of one plan that differ, in words |
+//! | `printer` | where the lines go |
+
+pub(crate) mod difference;
+mod faults;
+mod printer;
+mod violated;
+
+use std::path::Path;
+
+use dacapo_core::Timestamp;
+use dacapo_picture::words::count;
+use dacapo_properties::Operation;
+use dacapo_service::driver::routing::method_name;
+
+pub(crate) use self::{printer::Plain, violated::story};
+pub use self::{
+    printer::{Layout, Printer, Style},
+    violated::{FaultLine, Telling, Violated},
+};
+use crate::{plan::Plan, shrink::Minimality};
+
+/// Operations and faults of a plan that are told one by one.
+const ITEMS_SHOWN_MAX: usize = 12;
+
+/// All that is known of a violated property.
+pub struct FailureReport<'a> {
+    /// The violation, in the run of `plan`.
+    pub violated: &'a Violated,
+    /// The smallest plan that was run: it is the easiest to understand.
+    pub plan: &'a Plan,
+    /// The seed that the plan was drawn from.
+    pub seed: u64,
+    /// Whether to print the records also where the story has sentences.
+    pub with_records: bool,
+    /// The regression that failed, if it was one.
+    pub regression: Option<&'a Path>,
+    /// The backtrace of a panic.
+    pub backtrace: Option<&'a str>,
+    /// The run whose faults are named.
+    pub faults_of: Option<&'a Violated>,
+    /// The plan that `plan` was shrunk from, and how far.
+    pub shrunk: Option<(&'a Plan, Minimality)>,
+    /// How to get a smaller plan, if the time for shrinking ran out.
+    pub shrink_further: &'a [&'a str],
+    /// What the caller has found out and saved, each behind its label.
+    pub facts: Vec<(&'static str, String)>,
+    /// The closing commands, each behind its label.
+    pub commands: Vec<(&'static str, String)>,
+    /// The message of a still smaller plan that violates the property in another way, and where that plan is.
+    pub otherwise: Option<(&'a str, String)>,
+    /// The file with the picture of the run, or why it could not be written.
+    pub picture: Option<Result<&'a Path, &'a str>>,
+}
+
+impl<'a> FailureReport<'a> {
+    /// A report that knows only the violation and its plan.
+    pub fn of(violated: &'a Violated, plan: &'a Plan) -> Self {
+        Self {
+            violated,
+            plan,
+            seed: plan.seed,
+            with_records: false,
+            regression: None,
+            backtrace: None,
+            faults_of: None,
+            shrunk: None,
+            shrink_further: &[],
+            facts: Vec::new(),
+            commands: Vec::new(),
+            otherwise: None,
+            picture: None,
+        }
+    }
+
+    /// Prints the whole report.
+    pub fn print(&self, out: &dyn Printer) {
+        self.print_story(out);
+        let faults = self.faults_of.map(|violated| faults::lines(violated, out)).unwrap_or_default();
+        for (index, line) in faults.iter().enumerate() {
+            out.print(Layout::Status(if index == 0 { "faults" } else { "" }), line);
+        }
+        self.print_plan(out);
+        self.facts.iter().for_each(|(label, fact)| out.print(Layout::Status(label), fact));
+        if !self.commands.is_empty() {
+            out.blank();
+        }
+        self.commands.iter().for_each(|(label, command)| out.print(Layout::Command(label), command));
+        if let Some((message, place)) = &self.otherwise {
+            out.print(Layout::Status("also"), "a smaller plan violates the same property in another way:");
+            out.print(Layout::Status(""), &format!("{message} ({place})"));
+        }
+        match self.picture {
+            Some(Ok(file)) => out.print(Layout::Status("picture"), &out.styled(Style::Strong, &file.display())),
+            Some(Err(error)) => out.print(Layout::Status(""), &format!("cannot save the picture: {error}")),
+            None => {}
+        }
+    }
+
+    /// Prints only its first part: what is violated, and what led to it.
+    pub fn print_story(&self, out: &dyn Printer) {
+        let Violated { property, sentence, step, at_us, message, told, story, .. } = self.violated;
+        let (violated, property) = (out.styled(Style::Bad, &"VIOLATED"), out.styled(Style::Strong, property));
+        out.print(Layout::Sentence, &format!("{violated} {property}: {sentence}"));
+        if let Some(file) = self.regression {
+            let again = format!("this bug was fixed before: the regression {} fails again", file.display());
+            out.print(Layout::Sentence, &again);
+        }
+        out.blank();
+        if !told.is_empty() {
+            for sentence in told {
+                out.print(Layout::Item, &format!("  {sentence}"));
+            }
+            out.blank();
+        }
+        let place = if *step == 0 { "at the end of the run".to_owned() } else { format!("at step {step}") };
+        out.print(Layout::Sentence, &format!("{message} ({place}, {}, of seed {})", Timestamp(*at_us), self.seed));
+        if let Some(backtrace) = self.backtrace {
+            out.print(Layout::Sentence, &format!("stack backtrace:\n{backtrace}"));
+        }
+        if self.with_records || told.is_empty() {
+            for line in story {
+                out.print(Layout::Item, &line.to_string());
+            }
+        }
+        out.blank();
+    }
+
+    fn print_plan(&self, out: &dyn Printer) {
+        let (shrunk, advice) = match self.shrunk {
+            None => (String::new(), &[][..]),
+            Some((whole, Minimality::Minimal)) => (format!("; minimal, shrunk from {}", size(whole)), &[][..]),
+            Some((whole, Minimality::TimeRanOut)) => (
+                format!("; shrunk from {}, and the time ran out, so it may not be minimal", size(whole)),
+                self.shrink_further,
+            ),
+        };
+        out.print(Layout::Status("plan"), &format!("{}{shrunk}", size(self.plan)));
+        let Plan { operations, faults, .. } = self.plan;
+        let mut lines: Vec<String> = advice.iter().map(|line| (*line).to_owned()).collect();
+        if operations.len() <= ITEMS_SHOWN_MAX {
+            lines.extend(operations.iter().map(operation_words));
+        }
+        if faults.len() <= ITEMS_SHOWN_MAX {
+            lines.extend(faults.iter().map(|fault| format!("fault #{}: {}", fault.id, fault.describe())));
+        }
+        for line in lines {
+            out.print(Layout::Status(""), &line);
+        }
+    }
+}
+
+fn size(plan: &Plan) -> String {
+    let (operations, faults) = (plan.operations.len() as u64, plan.faults.len() as u64);
+    format!("{}, {}", count(operations, "operation", "operations"), count(faults, "fault", "faults"))
+}
+
+fn operation_words(operation: &Operation) -> String {
+    let Operation { id, customer, at_us, after, service, method, path, body } = operation;
+    let after: Vec<String> = after.iter().map(u64::to_string).collect();
+    let after = if after.is_empty() { String::new() } else { format!(", after {}", after.join(" and ")) };
+    let body = if body.is_empty() { String::new() } else { format!(" {body}") };
+    let (at, method) = (Timestamp(*at_us), method_name(*method));
+    format!("operation {id}: customer-{customer} asks {service} at {at}{after}: {method} {path}{body}")
+}

@@ -1,0 +1,172 @@
+//! The facts of a violation, and the further runs that find them out.
+
+use dacapo_core::trace::{Record, What};
+use dacapo_properties::{Scenario, Violation};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    engine::Engine,
+    fault::Fault,
+    narrate::{self, StoryLine},
+    plan::{Plan, PlanError},
+    recorder::Keep,
+    run::{Outcome, RunOptions, Runner},
+    told::told,
+};
+
+/// How many records are kept with a violation; `replay --trace` prints all.
+const STORY_LINES_MAX: usize = 12;
+
+/// How much is found out about a failure, at the price of further runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Telling {
+    /// The property, its message and the plan.
+    Brief,
+    /// Also the records that led to it: one more run.
+    Story,
+    /// Also which faults are needed: one more run for each.
+    Attributed,
+}
+
+/// A violated property, with what people need to understand it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Violated {
+    /// Its name.
+    pub property: String,
+    /// Its sentence.
+    pub sentence: String,
+    /// Where it was seen; 0 at the end of the run.
+    pub step: u64,
+    /// When that was.
+    pub at_us: u64,
+    /// Who did what.
+    pub message: String,
+    /// What led to it, in sentences.
+    pub told: Vec<String>,
+    /// The records that belong to it, oldest first.
+    pub story: Vec<StoryLine>,
+    /// The faults that had begun by then, oldest first.
+    pub faults: Vec<FaultLine>,
+    /// Whether the same property breaks without any fault; none if that was not tried.
+    pub without_faults: Option<bool>,
+    /// The plan, as a file holds it.
+    pub plan: String,
+}
+
+/// A fault that began.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct FaultLine {
+    /// Its number in the plan.
+    pub fault: u32,
+    /// The step at which it began.
+    pub step: u64,
+    /// When.
+    pub at_us: u64,
+    /// Whether it was still on when the property broke.
+    pub on: bool,
+    /// Whether the property holds when this one is left out; none if that was not tried.
+    pub needed: Option<bool>,
+    /// What it is.
+    pub text: String,
+}
+
+impl Violated {
+    /// Finds out as much as `telling` asks for, by running the plan again.
+    pub(crate) fn examined(
+        runner: &dyn Runner,
+        plan: &Plan,
+        engine: Engine,
+        outcome: &Outcome,
+        violation: &Violation,
+        telling: Telling,
+    ) -> Result<Self, PlanError> {
+        let records = match telling {
+            Telling::Brief => Vec::new(),
+            Telling::Story | Telling::Attributed => {
+                runner.run(plan, &RunOptions { engine, keep: Keep::All, ..RunOptions::default() })?.records
+            }
+        };
+        let mut violated = Self::of(runner.scenario(), plan, outcome, violation, &records);
+        if telling == Telling::Attributed {
+            violated.try_without_faults(runner, plan, engine)?;
+        }
+        Ok(violated)
+    }
+
+    /// What the records of a run say of its violation. They are all of the run, or none.
+    pub(crate) fn of(
+        scenario: &dyn Scenario,
+        plan: &Plan,
+        outcome: &Outcome,
+        violation: &Violation,
+        records: &[Record],
+    ) -> Self {
+        let mut steps = violation.steps.clone();
+        steps.extend(Some(violation.step).filter(|step| *step > 0));
+        let end_us = u64::try_from(outcome.simulated.as_micros()).unwrap_or(u64::MAX);
+        Self {
+            property: violation.property.to_owned(),
+            sentence: violation.sentence.to_owned(),
+            step: violation.step,
+            at_us: at(records, violation.step).map_or(end_us, |record| record.at.0),
+            message: violation.message.clone(),
+            told: if records.is_empty() { Vec::new() } else { told(scenario, plan, records, violation) },
+            story: story(&steps, records, STORY_LINES_MAX),
+            faults: fault_lines(plan, records, violation.step),
+            without_faults: None,
+            plan: plan.to_json(),
+        }
+    }
+
+    /// Runs the plan without any fault, then without one fault at a time, to find out which are needed.
+    fn try_without_faults(&mut self, runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<(), PlanError> {
+        let breaks = |plan: &Plan| -> Result<bool, PlanError> {
+            let outcome = runner.run(plan, &RunOptions { engine, ..RunOptions::default() })?;
+            Ok(outcome.violation.is_some_and(|violation| violation.property == self.property))
+        };
+        let without_faults = breaks(&Plan { faults: Vec::new(), ..plan.clone() })?;
+        if !without_faults {
+            for line in &mut self.faults {
+                line.needed = Some(!breaks(&plan.clone().without_fault(line.fault))?);
+            }
+        }
+        self.without_faults = Some(without_faults);
+        Ok(())
+    }
+}
+
+/// The last records of these steps, in words.
+pub(crate) fn story(steps: &[u64], records: &[Record], lines_max: usize) -> Vec<StoryLine> {
+    let hidden = steps.len().saturating_sub(lines_max);
+    steps[hidden..].iter().filter_map(|step| at(records, *step)).map(narrate::line).collect()
+}
+
+fn at(records: &[Record], step: u64) -> Option<&Record> {
+    records.get(usize::try_from(step.checked_sub(1)?).ok()?)
+}
+
+/// The faults that had begun before a step (0: in the whole run), in the order in which they last began.
+fn fault_lines(plan: &Plan, records: &[Record], step: u64) -> Vec<FaultLine> {
+    let mut lines: Vec<FaultLine> = Vec::new();
+    for record in records.iter().take_while(|record| step == 0 || record.step <= step) {
+        match record.what {
+            What::FaultBegun { fault } => {
+                lines.retain(|line| line.fault != fault);
+                let text = plan.faults.iter().find(|planned| planned.id == fault);
+                lines.push(FaultLine {
+                    fault,
+                    step: record.step,
+                    at_us: record.at.0,
+                    on: true,
+                    needed: None,
+                    text: text.map_or_else(|| "not in the plan".to_owned(), Fault::describe),
+                });
+            }
+            What::FaultEnded { fault } => {
+                lines.iter_mut().filter(|line| line.fault == fault).for_each(|line| line.on = false);
+            }
+            _ => {}
+        }
+    }
+    lines
+}
