@@ -192,6 +192,9 @@ pub(crate) struct SimArguments {
     /// Continue after the first failure
     #[arg(long)]
     pub(crate) keep_going: bool,
+    /// End as inconclusive if a handler or a route is never called, instead of warning of it
+    #[arg(long)]
+    pub(crate) strict: bool,
     /// Print all counters: faults by kind, checks by property, coverage marks
     #[arg(short, long = "stats", alias = "verbose")]
     pub(crate) verbose: bool,

@@ -42,6 +42,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Resu
         terminal.object("written", &serde_json::json!({ "file": path.display().to_string() }));
         terminal.line(format_args!("{} {}", strong("wrote"), path.display()));
     }
-    terminal.line(format_args!("\nnext:  cd {name}\n       dacapo sim --services services --workload workload.lua"));
+    terminal.line(format_args!(
+        "\nnext:  cd {name}\n       dacapo sim --services services --workload workload.lua --strict"
+    ));
     Ok(Exit::Passed)
 }

@@ -11,6 +11,7 @@ use dacapo_harness::{
     bugbase::saver::{FailureSaver, Shrinking},
     campaign::verdict::Conclusion,
     partition::{JournalError, Merged, journals_below, merge},
+    report::warn,
     simulation::MergedCheck,
 };
 use dacapo_sim::BugBase;
@@ -23,6 +24,7 @@ use crate::{
 
 /// `bugs merge`
 #[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
 pub(crate) struct MergeArguments {
     /// Directories with the reports of partitions, at any depth; or directories of saved bugs
     #[arg(value_name = "DIR", required = true)]
@@ -33,6 +35,9 @@ pub(crate) struct MergeArguments {
     /// Print all counters: faults by kind, checks by property, coverage marks
     #[arg(short, long = "stats")]
     verbose: bool,
+    /// End as inconclusive if a handler or a route is never called, also if the partitions were not strict
+    #[arg(long)]
+    strict: bool,
     /// Do not shrink the first failing plan
     #[arg(long)]
     no_shrink: bool,
@@ -86,9 +91,10 @@ fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> an
         }
         tell(terminal, merged);
         conclusions.push(if merged.name == partition::NAME {
-            partition::conclude(terminal, merged, &mut saver, arguments.verbose, arguments.report.as_deref())?
+            let MergeArguments { verbose, strict, report, .. } = arguments;
+            partition::conclude(terminal, merged, &mut saver, *verbose, *strict, report.as_deref())?
         } else {
-            conclude_check(terminal, merged)?
+            conclude_check(terminal, merged, arguments.strict)?
         });
     }
     if conclusions.len() > 1 {
@@ -117,8 +123,8 @@ fn tell(terminal: &Terminal, merged: &Merged) {
 }
 
 /// The verdict of a test in Rust.
-fn conclude_check(terminal: &Terminal, merged: &Merged) -> anyhow::Result<Conclusion> {
-    let check = MergedCheck::of(merged)?;
+fn conclude_check(terminal: &Terminal, merged: &Merged, strict: bool) -> anyhow::Result<Conclusion> {
+    let check = MergedCheck::judged(merged, strict)?;
     terminal.object("check", &check);
     terminal.status("test", &check.test);
     if let Some(failure) = &check.failure {
@@ -127,7 +133,10 @@ fn conclude_check(terminal: &Terminal, merged: &Merged) -> anyhow::Result<Conclu
         terminal.sentence(format_args!("{}: seed {seed} has different fingerprints in two reports", bad("failed")));
     } else {
         terminal.status("fingerprint", check.fingerprint);
-        let held = format!("every property held in {}", count(check.seeds as u64, "seed", "seeds"));
+        let seeds = count(check.seeds as u64, "seed", "seeds");
+        let advice = "If that is meant, name it in `.untested([…])`. With --strict, the check fails instead.";
+        warn(terminal, &seeds, &check.warnings, advice);
+        let held = format!("every property held in {seeds}");
         terminal.sentence(match check.conclusion {
             Conclusion::Passed => format!("{}: {held}", good("passed")),
             _ => format!("{}: {held}, but {}", bad("inconclusive"), check.untested.join("; ")),

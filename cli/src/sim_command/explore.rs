@@ -177,7 +177,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
     let ended = schedule.run(&mut processes, &mut tally)?;
     processes.finish(ended);
     if let Some(share) = share.filter(|_| ended != CampaignEnd::Interrupted) {
-        share.end(&partition::End { wall_s: watch.elapsed().as_secs_f64(), clean: provenance.clean })?;
+        share.end(&partition::End {
+            wall_s: watch.elapsed().as_secs_f64(),
+            clean: provenance.clean,
+            strict: arguments.strict,
+        })?;
     }
     let info = CampaignInfo {
         scenario: &config.scenario,
@@ -190,7 +194,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         verbose: arguments.verbose,
         wall_s: watch.elapsed().as_secs_f64(),
         provenance: &provenance,
-        verdict: Verdict::of_campaign(&tally, ended, &expected),
+        verdict: Verdict::of_campaign(&tally, ended, &expected, arguments.strict),
     };
     // Who interrupts a campaign wants its results now, and can shrink and blame later.
     let shrinking = Shrinking::of(arguments.no_shrink || ended == CampaignEnd::Interrupted, arguments.shrink_all);

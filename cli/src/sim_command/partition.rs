@@ -57,6 +57,8 @@ struct Whole {
 pub(super) struct End {
     pub(super) wall_s: f64,
     pub(super) clean: Option<bool>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) strict: bool,
 }
 
 /// Where a campaign writes its report, if anywhere.
@@ -88,12 +90,13 @@ pub(super) fn begin(
     Ok(Some(Share::begin(&directory, NAME, partition, &whole, Journaled::Results)?))
 }
 
-/// Ends the campaign as one run of it would have.
+/// Ends the campaign as one run of it would have. It is strict if that is asked for here, or was of any partition.
 pub(crate) fn conclude(
     terminal: &Terminal,
     merged: &Merged,
     saver: &mut FailureSaver,
     verbose: bool,
+    strict: bool,
     directory: Option<&Path>,
 ) -> anyhow::Result<Conclusion> {
     let (whole, ends): (Whole, Vec<End>) = (merged.campaign()?, merged.ends()?);
@@ -122,7 +125,7 @@ pub(crate) fn conclude(
         verbose,
         wall_s: ends.iter().map(|end| end.wall_s).fold(0.0, f64::max),
         provenance: &Provenance { commit: whole.commit, clean: ends.iter().map(|end| end.clean).min().flatten() },
-        verdict: Verdict::of_campaign(&tally, ended, &expected),
+        verdict: Verdict::of_campaign(&tally, ended, &expected, strict || ends.iter().any(|end| end.strict)),
     };
     report(terminal, Some(saver), &tally, &info, directory)?;
     Ok(info.verdict.conclusion)

@@ -109,7 +109,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         verbose: arguments.verbose,
         wall_s,
         provenance: &provenance,
-        verdict: Verdict::of_campaign(&tally, ended, &[]),
+        verdict: Verdict::of_campaign(&tally, ended, &[], false),
     };
     let exit = Exit::from(info.verdict.conclusion);
     // A plan from which something was left out is an experiment, and a saved bug is known: neither is saved again.

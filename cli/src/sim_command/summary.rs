@@ -75,6 +75,7 @@ struct Summary<'a> {
     marks_missing: Vec<&'a str>,
     untested: &'a [String],
     provenance: &'a Provenance,
+    warnings: &'a [String],
 }
 
 #[derive(Serialize)]
@@ -111,6 +112,7 @@ pub(crate) fn write(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>)
         marks_missing: tally.missing(info.expected),
         untested: &info.verdict.untested,
         provenance: info.provenance,
+        warnings: info.verdict.warnings(),
     };
     terminal.object("summary", &summary);
 }

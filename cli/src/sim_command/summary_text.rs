@@ -1,6 +1,9 @@
 //! The summary of a campaign for people: a few status lines, then the verdict. `--stats` adds every counter.
 
-use dacapo_harness::campaign::{end::CampaignEnd, result::SeedResult, tally::Tally, verdict::Conclusion};
+use dacapo_harness::{
+    campaign::{end::CampaignEnd, result::SeedResult, tally::Tally, verdict::Conclusion},
+    report::warn,
+};
 
 use super::summary::CampaignInfo;
 use crate::{
@@ -27,6 +30,8 @@ pub(crate) fn write_counts(terminal: &Terminal, tally: &Tally, info: &CampaignIn
     // After a failure, coverage does not matter.
     if failed == 0 {
         tested(terminal, tally, info);
+        let advice = "If that is meant, name it in `bus:untested(…)`. With --strict, the campaign fails instead.";
+        warn(terminal, &count(tally.seeds, "seed", "seeds"), info.verdict.warnings(), advice);
     }
 }
 

@@ -174,9 +174,13 @@ fn a_newcomer_finds_the_first_bug() {
     let made = run(directory, &["new", "service", "shop"]);
     assert_eq!(code(&made), 0, "{made:?}");
     let shop = directory.join("shop");
-    let simulated = ["sim", "--services", "services", "--workload", "workload.lua", "-n", "12", "--no-shrink"];
+    let next = stdout(&made);
+    let next = next.lines().last().expect("says what to do next").trim();
+    assert!(next.ends_with(" --strict"), "{next}");
+    assert!(fs::read_to_string(shop.join("README.md")).expect("is written").contains(next));
+    let simulated: Vec<&str> = next.split(' ').skip(1).chain(["-n", "12", "--no-shrink"]).collect();
     let right = run(&shop, &simulated);
-    assert!(matches!(code(&right), 0 | 3), "{}{}", stdout(&right), stderr(&right));
+    assert_eq!(code(&right), 0, "{}{}", stdout(&right), stderr(&right));
     assert!(stdout(&right).contains("no_shelf_is_below_zero"), "{}", stdout(&right));
 
     let script = shop.join("services/shop.lua");

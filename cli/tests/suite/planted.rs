@@ -131,7 +131,7 @@ fn the_bugs_of_a_cluster_are_found_in_seeds_that_pass_without_them() {
 #[test]
 fn without_a_bug_the_same_build_finds_nothing() {
     let scratch = Scratch::new("unplanted");
-    let output = run(scratch.path(), &["sim", "--seeds", "10", "--json"]);
+    let output = run(scratch.path(), &["sim", "--seeds", "10", "--strict", "--json"]);
     assert_eq!(code(&output), 0, "{}", stdout(&output));
 }
 

@@ -196,7 +196,48 @@ fn a_campaign_names_what_it_has_not_tested() {
         "workload.lua",
         &(asking(FILL) + &never.replace('>', ">=") + "bus:untested('Lost') bus:untested('/purses/*')"),
     );
-    assert!(project.says(&format!("{SIM} -n 3"), 0).lines().count() <= 7);
+    assert!(project.says(&format!("{SIM} -n 3 --strict"), 0).lines().count() <= 7);
+}
+
+#[test]
+fn what_is_never_called_is_a_warning_and_fails_only_a_strict_campaign() {
+    let service = format!("{PURSES}bus:add_event_listener('Lost', function() end)");
+    let project = Project::of("unreached", &service, &asking(FILL));
+    let (sim, merge) = (format!("{SIM} -n 4"), "bugs merge .dacapo/partitions");
+    let named = ["the handler of purses for Lost was never called", "the route POST /purses/{id}/pay of purses"];
+    let ends = |line: &str, exit, [full, empty]: [&str; 2]| {
+        let text = project.says(line, exit);
+        has(&text, &named);
+        assert_eq!(text.contains("WARNING: not everything was tested in 4 seeds"), exit == 0, "{text}");
+        let summary = project.objects(line, "summary").pop().expect("is the last line");
+        assert_eq!((&summary[full][0], &summary[empty]), (&named[0].into(), &serde_json::json!([])), "{line}");
+    };
+    let warns = |line: &str| ends(line, 0, ["warnings", "untested"]);
+    let fails = |line: &str| ends(line, 3, ["untested", "warnings"]);
+    let in_partitions = |line: &str| {
+        for partition in ["1/2", "2/2"] {
+            let text = project.says(&format!("{line} --partition {partition}"), 0);
+            assert!(!text.contains("never called"), "a partition is not judged: {text}");
+        }
+    };
+    warns(&sim);
+    fails(&format!("{sim} --strict"));
+    in_partitions(&sim);
+    warns(merge);
+    fails(&format!("{merge} --strict"));
+    in_partitions(&format!("{sim} --strict"));
+    fails(merge);
+}
+
+#[test]
+fn a_campaign_without_a_success_or_without_its_situation_is_inconclusive_also_if_it_is_not_strict() {
+    let never = "bus:sometimes('a purse is full', function(event) return event.data.pence > 5 end)";
+    for (workload, why) in [
+        (asking(&FILL.replace("fill", "pay")), "but no request succeeded"),
+        (asking(FILL) + never, "but `a purse is full` never happened"),
+    ] {
+        has(&Project::of("in-vain", PURSES, &workload).says(&format!("{SIM} -n 3"), 3), &[why]);
+    }
 }
 
 #[test]

@@ -109,6 +109,13 @@ impl Simulation {
         self
     }
 
+    /// Makes a check inconclusive where it would pass with a warning that a handler or a route was never called. Those
+    /// of programs are not known, so that there is no such warning yet.
+    pub fn strict(mut self) -> Self {
+        self.definition.demands.strict();
+        self
+    }
+
     /// The kinds of faults; those that only a bus has count for nothing. The default is [`Faults::swarm`] without a disk
     /// that is full or fails.
     pub fn faults(mut self, faults: Faults) -> Self {

@@ -162,9 +162,16 @@ impl Simulation {
     }
 
     /// Types of events and paths that this test leaves out or misses on purpose; a `*` at the end stands for any rest.
-    /// Other handlers that are never called, and other paths without a route, make it inconclusive.
+    /// Other paths without a route make it inconclusive; for other handlers, see [`strict`](Self::strict).
     pub fn untested<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> Self {
         self.untested.extend(names.into_iter().map(str::to_owned));
+        self
+    }
+
+    /// Makes a check of at least 10 seeds inconclusive if a handler, or a route other than `GET`, is never called. By
+    /// default it passes, with a warning on stderr.
+    pub fn strict(mut self) -> Self {
+        self.definition.demands.strict();
         self
     }
 

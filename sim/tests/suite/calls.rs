@@ -80,6 +80,7 @@ fn echo() -> Outside<BTreeMap<String, u32>> {
 
 fn alone(desk: Desk) -> Simulation {
     Simulation::of([service(desk, 2)])
+        .strict()
         .workload(|draw, shape| {
             shape.operations(draw, |draw, _| Operation::post("desk", format!("/k-{}", draw.below(4))))
         })

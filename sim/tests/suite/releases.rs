@@ -42,6 +42,7 @@ impl Service for Counts {
 
 fn update() -> Simulation {
     Simulation::of([service(Counts("New"), 3)])
+        .strict()
         .updated_from(Counts("Old"))
         .workload(|draw, shape| {
             let operation = |_| {

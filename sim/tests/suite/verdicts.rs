@@ -138,13 +138,28 @@ fn a_regression_that_passes_by_its_timing_alone_fails() {
 
 #[test]
 fn what_was_not_tested_is_named_unless_it_was_meant_so() {
-    let typo = || asking(TICKETS, &["/tickets/1", "/tikets/1"]);
+    let typo = || asking(TICKETS, &["/tickets/1", "/tikets/1"]).strict();
     let text = told(&typo(), 10);
     assert!(text.contains("tickets has no route for POST /tikets/1"), "{text}");
     assert!(text.contains("the handler of tickets for Returned was never called"), "{text}");
     assert!(typo().untested(["/tikets/*", "Returned"]).try_check(seeds(10)).is_ok());
     let text = told(&asking(TICKETS, &["/tikets/1"]).untested(["*"]), 2);
     assert!(text.contains("no request succeeded (POST /tikets/1 got 404)"), "{text}");
+}
+
+#[test]
+fn a_handler_that_is_never_called_is_a_warning_that_cargo_shows_and_fails_only_a_strict_check() {
+    const TEST: &str = "a_handler_that_is_never_called_is_a_warning_that_cargo_shows_and_fails_only_a_strict_check";
+    const NEVER: &str = "the handler of tickets for Returned was never called";
+    let Some(mut command) = apart_with(TEST, || (), 10) else { return };
+    let output = command.env_remove("RUST_TEST_NOCAPTURE").output().expect("runs");
+    let text = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{text}");
+    for words in ["WARNING: not everything was tested in 10 seeds", NEVER, "`.strict()`"] {
+        assert!(text.contains(words), "{words}: {text}");
+    }
+    let error = asking(TICKETS, &["/tickets/1"]).strict().try_check(seeds(10)).expect_err("it is strict");
+    assert!(matches!(error, CheckError::Inconclusive { .. }) && error.to_string().contains(NEVER), "{error}");
 }
 
 #[test]
@@ -182,9 +197,14 @@ fn a_test_chooses_its_faults_and_uses_an_earlier_answer_on_every_engine() {
 
 /// Runs a test of this file in a process of its own, or, within that process, the simulation.
 fn apart(test: &str, besides: fn()) -> Option<Command> {
+    apart_with(test, besides, 3)
+}
+
+/// The same with so many seeds.
+fn apart_with(test: &str, besides: fn(), count: usize) -> Option<Command> {
     const WITHIN: &str = "DACAPO_TEST_APART";
     if env::var_os(WITHIN).is_some() {
-        asking(Tickets { besides, ..TICKETS }, &["/tickets/1"]).check(seeds(3));
+        asking(Tickets { besides, ..TICKETS }, &["/tickets/1"]).check(seeds(count));
         return None;
     }
     let mut command = Command::new(env::current_exe().expect("is known"));

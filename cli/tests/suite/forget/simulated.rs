@@ -21,5 +21,5 @@ fn a_service_with_personal_fields_keeps_every_promise() {
     let script = here.join("stock/services/stock.lua");
     let text = fs::read_to_string(&script).expect("is there") + "bus:personal(\"Added\", { \"count\" })\n";
     fs::write(script, text).expect("can be written");
-    ends(0, &here.join("stock"), "sim --services services --workload workload.lua --seeds 12");
+    ends(0, &here.join("stock"), "sim --services services --workload workload.lua --seeds 12 --strict");
 }

@@ -102,7 +102,10 @@ fn a_workload_stands_in_for_the_other_system_and_objects() {
     fs::write(directory.join("welcome.lua"), SCRIPT).expect("can be written");
     let simulate = |workload: &str| {
         fs::write(directory.join("workload.lua"), workload).expect("can be written");
-        run(directory, &["sim", "--services", ".", "--workload", "workload.lua", "--seeds", "10", "--engine", "event"])
+        run(
+            directory,
+            &["sim", "--strict", "--services", ".", "--workload", "workload.lua", "--seeds", "10", "--engine", "event"],
+        )
     };
     let passed = simulate(WORKLOAD);
     assert_eq!(code(&passed), 0, "{passed:?}");

@@ -109,6 +109,7 @@ end)";
     let directory = scratch.path();
     fs::write(directory.join("desk.lua"), DESK).expect("can be written");
     fs::write(directory.join("w.lua"), WORKLOAD).expect("can be written");
-    let simulated = run(directory, &["sim", "--services", ".", "--workload", "w.lua", "-n", "12", "--no-shrink"]);
+    let simulated =
+        run(directory, &["sim", "--strict", "--services", ".", "--workload", "w.lua", "-n", "12", "--no-shrink"]);
     assert_eq!(code(&simulated), 0, "{}", crate::support::stdout(&simulated));
 }

@@ -201,7 +201,10 @@ fn the_simulator_passes_the_old_bank_and_names_the_line_of_each_mistake() {
             let text = fs::read_to_string(file.path()).expect("can be read");
             fs::write(directory.join(file.file_name()), text.replace(right, wrong)).expect("can be written");
         }
-        run(directory, &["sim", "--services", ".", "--workload", "workload.lua", "-n", seeds, "--no-shrink"])
+        run(
+            directory,
+            &["sim", "--strict", "--services", ".", "--workload", "workload.lua", "-n", seeds, "--no-shrink"],
+        )
     };
     let right = simulated("6", "", "");
     assert_eq!(code(&right), 0, "{right:?}");

@@ -98,7 +98,8 @@ bus:sometimes('a_debit', function(event) return event.type == 'Moved' and event.
         [("", 0, "passed"), (&receipts[0], 1, "sent at s.lua:15"), (&receipts[1], 0, "passed")]
     {
         save(directory, &[&recipe("Guard a balance")[0], receipt]);
-        let simulated = run(directory, &["sim", "--services", ".", "--workload", "w.lua", "-n", "8", "--no-shrink"]);
+        let simulated =
+            run(directory, &["sim", "--strict", "--services", ".", "--workload", "w.lua", "-n", "8", "--no-shrink"]);
         assert!(code(&simulated) == exit && stdout(&simulated).contains(words), "{receipt}: {simulated:?}");
     }
 }

@@ -317,6 +317,7 @@ fn scripts_in_a_folder_named_former_are_updated_in_the_simulator() {
     let services = concat!(env!("CARGO_MANIFEST_DIR"), "/src/rolling_update");
     let workload = format!("{services}/workload.lua");
     // The workload demands that both releases are at work.
-    let output = run(scratch.path(), &["sim", "--services", services, "--workload", &workload, "--seeds", "10"]);
+    let output =
+        run(scratch.path(), &["sim", "--strict", "--services", services, "--workload", &workload, "--seeds", "10"]);
     assert_eq!(code(&output), 0, "{}", stdout(&output));
 }

@@ -141,7 +141,7 @@ fn both_versions_call_an_outside_under_the_same_keys() {
 #[test]
 fn a_mailer_moves_in_the_simulator_and_a_bus_that_forgets_it_is_found() {
     let site = Site::new("move-simulated");
-    site.says("sim moving-consumer --seeds 10 --no-shrink", 0, "");
+    site.says("sim moving-consumer --seeds 10 --no-shrink --strict", 0, "");
     if !dacapo_core::planted::BUILT_IN {
         return dacapo_testkit::skip("this build has no planted bugs");
     }

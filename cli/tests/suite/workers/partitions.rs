@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path, process::Command};
 
-use dacapo_harness::simulation::{Check, Demands, Environment, mark, seeds, situation};
+use dacapo_harness::simulation::{Check, CheckError, Checked, Demands, Environment, mark, seeds, situation};
 use dacapo_sim::{Engine, Engines, Profile, partition::Partition, run::Simulator};
 use serde_json::{Value, json};
 
@@ -57,7 +57,9 @@ fn partitions_are_disjoint_and_share_each_engine_evenly() {
 fn merged_partitions_have_the_fingerprint_and_the_verdict_of_one_run() {
     let scratch = Scratch::new("partitions");
     same_as_one_run(scratch.path(), &format!("{SMALL} --seed 19 --seeds 8"));
-    assert_eq!(same_as_one_run(scratch.path(), "sim --profile calm --operations 1 --lasting 1s --seeds 2"), 3);
+    let tiny = "sim --profile calm --operations 1 --lasting 1s --seeds 2";
+    assert_eq!(same_as_one_run(scratch.path(), &format!("{tiny} --strict")), 3);
+    assert_eq!(same_as_one_run(scratch.path(), tiny), 0);
 }
 
 #[test]
@@ -111,23 +113,35 @@ fn the_seed_in_flight_is_named_when_a_machine_dies_and_after_its_restart() {
     assert_eq!((&objects[0]["unfinished"], &objects[0]["in_flight"]), (&json!([]), &json!({"2": [2]})));
 }
 
+/// Checks so many seeds of the bank, with so many operations each.
+fn check_of_bank(demands: &Demands, operations: usize, count: usize) -> Result<Checked, CheckError> {
+    Check {
+        runner: &Simulator(&dacapo_bank::bank()),
+        profile: &Profile { operations, duration_us: 1_000_000, ..Profile::named("calm").expect("is built in") },
+        change: &|_| {},
+        engine_of: &|_| Engine::Event,
+        demands,
+        shrink_within: std::time::Duration::ZERO,
+        jobs: 1,
+        twice: false,
+        regressions: None,
+        plans: Some(Path::new("plans")),
+    }
+    .run(seeds(count), Environment::read()?)
+}
+
+/// Runs a test of this file once for each partition.
+fn in_partitions(test: &str, at: &Path) {
+    for partition in ["1/4", "2/4", "3/4", "4/4"] {
+        let mut own = Command::new(std::env::current_exe().expect("is known"));
+        own.arg(test).env("DACAPO_PARTITION", partition).current_dir(at);
+        assert_eq!(code(&own.output().expect("runs")), 0);
+    }
+}
+
 #[test]
 fn checks_in_rust_are_judged_after_merging() {
-    let check = |demands: &Demands| {
-        Check {
-            runner: &Simulator(&dacapo_bank::bank()),
-            profile: &Profile { operations: 9, duration_us: 1_000_000, ..Profile::named("calm").unwrap() },
-            change: &|_| {},
-            engine_of: &|_| Engine::Event,
-            demands,
-            shrink_within: std::time::Duration::ZERO,
-            jobs: 1,
-            twice: false,
-            regressions: None,
-            plans: Some(Path::new("plans")),
-        }
-        .run(seeds(3), Environment::read().unwrap())
-    };
+    let check = |demands: &Demands| check_of_bank(demands, 9, 3);
     let whole = check(&Demands::default()).unwrap();
     let mut demands = Demands::default();
     demands.sometimes(situation("the moon").events(0, |_, _| false));
@@ -141,11 +155,7 @@ fn checks_in_rust_are_judged_after_merging() {
     }
     assert!(demanding.is_err());
     let scratch = Scratch::new("partitions-rust");
-    for partition in ["1/4", "2/4", "3/4", "4/4"] {
-        let mut own = Command::new(std::env::current_exe().unwrap());
-        own.arg("checks_in_rust").env("DACAPO_PARTITION", partition).current_dir(scratch.path());
-        assert_eq!(code(&own.output().unwrap()), 0);
-    }
+    in_partitions("checks_in_rust", scratch.path());
     let (exit, objects) = said(scratch.path(), "bugs merge plans");
     let checks: Vec<_> = objects.iter().filter(|object| object["test"].is_string()).collect();
     assert_eq!((exit, checks.len()), (3, 2));
@@ -153,4 +163,30 @@ fn checks_in_rust_are_judged_after_merging() {
     for untested in [json!([]), json!(["`the moon` never happened"])] {
         assert!(checks.iter().any(|check| check["untested"] == untested), "{checks:?}");
     }
+}
+
+#[test]
+fn a_merged_check_warns_of_what_was_never_called_unless_it_is_strict() {
+    // The test runs itself as the partitions.
+    if std::env::var_os("DACAPO_PARTITION").is_some() {
+        let mut demands = Demands::default();
+        check_of_bank(&demands, 1, 10).unwrap();
+        demands.strict();
+        check_of_bank(&demands, 1, 10).unwrap();
+        return;
+    }
+    let scratch = Scratch::new("partitions-strict");
+    in_partitions("a_merged_check_warns", scratch.path());
+    // For each check: whether it warns, and whether it is inconclusive.
+    let judged = |line: &str| {
+        let (exit, mut checks) = said(scratch.path(), line);
+        checks.retain(|object| object["test"].is_string());
+        checks.sort_by_key(|check| check["test"].to_string().len());
+        let names_one = |list: &Value| list.to_string().contains("was never called");
+        (exit, checks.iter().map(|it| (names_one(&it["warnings"]), names_one(&it["untested"]))).collect::<Vec<_>>())
+    };
+    assert_eq!(judged("bugs merge plans"), (3, vec![(true, false), (false, true)]));
+    assert_eq!(judged("bugs merge plans --strict"), (3, vec![(false, true), (false, true)]));
+    let text = stdout(&run(scratch.path(), &["bugs", "merge", "plans"]));
+    assert!(text.contains("WARNING: ") && text.contains("1 of 2 campaigns passed"), "{text}");
 }

@@ -60,6 +60,7 @@ fn simulation(with_the_mistake: bool) -> Simulation {
         })
         .operations(30)
         .always(charged_once())
+        .strict()
 }
 
 #[test]

@@ -34,32 +34,40 @@ pub struct Verdict {
     /// What had to be tested and was not, in sentences.
     pub untested: Vec<String>,
     /// The handlers and routes that were never called, in sentences.
-    pub unreached: Vec<String>,
+    pub(crate) unreached: Vec<String>,
+    /// Whether they count as untested. Otherwise they are only warned of: partial coverage is no wrong result.
+    is_strict: bool,
 }
 
 impl Verdict {
     /// Judges a campaign that should reach these marks.
-    pub fn of_campaign(tally: &Tally, ended: CampaignEnd, expected: &[Mark]) -> Self {
+    pub fn of_campaign(tally: &Tally, ended: CampaignEnd, expected: &[Mark], is_strict: bool) -> Self {
         let is_own = |mark: &str| tally.chances.runs().all(|(name, _)| name != mark);
         let is_due = |mark: &&str| tally.seeds >= SEEDS_OF_CAMPAIGN && (is_own(mark) || tally.chances.expect(mark));
         let missed = tally.missing(expected).into_iter().filter(is_due).map(|mark| format!("`{mark}` never happened"));
-        Self::of(tally, ended, Some(missed.collect()), SEEDS_OF_CAMPAIGN)
+        Self::of(tally, ended, Some(missed.collect()), SEEDS_OF_CAMPAIGN, is_strict)
     }
 
     /// Judges a check. `missed` says which of its demands were never met; none if the check has run too little of what
     /// the test asks for to be judged by its coverage.
-    pub(crate) fn of_check(tally: &Tally, missed: Option<Vec<String>>) -> Self {
-        Self::of(tally, CampaignEnd::SeedsDone, missed, SEEDS_OF_CHECK)
+    pub(crate) fn of_check(tally: &Tally, missed: Option<Vec<String>>, is_strict: bool) -> Self {
+        Self::of(tally, CampaignEnd::SeedsDone, missed, SEEDS_OF_CHECK, is_strict)
     }
 
-    fn of(tally: &Tally, ended: CampaignEnd, missed: Option<Vec<String>>, handlers_from: u64) -> Self {
+    /// What was not tested and does not change the conclusion, in sentences.
+    pub fn warnings(&self) -> &[String] {
+        if self.is_strict { &[] } else { &self.unreached }
+    }
+
+    fn of(tally: &Tally, ended: CampaignEnd, missed: Option<Vec<String>>, handlers_from: u64, is_strict: bool) -> Self {
         let (mut untested, mut unreached) = (tally.gaps.clone(), Vec::new());
         // Coverage is judged over all partitions together.
         if let Some(missed) = missed.filter(|_| !tally.is_part && tally.gaps.is_empty()) {
             if tally.seeds >= handlers_from {
                 unreached = tally.tested.never_called();
             }
-            untested = [tally.tested.in_vain(), unreached.clone(), missed].concat();
+            untested = tally.tested.in_vain();
+            untested.extend(unreached.iter().filter(|_| is_strict).cloned().chain(missed));
         }
         let failures = tally.failed.iter().filter_map(|result| result.failure.as_ref()).map(|failure| match failure {
             SeedFailure::Violated(_) => Conclusion::Violated,
@@ -73,7 +81,7 @@ impl Verdict {
             _ if has_run_nothing || !untested.is_empty() => Conclusion::Inconclusive,
             _ => Conclusion::Passed,
         });
-        Self { conclusion, untested, unreached }
+        Self { conclusion, untested, unreached, is_strict }
     }
 }
 
@@ -91,7 +99,9 @@ mod tests {
     #[test]
     fn a_mark_counts_only_from_a_hundred_seeds_on() {
         let marks = ["redelivered", "conflict"].map(|name| Mark { name, risk: "", needs: Needs::Nothing });
-        let of = |seeds, marks: &[Mark]| Verdict::of_campaign(&tally(seeds), CampaignEnd::SeedsDone, marks).conclusion;
+        let of = |seeds, marks: &[Mark]| {
+            Verdict::of_campaign(&tally(seeds), CampaignEnd::SeedsDone, marks, false).conclusion
+        };
         assert_eq!(of(99, &marks), Conclusion::Passed);
         assert_eq!(of(100, &marks), Conclusion::Inconclusive);
         assert_eq!(of(100, &marks[..1]), Conclusion::Passed);
@@ -101,7 +111,7 @@ mod tests {
 
     #[test]
     fn the_worst_that_happened_decides_the_conclusion() {
-        let of = |tally: &Tally| Verdict::of_campaign(tally, CampaignEnd::Interrupted, &[]).conclusion;
+        let of = |tally: &Tally| Verdict::of_campaign(tally, CampaignEnd::Interrupted, &[], false).conclusion;
         let failing = |seed, failure| SeedResult { failure: Some(failure), ..SeedResult::reaching(seed, &[]) };
         let mut tally = tally(3);
         assert_eq!(of(&tally), Conclusion::Interrupted);

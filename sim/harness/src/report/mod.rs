@@ -6,12 +6,14 @@
 //! | `violated` | the facts of a violation, and the runs that find them out |
 //! | `faults` | the faults that were involved, in words |
 //! | `difference` | two runs of one plan that differ, in words |
+//! | `warning` | what a campaign that passed has not tested |
 //! | `printer` | where the lines go |
 
 pub(crate) mod difference;
 mod faults;
 mod printer;
 mod violated;
+mod warning;
 
 use std::path::Path;
 
@@ -24,6 +26,7 @@ pub(crate) use self::{printer::Plain, violated::story};
 pub use self::{
     printer::{Layout, Printer, Style},
     violated::{FaultLine, Telling, Violated},
+    warning::warn,
 };
 use crate::{plan::Plan, shrink::Minimality};
 

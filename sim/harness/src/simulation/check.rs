@@ -2,6 +2,7 @@
 
 use std::{
     fs,
+    io::{self, Write as _},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -32,7 +33,7 @@ use crate::{
     plan::{Plan, PlanError},
     profile::Profile,
     recorder::Keep,
-    report::{self, Telling, Violated},
+    report::{self, Plain, Telling, Violated},
     run::{Outcome, RunOptions, Runner},
     shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, shrink_both},
     tested::Tester,
@@ -99,12 +100,19 @@ impl Check<'_> {
         if let Some(share) = share {
             // What was never tested is judged after merging.
             let failure = ran.as_ref().err().map(|error| (share.place, error.to_string()));
-            let written = share.end(&part::End { regressions, tested: tally.tested, missed, failure });
+            let written = share.end(&part::End {
+                regressions,
+                tested: tally.tested,
+                missed,
+                failure,
+                strict: self.demands.is_strict,
+            });
             return ran.and(written.map_err(CheckError::from)).map(|()| checked);
         }
         ran?;
         if demands_situations {
-            let verdict = Verdict::of_check(&tally, Some(missed));
+            let verdict = Verdict::of_check(&tally, Some(missed), self.demands.is_strict);
+            warn(&verdict, checked.seeds.len());
             if verdict.conclusion == Conclusion::Inconclusive {
                 return Err(CheckError::Inconclusive { missed: reasons(&verdict), seeds: checked.seeds.len() });
             }
@@ -151,6 +159,23 @@ pub(super) fn reasons(verdict: &Verdict) -> Vec<String> {
         last.push_str(" (if that is meant, name it in `.untested([…])`)");
     }
     reasons
+}
+
+fn warn(verdict: &Verdict, seeds: usize) {
+    if verdict.warnings().is_empty() {
+        return;
+    }
+    let plain = Plain::default();
+    let runs = format!("{seeds} seeds{}", test().map(|test| format!(" of {test}")).unwrap_or_default());
+    let advice = "If that is meant, name it in `.untested([…])`. With `.strict()`, the test fails instead.";
+    report::warn(&plain, &runs, verdict.warnings(), advice);
+    // Cargo captures what `eprintln!` writes, and drops it if the test passes. It does not capture this.
+    let _ = io::stderr().write_all((plain.text() + "\n").as_bytes());
+}
+
+/// The name of the test, which is that of its thread.
+fn test() -> Option<String> {
+    std::thread::current().name().filter(|name| *name != "main").map(str::to_owned)
 }
 
 fn read(file: &Path) -> Result<Plan, SetupError> {
@@ -333,7 +358,6 @@ impl Runs<'_> {
         let Violated { property, sentence, step, at_us, message, told, .. } =
             Violated::of(self.check.runner.scenario(), &plan, &outcome, violation, &outcome.records);
         let steps = told::steps(violation, &outcome.records);
-        let test = std::thread::current().name().filter(|name| *name != "main").map(str::to_owned);
         let save = |plan: &Plan, what: &str| save::plan(self.check.plans, plan, what);
         let otherwise = otherwise.map(|other| {
             let saved = save(&other.plan, &format!("{}-otherwise", violation.property));
@@ -364,7 +388,7 @@ impl Runs<'_> {
             otherwise,
             backtrace: logged.backtrace,
             fingerprint: outcome.fingerprint,
-            test,
+            test: test(),
         };
         failure.picture = save::picture(self.check.plans, &failure, &picture::draw(&failure, steps, outcome));
         Ok(CheckError::Broken(Box::new(failure)))

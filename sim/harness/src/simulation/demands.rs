@@ -14,6 +14,7 @@ use super::{
 pub struct Demands {
     promises: Vec<Make>,
     situations: Vec<Sometimes>,
+    pub(super) is_strict: bool,
 }
 
 impl Demands {
@@ -30,6 +31,11 @@ impl Demands {
     /// This must happen with at least one seed.
     pub fn sometimes(&mut self, situation: Sometimes) {
         self.situations.push(situation);
+    }
+
+    /// Each handler and each route must be called with at least one seed. Otherwise a check only warns of them.
+    pub fn strict(&mut self) {
+        self.is_strict = true;
     }
 
     /// The properties for one run, and those that count its situations.

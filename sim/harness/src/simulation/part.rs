@@ -50,6 +50,8 @@ pub(super) struct End {
     pub(super) missed: Vec<String>,
     /// Behind the place of its seed.
     pub(super) failure: Option<(u64, String)>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) strict: bool,
 }
 
 /// What all partitions of a check come to.
@@ -66,6 +68,8 @@ pub struct MergedCheck {
     pub failure: Option<String>,
     /// Why it is inconclusive, in sentences.
     pub untested: Vec<String>,
+    /// The handlers and routes that were never called, in sentences, unless the check is strict.
+    pub warnings: Vec<String>,
     #[doc(hidden)]
     #[serde(skip)]
     pub conclusion: Conclusion,
@@ -74,6 +78,12 @@ pub struct MergedCheck {
 impl MergedCheck {
     /// Judges the journals of one check.
     pub fn of(merged: &Merged) -> Result<Self, JournalError> {
+        Self::judged(merged, false)
+    }
+
+    /// The same; with `strict`, as if the test were strict.
+    #[doc(hidden)]
+    pub fn judged(merged: &Merged, strict: bool) -> Result<Self, JournalError> {
         let (whole, ends): (Whole, Vec<End>) = (merged.campaign()?, merged.ends()?);
         let (cut, failure) = ends.iter().filter_map(|end| end.failure.clone()).min().unzip();
         let chained = Fingerprint(ends.first().map_or(0, |end| end.regressions));
@@ -86,14 +96,15 @@ impl MergedCheck {
             tally.tested.add(&end.tested);
             missed.retain(|sentence| end.missed.contains(sentence));
         }
-        let verdict = Verdict::of_check(&tally, (failure.is_none() && whole.demands_situations).then_some(missed));
+        let missed = (failure.is_none() && whole.demands_situations).then_some(missed);
+        let verdict = Verdict::of_check(&tally, missed, strict || ends.iter().any(|end| end.strict));
         let conclusion = match failure {
             Some(_) => Conclusion::Violated,
             None if !merged.differing.is_empty() => Conclusion::NotDeterministic,
             None => verdict.conclusion,
         };
-        let (seeds, untested) = (tally.seeds as usize, reasons(&verdict));
-        Ok(Self { test: whole.test, seeds, fingerprint: tally.chained, failure, untested, conclusion })
+        let (seeds, untested, warnings) = (tally.seeds as usize, reasons(&verdict), verdict.warnings().to_vec());
+        Ok(Self { test: whole.test, seeds, fingerprint: tally.chained, failure, untested, warnings, conclusion })
     }
 }
 

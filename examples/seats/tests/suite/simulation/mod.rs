@@ -17,6 +17,7 @@ fn seats_survive_the_swarm() {
         .always(promises::nobody_pays_for_a_lost_seat())
         .sometimes(promises::a_cancelled_seat_was_sold_again())
         .faults(Faults::swarm())
+        .strict()
         .check(seeds(25));
 }
 
@@ -33,6 +34,7 @@ fn simulation(seats: Seats) -> Simulation {
         .sometimes(promises::somebody_came_too_late())
         .operations(30)
         .lasting(Duration::from_secs(4))
+        .strict()
 }
 
 #[test]

@@ -54,6 +54,7 @@ fn simulation(settings: &[(&str, &str)]) -> Simulation {
         .eventually(confirmed_is_there())
         .eventually(charged_once())
         .eventually(stock_adds_up())
+        .strict()
 }
 
 #[test]
