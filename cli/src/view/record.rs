@@ -6,7 +6,7 @@ use std::{
 };
 
 use anyhow::Context as _;
-use dacapo_harness::told;
+use dacapo_harness::explain;
 use dacapo_reporting::{
     export,
     run::{self, Blamed, Fault, Manifest, Run},
@@ -49,7 +49,7 @@ pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Ru
     commands.insert(0, ("repeat this run".to_owned(), replay.clone()));
     let mut manifest = recording::manifest(name, plan, engine, &outcome);
     if let (Some(recorded), Some(violation)) = (&mut manifest.violation, &outcome.violation) {
-        recorded.tell(&told(runner.scenario(), plan, &outcome.records, violation));
+        recorded.tell(&explain(runner.scenario(), plan, &outcome.records, violation));
     }
     let faults = manifest.faults.into_iter().map(|fault| Fault {
         needed: needed.iter().find(|(id, _)| *id == fault.id).map(|(_, needed)| *needed),

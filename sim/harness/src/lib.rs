@@ -21,7 +21,7 @@
 //! | [`swarm`] | generating faults |
 //! | [`recorder`] | numbering records, fingerprint, properties |
 //! | [`recording`] | what a recorded run says of itself |
-//! | [`told`](mod@told) | what led to a violation, in sentences |
+//! | [`explain`](mod@explain) | what led to a violation, in sentences |
 //! | [`marks`] | coverage marks |
 //! | [`logs`] | what handlers log in a run |
 //! | [`hangs`] | telling a run that does not go on |
@@ -48,6 +48,7 @@ mod deadline;
 pub mod draw;
 pub mod engine;
 pub mod engines;
+pub mod explain;
 pub mod fault;
 pub mod hangs;
 pub mod liveness;
@@ -70,7 +71,6 @@ pub mod shrink;
 pub mod simulation;
 pub mod swarm;
 pub mod tested;
-pub mod told;
 pub mod verify;
 
 pub use blame::{Blame, BlameError, BlameOptions, Share, blame};
@@ -80,6 +80,7 @@ pub use dacapo_core::narrate;
 pub use deadline::Budget;
 pub use engine::{Branch, Carried, Engine};
 pub use engines::Engines;
+pub use explain::explain;
 pub use fault::{Family, Fault, Harm, Trigger};
 pub use neighbours::neighbours;
 pub use plan::{Plan, PlanError, Settings};
@@ -87,5 +88,21 @@ pub use profile::Profile;
 pub use run::{End, Outcome, RunOptions, Runner};
 pub use shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, shrink, shrink_both};
 pub use tested::{Tested, Tester};
-pub use told::told;
 pub use verify::{Difference, verify};
+
+/// The former name of [`explain`](mod@explain).
+#[deprecated(note = "renamed to `explain`")]
+pub mod told {
+    pub use crate::explain::{Decision, Race, explain as told, race, steps};
+}
+
+/// The former name of [`explain()`].
+#[deprecated(note = "renamed to `explain`")]
+pub fn told(
+    scenario: &dyn dacapo_properties::Scenario,
+    plan: &Plan,
+    records: &[dacapo_core::trace::Record],
+    violation: &dacapo_properties::Violation,
+) -> Vec<String> {
+    explain(scenario, plan, records, violation)
+}

@@ -15,8 +15,8 @@ use dacapo_harness::{
     Settings, cast,
     engine::{
         EPOCH_US, asking,
-        book::{Book, Next},
         chance::Chance,
+        pending_operations::{Next, PendingOperations},
     },
 };
 use dacapo_properties::Operation;
@@ -64,8 +64,11 @@ impl Work {
     pub(crate) fn run(self) -> i32 {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let Ok(runtime) = runtime else { return 1 };
-        let shop =
-            Rc::new(Customers { book: RefCell::new(Book::new(&self.operations)), changed: Notify::new(), work: self });
+        let shop = Rc::new(Customers {
+            pending: RefCell::new(PendingOperations::new(&self.operations)),
+            changed: Notify::new(),
+            work: self,
+        });
         runtime.block_on(LocalSet::new().run_until(async move {
             let customers = 0..shop.work.settings.customers;
             let all: Vec<_> = customers.map(|n| tokio::task::spawn_local(run(Rc::clone(&shop), n))).collect();
@@ -81,7 +84,7 @@ impl Work {
 
 struct Customers {
     work: Work,
-    book: RefCell<Book>,
+    pending: RefCell<PendingOperations>,
     /// An operation has ended.
     changed: Notify,
 }
@@ -105,8 +108,8 @@ async fn run(all: Rc<Customers>, customer: u32) {
     loop {
         let now = now_us();
         let (next, due_us) = {
-            let book = all.book.borrow();
-            (book.next(customer, now), book.next_due_us(customer, now))
+            let pending = all.pending.borrow();
+            (pending.next(customer, now), pending.next_due_us(customer, now))
         };
         match next {
             Next::Finished => return,
@@ -116,7 +119,7 @@ async fn run(all: Rc<Customers>, customer: u32) {
                 let _ = timeout(left, all.changed.notified()).await;
             }
             Next::Skip { operation, because } => {
-                all.book.borrow_mut().skip(operation);
+                all.pending.borrow_mut().skip(operation);
                 record(customer, &What::OperationSkipped { operation, because });
                 all.changed.notify_waiters();
             }
@@ -127,7 +130,7 @@ async fn run(all: Rc<Customers>, customer: u32) {
 
 async fn attempt(all: &Customers, customer: u32, operation: &Operation) {
     let Work { settings, chance, hosts, .. } = &all.work;
-    let attempt = all.book.borrow_mut().begin(operation.id);
+    let attempt = all.pending.borrow_mut().begin(operation.id);
     let of_service = hosts.iter().filter(|(_, service)| *service == operation.service.as_str());
     let to = asking::instance(chance, operation, attempt, of_service.map(|(name, _)| name.clone()).collect());
     let sent = What::OperationSent {
@@ -142,8 +145,8 @@ async fn attempt(all: &Customers, customer: u32, operation: &Operation) {
     let deadline = Duration::from_micros(settings.attempt_deadline_us);
     let error = match timeout(deadline, ask(&all.work, customer, &to, operation)).await {
         Ok(Ok((status, body))) if asking::is_known(status) => {
-            all.book.borrow_mut().heard(operation.id, &body);
-            all.book.borrow_mut().answered(operation.id, status);
+            all.pending.borrow_mut().heard(operation.id, &body);
+            all.pending.borrow_mut().answered(operation.id, status);
             record(customer, &What::OperationAnswered { operation: operation.id, attempt, status, body });
             all.changed.notify_waiters();
             return;
@@ -152,7 +155,7 @@ async fn attempt(all: &Customers, customer: u32, operation: &Operation) {
         Ok(Err(error)) => format!("{to}: {error}"),
         Err(_) => format!("{to} gave no answer in time"),
     };
-    all.book.borrow_mut().unknown(operation.id);
+    all.pending.borrow_mut().unknown(operation.id);
     record(customer, &What::OperationUnknown { operation: operation.id, attempt, error });
     let wait = asking::back_off_us(settings, chance, operation.id, attempt);
     tokio::time::sleep(Duration::from_micros(wait)).await;

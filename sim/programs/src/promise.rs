@@ -1,7 +1,7 @@
 //! Properties made from closures, over what programs answer and say.
 
 use dacapo_core::NodeName;
-use dacapo_harness::simulation::{self, Always, Answer, Eventually, Sight};
+use dacapo_harness::simulation::{self, Always, Answer, Eventually, Observation};
 
 /// An observation for the closures of a test, in the order in which things happen.
 #[derive(Debug, Clone, Copy)]
@@ -16,11 +16,11 @@ pub enum Seen<'a> {
 }
 
 impl<'a> Seen<'a> {
-    fn of(sight: Sight<'a>) -> Option<Self> {
-        match sight {
-            Sight::Answer(answer) => Some(Self::Answer(answer)),
-            Sight::Said(host, text) => Some(Self::Said(host, text)),
-            Sight::Message(from, to, text) => Some(Self::Message(from, to, text)),
+    fn of(observation: Observation<'a>) -> Option<Self> {
+        match observation {
+            Observation::Answer(answer) => Some(Self::Answer(answer)),
+            Observation::Said(host, text) => Some(Self::Said(host, text)),
+            Observation::Message(from, to, text) => Some(Self::Message(from, to, text)),
             _ => None,
         }
     }
@@ -43,7 +43,9 @@ impl Promise {
         start: S,
         judge: impl Fn(&mut S, Seen<'_>) -> Result<(), String> + Send + Sync + 'static,
     ) -> Always {
-        self.0.all_sights(start, move |state, sight| Seen::of(sight).map_or(Ok(()), |seen| judge(state, seen)))
+        self.0.all_sights(start, move |state, observation| {
+            Seen::of(observation).map_or(Ok(()), |seen| judge(state, seen))
+        })
     }
 
     /// Checks at the end: `gather` collects what it sees in a state, and `judge` checks it when everything is done and
@@ -54,8 +56,11 @@ impl Promise {
         gather: impl Fn(&mut S, Seen<'_>) + Send + Sync + 'static,
         judge: impl Fn(&S) -> Result<(), String> + Send + Sync + 'static,
     ) -> Eventually {
-        let gather =
-            move |state: &mut S, sight: Sight<'_>| Seen::of(sight).into_iter().for_each(|seen| gather(state, seen));
+        let gather = move |state: &mut S, observation: Observation<'_>| {
+            if let Some(seen) = Seen::of(observation) {
+                gather(state, seen);
+            }
+        };
         self.0.all_sights_at_the_end(start, gather, judge)
     }
 }

@@ -8,7 +8,7 @@
 //! | [`stack`] | the full stack on a simulated network |
 //! | [`turmoil`] | the full stack on the network, and in the hosts, of the crate `turmoil` |
 //! | `chance` | random draws during a run |
-//! | `book` | the operations that customers still have to do |
+//! | `pending_operations` | the operations that customers still have to do |
 //! | `store` | the store of a run, which outlives the bus |
 //! | `restore` | restoring a backup during a run |
 //! | `hostile` | the frames of a hostile client |
@@ -30,5 +30,6 @@ pub mod turmoil;
 
 pub use dacapo_harness::engine::{Branch, EPOCH_US, Engine};
 pub(crate) use dacapo_harness::engine::{
-    Carried, asking, book, chance, clock, disk_faults, faults, identity, panics, phases, times, wanted_state,
+    Carried, asking, chance, clock, disk_faults, faults, identity, panics, pending_operations, phases, times,
+    wanted_state,
 };

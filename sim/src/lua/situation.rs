@@ -1,7 +1,7 @@
 //! What must happen in some run, as a workload in Lua says it.
 
 use dacapo_core::trace::Record;
-use dacapo_harness::simulation::{Eye, Sight};
+use dacapo_harness::simulation::{Eye, Observation};
 use dacapo_properties::{Property, Verdict, Violation};
 use dacapo_service::lua::LuaWorkload;
 
@@ -28,8 +28,8 @@ impl Property for Met {
 
     fn observe(&mut self, record: &Record) -> Verdict {
         let Self { name, workload, eye, count } = self;
-        let looked = eye.look(record, |sight| {
-            let Sight::Event(event) = sight else { return Ok(()) };
+        let looked = eye.look(record, |observation| {
+            let Observation::Event(event) = observation else { return Ok(()) };
             if let Some(shown) = LuaWorkload::shown(event) {
                 *count += u64::from(workload.met(name, &shown, event.time)?);
             }

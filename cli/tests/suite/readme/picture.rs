@@ -2,7 +2,7 @@
 
 use std::{fmt::Write as _, fs, path::Path};
 
-use dacapo_harness::told::{Race, race};
+use dacapo_harness::explain::{Race, race};
 use dacapo_sim::{BugBase, RunOptions, recorder::Keep};
 
 use super::pages::root;

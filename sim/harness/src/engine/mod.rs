@@ -5,7 +5,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`chance`] | random draws during a run |
-//! | [`book`] | the operations that customers still have to do |
+//! | [`pending_operations`] | the operations that customers still have to do |
 //! | `fill` | operations that use earlier answers |
 //! | [`asking`] | how customers send requests |
 //! | [`times`] | durations |
@@ -18,7 +18,6 @@
 //! | [`identity`] | what random draws depend on |
 
 pub mod asking;
-pub mod book;
 pub mod chance;
 pub mod clock;
 pub mod disk_faults;
@@ -26,11 +25,21 @@ pub mod faults;
 mod fill;
 pub mod identity;
 pub mod panics;
+pub mod pending_operations;
 pub mod phases;
 pub mod releases;
 pub mod times;
 pub mod trouble;
 pub mod wanted_state;
+
+/// The former name of [`pending_operations`].
+#[deprecated(note = "renamed to `pending_operations`")]
+pub mod book {
+    pub use super::pending_operations::Next;
+
+    /// The former name of [`PendingOperations`](super::pending_operations::PendingOperations).
+    pub type Book = super::pending_operations::PendingOperations;
+}
 
 use serde::{Deserialize, Serialize};
 

@@ -4,7 +4,7 @@ use dacapo_core::{NodeName, ServiceName, trace::What};
 use dacapo_properties::{Judge, Operation, Scenario, Violation};
 
 use crate::{
-    engine::book::Book,
+    engine::pending_operations::PendingOperations,
     liveness::{self, LogProgress},
     plan::{Plan, Settings},
 };
@@ -54,7 +54,7 @@ pub fn heal(
     settings: &Settings,
     (ended, never): (Vec<u32>, Vec<u32>),
     progress: &LogProgress,
-    book: &Book,
+    pending: &PendingOperations,
     mut record: impl FnMut(What),
 ) -> u64 {
     for fault in ended {
@@ -64,15 +64,15 @@ pub fn heal(
         record(What::FaultNeverFired { fault });
     }
     // An operation that is still open may cause a few events, each handled by a few services.
-    let backlog = progress.backlog() + book.open() * 8;
+    let backlog = progress.backlog() + pending.open() * 8;
     let bound_us = liveness::bound_us(settings, backlog);
     record(What::Healed { bound_us });
     bound_us
 }
 
 /// Whether every operation and every event has ended.
-pub fn is_done(book: &Book, progress: &LogProgress, services: &[ServiceName]) -> bool {
-    book.open() == 0 && progress.is_done(services)
+pub fn is_done(pending: &PendingOperations, progress: &LogProgress, services: &[ServiceName]) -> bool {
+    pending.open() == 0 && progress.is_done(services)
 }
 
 /// What customers ask when all is done.
@@ -87,8 +87,8 @@ pub fn inspections(scenario: &dyn Scenario, plan: &Plan) -> Vec<Operation> {
 }
 
 /// The bound is over, and no property says what is missing: the engine does.
-pub fn stuck(book: &Book, progress: &LogProgress) -> Violation {
-    let message = match book.describe_open(3) {
+pub fn stuck(pending: &PendingOperations, progress: &LogProgress) -> Violation {
+    let message = match pending.describe_open(3) {
         open if open.is_empty() => progress.describe_undone(3),
         open => open,
     };

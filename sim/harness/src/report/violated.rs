@@ -6,12 +6,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     engine::Engine,
+    explain::explain,
     fault::Fault,
     narrate::{self, StoryLine},
     plan::{Plan, PlanError},
     recorder::Keep,
     run::{Outcome, RunOptions, Runner},
-    told::told,
 };
 
 /// How many records are kept with a violation; `replay --trace` prints all.
@@ -110,7 +110,7 @@ impl Violated {
             step: violation.step,
             at_us: at(records, violation.step).map_or(end_us, |record| record.at.0),
             message: violation.message.clone(),
-            told: if records.is_empty() { Vec::new() } else { told(scenario, plan, records, violation) },
+            told: if records.is_empty() { Vec::new() } else { explain(scenario, plan, records, violation) },
             story: story(&steps, records, STORY_LINES_MAX),
             faults: fault_lines(plan, records, violation.step),
             without_faults: None,

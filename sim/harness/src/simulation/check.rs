@@ -27,6 +27,7 @@ use crate::{
     },
     cast::Cast,
     engine::Engine,
+    explain,
     logs::logged,
     neighbours::Nearby,
     partition::share::Share,
@@ -37,7 +38,6 @@ use crate::{
     run::{Outcome, RunOptions, Runner},
     shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, shrink_both},
     tested::Tester,
-    told,
     verify::{Difference, verify},
 };
 
@@ -357,7 +357,7 @@ impl Runs<'_> {
         let violation = outcome.violation.as_deref().expect("this very plan was seen to break a promise");
         let Violated { property, sentence, step, at_us, message, told, .. } =
             Violated::of(self.check.runner.scenario(), &plan, &outcome, violation, &outcome.records);
-        let steps = told::steps(violation, &outcome.records);
+        let steps = explain::steps(violation, &outcome.records);
         let save = |plan: &Plan, what: &str| save::plan(self.check.plans, plan, what);
         let otherwise = otherwise.map(|other| {
             let saved = save(&other.plan, &format!("{}-otherwise", violation.property));

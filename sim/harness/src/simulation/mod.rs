@@ -49,8 +49,12 @@ pub use self::{
     part::MergedCheck,
     planned::{Planned, at},
     promise::{Always, Eventually, Promise, promise},
-    seen::{Answer, Eye, INSPECTIONS_FROM, Seen, Sight},
+    seen::{Answer, Eye, INSPECTIONS_FROM, Observation, Seen},
     shape::Shape,
     situation::{Situation, Sometimes, mark, situation},
     which::{Environment, Which, plan, seed, seeds},
 };
+
+/// The former name of [`Observation`].
+#[deprecated(note = "renamed to `Observation`")]
+pub type Sight<'a> = Observation<'a>;

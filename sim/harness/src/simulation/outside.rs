@@ -9,7 +9,7 @@ use dacapo_core::{
 use dacapo_properties::scenario::StandIn;
 use dacapo_service::Response;
 
-use super::{Always, Eventually, Promise, Sight};
+use super::{Always, Eventually, Observation, Promise};
 
 type Serve<S> = Arc<dyn Fn(&mut S, &CallRequest) -> Response + Send + Sync>;
 
@@ -51,8 +51,8 @@ impl<S: Clone + Send + 'static> Outside<S> {
     }
 
     /// Does to a copy of its state what it has done in the run; whether that was anything.
-    fn follow(&self, state: &mut S, sight: Sight<'_>) -> bool {
-        let Sight::Called(called) = sight else { return false };
+    fn follow(&self, state: &mut S, observation: Observation<'_>) -> bool {
+        let Observation::Called(called) = observation else { return false };
         let is_done = called.outside == self.name && called.served != Served::Not;
         if is_done {
             (self.serve)(state, &called.request);
@@ -69,7 +69,10 @@ impl Promise {
         judge: impl Fn(&S) -> Result<(), String> + Send + Sync + 'static,
     ) -> Always {
         let start = outside.start.clone();
-        self.all_sights(start, move |state, sight| if outside.follow(state, sight) { judge(state) } else { Ok(()) })
+        self.all_sights(
+            start,
+            move |state, observation| if outside.follow(state, observation) { judge(state) } else { Ok(()) },
+        )
     }
 
     /// Compares the state of an outside with the log, when everything is completed.
@@ -80,10 +83,10 @@ impl Promise {
     ) -> Eventually {
         self.all_sights_at_the_end(
             (outside.start.clone(), Vec::<Event>::new()),
-            move |(state, log), sight| {
-                outside.follow(state, sight);
+            move |(state, log), observation| {
+                outside.follow(state, observation);
                 // What was proved durable later comes once more.
-                if let Sight::Event(event) = sight
+                if let Observation::Event(event) = observation
                     && log.last().is_none_or(|last| last.position < event.position)
                 {
                     log.push(event.clone());

@@ -29,7 +29,7 @@ use dacapo_core::{Event, EventType, Key, trace::Record};
 use dacapo_properties::{Property, Verdict, Violation};
 use dacapo_service::Service;
 
-use super::seen::{Eye, Seen, Sight};
+use super::seen::{Eye, Observation, Seen};
 
 /// Creates a property for each run.
 pub(super) type Make = Arc<dyn Fn() -> Box<dyn Property> + Send + Sync>;
@@ -119,7 +119,9 @@ impl Promise {
         start: S,
         judge: impl Fn(&mut S, Seen<'_>) -> Result<(), String> + Send + Sync + 'static,
     ) -> Always {
-        self.all_sights(start, move |state, sight| Seen::of(sight).map_or(Ok(()), |seen| judge(state, seen)))
+        self.all_sights(start, move |state, observation| {
+            Seen::of(observation).map_or(Ok(()), |seen| judge(state, seen))
+        })
     }
 
     /// Checks at the end: `gather` collects events and answers in a state, and `judge` checks it when everything is
@@ -130,8 +132,11 @@ impl Promise {
         gather: impl Fn(&mut S, Seen<'_>) + Send + Sync + 'static,
         judge: impl Fn(&S) -> Result<(), String> + Send + Sync + 'static,
     ) -> Eventually {
-        let gather =
-            move |state: &mut S, sight: Sight<'_>| Seen::of(sight).into_iter().for_each(|seen| gather(state, seen));
+        let gather = move |state: &mut S, observation: Observation<'_>| {
+            if let Some(seen) = Seen::of(observation) {
+                gather(state, seen);
+            }
+        };
         self.all_sights_at_the_end(start, gather, judge)
     }
 
@@ -139,12 +144,12 @@ impl Promise {
     pub fn all_sights<S: Clone + Send + Sync + 'static>(
         self,
         start: S,
-        judge: impl Fn(&mut S, Sight<'_>) -> Result<(), String> + Send + Sync + 'static,
+        judge: impl Fn(&mut S, Observation<'_>) -> Result<(), String> + Send + Sync + 'static,
     ) -> Always {
         let judge = Arc::new(judge);
         Always(Arc::new(move || {
             let (state, eye, judge) = (start.clone(), Eye::default(), Arc::clone(&judge));
-            let judge = move |state: &mut S, sight: Sight<'_>| judge(state, sight);
+            let judge = move |state: &mut S, observation: Observation<'_>| judge(state, observation);
             Box::new(Rule {
                 promise: self,
                 state,
@@ -161,15 +166,15 @@ impl Promise {
     pub fn all_sights_at_the_end<S: Clone + Send + Sync + 'static>(
         self,
         start: S,
-        gather: impl Fn(&mut S, Sight<'_>) + Send + Sync + 'static,
+        gather: impl Fn(&mut S, Observation<'_>) + Send + Sync + 'static,
         judge: impl Fn(&S) -> Result<(), String> + Send + Sync + 'static,
     ) -> Eventually {
         let (gather, judge) = (Arc::new(gather), Arc::new(judge));
         Eventually(Arc::new(move || {
             let (state, eye) = (start.clone(), Eye::default());
             let (gather, at_the_end) = (Arc::clone(&gather), Arc::clone(&judge));
-            let judge = move |state: &mut S, sight: Sight<'_>| {
-                gather(state, sight);
+            let judge = move |state: &mut S, observation: Observation<'_>| {
+                gather(state, observation);
                 Ok(())
             };
             let at_the_end = move |state: &S| at_the_end(state);
@@ -196,7 +201,7 @@ struct Rule<S, J, E> {
 impl<S, J, E> Property for Rule<S, J, E>
 where
     S: Send,
-    J: Fn(&mut S, Sight<'_>) -> Result<(), String> + Send,
+    J: Fn(&mut S, Observation<'_>) -> Result<(), String> + Send,
     E: Fn(&S) -> Result<(), String> + Send,
 {
     fn name(&self) -> &'static str {
@@ -213,9 +218,9 @@ where
 
     fn observe(&mut self, record: &Record) -> Verdict {
         let Self { state, judge, checks, judges_end, .. } = self;
-        let looked = self.eye.look(record, |sight| {
+        let looked = self.eye.look(record, |observation| {
             *checks += u64::from(!*judges_end);
-            judge(state, sight)
+            judge(state, observation)
         });
         looked.or_else(|(message, steps)| {
             let steps = steps.into_iter().filter(|step| *step != record.step).collect();

@@ -31,7 +31,7 @@ pub enum Seen<'a> {
 /// An observation of whatever kind: promises over services are made of some, and those over programs of others.
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
-pub enum Sight<'a> {
+pub enum Observation<'a> {
     /// See [`Seen::Event`].
     Event(&'a Event),
     /// See [`Seen::Answer`].
@@ -46,11 +46,11 @@ pub enum Sight<'a> {
 
 impl<'a> Seen<'a> {
     /// What services show of a run.
-    pub(super) fn of(sight: Sight<'a>) -> Option<Self> {
-        match sight {
-            Sight::Event(event) => Some(Self::Event(event)),
-            Sight::Answer(answer) => Some(Self::Answer(answer)),
-            Sight::Said(..) | Sight::Message(..) | Sight::Called(_) => None,
+    pub(super) fn of(observation: Observation<'a>) -> Option<Self> {
+        match observation {
+            Observation::Event(event) => Some(Self::Event(event)),
+            Observation::Answer(answer) => Some(Self::Answer(answer)),
+            Observation::Said(..) | Observation::Message(..) | Observation::Called(_) => None,
         }
     }
 }
@@ -93,7 +93,7 @@ impl Answer {
     }
 }
 
-/// Makes [`Sight`]s out of records, and remembers which steps belong together.
+/// Makes [`Observation`]s out of records, and remembers which steps belong together.
 #[derive(Debug, Default)]
 pub struct Eye {
     asked: BTreeMap<u64, (Answer, u64)>,
@@ -105,12 +105,12 @@ impl Eye {
     pub fn look(
         &mut self,
         record: &Record,
-        mut judge: impl FnMut(Sight<'_>) -> Result<(), String>,
+        mut judge: impl FnMut(Observation<'_>) -> Result<(), String>,
     ) -> Result<(), (String, Vec<u64>)> {
         match &record.what {
             What::CommitDurable { commit } => commit.events.iter().try_for_each(|event| {
                 let steps = self.steps.entry(event.key.clone()).or_default();
-                judge(Sight::Event(event)).map_err(|message| (message, steps.clone()))?;
+                judge(Observation::Event(event)).map_err(|message| (message, steps.clone()))?;
                 if steps.last() != Some(&record.step) {
                     steps.push(record.step);
                 }
@@ -140,12 +140,14 @@ impl Eye {
                 let Some((answer, sent)) = self.asked.get_mut(operation) else { return Ok(()) };
                 answer.status = *status;
                 answer.body.clone_from(body);
-                judge(Sight::Answer(answer)).map_err(|message| (message, vec![*sent]))
+                judge(Observation::Answer(answer)).map_err(|message| (message, vec![*sent]))
             }
-            What::Called { called } => judge(Sight::Called(called)).map_err(|message| (message, Vec::new())),
-            What::Said { text } => judge(Sight::Said(&record.node, text)).map_err(|message| (message, Vec::new())),
+            What::Called { called } => judge(Observation::Called(called)).map_err(|message| (message, Vec::new())),
+            What::Said { text } => {
+                judge(Observation::Said(&record.node, text)).map_err(|message| (message, Vec::new()))
+            }
             What::Message { to, text } => {
-                judge(Sight::Message(&record.node, to, text)).map_err(|message| (message, Vec::new()))
+                judge(Observation::Message(&record.node, to, text)).map_err(|message| (message, Vec::new()))
             }
             _ => Ok(()),
         }

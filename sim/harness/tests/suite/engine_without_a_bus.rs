@@ -7,7 +7,7 @@ use dacapo_harness::{
     Campaign, Carried, Engine, Family, Harm, Outcome, Plan, PlanError, Profile, RunOptions, Runner, ShrinkOptions,
     Trigger, cast,
     engine::{
-        book::{Book, Next},
+        pending_operations::{Next, PendingOperations},
         phases::simulator,
     },
     explore,
@@ -87,11 +87,11 @@ impl Runner for Counters {
         let judge = Judge::without_bus(self.properties());
         let mut recorder =
             Recorder::new(judge, options.keep, options.until, options.tamper.clone()).tapped_by(options.tap.clone());
-        let mut book = Book::new(&plan.operations);
+        let mut pending = PendingOperations::new(&plan.operations);
         let mut counts: BTreeMap<NodeName, u64> = BTreeMap::new();
         let mut faults = plan.faults.clone();
         let mut now_us = 0;
-        while book.open() > 0 && !recorder.is_closed() {
+        while pending.open() > 0 && !recorder.is_closed() {
             let at = Timestamp(now_us);
             faults.retain(|fault| {
                 let is_due = matches!(fault.trigger, Trigger::At { us } if us <= now_us);
@@ -102,11 +102,12 @@ impl Runner for Counters {
                 !is_due
             });
             for number in 0..plan.settings.customers {
-                let Next::Do(Operation { id: operation, service, path, body, .. }) = book.next(number, now_us) else {
+                let Next::Do(Operation { id: operation, service, path, body, .. }) = pending.next(number, now_us)
+                else {
                     continue;
                 };
                 let customer = cast::customer(number);
-                let attempt = book.begin(operation);
+                let attempt = pending.begin(operation);
                 let count = counts.entry(NodeName::of(format!("{service}-{path}"))).or_default();
                 *count += 1;
                 let method = "POST".to_owned();
@@ -114,13 +115,13 @@ impl Runner for Counters {
                 recorder.record(at, &customer, sent);
                 let answered = What::OperationAnswered { operation, attempt, status: 200, body: count.to_string() };
                 recorder.record(at, &customer, answered);
-                book.answered(operation, 200);
+                pending.answered(operation, 200);
             }
             now_us += 1_000;
         }
         recorder.finish();
         let recorded = recorder.into_parts();
-        let operations = book.counts();
+        let operations = pending.counts();
         let carried = Carried { recorded, simulated_us: now_us, events: 0, operations, panicked: false, stuck: false };
         Ok(Outcome::judged(plan, carried, options))
     }

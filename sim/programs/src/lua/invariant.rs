@@ -4,7 +4,7 @@ use dacapo_core::{WallTime, trace::Record};
 use dacapo_harness::{
     engine::EPOCH_US,
     lua::{answer, intern},
-    simulation::{Eye, Sight},
+    simulation::{Eye, Observation},
 };
 use dacapo_properties::{Property, Verdict, Violation};
 use dacapo_service::lua::LuaWorkload;
@@ -79,11 +79,13 @@ impl Property for Invariant {
     fn observe(&mut self, record: &Record) -> Verdict {
         self.now_us = record.at.0;
         let Self { name, workload, eye, checks, now_us, asked, .. } = self;
-        let judged = eye.look(record, |sight| {
-            let seen = match sight {
-                Sight::Answer(seen) => answer(seen),
-                Sight::Said(host, text) => json!({ "type": "said", "host": host, "text": text }),
-                Sight::Message(from, to, text) => json!({ "type": "message", "from": from, "to": to, "text": text }),
+        let judged = eye.look(record, |observation| {
+            let seen = match observation {
+                Observation::Answer(seen) => answer(seen),
+                Observation::Said(host, text) => json!({ "type": "said", "host": host, "text": text }),
+                Observation::Message(from, to, text) => {
+                    json!({ "type": "message", "from": from, "to": to, "text": text })
+                }
                 _ => return Ok(()),
             };
             let time = WallTime(EPOCH_US + *now_us);

@@ -14,7 +14,7 @@ use super::{
     stage::Stage,
 };
 use crate::{
-    engine::{asking, book::Next},
+    engine::{asking, pending_operations::Next},
     marks,
 };
 
@@ -48,7 +48,7 @@ impl CustomerProcess {
     pub(super) fn start(stage: &mut Stage, host: HostId, number: u32) -> Self {
         let incarnation = stage.incarnations[host].number;
         stage.record(host, What::Started { incarnation });
-        for (operation, attempt) in stage.book.take_in_flight(number) {
+        for (operation, attempt) in stage.pending.take_in_flight(number) {
             let error = "the customer crashed".to_owned();
             stage.record(host, What::OperationUnknown { operation, attempt, error });
         }
@@ -82,17 +82,17 @@ impl CustomerProcess {
                 stage.wake_at(self.host, self.rests_until_us);
                 return None;
             }
-            match stage.book.next(self.number, stage.now_us) {
+            match stage.pending.next(self.number, stage.now_us) {
                 Next::Finished => return Some(Returned::Quietly),
                 Next::Wait => {
                     // What an operation of another customer lets begin is told by the run.
-                    if let Some(at_us) = stage.book.next_due_us(self.number, stage.now_us) {
+                    if let Some(at_us) = stage.pending.next_due_us(self.number, stage.now_us) {
                         stage.wake_at(self.host, at_us);
                     }
                     return None;
                 }
                 Next::Skip { operation, because } => {
-                    stage.book.skip(operation);
+                    stage.pending.skip(operation);
                     (stage.progressed, stage.operation_ended) = (true, true);
                     stage.record(self.host, What::OperationSkipped { operation, because });
                 }
@@ -102,7 +102,7 @@ impl CustomerProcess {
     }
 
     fn begin(&mut self, stage: &mut Stage, mut operation: Operation) {
-        let number = stage.book.begin(operation.id);
+        let number = stage.pending.begin(operation.id);
         let among = stage.instances_of(&operation.service);
         let to = asking::instance(&stage.chance, &operation, number, among);
         let to = stage.id(&to).unwrap_or(self.host);
@@ -181,8 +181,8 @@ impl CustomerProcess {
     fn learn(&mut self, stage: &mut Stage, response: Response) {
         let Some(Attempt { operation, number, .. }) = self.attempt.take() else { return };
         let Response { status, body, .. } = response;
-        stage.book.heard(operation, &body);
-        stage.book.answered(operation, status);
+        stage.pending.heard(operation, &body);
+        stage.pending.answered(operation, status);
         (stage.progressed, stage.operation_ended) = (true, true);
         stage.record(self.host, What::OperationAnswered { operation, attempt: number, status, body });
     }
@@ -196,7 +196,7 @@ impl CustomerProcess {
     fn give_up(&mut self, stage: &mut Stage, error: String) {
         let Some(Attempt { operation, number, connection, .. }) = self.attempt.take() else { return };
         stage.close(connection, self.host);
-        stage.book.unknown(operation);
+        stage.pending.unknown(operation);
         stage.record(self.host, What::OperationUnknown { operation, attempt: number, error });
         let wait_us = asking::back_off_us(&stage.plan.settings, &stage.chance, operation, number);
         self.rests_until_us = stage.now_us + wait_us;

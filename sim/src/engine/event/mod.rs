@@ -82,7 +82,7 @@ pub(crate) fn carry_out(scenario: &dyn Scenario, plan: &Plan, options: &RunOptio
     Carried {
         simulated_us: stage.now_us,
         events: stage.progress.position().0,
-        operations: stage.book.counts(),
+        operations: stage.pending.counts(),
         recorded: stage.recorder.into_parts(),
         panicked,
         stuck,
@@ -242,13 +242,13 @@ impl Run {
     fn look_whether_done(&mut self) {
         let stage = &mut self.stage;
         match self.phase {
-            Phase::Healed { .. } if phases::is_done(&stage.book, &stage.progress, &self.services) => {
+            Phase::Healed { .. } if phases::is_done(&stage.pending, &stage.progress, &self.services) => {
                 let until_us = stage.now_us + SETTLE_US;
                 self.phase = Phase::Settling { until_us };
                 stage.queue.put(until_us, Event::Phase);
             }
             // A service with timers sends by itself: a run ends between two of its events, and not in the midst of one.
-            Phase::Inspecting { .. } if phases::is_done(&stage.book, &stage.progress, &self.services) => {
+            Phase::Inspecting { .. } if phases::is_done(&stage.pending, &stage.progress, &self.services) => {
                 stage.recorder.finish();
             }
             _ => {}
@@ -276,8 +276,8 @@ impl Run {
     fn heal(&mut self) -> u64 {
         self.stage.healed.store(true, Ordering::Relaxed);
         let mut told = Vec::new();
-        let Stage { plan, now_us, faults, progress, book, .. } = &mut self.stage;
-        let bound_us = phases::heal(&plan.settings, faults.heal(*now_us), progress, book, |what| told.push(what));
+        let Stage { plan, now_us, faults, progress, pending, .. } = &mut self.stage;
+        let bound_us = phases::heal(&plan.settings, faults.heal(*now_us), progress, pending, |what| told.push(what));
         for what in told {
             self.stage.record_own(what);
         }
@@ -289,7 +289,7 @@ impl Run {
         let inspections = phases::inspections(scenario, &stage.plan);
         let until_us = stage.now_us + liveness::bound_us(&stage.plan.settings, inspections.len() as u64);
         for inspection in inspections {
-            stage.book.add(inspection);
+            stage.pending.add(inspection);
         }
         stage.inspecting = true;
         self.phase = Phase::Inspecting { until_us };
@@ -304,7 +304,7 @@ impl Run {
         let stage = &mut self.stage;
         stage.recorder.finish();
         if stage.recorder.violation().is_none() {
-            stage.recorder.accuse(phases::stuck(&stage.book, &stage.progress));
+            stage.recorder.accuse(phases::stuck(&stage.pending, &stage.progress));
         }
     }
 }

@@ -140,7 +140,7 @@ impl Stage {
             if let Some(copy) = &store.copy {
                 self.look_at_backup(host, copy);
             }
-            let (progress, ended) = (self.progress.clone(), self.book.ended());
+            let (progress, ended) = (self.progress.clone(), self.pending.ended());
             self.backups.keep(fault, Kept { store, progress, ended, as_of });
         }
         self.pass(host, passed)
@@ -154,7 +154,7 @@ impl Stage {
         self.progress = progress;
         self.progressed = true;
         self.record_own(record);
-        for (customer, operation, attempt) in self.book.begin_again_from(&ended) {
+        for (customer, operation, attempt) in self.pending.begin_again_from(&ended) {
             let host = self.id(&cast::customer(customer)).unwrap_or(BUS);
             let error = TOLD_OF_FORMER_LOG.to_owned();
             self.record(host, What::OperationUnknown { operation, attempt, error });

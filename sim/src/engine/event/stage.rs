@@ -22,10 +22,10 @@ use super::{
 };
 use crate::{
     engine::{
-        book::Book,
         chance::Chance,
         clock,
         faults::{ClocksOff, Completing, Down, FaultTable, LinkState},
+        pending_operations::PendingOperations,
         phases::simulator,
         restore::Backups,
         store::RunStore,
@@ -112,7 +112,7 @@ pub(super) struct Stage {
     pub(super) backups: Backups,
     pub(super) answers: StoreAnswers,
     pub(super) progress: LogProgress,
-    pub(super) book: Book,
+    pub(super) pending: PendingOperations,
     pub(super) network: Network,
     pub(super) names: Vec<NodeName>,
     pub(super) incarnations: Vec<Incarnation>,
@@ -170,7 +170,7 @@ impl Stage {
             backups: Backups::default(),
             answers: StoreAnswers::default(),
             progress: LogProgress::default(),
-            book: Book::new(&plan.operations),
+            pending: PendingOperations::new(&plan.operations),
             network: Network::new(names.len()),
             incarnations: vec![life; names.len()],
             ids: names.iter().enumerate().map(|(id, name)| (name.clone(), id)).collect(),

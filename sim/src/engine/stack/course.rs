@@ -136,7 +136,7 @@ impl Ended {
     /// What the engine knows at the end.
     pub(crate) fn carried(self) -> Carried {
         let Self { stage, now_us, panicked, stuck } = self;
-        let (events, operations) = (stage.progress().position().0, stage.book().counts());
+        let (events, operations) = (stage.progress().position().0, stage.pending().counts());
         let recorded = stage.take_recorder().map(Recorder::into_parts);
         let recorded = recorded.unwrap_or_else(|| panic!("the recorder is taken once, here"));
         Carried { recorded, simulated_us: now_us, events, operations, panicked, stuck }
@@ -219,13 +219,13 @@ impl<'a, M: Machines> Course<'a, M> {
         let stage = &self.ended.stage;
         let inspections = phases::inspections(self.scenario, &stage.plan);
         let bound_us = liveness::bound_us(&stage.plan.settings, inspections.len() as u64);
-        stage.write(|book| inspections.into_iter().for_each(|inspection| book.add(inspection)));
+        stage.write(|pending| inspections.into_iter().for_each(|inspection| pending.add(inspection)));
         stage.inspecting.store(true, Ordering::Relaxed);
         self.ended.now_us + bound_us
     }
 
     fn is_done(&self) -> bool {
-        phases::is_done(&self.ended.stage.book(), &self.ended.stage.progress(), &self.services)
+        phases::is_done(&self.ended.stage.pending(), &self.ended.stage.progress(), &self.services)
     }
 
     /// Faults begin and end by the time.
@@ -252,8 +252,8 @@ impl<'a, M: Machines> Course<'a, M> {
     fn heal(&self) -> u64 {
         let stage = &self.ended.stage;
         stage.healed.store(true, Ordering::Relaxed);
-        let (mut faults, progress, book) = (stage.faults(), stage.progress(), stage.book());
-        phases::heal(&stage.plan.settings, faults.heal(self.ended.now_us), &progress, &book, |what| {
+        let (mut faults, progress, pending) = (stage.faults(), stage.progress(), stage.pending());
+        phases::heal(&stage.plan.settings, faults.heal(self.ended.now_us), &progress, &pending, |what| {
             stage.record(&simulator(), what);
         })
     }
@@ -263,7 +263,7 @@ impl<'a, M: Machines> Course<'a, M> {
         self.ended.stuck = true;
         let stage = &self.ended.stage;
         stage.with_recorder(Recorder::finish);
-        let violation = phases::stuck(&stage.book(), &stage.progress());
+        let violation = phases::stuck(&stage.pending(), &stage.progress());
         stage.with_recorder(|recorder| {
             if recorder.violation().is_none() {
                 recorder.accuse(violation);

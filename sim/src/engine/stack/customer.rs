@@ -1,6 +1,6 @@
 //! A customer: does its operations in order, and repeats each with the same idempotency key until its outcome is known.
 //!
-//! Its state is in the [`Book`](crate::engine::book::Book), outside the host, so that it continues after a crash.
+//! Its state is in the [`PendingOperations`](crate::engine::pending_operations::PendingOperations), outside the host, so that it continues after a crash.
 
 use std::{
     future::pending,
@@ -22,7 +22,7 @@ use super::{
     stage::{Incarnation, Stage},
 };
 use crate::{
-    engine::{asking, book::Next},
+    engine::{asking, pending_operations::Next},
     marks,
 };
 
@@ -30,7 +30,7 @@ use crate::{
 pub(crate) async fn run(stage: Arc<Stage>, life: Arc<Incarnation>, customer: u32) {
     let node = life.host.clone();
     stage.record(&node, What::Started { incarnation: life.number });
-    let left = stage.book().take_in_flight(customer);
+    let left = stage.pending().take_in_flight(customer);
     for (operation, attempt) in left {
         let error = "the customer crashed".to_owned();
         stage.record(&node, What::OperationUnknown { operation, attempt, error });
@@ -45,14 +45,14 @@ pub(crate) async fn run(stage: Arc<Stage>, life: Arc<Incarnation>, customer: u32
         }
         let now_us = stage.now().0;
         let (next, due_us) = {
-            let book = stage.book();
-            (book.next(customer, now_us), book.next_due_us(customer, now_us))
+            let pending = stage.pending();
+            (pending.next(customer, now_us), pending.next_due_us(customer, now_us))
         };
         match next {
             Next::Finished => return,
             Next::Wait => wait(&stage, customer, due_us).await,
             Next::Skip { operation, because } => {
-                stage.write(|book| book.skip(operation));
+                stage.write(|pending| pending.skip(operation));
                 stage.record(&node, What::OperationSkipped { operation, because });
             }
             Next::Do(operation) => attempt(&stage, &life, &operation, &mut seconds).await,
@@ -110,7 +110,7 @@ fn ask_twice(
 async fn attempt(stage: &Arc<Stage>, life: &Arc<Incarnation>, operation: &Operation, seconds: &mut JoinSet<()>) {
     let node = &life.host;
     let settings = &stage.plan.settings;
-    let attempt = stage.book().begin(operation.id);
+    let attempt = stage.pending().begin(operation.id);
     let to = asking::instance(&stage.chance, operation, attempt, stage.instances_of(&operation.service));
     let inspecting = stage.inspecting.load(Ordering::Relaxed);
     let at_least: Option<Position> = inspecting.then(|| stage.progress().position());
@@ -146,9 +146,9 @@ async fn attempt(stage: &Arc<Stage>, life: &Arc<Incarnation>, operation: &Operat
         Ok(Ok(_)) if log.is_none() || log != stage.log_of(&to) => format!("{to} answered by a log that was replaced"),
         Ok(Ok((status, body))) if asking::is_known(status) => {
             if !life.is_dead() {
-                stage.write(|book| {
-                    book.heard(operation.id, &body);
-                    book.answered(operation.id, status);
+                stage.write(|pending| {
+                    pending.heard(operation.id, &body);
+                    pending.answered(operation.id, status);
                 });
                 stage.record(node, What::OperationAnswered { operation: operation.id, attempt, status, body });
             }
@@ -158,7 +158,7 @@ async fn attempt(stage: &Arc<Stage>, life: &Arc<Incarnation>, operation: &Operat
         Ok(Err(no_answer)) => format!("{to}, {}", no_answer.0),
         Err(_) => format!("{to} gave no answer in time"),
     };
-    stage.book().unknown(operation.id);
+    stage.pending().unknown(operation.id);
     stage.record(node, What::OperationUnknown { operation: operation.id, attempt, error });
     let wait = asking::back_off_us(settings, &stage.chance, operation.id, attempt);
     sleep(Duration::from_micros(wait)).await;

@@ -31,9 +31,9 @@ use crate::{
     cast, cluster,
     disk::restored,
     engine::{
-        book::Book,
         chance::Chance,
         faults::{Down, FaultTable},
+        pending_operations::PendingOperations,
         phases::simulator,
         restore::{Backups, Kept, TOLD_OF_FORMER_LOG},
         store::{Accusation, Ending, Passed, RunStore, no_backup},
@@ -95,7 +95,7 @@ pub(crate) struct Stage {
     cluster: Option<Mutex<Cluster>>,
     backups: Mutex<Backups>,
     progress: Mutex<LogProgress>,
-    book: Mutex<Book>,
+    pending: Mutex<PendingOperations>,
     /// By host id.
     names: Arc<[NodeName]>,
     ids: BTreeMap<NodeName, HostId>,
@@ -107,7 +107,7 @@ pub(crate) struct Stage {
     armed_us: AtomicU64,
     /// A process has ended, or died at a point of the plan.
     hosts_changed: AtomicBool,
-    /// The log or the book has changed.
+    /// The log or the pending operations have changed.
     work_changed: AtomicBool,
     /// Wakes each customer, by number.
     customers: Vec<Notify>,
@@ -148,7 +148,7 @@ impl Stage {
             cluster: plan.is_of_cluster().then(|| Mutex::new(Cluster::new(&plan, &progress))),
             backups: Mutex::default(),
             progress: Mutex::new(progress),
-            book: Mutex::new(Book::new(&plan.operations)),
+            pending: Mutex::new(PendingOperations::new(&plan.operations)),
             ids: names.iter().cloned().zip((0..).map(HostId)).collect(),
             names,
             instances,
@@ -247,14 +247,14 @@ impl Stage {
         lock(&self.progress)
     }
 
-    /// Looks into the book of operations.
-    pub(crate) fn book(&self) -> MutexGuard<'_, Book> {
-        lock(&self.book)
+    /// Looks into the pending operations.
+    pub(crate) fn pending(&self) -> MutexGuard<'_, PendingOperations> {
+        lock(&self.pending)
     }
 
-    /// Writes into the book of operations. Whoever waits for an operation looks again.
-    pub(crate) fn write<R>(&self, change: impl FnOnce(&mut Book) -> R) -> R {
-        let written = change(&mut lock(&self.book));
+    /// Changes the pending operations. Whoever waits for an operation looks again.
+    pub(crate) fn write<R>(&self, change: impl FnOnce(&mut PendingOperations) -> R) -> R {
+        let written = change(&mut lock(&self.pending));
         for customer in &self.customers {
             customer.notify_one();
         }
@@ -262,7 +262,7 @@ impl Stage {
         written
     }
 
-    /// Returns when the book has changed since the customer last waited.
+    /// Returns when the pending operations have changed since the customer last waited.
     pub(crate) async fn book_changed(&self, customer: u32) {
         self.customers[customer as usize].notified().await;
     }
@@ -282,12 +282,12 @@ impl Stage {
         }
     }
 
-    /// Returns when the log or the book has changed, once all is healed.
+    /// Returns when the log or the pending operations have changed, once all is healed.
     pub(crate) async fn work_changed(&self) {
         self.administrator.notified().await;
     }
 
-    /// Whether the log or the book has changed since the engine last asked.
+    /// Whether the log or the pending operations have changed since the engine last asked.
     pub(crate) fn take_work_changed(&self) -> bool {
         self.work_changed.swap(false, Ordering::Relaxed)
     }
@@ -391,7 +391,7 @@ impl Stage {
                 }
                 None => {}
             }
-            let (progress, ended) = (self.progress().clone(), self.book().ended());
+            let (progress, ended) = (self.progress().clone(), self.pending().ended());
             self.backups().keep(fault, Kept { store, progress, ended, as_of });
         }
         self.pass(bus, passed);
@@ -404,7 +404,7 @@ impl Stage {
         self.store().put_in_place(store);
         *self.progress() = progress;
         self.record(&simulator(), record);
-        for (customer, operation, attempt) in self.write(|book| book.begin_again_from(&ended)) {
+        for (customer, operation, attempt) in self.write(|pending| pending.begin_again_from(&ended)) {
             let error = TOLD_OF_FORMER_LOG.to_owned();
             self.record(&cast::customer(customer), What::OperationUnknown { operation, attempt, error });
         }

@@ -45,21 +45,21 @@ pub enum Next {
 
 /// All operations with what became of them.
 #[derive(Debug, Default)]
-pub struct Book {
+pub struct PendingOperations {
     entries: BTreeMap<u64, Entry>,
     /// What has not ended, by customer, in the order in which it is done: time and id.
     queues: BTreeMap<u32, VecDeque<(u64, u64)>>,
     answers: Answers,
 }
 
-impl Book {
+impl PendingOperations {
     /// What is to be done at the beginning.
     pub fn new(operations: &[Operation]) -> Self {
-        let mut book = Self::default();
+        let mut pending = Self::default();
         for operation in operations {
-            book.add(operation.clone());
+            pending.add(operation.clone());
         }
-        book
+        pending
     }
 
     /// One more.
@@ -103,7 +103,7 @@ impl Book {
     fn entry(&mut self, operation: u64) -> &mut Entry {
         match self.entries.get_mut(&operation) {
             Some(entry) => entry,
-            None => panic!("operation {operation} is in the book"),
+            None => panic!("operation {operation} is in the pending"),
         }
     }
 
@@ -234,29 +234,30 @@ mod tests {
 
     #[test]
     fn what_depends_on_a_refused_or_missing_operation_is_skipped() {
-        let mut book = Book::new(&[operation(1, 0, &[]), operation(2, 0, &[1]), operation(3, 0, &[99])]);
-        assert_eq!(book.next(0, 0), Next::Do(operation(1, 0, &[])));
-        assert_eq!(book.begin(1), 1);
-        book.answered(1, 409);
-        assert_eq!(book.next(0, 0), Next::Skip { operation: 2, because: 1 });
-        book.skip(2);
-        assert_eq!(book.next(0, 0), Next::Skip { operation: 3, because: 99 });
-        book.skip(3);
-        assert_eq!(book.next(0, 0), Next::Finished);
-        assert_eq!(book.counts(), (0, 1, 2));
+        let mut pending =
+            PendingOperations::new(&[operation(1, 0, &[]), operation(2, 0, &[1]), operation(3, 0, &[99])]);
+        assert_eq!(pending.next(0, 0), Next::Do(operation(1, 0, &[])));
+        assert_eq!(pending.begin(1), 1);
+        pending.answered(1, 409);
+        assert_eq!(pending.next(0, 0), Next::Skip { operation: 2, because: 1 });
+        pending.skip(2);
+        assert_eq!(pending.next(0, 0), Next::Skip { operation: 3, because: 99 });
+        pending.skip(3);
+        assert_eq!(pending.next(0, 0), Next::Finished);
+        assert_eq!(pending.counts(), (0, 1, 2));
     }
 
     #[test]
     fn a_customer_goes_on_with_what_it_began() {
-        let mut book = Book::new(&[operation(1, 10, &[]), operation(2, 0, &[])]);
-        assert_eq!(book.next(0, 5), Next::Do(operation(2, 0, &[])));
-        book.begin(2);
-        assert_eq!(book.take_in_flight(0), vec![(2, 1)], "it crashed");
-        assert_eq!(book.next(0, 50), Next::Do(operation(2, 0, &[])), "the same one again");
-        assert_eq!(book.begin(2), 2);
-        book.answered(2, 201);
-        assert_eq!((book.next(0, 5), book.next_due_us(0, 5)), (Next::Wait, Some(10)));
-        assert_eq!((book.next(0, 10), book.next_due_us(0, 10)), (Next::Do(operation(1, 10, &[])), None));
-        assert_eq!(book.next(1, 10), Next::Finished, "another customer has nothing to do");
+        let mut pending = PendingOperations::new(&[operation(1, 10, &[]), operation(2, 0, &[])]);
+        assert_eq!(pending.next(0, 5), Next::Do(operation(2, 0, &[])));
+        pending.begin(2);
+        assert_eq!(pending.take_in_flight(0), vec![(2, 1)], "it crashed");
+        assert_eq!(pending.next(0, 50), Next::Do(operation(2, 0, &[])), "the same one again");
+        assert_eq!(pending.begin(2), 2);
+        pending.answered(2, 201);
+        assert_eq!((pending.next(0, 5), pending.next_due_us(0, 5)), (Next::Wait, Some(10)));
+        assert_eq!((pending.next(0, 10), pending.next_due_us(0, 10)), (Next::Do(operation(1, 10, &[])), None));
+        assert_eq!(pending.next(1, 10), Next::Finished, "another customer has nothing to do");
     }
 }

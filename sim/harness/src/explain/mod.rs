@@ -7,11 +7,11 @@
 //! | `writes` | who wrote each event, knowing and demanding which version |
 //! | `key` | the story of a key: for what services promise |
 //! | `calls` | the story of a key with calls to other systems |
-//! | `course` | the story of some events and requests, message by message: for what the bus promises, and for programs |
+//! | `messages` | the story of some events and requests, message by message: for what the bus promises, and for programs |
 
 mod calls;
-mod course;
 mod key;
+mod messages;
 mod steps;
 mod writes;
 
@@ -61,7 +61,7 @@ impl<'a> Past<'a> {
 }
 
 /// Tells what led to the violation of a run with these records, which are all of it.
-pub fn told(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation: &Violation) -> Vec<String> {
+pub fn explain(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation: &Violation) -> Vec<String> {
     let past = Past::of(scenario, records, violation);
     let is_of_bus = PROMISES.iter().chain(cluster::PROMISES).any(|promise| promise.name == violation.property);
     let is_of_handler =
@@ -73,8 +73,8 @@ pub fn told(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation:
     let is_race = history.as_ref().is_some_and(|it| it.race().is_some() && it.told().last().is_some_and(is_decision));
     let sentences = match (calls::key_of(&past).filter(|_| is_of_service && !is_race), history) {
         (Some(key), _) => calls::sentences(&past, plan, key),
-        (None, Some(history)) => [history.sentences(), course::mishaps(&past, plan, &history.told())].concat(),
-        (None, None) => course::sentences(&past, plan),
+        (None, Some(history)) => [history.sentences(), messages::mishaps(&past, plan, &history.told())].concat(),
+        (None, None) => messages::sentences(&past, plan),
     };
     sentences.iter().map(|sentence| readable(sentence).to_string()).collect()
 }
