@@ -11,6 +11,8 @@ mod pages;
 mod picture;
 #[expect(dead_code, reason = "that it compiles is what is tested")]
 mod program;
+#[cfg(target_os = "linux")]
+mod tickets;
 
 use std::{collections::BTreeSet, fs, path::Path, process::Output};
 
@@ -37,7 +39,9 @@ fn the_table_of_planted_bugs_names_every_bug_and_how_it_was_measured() {
         assert!(row.contains(bug.story()), "{row}");
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
         let [_, _, median, p95, shrunk, caught_by, _] = cells[..] else { panic!("{row}") };
-        assert!(median.parse::<u64>().is_ok(), "half of the campaigns find {bug}: {median}");
+        let (seeds, campaigns) = median.split_once(' ').unwrap_or((median, ""));
+        assert!(seeds.parse::<u64>().is_ok(), "half of the campaigns find {bug}: {median}");
+        assert_eq!(campaigns.contains("campaign"), p95 == "–", "a row of few campaigns says so, and has no p95: {row}");
         assert!(!p95.is_empty() && shrunk.contains("operation") && caught_by.starts_with('`'), "{row}");
     }
     let (_, measured) = table.split_once("Measured by `dacapo bugs planted").expect("it says by what command");
@@ -71,7 +75,7 @@ fn heads<S: AsRef<str>>(lines: impl IntoIterator<Item = S>) -> Vec<String> {
 
 #[test]
 fn the_campaign_that_is_shown_prints_what_it_shows() {
-    let (scratch, page) = (Scratch::new("readme"), Page::of("docs/TESTING.md"));
+    let (scratch, page) = (Scratch::new("readme"), Page::of("docs/CAMPAIGNS.md"));
     if std::env::var_os("DACAPO_UPDATE_README").is_some() {
         page.update("success", SUCCESS, &stdout(&run_here(scratch.path(), &["sim"])));
     }
@@ -124,7 +128,8 @@ fn the_sources_that_are_shown_are_those_that_are_tested() {
         ("docs/RUST.md", "program", "cli/tests/suite/readme/program.rs"),
         ("docs/RUST.md", "client", "cli/tests/suite/readme/client.rs"),
         ("docs/TESTING.md", "test", "cli/tests/suite/readme/greeting.rs"),
-        ("README.md", "test", "examples/shop/tests/suite/simulated/mod.rs"),
+        ("README.md", "server", "examples/tickets/tickets.py"),
+        ("README.md", "workload", "examples/tickets/workload.lua"),
         ("docs/PROGRAMS.md", "test", "examples/shop/tests/suite/simulated/mod.rs"),
         ("docs/CALLS.md", "call", "examples/orders/src/lib.rs"),
         ("docs/CALLS.md", "provider", "examples/orders/tests/suite/provider.rs"),
@@ -140,6 +145,15 @@ fn the_sources_that_are_shown_are_those_that_are_tested() {
 }
 
 #[test]
+fn the_index_of_the_manual_names_every_page() {
+    let index = Page::of("docs/README.md").text();
+    for page in Page::all() {
+        let Some(name) = page.0.strip_prefix("docs/").filter(|name| *name != "README.md") else { continue };
+        assert!(index.contains(&format!("]({name})")), "docs/README.md does not link to {name}");
+    }
+}
+
+#[test]
 fn every_command_of_every_page_is_one() {
     let scratch = Scratch::new("readme-commands");
     let mut tried = 0;
@@ -150,30 +164,18 @@ fn every_command_of_every_page_is_one() {
             let output = run(scratch.path(), &arguments);
             assert_eq!(code(&output), 0, "{}: {:?}: {}", command.page, command.words, stderr(&output));
             tried += 1;
-        } else if command.words[0] == "cargo" {
+        } else if command.words[0] == "cargo" || command.words[0] == "tools/test" {
             names_what_there_is(&command);
         }
     }
     assert!(tried > 30, "the pages show commands: {tried}");
 }
 
-/// Packages and suites of a command for cargo.
+/// Packages and suites of a command for cargo, or the crate of one for `tools/test`.
 fn names_what_there_is(command: &pages::Command) {
-    let members = [
-        "core",
-        "service",
-        "backends",
-        "properties",
-        "bank",
-        "sim",
-        "reporting",
-        "web",
-        "cli",
-        "seats",
-        "orders",
-        "shop",
-        "benches",
-    ];
+    let workspace = fs::read_to_string(root().join("Cargo.toml")).expect("is there");
+    let (_, members) = workspace.split_once("\nmembers = [").expect("it has members");
+    let members = members.split_once(']').expect("they end").0.split('"').skip(1).step_by(2);
     let mut packages = BTreeSet::new();
     let mut suites = BTreeSet::new();
     for member in members {
@@ -191,6 +193,9 @@ fn names_what_there_is(command: &pages::Command) {
         let there = match pair[0].as_str() {
             "-p" | "--package" => packages.contains(&pair[1]),
             "--test" => suites.contains(&pair[1]),
+            "tools/test" => ["", "dacapo-", "dacapo-example-"]
+                .iter()
+                .any(|prefix| packages.contains(&format!("{prefix}{}", pair[1]))),
             _ => true,
         };
         assert!(there, "{}: {:?}: there is no {}", command.page, command.words, pair[1]);
@@ -205,6 +210,10 @@ enum Tried {
     UntilItServes(&'static [&'static str]),
     /// By the suite that installs packages; here its names are looked at.
     Installing,
+    /// It is what runs these tests.
+    Testing,
+    /// By the module `tickets`, since it needs Python.
+    WithPython,
 }
 
 #[test]
@@ -212,15 +221,21 @@ fn every_command_of_the_readme_works() {
     const ANY: &str = "127.0.0.1:0";
     let with_the_bug = if dacapo_core::planted::BUILT_IN { 1 } else { 2 };
     let tried = [
-        ("cargo install --git <address of this repository> dacapo --features planted-bugs", Tried::Installing),
+        ("cargo run --release -- sim", Tried::ToItsEnd(&["--seeds", "3"], 0)),
+        ("tools/test", Tried::Testing),
+        ("cargo install --locked --path cli --features planted-bugs", Tried::Installing),
+        (
+            "dacapo sim --program tickets=/usr/bin/python3 tickets.py --workload workload.lua --operations 20 --faults \
+             power-cut --seeds 10",
+            Tried::WithPython,
+        ),
         (
             "dacapo demo",
             Tried::UntilItServes(&["--listen", ANY, "--page", ANY, "--viewer", ANY, "--service-port", "0"]),
         ),
         ("dacapo serve --db dacapo.db", Tried::UntilItServes(&["--listen", ANY])),
-        ("dacapo sim", Tried::ToItsEnd(&["--seeds", "3"], 0)),
-        ("dacapo sim --bug overdraft-unguarded", Tried::ToItsEnd(&["--no-shrink"], with_the_bug)),
         ("dacapo new service shop", Tried::ToItsEnd(&[], 0)),
+        ("dacapo sim --bug overdraft-unguarded", Tried::ToItsEnd(&["--no-shrink"], with_the_bug)),
     ];
     let commands = Page::of("README.md").commands();
     let shown: Vec<String> = commands.iter().map(|command| command.words.join(" ")).collect();
@@ -239,6 +254,8 @@ fn every_command_of_the_readme_works() {
                 assert!(running.line()["kind"].is_string(), "{line} says where it listens");
                 assert_eq!(running.end(), Some(0), "{line}");
             }
+            Tried::Testing => assert!(root().join(line).is_file(), "{line}"),
+            Tried::WithPython => {}
             Tried::Installing => {
                 let manifest = fs::read_to_string(root().join("cli/Cargo.toml")).expect("is there");
                 assert!(manifest.contains("name = \"dacapo\"") && manifest.contains("planted-bugs = ["), "{line}");
