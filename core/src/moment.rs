@@ -4,7 +4,7 @@ use std::{fmt, str::FromStr};
 
 use crate::{
     Key, Position, Version, WallTime,
-    calendar::{DAY_SECONDS, day_number, rfc3339_micros},
+    calendar::{self, TimeForm, rfc3339_micros},
     store::{Page, Query, Read, Reader, StoreError},
 };
 
@@ -111,34 +111,25 @@ fn number(text: &str) -> Option<u64> {
     text.parse().ok().filter(|_| text.len() <= 18 && text.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-fn numbers(text: &str, separator: char) -> Option<Vec<u64>> {
-    text.split(separator).map(number).collect()
-}
-
-/// A day alone is its beginning in UTC.
+/// A fraction is rounded up, so that the time of an event, as it is shown to the millisecond, includes that event.
 fn time(text: &str) -> Option<WallTime> {
-    let (date, rest) = text.split_once(['T', 't', ' ']).unwrap_or((text, "00:00Z"));
-    let [year @ ..=9_999, month, day] = numbers(date, '-')?[..] else { return None };
-    let (clock, zone) = rest.split_at(rest.find(['Z', 'z', '+', '-'])?);
-    let (clock, micros) = match clock.split_once('.') {
-        // Filled with nines: the time of an event, as it is shown to the millisecond, includes that event.
-        Some((clock, fraction)) => (clock, number(fraction).and_then(|_| number(&format!("{fraction:9<6}")[..6]))?),
-        None => (clock, 0),
-    };
-    let there = day_number(year, month, day)? * DAY_SECONDS + seconds(clock)?;
-    let utc = match zone.split_at(1) {
-        ("Z" | "z", "") => there,
-        ("+", ahead) => there.checked_sub(seconds(ahead)?)?,
-        ("-", behind) => there + seconds(behind)?,
-        _ => return None,
-    };
-    Some(WallTime(utc * 1_000_000 + micros))
+    // A number is a position, also one that is too large.
+    calendar::parse(text).filter(|it| it.form != TimeForm::Microseconds).map(|it| it.rounded_up)
 }
 
-fn seconds(clock: &str) -> Option<u64> {
-    match numbers(clock, ':')?[..] {
-        [hour @ 0..24, minute @ 0..60] => Some(hour * 3_600 + minute * 60),
-        [hour @ 0..24, minute @ 0..60, second @ 0..60] => Some(hour * 3_600 + minute * 60 + second),
-        _ => None,
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_shown_to_the_millisecond_includes_that_millisecond() {
+        assert_eq!("1970-01-01T00:00:01.250Z".parse(), Ok(Moment::Time(WallTime(1_250_999))));
+        assert_eq!("1970-01-01T00:00:01Z".parse(), Ok(Moment::Time(WallTime(1_000_000))));
+    }
+
+    #[test]
+    fn a_number_is_never_a_time() {
+        assert_eq!("1772323200250000".parse(), Ok(Moment::Position(Position(1_772_323_200_250_000))));
+        assert!("1772323200250000000".parse::<Moment>().is_err());
     }
 }

@@ -76,6 +76,10 @@ async fn the_log_is_queried_by_page_key_and_position() {
     assert_eq!((positions(&page), &page["next"]), (vec![5, 4], &json!(4)));
     let (_, page) = server.get("/v1/events?key=acc%2F1&type=Deposited,Other&from=1970-01-01T00:00:00Z").await;
     assert_eq!(positions(&page), vec![1, 3, 5]);
+    for from in ["1970-01-01", "1970-01-01T00:00Z", "0"] {
+        let (_, same) = server.get(&format!("/v1/events?key=acc%2F1&type=Deposited,Other&from={from}")).await;
+        assert_eq!(same["events"], page["events"], "{from}");
+    }
 
     let (status, one) = server.get("/v1/events/3").await;
     assert_eq!((status, &one["event"]["id"], &one["completions"]), (200, &json!("e-3"), &json!([])));

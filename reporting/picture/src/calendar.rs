@@ -4,49 +4,18 @@
 
 use dacapo_core::{
     WallTime,
-    calendar::{DAY_SECONDS, day_number},
+    calendar::{self, TimeForm},
 };
 
 /// `2026-11-21T08:15:30.250Z`, to the millisecond.
 pub use dacapo_core::calendar::rfc3339_millis as show;
 
-const MICROS_PER_SECOND: u64 = 1_000_000;
+/// The beginning of the year 10000, which a zone can reach. From there on, what [`show`] writes cannot be read back.
+const END: WallTime = WallTime(253_402_300_800_000_000);
 
-/// Reads `2026-11-21`, or `2026-11-21T08:15:30Z` with an optional fraction of a second.
+/// Reads a day such as `2026-11-21`, or a time with its zone such as `2026-11-21T08:15:30.25Z`. A number is no time.
 pub fn parse(text: &str) -> Option<WallTime> {
-    let (date, clock) = match text.split_once('T') {
-        Some((date, clock)) => (date, Some(clock.strip_suffix('Z')?)),
-        None => (text, None),
-    };
-    let (year, month, day) = three(date, '-')?;
-    let seconds_of_day = match clock {
-        None => 0,
-        Some(clock) => {
-            let (hour, minute, second) = three(clock.split('.').next()?, ':')?;
-            if hour > 23 || minute > 59 || second > 59 {
-                return None;
-            }
-            hour * 3_600 + minute * 60 + second
-        }
-    };
-    let micros = match clock.and_then(|clock| clock.split_once('.')) {
-        None => 0,
-        Some((_, fraction)) if fraction.len() <= 6 && fraction.bytes().all(|byte| byte.is_ascii_digit()) => {
-            format!("{fraction:0<6}").parse::<u64>().ok()?
-        }
-        Some(_) => return None,
-    };
-    let days = day_number(year, month, day)?;
-    Some(WallTime((days * DAY_SECONDS + seconds_of_day) * MICROS_PER_SECOND + micros))
-}
-
-fn three(text: &str, separator: char) -> Option<(u64, u64, u64)> {
-    let mut parts = text.split(separator).map(|part| {
-        let digits = !part.is_empty() && part.len() <= 4 && part.bytes().all(|byte| byte.is_ascii_digit());
-        if digits { part.parse::<u64>().ok() } else { None }
-    });
-    let three = (parts.next()??, parts.next()??, parts.next()??);
-    parts.next().is_none().then_some(three)
+    calendar::parse(text).filter(|it| it.form != TimeForm::Microseconds && it.time < END).map(|it| it.time)
 }
 
 #[cfg(test)]
@@ -75,5 +44,6 @@ mod tests {
         {
             assert_eq!(parse(text), None, "{text}");
         }
+        assert_eq!((parse("4711"), parse("9999-12-31T23:00-01:00")), (None, None));
     }
 }

@@ -10,6 +10,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use dacapo_core::{
+    calendar,
     event::Event,
     names::Position,
     store::{Completion, Query},
@@ -24,7 +25,6 @@ use super::{
     fields::{Fields, of_number},
     json, path,
     place::{event_at, place_at, place_of},
-    wall_time,
 };
 use crate::server::{shared::Shared, sight::Sight};
 
@@ -151,7 +151,9 @@ pub(super) fn query(fields: &Fields) -> Result<Query, HttpError> {
 fn time(fields: &Fields, name: &str) -> Result<Option<WallTime>, HttpError> {
     let Some(text) = fields.text(name)? else { return Ok(None) };
     let help = "write 2026-03-01T12:00:00Z, or microseconds since 1970; percent-encode a +";
-    wall_time::parse(text).map(Some).ok_or_else(|| HttpError::bad(format!("{name}={text:?} is not a time"), help))
+    calendar::parse(text)
+        .map(|it| Some(it.time))
+        .ok_or_else(|| HttpError::bad(format!("{name}={text:?} is not a time"), help))
 }
 
 /// The event at a position, and how the services ended it.

@@ -8,10 +8,15 @@ use axum::{
     http::{StatusCode, Uri},
     response::Response,
 };
-use dacapo_core::{access::Glob, limits::RETIREMENTS_MAX, streams::Retirements};
+use dacapo_core::{
+    access::Glob,
+    calendar::{self, TimeForm},
+    limits::RETIREMENTS_MAX,
+    streams::Retirements,
+};
 use serde::Deserialize;
 
-use super::{HttpError, Permit, body, name, parse, path, readers::takers, services::Parts, tokens::ask, wall_time};
+use super::{HttpError, Permit, body, name, parse, path, readers::takers, services::Parts, tokens::ask};
 use crate::server::shared::Shared;
 
 const HELP: &str = r#"send {"on": "2027-03-01T00:00:00Z"}, and if you like "migration": a URL, and "force": true"#;
@@ -35,7 +40,7 @@ pub(super) async fn retire(
     }
     let types: Glob = name(path(types)?)?;
     let Asked { on, migration, force } = parse(&body(&shared, request).await?, HELP)?;
-    let time = wall_time::parse(&on).filter(|_| on.contains('-'));
+    let time = calendar::parse(&on).filter(|it| it.form != TimeForm::Microseconds).map(|it| it.time);
     let on = time.ok_or_else(|| HttpError::bad(format!("{on:?} is not a time"), HELP))?;
     let is_url =
         |text: &str| text.len() <= MIGRATION_BYTES_MAX && text.parse::<Uri>().is_ok_and(|it| it.scheme().is_some());

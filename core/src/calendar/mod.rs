@@ -2,6 +2,10 @@
 //!
 //! For showing and reading times; nothing is decided by a date.
 
+mod parse;
+
+#[doc(hidden)]
+pub use self::parse::{ParsedTime, TimeForm, parse};
 use crate::WallTime;
 
 const MICROS_PER_SECOND: u64 = 1_000_000;
