@@ -52,7 +52,11 @@
 //! the simulator to a simulated one. It keeps the states of keys up to date, turns what a handler read into
 //! expectations and guards, runs a handler again if one of them does not hold any more, answers HTTP requests
 //! idempotently, and reconnects when the bus was away.
+//!
+//! All that uses the network needs the feature `net`, which is on by default: running a service, the clients, and calls
+//! to real outsides.
 
+#[cfg(feature = "net")]
 pub mod client;
 pub mod driver;
 pub mod form;
@@ -62,16 +66,21 @@ mod intern;
 pub mod lua;
 pub mod outside;
 pub mod prelude;
+#[cfg(feature = "net")]
 mod reach;
+#[cfg(feature = "net")]
 pub mod runner;
 pub mod service;
 mod timer;
 
+#[cfg(feature = "net")]
 pub use client::{Client, ClientError, ServiceClient};
 pub use dacapo_core::streams::Instead;
 pub use dacapo_core::{Data, Event, EventType, Key, Position, ServiceName, Version, bookkeeping, personal, system};
 pub use instance::{Context, Input, Instance, InstanceConfig, Machine, Output, past};
+#[cfg(feature = "net")]
 pub use reach::{ReachError, TOKEN_VARIABLE};
+#[cfg(feature = "net")]
 pub use runner::{RunError, ServiceRunner, serve};
 pub use service::{
     Checkpoint, Contribution, HandlerFault, Inconsistent, Interrupt, Method, Request, Response, Route, Service,

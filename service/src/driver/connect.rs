@@ -1,6 +1,6 @@
 //! Opening a connection to the bus: the stream by a [`Connect`], the WebSocket over it here.
 
-use std::{future::Future, io, sync::Arc, time::Duration};
+use std::{future::Future, io, sync::Arc};
 
 use dacapo_core::{limits, wire};
 use tokio::{
@@ -19,13 +19,10 @@ use tokio_tungstenite::{
 };
 
 use super::{
-    BusAddress,
+    BusAddress, CONNECT_DEADLINE,
     buses::{Buses, Choice, Miss, Missed, SAME_SCHEME, redirect_of},
     refusal::{Obstacle, Refusal},
 };
-
-/// How long connecting may take, the WebSocket's greeting included: a host that swallows packets never says no.
-pub const CONNECT_DEADLINE: Duration = Duration::from_secs(5);
 
 /// What to do if an answer cannot be read as HTTP: a server with TLS answers plain text with an alert.
 pub(crate) const NO_HTTP: &str =

@@ -6,29 +6,44 @@
 //! Everything happens in one task, beside axum's own: nothing here blocks a thread, and on a paused single-threaded
 //! runtime two runs of it are the same.
 
+#[cfg(feature = "net")]
 mod address;
+#[cfg(feature = "net")]
 pub(crate) mod buses;
+#[cfg(feature = "net")]
 mod connect;
+#[cfg(feature = "net")]
 mod http;
 mod points;
+#[cfg(feature = "net")]
 mod refusal;
+#[cfg(feature = "net")]
 mod roles;
 pub mod routing;
+#[cfg(feature = "net")]
 mod run;
+#[cfg(feature = "net")]
 mod socket;
-#[cfg(test)]
+#[cfg(all(test, feature = "net"))]
 mod tests;
 #[cfg(feature = "tls")]
 mod tls;
 
-pub use address::{BusAddress, BusAddressError};
-pub(crate) use connect::NO_HTTP;
-pub use connect::{CONNECT_DEADLINE, Connect, TcpConnect, find_leader};
-pub use http::{HTTP_REQUESTS_MAX, POSITION_HEADER};
-pub use points::{identity_of_request, point_of};
-pub use refusal::Refusal;
-pub(crate) use roles::ANY_ROLE;
-pub(crate) use run::run_woken;
-pub use run::{DriverError, run, run_among};
+use std::time::Duration;
+
+pub use self::points::{identity_of_request, point_of};
 #[cfg(feature = "tls")]
-pub use tls::{BusConnect, BusStream, TlsError, TlsRoots};
+pub use self::tls::{BusConnect, BusStream, TlsError, TlsRoots};
+#[cfg(feature = "net")]
+pub use self::{
+    address::{BusAddress, BusAddressError},
+    connect::{Connect, TcpConnect, find_leader},
+    http::{HTTP_REQUESTS_MAX, POSITION_HEADER},
+    refusal::Refusal,
+    run::{DriverError, run, run_among},
+};
+#[cfg(feature = "net")]
+pub(crate) use self::{connect::NO_HTTP, roles::ANY_ROLE, run::run_woken};
+
+/// How long connecting may take, the WebSocket's greeting included: a host that swallows packets never says no.
+pub const CONNECT_DEADLINE: Duration = Duration::from_secs(5);

@@ -67,6 +67,7 @@ use dacapo_core::{
     wire::{Events, FromBus, ToBus},
 };
 
+#[cfg(feature = "net")]
 pub(crate) use self::session::is_lasting;
 pub use self::{
     config::{HandlerFaults, InstanceConfig},

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use dacapo_core::{Data, EventType, ServiceName, bookkeeping::CALL_REQUESTED, call::CallRequest, uri::encoded};
-use hyper::{
+use http::{
     Method,
     header::{HeaderName, HeaderValue},
-    http::uri::PathAndQuery,
+    uri::PathAndQuery,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 

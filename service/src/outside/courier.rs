@@ -11,10 +11,7 @@ use dacapo_core::{
     trace::What, wire::FromBus,
 };
 
-use super::{
-    OutsideError,
-    call::{BODY_BYTES_MAX, Call, Outcome, Requested, type_of},
-};
+use super::call::{BODY_BYTES_MAX, Call, Outcome, Requested, type_of};
 use crate::{
     instance::{Context, Input, Instance, InstanceConfig, Machine, Output, facts::FACT},
     service::{Interrupt, Route, Service},
@@ -32,6 +29,20 @@ const HURRIED_ATTEMPTS_MAX: u32 = 8;
 
 /// Outcomes that are kept for events that are delivered again: the most credit that a bus gives by default.
 const OUTCOMES_MAX: usize = 1_024;
+
+/// Why an outside cannot be called at all.
+#[derive(Debug, thiserror::Error)]
+#[error("the outside {name}: {why}")]
+pub struct OutsideError {
+    name: String,
+    why: String,
+}
+
+impl OutsideError {
+    pub(crate) fn new(name: &str, why: impl Into<String>) -> Self {
+        Self { name: name.to_owned(), why: why.into() }
+    }
+}
 
 /// The name under which the bus knows a courier: `orders.payments`.
 pub fn courier_name(service: &ServiceName, outside: &ServiceName) -> Result<ServiceName, OutsideError> {

@@ -20,20 +20,6 @@ use crate::{
     reach::Reach,
 };
 
-/// Why an outside cannot be called at all.
-#[derive(Debug, thiserror::Error)]
-#[error("the outside {name}: {why}")]
-pub struct OutsideError {
-    name: String,
-    why: String,
-}
-
-impl OutsideError {
-    pub(crate) fn new(name: &str, why: impl Into<String>) -> Self {
-        Self { name: name.to_owned(), why: why.into() }
-    }
-}
-
 /// Where an outside is, and what every request to it carries. Nothing of it enters the log of the bus.
 #[derive(Clone)]
 #[must_use]

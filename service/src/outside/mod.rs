@@ -24,14 +24,17 @@
 mod call;
 mod courier;
 mod flow;
+#[cfg(feature = "net")]
 mod http;
 
 pub use dacapo_core::call::CallRequest;
 
+#[cfg(feature = "net")]
+pub use self::http::Address;
+#[cfg(feature = "net")]
 pub(crate) use self::http::OverHttp;
 pub use self::{
     call::{BODY_BYTES_MAX, Call, Outcome},
-    courier::{Attempt, Courier, Heard, Reply, Transport, courier_name},
+    courier::{Attempt, Courier, Heard, OutsideError, Reply, Transport, courier_name},
     flow::Flow,
-    http::{Address, OutsideError},
 };

@@ -64,6 +64,36 @@ fn a_crate_of_which_no_feature_is_named_has_all_that_the_first_release_had() {
     }
 }
 
+/// The names of the packages that a user of this one compiles.
+fn compiled_with(package: &str, features: &str) -> Vec<String> {
+    let arguments = ["tree", "--locked", "--offline", "--edges", "normal", "--prefix", "none"];
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(arguments).args(["--package", package, "--features", features]).current_dir(root());
+    let output = cargo.output().expect("cargo is here");
+    assert!(output.status.success(), "{output:?}");
+    let lines = String::from_utf8(output.stdout).expect("is text");
+    lines.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned).collect()
+}
+
+#[test]
+fn testing_programs_compiles_neither_the_server_nor_websocket() {
+    for features in ["", "lua"] {
+        let packages = compiled_with("dacapo-programs", features);
+        assert!(packages.iter().any(|name| name == "dacapo-service"), "{packages:?}");
+        let unwanted = packages.iter().find(|name| name.contains("axum") || name.contains("tungstenite"));
+        assert_eq!(unwanted, None, "with the features {features:?}");
+    }
+}
+
+/// The first release had no feature `net` either.
+#[test]
+fn a_service_has_its_network_without_naming_a_feature() {
+    let packages = compiled_with("dacapo-service", "");
+    for name in ["axum", "tungstenite"] {
+        assert!(packages.iter().any(|package| package == name), "{name} is not among {packages:?}");
+    }
+}
+
 #[test]
 fn every_package_can_be_published() {
     let metadata = metadata();
