@@ -35,11 +35,11 @@ use crate::{
         faults::LinkState,
         panics::Watch,
         stack::{
-            course::{self, Course, Ended},
             hosts::Machines,
             links::Link,
             network::HostId,
-            stage::Stage,
+            run_loop::{self, Ended, RunLoop},
+            run_state::RunState,
         },
     },
     plan::Plan,
@@ -53,22 +53,25 @@ const SEGMENTS: usize = 1_024;
 pub(crate) fn carry_out(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Carried {
     let watch = Watch::begin();
     let mut net = None;
-    let stage = course::stage(scenario, plan, options, |links| Box::new(net.insert(Net::new(links)).clone()));
-    let net = net.unwrap_or_else(|| panic!("a stage has a network"));
-    stage.tell_time(0);
-    let mut ended = Ended::new(&stage);
+    let run_state =
+        run_loop::initial_state(scenario, plan, options, |links| Box::new(net.insert(Net::new(links)).clone()));
+    let net = net.unwrap_or_else(|| panic!("a run has a network"));
+    run_state.tell_time(0);
+    let mut ended = Ended::new(&run_state);
     // The hosts are dropped in there, too.
     let finished = catch_unwind(AssertUnwindSafe(|| {
-        let mut course = Course::begin(scenario, &watch, Crate::new(&stage, net), &mut ended);
-        while let Some(next_us) = course.look() {
-            while course.ended.now_us < next_us {
-                if course.hosts.machines.sim.step().is_err() {
+        let mut run_loop = RunLoop::begin(scenario, &watch, Crate::new(&run_state, net), &mut ended);
+        while let Some(next_us) = run_loop.look() {
+            while run_loop.ended.now_us < next_us {
+                if run_loop.hosts.machines.sim.step().is_err() {
                     return false;
                 }
-                let now_us = course.hosts.machines.sim.elapsed().as_micros() as u64;
-                stage.tell_time(now_us);
-                course.ended.now_us = now_us;
-                if stage.take_attention() || stage.with_recorder(|recorder| recorder.is_closed()).unwrap_or(true) {
+                let now_us = run_loop.hosts.machines.sim.elapsed().as_micros() as u64;
+                run_state.tell_time(now_us);
+                run_loop.ended.now_us = now_us;
+                if run_state.take_attention()
+                    || run_state.with_recorder(|recorder| recorder.is_closed()).unwrap_or(true)
+                {
                     break;
                 }
             }
@@ -110,16 +113,16 @@ fn pairs(hosts: usize) -> impl Iterator<Item = (HostId, HostId)> {
 }
 
 impl Crate {
-    fn new(stage: &Stage, net: Net) -> Self {
+    fn new(run_state: &RunState, net: Net) -> Self {
         let mut sim = Builder::new()
-            .rng_seed(stage.plan.seed)
+            .rng_seed(run_state.plan.seed)
             .epoch(UNIX_EPOCH + Duration::from_micros(EPOCH_US))
-            .tick_duration(Duration::from_micros(stage.plan.settings.tick_us))
+            .tick_duration(Duration::from_micros(run_state.plan.settings.tick_us))
             .tcp_capacity(SEGMENTS)
             .ephemeral_ports(10_000..=u16::MAX)
             .build();
         let (mut next, mut addresses) = (Vec::new(), Vec::new());
-        for name in stage.names() {
+        for name in run_state.names() {
             let process = Next::default();
             next.push(Rc::clone(&process));
             sim.host(name.as_str(), move || {
@@ -203,8 +206,8 @@ impl Machines for Crate {
         }
     }
 
-    fn tend_network(&mut self, stage: &Stage) {
-        let faults = stage.faults();
+    fn tend_network(&mut self, run_state: &RunState) {
+        let faults = run_state.faults();
         if self.changes == Some(faults.changes()) {
             return;
         }

@@ -8,7 +8,7 @@ use super::{
     hosts::BUS,
     network::{self, Asked, Heard, Speech},
     queue::{ConnectionId, HostId},
-    stage::Stage,
+    run_state::RunState,
 };
 use crate::engine::asking;
 
@@ -30,47 +30,47 @@ impl AdministratorProcess {
         Self { host, parked: VecDeque::new(), asking: None, asked: 0, looks_at_us: 0 }
     }
 
-    pub(super) fn hear(&mut self, stage: &mut Stage, connection: ConnectionId, heard: &Heard) {
+    pub(super) fn hear(&mut self, run_state: &mut RunState, connection: ConnectionId, heard: &Heard) {
         if self.asking.is_none_or(|(asking, _)| asking != connection) {
             return;
         }
         match (heard, self.parked.front()) {
             (Heard::Opened, Some(admin)) => {
                 let admin = admin.clone();
-                stage.request(connection, Asked::Bus(admin));
+                run_state.request(connection, Asked::Bus(admin));
             }
             // Whatever the answer is, the log will tell whether the lane is still parked.
-            _ => self.next(stage),
+            _ => self.next(run_state),
         }
     }
 
-    fn next(&mut self, stage: &mut Stage) {
+    fn next(&mut self, run_state: &mut RunState) {
         if let Some((connection, _)) = self.asking.take() {
-            stage.close(connection, self.host);
+            run_state.close(connection, self.host);
             self.parked.pop_front();
         }
     }
 
-    pub(super) fn run(&mut self, stage: &mut Stage) {
-        if self.asking.is_some_and(|(_, until_us)| until_us <= stage.now_us) {
-            self.next(stage);
+    pub(super) fn run(&mut self, run_state: &mut RunState) {
+        if self.asking.is_some_and(|(_, until_us)| until_us <= run_state.now_us) {
+            self.next(run_state);
         }
         if self.asking.is_none() && self.parked.is_empty() {
-            if self.looks_at_us > stage.now_us {
-                stage.wake_at(self.host, self.looks_at_us);
+            if self.looks_at_us > run_state.now_us {
+                run_state.wake_at(self.host, self.looks_at_us);
                 return;
             }
-            self.parked = asking::mending(&stage.chance, &stage.progress).into();
-            self.looks_at_us = stage.now_us + LOOK_AGAIN_US;
+            self.parked = asking::mending(&run_state.chance, &run_state.progress).into();
+            self.looks_at_us = run_state.now_us + LOOK_AGAIN_US;
         }
         if self.asking.is_none() && !self.parked.is_empty() {
             self.asked += 1;
-            let life = stage.incarnations[self.host].number;
+            let life = run_state.incarnations[self.host].number;
             let identity = network::identity(&("administrator", life, self.asked));
-            let connection = stage.connect(self.host, BUS, Speech::Http, identity);
-            self.asking = Some((connection, stage.now_us + stage.plan.settings.attempt_deadline_us));
+            let connection = run_state.connect(self.host, BUS, Speech::Http, identity);
+            self.asking = Some((connection, run_state.now_us + run_state.plan.settings.attempt_deadline_us));
         }
         let wake_us = self.asking.map_or(self.looks_at_us, |(_, until_us)| until_us);
-        stage.wake_at(self.host, wake_us);
+        run_state.wake_at(self.host, wake_us);
     }
 }

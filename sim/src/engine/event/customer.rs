@@ -11,7 +11,7 @@ use super::{
     hosts::Returned,
     network::{self, Asked, Heard, Speech},
     queue::{ConnectionId, HostId},
-    stage::Stage,
+    run_state::RunState,
 };
 use crate::{
     engine::{asking, pending_operations::Next},
@@ -45,12 +45,12 @@ pub(super) struct CustomerProcess {
 
 impl CustomerProcess {
     /// The process starts.
-    pub(super) fn start(stage: &mut Stage, host: HostId, number: u32) -> Self {
-        let incarnation = stage.incarnations[host].number;
-        stage.record(host, What::Started { incarnation });
-        for (operation, attempt) in stage.pending.take_in_flight(number) {
+    pub(super) fn start(run_state: &mut RunState, host: HostId, number: u32) -> Self {
+        let incarnation = run_state.incarnations[host].number;
+        run_state.record(host, What::Started { incarnation });
+        for (operation, attempt) in run_state.pending.take_in_flight(number) {
             let error = "the customer crashed".to_owned();
-            stage.record(host, What::OperationUnknown { operation, attempt, error });
+            run_state.record(host, What::OperationUnknown { operation, attempt, error });
         }
         Self { host, number, attempt: None, twice: Vec::new(), heard: VecDeque::new(), rests_until_us: 0 }
     }
@@ -61,53 +61,53 @@ impl CustomerProcess {
     }
 
     /// Goes on as far as it can; how the process ended, if it did.
-    pub(super) fn run(&mut self, stage: &mut Stage) -> Option<Returned> {
+    pub(super) fn run(&mut self, run_state: &mut RunState) -> Option<Returned> {
         loop {
-            if let Some(until_us) = stage.paused_until_us(self.host) {
-                stage.wake_at(self.host, until_us);
+            if let Some(until_us) = run_state.paused_until_us(self.host) {
+                run_state.wake_at(self.host, until_us);
                 return None;
             }
             while let Some((connection, heard)) = self.heard.pop_front() {
-                self.listen(stage, connection, heard);
+                self.listen(run_state, connection, heard);
             }
             if let Some(attempt) = &self.attempt {
                 let until_us = attempt.until_us;
-                if until_us > stage.now_us {
-                    stage.wake_at(self.host, until_us);
+                if until_us > run_state.now_us {
+                    run_state.wake_at(self.host, until_us);
                     return None;
                 }
-                self.learn_nothing(stage, "gave no answer in time");
+                self.learn_nothing(run_state, "gave no answer in time");
             }
-            if self.rests_until_us > stage.now_us {
-                stage.wake_at(self.host, self.rests_until_us);
+            if self.rests_until_us > run_state.now_us {
+                run_state.wake_at(self.host, self.rests_until_us);
                 return None;
             }
-            match stage.pending.next(self.number, stage.now_us) {
+            match run_state.pending.next(self.number, run_state.now_us) {
                 Next::Finished => return Some(Returned::Quietly),
                 Next::Wait => {
                     // What an operation of another customer lets begin is told by the run.
-                    if let Some(at_us) = stage.pending.next_due_us(self.number, stage.now_us) {
-                        stage.wake_at(self.host, at_us);
+                    if let Some(at_us) = run_state.pending.next_due_us(self.number, run_state.now_us) {
+                        run_state.wake_at(self.host, at_us);
                     }
                     return None;
                 }
                 Next::Skip { operation, because } => {
-                    stage.pending.skip(operation);
-                    (stage.progressed, stage.operation_ended) = (true, true);
-                    stage.record(self.host, What::OperationSkipped { operation, because });
+                    run_state.pending.skip(operation);
+                    (run_state.progressed, run_state.operation_ended) = (true, true);
+                    run_state.record(self.host, What::OperationSkipped { operation, because });
                 }
-                Next::Do(operation) => self.begin(stage, operation),
+                Next::Do(operation) => self.begin(run_state, operation),
             }
         }
     }
 
-    fn begin(&mut self, stage: &mut Stage, mut operation: Operation) {
-        let number = stage.pending.begin(operation.id);
-        let among = stage.instances_of(&operation.service);
-        let to = asking::instance(&stage.chance, &operation, number, among);
-        let to = stage.id(&to).unwrap_or(self.host);
-        let at_least = stage.inspecting.then(|| stage.progress.position());
-        stage.record(
+    fn begin(&mut self, run_state: &mut RunState, mut operation: Operation) {
+        let number = run_state.pending.begin(operation.id);
+        let among = run_state.instances_of(&operation.service);
+        let to = asking::instance(&run_state.chance, &operation, number, among);
+        let to = run_state.id(&to).unwrap_or(self.host);
+        let at_least = run_state.inspecting.then(|| run_state.progress.position());
+        run_state.record(
             self.host,
             What::OperationSent {
                 operation: operation.id,
@@ -123,82 +123,82 @@ impl CustomerProcess {
             path: std::mem::take(&mut operation.path),
             body: std::mem::take(&mut operation.body),
             idempotency_key: asking::idempotency_key(operation.id),
-            caller: stage.names[self.host].as_str().to_owned(),
+            caller: run_state.names[self.host].as_str().to_owned(),
             at_least,
         };
         let identity = network::identity(&("operation", operation.id, number));
-        let connection = stage.connect(self.host, to, Speech::Http, identity);
-        if stage.faults.duplicates(operation.id, number) {
-            self.ask_twice(stage, &operation, number, asked.clone());
+        let connection = run_state.connect(self.host, to, Speech::Http, identity);
+        if run_state.faults.duplicates(operation.id, number) {
+            self.ask_twice(run_state, &operation, number, asked.clone());
         }
-        let until_us = stage.now_us + stage.plan.settings.attempt_deadline_us;
-        let log = stage.recorder.log_of(&stage.names[to]);
+        let until_us = run_state.now_us + run_state.plan.settings.attempt_deadline_us;
+        let log = run_state.recorder.log_of(&run_state.names[to]);
         self.attempt =
             Some(Attempt { operation: operation.id, number, to, connection, until_us, asked: Some(asked), log });
     }
 
-    fn ask_twice(&mut self, stage: &mut Stage, operation: &Operation, number: u32, asked: Asked) {
-        let among = stage.instances_of(&operation.service);
-        let to = asking::second_instance(&stage.chance, operation, number, among);
-        if let Some(to) = stage.id(&to) {
+    fn ask_twice(&mut self, run_state: &mut RunState, operation: &Operation, number: u32, asked: Asked) {
+        let among = run_state.instances_of(&operation.service);
+        let to = asking::second_instance(&run_state.chance, operation, number, among);
+        if let Some(to) = run_state.id(&to) {
             let identity = network::identity(&("operation twice", operation.id, number));
-            let connection = stage.connect(self.host, to, Speech::Http, identity);
+            let connection = run_state.connect(self.host, to, Speech::Http, identity);
             self.twice.push((connection, asked));
         }
     }
 
-    fn listen(&mut self, stage: &mut Stage, connection: ConnectionId, heard: Heard) {
+    fn listen(&mut self, run_state: &mut RunState, connection: ConnectionId, heard: Heard) {
         if let Some(index) = self.twice.iter().position(|(twice, _)| *twice == connection) {
             if matches!(heard, Heard::Opened) {
-                stage.request(connection, self.twice[index].1.clone());
-                stage.mark(self.host, marks::ATTEMPT_TWICE);
+                run_state.request(connection, self.twice[index].1.clone());
+                run_state.mark(self.host, marks::ATTEMPT_TWICE);
             } else {
                 self.twice.swap_remove(index);
-                stage.close(connection, self.host);
+                run_state.close(connection, self.host);
             }
             return;
         }
         let Some(attempt) = self.attempt.as_mut().filter(|attempt| attempt.connection == connection) else { return };
         match heard {
-            Heard::Opened => stage.request(connection, attempt.asked.take().expect("a connection opens once")),
+            Heard::Opened => run_state.request(connection, attempt.asked.take().expect("a connection opens once")),
             // What rests on a log that a backup has replaced says nothing about the present one.
             Heard::Response(_)
-                if attempt.log.is_none() || attempt.log != stage.recorder.log_of(&stage.names[attempt.to]) =>
+                if attempt.log.is_none() || attempt.log != run_state.recorder.log_of(&run_state.names[attempt.to]) =>
             {
-                self.learn_nothing(stage, "answered by a log that was replaced");
+                self.learn_nothing(run_state, "answered by a log that was replaced");
             }
-            Heard::Response(response) if asking::is_known(response.status) => self.learn(stage, *response),
+            Heard::Response(response) if asking::is_known(response.status) => self.learn(run_state, *response),
             Heard::Response(response) => {
-                let error = asking::unsettled(&stage.names[attempt.to], response.status, &response.body);
-                self.give_up(stage, error);
+                let error = asking::unsettled(&run_state.names[attempt.to], response.status, &response.body);
+                self.give_up(run_state, error);
             }
-            Heard::Refused(why) => self.learn_nothing(stage, why),
-            Heard::Ended => self.learn_nothing(stage, "broke the connection off"),
+            Heard::Refused(why) => self.learn_nothing(run_state, why),
+            Heard::Ended => self.learn_nothing(run_state, "broke the connection off"),
             Heard::Upgrade | Heard::ToBus(_) | Heard::FromBus(..) | Heard::Request(_) => {}
         }
     }
 
-    fn learn(&mut self, stage: &mut Stage, response: Response) {
+    fn learn(&mut self, run_state: &mut RunState, response: Response) {
         let Some(Attempt { operation, number, .. }) = self.attempt.take() else { return };
         let Response { status, body, .. } = response;
-        stage.pending.heard(operation, &body);
-        stage.pending.answered(operation, status);
-        (stage.progressed, stage.operation_ended) = (true, true);
-        stage.record(self.host, What::OperationAnswered { operation, attempt: number, status, body });
+        run_state.pending.heard(operation, &body);
+        run_state.pending.answered(operation, status);
+        (run_state.progressed, run_state.operation_ended) = (true, true);
+        run_state.record(self.host, What::OperationAnswered { operation, attempt: number, status, body });
     }
 
-    fn learn_nothing(&mut self, stage: &mut Stage, why: &str) {
+    fn learn_nothing(&mut self, run_state: &mut RunState, why: &str) {
         let Some(attempt) = &self.attempt else { return };
-        let error = format!("{}, {why}", stage.names[attempt.to]);
-        self.give_up(stage, error);
+        let error = format!("{}, {why}", run_state.names[attempt.to]);
+        self.give_up(run_state, error);
     }
 
-    fn give_up(&mut self, stage: &mut Stage, error: String) {
+    fn give_up(&mut self, run_state: &mut RunState, error: String) {
         let Some(Attempt { operation, number, connection, .. }) = self.attempt.take() else { return };
-        stage.close(connection, self.host);
-        stage.pending.unknown(operation);
-        stage.record(self.host, What::OperationUnknown { operation, attempt: number, error });
-        let wait_us = asking::back_off_us(&stage.plan.settings, &stage.chance, operation, number);
-        self.rests_until_us = stage.now_us + wait_us;
+        run_state.close(connection, self.host);
+        run_state.pending.unknown(operation);
+        run_state.record(self.host, What::OperationUnknown { operation, attempt: number, error });
+        let wait_us = asking::back_off_us(&run_state.plan.settings, &run_state.chance, operation, number);
+        self.rests_until_us = run_state.now_us + wait_us;
     }
 }

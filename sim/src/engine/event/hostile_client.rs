@@ -9,7 +9,7 @@ use super::{
     hosts::BUS,
     network::{self, Heard, Speech},
     queue::{ConnectionId, HostId},
-    stage::Stage,
+    run_state::RunState,
 };
 use crate::engine::hostile::Visit;
 
@@ -31,52 +31,55 @@ impl StrangerProcess {
         Self { host, visits: 0, open: VecDeque::new(), comes_us: 0 }
     }
 
-    pub(super) fn hear(&mut self, stage: &mut Stage, connection: ConnectionId, heard: &Heard) {
+    pub(super) fn hear(&mut self, run_state: &mut RunState, connection: ConnectionId, heard: &Heard) {
         let Some(index) = self.open.iter().position(|(open, _)| *open == connection) else { return };
         match heard {
             Heard::Opened => {
-                let guarded = stage.plan.settings.guarded;
+                let guarded = run_state.plan.settings.guarded;
                 let (_, visit) = &mut self.open[index];
                 if guarded && visit.shows.is_refused_at_the_door() {
                     let sentence = "an unknown or revoked token admits no client";
-                    stage.accuse(
+                    run_state.accuse(
                         "tokens_are_obeyed",
                         sentence,
                         format!("the hostile client was admitted with one: {:?}", visit.shows),
                     );
                 }
                 for frame in std::mem::take(&mut visit.says) {
-                    stage.send_to_bus(connection, Hashed::new(frame));
+                    run_state.send_to_bus(connection, Hashed::new(frame));
                 }
             }
-            Heard::FromBus(_, bytes) if self.open[index].1.reads => stage.network.read(connection, self.host, *bytes),
+            Heard::FromBus(_, bytes) if self.open[index].1.reads => {
+                run_state.network.read(connection, self.host, *bytes);
+            }
             Heard::Refused(_) | Heard::Ended => {
                 self.open.remove(index);
-                stage.close(connection, self.host);
+                run_state.close(connection, self.host);
             }
             _ => {}
         }
     }
 
-    pub(super) fn run(&mut self, stage: &mut Stage) {
-        if self.comes_us <= stage.now_us {
+    pub(super) fn run(&mut self, run_state: &mut RunState) {
+        if self.comes_us <= run_state.now_us {
             self.visits += 1;
-            let identity = (stage.incarnations[self.host].number, self.visits);
-            let pause_ms = stage.chance.between("stranger pauses", &identity, PAUSE_MS);
-            self.comes_us = stage.now_us + pause_ms * 1_000;
-            let drawn = stage.chance.number("stranger visits", &identity);
-            let visit = Visit::of(drawn, self.visits, stage.plan.settings.guarded);
-            let connection = stage.connect(self.host, BUS, Speech::Frames, network::identity(&("stranger", identity)));
-            if stage.plan.settings.guarded {
-                stage.network.show(connection, visit.shows.secret());
+            let identity = (run_state.incarnations[self.host].number, self.visits);
+            let pause_ms = run_state.chance.between("stranger pauses", &identity, PAUSE_MS);
+            self.comes_us = run_state.now_us + pause_ms * 1_000;
+            let drawn = run_state.chance.number("stranger visits", &identity);
+            let visit = Visit::of(drawn, self.visits, run_state.plan.settings.guarded);
+            let connection =
+                run_state.connect(self.host, BUS, Speech::Frames, network::identity(&("stranger", identity)));
+            if run_state.plan.settings.guarded {
+                run_state.network.show(connection, visit.shows.secret());
             }
             self.open.push_back((connection, visit));
             if self.open.len() > OPEN_MAX
                 && let Some((connection, _)) = self.open.pop_front()
             {
-                stage.close(connection, self.host);
+                run_state.close(connection, self.host);
             }
         }
-        stage.wake_at(self.host, self.comes_us);
+        run_state.wake_at(self.host, self.comes_us);
     }
 }

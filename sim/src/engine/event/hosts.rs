@@ -15,7 +15,7 @@ use super::{
     network::Heard,
     operator::OperatorProcess,
     queue::{ConnectionId, Event, HostId},
-    stage::{Reachable, Stage},
+    run_state::{Reachable, RunState},
 };
 use crate::engine::{
     faults::Down,
@@ -75,21 +75,21 @@ enum Process {
 }
 
 impl Process {
-    fn run(&mut self, stage: &mut Stage) -> Option<Returned> {
+    fn run(&mut self, run_state: &mut RunState) -> Option<Returned> {
         match self {
-            Self::Bus(process) => process.run(stage),
-            Self::Instance(process) => process.run(stage),
-            Self::Customer(process) => process.run(stage),
+            Self::Bus(process) => process.run(run_state),
+            Self::Instance(process) => process.run(run_state),
+            Self::Customer(process) => process.run(run_state),
             Self::Administrator(process) => {
-                process.run(stage);
+                process.run(run_state);
                 None
             }
             Self::Stranger(process) => {
-                process.run(stage);
+                process.run(run_state);
                 None
             }
             Self::Operator(process) => {
-                process.run(stage);
+                process.run(run_state);
                 None
             }
         }
@@ -138,170 +138,177 @@ impl Hosts {
     }
 
     /// Starts the customers again that had done their work, since there is more.
-    pub(super) fn wake_customers(&mut self, stage: &mut Stage) {
+    pub(super) fn wake_customers(&mut self, run_state: &mut RunState) {
         for id in 0..self.hosts.len() {
             if matches!(self.hosts[id].standing, Standing::Finished) {
                 self.hosts[id].standing = Standing::Down { restart_us: 0 };
-                self.tend(stage, id);
+                self.tend(run_state, id);
             }
         }
     }
 
     /// Lets customers look again: an operation has ended that they may have waited for.
-    pub(super) fn tell_customers(&mut self, stage: &mut Stage) {
+    pub(super) fn tell_customers(&mut self, run_state: &mut RunState) {
         for id in 0..self.hosts.len() {
             if matches!(self.hosts[id].role, Role::Customer { .. }) {
-                self.run(stage, id);
+                self.run(run_state, id);
             }
         }
     }
 
     /// Brings every host to where it is wanted, and lets each look how it stands.
-    pub(super) fn tend_all(&mut self, stage: &mut Stage) {
+    pub(super) fn tend_all(&mut self, run_state: &mut RunState) {
         for id in 0..self.hosts.len() {
-            self.tend(stage, id);
-            self.run(stage, id);
+            self.tend(run_state, id);
+            self.run(run_state, id);
         }
     }
 
     /// A host hears something.
-    pub(super) fn hear(&mut self, stage: &mut Stage, id: HostId, connection: ConnectionId, heard: Heard) {
+    pub(super) fn hear(&mut self, run_state: &mut RunState, id: HostId, connection: ConnectionId, heard: Heard) {
         if let Standing::Up { process, .. } = &mut self.hosts[id].standing {
             match process {
-                Process::Bus(process) => process.hear(stage, connection, heard),
-                Process::Instance(process) => process.hear(stage, connection, heard),
+                Process::Bus(process) => process.hear(run_state, connection, heard),
+                Process::Instance(process) => process.hear(run_state, connection, heard),
                 Process::Customer(process) => process.hear(connection, heard),
-                Process::Administrator(process) => process.hear(stage, connection, &heard),
-                Process::Stranger(process) => process.hear(stage, connection, &heard),
-                Process::Operator(process) => process.hear(stage, connection, &heard),
+                Process::Administrator(process) => process.hear(run_state, connection, &heard),
+                Process::Stranger(process) => process.hear(run_state, connection, &heard),
+                Process::Operator(process) => process.hear(run_state, connection, &heard),
             }
-            self.run(stage, id);
+            self.run(run_state, id);
         }
     }
 
     /// The store answers.
-    pub(super) fn answer(&mut self, stage: &mut Stage, slot: usize) {
-        let Some(answer) = stage.answers.take(slot) else { return };
+    pub(super) fn answer(&mut self, run_state: &mut RunState, slot: usize) {
+        let Some(answer) = run_state.answers.take(slot) else { return };
         let id = answer.host;
-        if stage.incarnations[id].number == answer.life
+        if run_state.incarnations[id].number == answer.life
             && let Standing::Up { process: Process::Bus(process), .. } = &mut self.hosts[id].standing
         {
             process.answered(answer.bus, answer.what);
-            self.run(stage, id);
+            self.run(run_state, id);
         }
     }
 
     /// Lets a process go on.
-    pub(super) fn run(&mut self, stage: &mut Stage, id: HostId) {
+    pub(super) fn run(&mut self, run_state: &mut RunState, id: HostId) {
         let Standing::Up { process, leaving } = &mut self.hosts[id].standing else { return };
-        let Some(returned) = process.run(stage) else { return };
+        let Some(returned) = process.run(run_state) else { return };
         let leaving = *leaving;
         match returned {
             Returned::Died => {
-                let silent = stage.incarnations[id].died == Some(Down::Silent);
-                self.take_down(stage, id, silent, "died at a point of the plan");
+                let silent = run_state.incarnations[id].died == Some(Down::Silent);
+                self.take_down(run_state, id, silent, "died at a point of the plan");
             }
             Returned::Quietly | Returned::Because => {
                 let is_customer = matches!(self.hosts[id].role, Role::Customer { .. });
-                let life = stage.incarnations[id].number;
+                let life = run_state.incarnations[id].number;
                 let restart_us = if leaving || is_customer {
-                    stage.now_us
+                    run_state.now_us
                 } else {
-                    stage.now_us + times::restart_us(&stage.plan.settings, &stage.chance, &stage.names[id], life)
+                    run_state.now_us
+                        + times::restart_us(&run_state.plan.settings, &run_state.chance, &run_state.names[id], life)
                 };
-                stage.abandon(id, false);
+                run_state.abandon(id, false);
                 if id == BUS {
                     let quietly = matches!(returned, Returned::Quietly);
-                    stage.end_store(if quietly { Ending::Orderly } else { Ending::Process });
+                    run_state.end_store(if quietly { Ending::Orderly } else { Ending::Process });
                 }
-                stage.incarnations[id].reachable = Reachable::Refuses;
+                run_state.incarnations[id].reachable = Reachable::Refuses;
                 self.hosts[id].standing = if is_customer { Standing::Finished } else { Standing::Down { restart_us } };
-                stage.queue.put(restart_us, Event::Start(id));
+                run_state.queue.put(restart_us, Event::Start(id));
             }
         }
     }
 
     /// Somebody makes a backup, if the bus is at work.
-    pub(super) fn back_up(&mut self, stage: &mut Stage) {
+    pub(super) fn back_up(&mut self, run_state: &mut RunState) {
         let Standing::Up { process: Process::Bus(process), .. } = &self.hosts[BUS].standing else { return };
-        if process.is_at_work() && !stage.store_backs_up(BUS) {
-            let silent = stage.incarnations[BUS].died == Some(Down::Silent);
-            self.take_down(stage, BUS, silent, "died at a point of the plan");
+        if process.is_at_work() && !run_state.store_backs_up(BUS) {
+            let silent = run_state.incarnations[BUS].died == Some(Down::Silent);
+            self.take_down(run_state, BUS, silent, "died at a point of the plan");
         }
     }
 
     /// Somebody makes the backups that will take the store's place, if the bus is at work.
-    pub(super) fn keep_backups(&mut self, stage: &mut Stage) {
-        for fault in stage.faults.will_restore() {
+    pub(super) fn keep_backups(&mut self, run_state: &mut RunState) {
+        for fault in run_state.faults.will_restore() {
             let Standing::Up { process: Process::Bus(process), .. } = &self.hosts[BUS].standing else { return };
-            if process.is_at_work() && !stage.backups.has(fault) && !stage.store_keeps(BUS, fault) {
-                let silent = stage.incarnations[BUS].died == Some(Down::Silent);
-                self.take_down(stage, BUS, silent, "died at a point of the plan");
+            if process.is_at_work() && !run_state.backups.has(fault) && !run_state.store_keeps(BUS, fault) {
+                let silent = run_state.incarnations[BUS].died == Some(Down::Silent);
+                self.take_down(run_state, BUS, silent, "died at a point of the plan");
             }
         }
     }
 
     /// The backup that was made for this fault, if there is one, takes the store's place.
-    pub(super) fn put_backup_in_place(&mut self, stage: &mut Stage, fault: u32) {
-        let Some(kept) = stage.backups.take(fault) else { return };
+    pub(super) fn put_backup_in_place(&mut self, run_state: &mut RunState, fault: u32) {
+        let Some(kept) = run_state.backups.take(fault) else { return };
         if matches!(self.hosts[BUS].standing, Standing::Up { .. }) {
-            self.take_down(stage, BUS, false, "killed, since a backup takes the store's place");
+            self.take_down(run_state, BUS, false, "killed, since a backup takes the store's place");
         }
-        stage.replace_log(kept);
-        self.wake_customers(stage);
+        run_state.replace_log(kept);
+        self.wake_customers(run_state);
     }
 
     /// Brings a host to where it is wanted.
-    pub(super) fn tend(&mut self, stage: &mut Stage, id: HostId) {
+    pub(super) fn tend(&mut self, run_state: &mut RunState, id: HostId) {
         let host = &mut self.hosts[id];
-        let survivors = stage.plan.settings.survivors;
-        let wanted = wanted_state::wanted(&stage.faults, survivors, host.role.kind(), &stage.names[id], stage.now_us);
+        let survivors = run_state.plan.settings.survivors;
+        let wanted = wanted_state::wanted(
+            &run_state.faults,
+            survivors,
+            host.role.kind(),
+            &run_state.names[id],
+            run_state.now_us,
+        );
         match (&mut host.standing, wanted) {
-            (Standing::Up { .. }, Some(Down::Silent)) => self.take_down(stage, id, true, "power cut"),
-            (Standing::Up { .. }, Some(Down::Killed)) => self.take_down(stage, id, false, "killed"),
+            (Standing::Up { .. }, Some(Down::Silent)) => self.take_down(run_state, id, true, "power cut"),
+            (Standing::Up { .. }, Some(Down::Killed)) => self.take_down(run_state, id, false, "killed"),
             (Standing::Up { process, leaving }, Some(Down::Leaving)) if !*leaving => {
                 *leaving = true;
                 process.ask_to_end();
-                self.run(stage, id);
+                self.run(run_state, id);
             }
             // Its time to end in peace is over.
             (Standing::Up { leaving: true, .. }, None) => {
-                self.take_down(stage, id, false, "killed, since it did not end");
+                self.take_down(run_state, id, false, "killed, since it did not end");
             }
-            (Standing::Down { restart_us }, None) if *restart_us <= stage.now_us => self.start(stage, id),
+            (Standing::Down { restart_us }, None) if *restart_us <= run_state.now_us => self.start(run_state, id),
             _ => {}
         }
     }
 
-    fn take_down(&mut self, stage: &mut Stage, id: HostId, silent: bool, reason: &str) {
-        self.hosts[id].standing = Standing::Down { restart_us: stage.now_us };
-        stage.abandon(id, silent);
+    fn take_down(&mut self, run_state: &mut RunState, id: HostId, silent: bool, reason: &str) {
+        self.hosts[id].standing = Standing::Down { restart_us: run_state.now_us };
+        run_state.abandon(id, silent);
         if id == BUS {
-            stage.end_store(if silent { Ending::Power } else { Ending::Process });
+            run_state.end_store(if silent { Ending::Power } else { Ending::Process });
         }
-        stage.incarnations[id].reachable = if silent { Reachable::Gone } else { Reachable::Refuses };
-        stage.record(id, What::Stopped { reason: reason.to_owned() });
-        if stage.faults.destroys_state(&stage.names[id]) {
+        run_state.incarnations[id].reachable = if silent { Reachable::Gone } else { Reachable::Refuses };
+        run_state.record(id, What::Stopped { reason: reason.to_owned() });
+        if run_state.faults.destroys_state(&run_state.names[id]) {
             self.hosts[id].rebuild = true;
         }
-        stage.queue.put(stage.now_us, Event::Start(id));
+        run_state.queue.put(run_state.now_us, Event::Start(id));
     }
 
-    fn start(&mut self, stage: &mut Stage, id: HostId) {
-        stage.begin_life(id);
+    fn start(&mut self, run_state: &mut RunState, id: HostId) {
+        run_state.begin_life(id);
         let host = &mut self.hosts[id];
         let rebuild = std::mem::take(&mut host.rebuild);
         let process = match &host.role {
-            Role::Bus => Process::Bus(Box::new(BusProcess::start(stage, id))),
+            Role::Bus => Process::Bus(Box::new(BusProcess::start(run_state, id))),
             Role::Instance { service, .. } => {
-                Process::Instance(Box::new(InstanceProcess::start(stage, id, service, rebuild)))
+                Process::Instance(Box::new(InstanceProcess::start(run_state, id, service, rebuild)))
             }
-            Role::Customer { number } => Process::Customer(Box::new(CustomerProcess::start(stage, id, *number))),
+            Role::Customer { number } => Process::Customer(Box::new(CustomerProcess::start(run_state, id, *number))),
             Role::Administrator => Process::Administrator(Box::new(AdministratorProcess::start(id))),
             Role::Stranger => Process::Stranger(Box::new(StrangerProcess::start(id))),
             Role::Operator => Process::Operator(Box::new(OperatorProcess::start(id))),
         };
         host.standing = Standing::Up { process, leaving: false };
-        self.run(stage, id);
+        self.run(run_state, id);
     }
 }

@@ -22,7 +22,7 @@ use super::{
     hosts::{BUS, INVARIANTS_EVERY, Returned},
     network::{self, Asked, Heard, Speech},
     queue::{ConnectionId, HostId},
-    stage::Stage,
+    run_state::RunState,
 };
 use crate::engine::setup;
 
@@ -77,12 +77,13 @@ struct Died;
 
 impl InstanceProcess {
     /// The process starts.
-    pub(super) fn start(stage: &mut Stage, host: HostId, service: &ServiceSpec, rebuild: bool) -> Self {
-        let faults = setup::handler_faults(&stage.plan, &stage.chance, &service.name, &stage.healed);
-        let life = stage.incarnations[host].number;
-        let config = setup::instance_config(&stage.plan, &stage.chance, (&stage.names[host], life), rebuild, faults);
-        let machine = stage.releases.make(service, config, stage.now_us);
-        stage.record(host, What::Started { incarnation: machine.incarnation() });
+    pub(super) fn start(run_state: &mut RunState, host: HostId, service: &ServiceSpec, rebuild: bool) -> Self {
+        let faults = setup::handler_faults(&run_state.plan, &run_state.chance, &service.name, &run_state.healed);
+        let life = run_state.incarnations[host].number;
+        let config =
+            setup::instance_config(&run_state.plan, &run_state.chance, (&run_state.names[host], life), rebuild, faults);
+        let machine = run_state.releases.make(service, config, run_state.now_us);
+        run_state.record(host, What::Started { incarnation: machine.incarnation() });
         Self {
             host,
             service: service.name.clone(),
@@ -111,12 +112,12 @@ impl InstanceProcess {
     }
 
     /// Takes in what came on a connection.
-    pub(super) fn hear(&mut self, stage: &mut Stage, connection: ConnectionId, heard: Heard) {
+    pub(super) fn hear(&mut self, run_state: &mut RunState, connection: ConnectionId, heard: Heard) {
         match heard {
             Heard::Opened => self.said.push_back(Said::Opened(connection)),
             Heard::Refused(_) => self.said.push_back(Said::Ended(connection)),
             Heard::FromBus(frame, bytes) => self.said.push_back(Said::Frame(connection, frame, bytes)),
-            Heard::Request(asked) => self.called(stage, connection, *asked),
+            Heard::Request(asked) => self.called(run_state, connection, *asked),
             Heard::Ended => {
                 let waiting = self.called.iter().find_map(|called| match called {
                     Called::Request { id, connection: of, .. } if *of == connection => Some(*id),
@@ -133,7 +134,7 @@ impl InstanceProcess {
     }
 
     /// Finds the route, as HTTP does before the machine is asked.
-    fn called(&mut self, stage: &mut Stage, connection: ConnectionId, asked: Asked) {
+    fn called(&mut self, run_state: &mut RunState, connection: ConnectionId, asked: Asked) {
         let Asked::Service { method, path, body, idempotency_key, caller, at_least } = asked else { return };
         let (path, query) = path.split_once('?').unwrap_or((&path, ""));
         match resolve(&self.routes, Some(method), path, query) {
@@ -144,62 +145,62 @@ impl InstanceProcess {
                 let request = Request { method, route, parameters, idempotency_key, caller, at_least, body };
                 self.called.push_back(Called::Request { id: self.requests, connection, request });
             }
-            Err(Refused::Answer(response)) => stage.respond(connection, response),
-            Err(Refused::OtherMethods(methods)) => stage.respond(connection, other_methods(&methods)),
+            Err(Refused::Answer(response)) => run_state.respond(connection, response),
+            Err(Refused::OtherMethods(methods)) => run_state.respond(connection, other_methods(&methods)),
         }
     }
 
     /// Goes on as far as it can; how the process ended, if it did.
-    pub(super) fn run(&mut self, stage: &mut Stage) -> Option<Returned> {
+    pub(super) fn run(&mut self, run_state: &mut RunState) -> Option<Returned> {
         loop {
-            match self.drain(stage) {
+            match self.drain(run_state) {
                 Ok(None) => {}
                 Ok(Some(until_us)) => {
-                    stage.wake_at(self.host, until_us);
+                    run_state.wake_at(self.host, until_us);
                     return None;
                 }
                 Err(Died) => return Some(Returned::Died),
             }
             if self.exit {
                 if let Some(socket) = self.socket.take() {
-                    stage.close(socket, self.host);
+                    run_state.close(socket, self.host);
                 }
-                stage.record(self.host, What::Stopped { reason: "it was asked to end".to_owned() });
+                run_state.record(self.host, What::Stopped { reason: "it was asked to end".to_owned() });
                 return Some(Returned::Quietly);
             }
-            if let Some(until_us) = stage.paused_until_us(self.host) {
-                stage.wake_at(self.host, until_us);
+            if let Some(until_us) = run_state.paused_until_us(self.host) {
+                run_state.wake_at(self.host, until_us);
                 return None;
             }
-            let input = self.next_input(stage).or_else(|| self.time_out_or_wait(stage))?;
-            let now = stage.clock(self.host);
+            let input = self.next_input(run_state).or_else(|| self.time_out_or_wait(run_state))?;
+            let now = run_state.clock(self.host);
             self.machine.handle_input(now, input);
             self.turns += 1;
             self.looks = self.turns.is_multiple_of(INVARIANTS_EVERY);
-            stage.count_turn();
+            run_state.count_turn();
         }
     }
 
     /// The bus before HTTP before timers: what lies in the socket may show that a deadline was kept.
-    fn next_input(&mut self, stage: &mut Stage) -> Option<Input> {
+    fn next_input(&mut self, run_state: &mut RunState) -> Option<Input> {
         if !std::mem::replace(&mut self.started, true) {
             return Some(Input::Started);
         }
         if self.asked_to_end && !std::mem::replace(&mut self.told_to_end, true) {
             return Some(Input::Shutdown);
         }
-        while stage.view(self.host).reads
+        while run_state.view(self.host).reads
             && let Some(said) = self.said.pop_front()
         {
-            if let Some(input) = self.listen(stage, said) {
+            if let Some(input) = self.listen(run_state, said) {
                 return Some(input);
             }
         }
         if let Some((connection, until_us)) = self.connecting
-            && until_us <= stage.now_us
+            && until_us <= run_state.now_us
         {
             self.connecting = None;
-            stage.close(connection, self.host);
+            run_state.close(connection, self.host);
             return Some(Input::Disconnected);
         }
         Some(match self.called.pop_front()? {
@@ -215,20 +216,20 @@ impl InstanceProcess {
     }
 
     /// The time-out, if one is due. Otherwise the process is woken for the next.
-    fn time_out_or_wait(&self, stage: &mut Stage) -> Option<Input> {
-        let now = stage.clock(self.host).monotonic;
+    fn time_out_or_wait(&self, run_state: &mut RunState) -> Option<Input> {
+        let now = run_state.clock(self.host).monotonic;
         match self.machine.poll_timeout() {
             Some(due) if due <= now => return Some(Input::Timeout),
-            Some(due) => stage.wake_at_local(self.host, due),
+            Some(due) => run_state.wake_at_local(self.host, due),
             None => {}
         }
         if let Some((_, until_us)) = self.connecting {
-            stage.wake_at(self.host, until_us);
+            run_state.wake_at(self.host, until_us);
         }
         None
     }
 
-    fn listen(&mut self, stage: &mut Stage, said: Said) -> Option<Input> {
+    fn listen(&mut self, run_state: &mut RunState, said: Said) -> Option<Input> {
         let is_attempt = |connecting: Option<(ConnectionId, u64)>, connection: ConnectionId| {
             connecting.is_some_and(|(attempt, _)| attempt == connection)
         };
@@ -237,17 +238,17 @@ impl InstanceProcess {
                 self.connecting = None;
                 self.connections += 1;
                 self.socket = Some(connection);
-                stage.record(self.host, What::Connected { connection: self.connections });
+                run_state.record(self.host, What::Connected { connection: self.connections });
                 Some(Input::Connected)
             }
             Said::Frame(connection, frame, bytes) if self.socket == Some(connection) => {
-                stage.network.read(connection, self.host, bytes);
+                run_state.network.read(connection, self.host, bytes);
                 let recorded = Frame::FromBus(frame.clone());
-                stage.record(self.host, What::FrameReceived { connection: self.connections, frame: recorded });
+                run_state.record(self.host, What::FrameReceived { connection: self.connections, frame: recorded });
                 Some(Input::Frame(frame.into_inner()))
             }
             Said::Ended(connection) if self.socket == Some(connection) => {
-                self.drop_socket(stage);
+                self.drop_socket(run_state);
                 Some(Input::Disconnected)
             }
             Said::Ended(connection) if is_attempt(self.connecting, connection) => {
@@ -258,35 +259,35 @@ impl InstanceProcess {
         }
     }
 
-    fn drop_socket(&mut self, stage: &mut Stage) {
+    fn drop_socket(&mut self, run_state: &mut RunState) {
         if let Some(socket) = self.socket.take() {
-            stage.close(socket, self.host);
-            stage.record(self.host, What::Disconnected { connection: self.connections });
+            run_state.close(socket, self.host);
+            run_state.record(self.host, What::Disconnected { connection: self.connections });
         }
     }
 
     /// Carries out what the machine wants done; until when the next thing waits, if it does.
-    fn drain(&mut self, stage: &mut Stage) -> Result<Option<u64>, Died> {
+    fn drain(&mut self, run_state: &mut RunState) -> Result<Option<u64>, Died> {
         match self.delayed.take() {
-            Some((until_us, output)) if until_us > stage.now_us => {
+            Some((until_us, output)) if until_us > run_state.now_us => {
                 self.delayed = Some((until_us, output));
                 return Ok(Some(until_us));
             }
-            Some((_, output)) => self.carry_out(stage, output),
+            Some((_, output)) => self.carry_out(run_state, output),
             None => {}
         }
         while let Some(output) = self.machine.poll_output() {
             let identity = |id| self.open.get(&id).map_or(Identity::None, |open| open.identity);
             if let Some(point) = point_of(&output, identity) {
-                match stage.before(self.host, Some(&self.service), point) {
+                match run_state.before(self.host, Some(&self.service), point) {
                     Verdict::Go | Verdict::Fail(_) => {}
                     Verdict::Twice => {
                         if let Output::Send(frame) = &output {
-                            self.send(stage, frame.clone());
+                            self.send(run_state, frame.clone());
                         }
                     }
                     Verdict::Delay(wait) => {
-                        let until_us = stage.now_us + wait.as_micros() as u64;
+                        let until_us = run_state.now_us + wait.as_micros() as u64;
                         self.delayed = Some((until_us, output));
                         return Ok(Some(until_us));
                     }
@@ -297,7 +298,7 @@ impl InstanceProcess {
                     Verdict::Die => return Err(Died),
                 }
             }
-            self.carry_out(stage, output);
+            self.carry_out(run_state, output);
         }
         if std::mem::take(&mut self.looks) {
             self.machine.check_invariants();
@@ -317,39 +318,39 @@ impl InstanceProcess {
         }
     }
 
-    fn carry_out(&mut self, stage: &mut Stage, output: Output) {
+    fn carry_out(&mut self, run_state: &mut RunState, output: Output) {
         match output {
             Output::Connect => {
                 self.attempts += 1;
-                let life = stage.incarnations[self.host].number;
-                let identity = network::identity(&(stage.names[self.host].as_str(), life, self.attempts));
-                let connection = stage.connect(self.host, BUS, Speech::Frames, identity);
-                self.connecting = Some((connection, stage.now_us + CONNECT_DEADLINE.as_micros() as u64));
+                let life = run_state.incarnations[self.host].number;
+                let identity = network::identity(&(run_state.names[self.host].as_str(), life, self.attempts));
+                let connection = run_state.connect(self.host, BUS, Speech::Frames, identity);
+                self.connecting = Some((connection, run_state.now_us + CONNECT_DEADLINE.as_micros() as u64));
             }
-            Output::Send(frame) => self.send(stage, frame),
+            Output::Send(frame) => self.send(run_state, frame),
             Output::Close => {
                 if let Some((connection, _)) = self.connecting.take() {
-                    stage.close(connection, self.host);
+                    run_state.close(connection, self.host);
                 }
-                self.drop_socket(stage);
+                self.drop_socket(run_state);
             }
-            Output::Respond { id, response } => self.respond(stage, id, response),
-            Output::Record(what) => stage.record(self.host, what),
+            Output::Respond { id, response } => self.respond(run_state, id, response),
+            Output::Record(what) => run_state.record(self.host, what),
             Output::Exit => self.exit = true,
         }
     }
 
-    fn respond(&mut self, stage: &mut Stage, id: u64, response: Response) {
+    fn respond(&mut self, run_state: &mut RunState, id: u64, response: Response) {
         if let Some(open) = self.open.remove(&id) {
-            stage.respond(open.connection, response);
+            run_state.respond(open.connection, response);
         }
     }
 
-    fn send(&mut self, stage: &mut Stage, frame: ToBus) {
+    fn send(&mut self, run_state: &mut RunState, frame: ToBus) {
         let Some(socket) = self.socket else { return };
         let frame = Hashed::new(frame);
         let recorded = Frame::ToBus(frame.clone());
-        stage.record(self.host, What::FrameSent { connection: self.connections, frame: recorded });
-        stage.send_to_bus(socket, frame);
+        run_state.record(self.host, What::FrameSent { connection: self.connections, frame: recorded });
+        run_state.send_to_bus(socket, frame);
     }
 }

@@ -11,7 +11,7 @@
 //! | module | content |
 //! |---|---|
 //! | `queue` | pending events, by time |
-//! | `stage` | the state that all hosts share, and that outlives them |
+//! | `run_state` | the state that all hosts share, and that outlives them |
 //! | `network` | virtual connections |
 //! | `wire` | encoding and decoding frames |
 //! | `port` | the store, with simulated latency |
@@ -28,7 +28,7 @@ mod network;
 mod operator;
 mod port;
 mod queue;
-mod stage;
+mod run_state;
 mod wire;
 
 use std::{
@@ -44,7 +44,7 @@ pub use self::wire::ENCODED_ONE_IN;
 use self::{
     hosts::{Hosts, Role},
     queue::{Event, HostId},
-    stage::Stage,
+    run_state::RunState,
 };
 use crate::{
     cast::{self, Cast},
@@ -68,29 +68,29 @@ pub(crate) fn carry_out(scenario: &dyn Scenario, plan: &Plan, options: &RunOptio
     let judge = phases::judge(scenario, plan);
     let recorder =
         Recorder::new(judge, options.keep, options.until, options.tamper.clone()).tapped_by(options.tap.clone());
-    let mut run = Run::new(scenario, plan, recorder, options);
+    let mut run = RunLoop::new(scenario, plan, recorder, options);
     let finished = catch_unwind(AssertUnwindSafe(|| run.go(scenario)));
     if finished.is_err() {
         run.panicked = true;
         let message = watch.first().unwrap_or_else(|| "a process panicked".to_owned());
-        let step = run.stage.recorder.step();
-        run.stage.recorder.accuse(phases::panicked(step, message));
+        let step = run.run_state.recorder.step();
+        run.run_state.recorder.accuse(phases::panicked(step, message));
     }
-    let Run { stage, hosts, panicked, stuck, .. } = run;
+    let RunLoop { run_state, hosts, panicked, stuck, .. } = run;
     // Dropping a machine that has panicked must not end the process.
     let _ = catch_unwind(AssertUnwindSafe(|| drop(hosts)));
     Carried {
-        simulated_us: stage.now_us,
-        events: stage.progress.position().0,
-        operations: stage.pending.counts(),
-        recorded: stage.recorder.into_parts(),
+        simulated_us: run_state.now_us,
+        events: run_state.progress.position().0,
+        operations: run_state.pending.counts(),
+        recorded: run_state.recorder.into_parts(),
         panicked,
         stuck,
     }
 }
 
-struct Run {
-    stage: Stage,
+struct RunLoop {
+    run_state: RunState,
     hosts: Hosts,
     services: Vec<ServiceName>,
     phase: Phase,
@@ -100,7 +100,7 @@ struct Run {
     stuck: bool,
 }
 
-impl Run {
+impl RunLoop {
     fn new(scenario: &dyn Scenario, plan: &Plan, recorder: Recorder, options: &RunOptions) -> Self {
         let mut hosts = Hosts::default();
         let mut names: Vec<NodeName> = vec![cast::bus()];
@@ -141,34 +141,34 @@ impl Run {
             hosts.add(Role::Operator);
         }
         let chance = Chance::new(plan.seed, options.branch);
-        let mut stage = Stage::new(Arc::new(plan.clone()), chance, recorder, names, standing);
-        stage.releases = Releases::of(scenario, plan);
-        stage.progress =
-            liveness::LogProgress::new(scenario.may_be_skipped()).giving_up(stage.releases.obsolete(scenario));
+        let mut run_state = RunState::new(Arc::new(plan.clone()), chance, recorder, names, standing);
+        run_state.releases = Releases::of(scenario, plan);
+        run_state.progress =
+            liveness::LogProgress::new(scenario.may_be_skipped()).giving_up(run_state.releases.obsolete(scenario));
         let services = services.into_iter().map(|service| service.name).collect();
-        Self { stage, hosts, services, phase: Phase::Faults, change_us: None, panicked: false, stuck: false }
+        Self { run_state, hosts, services, phase: Phase::Faults, change_us: None, panicked: false, stuck: false }
     }
 
     fn go(&mut self, scenario: &dyn Scenario) {
-        let past = scenario.past().inspect(|past| self.stage.store.begin_with(past));
-        if let Some(commit) = past.or_else(|| older::content_of(&self.stage.plan)) {
-            self.stage.found(commit);
+        let past = scenario.past().inspect(|past| self.run_state.store.begin_with(past));
+        if let Some(commit) = past.or_else(|| older::content_of(&self.run_state.plan)) {
+            self.run_state.found(commit);
         }
-        self.stage.queue.put(0, Event::Faults);
-        self.stage.queue.put(self.stage.plan.settings.duration_us, Event::Phase);
-        while !self.stage.recorder.is_closed() {
-            let Some((at_us, event)) = self.stage.queue.take() else {
+        self.run_state.queue.put(0, Event::Faults);
+        self.run_state.queue.put(self.run_state.plan.settings.duration_us, Event::Phase);
+        while !self.run_state.recorder.is_closed() {
+            let Some((at_us, event)) = self.run_state.queue.take() else {
                 // Machines have heartbeats, so this is the end of a run that nobody lives in.
                 return self.give_up();
             };
-            self.stage.set_now(at_us);
+            self.run_state.set_now(at_us);
             self.happen(scenario, event);
-            while std::mem::take(&mut self.stage.faults_stirred) {
+            while std::mem::take(&mut self.run_state.faults_stirred) {
                 self.change_faults();
             }
-            while std::mem::take(&mut self.stage.progressed) {
-                if std::mem::take(&mut self.stage.operation_ended) {
-                    self.hosts.tell_customers(&mut self.stage);
+            while std::mem::take(&mut self.run_state.progressed) {
+                if std::mem::take(&mut self.run_state.operation_ended) {
+                    self.hosts.tell_customers(&mut self.run_state);
                 }
                 self.look_whether_done();
             }
@@ -176,94 +176,96 @@ impl Run {
     }
 
     fn happen(&mut self, scenario: &dyn Scenario, event: Event) {
-        let Self { stage, hosts, .. } = self;
+        let Self { run_state, hosts, .. } = self;
         match event {
             Event::Faults => self.change_faults(),
             Event::Wake(host) => {
-                if stage.is_due(host) {
-                    hosts.run(stage, host);
+                if run_state.is_due(host) {
+                    hosts.run(run_state, host);
                 }
             }
-            Event::Start(host) => hosts.tend(stage, host),
+            Event::Start(host) => hosts.tend(run_state, host),
             Event::Arrive(connection, side) => {
-                if let Some((host, heard)) = stage.arrive(connection, side) {
-                    hosts.hear(stage, host, connection, heard);
+                if let Some((host, heard)) = run_state.arrive(connection, side) {
+                    hosts.hear(run_state, host, connection, heard);
                 }
             }
-            Event::Answer(slot) => hosts.answer(stage, slot),
+            Event::Answer(slot) => hosts.answer(run_state, slot),
             Event::Phase => self.end_phase(scenario),
         }
     }
 
     /// Faults begin, end, and change within, by the time.
     fn change_faults(&mut self) {
-        let now_us = self.stage.now_us;
-        let begun = self.stage.faults.begin_due(now_us);
-        let ended = self.stage.faults.end_due(now_us);
+        let now_us = self.run_state.now_us;
+        let begun = self.run_state.faults.begin_due(now_us);
+        let ended = self.run_state.faults.end_due(now_us);
         for fault in begun {
-            self.stage.record_own(What::FaultBegun { fault });
+            self.run_state.record_own(What::FaultBegun { fault });
             self.strike_once(fault);
         }
-        self.hosts.keep_backups(&mut self.stage);
+        self.hosts.keep_backups(&mut self.run_state);
         for fault in ended {
-            self.stage.record_own(What::FaultEnded { fault });
-            self.hosts.put_backup_in_place(&mut self.stage, fault);
+            self.run_state.record_own(What::FaultEnded { fault });
+            self.hosts.put_backup_in_place(&mut self.run_state, fault);
         }
-        if let Some(at_us) = self.stage.faults.next_change_us(now_us)
+        if let Some(at_us) = self.run_state.faults.next_change_us(now_us)
             && self.change_us != Some(at_us)
         {
             self.change_us = Some(at_us);
-            self.stage.queue.put(at_us, Event::Faults);
+            self.run_state.queue.put(at_us, Event::Faults);
         }
-        self.stage.resume_links();
-        self.hosts.tend_all(&mut self.stage);
+        self.run_state.resume_links();
+        self.hosts.tend_all(&mut self.run_state);
     }
 
     /// What a fault does when it begins, and not while it lasts.
     fn strike_once(&mut self, fault: u32) {
-        let what = self.stage.faults.fault(fault).map(|fault| fault.what.clone());
+        let what = self.run_state.faults.fault(fault).map(|fault| fault.what.clone());
         let told = match what {
             Some(Harm::Reset { a, b }) => {
-                let (Some(a), Some(b)) = (self.stage.id(&a), self.stage.id(&b)) else { return };
-                self.stage.break_off(a, b)
+                let (Some(a), Some(b)) = (self.run_state.id(&a), self.run_state.id(&b)) else { return };
+                self.run_state.break_off(a, b)
             }
             Some(Harm::HalfOpen { unaware, other }) => {
-                let (Some(unaware), Some(other)) = (self.stage.id(&unaware), self.stage.id(&other)) else { return };
-                self.stage.forget_at(other, unaware)
+                let (Some(unaware), Some(other)) = (self.run_state.id(&unaware), self.run_state.id(&other)) else {
+                    return;
+                };
+                self.run_state.forget_at(other, unaware)
             }
-            Some(Harm::Backup { .. }) => return self.hosts.back_up(&mut self.stage),
+            Some(Harm::Backup { .. }) => return self.hosts.back_up(&mut self.run_state),
             _ => return,
         };
         for (host, connection) in told {
-            self.hosts.hear(&mut self.stage, host, connection, network::Heard::Ended);
+            self.hosts.hear(&mut self.run_state, host, connection, network::Heard::Ended);
         }
     }
 
     fn look_whether_done(&mut self) {
-        let stage = &mut self.stage;
+        let run_state = &mut self.run_state;
         match self.phase {
-            Phase::Healed { .. } if phases::is_done(&stage.pending, &stage.progress, &self.services) => {
-                let until_us = stage.now_us + SETTLE_US;
+            Phase::Healed { .. } if phases::is_done(&run_state.pending, &run_state.progress, &self.services) => {
+                let until_us = run_state.now_us + SETTLE_US;
                 self.phase = Phase::Settling { until_us };
-                stage.queue.put(until_us, Event::Phase);
+                run_state.queue.put(until_us, Event::Phase);
             }
             // A service with timers sends by itself: a run ends between two of its events, and not in the midst of one.
-            Phase::Inspecting { .. } if phases::is_done(&stage.pending, &stage.progress, &self.services) => {
-                stage.recorder.finish();
+            Phase::Inspecting { .. } if phases::is_done(&run_state.pending, &run_state.progress, &self.services) => {
+                run_state.recorder.finish();
             }
             _ => {}
         }
     }
 
     fn end_phase(&mut self, scenario: &dyn Scenario) {
-        let now_us = self.stage.now_us;
+        let now_us = self.run_state.now_us;
         match self.phase {
             Phase::Faults => {
                 let until_us = now_us + self.heal();
                 self.phase = Phase::Healed { until_us };
-                self.stage.queue.put(until_us, Event::Phase);
-                self.stage.resume_links();
-                self.hosts.tend_all(&mut self.stage);
+                self.run_state.queue.put(until_us, Event::Phase);
+                self.run_state.resume_links();
+                self.hosts.tend_all(&mut self.run_state);
                 self.look_whether_done();
             }
             Phase::Settling { until_us } if until_us <= now_us => self.inspect(scenario),
@@ -274,37 +276,37 @@ impl Run {
     }
 
     fn heal(&mut self) -> u64 {
-        self.stage.healed.store(true, Ordering::Relaxed);
+        self.run_state.healed.store(true, Ordering::Relaxed);
         let mut told = Vec::new();
-        let Stage { plan, now_us, faults, progress, pending, .. } = &mut self.stage;
+        let RunState { plan, now_us, faults, progress, pending, .. } = &mut self.run_state;
         let bound_us = phases::heal(&plan.settings, faults.heal(*now_us), progress, pending, |what| told.push(what));
         for what in told {
-            self.stage.record_own(what);
+            self.run_state.record_own(what);
         }
         bound_us
     }
 
     fn inspect(&mut self, scenario: &dyn Scenario) {
-        let stage = &mut self.stage;
-        let inspections = phases::inspections(scenario, &stage.plan);
-        let until_us = stage.now_us + liveness::bound_us(&stage.plan.settings, inspections.len() as u64);
+        let run_state = &mut self.run_state;
+        let inspections = phases::inspections(scenario, &run_state.plan);
+        let until_us = run_state.now_us + liveness::bound_us(&run_state.plan.settings, inspections.len() as u64);
         for inspection in inspections {
-            stage.pending.add(inspection);
+            run_state.pending.add(inspection);
         }
-        stage.inspecting = true;
+        run_state.inspecting = true;
         self.phase = Phase::Inspecting { until_us };
-        stage.queue.put(until_us, Event::Phase);
-        self.hosts.wake_customers(stage);
+        run_state.queue.put(until_us, Event::Phase);
+        self.hosts.wake_customers(run_state);
         self.look_whether_done();
     }
 
     /// The bound is over: the properties say what is missing, and if they see nothing, the engine does.
     fn give_up(&mut self) {
         self.stuck = true;
-        let stage = &mut self.stage;
-        stage.recorder.finish();
-        if stage.recorder.violation().is_none() {
-            stage.recorder.accuse(phases::stuck(&stage.pending, &stage.progress));
+        let run_state = &mut self.run_state;
+        run_state.recorder.finish();
+        if run_state.recorder.violation().is_none() {
+            run_state.recorder.accuse(phases::stuck(&run_state.pending, &run_state.progress));
         }
     }
 }

@@ -19,7 +19,7 @@ use dacapo_service::{Method, Response};
 
 use super::{
     queue::{ConnectionId, Event, HostId},
-    stage::{Reachable, Stage},
+    run_state::{Reachable, RunState},
 };
 use crate::engine::{faults::LinkState, side::Side};
 
@@ -211,7 +211,7 @@ impl Network {
     }
 }
 
-impl Stage {
+impl RunState {
     /// Begins to open a connection; [`Heard::Opened`] or [`Heard::Refused`] follows, or nothing.
     pub(super) fn connect(&mut self, from: HostId, to: HostId, speech: Speech, identity: u64) -> ConnectionId {
         let id = self.network.connections.len();

@@ -7,7 +7,7 @@ use super::{
     hosts::BUS,
     network::{self, Asked, Heard, Speech},
     queue::{ConnectionId, HostId},
-    stage::Stage,
+    run_state::RunState,
 };
 use crate::engine::setup;
 
@@ -28,22 +28,22 @@ impl OperatorProcess {
         Self { host, visits: 0, open: [None, None], comes_us: 0 }
     }
 
-    pub(super) fn hear(&mut self, stage: &mut Stage, connection: ConnectionId, heard: &Heard) {
+    pub(super) fn hear(&mut self, run_state: &mut RunState, connection: ConnectionId, heard: &Heard) {
         let Some(which) = self.open.iter().position(|open| *open == Some(connection)) else { return };
         match heard {
             Heard::Opened if which == 0 => {
-                let note = Publish { request: self.visits, events: vec![self.note(stage)], guards: Vec::new() };
-                stage.send_to_bus(connection, Hashed::new(note.into()));
+                let note = Publish { request: self.visits, events: vec![self.note(run_state)], guards: Vec::new() };
+                run_state.send_to_bus(connection, Hashed::new(note.into()));
             }
-            Heard::Opened => stage.request(connection, Asked::Log),
-            Heard::FromBus(_, bytes) => stage.network.read(connection, self.host, *bytes),
-            _ => self.part(stage, which),
+            Heard::Opened => run_state.request(connection, Asked::Log),
+            Heard::FromBus(_, bytes) => run_state.network.read(connection, self.host, *bytes),
+            _ => self.part(run_state, which),
         }
     }
 
-    fn note(&self, stage: &Stage) -> NewEvent {
+    fn note(&self, run_state: &RunState) -> NewEvent {
         NewEvent::new(
-            EventId::of(format!("note-{}-{}", stage.incarnations[self.host].number, self.visits)),
+            EventId::of(format!("note-{}-{}", run_state.incarnations[self.host].number, self.visits)),
             EventType::of("Noted"),
             Key::of("note-1"),
             Data::null(),
@@ -51,31 +51,31 @@ impl OperatorProcess {
         .with_source(Source::of("operator"))
     }
 
-    fn part(&mut self, stage: &mut Stage, which: usize) {
+    fn part(&mut self, run_state: &mut RunState, which: usize) {
         if let Some(connection) = self.open[which].take() {
-            stage.close(connection, self.host);
+            run_state.close(connection, self.host);
         }
     }
 
-    pub(super) fn run(&mut self, stage: &mut Stage) {
-        if self.comes_us <= stage.now_us {
-            self.comes_us = stage.now_us + COMES_AGAIN_US;
-            if stage.faults.fills_disk() {
+    pub(super) fn run(&mut self, run_state: &mut RunState) {
+        if self.comes_us <= run_state.now_us {
+            self.comes_us = run_state.now_us + COMES_AGAIN_US;
+            if run_state.faults.fills_disk() {
                 self.visits += 1;
-                self.come(stage);
+                self.come(run_state);
             }
         }
-        stage.wake_at(self.host, self.comes_us);
+        run_state.wake_at(self.host, self.comes_us);
     }
 
-    fn come(&mut self, stage: &mut Stage) {
-        let life = stage.incarnations[self.host].number;
+    fn come(&mut self, run_state: &mut RunState) {
+        let life = run_state.incarnations[self.host].number;
         for (which, speech) in [Speech::Frames, Speech::Http].into_iter().enumerate() {
-            self.part(stage, which);
+            self.part(run_state, which);
             let identity = network::identity(&("operator", life, self.visits, which));
-            let connection = stage.connect(self.host, BUS, speech, identity);
-            if stage.plan.settings.guarded {
-                stage.network.show(connection, Some(setup::secret(setup::OPERATOR)));
+            let connection = run_state.connect(self.host, BUS, speech, identity);
+            if run_state.plan.settings.guarded {
+                run_state.network.show(connection, Some(setup::secret(setup::OPERATOR)));
             }
             self.open[which] = Some(connection);
         }

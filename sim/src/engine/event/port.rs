@@ -16,7 +16,7 @@ use dacapo_core::{
 use super::{
     hosts::BUS,
     queue::{Event, HostId},
-    stage::Stage,
+    run_state::RunState,
 };
 use crate::{
     cast,
@@ -78,7 +78,7 @@ pub(super) struct BusId {
     pub(super) bus: u64,
 }
 
-impl Stage {
+impl RunState {
     /// Calls the store with the disk as the faults have it, and tells what the call has met.
     fn call_store<T>(&mut self, call: impl FnOnce(&mut RunStore) -> T) -> (T, Passed) {
         if self.plan.settings.store == StoreKind::Disk {

@@ -5,7 +5,7 @@ use dacapo_core::{
     wire::{FromBus, ToBus},
 };
 
-use super::stage::Stage;
+use super::run_state::RunState;
 use crate::{draw::stateless, plan::Plan};
 
 /// One run in so many encodes.
@@ -16,7 +16,7 @@ pub(super) fn encodes(plan: &Plan) -> bool {
     stateless(plan.seed, "wire encoding", &()).is_multiple_of(ENCODED_ONE_IN)
 }
 
-impl Stage {
+impl RunState {
     /// What the bus gets when this was sent to it.
     pub(super) fn through_wire_to_bus(&mut self, frame: Hashed<ToBus>) -> Hashed<ToBus> {
         if !self.encodes {

@@ -9,8 +9,8 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     http::{self, Asking},
+    run_state::{Incarnation, RunState},
     sockets::BUS_PORT,
-    stage::{Incarnation, Stage},
 };
 use crate::{
     cast,
@@ -21,12 +21,12 @@ use crate::{
 const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
 /// Retries what is parked, until the run is over.
-pub(crate) async fn run(stage: Arc<Stage>, life: Arc<Incarnation>) {
-    let deadline = Duration::from_micros(stage.plan.settings.attempt_deadline_us);
+pub(crate) async fn run(run_state: Arc<RunState>, life: Arc<Incarnation>) {
+    let deadline = Duration::from_micros(run_state.plan.settings.attempt_deadline_us);
     loop {
-        let mending = asking::mending(&stage.chance, &stage.progress());
+        let mending = asking::mending(&run_state.chance, &run_state.progress());
         if mending.is_empty() {
-            stage.work_changed().await;
+            run_state.work_changed().await;
             continue;
         }
         for admin in &mending {
@@ -43,10 +43,10 @@ pub(crate) async fn run(stage: Arc<Stage>, life: Arc<Incarnation>) {
                 body: &body,
                 idempotency_key: None,
                 at_least: None,
-                secret: stage.plan.settings.guarded.then(|| setup::secret(setup::ADMINISTRATOR)),
+                secret: run_state.plan.settings.guarded.then(|| setup::secret(setup::ADMINISTRATOR)),
             };
             // Whatever the answer is, the log will tell whether the lane is still parked.
-            let _ = timeout(deadline, http::ask(&stage, &life, &asking)).await;
+            let _ = timeout(deadline, http::ask(&run_state, &life, &asking)).await;
         }
         sleep(LOOK_AGAIN).await;
     }

@@ -15,8 +15,8 @@ use tokio::{
 };
 
 use super::{
+    run_state::{Incarnation, RunState},
     sockets::{BUS_PORT, SimStream, connect},
-    stage::{Incarnation, Stage},
 };
 use crate::{
     cast,
@@ -51,14 +51,14 @@ pub(super) const UPGRADE: &str = "connection: upgrade\r\nupgrade: websocket\r\ns
                                   sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
 
 /// Runs until it is dropped. Connections overlap.
-pub(crate) async fn run(stage: Arc<Stage>, life: Arc<Incarnation>) {
+pub(crate) async fn run(run_state: Arc<RunState>, life: Arc<Incarnation>) {
     let mut tries = 0_u64;
     let mut held: VecDeque<SimStream> = VecDeque::new();
     let mut visits = FuturesUnordered::new();
     loop {
         tries += 1;
         let identity = (life.number, tries);
-        let pause = sleep(Duration::from_millis(stage.chance.between("stranger pauses", &identity, PAUSE_MS)));
+        let pause = sleep(Duration::from_millis(run_state.chance.between("stranger pauses", &identity, PAUSE_MS)));
         pin!(pause);
         loop {
             tokio::select! {
@@ -70,19 +70,19 @@ pub(crate) async fn run(stage: Arc<Stage>, life: Arc<Incarnation>) {
         while held.len() > HELD_MAX {
             held.pop_front();
         }
-        visits.push(visit(Arc::clone(&stage), Arc::clone(&life), tries));
+        visits.push(visit(Arc::clone(&run_state), Arc::clone(&life), tries));
     }
 }
 
 /// One connection; returns it if it is to be held open.
-async fn visit(stage: Arc<Stage>, life: Arc<Incarnation>, number: u64) -> Option<SimStream> {
-    let connecting = connect(Arc::clone(&stage), Arc::clone(&life), cast::bus(), BUS_PORT);
+async fn visit(run_state: Arc<RunState>, life: Arc<Incarnation>, number: u64) -> Option<SimStream> {
+    let connecting = connect(Arc::clone(&run_state), Arc::clone(&life), cast::bus(), BUS_PORT);
     let mut stream = timeout(PATIENCE, connecting).await.ok()?.ok()?;
-    let drawn = stage.chance.number("stranger tries", &(life.number, number));
-    let attempt = Attempt::of(drawn, number, stage.plan.settings.guarded);
+    let drawn = run_state.chance.number("stranger tries", &(life.number, number));
+    let attempt = Attempt::of(drawn, number, run_state.plan.settings.guarded);
     // The bus may close at any byte of it.
     stream.write_all(&attempt.opening).await.ok()?;
-    attempt.carry_out(&stage, &life, &mut stream).await;
+    attempt.carry_out(&run_state, &life, &mut stream).await;
     number.is_multiple_of(HOLDS_ONE_IN).then_some(stream)
 }
 
@@ -183,11 +183,11 @@ impl Attempt {
         }
     }
 
-    async fn carry_out(&self, stage: &Stage, life: &Incarnation, stream: &mut SimStream) {
+    async fn carry_out(&self, run_state: &RunState, life: &Incarnation, stream: &mut SimStream) {
         let mut heard = Some(Vec::new());
         if !self.says.is_empty() {
             heard = listen(stream).await;
-            self.look_at(stage, life, heard.as_deref());
+            self.look_at(run_state, life, heard.as_deref());
             let _ = stream.write_all(&self.says).await;
         }
         if !self.reads {
@@ -197,28 +197,28 @@ impl Attempt {
             let mut byte = [0];
             let end = async { while let Ok(1..) = stream.read(&mut byte).await {} };
             if timeout(DAWDLES, end).await.is_ok() {
-                stage.mark(&life.host, marks::DAWDLER_CUT);
+                run_state.mark(&life.host, marks::DAWDLER_CUT);
             }
         }
         if heard.is_some() {
             let heard = listen(stream).await;
-            self.look_at(stage, life, heard.as_deref());
+            self.look_at(run_state, life, heard.as_deref());
         }
     }
 
     /// Whoever may not be let in is told so.
-    fn look_at(&self, stage: &Stage, life: &Incarnation, heard: Option<&[u8]>) {
+    fn look_at(&self, run_state: &RunState, life: &Incarnation, heard: Option<&[u8]>) {
         let Some(heard) = heard else { return };
         let holds = |code: &[u8]| heard.windows(code.len()).any(|window| window == code);
         if holds(b"\"malformed\"") || holds(b"\"too_large\"") || matches!(status(heard), Some(400 | 413 | 431)) {
-            stage.mark(&life.host, marks::NONSENSE_REFUSED);
+            run_state.mark(&life.host, marks::NONSENSE_REFUSED);
         }
         match status(heard) {
-            Some(401 | 403) if self.must_be_refused => stage.mark(&life.host, marks::TURNED_AWAY_AT_THE_DOOR),
+            Some(401 | 403) if self.must_be_refused => run_state.mark(&life.host, marks::TURNED_AWAY_AT_THE_DOOR),
             Some(status @ (101 | 200..=399)) if self.must_be_refused => {
                 let request = String::from_utf8_lossy(&self.opening);
                 let line = request.lines().next().unwrap_or_default().to_owned();
-                stage.accuse(Accusation {
+                run_state.accuse(Accusation {
                     property: "tokens_are_obeyed",
                     sentence: "an unknown or revoked token admits no client, and a valid one allows only what it names",
                     message: format!("the hostile client sent {line} and was answered with {status}"),

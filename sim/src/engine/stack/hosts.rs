@@ -18,7 +18,7 @@ use super::{
     administrator, cluster, customer, hostile_client,
     network::{HostId, Reachable},
     operator, processes,
-    stage::{Incarnation, Stage},
+    run_state::{Incarnation, RunState},
 };
 use crate::engine::{
     faults::Down,
@@ -40,7 +40,7 @@ pub(crate) trait Machines {
     fn kill(&mut self, host: HostId, silent: bool);
 
     /// Does what is due in the network. Faults may have begun or ended.
-    fn tend_network(&mut self, stage: &Stage);
+    fn tend_network(&mut self, run_state: &RunState);
 }
 
 /// What a host is for.
@@ -148,19 +148,19 @@ struct Host {
 
 /// All hosts of a run.
 pub(crate) struct Hosts<M> {
-    stage: Arc<Stage>,
+    run_state: Arc<RunState>,
     pub(crate) machines: M,
     all: Vec<Host>,
 }
 
 impl<M: Machines> Hosts<M> {
-    pub(crate) fn new(stage: &Arc<Stage>, machines: M) -> Self {
-        Self { stage: Arc::clone(stage), machines, all: Vec::new() }
+    pub(crate) fn new(run_state: &Arc<RunState>, machines: M) -> Self {
+        Self { run_state: Arc::clone(run_state), machines, all: Vec::new() }
     }
 
     /// Adds a host, which is down until [`tend`](Self::tend) starts it.
     pub(crate) fn add(&mut self, name: NodeName, role: Role) {
-        let id = self.stage.id(&name).unwrap_or_else(|| panic!("{name} is on the stage"));
+        let id = self.run_state.id(&name).unwrap_or_else(|| panic!("{name} is a host of the run"));
         self.all.push(Host {
             name,
             id,
@@ -185,13 +185,13 @@ impl<M: Machines> Hosts<M> {
     /// Brings every host to where it is wanted.
     pub(crate) fn tend(&mut self, now_us: u64) {
         for host in &mut self.all {
-            let wanted = host.wanted(&self.stage, now_us);
+            let wanted = host.wanted(&self.run_state, now_us);
             match host.standing {
                 Standing::Up { leaving } => {
-                    host.tend_up(&self.stage, &mut self.machines, wanted, leaving, now_us);
+                    host.tend_up(&self.run_state, &mut self.machines, wanted, leaving, now_us);
                 }
                 Standing::Down { restart_us } if wanted.is_none() && restart_us <= now_us => {
-                    host.start(&self.stage, &mut self.machines);
+                    host.start(&self.run_state, &mut self.machines);
                 }
                 Standing::Down { .. } | Standing::Finished => {}
             }
@@ -205,25 +205,25 @@ impl<M: Machines> Hosts<M> {
 
     /// Somebody makes the backups that will take the store's place, if there is a bus.
     pub(crate) fn keep_backups(&mut self) {
-        let stage = Arc::clone(&self.stage);
-        let wanted = stage.faults().will_restore();
+        let run_state = Arc::clone(&self.run_state);
+        let wanted = run_state.faults().will_restore();
         for fault in wanted {
             if let Some(process) = self.bus().and_then(|(bus, _)| bus.process.as_ref())
                 && !process.life.is_dead()
-                && !stage.backups().has(fault)
+                && !run_state.backups().has(fault)
             {
-                stage.keep_backup(&process.life, fault);
+                run_state.keep_backup(&process.life, fault);
             }
         }
     }
 
     /// A backup takes the store's place.
     pub(crate) fn put_backup_in_place(&mut self, kept: Kept, now_us: u64) {
-        let stage = Arc::clone(&self.stage);
+        let run_state = Arc::clone(&self.run_state);
         if let Some((bus, machines)) = self.bus().filter(|(bus, _)| bus.process.is_some()) {
-            bus.take_down(&stage, machines, false, "killed, since a backup takes the store's place", now_us);
+            bus.take_down(&run_state, machines, false, "killed, since a backup takes the store's place", now_us);
         }
-        stage.replace_log(kept);
+        run_state.replace_log(kept);
         self.wake_customers();
     }
 
@@ -239,7 +239,7 @@ impl<M: Machines> Hosts<M> {
 
 impl Host {
     /// How it is to be down; none if it is to be up.
-    fn wanted(&self, stage: &Stage, now_us: u64) -> Option<Down> {
+    fn wanted(&self, run_state: &RunState, now_us: u64) -> Option<Down> {
         let kind = match &self.role {
             Role::Bus | Role::Member => Kind::Bus,
             Role::Reader | Role::LossAcceptor => return None,
@@ -249,12 +249,12 @@ impl Host {
             Role::Administrator => Kind::Administrator,
             Role::Operator => Kind::Operator,
         };
-        wanted_state::wanted(&stage.faults(), stage.plan.settings.survivors, kind, &self.name, now_us)
+        wanted_state::wanted(&run_state.faults(), run_state.plan.settings.survivors, kind, &self.name, now_us)
     }
 
     fn tend_up(
         &mut self,
-        stage: &Stage,
+        run_state: &RunState,
         machines: &mut dyn Machines,
         wanted: Option<Down>,
         leaving: bool,
@@ -263,43 +263,43 @@ impl Host {
         let Some(process) = &self.process else { return };
         if process.life.is_dead() {
             let silent = process.life.is_silent();
-            self.take_down(stage, machines, silent, "died at a point of the plan", now_us);
+            self.take_down(run_state, machines, silent, "died at a point of the plan", now_us);
         } else if process.returned.get().is_some() {
-            self.returned(stage, machines, leaving, now_us);
+            self.returned(run_state, machines, leaving, now_us);
         } else {
             match wanted {
-                Some(Down::Silent) => self.take_down(stage, machines, true, "power cut", now_us),
-                Some(Down::Killed) => self.take_down(stage, machines, false, "killed", now_us),
+                Some(Down::Silent) => self.take_down(run_state, machines, true, "power cut", now_us),
+                Some(Down::Killed) => self.take_down(run_state, machines, false, "killed", now_us),
                 Some(Down::Leaving) if !leaving => {
                     self.standing = Standing::Up { leaving: true };
                     process.trigger.pull();
                 }
                 // Its time to end in peace is over.
-                None if leaving => self.take_down(stage, machines, false, "killed, since it did not end", now_us),
+                None if leaving => self.take_down(run_state, machines, false, "killed, since it did not end", now_us),
                 Some(Down::Leaving) | None => {}
             }
         }
     }
 
     /// Its process has ended by itself.
-    fn returned(&mut self, stage: &Stage, machines: &mut dyn Machines, leaving: bool, now_us: u64) {
+    fn returned(&mut self, run_state: &RunState, machines: &mut dyn Machines, leaving: bool, now_us: u64) {
         let Some(process) = self.process.take() else { return };
         let is_customer = matches!(self.role, Role::Customer { .. });
         let stays_down_us = if leaving || is_customer {
             0
         } else {
-            times::restart_us(&stage.plan.settings, &stage.chance, &self.name, process.life.number)
+            times::restart_us(&run_state.plan.settings, &run_state.chance, &self.name, process.life.number)
         };
         let mut ending = Ending::Orderly;
         if let Some(Returned::Because(reason)) = process.returned.get() {
-            stage.record(&self.name, What::Stopped { reason: reason.clone() });
+            run_state.record(&self.name, What::Stopped { reason: reason.clone() });
             ending = Ending::Process;
         }
         self.former = Some(process.kill(machines, false));
         if matches!(self.role, Role::Bus) {
-            stage.end_store(ending);
+            run_state.end_store(ending);
         }
-        stage.sockets.set_reachable(self.id, Reachable::Refuses);
+        run_state.sockets.set_reachable(self.id, Reachable::Refuses);
         self.standing = if is_customer {
             Standing::Finished
         } else {
@@ -307,19 +307,26 @@ impl Host {
         };
     }
 
-    fn take_down(&mut self, stage: &Stage, machines: &mut dyn Machines, silent: bool, reason: &str, now_us: u64) {
+    fn take_down(
+        &mut self,
+        run_state: &RunState,
+        machines: &mut dyn Machines,
+        silent: bool,
+        reason: &str,
+        now_us: u64,
+    ) {
         self.former = self.process.take().map(|process| process.kill(machines, silent));
         if matches!(self.role, Role::Bus) {
-            stage.end_store(if silent { Ending::Power } else { Ending::Process });
+            run_state.end_store(if silent { Ending::Power } else { Ending::Process });
         }
         let reachable = if silent { Reachable::Gone } else { Reachable::Refuses };
-        stage.sockets.set_reachable(self.id, reachable);
-        stage.record(&self.name, What::Stopped { reason: reason.to_owned() });
-        self.rebuild |= stage.faults().destroys_state(&self.name);
+        run_state.sockets.set_reachable(self.id, reachable);
+        run_state.record(&self.name, What::Stopped { reason: reason.to_owned() });
+        self.rebuild |= run_state.faults().destroys_state(&self.name);
         self.standing = Standing::Down { restart_us: now_us + RESTART_US };
     }
 
-    fn start(&mut self, stage: &Arc<Stage>, machines: &mut dyn Machines) {
+    fn start(&mut self, run_state: &Arc<RunState>, machines: &mut dyn Machines) {
         if let Some(former) = self.former.take() {
             // Whatever it had held of the simulated world would hold this.
             assert_eq!(Arc::strong_count(&former), 1, "a task of {}'s life {} outlived it", self.name, former.number);
@@ -328,9 +335,9 @@ impl Host {
         let life = Arc::new(Incarnation::new(self.name.clone(), self.id, self.lives));
         let (trigger, shutdown) = Trigger::new();
         let returned = Arc::new(OnceLock::new());
-        stage.sockets.set_reachable(self.id, Reachable::Runs);
+        run_state.sockets.set_reachable(self.id, Reachable::Runs);
         let lived = live(
-            Arc::clone(stage),
+            Arc::clone(run_state),
             Arc::clone(&life),
             self.role.clone(),
             shutdown,
@@ -345,39 +352,41 @@ impl Host {
 
 /// A life, from the start of its process to its end.
 async fn live(
-    stage: Arc<Stage>,
+    run_state: Arc<RunState>,
     life: Arc<Incarnation>,
     role: Role,
     shutdown: Shutdown,
     rebuild: bool,
     returned: Arc<OnceLock<Returned>>,
 ) {
-    let at = Arc::clone(&stage);
+    let at = Arc::clone(&run_state);
     let reason = match role {
-        Role::Bus | Role::Member => processes::bus(stage, life, shutdown.bus).await,
-        Role::Instance { service, .. } => processes::instance(stage, life, &service, rebuild, shutdown.instance).await,
+        Role::Bus | Role::Member => processes::bus(run_state, life, shutdown.bus).await,
+        Role::Instance { service, .. } => {
+            processes::instance(run_state, life, &service, rebuild, shutdown.instance).await
+        }
         Role::Customer { number } => {
-            customer::run(stage, life, number).await;
+            customer::run(run_state, life, number).await;
             None
         }
         Role::Administrator => {
-            administrator::run(stage, life).await;
+            administrator::run(run_state, life).await;
             None
         }
         Role::Operator => {
-            operator::run(stage, life).await;
+            operator::run(run_state, life).await;
             None
         }
         Role::Reader => {
-            cluster::reader::run(stage, life).await;
+            cluster::reader::run(run_state, life).await;
             None
         }
         Role::LossAcceptor => {
-            cluster::accept_losses(stage, life).await;
+            cluster::accept_losses(run_state, life).await;
             None
         }
         Role::Stranger => {
-            hostile_client::run(stage, life).await;
+            hostile_client::run(run_state, life).await;
             None
         }
     };

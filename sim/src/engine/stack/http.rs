@@ -11,8 +11,8 @@ use hyper_util::rt::TokioIo;
 use tokio::task::JoinHandle;
 
 use super::{
+    run_state::{Incarnation, RunState},
     sockets::connect,
-    stage::{Incarnation, Stage},
 };
 
 /// The largest answer that a customer reads.
@@ -44,21 +44,21 @@ pub(crate) struct Asking<'a> {
 
 /// Sends a request and reads the answer: status and body.
 pub(crate) async fn ask(
-    stage: &Arc<Stage>,
+    run_state: &Arc<RunState>,
     life: &Arc<Incarnation>,
     asking: &Asking<'_>,
 ) -> Result<(u16, String), NoAnswer> {
-    let (status, body) = fetch(stage, life, asking).await?;
+    let (status, body) = fetch(run_state, life, asking).await?;
     Ok((status, String::from_utf8_lossy(&body).into_owned()))
 }
 
 /// The same with a body that need not be text.
 pub(crate) async fn fetch(
-    stage: &Arc<Stage>,
+    run_state: &Arc<RunState>,
     life: &Arc<Incarnation>,
     asking: &Asking<'_>,
 ) -> Result<(u16, Bytes), NoAnswer> {
-    let stream = connect(Arc::clone(stage), Arc::clone(life), asking.to.clone(), asking.port)
+    let stream = connect(Arc::clone(run_state), Arc::clone(life), asking.to.clone(), asking.port)
         .await
         .map_err(|error| NoAnswer::of("connecting", &error))?;
     let (mut sender, connection) =

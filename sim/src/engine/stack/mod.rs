@@ -10,8 +10,8 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `course` | the phases of a run |
-//! | `stage` | the state that all hosts share, and waking tasks when it changes |
+//! | `run_loop` | the phases of a run |
+//! | `run_state` | the state that all hosts share, and waking tasks when it changes |
 //! | `hosts` | starting, killing and shutting down processes |
 //! | `processes` | the start-up functions of bus and instance |
 //! | `world` | clock, entropy and fault hooks of a process |
@@ -34,7 +34,6 @@
 
 mod administrator;
 mod cluster;
-pub(crate) mod course;
 mod customer;
 mod hostile_client;
 pub(crate) mod hosts;
@@ -44,8 +43,9 @@ pub(crate) mod network;
 mod operator;
 mod port;
 mod processes;
+pub(crate) mod run_loop;
+pub(crate) mod run_state;
 pub(crate) mod sockets;
-pub(crate) mod stage;
 mod world;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -58,10 +58,10 @@ use tokio::{
 };
 
 use self::{
-    course::{Course, Ended},
     hosts::Machines,
     network::{HostId, Network, Wires},
-    stage::Stage,
+    run_loop::{Ended, RunLoop},
+    run_state::RunState,
 };
 use crate::{
     engine::{Carried, panics::Watch},
@@ -74,25 +74,25 @@ pub(crate) fn carry_out(scenario: &dyn Scenario, plan: &Plan, options: &RunOptio
     let watch = Watch::begin();
     let runtime = runtime();
     let mut wires = None;
-    let stage = {
+    let run_state = {
         let _within = runtime.enter();
-        course::stage(scenario, plan, options, |links| {
+        run_loop::initial_state(scenario, plan, options, |links| {
             Box::new(wires.insert(Wires::new(Network::new(links, plan.settings.tick_us))).clone())
         })
     };
-    let wires = wires.unwrap_or_else(|| panic!("a stage has a network"));
-    let mut ended = Ended::new(&stage);
+    let wires = wires.unwrap_or_else(|| panic!("a run has a network"));
+    let mut ended = Ended::new(&run_state);
     let finished = catch_unwind(AssertUnwindSafe(|| {
         runtime.block_on(async {
             let tasks = Tasks { tasks: Vec::new(), wires: wires.clone() };
-            let mut course = Course::begin(scenario, &watch, tasks, &mut ended);
-            while let Some(next_us) = course.look() {
+            let mut run_loop = RunLoop::begin(scenario, &watch, tasks, &mut ended);
+            while let Some(next_us) = run_loop.look() {
                 let next_us = next_us.min(wires.due_us());
-                if next_us > course.ended.now_us {
-                    stage.attention(next_us).await;
+                if next_us > run_loop.ended.now_us {
+                    run_state.attention(next_us).await;
                 }
             }
-            stage.end_time();
+            run_state.end_time();
         });
     }));
     if finished.is_err() {
@@ -132,7 +132,7 @@ impl Machines for Tasks {
         }
     }
 
-    fn tend_network(&mut self, stage: &Stage) {
-        self.wires.act(stage, Network::arrive);
+    fn tend_network(&mut self, run_state: &RunState) {
+        self.wires.act(run_state, Network::arrive);
     }
 }

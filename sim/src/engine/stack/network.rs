@@ -23,7 +23,7 @@ use bytes::{Buf, Bytes};
 use tokio::io::ReadBuf;
 
 pub(crate) use self::sockets::Wires;
-use super::{links::Links, stage::Incarnation};
+use super::{links::Links, run_state::Incarnation};
 use crate::engine::{
     faults::{FaultTable, LinkState},
     side::Side,

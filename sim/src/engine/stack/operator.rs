@@ -9,8 +9,8 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     http::{self, Asking},
+    run_state::{Incarnation, RunState},
     sockets::BUS_PORT,
-    stage::{Incarnation, Stage},
 };
 use crate::{
     cast,
@@ -23,14 +23,14 @@ use crate::{
 const ASK_AGAIN: Duration = Duration::from_millis(70);
 
 /// Runs until the operator is not needed any more.
-pub(crate) async fn run(stage: Arc<Stage>, life: Arc<Incarnation>) {
-    let operator = Operator { stage, life };
+pub(crate) async fn run(run_state: Arc<RunState>, life: Arc<Incarnation>) {
+    let operator = Operator { run_state, life };
     let (mut has_backup, mut notes) = (false, 0_u64);
     loop {
-        if !has_backup && operator.stage.faults().wants_backup() {
+        if !has_backup && operator.run_state.faults().wants_backup() {
             has_backup = operator.back_up().await;
         }
-        if operator.stage.faults().fills_disk() {
+        if operator.run_state.faults().fills_disk() {
             notes += 1;
             operator.look_at_full_disk(notes).await;
         }
@@ -39,7 +39,7 @@ pub(crate) async fn run(stage: Arc<Stage>, life: Arc<Incarnation>) {
 }
 
 struct Operator {
-    stage: Arc<Stage>,
+    run_state: Arc<RunState>,
     life: Arc<Incarnation>,
 }
 
@@ -53,18 +53,18 @@ impl Operator {
             body,
             idempotency_key: None,
             at_least: None,
-            secret: self.stage.plan.settings.guarded.then(|| setup::secret(setup::OPERATOR)),
+            secret: self.run_state.plan.settings.guarded.then(|| setup::secret(setup::OPERATOR)),
         };
-        let deadline = Duration::from_micros(self.stage.plan.settings.attempt_deadline_us);
-        timeout(deadline, http::fetch(&self.stage, &self.life, &asking)).await.ok()?.ok()
+        let deadline = Duration::from_micros(self.run_state.plan.settings.attempt_deadline_us);
+        timeout(deadline, http::fetch(&self.run_state, &self.life, &asking)).await.ok()?.ok()
     }
 
     /// Whether there is one now. What was cut off on its way has another length than was told, which is no answer.
     async fn back_up(&self) -> bool {
         let Some((200, copy)) = self.ask(Method::Get, "/v1/backup", "").await else { return false };
         match restored::restore(&copy) {
-            Ok(restored) => self.stage.record(&self.life.host, restored.into_record()),
-            Err(error) => self.stage.accuse(no_backup(format!("a backup that was sent: {error}"))),
+            Ok(restored) => self.run_state.record(&self.life.host, restored.into_record()),
+            Err(error) => self.run_state.accuse(no_backup(format!("a backup that was sent: {error}"))),
         }
         true
     }
@@ -73,7 +73,7 @@ impl Operator {
         let Some((503, why)) = self.ask(Method::Get, "/readyz", "").await else { return };
         let is_full = String::from_utf8_lossy(&why).contains("disk is full");
         if let (true, Some((200, _))) = (is_full, self.ask(Method::Get, "/v1/events?limit=10", "").await) {
-            self.stage.mark(&self.life.host, marks::READ_WHILE_FULL);
+            self.run_state.mark(&self.life.host, marks::READ_WHILE_FULL);
         }
         let id = format!("note-{}-{number}", self.life.number);
         let note = format!("[{{\"id\":\"{id}\",\"type\":\"Noted\",\"key\":\"note-1\",\"source\":\"operator\"}}]");

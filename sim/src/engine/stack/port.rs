@@ -17,7 +17,7 @@ use dacapo_core::{
 use futures_util::stream;
 use tokio::time::sleep;
 
-use super::stage::{Incarnation, Stage};
+use super::run_state::{Incarnation, RunState};
 use crate::{
     engine::{identity, store::RunStore, times},
     fault::points,
@@ -28,18 +28,18 @@ const PIECE_BYTES: usize = 16 << 10;
 
 /// The store, for one life of the bus.
 pub(crate) struct SimPort {
-    stage: Arc<Stage>,
+    run_state: Arc<RunState>,
     life: Arc<Incarnation>,
 }
 
 impl SimPort {
-    pub(crate) fn new(stage: &Arc<Stage>, life: &Arc<Incarnation>) -> Self {
-        Self { stage: Arc::clone(stage), life: Arc::clone(life) }
+    pub(crate) fn new(run_state: &Arc<RunState>, life: &Arc<Incarnation>) -> Self {
+        Self { run_state: Arc::clone(run_state), life: Arc::clone(life) }
     }
 
     /// The answer, after the time that this call takes.
     fn answer<T: Send + 'static>(&self, after_us: u64, result: Result<T, StoreError>) -> Pending<T> {
-        let after = Duration::from_micros(after_us + self.stage.faults().extra_store_us());
+        let after = Duration::from_micros(after_us + self.run_state.faults().extra_store_us());
         let life = Arc::clone(&self.life);
         Box::pin(async move {
             sleep(after).await;
@@ -59,9 +59,9 @@ impl SimPort {
         if self.life.is_dead() {
             return Box::pin(pending());
         }
-        let (result, passed) = self.stage.call_store(call);
+        let (result, passed) = self.run_state.call_store(call);
         let extra_us = passed.extra_us;
-        if !self.stage.pass(&self.life, passed) {
+        if !self.run_state.pass(&self.life, passed) {
             return Box::pin(pending());
         }
         self.answer(after_us + extra_us, result)
@@ -76,11 +76,11 @@ impl SimPort {
     }
 
     fn read_us<I: Hash>(&self, kind: &str, identity: &I) -> u64 {
-        times::read_us(&self.stage.plan.settings, &self.stage.chance, kind, identity)
+        times::read_us(&self.run_state.plan.settings, &self.run_state.chance, kind, identity)
     }
 
     fn commit_us<I: Hash>(&self, identity: &I) -> u64 {
-        times::commit_us(&self.stage.plan.settings, &self.stage.chance, identity)
+        times::commit_us(&self.run_state.plan.settings, &self.run_state.chance, identity)
     }
 }
 
@@ -96,17 +96,17 @@ impl StorePort for SimPort {
         }
         let after_us = self.commit_us(&identity::of_commit(&commit));
         let sequence = commit.sequence;
-        let fails = self.stage.faults().fails_commit(&commit);
-        let (committed, passed) = self.stage.call_store(|store| store.commit(&commit, fails));
+        let fails = self.run_state.faults().fails_commit(&commit);
+        let (committed, passed) = self.run_state.call_store(|store| store.commit(&commit, fails));
         if committed.durable {
-            self.stage.observe(&commit);
-            self.stage.record(&self.life.host, What::CommitDurable { commit });
+            self.run_state.observe(&commit);
+            self.run_state.record(&self.life.host, What::CommitDurable { commit });
         } else if let Err(error) = &committed.told {
-            self.stage.record(&self.life.host, What::CommitFailed { sequence, error: error.to_string() });
+            self.run_state.record(&self.life.host, What::CommitFailed { sequence, error: error.to_string() });
         }
         let extra_us = passed.extra_us;
         let point = Point { name: points::COMMIT_DURABLE, identity: Identity::Sequence(sequence) };
-        if !self.stage.pass(&self.life, passed) || !self.stage.reach(&self.life, point) {
+        if !self.run_state.pass(&self.life, passed) || !self.run_state.reach(&self.life, point) {
             return Box::pin(pending());
         }
         self.answer(after_us + extra_us, committed.told)
@@ -133,7 +133,7 @@ impl StorePort for SimPort {
     }
 
     fn take_backup(&self, backed_up: &BackedUp) -> io::Result<Pieces> {
-        let taken = self.stage.store().take_backup();
+        let taken = self.run_state.store().take_backup();
         let copy = taken.filter(|copy| copy.len() as u64 == backed_up.bytes);
         let pieces = copy.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the backup is not there any more"))?;
         let pieces: Vec<_> = pieces.chunks(PIECE_BYTES).map(|piece| Ok(Bytes::copy_from_slice(piece))).collect();

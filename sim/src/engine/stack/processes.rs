@@ -13,46 +13,46 @@ use tokio::sync::watch;
 use super::{
     cluster,
     port::SimPort,
+    run_state::{Incarnation, RunState},
     sockets::{BUS_PORT, SERVICE_PORT, SimConnector, SimListener},
-    stage::{Incarnation, Stage},
     world,
 };
 use crate::engine::setup;
 
 /// Runs a life of the bus. The reason, if it ended without being asked to.
-pub(crate) async fn bus(stage: Arc<Stage>, life: Arc<Incarnation>, shutdown: Shutdown) -> Option<String> {
-    let config = setup::server_config(&stage.plan);
-    let listener = match SimListener::bind(&stage, &life, BUS_PORT) {
+pub(crate) async fn bus(run_state: Arc<RunState>, life: Arc<Incarnation>, shutdown: Shutdown) -> Option<String> {
+    let config = setup::server_config(&run_state.plan);
+    let listener = match SimListener::bind(&run_state, &life, BUS_PORT) {
         Ok(listener) => listener,
         Err(error) => return Some(format!("the port is taken: {error}")),
     };
-    let world = world::world(&stage, &life, None);
-    let port: Arc<dyn StorePort> = if stage.plan.is_of_cluster() {
-        Arc::new(cluster::member(&stage, &life, &world))
+    let world = world::world(&run_state, &life, None);
+    let port: Arc<dyn StorePort> = if run_state.plan.is_of_cluster() {
+        Arc::new(cluster::member(&run_state, &life, &world))
     } else {
-        Arc::new(SimPort::new(&stage, &life))
+        Arc::new(SimPort::new(&run_state, &life))
     };
     server::serve(Parts { listener, port, world, config, shutdown }).await.err().map(|error| error.to_string())
 }
 
 /// Runs a life of an instance. The reason, if it ended without being asked to.
 pub(crate) async fn instance(
-    stage: Arc<Stage>,
+    run_state: Arc<RunState>,
     life: Arc<Incarnation>,
     service: &ServiceSpec,
     rebuild: bool,
     shutdown: watch::Receiver<bool>,
 ) -> Option<String> {
-    let listener = match SimListener::bind(&stage, &life, SERVICE_PORT) {
+    let listener = match SimListener::bind(&run_state, &life, SERVICE_PORT) {
         Ok(listener) => listener,
         Err(error) => return Some(format!("the port is taken: {error}")),
     };
-    let handler_faults = setup::handler_faults(&stage.plan, &stage.chance, &service.name, &stage.healed);
+    let handler_faults = setup::handler_faults(&run_state.plan, &run_state.chance, &service.name, &run_state.healed);
     let identity = (&life.host, life.number);
-    let config = setup::instance_config(&stage.plan, &stage.chance, identity, rebuild, handler_faults);
-    let machine = stage.releases.make(service, config, stage.now().0);
-    let buses = SimConnector::all(&stage, &life);
-    let world = world::world(&stage, &life, Some(service.name.clone()));
+    let config = setup::instance_config(&run_state.plan, &run_state.chance, identity, rebuild, handler_faults);
+    let machine = run_state.releases.make(service, config, run_state.now().0);
+    let buses = SimConnector::all(&run_state, &life);
+    let world = world::world(&run_state, &life, Some(service.name.clone()));
     // It records its own end.
     let _ = driver::run_among(machine, buses, Some(listener), world, shutdown).await;
     None

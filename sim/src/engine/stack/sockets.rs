@@ -20,7 +20,7 @@ use tokio::{
 
 use super::{
     network::{HostId, Reachable},
-    stage::{Incarnation, Stage},
+    run_state::{Incarnation, RunState},
 };
 use crate::{cast, cluster};
 
@@ -32,16 +32,16 @@ pub(crate) const SERVICE_PORT: u16 = 80;
 /// A network, as hosts and processes use it.
 pub(crate) trait Sockets: Send + Sync {
     /// Listens on a port of the life's host.
-    fn listen(&self, stage: &Arc<Stage>, life: &Arc<Incarnation>, port: u16) -> io::Result<Box<dyn Accept>>;
+    fn listen(&self, run_state: &Arc<RunState>, life: &Arc<Incarnation>, port: u16) -> io::Result<Box<dyn Accept>>;
 
     /// Opens a connection, which may take for ever.
-    fn connect(&self, stage: &Arc<Stage>, life: &Arc<Incarnation>, to: HostId, port: u16) -> Connecting;
+    fn connect(&self, run_state: &Arc<RunState>, life: &Arc<Incarnation>, to: HostId, port: u16) -> Connecting;
 
     /// Breaks off all connections between two hosts.
-    fn break_off(&self, stage: &Stage, a: HostId, b: HostId);
+    fn break_off(&self, run_state: &RunState, a: HostId, b: HostId);
 
     /// One way, now.
-    fn latency_us(&self, stage: &Stage, from: HostId, to: HostId) -> u64;
+    fn latency_us(&self, run_state: &RunState, from: HostId, to: HostId) -> u64;
 
     /// How a host is reached.
     fn reachable(&self, host: HostId) -> Reachable;
@@ -107,8 +107,8 @@ pub(crate) struct SimListener {
 }
 
 impl SimListener {
-    pub(crate) fn bind(stage: &Arc<Stage>, life: &Arc<Incarnation>, port: u16) -> io::Result<Self> {
-        Ok(Self { life: Arc::clone(life), callers: stage.sockets.listen(stage, life, port)? })
+    pub(crate) fn bind(run_state: &Arc<RunState>, life: &Arc<Incarnation>, port: u16) -> io::Result<Self> {
+        Ok(Self { life: Arc::clone(life), callers: run_state.sockets.listen(run_state, life, port)? })
     }
 }
 
@@ -128,7 +128,7 @@ impl axum::serve::Listener for SimListener {
 
 /// Opens a connection to a host. Like the real thing it may take for ever: callers bring a deadline.
 pub(crate) async fn connect(
-    stage: Arc<Stage>,
+    run_state: Arc<RunState>,
     life: Arc<Incarnation>,
     to: NodeName,
     port: u16,
@@ -137,20 +137,20 @@ pub(crate) async fn connect(
         return pending().await;
     }
     // In a cluster this name is a balancer that knows the leader.
-    let to = stage.leader().filter(|_| to == cast::bus()).unwrap_or(to);
+    let to = run_state.leader().filter(|_| to == cast::bus()).unwrap_or(to);
     let refused = || io::Error::new(io::ErrorKind::ConnectionRefused, format!("{to} refuses connections"));
-    let host = stage.id(&to).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("no host {to}")))?;
-    let refuses = stage.faults().refuses(&to);
+    let host = run_state.id(&to).ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("no host {to}")))?;
+    let refuses = run_state.faults().refuses(&to);
     match refuses {
         Some(true) => return pending().await,
         Some(false) => {
-            let one_way_us = stage.sockets.latency_us(&stage, life.id, host);
+            let one_way_us = run_state.sockets.latency_us(&run_state, life.id, host);
             sleep(Duration::from_micros(one_way_us * 2)).await;
             return Err(refused());
         }
         None => {}
     }
-    let connecting = stage.sockets.connect(&stage, &life, host, port);
+    let connecting = run_state.sockets.connect(&run_state, &life, host, port);
     match while_alive(&life, connecting).await {
         Ok(stream) => Ok(SimStream { life, stream }),
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => Err(refused()),
@@ -160,7 +160,7 @@ pub(crate) async fn connect(
 
 /// Reaches a bus, for an instance's driver.
 pub(crate) struct SimConnector {
-    stage: Arc<Stage>,
+    run_state: Arc<RunState>,
     life: Arc<Incarnation>,
     /// `name` or `name:port`.
     authority: String,
@@ -168,13 +168,13 @@ pub(crate) struct SimConnector {
 
 impl SimConnector {
     /// One for each bus, in an order of this host's own.
-    pub(crate) fn all(stage: &Arc<Stage>, life: &Arc<Incarnation>) -> Vec<Self> {
-        let to = |authority| Self { stage: Arc::clone(stage), life: Arc::clone(life), authority };
-        if !stage.plan.is_of_cluster() {
+    pub(crate) fn all(run_state: &Arc<RunState>, life: &Arc<Incarnation>) -> Vec<Self> {
+        let to = |authority| Self { run_state: Arc::clone(run_state), life: Arc::clone(life), authority };
+        if !run_state.plan.is_of_cluster() {
             return vec![to(cast::bus().to_string())];
         }
         let mut buses = cluster::buses();
-        buses.sort_by_key(|bus| stage.chance.number("order of buses", &(&life.host, bus)));
+        buses.sort_by_key(|bus| run_state.chance.number("order of buses", &(&life.host, bus)));
         buses.map(|bus| to(format!("{bus}:{BUS_PORT}"))).into()
     }
 }
@@ -184,7 +184,7 @@ impl Connect for SimConnector {
 
     async fn connect(&self) -> io::Result<SimStream> {
         let host = NodeName::of(self.authority.split(':').next().unwrap_or_default());
-        connect(Arc::clone(&self.stage), Arc::clone(&self.life), host, BUS_PORT).await
+        connect(Arc::clone(&self.run_state), Arc::clone(&self.life), host, BUS_PORT).await
     }
 
     fn host(&self) -> &str {
@@ -192,6 +192,10 @@ impl Connect for SimConnector {
     }
 
     fn redirected(&self, to: &BusAddress) -> io::Result<Self> {
-        Ok(Self { stage: Arc::clone(&self.stage), life: Arc::clone(&self.life), authority: to.authority().to_owned() })
+        Ok(Self {
+            run_state: Arc::clone(&self.run_state),
+            life: Arc::clone(&self.life),
+            authority: to.authority().to_owned(),
+        })
     }
 }

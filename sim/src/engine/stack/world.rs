@@ -14,38 +14,42 @@ use dacapo_core::{
     trace::What,
 };
 
-use super::stage::{Incarnation, Stage};
+use super::run_state::{Incarnation, RunState};
 use crate::{
     engine::{clock, faults::Completing},
     fault::points,
 };
 
 /// What a process of this life is given. `service` is set for instances.
-pub(crate) fn world(stage: &Arc<Stage>, life: &Arc<Incarnation>, service: Option<ServiceName>) -> World {
+pub(crate) fn world(run_state: &Arc<RunState>, life: &Arc<Incarnation>, service: Option<ServiceName>) -> World {
     World {
         node: life.host.clone(),
-        clock: Arc::new(SimClock { stage: Arc::clone(stage), host: life.host.clone() }),
-        entropy: Arc::new(SimEntropy { stage: Arc::clone(stage), life: Arc::clone(life), drawn: AtomicU64::new(0) }),
-        hooks: Arc::new(SimHooks { stage: Arc::clone(stage), life: Arc::clone(life), service }),
+        clock: Arc::new(SimClock { run_state: Arc::clone(run_state), host: life.host.clone() }),
+        entropy: Arc::new(SimEntropy {
+            run_state: Arc::clone(run_state),
+            life: Arc::clone(life),
+            drawn: AtomicU64::new(0),
+        }),
+        hooks: Arc::new(SimHooks { run_state: Arc::clone(run_state), life: Arc::clone(life), service }),
     }
 }
 
 /// The run's time; its wall clock is off while a fault says so.
 struct SimClock {
-    stage: Arc<Stage>,
+    run_state: Arc<RunState>,
     host: NodeName,
 }
 
 impl Clock for SimClock {
     fn now(&self) -> Now {
-        let run_us = self.stage.now().0;
-        clock::now(run_us, self.stage.faults().clocks(&self.host, run_us))
+        let run_us = self.run_state.now().0;
+        clock::now(run_us, self.run_state.faults().clocks(&self.host, run_us))
     }
 }
 
 /// Draws by (seed, host, life, count): what another process draws shifts nothing.
 struct SimEntropy {
-    stage: Arc<Stage>,
+    run_state: Arc<RunState>,
     life: Arc<Incarnation>,
     drawn: AtomicU64,
 }
@@ -55,25 +59,25 @@ impl Entropy for SimEntropy {
         let count = self.drawn.fetch_add(1, Ordering::Relaxed);
         let identity = (self.life.host.as_str(), self.life.number, count);
         // JSON's numbers are exact up to 2^53 in every language, and incarnations travel as JSON.
-        self.stage.chance.number("entropy", &identity) >> 11
+        self.run_state.chance.number("entropy", &identity) >> 11
     }
 }
 
 /// Interferes as the active faults say, and listens for the recorder.
 struct SimHooks {
-    stage: Arc<Stage>,
+    run_state: Arc<RunState>,
     life: Arc<Incarnation>,
     service: Option<ServiceName>,
 }
 
 impl Hooks for SimHooks {
     fn before(&self, point: Point) -> Verdict {
-        if !self.stage.reach(&self.life, point) {
+        if !self.run_state.reach(&self.life, point) {
             return Verdict::Die;
         }
         match (point.name, &self.service) {
             (points::SEND_COMPLETE, Some(service)) => {
-                match self.stage.faults().completing(&self.life.host, service, point.identity) {
+                match self.run_state.faults().completing(&self.life.host, service, point.identity) {
                     Some(Completing::Lost) => Verdict::Lose,
                     Some(Completing::Twice) => Verdict::Twice,
                     Some(Completing::Late(us)) => Verdict::Delay(Duration::from_micros(us)),
@@ -85,9 +89,9 @@ impl Hooks for SimHooks {
     }
 
     fn paused_until(&self) -> Option<Timestamp> {
-        let until = self.stage.faults().paused_until(&self.life.host)?;
+        let until = self.run_state.faults().paused_until(&self.life.host)?;
         // The driver compares with the host's own clock.
-        Some(clock::now(until.0, self.stage.faults().clocks(&self.life.host, until.0)).monotonic)
+        Some(clock::now(until.0, self.run_state.faults().clocks(&self.life.host, until.0)).monotonic)
     }
 
     fn recording(&self) -> bool {
@@ -97,7 +101,7 @@ impl Hooks for SimHooks {
     fn record(&self, node: &NodeName, _now: Now, what: What) {
         // The run's time, not the node's own: a drop handler may ask outside of any tick.
         if !self.life.is_dead() {
-            self.stage.record(node, what);
+            self.run_state.record(node, what);
         }
     }
 }

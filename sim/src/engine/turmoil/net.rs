@@ -26,8 +26,8 @@ use crate::engine::{
     stack::{
         links::{Link, Links},
         network::{HostId, Reachable},
+        run_state::{Incarnation, RunState},
         sockets::{Accept, Connecting, Sockets, Stream},
-        stage::{Incarnation, Stage},
     },
 };
 
@@ -78,17 +78,17 @@ impl Net {
 }
 
 impl Sockets for Net {
-    fn listen(&self, stage: &Arc<Stage>, life: &Arc<Incarnation>, port: u16) -> io::Result<Box<dyn Accept>> {
+    fn listen(&self, run_state: &Arc<RunState>, life: &Arc<Incarnation>, port: u16) -> io::Result<Box<dyn Accept>> {
         // It has to wait for nothing.
         let bound = TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).now_or_never();
         let listener = bound.unwrap_or_else(|| Err(io::ErrorKind::WouldBlock.into()))?;
-        Ok(Box::new(Callers { net: self.clone(), stage: Arc::clone(stage), host: life.id, listener }))
+        Ok(Box::new(Callers { net: self.clone(), run_state: Arc::clone(run_state), host: life.id, listener }))
     }
 
-    fn connect(&self, stage: &Arc<Stage>, life: &Arc<Incarnation>, to: HostId, port: u16) -> Connecting {
+    fn connect(&self, run_state: &Arc<RunState>, life: &Arc<Incarnation>, to: HostId, port: u16) -> Connecting {
         let (net, from) = (self.clone(), life.id);
         let address = self.known().addresses[to.0];
-        let link = self.link(&stage.faults(), from, to);
+        let link = self.link(&run_state.faults(), from, to);
         if self.reachable(to) == Reachable::Refuses {
             // For the crate a host without a process is gone. Here the machine is there, and says so.
             return Box::pin(async move {
@@ -105,7 +105,7 @@ impl Sockets for Net {
         })
     }
 
-    fn break_off(&self, _: &Stage, a: HostId, b: HostId) {
+    fn break_off(&self, _: &RunState, a: HostId, b: HostId) {
         let ends = self.known().ends.clone();
         let between = ends.into_iter().filter(|(host, peer, _)| (*host, *peer) == (a, b) || (*host, *peer) == (b, a));
         for cut in between.filter_map(|(_, _, cut)| cut.upgrade()) {
@@ -113,8 +113,8 @@ impl Sockets for Net {
         }
     }
 
-    fn latency_us(&self, stage: &Stage, from: HostId, to: HostId) -> u64 {
-        self.link(&stage.faults(), from, to).latency_us
+    fn latency_us(&self, run_state: &RunState, from: HostId, to: HostId) -> u64 {
+        self.link(&run_state.faults(), from, to).latency_us
     }
 
     fn reachable(&self, host: HostId) -> Reachable {
@@ -129,7 +129,7 @@ impl Sockets for Net {
 /// Those who want in on a port.
 struct Callers {
     net: Net,
-    stage: Arc<Stage>,
+    run_state: Arc<RunState>,
     host: HostId,
     listener: TcpListener,
 }
@@ -139,7 +139,7 @@ impl Accept for Callers {
         Box::pin(async move {
             let Ok((stream, from)) = self.listener.accept().await else { return pending().await };
             let caller = self.net.host_at(from.ip());
-            (self.net.end(self.host, caller, stream), self.stage.name(caller).clone())
+            (self.net.end(self.host, caller, stream), self.run_state.name(caller).clone())
         })
     }
 }

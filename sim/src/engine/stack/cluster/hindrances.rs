@@ -10,29 +10,29 @@ use crate::{
     cluster::database,
     engine::{
         faults::LinkState,
-        stack::{network::Reachable, stage::Stage},
+        stack::{network::Reachable, run_state::RunState},
     },
 };
 
 impl Cluster {
     /// Records what has changed.
-    pub(super) fn note_hindrances(&mut self, stage: &Stage) {
-        self.servers.primary.session.take_if(|bus| reachable(stage, bus) == Some(Reachable::Refuses));
+    pub(super) fn note_hindrances(&mut self, run_state: &RunState) {
+        self.servers.primary.session.take_if(|bus| reachable(run_state, bus) == Some(Reachable::Refuses));
         for index in 0..self.hindrances.len() {
             let bus = &self.hindrances[index].0;
-            self.paused_until.extend(stage.faults().paused_until(bus).map(|until| (bus.clone(), until)));
-            let hindrance = self.hindrance(stage, bus);
-            note(stage, &mut self.hindrances[index], hindrance);
+            self.paused_until.extend(run_state.faults().paused_until(bus).map(|until| (bus.clone(), until)));
+            let hindrance = self.hindrance(run_state, bus);
+            note(run_state, &mut self.hindrances[index], hindrance);
         }
     }
 
-    pub(super) fn hinder_all(&mut self, stage: &Stage, reason: &'static str) {
-        self.hindrances.iter_mut().for_each(|noted| note(stage, noted, Some(reason)));
+    pub(super) fn hinder_all(&mut self, run_state: &RunState, reason: &'static str) {
+        self.hindrances.iter_mut().for_each(|noted| note(run_state, noted, Some(reason)));
     }
 
-    fn hindrance(&self, stage: &Stage, bus: &NodeName) -> Option<&'static str> {
-        let runs = reachable(stage, bus) == Some(Reachable::Runs);
-        let (faults, now_us, database) = (stage.faults(), stage.now().0, database());
+    fn hindrance(&self, run_state: &RunState, bus: &NodeName) -> Option<&'static str> {
+        let runs = reachable(run_state, bus) == Some(Reachable::Runs);
+        let (faults, now_us, database) = (run_state.faults(), run_state.now().0, database());
         let links = [faults.link_state(bus, &database), faults.link_state(&database, bus)];
         let reasons = [
             (!runs || faults.down(bus, now_us).is_some(), "it is down, or shuts down"),
@@ -54,13 +54,13 @@ impl Cluster {
     }
 }
 
-fn reachable(stage: &Stage, bus: &NodeName) -> Option<Reachable> {
-    stage.id(bus).map(|id| stage.sockets.reachable(id))
+fn reachable(run_state: &RunState, bus: &NodeName) -> Option<Reachable> {
+    run_state.id(bus).map(|id| run_state.sockets.reachable(id))
 }
 
-fn note(stage: &Stage, (bus, noted): &mut (NodeName, Option<&'static str>), hindrance: Option<&'static str>) {
+fn note(run_state: &RunState, (bus, noted): &mut (NodeName, Option<&'static str>), hindrance: Option<&'static str>) {
     if std::mem::replace(noted, hindrance) != hindrance {
         let hindered = hindrance.map(|reason| InCluster::Hindered { reason: reason.to_owned() });
-        stage.record(bus, What::Cluster(hindered.unwrap_or(InCluster::Unhindered {})));
+        run_state.record(bus, What::Cluster(hindered.unwrap_or(InCluster::Unhindered {})));
     }
 }

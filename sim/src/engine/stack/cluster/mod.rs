@@ -25,8 +25,8 @@ use self::{
     servers::Servers,
 };
 use super::{
+    run_state::{Incarnation, RunState},
     sockets::BUS_PORT,
-    stage::{Incarnation, Stage},
 };
 use crate::{cluster::buses, engine::setup, liveness::LogProgress, marks, plan::Plan};
 
@@ -63,20 +63,20 @@ impl Cluster {
     }
 
     /// Does what is due; `has_changed`: faults or hosts have. When the next thing is due.
-    pub(super) fn tend(&mut self, stage: &Stage, has_changed: bool) -> u64 {
-        let now_us = stage.now().0;
+    pub(super) fn tend(&mut self, run_state: &RunState, has_changed: bool) -> u64 {
+        let now_us = run_state.now().0;
         // A call that will be late hinders its bus from now on, though nothing is due before it arrives.
         let has_struck = self.open.values().any(|open| open.is_struck);
         if has_changed || has_struck || self.due_us() <= now_us {
             if has_changed || self.servers.condition.until_us <= now_us {
-                self.follow_faults(stage);
+                self.follow_faults(run_state);
             }
             while let Some(due) = self.agenda.first_entry().filter(|due| due.key().0 <= now_us) {
                 let step = due.remove();
-                self.take(stage, step);
+                self.take(run_state, step);
             }
             self.open.retain(|_, open| open.is_awaited());
-            self.note_hindrances(stage);
+            self.note_hindrances(run_state);
         }
         self.due_us()
     }
@@ -85,27 +85,27 @@ impl Cluster {
         self.agenda.keys().next().map_or(u64::MAX, |(at_us, _)| *at_us).min(self.servers.condition.until_us)
     }
 
-    fn plan(&mut self, stage: &Stage, after_us: u64, step: Step) {
+    fn plan(&mut self, run_state: &RunState, after_us: u64, step: Step) {
         self.planned += 1;
-        self.agenda.insert((stage.now().0 + after_us, self.planned), step);
+        self.agenda.insert((run_state.now().0 + after_us, self.planned), step);
     }
 }
 
 /// The store port of one life of a bus, with the times of production.
-pub(super) fn member(stage: &Arc<Stage>, life: &Arc<Incarnation>, world: &World) -> Member {
+pub(super) fn member(run_state: &Arc<RunState>, life: &Arc<Incarnation>, world: &World) -> Member {
     let mut config = Config::new(format!("http://{}:{BUS_PORT}", life.host));
-    config.planted = setup::planted(&stage.plan);
-    Member::new(Arc::new(calls::client(stage, life)), world.clone(), config)
+    config.planted = setup::planted(&run_state.plan);
+    Member::new(Arc::new(calls::client(run_state, life)), world.clone(), config)
 }
 
 /// The operator: accepts every loss that has halted the buses.
-pub(super) async fn accept_losses(stage: Arc<Stage>, life: Arc<Incarnation>) {
-    let database = calls::client(&stage, &life);
+pub(super) async fn accept_losses(run_state: Arc<RunState>, life: Arc<Incarnation>) {
+    let database = calls::client(&run_state, &life);
     loop {
         sleep(OPERATOR_LOOKS).await;
-        let holder = stage.chance.number("accepts a loss", &stage.now());
+        let holder = run_state.chance.number("accepts a loss", &run_state.now());
         if let Ok(Ok(Some(_))) = timeout(OPERATOR_LOOKS, accept_loss(&database, holder)).await {
-            stage.mark(&life.host, marks::cluster::LOSS_ACCEPTED);
+            run_state.mark(&life.host, marks::cluster::LOSS_ACCEPTED);
         }
     }
 }

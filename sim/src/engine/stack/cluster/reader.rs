@@ -27,8 +27,8 @@ use crate::{
         setup,
         stack::{
             hostile_client::{UPGRADE, text},
+            run_state::{Incarnation, RunState},
             sockets::{BUS_PORT, SimStream, connect},
-            stage::{Incarnation, Stage},
         },
     },
     marks::cluster as marks,
@@ -42,13 +42,13 @@ const VISIT: Duration = Duration::from_millis(1_800);
 const OVERLAP: u64 = 2;
 
 /// Runs until it is dropped.
-pub(in crate::engine::stack) async fn run(stage: Arc<Stage>, life: Arc<Incarnation>) {
-    let reader = Reader { stage, life, seen: AtomicU64::new(0) };
+pub(in crate::engine::stack) async fn run(run_state: Arc<RunState>, life: Arc<Incarnation>) {
+    let reader = Reader { run_state, life, seen: AtomicU64::new(0) };
     join_all(buses().iter().map(|bus| reader.visit_again_and_again(bus))).await;
 }
 
 struct Reader {
-    stage: Arc<Stage>,
+    run_state: Arc<RunState>,
     life: Arc<Incarnation>,
     /// The position that it was last shown.
     seen: AtomicU64,
@@ -64,14 +64,14 @@ struct Visit<'a> {
 
 impl Reader {
     async fn visit_again_and_again(&self, bus: &NodeName) {
-        let stage = &self.stage;
+        let run_state = &self.run_state;
         loop {
-            let identity = (bus, stage.now());
-            sleep(Duration::from_millis(stage.chance.between("reader pauses", &identity, PAUSE_MS))).await;
-            let asked = stage.with_recorder(|recorder| recorder.step()).unwrap_or_default();
+            let identity = (bus, run_state.now());
+            sleep(Duration::from_millis(run_state.chance.between("reader pauses", &identity, PAUSE_MS))).await;
+            let asked = run_state.with_recorder(|recorder| recorder.step()).unwrap_or_default();
             let visit = Visit { reader: self, bus, asked, seen: Position(self.seen.load(Ordering::Relaxed)) };
             // A bus may refuse, or be gone: only what it shows is judged.
-            let _ = match stage.chance.between("reader asks", &identity, (0, 9)) {
+            let _ = match run_state.chance.between("reader asks", &identity, (0, 9)) {
                 0 => timeout(VISIT, visit.follow()).await,
                 1 => timeout(VISIT, visit.rebuild()).await,
                 _ => timeout(VISIT, visit.query()).await,
@@ -133,10 +133,10 @@ impl Visit<'_> {
 
     /// What follows the head of an answer with this status. In HTTP/1.0 that is the body as it is, without chunks.
     async fn ask(&self, target: &str, headers: &str, status: &str) -> Option<BufReader<SimStream>> {
-        let (Reader { stage, life, .. }, bus) = (self.reader, self.bus);
+        let (Reader { run_state, life, .. }, bus) = (self.reader, self.bus);
         let mut stream =
-            BufReader::new(connect(Arc::clone(stage), Arc::clone(life), bus.clone(), BUS_PORT).await.ok()?);
-        let secret = stage.plan.settings.guarded.then(|| setup::secret(setup::OPERATOR));
+            BufReader::new(connect(Arc::clone(run_state), Arc::clone(life), bus.clone(), BUS_PORT).await.ok()?);
+        let secret = run_state.plan.settings.guarded.then(|| setup::secret(setup::OPERATOR));
         let token = secret.map(|secret| format!("authorization: Bearer {}\r\n", secret.reveal())).unwrap_or_default();
         stream.write_all(format!("GET {target}\r\nhost: {bus}\r\n{token}{headers}\r\n").as_bytes()).await.ok()?;
         let mut head = String::new();
@@ -145,16 +145,16 @@ impl Visit<'_> {
     }
 
     fn note(&self, after: Position, events: Vec<Arc<Event>>, end: Position) {
-        let Reader { stage, life, seen } = self.reader;
+        let Reader { run_state, life, seen } = self.reader;
         seen.store(end.0, Ordering::Relaxed);
         let read =
             InCluster::Read { bus: self.bus.clone(), asked: self.asked, after, at_least: self.seen, events, end };
-        stage.record(&life.host, What::Cluster(read));
+        run_state.record(&life.host, What::Cluster(read));
     }
 
     fn mark(&self, at_standby: &str) {
-        if self.reader.stage.leader().as_ref() != Some(self.bus) {
-            self.reader.stage.mark(&self.reader.life.host, at_standby);
+        if self.reader.run_state.leader().as_ref() != Some(self.bus) {
+            self.reader.run_state.mark(&self.reader.life.host, at_standby);
         }
     }
 }

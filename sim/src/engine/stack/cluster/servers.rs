@@ -17,7 +17,7 @@ use crate::{
     database::{primary::Primary, server::Server},
     engine::{
         faults::{Down, FaultTable},
-        stack::stage::Stage,
+        stack::run_state::RunState,
     },
     fault::Harm,
     liveness::LogProgress,
@@ -168,30 +168,30 @@ impl Servers {
 
 impl Cluster {
     /// Brings the servers to where the faults want them.
-    pub(super) fn follow_faults(&mut self, stage: &Stage) {
-        let condition = Condition::of(&stage.faults(), stage.now().0);
+    pub(super) fn follow_faults(&mut self, run_state: &RunState) {
+        let condition = Condition::of(&run_state.faults(), run_state.now().0);
         let before = std::mem::replace(&mut self.servers.condition, condition);
         if before.primary.is_none() && self.servers.condition.primary.is_some() {
-            self.crash(stage);
+            self.crash(run_state);
         }
-        for promotion in self.due_promotions(stage) {
-            self.promote(stage, &promotion);
+        for promotion in self.due_promotions(run_state) {
+            self.promote(run_state, &promotion);
         }
-        self.servers.former.take_if(|_| stage.faults().is_healed());
+        self.servers.former.take_if(|_| run_state.faults().is_healed());
         let Servers { condition, primary, .. } = &self.servers;
         if before.primary.is_some() && condition.primary.is_none() && primary.has_commit_after(primary.replicated) {
-            stage.mark(&database(), marks::UNREPLICATED_VISIBLE);
+            run_state.mark(&database(), marks::UNREPLICATED_VISIBLE);
         }
         if !before.replicates() {
-            self.plan(stage, 0, Step::Confirm(primary.written));
+            self.plan(run_state, 0, Step::Confirm(primary.written));
         }
     }
 
     /// Takes note of the failovers that have begun, and returns those that have ended.
-    fn due_promotions(&mut self, stage: &Stage) -> Vec<Promotion> {
-        let behind = stage.with_recorder(|recorder| (self.servers.primary.replicated, recorder.step()));
+    fn due_promotions(&mut self, run_state: &RunState) -> Vec<Promotion> {
+        let behind = run_state.with_recorder(|recorder| (self.servers.primary.replicated, recorder.step()));
         let mut ended = std::mem::take(&mut self.servers.promotions);
-        for (fault, _) in stage.faults().active() {
+        for (fault, _) in run_state.faults().active() {
             let begun = match fault.what {
                 Harm::Failover { lingers_us, clock_us, .. } => Promotion { behind: None, lingers_us, clock_us },
                 Harm::LossyFailover { .. } => Promotion { behind, ..Promotion::default() },
@@ -202,17 +202,17 @@ impl Cluster {
         ended.into_values().collect()
     }
 
-    fn crash(&mut self, stage: &Stage) {
+    fn crash(&mut self, run_state: &RunState) {
         self.servers.crashes += 1;
         for call in self.servers.primary.crash() {
-            self.break_off(stage, call);
+            self.break_off(run_state, call);
         }
     }
 
-    fn promote(&mut self, stage: &Stage, promotion: &Promotion) {
-        self.crash(stage);
-        self.hinder_all(stage, "the database fails over");
-        let (servers, now_us) = (&mut self.servers, stage.now().0);
+    fn promote(&mut self, run_state: &RunState, promotion: &Promotion) {
+        self.crash(run_state);
+        self.hinder_all(run_state, "the database fails over");
+        let (servers, now_us) = (&mut self.servers, run_state.now().0);
         let durable = servers.primary.replicated;
         let kept = promotion.behind.map_or(durable, |(kept, _)| kept.min(durable));
         let former = servers.primary.promote(kept);
@@ -221,15 +221,15 @@ impl Cluster {
         servers.rewinds_at_us = now_us + REWIND_US;
         servers.clock_ahead_us = servers.clock_ahead_us.saturating_add(promotion.clock_us);
         let position = servers.primary.server.row().end.position;
-        stage.record(&database(), What::Cluster(InCluster::FailedOver { kept, lost, position }));
+        run_state.record(&database(), What::Cluster(InCluster::FailedOver { kept, lost, position }));
         if let Some((_, as_of)) = promotion.behind.filter(|_| lost > 0) {
             let mut progress = servers.no_progress.clone();
             for commit in servers.primary.server.visible().iter().filter_map(|entry| entry.commit.as_ref()) {
                 progress.observe(commit);
             }
-            *stage.progress() = progress;
-            stage.record(&database(), What::LogReplaced { as_of, position });
+            *run_state.progress() = progress;
+            run_state.record(&database(), What::LogReplaced { as_of, position });
         }
-        self.drain(stage);
+        self.drain(run_state);
     }
 }

@@ -16,8 +16,8 @@ use super::{EndId, HostId, Moment, Network, Reachable};
 use crate::engine::{
     side::Side,
     stack::{
+        run_state::{Incarnation, RunState},
         sockets::{Accept, Connecting, Sockets, Stream},
-        stage::{Incarnation, Stage},
     },
 };
 
@@ -40,40 +40,40 @@ impl Wires {
     }
 
     /// Acts on the network, or looks at it. The engine is woken in time for what was sent.
-    pub(crate) fn act<R>(&self, stage: &Stage, act: impl FnOnce(&mut Network, Moment<'_>) -> R) -> R {
-        let now_us = stage.now().0;
-        let faults = stage.faults();
+    pub(crate) fn act<R>(&self, run_state: &RunState, act: impl FnOnce(&mut Network, Moment<'_>) -> R) -> R {
+        let now_us = run_state.now().0;
+        let faults = run_state.faults();
         let mut network = self.lock();
         let result = act(&mut network, Moment { now_us, faults: &faults });
         if let Some(due_us) = network.due_us() {
-            stage.attend_by(due_us);
+            run_state.attend_by(due_us);
         }
         result
     }
 }
 
 impl Sockets for Wires {
-    fn listen(&self, stage: &Arc<Stage>, life: &Arc<Incarnation>, port: u16) -> io::Result<Box<dyn Accept>> {
-        self.act(stage, |network, _| network.listen(life, port))?;
-        Ok(Box::new(Callers { wires: self.clone(), stage: Arc::clone(stage), life: Arc::clone(life), port }))
+    fn listen(&self, run_state: &Arc<RunState>, life: &Arc<Incarnation>, port: u16) -> io::Result<Box<dyn Accept>> {
+        self.act(run_state, |network, _| network.listen(life, port))?;
+        Ok(Box::new(Callers { wires: self.clone(), run_state: Arc::clone(run_state), life: Arc::clone(life), port }))
     }
 
-    fn connect(&self, stage: &Arc<Stage>, life: &Arc<Incarnation>, to: HostId, port: u16) -> Connecting {
-        let connection = self.act(stage, |network, moment| network.open(moment, life.id, to, port));
+    fn connect(&self, run_state: &Arc<RunState>, life: &Arc<Incarnation>, to: HostId, port: u16) -> Connecting {
+        let connection = self.act(run_state, |network, moment| network.open(moment, life.id, to, port));
         let id = (connection, Side::Caller);
-        let stream = End { wires: self.clone(), stage: Arc::clone(stage), life: Arc::clone(life), id };
+        let stream = End { wires: self.clone(), run_state: Arc::clone(run_state), life: Arc::clone(life), id };
         Box::pin(async move {
             poll_fn(|context| stream.act(|network, _| network.poll_opened(connection, context))).await?;
             Ok(Box::new(stream) as Box<dyn Stream>)
         })
     }
 
-    fn break_off(&self, stage: &Stage, a: HostId, b: HostId) {
-        self.act(stage, |network, _| network.break_off(a, b));
+    fn break_off(&self, run_state: &RunState, a: HostId, b: HostId) {
+        self.act(run_state, |network, _| network.break_off(a, b));
     }
 
-    fn latency_us(&self, stage: &Stage, from: HostId, to: HostId) -> u64 {
-        self.act(stage, |network, moment| network.latency_us(moment.faults, from, to))
+    fn latency_us(&self, run_state: &RunState, from: HostId, to: HostId) -> u64 {
+        self.act(run_state, |network, moment| network.latency_us(moment.faults, from, to))
     }
 
     fn reachable(&self, host: HostId) -> Reachable {
@@ -88,14 +88,14 @@ impl Sockets for Wires {
 /// One end of a connection.
 struct End {
     wires: Wires,
-    stage: Arc<Stage>,
+    run_state: Arc<RunState>,
     life: Arc<Incarnation>,
     id: EndId,
 }
 
 impl End {
     fn act<R>(&self, act: impl FnOnce(&mut Network, Moment<'_>) -> R) -> R {
-        self.wires.act(&self.stage, act)
+        self.wires.act(&self.run_state, act)
     }
 }
 
@@ -129,14 +129,14 @@ impl Drop for End {
 /// Those who want in on a port.
 struct Callers {
     wires: Wires,
-    stage: Arc<Stage>,
+    run_state: Arc<RunState>,
     life: Arc<Incarnation>,
     port: u16,
 }
 
 impl Drop for Callers {
     fn drop(&mut self) {
-        self.wires.act(&self.stage, |network, moment| network.deafen(moment, &self.life, self.port));
+        self.wires.act(&self.run_state, |network, moment| network.deafen(moment, &self.life, self.port));
     }
 }
 
@@ -144,13 +144,13 @@ impl Accept for Callers {
     fn accept(&mut self) -> BoxFuture<'_, (Box<dyn Stream>, NodeName)> {
         Box::pin(async move {
             let accepted = poll_fn(|context| {
-                self.wires.act(&self.stage, |network, _| network.poll_accept(&self.life, self.port, context))
+                self.wires.act(&self.run_state, |network, _| network.poll_accept(&self.life, self.port, context))
             });
             let (connection, caller) = accepted.await;
             let id = (connection, Side::Listener);
-            let (stage, life) = (Arc::clone(&self.stage), Arc::clone(&self.life));
-            let stream: Box<dyn Stream> = Box::new(End { wires: self.wires.clone(), stage, life, id });
-            (stream, self.stage.name(caller).clone())
+            let (run_state, life) = (Arc::clone(&self.run_state), Arc::clone(&self.life));
+            let stream: Box<dyn Stream> = Box::new(End { wires: self.wires.clone(), run_state, life, id });
+            (stream, self.run_state.name(caller).clone())
         })
     }
 }

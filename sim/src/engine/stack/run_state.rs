@@ -79,7 +79,7 @@ impl Incarnation {
 }
 
 /// Shared by everything in a run.
-pub(crate) struct Stage {
+pub(crate) struct RunState {
     pub(crate) plan: Arc<Plan>,
     pub(crate) releases: Releases,
     pub(crate) chance: Chance,
@@ -124,8 +124,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Stage {
-    /// Sets the stage. Within the run's runtime, for its time begins now.
+impl RunState {
+    /// Must be called within the run's runtime, because its time begins now.
     pub(crate) fn new(
         plan: Arc<Plan>,
         chance: Chance,

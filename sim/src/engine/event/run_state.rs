@@ -98,7 +98,7 @@ pub(super) struct View {
 
 /// Shared by everything in a run.
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
-pub(super) struct Stage {
+pub(super) struct RunState {
     pub(super) plan: Arc<Plan>,
     pub(super) releases: Releases,
     pub(super) chance: Chance,
@@ -134,7 +134,7 @@ pub(super) struct Stage {
     simulator: NodeName,
 }
 
-impl Stage {
+impl RunState {
     pub(super) fn new(
         plan: Arc<Plan>,
         chance: Chance,

@@ -1,4 +1,4 @@
-//! The course of a run on a full-stack engine: phases, faults that begin and end by the time, and the end.
+//! The loop of a run on a full-stack engine: phases, faults that begin and end by the time, and the end.
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -9,8 +9,8 @@ use dacapo_properties::Scenario;
 use super::{
     hosts::{Hosts, Machines, Role},
     links::Links,
+    run_state::RunState,
     sockets::Sockets,
-    stage::Stage,
 };
 use crate::{
     cast::{self, Cast},
@@ -29,13 +29,13 @@ use crate::{
     run::RunOptions,
 };
 
-/// Sets the stage for a plan. Where the runtime tells the time, this is called within it.
-pub(crate) fn stage(
+/// Makes the state in which the run of a plan begins. Where the runtime tells the time, this is called within it.
+pub(crate) fn initial_state(
     scenario: &dyn Scenario,
     plan: &Plan,
     options: &RunOptions,
     network: impl FnOnce(Links) -> Box<dyn Sockets>,
-) -> Arc<Stage> {
+) -> Arc<RunState> {
     let judge = phases::judge(scenario, plan);
     let recorder =
         Recorder::new(judge, options.keep, options.until, options.tamper.clone()).tapped_by(options.tap.clone());
@@ -46,9 +46,9 @@ pub(crate) fn stage(
     let progress = liveness::LogProgress::new(scenario.may_be_skipped()).giving_up(releases.obsolete(scenario));
     let plan = Arc::new(plan.clone());
     let names = names(&cast, &plan);
-    let mut stage = Stage::new(plan, chance, recorder, progress, names, instances, network);
-    stage.releases = releases;
-    Arc::new(stage)
+    let mut run_state = RunState::new(plan, chance, recorder, progress, names, instances, network);
+    run_state.releases = releases;
+    Arc::new(run_state)
 }
 
 /// All hosts: those of the cast, and extra instances last, so that taking an extra instance out of the plan leaves all
@@ -103,14 +103,14 @@ fn add_hosts<M: Machines>(scenario: &dyn Scenario, plan: &Plan, hosts: &mut Host
 
 /// What became of a run, whose hosts may be gone.
 pub(crate) struct Ended {
-    pub(crate) stage: Arc<Stage>,
+    pub(crate) run_state: Arc<RunState>,
     pub(crate) now_us: u64,
     panicked: bool,
     stuck: bool,
 }
 
 /// A run under way.
-pub(crate) struct Course<'a, M> {
+pub(crate) struct RunLoop<'a, M> {
     scenario: &'a dyn Scenario,
     watch: &'a Watch,
     services: Vec<ServiceName>,
@@ -123,71 +123,71 @@ pub(crate) struct Course<'a, M> {
 }
 
 impl Ended {
-    pub(crate) fn new(stage: &Arc<Stage>) -> Self {
-        Self { stage: Arc::clone(stage), now_us: 0, panicked: false, stuck: false }
+    pub(crate) fn new(run_state: &Arc<RunState>) -> Self {
+        Self { run_state: Arc::clone(run_state), now_us: 0, panicked: false, stuck: false }
     }
 
     pub(crate) fn accuse_panic(&mut self, watch: &Watch) {
         self.panicked = true;
         let message = watch.first().unwrap_or_else(|| "a host ended with an error".to_owned());
-        self.stage.with_recorder(|recorder| recorder.accuse(phases::panicked(recorder.step(), message)));
+        self.run_state.with_recorder(|recorder| recorder.accuse(phases::panicked(recorder.step(), message)));
     }
 
     /// What the engine knows at the end.
     pub(crate) fn carried(self) -> Carried {
-        let Self { stage, now_us, panicked, stuck } = self;
-        let (events, operations) = (stage.progress().position().0, stage.pending().counts());
-        let recorded = stage.take_recorder().map(Recorder::into_parts);
+        let Self { run_state, now_us, panicked, stuck } = self;
+        let (events, operations) = (run_state.progress().position().0, run_state.pending().counts());
+        let recorded = run_state.take_recorder().map(Recorder::into_parts);
         let recorded = recorded.unwrap_or_else(|| panic!("the recorder is taken once, here"));
         Carried { recorded, simulated_us: now_us, events, operations, panicked, stuck }
     }
 }
 
-impl<'a, M: Machines> Course<'a, M> {
+impl<'a, M: Machines> RunLoop<'a, M> {
     pub(crate) fn begin(scenario: &'a dyn Scenario, watch: &'a Watch, machines: M, ended: &'a mut Ended) -> Self {
-        let stage = Arc::clone(&ended.stage);
+        let run_state = Arc::clone(&ended.run_state);
         let services = scenario.services().into_iter().map(|service| service.name).collect();
-        let mut hosts = Hosts::new(&stage, machines);
-        add_hosts(scenario, &stage.plan, &mut hosts);
-        let past = scenario.past().inspect(|past| _ = stage.call_store(|store| store.begin_with(past)));
-        if let Some(commit) = past.or_else(|| older::content_of(&stage.plan)) {
-            stage.observe(&commit);
-            stage.record(&cast::bus(), What::Found { commit });
+        let mut hosts = Hosts::new(&run_state, machines);
+        add_hosts(scenario, &run_state.plan, &mut hosts);
+        let past = scenario.past().inspect(|past| _ = run_state.call_store(|store| store.begin_with(past)));
+        if let Some(commit) = past.or_else(|| older::content_of(&run_state.plan)) {
+            run_state.observe(&commit);
+            run_state.record(&cast::bus(), What::Found { commit });
         }
         Self { scenario, watch, services, hosts, phase: Phase::Faults, due_us: 0, seen: None, ended }
     }
 
     /// Looks after the run. When it must be looked after again, unless something needs it before; none if it is over.
     pub(crate) fn look(&mut self) -> Option<u64> {
-        let stage = Arc::clone(&self.ended.stage);
-        let now_us = stage.now().0;
+        let run_state = Arc::clone(&self.ended.run_state);
+        let now_us = run_state.now().0;
         self.ended.now_us = now_us;
-        if self.phase == Phase::Faults && now_us >= stage.plan.settings.duration_us {
+        if self.phase == Phase::Faults && now_us >= run_state.plan.settings.duration_us {
             self.phase = Phase::Healed { until_us: now_us + self.heal() };
         }
         if now_us >= self.due_us {
             self.change_faults();
         }
-        self.hosts.machines.tend_network(&stage);
-        let changes = stage.faults().changes();
-        let has_changed = stage.take_hosts_changed() || now_us >= self.due_us || self.seen != Some(changes);
+        self.hosts.machines.tend_network(&run_state);
+        let changes = run_state.faults().changes();
+        let has_changed = run_state.take_hosts_changed() || now_us >= self.due_us || self.seen != Some(changes);
         if has_changed {
             self.hosts.tend(now_us);
-            let faults = stage.faults();
+            let faults = run_state.faults();
             self.seen = Some(faults.changes());
             let due = faults.next_change_us(now_us).into_iter().chain(self.hosts.due_us(now_us));
             self.due_us = due.min().unwrap_or(u64::MAX);
         }
-        let database_us = stage.cluster().map_or(u64::MAX, |mut cluster| cluster.tend(&stage, has_changed));
+        let database_us = run_state.cluster().map_or(u64::MAX, |mut cluster| cluster.tend(&run_state, has_changed));
         if self.watch.first().is_some() {
             self.ended.accuse_panic(self.watch);
         }
-        if stage.with_recorder(|recorder| recorder.is_closed()).unwrap_or(true) {
+        if run_state.with_recorder(|recorder| recorder.is_closed()).unwrap_or(true) {
             return None;
         }
         let (next, until_us) = match self.phase {
-            Phase::Faults => (self.phase, stage.plan.settings.duration_us),
-            Phase::Healed { .. } if stage.take_work_changed() && self.is_done() => {
+            Phase::Faults => (self.phase, run_state.plan.settings.duration_us),
+            Phase::Healed { .. } if run_state.take_work_changed() && self.is_done() => {
                 let until_us = now_us + SETTLE_US;
                 (Phase::Settling { until_us }, until_us)
             }
@@ -198,8 +198,8 @@ impl<'a, M: Machines> Course<'a, M> {
                 (Phase::Inspecting { until_us }, now_us)
             }
             // A service with timers sends by itself: a run ends between two of its events, and not in the midst of one.
-            Phase::Inspecting { .. } if stage.take_work_changed() && self.is_done() => {
-                stage.with_recorder(Recorder::finish);
+            Phase::Inspecting { .. } if run_state.take_work_changed() && self.is_done() => {
+                run_state.with_recorder(Recorder::finish);
                 return None;
             }
             Phase::Healed { until_us } | Phase::Inspecting { until_us } if now_us >= until_us => {
@@ -216,32 +216,32 @@ impl<'a, M: Machines> Course<'a, M> {
 
     /// The customers look at everything. When they must be done.
     fn inspect(&self) -> u64 {
-        let stage = &self.ended.stage;
-        let inspections = phases::inspections(self.scenario, &stage.plan);
-        let bound_us = liveness::bound_us(&stage.plan.settings, inspections.len() as u64);
-        stage.write(|pending| inspections.into_iter().for_each(|inspection| pending.add(inspection)));
-        stage.inspecting.store(true, Ordering::Relaxed);
+        let run_state = &self.ended.run_state;
+        let inspections = phases::inspections(self.scenario, &run_state.plan);
+        let bound_us = liveness::bound_us(&run_state.plan.settings, inspections.len() as u64);
+        run_state.write(|pending| inspections.into_iter().for_each(|inspection| pending.add(inspection)));
+        run_state.inspecting.store(true, Ordering::Relaxed);
         self.ended.now_us + bound_us
     }
 
     fn is_done(&self) -> bool {
-        phases::is_done(&self.ended.stage.pending(), &self.ended.stage.progress(), &self.services)
+        phases::is_done(&self.ended.run_state.pending(), &self.ended.run_state.progress(), &self.services)
     }
 
     /// Faults begin and end by the time.
     fn change_faults(&mut self) {
-        let (stage, now_us) = (&self.ended.stage, self.ended.now_us);
+        let (run_state, now_us) = (&self.ended.run_state, self.ended.now_us);
         let (begun, ended) = {
-            let mut faults = stage.faults();
+            let mut faults = run_state.faults();
             (faults.begin_due(now_us), faults.end_due(now_us))
         };
         for fault in begun {
-            stage.begin(fault);
+            run_state.begin(fault);
         }
         self.hosts.keep_backups();
         for fault in ended {
-            stage.record(&simulator(), What::FaultEnded { fault });
-            let kept = stage.backups().take(fault);
+            run_state.record(&simulator(), What::FaultEnded { fault });
+            let kept = run_state.backups().take(fault);
             if let Some(kept) = kept {
                 self.hosts.put_backup_in_place(kept, now_us);
             }
@@ -250,21 +250,21 @@ impl<'a, M: Machines> Course<'a, M> {
 
     /// Ends all faults; the bound within which everything must be done.
     fn heal(&self) -> u64 {
-        let stage = &self.ended.stage;
-        stage.healed.store(true, Ordering::Relaxed);
-        let (mut faults, progress, pending) = (stage.faults(), stage.progress(), stage.pending());
-        phases::heal(&stage.plan.settings, faults.heal(self.ended.now_us), &progress, &pending, |what| {
-            stage.record(&simulator(), what);
+        let run_state = &self.ended.run_state;
+        run_state.healed.store(true, Ordering::Relaxed);
+        let (mut faults, progress, pending) = (run_state.faults(), run_state.progress(), run_state.pending());
+        phases::heal(&run_state.plan.settings, faults.heal(self.ended.now_us), &progress, &pending, |what| {
+            run_state.record(&simulator(), what);
         })
     }
 
     /// The bound is over: the properties say what is missing, and if they see nothing, the engine does.
     fn give_up(&mut self) {
         self.ended.stuck = true;
-        let stage = &self.ended.stage;
-        stage.with_recorder(Recorder::finish);
-        let violation = phases::stuck(&stage.pending(), &stage.progress());
-        stage.with_recorder(|recorder| {
+        let run_state = &self.ended.run_state;
+        run_state.with_recorder(Recorder::finish);
+        let violation = phases::stuck(&run_state.pending(), &run_state.progress());
+        run_state.with_recorder(|recorder| {
             if recorder.violation().is_none() {
                 recorder.accuse(violation);
             }
