@@ -29,9 +29,9 @@ use tokio::{pin, sync::mpsc, time::sleep};
 use super::{
     outbox::{CloseReason, Full, Item, Outbox},
     points,
+    read_filter::{FrameReader, change_refused},
     shared::{Arrival, Phase, Shared},
     shutdown::Shutdown,
-    sight::{FrameReader, change_refused},
     spans::Watch,
     standby,
 };

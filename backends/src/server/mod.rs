@@ -8,7 +8,7 @@
 //! | `accept` | accepting connections, within limits |
 //! | `descriptors` | how many connections fit into the files that a process may have open |
 //! | `access` | tokens, and what they allow |
-//! | `sight` | what a reader is shown |
+//! | `read_filter` | what a reader is shown |
 //! | `socket` | one WebSocket: frames in, frames out |
 //! | `old` | the protocol of the platform that Dacapo succeeds |
 //! | `outbox` | frames that wait to be sent on a connection |
@@ -37,9 +37,9 @@ mod outbox;
 mod permit;
 pub mod points;
 mod rate;
+mod read_filter;
 mod shared;
 mod shutdown;
-mod sight;
 mod socket;
 pub mod spans;
 mod standby;

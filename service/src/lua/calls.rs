@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 
 use super::{
     LuaService, LuaState,
-    ground::Ground,
     numbers::Counted,
     old::HINT,
     registered::Handler,
     run::{Doing, Run, Sent},
     value,
+    visible_state::VisibleState,
     vm::{CallError, Called, Look, is_old},
 };
 use crate::service::{Context, Inconsistent, Interrupt, Method, Request, Response, Route};
@@ -52,10 +52,10 @@ impl LuaService {
     pub(super) fn listen(
         &self,
         event: &Event,
-        ground: &Ground,
+        visible: &VisibleState,
         context: &mut Context<'_, LuaState>,
     ) -> Result<Run, Interrupt> {
-        self.listen_after(Run::idle(), event, ground, context)
+        self.listen_after(Run::idle(), event, visible, context)
     }
 
     /// The same on top of what another call wrote.
@@ -63,10 +63,10 @@ impl LuaService {
         &self,
         former: Run,
         event: &Event,
-        ground: &Ground,
+        visible: &VisibleState,
         context: &mut Context<'_, LuaState>,
     ) -> Result<Run, Interrupt> {
-        self.call_listeners(former, event, &mut |asked| self.look_at(context, Some(ground), asked))
+        self.call_listeners(former, event, &mut |asked| self.look_at(context, Some(visible), asked))
     }
 
     pub(super) fn call_listeners(

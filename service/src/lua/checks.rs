@@ -17,9 +17,9 @@ use serde_json::Value;
 use super::{
     LuaService,
     calls::{Left, interrupt_of},
-    ground::Ground,
     run::{Run, Sent, Written},
     state::LuaState,
+    visible_state::VisibleState,
     vm::CallError,
 };
 use crate::service::{Context, Interrupt, Response};
@@ -62,10 +62,10 @@ pub(super) fn shown(value: Option<&Arc<Value>>) -> String {
     }
 }
 
-/// How the rebuild handler fails, or what it does otherwise in a second call on the same ground; no flaw if it does
+/// How the rebuild handler fails, or what it does otherwise in a second call in the same state; no flaw if it does
 /// neither.
-pub(super) fn of_rebuild(service: &LuaService, event: &Event, ground: &Ground) -> (Check, Option<String>) {
-    let base = |key: &str| service.on_ground(ground, key);
+pub(super) fn of_rebuild(service: &LuaService, event: &Event, visible: &VisibleState) -> (Check, Option<String>) {
+    let base = |key: &str| service.visible_value(visible, key);
     let call = || service.rebuild(event, &mut |asked| Ok(base(asked)));
     let (Some(first), Some(again)) = (call(), call()) else { return (Check::Errors, None) };
     if let Err(CallError::Failed(sentence)) = first.result {
@@ -77,10 +77,15 @@ pub(super) fn of_rebuild(service: &LuaService, event: &Event, ground: &Ground) -
 }
 
 /// What the rebuild handler makes otherwise than the listener did; none if they agree.
-pub(super) fn against_rebuild(service: &LuaService, event: &Event, ground: &Ground, run: &Run) -> Option<String> {
+pub(super) fn against_rebuild(
+    service: &LuaService,
+    event: &Event,
+    visible: &VisibleState,
+    run: &Run,
+) -> Option<String> {
     // Who writes in the rebuild handler alone has said it once.
     run.writes.keys().find(|key| !run.has_taken(key))?;
-    let base = |key: &str| service.on_ground(ground, key);
+    let base = |key: &str| service.visible_value(visible, key);
     let Some(called) = service.rebuild(event, &mut |asked| Ok(base(asked))) else {
         let (first, Written { value, line }) =
             run.writes.iter().find(|(key, _)| !run.has_taken(key) && !service.is_sent_on(key, event, run))?;
@@ -117,7 +122,7 @@ pub(super) fn against_rebuild(service: &LuaService, event: &Event, ground: &Grou
     ))
 }
 
-/// What a second call on the same ground does otherwise than the first; none if it does the same.
+/// What a second call in the same state does otherwise than the first; none if it does the same.
 pub(super) fn against_again(first: &Run, again: &Result<Run, Interrupt>) -> Option<String> {
     let again = match again {
         Ok(run) => run,

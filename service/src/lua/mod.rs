@@ -8,7 +8,7 @@
 //! | `vm`, `prelude.lua`, `api`, `date`, `decimal`, `http` | the sandbox, and the tables that a script can use |
 //! | `registered`, `run`, `value`, `stack` | the functions that a script registers; one call; conversion between Lua and JSON |
 //! | `state`, `gathered`, `store` | the state of a key; state over several keys; saving state |
-//! | `calls`, `ground` | the arguments of calls; the state that a call sees |
+//! | `calls`, `visible_state` | the arguments of calls; the state that a call sees |
 //! | `service`, `machine` | the script as a [`Service`](crate::Service); timers |
 //! | `forms` | old forms of events |
 //! | `numbers` | counting, so that each number is given once |
@@ -34,7 +34,6 @@ mod date;
 mod decimal;
 mod forms;
 mod gathered;
-mod ground;
 mod http;
 mod limits;
 mod machine;
@@ -52,6 +51,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 mod value;
+mod visible_state;
 mod vm;
 mod watch;
 mod workload;

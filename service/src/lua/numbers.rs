@@ -18,9 +18,9 @@ use serde_json::Value;
 use super::{
     LuaService, LuaState,
     gathered::{Writes, hidden},
-    ground::Ground,
     run::Run,
     store::Change,
+    visible_state::VisibleState,
 };
 use crate::{
     bookkeeping::SCRIPT_COUNTED,
@@ -65,14 +65,14 @@ impl Run {
 }
 
 impl LuaService {
-    /// Calls what listens to an event, so that no other call gets its numbers. Leaves the ground as the call saw it.
+    /// Calls what listens to an event, so that no other call gets its numbers. Leaves the state as the call saw it.
     pub(super) fn listen_and_count(
         &self,
         event: &Event,
-        ground: &mut Ground,
+        visible: &mut VisibleState,
         context: &mut Context<'_, LuaState>,
     ) -> Result<Run, Interrupt> {
-        let mut run = self.listen(event, ground, context)?;
+        let mut run = self.listen(event, visible, context)?;
         let registered = &self.vm.registered;
         if run.changed(&event.key).is_empty() || registered.only_folds(&event.event_type) {
             return Ok(run);
@@ -96,26 +96,26 @@ impl LuaService {
                     shown.insert(name, value.clone());
                 }
             }
-            if !ground.show(shown) {
+            if !visible.show(shown) {
                 break;
             }
-            run = self.listen(event, ground, context)?;
+            run = self.listen(event, visible, context)?;
         }
         for name in run.changed(&event.key) {
             if !run.counted.contains_key(&name) {
                 if !folds && !repeating(|| self.is_sent_on(&name, event, &run)) {
-                    self.refuse_if_decisive(&name, event, ground, &run, context)?;
+                    self.refuse_if_decisive(&name, event, visible, &run, context)?;
                 }
             } else if in_order.get(&name) == Some(&true) {
-                if self.decides(&name, event, ground, &run, context)? {
+                if self.decides(&name, event, visible, &run, context)? {
                     run.note(&name, false);
                 }
             } else if !folds || !run.sends.is_empty() {
                 let is_folded = folds
-                    && repeating(|| self.rebuild(event, &mut |asked| Ok(self.on_ground(ground, asked))))
+                    && repeating(|| self.rebuild(event, &mut |asked| Ok(self.visible_value(visible, asked))))
                         .is_some_and(|called| called.run.writes.contains_key(&name));
                 // A count that only the rebuild handler needs must not be made twice.
-                if !is_folded || self.decides(&name, event, ground, &run, context)? {
+                if !is_folded || self.decides(&name, event, visible, &run, context)? {
                     run.note(&name, true);
                 }
             }
@@ -133,7 +133,7 @@ impl LuaService {
         &self,
         name: &str,
         event: &Event,
-        ground: &Ground,
+        visible: &VisibleState,
         run: &Run,
         context: &mut Context<'_, LuaState>,
     ) -> Result<bool, Interrupt> {
@@ -142,7 +142,7 @@ impl LuaService {
         }
         let mut changed = Run::idle();
         changed.writes.extend(run.writes.get(name).map(|written| (name.to_owned(), written.clone())));
-        match repeating(|| self.listen_after(changed, event, ground, context)) {
+        match repeating(|| self.listen_after(changed, event, visible, context)) {
             Ok(again) => Ok(again.sends != run.sends),
             Err(Interrupt::Failed(_)) => Ok(true),
             Err(waits) => Err(waits),
@@ -153,13 +153,13 @@ impl LuaService {
         &self,
         name: &str,
         event: &Event,
-        ground: &Ground,
+        visible: &VisibleState,
         run: &Run,
         context: &mut Context<'_, LuaState>,
     ) -> Result<(), Interrupt> {
         // What a rebuild handler writes is of the log, and a guard may vouch for it.
         let is_vouched_for = self.gathered().value(name).is_some() && self.is_guarded(run);
-        if is_vouched_for || !self.decides(name, event, ground, run, context)? {
+        if is_vouched_for || !self.decides(name, event, visible, run, context)? {
             return Ok(());
         }
         Err(Interrupt::Failed(format!(

@@ -24,7 +24,6 @@ use super::{
     calls::Left,
     checks::{self, Warned},
     gathered::{Gathered, is_hidden},
-    ground::Ground,
     limits::LuaLimits,
     memo::{After, Memo},
     old::{self, Journal, Meaning},
@@ -33,6 +32,7 @@ use super::{
     sent_from::SentFrom,
     state::LuaState,
     store::{Change, Live, Snapshot, StateStore},
+    visible_state::VisibleState,
     vm::{CallError, Vm},
 };
 use crate::bookkeeping::SCRIPT_COUNTED;
@@ -159,31 +159,35 @@ impl LuaService {
     }
 
     /// Holds a call against the rebuild handler, and against itself.
-    fn compare(&self, event: &Event, ground: &Ground, first: &Run, context: &mut Context<'_, LuaState>) {
+    fn compare(&self, event: &Event, visible: &VisibleState, first: &Run, context: &mut Context<'_, LuaState>) {
         if !self.settings.compares {
             let event_type = event.event_type.as_str();
             let mut warned = self.warned.lock().unwrap_or_else(PoisonError::into_inner);
             if warned.is_due(event_type)
-                && let Some(words) = checks::against_rebuild(self, event, ground, first)
+                && let Some(words) = checks::against_rebuild(self, event, visible, first)
                 && warned.is_news(event_type)
             {
                 tracing::warn!(target: "lua", script = self.script.file(), "{words}; {}", old::HINT);
             }
             return;
         }
-        let rebuilt = checks::against_rebuild(self, event, ground, first);
-        let again = self.listen(event, ground, context);
+        let rebuilt = checks::against_rebuild(self, event, visible, first);
+        let again = self.listen(event, visible, context);
         let again = checks::against_again(first, &again);
         // Beside a listener that writes nothing, the rebuild handler is held against itself.
-        let alone = first.writes.is_empty().then(|| checks::of_rebuild(self, event, ground));
+        let alone = first.writes.is_empty().then(|| checks::of_rebuild(self, event, visible));
         let found = [(Check::RebuildHandler, rebuilt), (Check::SecondCall, again), (Check::Errors, None)];
         let found = found.into_iter().chain(alone.filter(|(check, _)| *check == Check::SecondCall));
         checks::record(context, event.position, found);
     }
 
-    /// The ground of an event. There is none if a rebuild handler has failed on its key, which is an error of the script.
-    fn ground_or_tell(&self, event: &Event, context: &mut Context<'_, LuaState>) -> Result<Ground, Interrupt> {
-        repeating(|| self.ground(event, context)).inspect_err(|error| self.tell(error, Some(event), context))
+    /// The state that an event's listeners see. There is none if a rebuild handler has failed on its key, which is an error of the script.
+    fn visible_state_or_tell(
+        &self,
+        event: &Event,
+        context: &mut Context<'_, LuaState>,
+    ) -> Result<VisibleState, Interrupt> {
+        repeating(|| self.visible_state(event, context)).inspect_err(|error| self.tell(error, Some(event), context))
     }
 
     /// What the events of a request have in common, where the lines that send them are noted.
@@ -303,8 +307,8 @@ impl Service for LuaService {
             if self.settings.compares && registered.rebuilds.contains_key(&event.event_type) {
                 context.unguarded();
                 context.must_have_seen(event.position);
-                let ground = self.ground_or_tell(event, context)?;
-                checks::record(context, event.position, [repeating(|| checks::of_rebuild(self, event, &ground))]);
+                let visible = self.visible_state_or_tell(event, context)?;
+                checks::record(context, event.position, [repeating(|| checks::of_rebuild(self, event, &visible))]);
             }
             return Ok(());
         }
@@ -313,12 +317,12 @@ impl Service for LuaService {
             // What the lane's earlier events gathered must be seen, and this one told apart.
             context.must_have_seen(event.position);
         }
-        let mut ground = self.ground_or_tell(event, context)?;
+        let mut visible = self.visible_state_or_tell(event, context)?;
         let run = self
-            .listen_and_count(event, &mut ground, context)
+            .listen_and_count(event, &mut visible, context)
             .inspect_err(|error| self.tell(error, Some(event), context))?;
         if self.settings.compares || !run.writes.is_empty() {
-            repeating(|| self.compare(event, &ground, &run, context));
+            repeating(|| self.compare(event, &visible, &run, context));
         }
         self.keep(event, &run);
         self.send(Left::of(&run), event.id.as_str(), context)

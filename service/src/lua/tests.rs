@@ -9,9 +9,9 @@ use serde_json::{Value, json};
 
 use super::{
     LuaLimits, LuaService, LuaSettings, LuaState, Script, ScriptError, checks,
-    ground::Ground,
     run::{Doing, Run},
     value,
+    visible_state::VisibleState,
     vm::{CallError, Vm},
 };
 use crate::service::Service as _;
@@ -304,8 +304,8 @@ fn a_rebuild_handler_that_counts_in_a_variable_is_told_with_its_line() {
          end)",
     )
     .unwrap();
-    let ground = Ground { key: "k".to_owned(), own: None, overlay: BTreeMap::new() };
-    let (check, flaw) = checks::of_rebuild(&service, &noted(&Key::of("k"), 1), &ground);
+    let visible = VisibleState { key: "k".to_owned(), own: None, overlay: BTreeMap::new() };
+    let (check, flaw) = checks::of_rebuild(&service, &noted(&Key::of("k"), 1), &visible);
     let flaw = flaw.expect("the second call does something else");
     assert_eq!(check, Check::SecondCall);
     assert!(flaw.starts_with("shop.lua:5: wrote k = 1, and in a second call 2: a variable of the script"), "{flaw}");

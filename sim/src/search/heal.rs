@@ -38,7 +38,7 @@ pub(super) fn heal(world: &mut World, hung: Option<usize>) -> Verdict {
         None => "from here on there are no faults".to_owned(),
         Some(index) => format!("from here on there are no faults, except that {} hangs", peers::instance_name(index)),
     });
-    world.jury.observe(world.now, What::Healed { bound_us: super::scope::HORIZON.as_micros() as u64 })?;
+    world.checks.observe(world.now, What::Healed { bound_us: super::scope::HORIZON.as_micros() as u64 })?;
     for _ in 0..STEPS_MAX {
         if let Some(step) = world.duty(hung) {
             world.act(&step)?;
@@ -48,7 +48,7 @@ pub(super) fn heal(world: &mut World, hung: Option<usize>) -> Verdict {
             nothing_lies_idle(world)?;
         }
         if world.next_timeout().is_none() {
-            world.jury.finish()?;
+            world.checks.finish()?;
             return requests_count_once(world);
         }
         world.act(&Step::TimePasses)?;
@@ -58,7 +58,7 @@ pub(super) fn heal(world: &mut World, hung: Option<usize>) -> Verdict {
 
 /// What the customers were told is what the log says.
 fn requests_count_once(world: &World) -> Verdict {
-    let counted = world.jury.known.log().entries().iter().filter(|entry| entry.event.event_type.as_str() == COUNTED);
+    let counted = world.checks.known.log().entries().iter().filter(|entry| entry.event.event_type.as_str() == COUNTED);
     let asked = world.customers.iter().filter(|customer| customer.attempts > 0).count();
     let counted = counted.count();
     if counted != asked {
@@ -78,7 +78,7 @@ fn requests_count_once(world: &World) -> Verdict {
 
 /// Everybody is there, has answered everything and could take more: what is undone and has not failed is with somebody.
 fn nothing_lies_idle(world: &World) -> Verdict {
-    let log = world.jury.known.log();
+    let log = world.checks.known.log();
     let Some(service) = log.service(&service_name()) else { return Ok(()) };
     let lies = log.entries().iter().find(|entry| {
         let event = &entry.event;

@@ -40,10 +40,10 @@
 mod counter;
 mod explore;
 mod heal;
-mod jury;
 mod nodes;
 mod peers;
 mod planted;
+mod property_checks;
 mod scope;
 mod step;
 mod story;

@@ -12,7 +12,7 @@ use dacapo_core::{
 use serde::Serialize;
 
 use super::cloudevents::CloudEventError;
-use crate::server::{rate::TooMany, shared::Unanswered, sight::Unreadable};
+use crate::server::{rate::TooMany, read_filter::Unreadable, shared::Unanswered};
 
 /// The media type of problem details.
 pub(super) const PROBLEM: &str = "application/problem+json";

@@ -26,7 +26,7 @@ use super::{
     json, path,
     place::{event_at, place_at, place_of},
 };
-use crate::server::{shared::Shared, sight::Sight};
+use crate::server::{read_filter::ReadFilter, shared::Shared};
 
 const FIELDS: &[&str] = &[
     "key",
@@ -70,14 +70,14 @@ pub(super) async fn list(
         return Err(other.into());
     }
     let (newest_first, is_one) = (query.newest_first, query.limit == 1);
-    let sight = Sight::of(&shared, &permit.speaker);
-    sight.admit(&query.types)?;
-    let mut answer = sight.query(query.clone()).await?;
+    let filter = ReadFilter::of(&shared, &permit.speaker);
+    filter.admit(&query.types)?;
+    let mut answer = filter.query(query.clone()).await?;
     if answer.events.is_empty()
         && let (Some(source), Some(id)) = (fields.text("source")?, fields.text("id")?)
         && let Some(id) = cloudevents::id_beside_another(source, id)
     {
-        answer = sight.query(Query { id: Some(id), ..query }).await?;
+        answer = filter.query(Query { id: Some(id), ..query }).await?;
     }
     let mut events = answer.events;
     events.sort_by_key(|event| event.position);
@@ -178,10 +178,10 @@ pub(super) async fn one(
     let event = event.ok_or_else(|| {
         HttpError::not_found(format!("there is no event at position {position}"), format!("the log ends at {end}"))
     })?;
-    let sight = Sight::of(&shared, &permit.speaker);
-    sight.admit(&[])?;
-    let (mut shown, unlimited) = (vec![Arc::clone(&event)], sight.is_unlimited("reading this event"));
-    sight.show(&mut shown);
+    let filter = ReadFilter::of(&shared, &permit.speaker);
+    filter.admit(&[])?;
+    let (mut shown, unlimited) = (vec![Arc::clone(&event)], filter.is_unlimited("reading this event"));
+    filter.show(&mut shown);
     if shown.is_empty() {
         unlimited.clone()?;
     }

@@ -15,8 +15,8 @@ use super::{
 };
 use crate::server::{
     permit::Permit,
+    read_filter::ReadFilter,
     shared::{Phase, Shared},
-    sight::Sight,
 };
 
 /// Events that a follower holds at most.
@@ -62,7 +62,7 @@ impl Follower {
                 return Err(HttpError::bad(format!("a stream has no {field:?}"), "leave it out, or do not follow"));
             }
         }
-        Sight::of(shared, &permit.speaker).admit(&query.types)?;
+        ReadFilter::of(shared, &permit.speaker).admit(&query.types)?;
         let resumed = match headers.get("last-event-id").map(|id| id.to_str().unwrap_or_default()) {
             None | Some("") => fields.place("cursor")?,
             Some(id) => Some(Place::read("Last-Event-ID", id)?),
@@ -118,7 +118,7 @@ impl Follower {
                 _ = self.shared.position.wait_until(|position| *position > after) => {}
             }
             let query = Query { cursor: Some(after), limit: PAGE_EVENTS, ..self.query.clone() };
-            let answer = Sight::of(&self.shared, &self.permit.speaker).query(query).await;
+            let answer = ReadFilter::of(&self.shared, &self.permit.speaker).query(query).await;
             match answer {
                 Ok(answer) => {
                     // Without a next page, everything up to where the log ended has been looked at.

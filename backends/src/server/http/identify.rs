@@ -19,7 +19,7 @@ use dacapo_core::{
 use tokio::time::sleep;
 
 use super::{HttpError, cookie};
-use crate::server::{permit::Permit, rate::TokenShare, shared::Shared, sight::Sight};
+use crate::server::{permit::Permit, rate::TokenShare, read_filter::ReadFilter, shared::Shared};
 
 /// Browsers cannot set a header for a WebSocket; they offer the token as one more sub-protocol, with this before it.
 const SUBPROTOCOL_PREFIX: &str = "dacapo.bearer.";
@@ -91,7 +91,7 @@ fn speaker_of(shared: &Shared, request: &Request) -> Result<Speaker, Denied> {
         (&Method::GET | &Method::HEAD, path) if !path.starts_with("/v1/tokens") => {
             speaker.may_read(now)?;
             if !FILTERED.iter().any(|filtered| path.starts_with(filtered)) {
-                Sight::of(shared, &speaker).is_unlimited(&format!("reading {path}"))?;
+                ReadFilter::of(shared, &speaker).is_unlimited(&format!("reading {path}"))?;
             }
         }
         _ => speaker.may_administer(now)?,

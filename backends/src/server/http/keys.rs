@@ -24,7 +24,7 @@ use super::{
     json, name, path,
     place::place_at,
 };
-use crate::server::{shared::Shared, sight::Sight};
+use crate::server::{read_filter::ReadFilter, shared::Shared};
 
 /// All keys with their heads, in order.
 pub(super) async fn list(State(shared): State<Arc<Shared>>, uri: Uri) -> Result<Response, HttpError> {
@@ -71,8 +71,8 @@ pub(super) async fn one(
     let key: Key = name(path(key)?)?;
     let fields = Fields::of(&uri, &["after", "type", "limit"])?;
     let after = Version(fields.number("after")?.unwrap_or_default());
-    let (sight, types) = (Sight::of(&shared, &permit.speaker), fields.names("type")?);
-    sight.admit(&types)?;
+    let (filter, types) = (ReadFilter::of(&shared, &permit.speaker), fields.names("type")?);
+    filter.admit(&types)?;
     let read = Read::Key { key: key.clone(), after, types, limit: fields.limit()? };
     let Page::Key { mut events, head, read_at, more } = shared.port.read(Arc::new(read)).await? else {
         return Err(other_page());
@@ -85,7 +85,7 @@ pub(super) async fn one(
     }
     let next = events.last().filter(|_| more).map(|event| event.version);
     let position_place = end_of(&shared, &events, read_at).await?;
-    sight.show(&mut events);
+    filter.show(&mut events);
     let events = marked(&shared, &events);
     let tag = Tag::of(&(head, places(&events), next));
     Ok(tag.on(json(StatusCode::OK, &OneKey { key, version: head, events, next, position: read_at, position_place })))

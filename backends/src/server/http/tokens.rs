@@ -21,8 +21,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{HttpError, Permit, body, json, name, parse, path, services::Parts};
 use crate::server::{
+    read_filter::{Unreadable, retired},
     shared::Shared,
-    sight::{Unreadable, retired},
 };
 
 const HELP: &str = "send {\"name\": …, \"hash\": the SHA-256 of the token in hexadecimal digits, \"rights\": \

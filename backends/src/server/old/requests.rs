@@ -20,8 +20,8 @@ use super::{
     writer::Answer,
 };
 use crate::server::{
+    read_filter::ReadFilter,
     shared::{Phase, Published},
-    sight::Sight,
 };
 
 /// The source of events of a client that has not registered.
@@ -59,7 +59,7 @@ async fn answer_all(session: &Session, mut requests: Items<Request>) -> Result<(
                     Err(denied) => session.complain(&counted(session, &denied)).await,
                 },
                 Request::Query(query) => match speaker.may_read(now).and_then(|()| is_unlimited(session)) {
-                    Ok(()) => match Sight::of(&session.shared, speaker).admit(&query.types.0) {
+                    Ok(()) => match ReadFilter::of(&session.shared, speaker).admit(&query.types.0) {
                         Ok(()) => session.answer(Answer::Rebuild(query, session.shared.position.get())).await,
                         Err(why) => session.complain(&why.into_frame(None).message).await,
                     },
@@ -150,7 +150,7 @@ async fn judge(session: &Session, events: &[NewEvent]) -> Result<Vec<Receipt>, E
 
 /// The clients of one type share their events, whatever token each has.
 fn is_unlimited(session: &Session) -> Result<(), Denied> {
-    Sight::of(&session.shared, &session.permit.speaker).is_unlimited("reading by the old protocol")
+    ReadFilter::of(&session.shared, &session.permit.speaker).is_unlimited("reading by the old protocol")
 }
 
 fn is_accepted(receipt: &Receipt) -> bool {

@@ -17,7 +17,7 @@ use super::{
     messages::{self, Query, Serial},
     socket::{Ending, Items, Session, Socket},
 };
-use crate::server::sight::Sight;
+use crate::server::read_filter::ReadFilter;
 
 /// A ping follows so many events: a client that works through a full buffer finds one now and then.
 const EVENTS_PER_PING: u32 = 32;
@@ -115,7 +115,7 @@ impl Writer<'_> {
         let mut cursor = (!types.0.is_empty()).then_some(Position::ZERO);
         while cursor.is_some_and(|cursor| cursor < end) {
             let query = store::Query { cursor, types: listed.clone(), from: *from, ..store::Query::default() };
-            let page = Sight::of(&self.session.shared, &self.session.permit.speaker).query(query).await;
+            let page = ReadFilter::of(&self.session.shared, &self.session.permit.speaker).query(query).await;
             let page = page.map_err(|error| Ending(CloseCode::Error, error.to_string()))?;
             self.check().await?;
             for event in page.events.iter().filter(|event| event.position <= end && types.has(&event.event_type)) {

@@ -126,7 +126,7 @@ impl World {
 
     /// The keys whose lanes are parked, by the log.
     fn parked(&self) -> Vec<Key> {
-        let log = self.jury.known.log();
+        let log = self.checks.known.log();
         let Some(service) = log.service(&service_name()) else { return Vec::new() };
         let keys = (0..self.scope.keys).map(|index| peers::key(&self.scope, index));
         keys.filter(|key| service.behind(key).is_some_and(|behind| behind.record.parked.is_some())).collect()

@@ -26,9 +26,9 @@ use self::{
     store::{Asked, Contents, Question, UnderWay},
 };
 use super::{
-    jury::Jury,
     nodes::Node,
     peers::{PUBLISHER, Peer},
+    property_checks::PropertyChecks,
     scope::{Budget, HORIZON, Scope, limits},
     step::{Step, Taken},
     story::Story,
@@ -65,7 +65,7 @@ pub(super) struct World {
     /// Somebody follows the log.
     follows: bool,
     pub(super) left: Budget,
-    pub(super) jury: Jury,
+    pub(super) checks: PropertyChecks,
     /// Why the bus stopped itself, if it did.
     stopped: Option<String>,
     /// What is told of it, if anybody listens.
@@ -76,7 +76,7 @@ impl World {
     /// A bus over an empty store, with every instance connected and ready.
     pub(super) fn begin(scope: &Arc<Scope>) -> Result<Self, Box<Violation>> {
         let limits = limits();
-        let jury = Jury::new(&limits);
+        let checks = PropertyChecks::new(&limits);
         let config = Arc::new(Config { limits, planted: scope.planted, record: false });
         let now = Timestamp(1_000_000);
         let scripted = if scope.requests == 0 { scope.instances } else { 0 };
@@ -94,7 +94,7 @@ impl World {
             admins: 0,
             follows: false,
             left: Budget::default(),
-            jury,
+            checks,
             stopped: None,
             story: Story::default(),
         };
@@ -196,7 +196,7 @@ impl World {
     }
 
     fn observe(&mut self, what: What) -> Verdict {
-        self.jury.observe(self.now, what)
+        self.checks.observe(self.now, what)
     }
 
     /// Does one thing that the bus wants done.
@@ -294,7 +294,7 @@ impl World {
         Violation {
             property: LAST_LINE.name,
             sentence: LAST_LINE.sentence,
-            step: self.jury.step(),
+            step: self.checks.step(),
             message: what.to_owned(),
             steps: Vec::new(),
         }
@@ -319,7 +319,7 @@ impl World {
             self.now.hash(to);
             self.nodes.iter().for_each(|node| node.digest(to));
         }
-        self.jury.memory(self.now, to);
+        self.checks.memory(self.now, to);
         hasher.finish()
     }
 

@@ -224,7 +224,7 @@ impl World {
             if customer.waits_for.take_if(|node| *node == index).is_some() {
                 let (operation, attempt) = (operation as u64, customer.attempts as u32);
                 let error = "the instance died".to_owned();
-                self.jury.observe(self.now, What::OperationUnknown { operation, attempt, error })?;
+                self.checks.observe(self.now, What::OperationUnknown { operation, attempt, error })?;
             }
         }
         self.came(index, came)
@@ -239,7 +239,7 @@ impl World {
     pub(super) fn came(&mut self, index: usize, came: Came) -> Verdict {
         let name = self.nodes[index].name();
         for what in came.records {
-            self.jury.observe_at(&name, self.now, what)?;
+            self.checks.observe_at(&name, self.now, what)?;
         }
         came.answers.into_iter().try_for_each(|(id, response)| self.responded(id, response))
     }

@@ -11,14 +11,14 @@ use dacapo_core::{
 use dacapo_properties::{Known, Observer, Verdict, bus_observers};
 
 /// Judges one branch.
-pub(super) struct Jury {
+pub(super) struct PropertyChecks {
     pub(super) known: Known,
     observers: Vec<Box<dyn Observer>>,
     bus: NodeName,
     step: u64,
 }
 
-impl Clone for Jury {
+impl Clone for PropertyChecks {
     fn clone(&self) -> Self {
         Self {
             known: self.known.clone(),
@@ -29,7 +29,7 @@ impl Clone for Jury {
     }
 }
 
-impl Jury {
+impl PropertyChecks {
     pub(super) fn new(limits: &Limits) -> Self {
         Self { known: Known::default(), observers: bus_observers(limits), bus: crate::cast::bus(), step: 0 }
     }

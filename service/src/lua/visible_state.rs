@@ -28,13 +28,13 @@ use crate::{
 };
 
 /// What a call finds there: every event's effect but that of the one it is about.
-pub(super) struct Ground {
+pub(super) struct VisibleState {
     pub(super) key: String,
     pub(super) own: Option<Arc<Value>>,
     pub(super) overlay: BTreeMap<String, Option<Arc<Value>>>,
 }
 
-impl Ground {
+impl VisibleState {
     /// Shows these values from now on; whether one of them is news.
     pub(super) fn show(&mut self, values: Writes) -> bool {
         let mut is_news = false;
@@ -49,10 +49,10 @@ impl Ground {
 }
 
 impl LuaService {
-    /// What a rebuild handler finds on the ground of a listener.
-    pub(super) fn on_ground(&self, ground: &Ground, asked: &str) -> Option<Arc<Value>> {
-        let is_own = asked == ground.key && !self.gathered().is_foreign(asked);
-        if is_own { ground.own.clone() } else { self.gathered_value(ground, asked) }
+    /// What a rebuild handler finds in the state that a listener sees.
+    pub(super) fn visible_value(&self, visible: &VisibleState, asked: &str) -> Option<Arc<Value>> {
+        let is_own = asked == visible.key && !self.gathered().is_foreign(asked);
+        if is_own { visible.own.clone() } else { self.gathered_value(visible, asked) }
     }
 
     /// What the rebuild handler makes of an event, where it finds these values.
@@ -101,8 +101,12 @@ impl LuaService {
         value
     }
 
-    /// The ground on which an event is handled: everything that is known, but not the event itself.
-    pub(super) fn ground(&self, event: &Event, context: &mut Context<'_, LuaState>) -> Result<Ground, Interrupt> {
+    /// The state in which an event is handled: everything that is known, but not the event itself.
+    pub(super) fn visible_state(
+        &self,
+        event: &Event,
+        context: &mut Context<'_, LuaState>,
+    ) -> Result<VisibleState, Interrupt> {
         let state = context.state(&event.key)?;
         if let Some(why) = &state.broken {
             return Err(Interrupt::Failed(format!("the state of {} cannot be used: {why}", event.key)));
@@ -116,19 +120,19 @@ impl LuaService {
         } else {
             self.own_without(state, event.version)
         };
-        let mut ground = Ground { key: event.key.as_str().to_owned(), own, overlay: BTreeMap::new() };
-        let Some((before, later)) = self.gathered().before(event.position) else { return Ok(ground) };
-        ground.overlay = before;
+        let mut visible = VisibleState { key: event.key.as_str().to_owned(), own, overlay: BTreeMap::new() };
+        let Some((before, later)) = self.gathered().before(event.position) else { return Ok(visible) };
+        visible.overlay = before;
         for event in later {
-            let called = self.rebuild(&event, &mut |asked| Ok(self.gathered_value(&ground, asked)));
+            let called = self.rebuild(&event, &mut |asked| Ok(self.gathered_value(&visible, asked)));
             let writes = called.map(|called| called.run.writes).unwrap_or_default();
             for (key, written) in writes {
-                if let Some(value) = ground.overlay.get_mut(&key) {
+                if let Some(value) = visible.overlay.get_mut(&key) {
                     *value = written.value;
                 }
             }
         }
-        Ok(ground)
+        Ok(visible)
     }
 
     /// A key's value with all of these in it but one.
@@ -228,8 +232,8 @@ impl LuaService {
         self.gathered.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn gathered_value(&self, ground: &Ground, asked: &str) -> Option<Arc<Value>> {
-        match ground.overlay.get(asked) {
+    pub(super) fn gathered_value(&self, visible: &VisibleState, asked: &str) -> Option<Arc<Value>> {
+        match visible.overlay.get(asked) {
             Some(value) => value.clone(),
             None => self.gathered().value(asked),
         }
@@ -239,7 +243,7 @@ impl LuaService {
     pub(super) fn look_at(
         &self,
         context: &mut Context<'_, LuaState>,
-        ground: Option<&Ground>,
+        visible: Option<&VisibleState>,
         asked: &str,
     ) -> Result<Option<Arc<Value>>, Interrupt> {
         if let Some(key) = asked.strip_prefix(EVENTS_OF) {
@@ -263,14 +267,14 @@ impl LuaService {
                 drop(gathered);
                 self.demand_whole(ANY_VALUE, context)?;
                 context.viewed_values();
-                return Ok(match ground {
-                    Some(ground) => self.gathered_value(ground, asked),
+                return Ok(match visible {
+                    Some(visible) => self.gathered_value(visible, asked),
                     None => self.gathered().value(asked),
                 });
             }
         }
-        if let Some(ground) = ground.filter(|ground| ground.key == asked) {
-            return Ok(ground.own.clone());
+        if let Some(visible) = visible.filter(|visible| visible.key == asked) {
+            return Ok(visible.own.clone());
         }
         let Ok(key) = Key::new(asked.to_owned()) else { return Ok(None) };
         let (_, folded) = context.version(&key)?;

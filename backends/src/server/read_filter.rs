@@ -24,7 +24,7 @@ use super::shared::Shared;
 const PAGES_MAX: usize = 20;
 
 /// One reader's, for one request or page.
-pub(super) struct Sight<'a> {
+pub(super) struct ReadFilter<'a> {
     shared: &'a Shared,
     speaker: &'a Speaker,
     limit: Option<Arc<Grant>>,
@@ -47,7 +47,7 @@ impl Unreadable {
     }
 }
 
-impl<'a> Sight<'a> {
+impl<'a> ReadFilter<'a> {
     pub(super) fn of(shared: &'a Shared, speaker: &'a Speaker) -> Self {
         let book = shared.access.book();
         let limit = speaker.name().and_then(|name| book.limited(name)).cloned();
@@ -162,11 +162,11 @@ impl FrameReader {
     /// Judges a frame that the speaker's rights allow.
     pub(super) fn judge(&mut self, shared: &Shared, bus: &Bus, speaker: &Speaker, frame: &ToBus) -> Judgement {
         let (request, types) = match frame {
-            ToBus::Hello(hello) => return self.hello(&Sight::of(shared, speaker), bus, hello),
+            ToBus::Hello(hello) => return self.hello(&ReadFilter::of(shared, speaker), bus, hello),
             ToBus::Rebuild(rebuild) => (rebuild.request, &rebuild.types),
             ToBus::Read(Read { request, what: ReadWhat::Key { types, .. } }) => (*request, types),
             // Instances ask for all keys now and then, and would take an error for a refusal of themselves.
-            ToBus::Read(Read { request, .. }) if Sight::of(shared, speaker).limit.is_some() => {
+            ToBus::Read(Read { request, .. }) if ReadFilter::of(shared, speaker).limit.is_some() => {
                 let (request, position) = (*request, shared.position.get());
                 return Judgement::Answer(
                     Events { request, events: Vec::new(), heads: Vec::new(), position, more: false }.into(),
@@ -179,7 +179,7 @@ impl FrameReader {
         if self.service.is_some() && read.is_empty() {
             return Judgement::Pass;
         }
-        if let Err(why) = Sight::of(shared, speaker).admit(&read) {
+        if let Err(why) = ReadFilter::of(shared, speaker).admit(&read) {
             return Judgement::Answer(why.into_frame(Some(request)).into());
         }
         let room = TYPES_PER_SERVICE_MAX.saturating_sub(self.viewed.len());
@@ -187,30 +187,30 @@ impl FrameReader {
         Judgement::Pass
     }
 
-    fn hello(&mut self, sight: &Sight<'_>, bus: &Bus, hello: &Hello) -> Judgement {
-        if let Err(denied) = sight.may_name(hello.types.iter().filter(|it| Instead::from_entry(it).is_none())) {
+    fn hello(&mut self, filter: &ReadFilter<'_>, bus: &Bus, hello: &Hello) -> Judgement {
+        if let Err(denied) = filter.may_name(hello.types.iter().filter(|it| Instead::from_entry(it).is_none())) {
             return Judgement::End(denied.to_frame(None));
         }
         self.service.get_or_insert_with(|| hello.service.clone());
-        subscription_refused(sight.shared, bus, &hello.service, &hello.types).map_or(Judgement::Pass, Judgement::End)
+        subscription_refused(filter.shared, bus, &hello.service, &hello.types).map_or(Judgement::Pass, Judgement::End)
     }
 
     /// Leaves in a page what may be seen. If that is nothing of a key that has more, the reader could not say where to
     /// go on: then this returns the read that takes the page's place.
     pub(super) fn show(&self, shared: &Shared, speaker: &Speaker, page: &mut Events) -> Option<Read> {
         let after = page.events.last()?.version;
-        let sight = Sight::of(shared, speaker);
+        let filter = ReadFilter::of(shared, speaker);
         match &self.service {
-            None => sight.show(&mut page.events),
+            None => filter.show(&mut page.events),
             Some(service) => {
                 // Every instance must hear that somebody is forgotten.
                 let is_notice = |event: &Event| {
                     page.heads.is_empty() && page.request == personal::NOTICE && event.key.as_str() == personal::KEY
                 };
-                page.events.retain(|event| sight.shows(event) || is_notice(event));
+                page.events.retain(|event| filter.shows(event) || is_notice(event));
                 if !self.viewed.is_empty() {
                     let viewed = page.events.iter().filter(|event| self.viewed.contains(&event.event_type));
-                    sight.note(&format!("service {service}"), viewed);
+                    filter.note(&format!("service {service}"), viewed);
                 }
             }
         }
