@@ -9,14 +9,14 @@
 //! | module | content |
 //! |---|---|
 //! | [`log`] | reading a store, in bounded pieces |
-//! | [`fared`] | how services processed events |
+//! | [`outcomes`] | how services processed events |
 //! | [`filter`] | the filter language: parsing, printing, matching |
 //! | [`graph`], [`tree`] | the causation graph and its problems; the same as text |
 //! | [`forms`], [`code`] | the sets of fields of a type; what is asked of the code of services |
 //! | [`layout`] | the positions of nodes in a drawing |
 //! | [`survey`] | totals and durations over the newest events |
 //! | [`declared`], [`money`] | which events move money; tracing it |
-//! | [`cast`], [`words`], [`calendar`] | how services, numbers and times are shown |
+//! | [`symbols`], [`words`], [`calendar`] | how services, numbers and times are shown |
 //! | [`draw`] | SVG drawings |
 //! | [`run`](mod@run) | recorded runs: manifest, trace, store; the state of each node, the messages |
 //! | [`page`] | HTML pages |
@@ -24,22 +24,34 @@
 //! | [`ask`], [`site`], [`server`] | requests, routes, HTTP server |
 
 pub mod ask;
-pub mod cast;
 pub mod code;
 pub mod draw;
 pub mod export;
-pub mod fared;
 pub mod filter;
 pub mod forms;
 pub mod graph;
 pub mod layout;
 pub mod log;
 pub mod money;
+pub mod outcomes;
 pub mod page;
 pub mod run;
 pub mod server;
 pub mod site;
 pub mod survey;
+pub mod symbols;
 pub mod tree;
 
 pub use dacapo_picture::{calendar, declared, words};
+
+/// The former name of [`outcomes`].
+#[deprecated(note = "renamed to `outcomes`")]
+pub mod fared {
+    pub use crate::outcomes::{Handling, Outcomes as Fares, State};
+}
+
+/// The former name of [`symbols`].
+#[deprecated(note = "renamed to `symbols`")]
+pub mod cast {
+    pub use crate::symbols::{Symbol as Look, Symbols as Cast, glyph, mark};
+}

@@ -17,8 +17,8 @@ use dacapo_core::{
 };
 
 use crate::{
-    fared::{Fares, Handling},
     filter::{Filter, NoFilter},
+    outcomes::{Handling, Outcomes},
     run::{Run, conflicts},
 };
 
@@ -59,7 +59,7 @@ pub struct Found {
     /// Newest first.
     pub events: Vec<Arc<Event>>,
     /// How services fared with them.
-    pub fares: Fares,
+    pub fares: Outcomes,
     /// There may be older ones than this position.
     pub older: Option<Position>,
     /// There may be newer ones than this position.
@@ -145,13 +145,13 @@ impl Log {
 
     /// Those of the events that a filter wants, which [`Log::ready`] has looked at.
     pub fn wanted(&mut self, filter: &Filter, events: Vec<Arc<Event>>) -> Result<Vec<Arc<Event>>, StoreError> {
-        let fares = if filter.needs_fared() {
+        let outcomes = if filter.needs_outcomes() {
             let standing = self.standing()?;
-            self.fares(&events, &standing)?
+            self.outcomes(&events, &standing)?
         } else {
-            Fares::default()
+            Outcomes::default()
         };
-        Ok(events.into_iter().filter(|event| filter.matches(event, &fares.fared(event.position))).collect())
+        Ok(events.into_iter().filter(|event| filter.matches(event, &outcomes.for_filter(event.position))).collect())
     }
 
     /// A page of the events that a filter wants, newest first.
@@ -177,9 +177,11 @@ impl Log {
             exhausted = answer.next.is_none();
             query.cursor = answer.next.or(query.cursor);
             let within = |event: &&Arc<Event>| after < event.position && event.position < before;
-            let fares = if filter.needs_fared() { self.fares(&answer.events, &standing)? } else { Fares::default() };
+            let outcomes =
+                if filter.needs_outcomes() { self.outcomes(&answer.events, &standing)? } else { Outcomes::default() };
             exhausted |= answer.events.last().is_some_and(|event| !within(&event));
-            let wants = |event: &&Arc<Event>| within(event) && filter.matches(event, &fares.fared(event.position));
+            let wants =
+                |event: &&Arc<Event>| within(event) && filter.matches(event, &outcomes.for_filter(event.position));
             events.extend(answer.events.iter().filter(wants).cloned());
         }
         let full = events.len() > limit;
@@ -198,8 +200,8 @@ impl Log {
             Anchor::Oldest => (None, beyond),
             Anchor::After(position) => (last_shown.or(Some(Position(position.0.saturating_add(1)))), beyond),
         };
-        let fares = self.fares(&events, &standing)?;
-        Ok(Found { events, fares, older, newer, looked_at, gave_up, end: standing.end })
+        let outcomes = self.outcomes(&events, &standing)?;
+        Ok(Found { events, fares: outcomes, older, newer, looked_at, gave_up, end: standing.end })
     }
 
     /// What came after a position, oldest first: for those who follow.
@@ -287,7 +289,7 @@ impl Log {
     }
 
     /// How services fared with events.
-    pub fn fares(&mut self, events: &[Arc<Event>], standing: &Standing) -> Result<Fares, StoreError> {
+    pub fn outcomes(&mut self, events: &[Arc<Event>], standing: &Standing) -> Result<Outcomes, StoreError> {
         let completions = self.completions(events)?;
         let mut ended: BTreeMap<(Position, String), Completion> = completions
             .into_iter()
@@ -295,7 +297,7 @@ impl Log {
             .collect();
         let lanes: BTreeMap<(&str, &str), &LaneRecord> =
             standing.lanes.iter().map(|lane| ((lane.service.as_str(), lane.key.as_str()), lane)).collect();
-        let mut fares = Fares::default();
+        let mut outcomes = Outcomes::default();
         for event in events {
             let mut handlings = Vec::new();
             for service in &standing.services {
@@ -311,11 +313,17 @@ impl Log {
                     ));
                 }
             }
-            fares.put(event.position, handlings);
+            outcomes.put(event.position, handlings);
             let times = self.conflicts.as_ref().and_then(|conflicts| conflicts.get(&event.position));
-            fares.put_conflicts(event.position, times.copied().unwrap_or(0));
+            outcomes.put_conflicts(event.position, times.copied().unwrap_or(0));
         }
-        Ok(fares)
+        Ok(outcomes)
+    }
+
+    /// The former name of [`Self::outcomes`].
+    #[deprecated(note = "renamed to `outcomes`")]
+    pub fn fares(&mut self, events: &[Arc<Event>], standing: &Standing) -> Result<Outcomes, StoreError> {
+        self.outcomes(events, standing)
     }
 
     /// The newest events, in order.

@@ -284,8 +284,8 @@ impl Site {
         let context = self.context()?;
         let (events, reached) = context.log.since(&filter, after, LIVE_ROWS_MAX)?;
         let standing = context.standing.clone();
-        let fares = context.log.fares(&events, &standing)?;
-        let rows = events.iter().map(|event| parts::row(&context, event, &fares, None).into_string()).collect();
+        let outcomes = context.log.outcomes(&events, &standing)?;
+        let rows = events.iter().map(|event| parts::row(&context, event, &outcomes, None).into_string()).collect();
         Ok(Live { rows, reached })
     }
 }
@@ -324,8 +324,8 @@ fn saved(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Reply, Pa
     let filter = context.log.ready(&filter)?;
     let standing = context.standing.clone();
     let mut events: Vec<Arc<Event>> = context.log.correlation(&correlation)?.events;
-    let fares = context.log.fares(&events, &standing)?;
-    events.retain(|event| filter.matches(event, &fares.fared(event.position)));
+    let outcomes = context.log.outcomes(&events, &standing)?;
+    events.retain(|event| filter.matches(event, &outcomes.for_filter(event.position)));
     let graph = page::correlation::graph_of(context, &events)?;
     Ok(match (ask.get("as"), ask.get("view")) {
         (Some("jsonl"), _) => Reply::of(Kind::JsonLines, export::lines::events(&events)),
@@ -333,7 +333,7 @@ fn saved(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Reply, Pa
         (Some("svg"), Some("lanes")) => Reply::of(Kind::Svg, export::svg::lanes(&graph, &context.cast)),
         (Some("svg"), Some("timeline")) => Reply::of(Kind::Svg, export::svg::timeline(&graph, &context.cast)),
         (Some("svg"), _) => {
-            Reply::of(Kind::Svg, export::svg::graph_with(&graph, &context.cast, &fares, context.declared))
+            Reply::of(Kind::Svg, export::svg::graph_with(&graph, &context.cast, &outcomes, context.declared))
         }
         (other, _) => {
             return Err(PageError::Asked(format!("there is no format {other:?}; use svg, dot or jsonl")));

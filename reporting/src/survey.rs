@@ -9,8 +9,8 @@ use dacapo_core::{CorrelationId, Event, Position, store::StoreError};
 
 use crate::{
     draw::map::Flows,
-    fared::{Fares, State},
     log::Log,
+    outcomes::{Outcomes, State},
 };
 
 /// Events of the window.
@@ -78,7 +78,7 @@ pub struct Survey {
     /// The newest events, newest first.
     pub newest: Vec<Arc<Event>>,
     /// How services fared with the newest.
-    pub fares: Fares,
+    pub fares: Outcomes,
 }
 
 /// Slow correlations that are told.
@@ -90,7 +90,7 @@ impl Survey {
     /// Looks at the newest events of a log.
     pub fn of(log: &mut Log, standing: &Standing) -> Result<Self, StoreError> {
         let events = log.newest(WINDOW_EVENTS)?;
-        let fares = log.fares(&events, standing)?;
+        let outcomes = log.outcomes(&events, standing)?;
         let mut survey = Self {
             end: standing.end,
             looked_at: events.len() as u64,
@@ -100,27 +100,27 @@ impl Survey {
             slow: slowest(&events),
             flows: Flows::new(),
             newest: events.iter().rev().take(NEWEST_MAX).cloned().collect(),
-            fares: Fares::default(),
+            fares: Outcomes::default(),
         };
         let type_at: BTreeMap<Position, String> =
             events.iter().map(|event| (event.position, event.event_type.to_string())).collect();
         for event in &events {
             *survey.types.entry(event.event_type.to_string()).or_default() += 1;
             *survey.sources.entry(event.source.to_string()).or_default() += 1;
-            survey.take(event, &fares, &type_at);
+            survey.take(event, &outcomes, &type_at);
         }
         for handled in survey.handled.values_mut() {
             handled.took_us.sort_unstable();
         }
         for event in &survey.newest {
-            survey.fares.put(event.position, fares.of(event.position).to_vec());
-            survey.fares.put_conflicts(event.position, fares.conflicts(event.position));
+            survey.fares.put(event.position, outcomes.of(event.position).to_vec());
+            survey.fares.put_conflicts(event.position, outcomes.conflicts(event.position));
         }
         Ok(survey)
     }
 
-    fn take(&mut self, event: &Event, fares: &Fares, type_at: &BTreeMap<Position, String>) {
-        for handling in fares.of(event.position) {
+    fn take(&mut self, event: &Event, outcomes: &Outcomes, type_at: &BTreeMap<Position, String>) {
+        for handling in outcomes.of(event.position) {
             let service = handling.service.to_string();
             let event_type = event.event_type.to_string();
             let flow = self.flows.entry((event.source.to_string(), service.clone())).or_default();

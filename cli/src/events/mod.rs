@@ -12,7 +12,7 @@ use std::{collections::BTreeSet, fmt::Write as _, sync::Arc, time::Duration};
 use dacapo_core::{Event, EventId, Position, store::Query};
 use dacapo_reporting::{
     calendar,
-    filter::{Fared, Filter},
+    filter::{EventOutcomes, Filter},
     graph::Graph,
     tree,
 };
@@ -148,7 +148,7 @@ async fn follow(terminal: &Terminal, bus: &Client, filter: &Filter, query: Query
         };
         match next.transpose()? {
             Some(Followed::Event(event)) => {
-                if filter.matches(&event, &Fared::default()) {
+                if filter.matches(&event, &EventOutcomes::default()) {
                     one(terminal, &event);
                 }
             }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use dacapo_core::{Event, Position, store::Query};
 use dacapo_reporting::{
-    filter::{Fared, Filter},
+    filter::{EventOutcomes, Filter},
     log::Log,
     run::Run,
 };
@@ -52,7 +52,7 @@ impl Source {
     pub(crate) async fn ready(&mut self, mut filter: Filter) -> anyhow::Result<Filter> {
         match self {
             Self::Store(log) => return log.ready(&filter).map_err(|error| Usage::error(error.to_string())),
-            Self::Bus(_) if filter.needs_fared() => {
+            Self::Bus(_) if filter.needs_outcomes() => {
                 return Err(Usage::error(
                     "status: and service: do not work with --bus, since a bus does not report how services processed an event; \
                      read its store with --db FILE",
@@ -72,7 +72,7 @@ impl Source {
         let mut page = self.ask(query).await?;
         match self {
             Self::Store(log) => page.events = log.wanted(filter, page.events)?,
-            Self::Bus(_) => page.events.retain(|event| filter.matches(event, &Fared::default())),
+            Self::Bus(_) => page.events.retain(|event| filter.matches(event, &EventOutcomes::default())),
         }
         Ok(page)
     }

@@ -145,12 +145,12 @@ fn of_log(terminal: &Terminal, mut log: Log, arguments: &ExportArguments, format
     }
     let graph = graph(&mut log, &events)?;
     let standing = log.standing()?;
-    let fares = log.fares(&events, &standing)?;
-    let cast = svg::cast_of(&events);
+    let outcomes = log.outcomes(&events, &standing)?;
+    let symbols = svg::symbols_of(&events);
     Ok(match format {
         Format::Dot => dot::graph(&graph),
-        Format::Svg => svg::themed(&svg::graph(&graph, &cast, &fares), theme(arguments)),
-        Format::Html | Format::JsonLines => html::events(&graph, &cast, &fares, &filter.to_string()),
+        Format::Svg => svg::themed(&svg::graph(&graph, &symbols, &outcomes), theme(arguments)),
+        Format::Html | Format::JsonLines => html::events(&graph, &symbols, &outcomes, &filter.to_string()),
     })
 }
 

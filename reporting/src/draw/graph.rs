@@ -8,11 +8,11 @@ use maud::{Markup, html};
 
 use super::{curve, text_width};
 use crate::{
-    cast::{Cast, glyph},
     declared::Declared,
-    fared::{Fares, State},
     graph::{Drawn, FoldKind, Folded, Graph, Node},
     layout::{self, Layout, Place},
+    outcomes::{Outcomes, State},
+    symbols::{Symbols, glyph},
     words::{clipped, count, shortened, signed},
 };
 
@@ -29,10 +29,10 @@ pub struct Picture<'a> {
     pub graph: &'a Graph,
     /// What of it is drawn.
     pub folded: &'a Folded,
-    /// How services look.
-    pub cast: &'a Cast,
+    /// The symbols of services.
+    pub cast: &'a Symbols,
     /// How services fared.
-    pub fares: &'a Fares,
+    pub fares: &'a Outcomes,
     /// The address of an event's page.
     pub event: &'a dyn Fn(&Node) -> Option<String>,
     /// The address at which a fold is open.
@@ -197,7 +197,7 @@ fn width(picture: &Picture<'_>, declared: Option<&Declared>, drawn: &Drawn) -> u
 
 fn event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, place: Place, width: u32) -> Markup {
     let event = &node.event;
-    let look = picture.cast.look(event.source.as_str());
+    let symbol = picture.cast.symbol(event.source.as_str());
     let Place { x, y } = place;
     let right = x + width as i32;
     let badges = badges(picture, node);
@@ -225,7 +225,7 @@ fn event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, place:
             href=[(picture.event)(node)] data-p=(event.position) aria-label=(label) {
             title { (event.event_type) " " (subtitle(node)) }
             rect.box x=(x) y=(y) width=(width) height=(NODE_HEIGHT) rx="8" {}
-            (glyph(&look, x + 20, y + 24))
+            (glyph(&symbol, x + 20, y + 24))
             text.name x=(x + 40) y=(y + 20) { (name(declared, node)) }
             text.sub x=(x + 40) y=(y + 37) { (shortened(&subtitle(node), NAME_CHARS_MAX)) }
             @if let Some(since) = &since { text.since x=(right - 8) y=(y + 37) { (since) } }

@@ -8,8 +8,8 @@ use maud::{Markup, html};
 
 use super::text_width;
 use crate::{
-    cast::{Cast, glyph},
     graph::{Graph, Node},
+    symbols::{Symbols, glyph},
     words::{count, shortened},
 };
 
@@ -20,7 +20,7 @@ const LABEL_CHARS_MAX: usize = 28;
 const STEPS: [(usize, i32); 3] = [(60, 48), (400, 28), (usize::MAX, 18)];
 
 /// Draws them.
-pub fn draw(graph: &Graph, cast: &Cast, link: &dyn Fn(&Node) -> Option<String>) -> Markup {
+pub fn draw(graph: &Graph, symbols: &Symbols, link: &dyn Fn(&Node) -> Option<String>) -> Markup {
     let mut rows: BTreeMap<&Key, usize> = BTreeMap::new();
     let mut keys: Vec<&Key> = Vec::new();
     for node in graph.nodes() {
@@ -57,7 +57,7 @@ pub fn draw(graph: &Graph, cast: &Cast, link: &dyn Fn(&Node) -> Option<String>) 
                     aria-label={ (node.event.event_type) " " (node.event.key) "@" (node.event.version) } {
                     title { (node.event.event_type) " " (node.event.key) "@" (node.event.version) " of " (node.event.source) }
                     @if node.critical || !node.problems.is_empty() { circle.halo cx=(x) cy=(y) r="15" {} }
-                    (glyph(&cast.look(node.event.source.as_str()), x, y))
+                    (glyph(&symbols.symbol(node.event.source.as_str()), x, y))
                 }
             }
         }

@@ -9,8 +9,8 @@ use super::{
     text_width,
 };
 use crate::{
-    cast::{Cast, glyph},
     layout,
+    symbols::{Symbols, glyph},
     words::{count, grouped},
 };
 
@@ -20,7 +20,7 @@ const MARGIN: i32 = 20;
 pub type Flows = BTreeMap<(String, String), BTreeMap<String, u64>>;
 
 /// Draws it. `link` is the address of a service's page.
-pub fn draw(flows: &Flows, cast: &Cast, link: &dyn Fn(&str) -> Option<String>) -> Markup {
+pub fn draw(flows: &Flows, symbols: &Symbols, link: &dyn Fn(&str) -> Option<String>) -> Markup {
     let mut names: Vec<&str> = flows.keys().flat_map(|(from, to)| [from.as_str(), to.as_str()]).collect();
     names.sort_unstable();
     names.dedup();
@@ -28,14 +28,14 @@ pub fn draw(flows: &Flows, cast: &Cast, link: &dyn Fn(&str) -> Option<String>) -
     let all = edges(flows, &names);
     let downwards: Vec<_> =
         all.iter().copied().filter(|(from, to)| from < to || !all.contains(&(*to, *from))).collect();
-    drawn(flows, &names, &downwards, cast, link, &grouped)
+    drawn(flows, &names, &downwards, symbols, link, &grouped)
 }
 
 /// The same for accounts, which stand from top to bottom in the order of `names`. `shown` writes an amount.
 pub(crate) fn of_money(
     flows: &Flows,
     names: &[&str],
-    cast: &Cast,
+    symbols: &Symbols,
     link: &dyn Fn(&str) -> Option<String>,
     shown: &dyn Fn(u64) -> String,
 ) -> Markup {
@@ -48,7 +48,7 @@ pub(crate) fn of_money(
         downwards.sort_unstable_by_key(|(from, to)| (*to, *from));
         downwards.dedup_by_key(|(_, to)| *to);
     }
-    drawn(flows, names, &downwards, cast, link, shown)
+    drawn(flows, names, &downwards, symbols, link, shown)
 }
 
 fn edges(flows: &Flows, names: &[&str]) -> Vec<(usize, usize)> {
@@ -60,7 +60,7 @@ fn drawn(
     flows: &Flows,
     names: &[&str],
     downwards: &[(usize, usize)],
-    cast: &Cast,
+    symbols: &Symbols,
     link: &dyn Fn(&str) -> Option<String>,
     shown: &dyn Fn(u64) -> String,
 ) -> Markup {
@@ -95,7 +95,7 @@ fn drawn(
             @for (name, Rectangle { x, y, width, .. }) in names.iter().zip(boxes) {
                 a.node href=[link(name)] aria-label=(name) {
                     rect.box x=(x) y=(y) width=(width) height=(HEIGHT) rx="10" {}
-                    (glyph(&cast.look(name), x + 26, y + 26))
+                    (glyph(&symbols.symbol(name), x + 26, y + 26))
                     text.name x=(x + 48) y=(y + 31) { (name) }
                 }
             }

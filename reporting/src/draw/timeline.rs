@@ -4,8 +4,8 @@
 use maud::{Markup, html};
 
 use crate::{
-    cast::{Cast, glyph},
     graph::{Graph, Node},
+    symbols::{Symbols, glyph},
     tree,
     words::{clipped, signed, span},
 };
@@ -18,7 +18,7 @@ const NAME_CHARS_MAX: usize = 30;
 const INDENT_MAX: usize = 8;
 
 /// Draws it.
-pub fn draw(graph: &Graph, cast: &Cast, link: &dyn Fn(&Node) -> Option<String>) -> Markup {
+pub fn draw(graph: &Graph, symbols: &Symbols, link: &dyn Fn(&Node) -> Option<String>) -> Markup {
     let order = tree::order(graph);
     let begin = graph.nodes().iter().map(|node| node.event.time.0).min().unwrap_or_default();
     let duration = graph.duration_us().max(1);
@@ -48,7 +48,7 @@ pub fn draw(graph: &Graph, cast: &Cast, link: &dyn Fn(&Node) -> Option<String>) 
                     rect.row x="0" y=(y - ROW / 2) width=(width) height=(ROW) {}
                     text.name x=(indent + 8) y=(y + 4) { (clipped(node.event.event_type.as_str(), NAME_CHARS_MAX)) }
                     rect .bar .critical[node.critical] x=(from) y=(y - 5) width=((end - from).max(1)) height="10" rx="3" {}
-                    (glyph(&cast.look(node.event.source.as_str()), end, y))
+                    (glyph(&symbols.symbol(node.event.source.as_str()), end, y))
                     @if let Some(since) = node.since_cause_us { text.since x=(width - 6) y=(y + 4) { (signed(since)) } }
                 }
             }

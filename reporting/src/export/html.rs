@@ -8,14 +8,14 @@ use dacapo_picture::{
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::{
-    cast::Cast,
     declared::Declared,
     draw,
-    fared::Fares,
     graph::{Folding, Graph},
     log::Log,
+    outcomes::Outcomes,
     page::parts,
     run::{Knew, Run},
+    symbols::Symbols,
     tree,
     words::{count, grouped},
 };
@@ -29,14 +29,14 @@ pub fn run(run: &Run, declared: Option<&Declared>) -> Result<String, StoreError>
 }
 
 /// A selection of events as a single HTML page: graph, text, table.
-pub fn events(graph: &Graph, cast: &Cast, fares: &Fares, title: &str) -> String {
+pub fn events(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, title: &str) -> String {
     let title = if title.is_empty() { "Events" } else { title };
     let folded = graph.fold(&Folding::default());
     let picture = draw::graph::Picture {
         graph,
         folded: &folded,
-        cast,
-        fares,
+        cast: symbols,
+        fares: outcomes,
         event: &|node| Some(format!("#e{}", node.event.position)),
         open: &|_| None,
         selected: None,
@@ -89,14 +89,14 @@ fn graphs(run: &Run, declared: Option<&Declared>) -> Result<Vec<Markup>, StoreEr
     for correlation in correlations {
         let events = log.correlation(&correlation)?.events;
         let graph = Graph::of(&events, &std::collections::BTreeSet::new());
-        let fares = log.fares(&events, &standing)?;
-        let cast = Cast::of(standing.services.iter().map(|service| service.name.as_str()).chain(["$bus"]));
+        let outcomes = log.outcomes(&events, &standing)?;
+        let symbols = Symbols::of(standing.services.iter().map(|service| service.name.as_str()).chain(["$bus"]));
         let folded = graph.fold(&Folding::default());
         let picture = draw::graph::Picture {
             graph: &graph,
             folded: &folded,
-            cast: &cast,
-            fares: &fares,
+            cast: &symbols,
+            fares: &outcomes,
             event: &|_| None,
             open: &|_| None,
             selected: graph

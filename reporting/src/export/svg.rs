@@ -5,13 +5,13 @@ use std::sync::Arc;
 use dacapo_core::Event;
 
 use crate::{
-    cast::Cast,
     declared::Declared,
     draw::{self, graph::Picture, spacetime::Diagram},
-    fared::Fares,
     graph::{Folding, Graph},
+    outcomes::Outcomes,
     page::frame::STYLE,
     run::{Rows, Run},
+    symbols::Symbols,
 };
 
 /// Rows of a run in one picture: what a browser still shows. A longer run is shown around its point, and says so.
@@ -46,25 +46,33 @@ fn dressed(svg: &str) -> String {
 }
 
 /// The causation graph of some events, folded as on its page.
-pub fn graph(graph: &Graph, cast: &Cast, fares: &Fares) -> String {
-    graph_with(graph, cast, fares, None)
+pub fn graph(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes) -> String {
+    graph_with(graph, symbols, outcomes, None)
 }
 
 /// The same, with amounts of money on the cards.
-pub(crate) fn graph_with(graph: &Graph, cast: &Cast, fares: &Fares, declared: Option<&Declared>) -> String {
+pub(crate) fn graph_with(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, declared: Option<&Declared>) -> String {
     let folded = graph.fold(&Folding::default());
-    let picture = Picture { graph, folded: &folded, cast, fares, event: &|_| None, open: &|_| None, selected: None };
+    let picture = Picture {
+        graph,
+        folded: &folded,
+        cast: symbols,
+        fares: outcomes,
+        event: &|_| None,
+        open: &|_| None,
+        selected: None,
+    };
     dressed(&draw::graph::draw_with(&picture, declared).into_string())
 }
 
 /// Lanes of some events.
-pub fn lanes(graph: &Graph, cast: &Cast) -> String {
-    dressed(&draw::lanes::draw(graph, cast, &|_| None).into_string())
+pub fn lanes(graph: &Graph, symbols: &Symbols) -> String {
+    dressed(&draw::lanes::draw(graph, symbols, &|_| None).into_string())
 }
 
 /// The timeline of some events.
-pub fn timeline(graph: &Graph, cast: &Cast) -> String {
-    dressed(&draw::timeline::draw(graph, cast, &|_| None).into_string())
+pub fn timeline(graph: &Graph, symbols: &Symbols) -> String {
+    dressed(&draw::timeline::draw(graph, symbols, &|_| None).into_string())
 }
 
 /// The space-time diagram of a run: the last so many rows before its point ([`ROWS_MAX`] at most), and a few after it.
@@ -86,6 +94,12 @@ pub fn run(run: &Run, rows_max: Option<usize>) -> String {
 }
 
 /// Sources of events, for those who have no services at hand.
-pub fn cast_of(events: &[Arc<Event>]) -> Cast {
-    Cast::of(events.iter().map(|event| event.source.as_str()))
+pub fn symbols_of(events: &[Arc<Event>]) -> Symbols {
+    Symbols::of(events.iter().map(|event| event.source.as_str()))
+}
+
+/// The former name of [`symbols_of`].
+#[deprecated(note = "renamed to `symbols_of`")]
+pub fn cast_of(events: &[Arc<Event>]) -> Symbols {
+    symbols_of(events)
 }

@@ -4,17 +4,17 @@ use std::borrow::Cow;
 
 use dacapo_core::{Event, EventId, json};
 
-use super::{Bound, Comparison, Fared, Field, Filter, Value, What, glob};
+use super::{Bound, Comparison, EventOutcomes, Field, Filter, Value, What, glob};
 
 impl Filter {
     /// Whether the event is wanted. How services fared with it is asked for only where it matters.
-    pub fn matches(&self, event: &Event, fared: &Fared) -> bool {
-        self.terms.iter().all(|term| term.what.holds(event, fared) != term.negated)
+    pub fn matches(&self, event: &Event, outcomes: &EventOutcomes) -> bool {
+        self.terms.iter().all(|term| term.what.holds(event, outcomes) != term.negated)
     }
 }
 
 impl What {
-    fn holds(&self, event: &Event, fared: &Fared) -> bool {
+    fn holds(&self, event: &Event, outcomes: &EventOutcomes) -> bool {
         match self {
             Self::Field(field, patterns) => {
                 let text = match field {
@@ -28,9 +28,9 @@ impl What {
                 patterns.iter().any(|pattern| glob(pattern, text))
             }
             Self::Service(patterns) => {
-                fared.services.iter().any(|name| patterns.iter().any(|pattern| glob(pattern, name)))
+                outcomes.services.iter().any(|name| patterns.iter().any(|pattern| glob(pattern, name)))
             }
-            Self::Status(statuses) => statuses.iter().any(|status| fared.statuses.contains(status)),
+            Self::Status(statuses) => statuses.iter().any(|status| outcomes.statuses.contains(status)),
             Self::After(Bound::Position(position)) => event.position > *position,
             Self::Before(Bound::Position(position)) => event.position < *position,
             Self::After(Bound::Time(time)) => event.time >= *time,

@@ -214,12 +214,16 @@ pub enum Value {
 
 /// What a filter asks of an event besides what stands in it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Fared {
+pub struct EventOutcomes {
     /// The services that take it.
     pub services: BTreeSet<String>,
     /// How they fared.
     pub statuses: BTreeSet<Status>,
 }
+
+/// The former name of [`EventOutcomes`].
+#[deprecated(note = "renamed to `EventOutcomes`")]
+pub type Fared = EventOutcomes;
 
 /// Why a text is not a valid filter.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -271,8 +275,14 @@ impl Filter {
     }
 
     /// Whether it asks how services fared, which only a store can tell.
-    pub fn needs_fared(&self) -> bool {
+    pub fn needs_outcomes(&self) -> bool {
         self.terms.iter().any(|term| matches!(term.what, What::Status(_) | What::Service(_)))
+    }
+
+    /// The former name of [`Self::needs_outcomes`].
+    #[deprecated(note = "renamed to `needs_outcomes`")]
+    pub fn needs_fared(&self) -> bool {
+        self.needs_outcomes()
     }
 
     /// Whether it asks what only a trace can tell.

@@ -23,7 +23,7 @@ fn filter(text: &str) -> Filter {
 }
 
 fn matches(text: &str) -> bool {
-    filter(text).matches(&event(), &Fared::default())
+    filter(text).matches(&event(), &EventOutcomes::default())
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn terms_are_read_as_the_help_says() {
 fn numbers_are_compared_to_the_last_digit() {
     let data = r#"{"n":9007199254740993,"long":12345678901234567890123,"e":1.0E10,"cut":"Ann \ud83d"}"#;
     let event = Event { data: Data::from_text(data).expect("its grammar is right"), ..event() };
-    let matches = |text: &str| filter(text).matches(&event, &Fared::default());
+    let matches = |text: &str| filter(text).matches(&event, &EventOutcomes::default());
     for text in [
         "n=9007199254740993",
         "n!=9007199254740992 n>9007199254740992 n<9007199254740994",
@@ -107,7 +107,7 @@ fn numbers_are_compared_to_the_last_digit() {
 fn a_text_is_found_however_a_program_wrote_it() {
     for data in [r#"{"by":"Café \"Ann\""}"#, r#"{"by":"Caf\u00e9 \u0022Ann\u0022"}"#] {
         let event = Event { data: Data::from_text(data).expect("is JSON"), ..event() };
-        let matches = |text: &str| filter(text).matches(&event, &Fared::default());
+        let matches = |text: &str| filter(text).matches(&event, &EventOutcomes::default());
         for text in ["Café", r#""Café \"Ann\"""#, "“Café” -“Cafe”", "by=“Café *”"] {
             assert!(matches(text), "{text} in {data}");
         }
@@ -117,12 +117,14 @@ fn a_text_is_found_however_a_program_wrote_it() {
 
 #[test]
 fn how_services_fared_is_asked_for_where_it_matters() {
-    let fared =
-        Fared { services: ["accounts".to_owned()].into(), statuses: [Status::Completed, Status::Redelivered].into() };
-    let asks = |text: &str| filter(text).matches(&event(), &fared);
+    let outcomes = EventOutcomes {
+        services: ["accounts".to_owned()].into(),
+        statuses: [Status::Completed, Status::Redelivered].into(),
+    };
+    let asks = |text: &str| filter(text).matches(&event(), &outcomes);
     assert!(asks("status:redelivered,parked service:acc*"));
     assert!(!asks("status:parked") && asks("-service:users"));
-    assert!(filter("status:parked").needs_fared() && !filter("parked").needs_fared());
+    assert!(filter("status:parked").needs_outcomes() && !filter("parked").needs_outcomes());
     assert!(filter("-status:parked,conflict").needs_trace() && !filter("status:parked conflict").needs_trace());
 }
 
@@ -131,11 +133,11 @@ fn times_since_the_first_event_are_resolved() {
     let mut later = filter("after:12.5s before:20s");
     assert!(later.needs_first());
     later.resolve(WallTime(5_000_000));
-    assert!(later.matches(&event(), &Fared::default()));
+    assert!(later.matches(&event(), &EventOutcomes::default()));
     assert_eq!(later.query(None).expect("is one").from, Some(WallTime(17_500_000)));
     let mut earlier = filter("after:12.5s");
     earlier.resolve(WallTime(10_000_000));
-    assert!(!earlier.matches(&event(), &Fared::default()));
+    assert!(!earlier.matches(&event(), &EventOutcomes::default()));
 }
 
 #[test]

@@ -16,10 +16,10 @@ use super::{
 use crate::{
     ask::Ask,
     draw,
-    fared::{Fares, State},
     filter::Filter,
     graph::{Folding, Graph, Node},
     log::LogError,
+    outcomes::{Outcomes, State},
     tree,
     words::{count, encoded, grouped, span},
 };
@@ -115,7 +115,7 @@ pub fn selected(
     let text = ask.get("q").unwrap_or_default();
     let view = View::of(ask);
     let standing = context.standing.clone();
-    let fares = context.log.fares(&selection.events, &standing)?;
+    let outcomes = context.log.outcomes(&selection.events, &standing)?;
     let mut wrong = None;
     let filter = context.filter(text).and_then(|filter| context.log.ready(&filter));
     let filter = match filter {
@@ -126,8 +126,12 @@ pub fn selected(
         }
         Err(error) => return Err(error.into()),
     };
-    let events: Vec<Arc<Event>> =
-        selection.events.iter().filter(|event| filter.matches(event, &fares.fared(event.position))).cloned().collect();
+    let events: Vec<Arc<Event>> = selection
+        .events
+        .iter()
+        .filter(|event| filter.matches(event, &outcomes.for_filter(event.position)))
+        .cloned()
+        .collect();
     let graph = graph_of(context, &events)?;
     let hidden = selection.events.len() - events.len();
     let address = |view: View, more: &str| {
@@ -135,7 +139,7 @@ pub fn selected(
     };
     Ok(html! {
         (above)
-        (summary(&graph, &fares))
+        (summary(&graph, &outcomes))
         form.within method="get" action=(selection.link) role="search" {
             input type="hidden" name="view" value=(view.name());
             @for (name, value) in ask.parameters.iter().filter(|(name, _)| !["view", "q", "open", "on", "page", "as"].contains(&name.as_str())) {
@@ -160,7 +164,7 @@ pub fn selected(
             }
         }
         @if events.is_empty() { p.empty { "No event matches the filter." } }
-        @else { (drawn(context, view, &graph, &fares, ask, &|more| address(view, more))) }
+        @else { (drawn(context, view, &graph, &outcomes, ask, &|more| address(view, more))) }
     })
 }
 
@@ -178,8 +182,9 @@ pub fn graph_of(context: &mut PageContext<'_>, events: &[Arc<Event>]) -> Result<
     Ok(Graph::of(events, &elsewhere))
 }
 
-fn summary(graph: &Graph, fares: &Fares) -> Markup {
-    let states = || graph.nodes().iter().flat_map(|node| fares.of(node.event.position)).map(|handling| &handling.state);
+fn summary(graph: &Graph, outcomes: &Outcomes) -> Markup {
+    let states =
+        || graph.nodes().iter().flat_map(|node| outcomes.of(node.event.position)).map(|handling| &handling.state);
     let parked = states().filter(|state| matches!(state, State::Parked { .. } | State::Behind { .. })).count();
     let pending = states().filter(|state| matches!(state, State::Pending { .. })).count();
     let end = match (parked, pending) {
@@ -209,7 +214,7 @@ fn drawn(
     context: &PageContext<'_>,
     view: View,
     graph: &Graph,
-    fares: &Fares,
+    outcomes: &Outcomes,
     ask: &Ask,
     address: &dyn Fn(&str) -> String,
 ) -> Markup {
@@ -219,7 +224,7 @@ fn drawn(
     html! {
         @match view {
             View::Graph => {
-                div.picture data-zoom tabindex="0" aria-label="Causation graph; arrow keys move it" { (picture(context, graph, fares, ask, address)) }
+                div.picture data-zoom tabindex="0" aria-label="Causation graph; arrow keys move it" { (picture(context, graph, outcomes, ask, address)) }
                 (legend(context, graph))
                 details.twin { summary { "As text" } pre { @for line in tree::lines(graph) { (line) "\n" } } }
             }
@@ -227,14 +232,14 @@ fn drawn(
             View::Lanes => { div.picture data-zoom { (draw::lanes::draw(graph, &context.cast, &link)) } (legend(context, graph)) }
             View::Timeline if windowed => (pages(graph, number, address, &|part| draw::timeline::draw(part, &context.cast, &link))),
             View::Timeline => { div.picture data-zoom { (draw::timeline::draw(graph, &context.cast, &link)) } (legend(context, graph)) }
-            View::Table => (pages(graph, number, address, &|part| table(context, part, fares, graph.nodes().first()))),
+            View::Table => (pages(graph, number, address, &|part| table(context, part, outcomes, graph.nodes().first()))),
         }
     }
 }
 
-fn table(context: &PageContext<'_>, part: &Graph, fares: &Fares, first: Option<&Node>) -> Markup {
+fn table(context: &PageContext<'_>, part: &Graph, outcomes: &Outcomes, first: Option<&Node>) -> Markup {
     let events: Vec<Arc<Event>> = part.nodes().iter().map(|node| Arc::clone(&node.event)).collect();
-    parts::rows(context, &events, fares, first.map(|node| node.event.time))
+    parts::rows(context, &events, outcomes, first.map(|node| node.event.time))
 }
 
 /// A part of a long selection, and the way to the others.
@@ -269,7 +274,7 @@ fn pages(graph: &Graph, number: usize, address: &dyn Fn(&str) -> String, show: &
 pub fn picture(
     context: &PageContext<'_>,
     graph: &Graph,
-    fares: &Fares,
+    outcomes: &Outcomes,
     ask: &Ask,
     address: &dyn Fn(&str) -> String,
 ) -> Markup {
@@ -281,7 +286,7 @@ pub fn picture(
         graph,
         folded: &folded,
         cast: &context.cast,
-        fares,
+        fares: outcomes,
         event: &|node| Some(context.event(&node.event)),
         open: &|at| Some(address(&format!("{so_far}&open={at}"))),
         selected: ask.get("on").and_then(|text| text.parse().ok()).map(Position),

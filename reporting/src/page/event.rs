@@ -11,7 +11,7 @@ use super::{
     parts,
 };
 use crate::{
-    fared::{Handling, State},
+    outcomes::{Handling, State},
     run,
     words::{count, encoded, signed, span},
 };
@@ -43,7 +43,7 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
     let (effects, more) = context.log.effects(&event.id, EFFECTS_SHOWN)?;
     let [previous, next] = neighbours(context, event)?;
     let standing = context.standing.clone();
-    let fares = context.log.fares(std::slice::from_ref(event), &standing)?;
+    let outcomes = context.log.outcomes(std::slice::from_ref(event), &standing)?;
     let correlation = context.link(&["correlation", event.correlation.as_str()]);
     let mentions = mentions(context, event)?;
     let money = context.declared.and_then(|declared| declared.flow(event)).is_some();
@@ -94,8 +94,8 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
             span.grow {}
             @if let Some(next) = &next { a rel="next" href=(context.event(next)) { (next.event_type) " @" (next.version) " →" } }
         }
-        @if !fares.of(event.position).is_empty() {
-            section aria-labelledby="services" { h2 #services { "Services" (parts::conflicts(fares.conflicts(event.position))) } (handled(context, event, fares.of(event.position))) }
+        @if !outcomes.of(event.position).is_empty() {
+            section aria-labelledby="services" { h2 #services { "Services" (parts::conflicts(outcomes.conflicts(event.position))) } (handled(context, event, outcomes.of(event.position))) }
         }
     };
     let body = html! { (body) (super::origin::passed_over(context, event)?) (deliveries(context, event)) };
@@ -167,7 +167,7 @@ fn neighbours(context: &mut PageContext<'_>, event: &Event) -> Result<[Option<Ar
 fn card(context: &PageContext<'_>, event: &Event, since_us: i64) -> Markup {
     html! {
         a.card.link href=(context.event(event)) {
-            span.who { (crate::cast::mark(&context.cast.look(event.source.as_str()))) (event.event_type) }
+            span.who { (crate::symbols::mark(&context.cast.symbol(event.source.as_str()))) (event.event_type) }
             span.mono.faint { (event.key) "@" (event.version) @if since_us != 0 { " · " (signed(since_us)) } }
         }
     }

@@ -11,7 +11,7 @@ use super::{
     held::States,
     parts,
 };
-use crate::{ask::Ask, code::Services, fared::State, words::grouped};
+use crate::{ask::Ask, code::Services, outcomes::State, words::grouped};
 
 /// Rows of a page.
 const ROWS: usize = 200;
@@ -38,7 +38,7 @@ pub(crate) fn with_states(
         return Err(missing());
     }
     let standing = context.standing.clone();
-    let fares = context.log.fares(&events, &standing)?;
+    let outcomes = context.log.outcomes(&events, &standing)?;
     let balances = balances(context, &key, head, after, events.len())?;
     let positions: Vec<_> = events.iter().map(|event| event.position).collect();
     let states = States::of(context, code, &key, &positions, ask)?;
@@ -46,8 +46,8 @@ pub(crate) fn with_states(
         .services
         .iter()
         .filter(|service| {
-            let handled = |handling: &crate::fared::Handling| handling.service == service.name;
-            events.iter().any(|event| fares.of(event.position).iter().any(handled))
+            let handled = |handling: &crate::outcomes::Handling| handling.service == service.name;
+            events.iter().any(|event| outcomes.of(event.position).iter().any(handled))
         })
         .map(|service| service.name.to_string())
         .collect();
@@ -62,7 +62,7 @@ pub(crate) fn with_states(
                 (parts::figure("Balance", &shown(*balance)))
             }
             @for service in &services {
-                @if let Some(owner) = owner(&events, &fares, service) { (parts::figure(&format!("Owner in {service}"), &owner)) }
+                @if let Some(owner) = owner(&events, &outcomes, service) { (parts::figure(&format!("Owner in {service}"), &owner)) }
             }
         }
         p.actions {
@@ -83,7 +83,7 @@ pub(crate) fn with_states(
                 @for service in &services { th scope="col" { (parts::service(context, service)) } }
             } }
             tbody { @for event in &events { tr data-p=(event.position) {
-                td.what { (parts::happened(context, event)) (parts::conflicts(fares.conflicts(event.position))) }
+                td.what { (parts::happened(context, event)) (parts::conflicts(outcomes.conflicts(event.position))) }
                 (states.cells(event.position))
                 td.number.mono { (event.version) }
                 td.number.mono { (event.position) }
@@ -94,7 +94,7 @@ pub(crate) fn with_states(
                     td .number .mono .bad[balance < 0] { (shown(balance)) }
                 }
                 td.nowrap { (parts::correlation(context, &event.correlation)) }
-                @for service in &services { td.nowrap { (by_whom(fares.of(event.position), service)) } }
+                @for service in &services { td.nowrap { (by_whom(outcomes.of(event.position), service)) } }
             } } }
         } }
         nav.pages aria-label="Pages of the history" {
@@ -136,9 +136,13 @@ fn balances(
 }
 
 /// Who completed the last event of those shown.
-fn owner(events: &[std::sync::Arc<dacapo_core::Event>], fares: &crate::fared::Fares, service: &str) -> Option<String> {
+fn owner(
+    events: &[std::sync::Arc<dacapo_core::Event>],
+    outcomes: &crate::outcomes::Outcomes,
+    service: &str,
+) -> Option<String> {
     let completed = |event: &std::sync::Arc<dacapo_core::Event>| {
-        fares.of(event.position).iter().find(|handling| handling.service.as_str() == service).and_then(|handling| {
+        outcomes.of(event.position).iter().find(|handling| handling.service.as_str() == service).and_then(|handling| {
             match &handling.state {
                 State::Completed { instance: Some(instance), epoch, .. } => Some(format!("{instance}, epoch {epoch}")),
                 _ => None,
@@ -148,7 +152,7 @@ fn owner(events: &[std::sync::Arc<dacapo_core::Event>], fares: &crate::fared::Fa
     events.iter().rev().find_map(completed)
 }
 
-fn by_whom(handlings: &[crate::fared::Handling], service: &str) -> Markup {
+fn by_whom(handlings: &[crate::outcomes::Handling], service: &str) -> Markup {
     let found = handlings.iter().find(|handling| handling.service.as_str() == service);
     html! {
         @if let Some(handling) = found {

@@ -33,11 +33,11 @@ use dacapo_backends::Standing;
 use dacapo_core::{Event, store::StoreError};
 
 use crate::{
-    cast::Cast,
     declared::Declared,
     filter::Filter,
     log::{Log, LogError},
     run::{Run, RunError},
+    symbols::Symbols,
     words::encoded,
 };
 
@@ -52,7 +52,7 @@ pub struct PageContext<'a> {
     /// What stands beside it.
     pub standing: Standing,
     /// How services look.
-    pub cast: Cast,
+    pub cast: Symbols,
     /// What payloads mean, if somebody has said.
     pub declared: Option<&'a Declared>,
     /// What every address of this log begins with: empty, or `/in/<run>`.
@@ -72,11 +72,11 @@ impl<'a> PageContext<'a> {
     pub fn new(log: &'a mut Log, declared: Option<&'a Declared>, base: &str, name: &str) -> Result<Self, StoreError> {
         let standing = log.standing()?;
         let services = standing.services.iter().map(|service| service.name.as_str());
-        let cast = Cast::of(services.chain(["$bus"]));
+        let symbols = Symbols::of(services.chain(["$bus"]));
         Ok(Self {
             log,
             standing,
-            cast,
+            cast: symbols,
             declared,
             base: base.to_owned(),
             name: name.to_owned(),

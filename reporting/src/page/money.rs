@@ -12,10 +12,10 @@ use super::{
 };
 use crate::{
     ask::Ask,
-    cast::Cast,
     declared::Declared,
     draw,
     money::{self, Move, Start, Trail, Way, Whereabouts},
+    symbols::Symbols,
     words::{count, encoded, grouped},
 };
 
@@ -163,7 +163,7 @@ fn found(
     // Money flows downwards, to where the search ends or began.
     names.sort_by_key(|name| if way == Way::Forwards { *name == OUTSIDE } else { *name == start.account });
     let amount = |amount: u64| declared.shown(amount.into());
-    let cast = Cast::of(names.iter().copied());
+    let symbols = Symbols::of(names.iter().copied());
     let link = |account: &str| {
         let key = declared.key(account).filter(|_| ![OUTSIDE, UNKNOWN].contains(&account))?;
         Some(context.link(&["key", key.as_str()]))
@@ -183,7 +183,7 @@ fn found(
         }
         @if trail.moves.is_empty() { p.empty { "No money " @if is_traced { "left this account after that." } @else { "reached this account before that." } } }
         @else {
-            div.picture data-zoom tabindex="0" aria-label="Accounts and the money moved between them" { (draw::map::of_money(&flows, &names, &cast, &link, &amount)) }
+            div.picture data-zoom tabindex="0" aria-label="Accounts and the money moved between them" { (draw::map::of_money(&flows, &names, &symbols, &link, &amount)) }
             div.scroll { table {
                 thead { tr {
                     th scope="col" { "What happened" } @if is_traced { th scope="col" .number { "traced, at most" } }

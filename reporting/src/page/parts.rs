@@ -6,8 +6,8 @@ use maud::{Markup, html};
 
 use super::{PageContext, summary::summary};
 use crate::{
-    cast,
-    fared::{Fares, Handling, State},
+    outcomes::{Handling, Outcomes, State},
+    symbols,
     words::{day_and_clock, shortened, span},
 };
 
@@ -29,7 +29,7 @@ pub fn time(time: WallTime) -> Markup {
 
 /// A source or service: its sign and its name, a link if there is a page about it.
 pub fn service(context: &PageContext<'_>, name: &str) -> Markup {
-    let sign = cast::mark(&context.cast.look(name));
+    let sign = symbols::mark(&context.cast.symbol(name));
     html! {
         @if context.has_service(name) { a.who href=(context.link(&["service", name])) { (sign) (name) } }
         @else { span.who { (sign) (name) } }
@@ -54,13 +54,19 @@ pub fn position(context: &PageContext<'_>, position: Position) -> Markup {
 }
 
 /// How services fared, in a few words each.
-pub fn fared(handlings: &[Handling]) -> Markup {
+pub fn outcome_chips(handlings: &[Handling]) -> Markup {
     html! {
         @for handling in handlings {
             @let (class, text) = chip(&handling.state);
             span .chip .(class) title={ (handling.service) ": " (text) } { (handling.service) " " (text) } " "
         }
     }
+}
+
+/// The former name of [`outcome_chips`].
+#[deprecated(note = "renamed to `outcome_chips`")]
+pub fn fared(handlings: &[Handling]) -> Markup {
+    outcome_chips(handlings)
 }
 
 /// How often an event met a conflict, if it did.
@@ -87,7 +93,7 @@ pub fn chip(state: &State) -> (&'static str, String) {
 pub fn rows(
     context: &PageContext<'_>,
     events: &[std::sync::Arc<Event>],
-    fares: &Fares,
+    outcomes: &Outcomes,
     since: Option<WallTime>,
 ) -> Markup {
     html! {
@@ -101,14 +107,14 @@ pub fn rows(
                         th scope="col" { "Services" } th scope="col" { "Correlation" }
                     }
                 }
-                tbody #rows { @for event in events { (row(context, event, fares, since)) } }
+                tbody #rows { @for event in events { (row(context, event, outcomes, since)) } }
             }
         }
     }
 }
 
 /// A row of the table.
-pub fn row(context: &PageContext<'_>, event: &Event, fares: &Fares, since: Option<WallTime>) -> Markup {
+pub fn row(context: &PageContext<'_>, event: &Event, outcomes: &Outcomes, since: Option<WallTime>) -> Markup {
     html! {
         tr data-p=(event.position) {
             td.what { (happened(context, event)) }
@@ -119,7 +125,7 @@ pub fn row(context: &PageContext<'_>, event: &Event, fares: &Fares, since: Optio
             }
             td.nowrap { (key(context, &event.key)) span.faint.mono { "@" (event.version) } }
             td.nowrap { (service(context, event.source.as_str())) }
-            td.chips { (conflicts(fares.conflicts(event.position))) (fared(fares.of(event.position))) }
+            td.chips { (conflicts(outcomes.conflicts(event.position))) (outcome_chips(outcomes.of(event.position))) }
             td.nowrap { (correlation(context, &event.correlation)) }
         }
     }

@@ -41,7 +41,7 @@ pub(crate) fn with_code(context: &mut PageContext<'_>, code: &Services, name: &s
         |handled: &Handled, permille: usize| handled.quantile_us(permille).map_or_else(|| "–".to_owned(), span);
     let body = html! {
         p.crumbs { "Service" }
-        h1 { span.who { (crate::cast::mark(&context.cast.look(name))) (name) } }
+        h1 { span.who { (crate::symbols::mark(&context.cast.symbol(name))) (name) } }
         dl.figures {
             (parts::figure("Completed", &grouped(sum.count)))
             (parts::figure("Median", &quantile(&sum, 500)))

@@ -4,11 +4,11 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_core::{CorrelationId, Event};
 use dacapo_reporting::{
-    cast::Cast,
     draw,
     export::{dot, html, lines, svg},
     graph::{Folding, Graph},
     log::Log,
+    symbols::Symbols,
     tree,
 };
 use expect_test::expect_file;
@@ -35,13 +35,13 @@ fn the_causation_graph_looks_like_this() {
     let (mut log, events) = transfer(&scratch);
     let graph = Graph::of(&events, &BTreeSet::new());
     let standing = log.standing().expect("stands");
-    let fares = log.fares(&events, &standing).expect("is read");
+    let outcomes = log.outcomes(&events, &standing).expect("is read");
     let folded = graph.fold(&Folding::default());
     let picture = draw::graph::Picture {
         graph: &graph,
         folded: &folded,
-        cast: &Cast::of(["accounts", "transactions"]),
-        fares: &fares,
+        cast: &Symbols::of(["accounts", "transactions"]),
+        fares: &outcomes,
         event: &|node| Some(format!("/event/{}", node.event.id)),
         open: &|_| None,
         selected: None,
@@ -56,10 +56,10 @@ fn lanes_and_timeline_look_like_this() {
     let scratch = Scratch::new("golden-lanes");
     let (_, events) = transfer(&scratch);
     let graph = Graph::of(&events, &BTreeSet::new());
-    let cast = Cast::of(["accounts", "transactions"]);
-    expect_file!["golden/lanes.svg"].assert_eq(&by_line(&draw::lanes::draw(&graph, &cast, &|_| None).into_string()));
+    let symbols = Symbols::of(["accounts", "transactions"]);
+    expect_file!["golden/lanes.svg"].assert_eq(&by_line(&draw::lanes::draw(&graph, &symbols, &|_| None).into_string()));
     expect_file!["golden/timeline.svg"]
-        .assert_eq(&by_line(&draw::timeline::draw(&graph, &cast, &|_| None).into_string()));
+        .assert_eq(&by_line(&draw::timeline::draw(&graph, &symbols, &|_| None).into_string()));
 }
 
 #[test]
@@ -80,9 +80,13 @@ fn exports_are_the_same_bytes_twice_and_ask_nobody() {
     let make = |log: &mut Log| {
         let graph = Graph::of(&events, &BTreeSet::new());
         let standing = log.standing().expect("stands");
-        let fares = log.fares(&events, &standing).expect("is read");
-        let cast = svg::cast_of(&events);
-        [svg::graph(&graph, &cast, &fares), html::events(&graph, &cast, &fares, "corr:c-2"), lines::events(&events)]
+        let outcomes = log.outcomes(&events, &standing).expect("is read");
+        let symbols = svg::symbols_of(&events);
+        [
+            svg::graph(&graph, &symbols, &outcomes),
+            html::events(&graph, &symbols, &outcomes, "corr:c-2"),
+            lines::events(&events),
+        ]
     };
     let [picture, page, rows] = make(&mut log);
     assert_eq!([picture.clone(), page.clone(), rows.clone()], make(&mut log));

@@ -14,7 +14,7 @@ const SHAPES: usize = 6;
 
 /// The symbol of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Look {
+pub struct Symbol {
     /// The number of its colour.
     pub colour: usize,
     /// The number of its shape.
@@ -25,43 +25,49 @@ pub struct Look {
 
 /// The symbols of all services.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Cast(BTreeMap<String, Look>);
+pub struct Symbols(BTreeMap<String, Symbol>);
 
-impl Cast {
+impl Symbols {
     /// These, by name.
     pub fn of<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
-        Self(names.into_iter().map(|name| (name.to_owned(), look_of(name))).collect())
+        Self(names.into_iter().map(|name| (name.to_owned(), symbol_of(name))).collect())
     }
 
     /// The symbol of this service; an unknown one gets a question mark.
-    pub fn look(&self, name: &str) -> Look {
-        let stranger = || Look { colour: COLOURS - 1, shape: 0, letters: "?".to_owned() };
+    pub fn symbol(&self, name: &str) -> Symbol {
+        let stranger = || Symbol { colour: COLOURS - 1, shape: 0, letters: "?".to_owned() };
         self.0.get(name).cloned().unwrap_or_else(stranger)
     }
 
-    /// Names and looks, by name.
-    pub fn iter(&self) -> impl Iterator<Item = (&str, &Look)> {
-        self.0.iter().map(|(name, look)| (name.as_str(), look))
+    /// The former name of [`Self::symbol`].
+    #[deprecated(note = "renamed to `symbol`")]
+    pub fn look(&self, name: &str) -> Symbol {
+        self.symbol(name)
+    }
+
+    /// Names and symbols, by name.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &Symbol)> {
+        self.0.iter().map(|(name, symbol)| (name.as_str(), symbol))
     }
 }
 
 /// The name is read like a decimal number, so that names which differ only in a counter get different symbols.
-fn look_of(name: &str) -> Look {
+fn symbol_of(name: &str) -> Symbol {
     // One less than there are pairs is a prime, with which every letter counts.
     let number = name.bytes().fold(0, |number, byte| (number * 10 + usize::from(byte)) % (COLOURS * SHAPES - 1));
     let letters = name.trim_start_matches('$').to_uppercase().chars().take(2).collect();
-    Look { colour: number / SHAPES, shape: number % SHAPES, letters }
+    Symbol { colour: number / SHAPES, shape: number % SHAPES, letters }
 }
 
 /// The shape with the letters in it, about a point of a picture.
-pub fn glyph(look: &Look, x: i32, y: i32) -> Markup {
+pub fn glyph(symbol: &Symbol, x: i32, y: i32) -> Markup {
     let around = |offsets: &[(i32, i32)]| {
         let points: Vec<String> = offsets.iter().map(|(dx, dy)| format!("{},{}", x + dx, y + dy)).collect();
         points.join(" ")
     };
     html! {
-        g class={ "glyph c" (look.colour) } {
-            @match look.shape {
+        g class={ "glyph c" (symbol.colour) } {
+            @match symbol.shape {
                 0 => circle cx=(x) cy=(y) r="10" {},
                 1 => rect x=(x - 9) y=(y - 9) width="18" height="18" rx="2" {},
                 2 => polygon points=(around(&[(0, -12), (12, 0), (0, 12), (-12, 0)])) {},
@@ -69,14 +75,14 @@ pub fn glyph(look: &Look, x: i32, y: i32) -> Markup {
                 4 => polygon points=(around(&[(-6, -10), (6, -10), (12, 0), (6, 10), (-6, 10), (-12, 0)])) {},
                 _ => polygon points=(around(&[(0, -12), (11, -3), (7, 10), (-7, 10), (-11, -3)])) {},
             }
-            text x=(x) y=(y + 4) { (look.letters) }
+            text x=(x) y=(y + 4) { (symbol.letters) }
         }
     }
 }
 
 /// The shape as a picture of its own, beside a name in a text.
-pub fn mark(look: &Look) -> Markup {
-    html! { svg class="mark" width="20" height="20" viewBox="-13 -13 26 26" aria-hidden="true" { (glyph(look, 0, 0)) } }
+pub fn mark(symbol: &Symbol) -> Markup {
+    html! { svg class="mark" width="20" height="20" viewBox="-13 -13 26 26" aria-hidden="true" { (glyph(symbol, 0, 0)) } }
 }
 
 #[cfg(test)]
@@ -87,19 +93,19 @@ mod tests {
     fn a_new_service_changes_no_other() {
         let known = ["accounts", "users", "$bus"];
         let added: Vec<String> = (0..100).map(|number| format!("a{number}")).collect();
-        let (before, after) = (Cast::of(known), Cast::of(added.iter().map(String::as_str).chain(known)));
-        assert_eq!(before.look("accounts").letters, "AC");
+        let (before, after) = (Symbols::of(known), Symbols::of(added.iter().map(String::as_str).chain(known)));
+        assert_eq!(before.symbol("accounts").letters, "AC");
         for name in known {
-            assert_eq!(before.look(name), after.look(name), "{name}");
+            assert_eq!(before.symbol(name), after.symbol(name), "{name}");
         }
     }
 
     #[test]
     fn no_two_of_two_dozen_look_alike() {
         let names: Vec<String> = (0..24).map(|number| format!("s{number:02}")).collect();
-        let cast = Cast::of(names.iter().map(String::as_str));
-        let looks: std::collections::BTreeSet<(usize, usize)> =
-            cast.iter().map(|(_, look)| (look.colour, look.shape)).collect();
-        assert_eq!(looks.len(), 24);
+        let symbols = Symbols::of(names.iter().map(String::as_str));
+        let pairs: std::collections::BTreeSet<(usize, usize)> =
+            symbols.iter().map(|(_, symbol)| (symbol.colour, symbol.shape)).collect();
+        assert_eq!(pairs.len(), 24);
     }
 }

@@ -10,7 +10,7 @@ use dacapo_core::{
     store::{Completion, Ended, LaneRecord, ServiceRecord},
 };
 
-use crate::filter::{Fared, Status};
+use crate::filter::{EventOutcomes, Status};
 
 /// How one service processed one event.
 #[derive(Debug, Clone, PartialEq)]
@@ -105,12 +105,12 @@ impl Handling {
 
 /// How services processed several events, by position.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Fares {
+pub struct Outcomes {
     handlings: BTreeMap<Position, Vec<Handling>>,
     conflicts: BTreeMap<Position, u64>,
 }
 
-impl Fares {
+impl Outcomes {
     /// Notes an event's.
     pub fn put(&mut self, position: Position, handlings: Vec<Handling>) {
         if !handlings.is_empty() {
@@ -136,9 +136,9 @@ impl Fares {
     }
 
     /// As the filter language asks.
-    pub fn fared(&self, position: Position) -> Fared {
+    pub fn for_filter(&self, position: Position) -> EventOutcomes {
         let of = self.of(position);
-        Fared {
+        EventOutcomes {
             services: of.iter().map(|handling| handling.service.to_string()).collect(),
             statuses: of
                 .iter()
@@ -147,5 +147,11 @@ impl Fares {
                 .chain((self.conflicts(position) > 0).then_some(Status::Conflict))
                 .collect(),
         }
+    }
+
+    /// The former name of [`Self::for_filter`].
+    #[deprecated(note = "renamed to `for_filter`")]
+    pub fn fared(&self, position: Position) -> EventOutcomes {
+        self.for_filter(position)
     }
 }
