@@ -20,9 +20,8 @@ use crate::{
     filter::Filter,
     log::{Log, LogError},
     page::{
-        self, PageContext, PageError,
+        self, PageContext, PageError, event_table,
         frame::{self, Head, Here},
-        parts,
     },
     run::{self, Manifest, Run, RunError},
 };
@@ -285,7 +284,8 @@ impl Site {
         let (events, reached) = context.log.since(&filter, after, LIVE_ROWS_MAX)?;
         let standing = context.standing.clone();
         let outcomes = context.log.outcomes(&events, &standing)?;
-        let rows = events.iter().map(|event| parts::row(&context, event, &outcomes, None).into_string()).collect();
+        let rows =
+            events.iter().map(|event| event_table::row(&context, event, &outcomes, None).into_string()).collect();
         Ok(Live { rows, reached })
     }
 }

@@ -9,7 +9,7 @@ use dacapo_core::{CorrelationId, Event, EventId, Position};
 use maud::{Markup, html};
 
 use super::{
-    PageContext, PageError,
+    PageContext, PageError, event_table,
     frame::{Head, page},
     parts,
 };
@@ -239,7 +239,7 @@ fn drawn(
 
 fn table(context: &PageContext<'_>, part: &Graph, outcomes: &Outcomes, first: Option<&Node>) -> Markup {
     let events: Vec<Arc<Event>> = part.nodes().iter().map(|node| Arc::clone(&node.event)).collect();
-    parts::rows(context, &events, outcomes, first.map(|node| node.event.time))
+    event_table::table(context, &events, outcomes, first.map(|node| node.event.time))
 }
 
 /// A part of a long selection, and the way to the others.

@@ -4,9 +4,8 @@ use dacapo_core::{Position, WallTime};
 use maud::{Markup, html};
 
 use super::{
-    PageContext, PageError,
+    PageContext, PageError, event_table,
     frame::{Head, Here, page},
-    parts,
 };
 use crate::{
     ask::Ask,
@@ -47,7 +46,7 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageErro
         @if Filter::parse_at(&[text], WallTime(0)).is_ok_and(|other| other != filter) { p.faint { "Read as " code { (filter) } } }
         @if found.events.is_empty() && !found.gave_up {
             p.empty { @if text.is_empty() { "The log is empty." } @else { "No event matches the filter." } }
-        } @else { (parts::rows(context, &found.events, &found.fares, None)) }
+        } @else { (event_table::table(context, &found.events, &found.fares, None)) }
         (pages)
     };
     Ok(page(context, &Head { title: "Events", here: Here::Events, filter: text }, &body))

@@ -8,6 +8,7 @@ pub mod compare;
 pub mod correlation;
 mod difference;
 pub mod event;
+pub mod event_table;
 pub mod events;
 pub mod frame;
 mod held;

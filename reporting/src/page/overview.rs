@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 
 use super::{
-    PageContext, PageError,
+    PageContext, PageError, event_table,
     frame::{Head, Here, page},
     parts,
 };
@@ -37,7 +37,7 @@ pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
             h2 #recent { "Newest events" @if context.live { " " span.live data-live data-after=(standing.end) hidden { "live" } } }
             @if survey.newest.is_empty() { p.empty { "The log is empty. New events will appear here." } }
             @else {
-                (parts::rows(context, &survey.newest, &survey.fares, None))
+                (event_table::table(context, &survey.newest, &survey.fares, None))
                 p { a href=(context.link(&["events"])) { "All events" } }
             }
         }

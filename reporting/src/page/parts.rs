@@ -1,14 +1,16 @@
-//! Elements of several pages: times, services, keys, rows of events, states of deliveries.
+//! Elements of several pages: times, services, keys, states of deliveries.
+
+use std::sync::Arc;
 
 use dacapo_core::{CorrelationId, Event, Key, Position, WallTime};
 pub use dacapo_picture::frame::figure;
 use maud::{Markup, html};
 
-use super::{PageContext, summary::summary};
+use super::{PageContext, event_table, summary::summary};
 use crate::{
     outcomes::{Handling, Outcomes, State},
     symbols,
-    words::{day_and_clock, shortened, span},
+    words::{day_and_clock, shortened},
 };
 
 /// What stands above times. The script changes the zone together with them.
@@ -89,48 +91,6 @@ pub fn chip(state: &State) -> (&'static str, String) {
     }
 }
 
-/// A table of events.
-pub fn rows(
-    context: &PageContext<'_>,
-    events: &[std::sync::Arc<Event>],
-    outcomes: &Outcomes,
-    since: Option<WallTime>,
-) -> Markup {
-    html! {
-        div.scroll {
-            table.events {
-                thead {
-                    tr {
-                        th scope="col" { "What happened" } th scope="col" .number { "Position" } th scope="col" { (time_heading()) }
-                        @if since.is_some() { th scope="col" .number { "After" } }
-                        th scope="col" { "Key" } th scope="col" { "Source" }
-                        th scope="col" { "Services" } th scope="col" { "Correlation" }
-                    }
-                }
-                tbody #rows { @for event in events { (row(context, event, outcomes, since)) } }
-            }
-        }
-    }
-}
-
-/// A row of the table.
-pub fn row(context: &PageContext<'_>, event: &Event, outcomes: &Outcomes, since: Option<WallTime>) -> Markup {
-    html! {
-        tr data-p=(event.position) {
-            td.what { (happened(context, event)) }
-            td.number.mono { (event.position) }
-            td.mono.nowrap { (time(event.time)) }
-            @if let Some(since) = since {
-                td.number.mono.nowrap { (span(event.time.0.saturating_sub(since.0))) }
-            }
-            td.nowrap { (key(context, &event.key)) span.faint.mono { "@" (event.version) } }
-            td.nowrap { (service(context, event.source.as_str())) }
-            td.chips { (conflicts(outcomes.conflicts(event.position))) (outcome_chips(outcomes.of(event.position))) }
-            td.nowrap { (correlation(context, &event.correlation)) }
-        }
-    }
-}
-
 /// A bar whose length is a share of the largest.
 pub fn bar(value: u64, most: u64) -> Markup {
     let width = u128::from(value) * 120 / u128::from(most.max(1));
@@ -140,4 +100,16 @@ pub fn bar(value: u64, most: u64) -> Markup {
             rect.front width=(width.max(2)) height="8" rx="4" {}
         }
     }
+}
+
+/// The former name of [`event_table::table`].
+#[deprecated(note = "moved to `event_table::table`")]
+pub fn rows(context: &PageContext<'_>, events: &[Arc<Event>], outcomes: &Outcomes, since: Option<WallTime>) -> Markup {
+    event_table::table(context, events, outcomes, since)
+}
+
+/// The former name of [`event_table::row`].
+#[deprecated(note = "moved to `event_table::row`")]
+pub fn row(context: &PageContext<'_>, event: &Event, outcomes: &Outcomes, since: Option<WallTime>) -> Markup {
+    event_table::row(context, event, outcomes, since)
 }
