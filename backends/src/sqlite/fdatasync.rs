@@ -98,7 +98,8 @@ unsafe extern "C" fn open(
     flags: c_int,
     out_flags: *mut c_int,
 ) -> c_int {
-    // SAFETY: the arguments are SQLite's, and go on to its own VFS, which was there when ours was registered.
+    // SAFETY: SQLite's own VFS was there when ours was registered, and nothing unregisters it. The arguments go on to
+    // it unchanged, and `file` has its size, since ours copied `szOsFile`.
     let code = unsafe {
         let system = ffi::sqlite3_vfs_find(SYSTEM.as_ptr());
         let Some(open) = (*system).xOpen else { return ffi::SQLITE_CANTOPEN };
@@ -107,11 +108,12 @@ unsafe extern "C" fn open(
     if code != ffi::SQLITE_OK || flags & ffi::SQLITE_OPEN_WAL == 0 || name.is_null() {
         return code;
     }
-    // SAFETY: the name ends with a zero.
+    // SAFETY: the name is not null, and SQLite ends it with a zero.
     let name = OsStr::from_bytes(unsafe { CStr::from_ptr(name) }.to_bytes());
     // Without a second descriptor the log stays with SQLite's way, which is slower and as safe.
     if let Ok(log) = File::open(name) {
-        // SAFETY: the file is open, so it has methods.
+        // SAFETY: the file was opened, so `pMethods` points to SQLite's methods. An `OpenLog` begins with a copy of
+        // them, and lives until `close`.
         unsafe {
             let system = (*file).pMethods;
             let mut methods = ffi::sqlite3_io_methods { xClose: Some(close), xSync: Some(sync), ..*system };
@@ -130,7 +132,7 @@ unsafe extern "C" fn open(
 /// SQLite's own methods of a log.
 ///
 /// # Safety
-/// [`open`] must have given the file its methods.
+/// [`open`] must have given the file its methods, and the file must not be closed.
 unsafe fn system(file: *mut ffi::sqlite3_file) -> &'static ffi::sqlite3_io_methods {
     // SAFETY: an `OpenLog` begins with those methods, and SQLite's own are constants.
     unsafe { &*(*(*file).pMethods.cast::<OpenLog>()).system }
@@ -139,22 +141,22 @@ unsafe fn system(file: *mut ffi::sqlite3_file) -> &'static ffi::sqlite3_io_metho
 /// Writes at once.
 ///
 /// # Safety
-/// As for [`system`].
+/// [`open`] must have given the file its methods, and the file must not be closed.
 unsafe fn write_now(file: *mut ffi::sqlite3_file, bytes: &[u8], offset: i64) -> c_int {
     #[cfg(test)]
     tests::WRITES.set(tests::WRITES.get() + 1);
     let (data, length) = (bytes.as_ptr().cast(), bytes.len() as c_int);
-    // SAFETY: SQLite reads no more than that length.
+    // SAFETY: `pMethods` points to an `OpenLog`, and `data` to `length` bytes; SQLite reads no more.
     unsafe { system(file).xWrite.map_or(ffi::SQLITE_IOERR_WRITE, |write| write(file, data, length, offset)) }
 }
 
 /// Writes what waits, and goes on if that succeeds.
 ///
 /// # Safety
-/// As for [`system`].
+/// [`open`] must have given the file its methods, and the file must not be closed.
 unsafe fn flushed(file: *mut ffi::sqlite3_file, then: impl FnOnce() -> c_int) -> c_int {
     let waiting = GATHERED.with_borrow_mut(|gathered| gathered.as_mut().map(std::mem::take));
-    // SAFETY: the caller vouches for the file.
+    // SAFETY: the file is an open log whose `pMethods` points to an `OpenLog`.
     match waiting.filter(|it| !it.bytes.is_empty()).map(|it| unsafe { write_now(file, &it.bytes, it.offset) }) {
         None | Some(ffi::SQLITE_OK) => then(),
         Some(failure) => failure,
@@ -189,21 +191,21 @@ unsafe extern "C" fn write(file: *mut ffi::sqlite3_file, data: *const c_void, le
 }
 
 unsafe extern "C" fn read(file: *mut ffi::sqlite3_file, to: *mut c_void, length: c_int, offset: i64) -> c_int {
-    // SAFETY: only `open` gives this function to a file; the arguments are SQLite's.
+    // SAFETY: only `open` gives this function to a file, and SQLite hands over a buffer of `length` bytes.
     unsafe {
         flushed(file, || system(file).xRead.map_or(ffi::SQLITE_IOERR_READ, |read| read(file, to, length, offset)))
     }
 }
 
 unsafe extern "C" fn sync(file: *mut ffi::sqlite3_file, flags: c_int) -> c_int {
-    // SAFETY: as in `read`.
+    // SAFETY: only `open` gives this function to a file, and SQLite calls it before `close`.
     unsafe { flushed(file, || sync_now(file, flags)) }
 }
 
 /// Syncs what was written.
 ///
 /// # Safety
-/// As for [`system`].
+/// [`open`] must have given the file its methods, and the file must not be closed.
 unsafe fn sync_now(file: *mut ffi::sqlite3_file, flags: c_int) -> c_int {
     // SAFETY: an `OpenLog` begins with its methods; SQLite uses a file from one thread at a time.
     let log = unsafe { &mut *(*file).pMethods.cast_mut().cast::<OpenLog>() };
@@ -219,7 +221,8 @@ unsafe fn sync_now(file: *mut ffi::sqlite3_file, flags: c_int) -> c_int {
 }
 
 unsafe extern "C" fn close(file: *mut ffi::sqlite3_file) -> c_int {
-    // SAFETY: as in `sync_now`; a file is closed once, and `open` got the pointer from `Box::into_raw`.
+    // SAFETY: only `open` gives this function to a file, with a `pMethods` from `Box::into_raw`. SQLite closes a file
+    // once, and the file gets SQLite's methods back before the `OpenLog` is freed.
     unsafe {
         let log = Box::from_raw((*file).pMethods.cast_mut().cast::<OpenLog>());
         (*file).pMethods = log.system;

@@ -181,7 +181,8 @@ impl LuaService {
         checks::record(context, event.position, found);
     }
 
-    /// The state that an event's listeners see. There is none if a rebuild handler has failed on its key, which is an error of the script.
+    /// The state that an event's listeners see. There is none if a rebuild handler has failed on its key, which is an
+    /// error of the script.
     fn visible_state_or_tell(
         &self,
         event: &Event,

@@ -73,13 +73,13 @@ unsafe fn item<'a>(state: *mut ffi::lua_State, place: c_int) -> Item<'a> {
 impl Table<'_> {
     /// Which table it is.
     pub(super) fn address(self) -> *const c_void {
-        // SAFETY: the table is at its place.
+        // SAFETY: a `Table` is only lent to a closure, and its table stays at `place` until that returns.
         unsafe { ffi::lua_topointer(self.state, self.place) }
     }
 
     /// Its length as a list.
     pub(super) fn length(self) -> usize {
-        // SAFETY: the table is at its place.
+        // SAFETY: a `Table` is only lent to a closure, and its table stays at `place` until that returns.
         unsafe { ffi::lua_rawlen(self.state, self.place) }
     }
 
@@ -103,7 +103,7 @@ impl Table<'_> {
     /// Shows its metatable to `look`, if it has one.
     pub(super) fn meta<R>(self, look: impl FnOnce(Table<'_>) -> R) -> Result<Option<R>, NoRoom> {
         self.with_room(|free| {
-            // SAFETY: there is room for the metatable.
+            // SAFETY: `with_room` has made room for the metatable, and takes it off again.
             let has_one = unsafe { ffi::lua_getmetatable(self.state, self.place) } != 0;
             has_one.then(|| look(Table { place: free, ..self }))
         })
@@ -111,7 +111,8 @@ impl Table<'_> {
 
     /// Lends two places on the top, and tells the first.
     fn with_room<R>(self, work: impl FnOnce(c_int) -> R) -> Result<R, NoRoom> {
-        // SAFETY: only what `work` has put there is taken off again.
+        // SAFETY: `lua_checkstack` raises no error. The top is set back to where it was, so only what `work` has put
+        // there is taken off.
         unsafe {
             if ffi::lua_checkstack(self.state, 2) == 0 {
                 return Err(NoRoom);
@@ -143,7 +144,7 @@ pub(super) fn make(
 }
 
 /// # Safety
-/// Only within [`make`].
+/// The call must be protected, with the `mark` and `beside` of [`make`] at the places 1 and 2, and room for one value.
 unsafe fn push(state: *mut ffi::lua_State, value: &serde_json::Value) {
     use serde_json::Value;
     // SAFETY: each table makes room for what is put above it. An error of Lua jumps over these frames, which own nothing.

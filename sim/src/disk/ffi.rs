@@ -150,11 +150,12 @@ impl Vfs {
 
 impl Drop for Vfs {
     fn drop(&mut self) {
-        // SAFETY: it was registered, and is unregistered once.
+        // SAFETY: `register` registered this structure, and only the line below frees it.
         unsafe { ffi::sqlite3_vfs_unregister(self.vfs) };
         // A connection that is still open looks at the structure; it is then left where it is.
         if Arc::strong_count(&self.shared) == 1 {
-            // SAFETY: the pointer came from `Box::into_raw`, and no file is open that could lead to it.
+            // SAFETY: the pointer came from `Box::into_raw`. Every open file, and every store that knows the name,
+            // holds a count of `shared`; none is left, so no connection can use the structure.
             drop(unsafe { Box::from_raw(self.vfs) });
         } else {
             std::mem::forget(Arc::clone(&self.shared));
@@ -167,7 +168,8 @@ impl Drop for Vfs {
 fn leave_out_statistics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        // SAFETY: the operation takes one integer, and SQLite refuses it where it would come too late.
+        // SAFETY: the operation takes one integer, and changes nothing once SQLite is initialized. No other thread may
+        // be initializing SQLite now: `ONCE` keeps simulated disks waiting, but not a thread that opens a real file.
         let _ = unsafe { ffi::sqlite3_config(ffi::SQLITE_CONFIG_MEMSTATUS, 0 as c_int) };
     });
 }
@@ -180,8 +182,8 @@ pub(crate) fn seed_generator(seed: u64) {
     let mut byte = 0_u8;
     let seed = (seed as c_int) | 1;
     let no_connection: *mut ffi::sqlite3 = ptr::null_mut();
-    // SAFETY: the arguments are those that these operations take; one byte is drawn into one byte, which makes the
-    // generator take its seed.
+    // SAFETY: `PRNG_SEED` takes an integer and a connection that may be null. `sqlite3_randomness` writes one byte,
+    // into `byte`; that makes the generator take its seed.
     unsafe {
         ffi::sqlite3_initialize();
         ffi::sqlite3_test_control(ffi::SQLITE_TESTCTRL_PRNG_SEED, seed, no_connection);
@@ -242,7 +244,8 @@ fn code(result: Result<(), Refused>, medium: c_int) -> c_int {
 /// # Safety
 /// `vfs` is one that [`Vfs::register`] made, and its [`Vfs`] is alive or a connection to it is open.
 unsafe fn shared<'a>(vfs: *mut ffi::sqlite3_vfs) -> &'a Shared {
-    // SAFETY: `pAppData` points to the `Shared` of the `Vfs`, which the caller says is there.
+    // SAFETY: `register` put the address of the `Shared` into `pAppData`. Dropping the `Vfs` frees neither while a
+    // connection is open.
     unsafe { &*(*vfs).pAppData.cast::<Shared>() }
 }
 
@@ -260,7 +263,7 @@ unsafe fn state<'a>(file: *mut ffi::sqlite3_file) -> &'a mut State {
 /// # Safety
 /// `name` ends with a zero.
 unsafe fn text<'a>(name: *const c_char) -> &'a str {
-    // SAFETY: as the caller says. The names are those that we gave, so they are ASCII.
+    // SAFETY: the name ends with a zero, and SQLite leaves it unchanged during the call that it was passed to.
     unsafe { CStr::from_ptr(name) }.to_str().unwrap_or_default()
 }
 
@@ -284,10 +287,12 @@ unsafe extern "C" fn open(
     // SAFETY: SQLite calls with the VFS that it found by name, and a name that ends with a zero.
     let (disk, name) = unsafe { (shared(vfs), text(name)) };
     let Ok(handle) = disk.model().open(name, how) else { return ffi::SQLITE_CANTOPEN };
-    // SAFETY: the pointer is that of an `Arc` which is alive; the count is given back when the state is dropped.
+    // SAFETY: `pAppData` came from `Arc::as_ptr` of an `Arc` that is alive, so it reaches the counts, which a pointer
+    // made from `disk` would not. The new count is given back when the state is dropped.
     let disk = unsafe {
-        Arc::increment_strong_count(ptr::from_ref(disk));
-        Arc::from_raw(ptr::from_ref(disk))
+        let shared = (*vfs).pAppData.cast_const().cast::<Shared>();
+        Arc::increment_strong_count(shared);
+        Arc::from_raw(shared)
     };
     let state = Box::into_raw(Box::new(State { shared: disk, handle, name: name.to_owned(), memory: None }));
     // SAFETY: `file` has room for a `File`; `out_flags` is null or points to an integer.
@@ -330,21 +335,21 @@ unsafe extern "C" fn write(file: *mut ffi::sqlite3_file, from: *const c_void, co
 }
 
 unsafe extern "C" fn truncate(file: *mut ffi::sqlite3_file, size: i64) -> c_int {
-    // SAFETY: the file is open.
+    // SAFETY: only `open` gives a file this method, and SQLite calls one method of a file at a time, before `close`.
     let state = unsafe { state(file) };
     let result = state.shared.model().truncate(state.handle, size as usize);
     code(result, ffi::SQLITE_IOERR_TRUNCATE)
 }
 
 unsafe extern "C" fn sync(file: *mut ffi::sqlite3_file, _flags: c_int) -> c_int {
-    // SAFETY: the file is open.
+    // SAFETY: only `open` gives a file this method, and SQLite calls one method of a file at a time, before `close`.
     let state = unsafe { state(file) };
     let result = state.shared.model().sync(state.handle);
     code(result, ffi::SQLITE_IOERR_FSYNC)
 }
 
 unsafe extern "C" fn file_size(file: *mut ffi::sqlite3_file, size: *mut i64) -> c_int {
-    // SAFETY: the file is open.
+    // SAFETY: only `open` gives a file this method, and SQLite calls one method of a file at a time, before `close`.
     let state = unsafe { state(file) };
     let result = state.shared.model().file_size(state.handle);
     // SAFETY: SQLite gives a place for the size.
@@ -353,21 +358,21 @@ unsafe extern "C" fn file_size(file: *mut ffi::sqlite3_file, size: *mut i64) -> 
 }
 
 unsafe extern "C" fn lock(file: *mut ffi::sqlite3_file, level: c_int) -> c_int {
-    // SAFETY: the file is open.
+    // SAFETY: only `open` gives a file this method, and SQLite calls one method of a file at a time, before `close`.
     let state = unsafe { state(file) };
     let result = state.shared.model().lock(state.handle, Level::of(level));
     code(result, ffi::SQLITE_IOERR_LOCK)
 }
 
 unsafe extern "C" fn unlock(file: *mut ffi::sqlite3_file, level: c_int) -> c_int {
-    // SAFETY: the file is open.
+    // SAFETY: only `open` gives a file this method, and SQLite calls one method of a file at a time, before `close`.
     let state = unsafe { state(file) };
     let result = state.shared.model().unlock(state.handle, Level::of(level));
     code(result, ffi::SQLITE_IOERR_UNLOCK)
 }
 
 unsafe extern "C" fn check_reserved_lock(file: *mut ffi::sqlite3_file, reserved: *mut c_int) -> c_int {
-    // SAFETY: the file is open.
+    // SAFETY: only `open` gives a file this method, and SQLite calls one method of a file at a time, before `close`.
     let state = unsafe { state(file) };
     let result = state.shared.model().is_reserved(state.handle);
     // SAFETY: SQLite gives a place for the answer.
@@ -394,7 +399,7 @@ unsafe extern "C" fn shm_map(
     extend: c_int,
     region: *mut *mut c_void,
 ) -> c_int {
-    // SAFETY: the file is open.
+    // SAFETY: only `open` gives a file this method, and SQLite calls one method of a file at a time, before `close`.
     let state = unsafe { state(file) };
     let result = state.shared.model().file_size(state.handle);
     let State { shared, name, memory, .. } = state;
@@ -407,7 +412,7 @@ unsafe extern "C" fn shm_map(
 }
 
 unsafe extern "C" fn shm_lock(file: *mut ffi::sqlite3_file, first: c_int, count: c_int, flags: c_int) -> c_int {
-    // SAFETY: the file is open.
+    // SAFETY: only `open` gives a file this method, and SQLite calls one method of a file at a time, before `close`.
     let state = unsafe { state(file) };
     debug_assert!(first >= 0 && count >= 1 && first + count <= SLOTS, "SQLite locks the slots that there are");
     let mask = ((1_u16 << count) - 1) << first;
@@ -427,7 +432,8 @@ unsafe extern "C" fn shm_barrier(_file: *mut ffi::sqlite3_file) {
 }
 
 unsafe extern "C" fn shm_unmap(file: *mut ffi::sqlite3_file, _delete: c_int) -> c_int {
-    // SAFETY: the file is open, and SQLite uses its regions no more.
+    // SAFETY: only `open` gives a file this method, and SQLite calls one method of a file at a time, before `close`. It
+    // uses the regions no more after this call.
     unsafe { state(file) }.memory = None;
     ffi::SQLITE_OK
 }
@@ -493,7 +499,8 @@ unsafe extern "C" fn current_time_ms(vfs: *mut ffi::sqlite3_vfs, now: *mut i64) 
 
 unsafe extern "C" fn current_time(vfs: *mut ffi::sqlite3_vfs, now: *mut f64) -> c_int {
     let mut ms = 0;
-    // SAFETY: as for the other form; the place is for a number of days.
+    // SAFETY: SQLite calls with the VFS of an open connection, and a place for the number of days. `ms` is a place for
+    // the milliseconds.
     unsafe {
         current_time_ms(vfs, &raw mut ms);
         *now = ms as f64 / 86_400_000.0;
