@@ -23,7 +23,8 @@ use dacapo_core::{
     recorded::Answered,
     store::{Query, StoreError},
     streams::{READINGS_NOTED, Readings, Retirements},
-    wire::{Receipts, ToBus},
+    time::WallTime,
+    wire::{Publish, Receipts},
 };
 
 use super::{
@@ -35,7 +36,7 @@ use crate::port::StorePort;
 
 /// The tokens of this bus, and what else decides or tells who reads.
 #[derive(Debug)]
-pub(super) struct Access {
+pub struct Access {
     tokens: Tokens,
     limits: Limits,
     book: Mutex<TokenBook>,
@@ -47,12 +48,14 @@ pub(super) struct Access {
 }
 
 impl Access {
-    pub(super) fn new(config: &ServerConfig) -> Self {
+    /// Fixed tokens count at once; those of the log count from the first recovery on.
+    pub fn new(config: &ServerConfig) -> Self {
         let (tokens, limits) = (config.tokens.clone(), config.limits.clone());
+        let book = if let Tokens::Fixed(book) = &tokens { TokenBook::clone(book) } else { TokenBook::default() };
         Self {
             tokens,
             limits,
-            book: Mutex::default(),
+            book: Mutex::new(book),
             retirements: Mutex::default(),
             readings: Mutex::default(),
             holds_timers: AtomicBool::new(false),
@@ -139,12 +142,12 @@ impl Access {
     }
 
     /// Who it is that shows this token, or none.
-    pub(super) fn speaker(&self, world: &World, shown: Option<&Secret>) -> Result<Speaker, Denied> {
+    pub fn speaker(&self, shown: Option<&Secret>, now: WallTime) -> Result<Speaker, Denied> {
         if matches!(self.tokens, Tokens::Ignored | Tokens::Kept) {
             return Ok(Speaker::Anyone);
         }
         let hash = shown.map(Secret::hash);
-        Speaker::of(&self.book(), hash.as_ref(), world.clock.now().wall)
+        Speaker::of(&self.book(), hash.as_ref(), now)
     }
 
     /// A share of what this speaker's token may have open; none if no token limits it.
@@ -168,26 +171,13 @@ impl Access {
         self.is_current(speaker) && speaker.may_read(world.clock.now().wall).is_ok()
     }
 
-    /// Checks a frame before the machine gets it. The token is removed from a hello, so that it is never recorded.
-    pub(super) fn judge(&self, world: &World, speaker: &mut Speaker, frame: &mut ToBus) -> Judgement {
-        let judgement = match speaker {
-            Speaker::Anyone => Judgement::Pass,
-            _ => speaker.hear(&self.book(), frame, world.clock.now().wall),
-        };
-        if let ToBus::Hello(hello) = frame {
-            hello.bearer = None;
+    /// Refuses the requests of timers on a fork that holds them.
+    pub(super) fn judge_timers(&self, publish: &Publish) -> Judgement {
+        if !(self.holds_timers.load(Ordering::Relaxed) && publish.events.iter().any(is_of_a_timer)) {
+            return Judgement::Pass;
         }
-        match (judgement, frame) {
-            (Judgement::Pass, ToBus::Publish(publish))
-                if self.holds_timers.load(Ordering::Relaxed) && publish.events.iter().any(is_of_a_timer) =>
-            {
-                let refused = Receipt::Refused { reason: Refusal::Forbidden, message: TIMERS_HELD.to_owned() };
-                Judgement::Answer(
-                    Receipts { request: publish.request, receipts: vec![refused; publish.events.len()] }.into(),
-                )
-            }
-            (judgement, _) => judgement,
-        }
+        let refused = Receipt::Refused { reason: Refusal::Forbidden, message: TIMERS_HELD.to_owned() };
+        Judgement::Answer(Receipts { request: publish.request, receipts: vec![refused; publish.events.len()] }.into())
     }
 }
 

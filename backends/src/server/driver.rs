@@ -4,21 +4,15 @@
 //! follows), lose it, or stop the process. While the hooks pause the process, the loop takes no input and sees no
 //! time-out.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    future::ready,
-    sync::Arc,
-    time::Duration,
-};
+use std::{future::ready, sync::Arc, time::Duration};
 
 use dacapo_core::{
-    access::{Denied, Judgement, Speaker},
-    bus::{Admin, AdminAnswer, Bus, ConnId, Input, Output},
+    bus::{Admin, Bus, ConnId, Input, Output},
     hooks::{Point, Verdict},
     names::{Position, Term},
     store::{Commit, StoreError},
-    trace::{Frame, What},
-    wire::{Closing, Error, ErrorCode, FromBus, Refused, ToBus},
+    trace::What,
+    wire::{Closing, FromBus},
 };
 use futures_util::{
     future::{BoxFuture, FutureExt},
@@ -27,13 +21,14 @@ use futures_util::{
 use tokio::{pin, sync::mpsc, time::sleep};
 
 use super::{
-    outbox::{CloseReason, Full, Item, Outbox},
+    admission::{Connections, Ending, Mode},
+    outbox::Outbox,
     points,
-    read_filter::{FrameReader, change_refused},
     shared::{Arrival, Phase, Shared},
     shutdown::Shutdown,
     spans::Watch,
-    standby,
+    stop_cause::StopCause,
+    transport::Outboxes,
 };
 
 /// How one life of a bus ended.
@@ -53,26 +48,11 @@ pub(super) enum DriverEnd {
 pub(super) struct Driver<'a> {
     shared: &'a Arc<Shared>,
     bus: Bus,
-    term: Term,
-    /// Connections that the bus knows. What comes from others is left over from a former life.
-    conns: BTreeMap<ConnId, Peer>,
+    connections: Connections<Arc<Outbox>>,
+    outboxes: Outboxes<'a>,
     /// Answers of the store that are still to come.
     answers: FuturesUnordered<BoxFuture<'static, Answered>>,
-    /// Inputs that the driver itself caused; they come before any other.
-    caused: VecDeque<Input>,
-    taken_over: Option<StoreError>,
-    /// A commit found no space.
-    found_no_space: bool,
-    watch: Watch,
-    /// On a standby: up to where its bus shows the log.
-    shown: Option<Position>,
-}
-
-/// Who is at the other end.
-struct Peer {
-    outbox: Arc<Outbox>,
-    speaker: Speaker,
-    reader: FrameReader,
+    stop_cause: StopCause,
 }
 
 /// An answer of the store.
@@ -84,30 +64,30 @@ struct Answered {
 
 impl<'a> Driver<'a> {
     pub(super) fn new(shared: &'a Arc<Shared>, bus: Bus, term: Term) -> Self {
-        Self {
-            shared,
-            bus,
-            term,
-            conns: BTreeMap::new(),
-            answers: FuturesUnordered::new(),
-            caused: VecDeque::new(),
-            taken_over: None,
-            found_no_space: false,
-            watch: Watch::new(shared.config.spans.clone()),
-            shown: None,
-        }
+        Self::in_mode(shared, bus, term, Mode::Leading)
     }
 
     /// For a bus that only answers reads.
     pub(super) fn of_standby(shared: &'a Arc<Shared>, bus: Bus) -> Self {
-        Self { shown: Some(Position::ZERO), ..Self::new(shared, bus, Term::default()) }
+        Self::in_mode(shared, bus, Term::default(), Mode::Standby(Position::ZERO))
+    }
+
+    fn in_mode(shared: &'a Arc<Shared>, bus: Bus, term: Term, mode: Mode) -> Self {
+        Self {
+            shared,
+            bus,
+            connections: Connections::new(&shared.access, &shared.config.limits, mode),
+            outboxes: Outboxes::new(shared, Watch::new(shared.config.spans.clone())),
+            answers: FuturesUnordered::new(),
+            stop_cause: StopCause::new(term),
+        }
     }
 
     /// Runs the bus of a standby, and tells it how the log grows.
     pub(super) async fn answer_reads(&mut self, inbox: &mut mpsc::Receiver<Arrival>) -> DriverEnd {
         let (shared, mut never) = (self.shared, Shutdown::never());
         loop {
-            let shown = self.shown;
+            let shown = self.connections.shown();
             let grown = async {
                 shared.phase.wait_until(|phase| *phase == Phase::Standby).await;
                 shared.position.wait_until(|position| Some(*position) > shown).await
@@ -115,8 +95,7 @@ impl<'a> Driver<'a> {
             let input = tokio::select! {
                 biased;
                 position = grown => {
-                    self.shown = Some(position);
-                    self.cut_the_revoked();
+                    self.connections.show_up_to(&mut self.outboxes, position);
                     self.bus.log_has_grown(position);
                     Input::Timeout
                 }
@@ -175,7 +154,7 @@ impl<'a> Driver<'a> {
     /// The next input; none if the server is to end.
     async fn next_input(&mut self, inbox: &mut mpsc::Receiver<Arrival>, shutdown: &mut Shutdown) -> Option<Input> {
         loop {
-            if let Some(input) = self.caused.pop_front() {
+            if let Some(input) = self.connections.poll_caused() {
                 return Some(input);
             }
             let due = self.bus.poll_timeout().map(|due| due.since(self.shared.world.clock.now().monotonic));
@@ -203,68 +182,15 @@ impl<'a> Driver<'a> {
 
     /// What an arrival means to the bus; nothing if its connection is not of this life.
     fn arrive(&mut self, arrival: Arrival) -> Option<Input> {
+        let Self { connections, outboxes, bus, .. } = self;
         match arrival {
-            Arrival::Connected { conn, outbox, speaker } => {
-                self.shared.world.record(What::Connected { connection: conn.0 });
-                self.record_speaker(conn, &speaker);
-                self.conns.insert(conn, Peer { outbox, speaker, reader: FrameReader::default() });
-                Some(Input::Connected { conn })
-            }
-            Arrival::Frame { conn, mut frame, room } => {
+            Arrival::Connected { conn, outbox, speaker } => Some(connections.connect(outboxes, conn, outbox, speaker)),
+            Arrival::Frame { conn, frame, room } => {
                 drop(room);
-                let peer = self.conns.get_mut(&conn)?;
-                self.shared.metrics.received(&frame);
-                self.watch.received(conn, &frame);
-                let asked = frame.asked();
-                let verdict = match self.shared.access.judge(&self.shared.world, &mut peer.speaker, &mut frame) {
-                    Judgement::Pass => peer.reader.judge(self.shared, &self.bus, &peer.speaker, &frame),
-                    refused => refused,
-                };
-                if self.shared.world.hooks.recording() {
-                    if matches!(frame, ToBus::Hello(_)) {
-                        let speaker = peer.speaker.clone();
-                        self.record_speaker(conn, &speaker);
-                    }
-                    let frame = Frame::from(frame.clone());
-                    self.shared.world.record(What::FrameReceived { connection: conn.0, frame });
-                }
-                if let Some(error) = self.shown.and_then(|shown| standby::refusal(&frame, shown)) {
-                    self.turn_away(conn, asked.answer(error));
-                    return None;
-                }
-                match verdict {
-                    Judgement::Pass => return Some(Input::Frame { conn, frame }),
-                    Judgement::Answer(frame) => self.send(conn, frame, None),
-                    Judgement::End(error) => self.turn_away(conn, asked.answer(error)),
-                }
-                self.shared.metrics.denied.add(1);
-                None
+                connections.receive(outboxes, bus, conn, frame)
             }
-            Arrival::Admin { conn, .. } if self.shown.is_some() => {
-                self.answer(conn, AdminAnswer::Error(standby::leader_only()));
-                None
-            }
-            Arrival::Admin { conn, admin, by } => {
-                if let Some(error) = change_refused(self.shared, &self.bus, &admin) {
-                    self.answer(conn, AdminAnswer::Error(error));
-                    return None;
-                }
-                self.conns.contains_key(&conn).then_some(Input::Admin { conn, admin, by })
-            }
-            Arrival::Disconnected { conn } => {
-                self.conns.remove(&conn)?;
-                self.watch.parted(conn, self.shared.world.clock.now().wall);
-                self.shared.world.record(What::Disconnected { connection: conn.0 });
-                Some(Input::Disconnected { conn })
-            }
-        }
-    }
-
-    fn record_speaker(&self, conn: ConnId, speaker: &Speaker) {
-        if self.shared.world.hooks.recording()
-            && let Some(what) = speaker.recorded(conn.0)
-        {
-            self.shared.world.record(what);
+            Arrival::Admin { conn, admin, by } => connections.admin(outboxes, bus, conn, admin, by),
+            Arrival::Disconnected { conn } => connections.disconnect(outboxes, conn),
         }
     }
 
@@ -280,33 +206,18 @@ impl<'a> Driver<'a> {
                     tracing::info!("{}", notice.sentence);
                 }
             }
-            let dropped = self.watch.committed(&commit, now.wall);
+            let dropped = self.outboxes.watch.committed(&commit, now.wall);
             self.shared.metrics.spans_dropped.add(dropped);
             if let Some(last) = commit.events.last() {
-                if self.shared.access.learn(&commit.events) {
-                    self.cut_the_revoked();
-                }
+                self.connections.committed(&mut self.outboxes, &commit.events);
                 self.shared.position.set(last.position);
             }
         }
-        match &answered.input {
-            Input::CommitFailed { error, .. } => {
-                self.shared.metrics.commit_failed();
-                self.found_no_space |= matches!(error, StoreError::Full(_));
-                self.note_term(error);
-            }
-            Input::TermIs { term: Ok(current) } if *current > self.term => {
-                self.note_term(&StoreError::Fenced { mine: self.term, current: *current });
-            }
-            _ => {}
+        if matches!(answered.input, Input::CommitFailed { .. }) {
+            self.shared.metrics.commit_failed();
         }
+        self.stop_cause.note(&answered.input);
         answered.input
-    }
-
-    fn note_term(&mut self, error: &StoreError) {
-        if matches!(error, StoreError::Fenced { .. }) {
-            self.taken_over.get_or_insert_with(|| error.clone());
-        }
     }
 
     async fn turn(&mut self, input: Input) -> Result<(), DriverEnd> {
@@ -336,9 +247,9 @@ impl<'a> Driver<'a> {
     fn carry_out(&mut self, output: Output, about: Option<Position>) -> Result<(), DriverEnd> {
         let port = &self.shared.port;
         match output {
-            Output::Send { conn, frame } => self.send(conn, frame, about),
-            Output::Answer { conn, answer } => self.answer(conn, answer),
-            Output::Close { conn } => self.close(conn, CloseReason { code: 1_000, reason: "the bus closed it" }),
+            Output::Send { conn, frame } => self.connections.send(&mut self.outboxes, conn, frame, about),
+            Output::Answer { conn, answer } => self.connections.answer(&mut self.outboxes, conn, answer),
+            Output::Close { conn } => self.connections.close(&mut self.outboxes, conn, Ending::ByTheBus),
             Output::Commit(commit) => {
                 let (sequence, events, completions) = (commit.sequence, commit.events.len(), commit.completions.len());
                 self.shared.world.record(What::CommitSubmitted { sequence, events, completions });
@@ -359,7 +270,7 @@ impl<'a> Driver<'a> {
                 let pending = port.read(read);
                 self.ask(async move { Input::ReadDone { id, page: pending.await } });
             }
-            Output::CheckTerm if self.shown.is_some() => {}
+            Output::CheckTerm if self.connections.shown().is_some() => {}
             Output::CheckTerm => {
                 self.note_readings();
                 let pending = port.current_term();
@@ -367,9 +278,9 @@ impl<'a> Driver<'a> {
             }
             Output::Record(what) => self.shared.world.record(what),
             Output::Stop { reason } => {
-                return Err(match self.taken_over.take() {
+                return Err(match self.stop_cause.taken_over() {
                     Some(error) => self.deposed(error),
-                    None => DriverEnd::Stopped { reason, by_full_disk: self.found_no_space },
+                    None => DriverEnd::Stopped { reason, by_full_disk: self.stop_cause.is_full_disk() },
                 });
             }
         }
@@ -382,92 +293,12 @@ impl<'a> Driver<'a> {
         if access.is_from_the_log()
             && let Some(event) = access.readings().note(world.clock.now().wall)
         {
-            self.caused.push_back(Input::Admin { conn: ConnId(0), admin: Admin::Audit(event), by: None });
+            self.connections.cause(Input::Admin { conn: ConnId(0), admin: Admin::Audit(event), by: None });
         }
     }
 
     fn ask(&mut self, question: impl Future<Output = Input> + Send + 'static) {
         self.answers.push(Box::pin(async move { Answered { input: question.await, commit: None } }));
-    }
-
-    /// Sends a frame, and with an error the delivery that it is about.
-    fn send(&mut self, conn: ConnId, mut frame: FromBus, about: Option<Position>) {
-        let Some(Peer { outbox, speaker, reader }) = self.conns.get(&conn) else { return };
-        if let FromBus::Events(page) = &mut frame
-            && let Some(read) = reader.show(self.shared, speaker, page)
-        {
-            return self.caused.push_back(Input::Frame { conn, frame: read.into() });
-        }
-        self.shared.metrics.sent(&frame);
-        let dropped = self.watch.sent(conn, &frame, self.shared.world.clock.now().wall);
-        self.shared.metrics.spans_dropped.add(dropped);
-        if self.shared.world.hooks.recording() {
-            let frame = Frame::from(frame.clone());
-            self.shared.world.record(What::FrameSent { connection: conn.0, frame });
-        }
-        let item = match frame {
-            FromBus::Error(error) => Refused { error, position: about }.into(),
-            frame => Item::Frame(frame),
-        };
-        let Err(Full) = outbox.push(item) else { return };
-        self.shared.metrics.readers_slow.add(1);
-        let error = Error {
-            code: ErrorCode::SlowReader,
-            message: format!(
-                "more than {} bytes wait for this connection, which does not read them",
-                self.shared.config.limits.send_queue_bytes_max
-            ),
-            help: "reconnect, read faster, or ask for less credit".to_owned(),
-            request: None,
-        };
-        outbox.cut(Item::Frame(error.into()), CloseReason { code: 1_008, reason: "slow_reader" });
-        self.leave(conn);
-    }
-
-    fn answer(&mut self, conn: ConnId, answer: AdminAnswer) {
-        if let Some(Peer { outbox, .. }) = self.conns.get(&conn)
-            && outbox.push(Item::Answer(answer)).is_err()
-        {
-            self.leave(conn);
-        }
-    }
-
-    fn close(&mut self, conn: ConnId, end: CloseReason) {
-        if let Some(Peer { outbox, .. }) = self.conns.get(&conn) {
-            outbox.close(end);
-            self.leave(conn);
-        }
-    }
-
-    /// Ends a connection that may not go on, and says why.
-    fn turn_away(&mut self, conn: ConnId, refused: Refused) {
-        let Refused { error, position } = refused;
-        let reason = error.message.clone();
-        self.send(conn, error.into(), position);
-        self.send(conn, Closing { reason }.into(), None);
-        self.close(conn, CloseReason { code: 1_008, reason: "not allowed" });
-    }
-
-    /// A token that was revoked counts no more from the moment at which that is durable.
-    fn cut_the_revoked(&mut self) {
-        let stale: Vec<ConnId> = self
-            .conns
-            .iter()
-            .filter(|(_, peer)| !self.shared.access.is_current(&peer.speaker))
-            .map(|(conn, _)| *conn)
-            .collect();
-        for conn in stale {
-            self.turn_away(conn, Denied::UnknownToken.to_frame(None).into());
-        }
-    }
-
-    /// Forgets a connection that the driver closed, and tells the bus.
-    fn leave(&mut self, conn: ConnId) {
-        if self.conns.remove(&conn).is_some() {
-            self.watch.parted(conn, self.shared.world.clock.now().wall);
-            self.shared.world.record(What::Disconnected { connection: conn.0 });
-            self.caused.push_back(Input::Disconnected { conn });
-        }
     }
 
     /// Before a shutdown: delivers nothing more, and lets owners answer what they have, so that it is not handled again
@@ -507,13 +338,10 @@ impl<'a> Driver<'a> {
 
     /// Tells everyone why, and closes.
     pub(super) async fn close_all(&mut self, reason: &str) -> Result<(), DriverEnd> {
-        let conns: Vec<ConnId> = self.conns.keys().copied().collect();
-        for conn in conns {
+        for conn in self.connections.open() {
             let frame = FromBus::from(Closing { reason: reason.to_owned() });
-            if !interfere(self.shared, points::of_frame(&frame)).await? {
-                self.send(conn, frame, None);
-            }
-            self.close(conn, CloseReason { code: 1_001, reason: "closing" });
+            let is_lost = interfere(self.shared, points::of_frame(&frame)).await?;
+            self.connections.dismiss(&mut self.outboxes, conn, (!is_lost).then_some(frame));
         }
         Ok(())
     }

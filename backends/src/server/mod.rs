@@ -5,6 +5,9 @@
 //! | module | what lives there |
 //! |---|---|
 //! | `driver` | the loop around the machine |
+//! | `admission` | admission, rights and queue overflow, without IO; the simulator's event engine runs it too |
+//! | `transport` | carrying out what `admission` decides |
+//! | `stop_cause` | why a bus stops |
 //! | `accept` | accepting connections, within limits |
 //! | `descriptors` | how many connections fit into the files that a process may have open |
 //! | `access` | tokens, and what they allow |
@@ -26,6 +29,8 @@
 
 mod accept;
 mod access;
+#[doc(hidden)]
+pub mod admission;
 mod config;
 mod descriptors;
 mod driver;
@@ -43,6 +48,8 @@ mod shutdown;
 mod socket;
 pub mod spans;
 mod standby;
+mod stop_cause;
+mod transport;
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -65,15 +72,16 @@ use tokio::{
 use crate::port::StorePort;
 
 pub use accept::tcp;
+pub use admission::{answer_while_full, closing_while_full, queued_weight, weight_of};
 pub use config::{ServerConfig, Tokens};
 pub use dacapo_core::wire::RECOVERING;
 pub use dacapo_http::names;
 pub use descriptors::Room;
-pub use full_disk::{answer_while_full, closing_while_full};
 pub use http::{structured, understood};
 pub use old::{AddressRights, AddressRightsError, OldClients};
-pub use outbox::{queued_weight, weight_of};
 pub use shutdown::{Shutdown, Trigger};
+#[doc(hidden)]
+pub use stop_cause::StopCause;
 
 use driver::{Driver, DriverEnd};
 use full_disk::FullDisk;

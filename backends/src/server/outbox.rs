@@ -8,10 +8,11 @@ use std::{
 
 use dacapo_core::{
     bus::AdminAnswer,
-    event::Event,
     wire::{FromBus, Refused},
 };
 use tokio::sync::Notify;
+
+use super::admission::{self, FRAME, Full, weight_of};
 
 /// Something for the connection.
 #[derive(Debug)]
@@ -22,10 +23,6 @@ pub(super) enum Item {
     /// To an administrator's question, which only comes by HTTP.
     Answer(AdminAnswer),
 }
-
-/// What waits for the connection's peer has passed the limit: the connection must be ended.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct Full;
 
 /// How a connection is to end, in WebSocket's words.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,13 +71,12 @@ impl Outbox {
             return Ok(());
         }
         let queued = (!state.items.is_empty()).then_some(state.bytes);
-        let fitting = queued_weight(queued, weight, self.bytes_max);
-        let bytes = fitting.unwrap_or(weight);
+        let (bytes, fits) = admission::charge(queued, weight, self.bytes_max);
         state.bytes += bytes;
         state.items.push_back((item, bytes));
         drop(state);
         self.changed.notify_one();
-        fitting.map(drop).ok_or(Full)
+        fits
     }
 
     /// Ends the connection after what waits.
@@ -144,48 +140,11 @@ fn weight(item: &Item) -> usize {
     }
 }
 
-/// How much memory an item takes by waiting. The event of a delivery is the lane's, where it is in memory in any case,
-/// and credit bounds how many there are. Counted in full, a few large ones would end the connection of an instance that
-/// reads them.
 fn waiting_weight(item: &Item) -> usize {
-    if matches!(item, Item::Frame(FromBus::Deliver(_))) { FRAME + EVENT } else { weight(item) }
-}
-
-/// What a frame of this weight counts in a queue that holds so many bytes, if any; `None`: there is no room for it. An
-/// empty queue takes a page of any size and counts at most half the limit for it, so that what belongs behind the page
-/// finds room.
-pub fn queued_weight(queued: Option<usize>, bytes: usize, bytes_max: usize) -> Option<usize> {
-    match queued {
-        None => Some(bytes.min(bytes_max.div_ceil(2))),
-        Some(queued) => (queued + bytes <= bytes_max).then_some(bytes),
+    match item {
+        Item::Frame(frame) => admission::waiting_weight(frame),
+        Item::Refused(_) | Item::Answer(_) => FRAME,
     }
-}
-
-const FRAME: usize = 256;
-const EVENT: usize = 384;
-
-/// About how many bytes a frame takes as JSON. Cheap, since the driver asks it for every frame: names are counted by
-/// their usual size and payloads by their true one.
-pub fn weight_of(frame: &FromBus) -> usize {
-    let of = |event: &Event| EVENT + event.data.as_str().len();
-    FRAME
-        + match frame {
-            FromBus::Deliver(deliver) => of(&deliver.event),
-            FromBus::Events(page) => {
-                page.events.iter().map(|event| of(event)).sum::<usize>() + page.heads.len() * FRAME
-            }
-            FromBus::Receipts(receipts) => receipts.receipts.len() * FRAME,
-            FromBus::Completed(completed) => completed.produced.len() * EVENT,
-            FromBus::Conflict(conflict) => conflict.heads.len() * FRAME,
-            FromBus::Welcome(_)
-            | FromBus::Fenced(_)
-            | FromBus::Rejected(_)
-            | FromBus::Rebuilt(_)
-            | FromBus::Resume(_)
-            | FromBus::Pong(_)
-            | FromBus::Error(_)
-            | FromBus::Closing(_) => 0,
-        }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::{
 };
 
 use dacapo_core::{
-    Event, EventType, ServiceName, WallTime,
+    Event, EventType, Position, ServiceName, WallTime,
     access::{Denied, Grant, Judgement, Speaker},
     bookkeeping::is_bookkeeping,
     bus::{Admin, Bus},
@@ -18,15 +18,16 @@ use dacapo_core::{
     wire::{Error, ErrorCode, Events, Hello, Read, ReadWhat, ToBus},
 };
 
-use super::shared::Shared;
+use super::{access::Access, shared::Shared};
 
 /// Pages of the log that one request looks through for what its token may see. Then it answers with a cursor.
 const PAGES_MAX: usize = 20;
 
 /// One reader's, for one request or page.
 pub(super) struct ReadFilter<'a> {
-    shared: &'a Shared,
+    access: &'a Access,
     speaker: &'a Speaker,
+    now: WallTime,
     limit: Option<Arc<Grant>>,
     /// A token that was made anew since it was shown may have had another limit.
     is_current: bool,
@@ -49,9 +50,13 @@ impl Unreadable {
 
 impl<'a> ReadFilter<'a> {
     pub(super) fn of(shared: &'a Shared, speaker: &'a Speaker) -> Self {
-        let book = shared.access.book();
+        Self::new(&shared.access, speaker, shared.world.clock.now().wall)
+    }
+
+    pub(super) fn new(access: &'a Access, speaker: &'a Speaker, now: WallTime) -> Self {
+        let book = access.book();
         let limit = speaker.name().and_then(|name| book.limited(name)).cloned();
-        Self { shared, speaker, limit, is_current: speaker.is_current(&book) }
+        Self { access, speaker, now, limit, is_current: speaker.is_current(&book) }
     }
 
     /// Refuses a limited token what cannot be limited to types.
@@ -78,8 +83,8 @@ impl<'a> ReadFilter<'a> {
         if matches!(self.speaker, Speaker::Bearer(token) if token.rights.administer) {
             return Ok(());
         }
-        let retirements = self.shared.access.retirements();
-        let ended = |name: &str| retirements.of(name).filter(|it| it.on <= self.now());
+        let retirements = self.access.retirements();
+        let ended = |name: &str| retirements.of(name).filter(|it| it.on <= self.now);
         let ended = match &self.limit {
             Some(grant) if types.is_empty() => {
                 let all: Option<Vec<_>> = grant.read_types.iter().map(|it| ended(&it.to_string())).collect();
@@ -101,8 +106,8 @@ impl<'a> ReadFilter<'a> {
     }
 
     /// Answers a query with what it may see.
-    pub(super) async fn query(&self, query: Query) -> Result<QueryPage, StoreError> {
-        let mut page = self.shared.port.query(query.clone()).await?;
+    pub(super) async fn query(&self, shared: &Shared, query: Query) -> Result<QueryPage, StoreError> {
+        let mut page = shared.port.query(query.clone()).await?;
         let read = page.events.len();
         page.events.retain(|event| self.shows(event));
         let pages = if page.events.len() < read { PAGES_MAX } else { 0 };
@@ -111,7 +116,7 @@ impl<'a> ReadFilter<'a> {
             if page.next.is_none() || page.events.len() >= query.limit || bytes >= PAGE_BYTES_MAX {
                 break;
             }
-            let more = self.shared.port.query(Query { cursor: page.next, limit: 0, ..query.clone() }).await?;
+            let more = shared.port.query(Query { cursor: page.next, limit: 0, ..query.clone() }).await?;
             page.events.extend(more.events.into_iter().filter(|event| self.shows(event)));
             (page.next, page.read_at) = (more.next, more.read_at);
             if page.events.len() > query.limit {
@@ -122,7 +127,7 @@ impl<'a> ReadFilter<'a> {
         let reader = self.reader();
         self.note(&reader, page.events.iter());
         if self.limit.is_some() || !query.types.is_empty() {
-            self.shared.access.readings().asked(&reader, &query.types, self.now());
+            self.access.readings().asked(&reader, &query.types, self.now);
         }
         Ok(page)
     }
@@ -141,12 +146,8 @@ impl<'a> ReadFilter<'a> {
         }
         for (event_type, event) in newest {
             let is_public = self.limit.is_some() || has_version(event_type.as_str());
-            self.shared.access.readings().shown(reader, event, self.now(), is_public);
+            self.access.readings().shown(reader, event, self.now, is_public);
         }
-    }
-
-    fn now(&self) -> WallTime {
-        self.shared.world.clock.now().wall
     }
 }
 
@@ -160,14 +161,14 @@ pub(super) struct FrameReader {
 
 impl FrameReader {
     /// Judges a frame that the speaker's rights allow.
-    pub(super) fn judge(&mut self, shared: &Shared, bus: &Bus, speaker: &Speaker, frame: &ToBus) -> Judgement {
+    pub(super) fn judge(&mut self, filter: &ReadFilter<'_>, bus: &Bus, frame: &ToBus, durable: Position) -> Judgement {
         let (request, types) = match frame {
-            ToBus::Hello(hello) => return self.hello(&ReadFilter::of(shared, speaker), bus, hello),
+            ToBus::Hello(hello) => return self.hello(filter, bus, hello),
             ToBus::Rebuild(rebuild) => (rebuild.request, &rebuild.types),
             ToBus::Read(Read { request, what: ReadWhat::Key { types, .. } }) => (*request, types),
             // Instances ask for all keys now and then, and would take an error for a refusal of themselves.
-            ToBus::Read(Read { request, .. }) if ReadFilter::of(shared, speaker).limit.is_some() => {
-                let (request, position) = (*request, shared.position.get());
+            ToBus::Read(Read { request, .. }) if filter.limit.is_some() => {
+                let (request, position) = (*request, durable);
                 return Judgement::Answer(
                     Events { request, events: Vec::new(), heads: Vec::new(), position, more: false }.into(),
                 );
@@ -179,7 +180,7 @@ impl FrameReader {
         if self.service.is_some() && read.is_empty() {
             return Judgement::Pass;
         }
-        if let Err(why) = ReadFilter::of(shared, speaker).admit(&read) {
+        if let Err(why) = filter.admit(&read) {
             return Judgement::Answer(why.into_frame(Some(request)).into());
         }
         let room = TYPES_PER_SERVICE_MAX.saturating_sub(self.viewed.len());
@@ -192,14 +193,13 @@ impl FrameReader {
             return Judgement::End(denied.to_frame(None));
         }
         self.service.get_or_insert_with(|| hello.service.clone());
-        subscription_refused(filter.shared, bus, &hello.service, &hello.types).map_or(Judgement::Pass, Judgement::End)
+        subscription_refused(filter.access, bus, &hello.service, &hello.types).map_or(Judgement::Pass, Judgement::End)
     }
 
     /// Leaves in a page what may be seen. If that is nothing of a key that has more, the reader could not say where to
     /// go on: then this returns the read that takes the page's place.
-    pub(super) fn show(&self, shared: &Shared, speaker: &Speaker, page: &mut Events) -> Option<Read> {
+    pub(super) fn show(&self, filter: &ReadFilter<'_>, page: &mut Events) -> Option<Read> {
         let after = page.events.last()?.version;
-        let filter = ReadFilter::of(shared, speaker);
         match &self.service {
             None => filter.show(&mut page.events),
             Some(service) => {
@@ -220,16 +220,16 @@ impl FrameReader {
 }
 
 /// Why an administrator may not do this, if it adds a retired type to a service.
-pub(super) fn change_refused(shared: &Shared, bus: &Bus, admin: &Admin) -> Option<Error> {
+pub(super) fn change_refused(access: &Access, bus: &Bus, admin: &Admin) -> Option<Error> {
     match admin {
-        Admin::ChangeTypes { service, types, .. } => subscription_refused(shared, bus, service, types),
-        Admin::EditTypes { service, edit } => subscription_refused(shared, bus, service, &edit.add),
+        Admin::ChangeTypes { service, types, .. } => subscription_refused(access, bus, service, types),
+        Admin::EditTypes { service, edit } => subscription_refused(access, bus, service, &edit.add),
         _ => None,
     }
 }
 
-fn subscription_refused(shared: &Shared, bus: &Bus, service: &ServiceName, types: &[EventType]) -> Option<Error> {
-    let retirements = shared.access.retirements();
+fn subscription_refused(access: &Access, bus: &Bus, service: &ServiceName, types: &[EventType]) -> Option<Error> {
+    let retirements = access.retirements();
     let mut new = types.iter().filter(|it| !bus.takes(service, it));
     new.find_map(|it| Some(retired(retirements.of(it.as_str())?, &format!("{service} cannot begin to take {it}"))))
 }

@@ -78,7 +78,7 @@ pub(super) struct Shared {
     pub(super) world: World,
     pub(super) port: Arc<dyn StorePort>,
     pub(super) metrics: Metrics,
-    pub(super) access: Access,
+    pub(super) access: Arc<Access>,
     pub(super) phase: FairWatch<Phase>,
     /// The end of what is durable, as the driver has heard.
     pub(super) position: FairWatch<Position>,
@@ -118,7 +118,7 @@ impl Shared {
     ) -> Self {
         let inbox_room = Arc::new(Semaphore::new(config.inbox_bytes_max.min(Semaphore::MAX_PERMITS)));
         Self {
-            access: Access::new(&config),
+            access: Arc::new(Access::new(&config)),
             config,
             world,
             port,

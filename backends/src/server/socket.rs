@@ -199,7 +199,7 @@ fn token_of(shared: &Shared, frames: &[ToBus]) -> Result<Option<Arc<TokenShare>>
         ToBus::Hello(hello) => hello.bearer.as_ref(),
         _ => None,
     });
-    let Some(Ok(speaker)) = shown.map(|shown| shared.access.speaker(&shared.world, Some(shown))) else {
+    let Some(Ok(speaker)) = shown.map(|shown| shared.access.speaker(Some(shown), shared.world.clock.now().wall)) else {
         return Ok(None);
     };
     shared.access.share(&shared.metrics, &speaker).map_err(|error| Error {

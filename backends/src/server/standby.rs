@@ -5,10 +5,8 @@
 use std::{future::pending, pin::pin, sync::Arc};
 
 use dacapo_core::{
-    Position,
     bus::Bus,
     store::{Recovered, StoreError},
-    wire::{Error, ErrorCode, ToBus},
 };
 use tokio::{sync::mpsc, time::sleep};
 
@@ -62,33 +60,6 @@ async fn follow(shared: &Shared, node: &Node) {
             }
         }
         sleep(node.config.poll).await;
-    }
-}
-
-/// Why a standby that shows the log up to `shown` does not take this frame, if it does not.
-pub(super) fn refusal(frame: &ToBus, shown: Position) -> Option<Error> {
-    match frame {
-        // The bus would take the client for one of another log.
-        ToBus::Rebuild(rebuild) if rebuild.after > shown => Some(Error {
-            message: format!("this standby shows the log up to {shown}, which is before {}", rebuild.after),
-            ..leader_only()
-        }),
-        ToBus::Ping(_) | ToBus::Read(_) | ToBus::Rebuild(_) | ToBus::Credit(_) | ToBus::Bye(_) => None,
-        ToBus::Hello(_)
-        | ToBus::Ready(_)
-        | ToBus::Publish(_)
-        | ToBus::Complete(_)
-        | ToBus::Nack(_)
-        | ToBus::Extend(_) => Some(leader_only()),
-    }
-}
-
-pub(super) fn leader_only() -> Error {
-    Error {
-        code: ErrorCode::Unavailable,
-        message: "this bus stands by, and only answers reads".to_owned(),
-        help: "connect again, and follow the redirect to the leader".to_owned(),
-        request: None,
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use dacapo_core::{
     NodeName,
     trace::{Frame, Record, What},
-    wire::ToBus,
+    wire::{ErrorCode, FromBus, ToBus},
 };
 use dacapo_sim::{
     End, Engine, Family, Fault, Harm, Outcome, Plan, PlanError, Profile, RunOptions, Trigger, fault::points, marks,
@@ -258,6 +258,32 @@ fn a_peer_that_does_not_read_is_cut_off_and_comes_back() {
         .filter(|record| record.node.as_str() == "mirrors-0" && (510_000..2_000_000).contains(&record.at.0))
         .filter(|record| matches!(record.what, What::FrameReceived { .. }));
     assert_eq!(taken.count(), 0, "it does not read");
+}
+
+#[test]
+fn a_peer_that_is_cut_off_gets_the_frame_that_was_too_much() {
+    let mut plan = plan(vec![(at(200), 2_500_000, Harm::SlowReader { host: host("mirrors-0") })]);
+    plan.settings.limits.send_queue_bytes_max = 1_024;
+    plan.settings.limits.heartbeat_deadline = Duration::from_secs(5);
+    plan.settings.credit = 1_024;
+    let records = carry_out_on(Engine::Event, &plan).records;
+
+    let is_cut = |record: &Record| matches!(&record.what, What::Mark { name } if name == marks::SLOW_READER_CUT);
+    let cut = records.iter().position(is_cut).expect("the queue overflows");
+    let What::FrameSent { frame: Frame::FromBus(too_much), .. } = &records[cut - 1].what else {
+        panic!("the bus cuts a peer off as it sends a frame, not after {:?}", records[cut - 1]);
+    };
+    let received: Vec<&FromBus> = records[cut..]
+        .iter()
+        .filter(|record| record.node.as_str() == "mirrors-0")
+        .filter_map(|record| match &record.what {
+            What::FrameReceived { frame: Frame::FromBus(frame), .. } => Some(&**frame),
+            _ => None,
+        })
+        .collect();
+    let is_told = |frame: &&FromBus| matches!(frame, FromBus::Error(error) if error.code == ErrorCode::SlowReader);
+    let told = received.iter().position(is_told).expect("the peer is told why");
+    assert_eq!(received[told - 1], &**too_much);
 }
 
 #[test]

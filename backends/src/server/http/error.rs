@@ -4,15 +4,11 @@ use axum::{
     http::{HeaderName, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use dacapo_core::{
-    access::Denied,
-    store::StoreError,
-    wire::{self, ErrorCode},
-};
+use dacapo_core::{access::Denied, store::StoreError, wire};
 use serde::Serialize;
 
 use super::cloudevents::CloudEventError;
-use crate::server::{rate::TooMany, read_filter::Unreadable, shared::Unanswered};
+use crate::server::{admission::status_of, rate::TooMany, read_filter::Unreadable, shared::Unanswered};
 
 /// The media type of problem details.
 pub(super) const PROBLEM: &str = "application/problem+json";
@@ -190,18 +186,7 @@ impl From<Unanswered> for HttpError {
 
 impl From<wire::Error> for HttpError {
     fn from(error: wire::Error) -> Self {
-        let status = match error.code {
-            ErrorCode::Malformed | ErrorCode::UnknownKind | ErrorCode::Reserved => StatusCode::BAD_REQUEST,
-            ErrorCode::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
-            ErrorCode::NotFound => StatusCode::NOT_FOUND,
-            ErrorCode::LimitReached => StatusCode::TOO_MANY_REQUESTS,
-            ErrorCode::Unauthorized => StatusCode::UNAUTHORIZED,
-            ErrorCode::Forbidden => StatusCode::FORBIDDEN,
-            ErrorCode::Unavailable | ErrorCode::Silent | ErrorCode::SlowReader => StatusCode::SERVICE_UNAVAILABLE,
-            ErrorCode::OutOfTurn | ErrorCode::TypesDiffer | ErrorCode::InstanceAlive | ErrorCode::Superseded => {
-                StatusCode::CONFLICT
-            }
-        };
+        let status = StatusCode::from_u16(status_of(error.code)).expect("is a status of HTTP");
         Self::new(status, error.message, error.help)
     }
 }

@@ -72,12 +72,12 @@ pub(super) async fn list(
     let (newest_first, is_one) = (query.newest_first, query.limit == 1);
     let filter = ReadFilter::of(&shared, &permit.speaker);
     filter.admit(&query.types)?;
-    let mut answer = filter.query(query.clone()).await?;
+    let mut answer = filter.query(&shared, query.clone()).await?;
     if answer.events.is_empty()
         && let (Some(source), Some(id)) = (fields.text("source")?, fields.text("id")?)
         && let Some(id) = cloudevents::id_beside_another(source, id)
     {
-        answer = filter.query(Query { id: Some(id), ..query }).await?;
+        answer = filter.query(&shared, Query { id: Some(id), ..query }).await?;
     }
     let mut events = answer.events;
     events.sort_by_key(|event| event.position);

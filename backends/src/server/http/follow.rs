@@ -118,7 +118,7 @@ impl Follower {
                 _ = self.shared.position.wait_until(|position| *position > after) => {}
             }
             let query = Query { cursor: Some(after), limit: PAGE_EVENTS, ..self.query.clone() };
-            let answer = ReadFilter::of(&self.shared, &self.permit.speaker).query(query).await;
+            let answer = ReadFilter::of(&self.shared, &self.permit.speaker).query(&self.shared, query).await;
             match answer {
                 Ok(answer) => {
                     // Without a next page, everything up to where the log ended has been looked at.

@@ -74,8 +74,8 @@ async fn pace(shared: &Shared, of_token: &TokenShare, headers: &HeaderMap) -> Re
 
 fn speaker_of(shared: &Shared, request: &Request) -> Result<Speaker, Denied> {
     let shown = token_of(request)?;
-    let speaker = shared.access.speaker(&shared.world, shown.as_ref())?;
     let now = shared.world.clock.now().wall;
+    let speaker = shared.access.speaker(shown.as_ref(), now)?;
     match (request.method(), request.uri().path()) {
         // Judged event by event, by the driver.
         (&Method::POST, "/v1/events") => speaker.may_publish(now, &[])?,

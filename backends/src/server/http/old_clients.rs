@@ -103,14 +103,14 @@ async fn open(State(entrance): State<Arc<Entrance>>, mut request: Request) -> Re
 impl Entrance {
     fn speaker(&self, request: &Request, permit: &Permit) -> Result<Speaker, HttpError> {
         let Shared { access, world, .. } = &*self.shared;
-        if access.speaker(world, None) == Ok(Speaker::Anyone) {
+        if access.speaker(None, world.clock.now().wall) == Ok(Speaker::Anyone) {
             return Ok(Speaker::Anyone);
         }
         // A proxy may add the header. A cookie is for reading alone, and does not count.
         let has_header = request.headers().contains_key(header::AUTHORIZATION);
         let shown = if has_header { identify::token_of(request)? } else { token_in(request.uri())? };
         if shown.is_some() {
-            return Ok(access.speaker(world, shown.as_ref())?);
+            return Ok(access.speaker(shown.as_ref(), world.clock.now().wall)?);
         }
         let Some(name) = permit.peer.and_then(|peer| self.config.token_of(peer)) else {
             let error = "this bus requires a token, and neither the URL has one (/?token=…) nor the address (--old-client-address)";

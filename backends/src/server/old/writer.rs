@@ -115,7 +115,9 @@ impl Writer<'_> {
         let mut cursor = (!types.0.is_empty()).then_some(Position::ZERO);
         while cursor.is_some_and(|cursor| cursor < end) {
             let query = store::Query { cursor, types: listed.clone(), from: *from, ..store::Query::default() };
-            let page = ReadFilter::of(&self.session.shared, &self.session.permit.speaker).query(query).await;
+            let page = ReadFilter::of(&self.session.shared, &self.session.permit.speaker)
+                .query(&self.session.shared, query)
+                .await;
             let page = page.map_err(|error| Ending(CloseCode::Error, error.to_string()))?;
             self.check().await?;
             for event in page.events.iter().filter(|event| event.position <= end && types.has(&event.event_type)) {

@@ -10,7 +10,7 @@ use super::{
     queue::{ConnectionId, HostId},
     run_state::RunState,
 };
-use crate::engine::asking;
+use crate::engine::{asking, setup};
 
 /// How often the administrator looks.
 const LOOK_AGAIN_US: u64 = 200_000;
@@ -68,6 +68,9 @@ impl AdministratorProcess {
             let life = run_state.incarnations[self.host].number;
             let identity = network::identity(&("administrator", life, self.asked));
             let connection = run_state.connect(self.host, BUS, Speech::Http, identity);
+            if run_state.plan.settings.guarded {
+                run_state.network.show(connection, Some(setup::secret(setup::ADMINISTRATOR)));
+            }
             self.asking = Some((connection, run_state.now_us + run_state.plan.settings.attempt_deadline_us));
         }
         let wake_us = self.asking.map_or(self.looks_at_us, |(_, until_us)| until_us);

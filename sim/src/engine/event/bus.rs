@@ -3,31 +3,34 @@
 //! It handles one input, then all outputs in order; faults can strike before each. A bus that cannot continue is
 //! dropped with all its connections, and recovered from the store after a back-off. When it is shut down, it accepts
 //! nothing new, waits for running commits, and sends `closing` to every client.
+//!
+//! Admission, rights and queue overflow are not modelled: they are the server's own [`Connections`].
 
+mod clients;
 mod full_disk;
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use dacapo_backends::server::{ServerConfig, points, queued_weight, weight_of};
+use dacapo_backends::server::{
+    ServerConfig, StopCause,
+    admission::{Access, Connections, Ending, Mode, status_of},
+    points,
+};
 use dacapo_core::{
-    access::{Denied, Judgement, Secret, Speaker, TokenBook},
-    bus::{self, Admin, AdminAnswer, Bus, ConnId, Input, Output},
-    hashed::Hashed,
+    access::{Denied, Speaker},
+    bus::{self, Admin, Bus, Input, Output},
     hooks::{Identity, Point, Verdict},
     names::Term,
-    store::{Recovered, StoreError},
-    trace::{Frame, What},
-    wire::{self, Closing, ErrorCode, FromBus, ToBus},
+    store::{Commit, Recovered, StoreError},
+    trace::What,
+    wire::{Closing, FromBus},
 };
 use dacapo_service::Response;
 
+use self::clients::{Arrival, Clients};
 use super::{
     hosts::{INVARIANTS_EVERY, Returned},
-    network::{Asked, Heard, WINDOW_BYTES},
+    network::{Asked, Heard},
     port::{Answered, BusId},
     queue::{ConnectionId, HostId},
     run_state::RunState,
@@ -50,25 +53,11 @@ enum State {
     Closes { until_us: u64 },
 }
 
-/// What waits for the machine, in the order in which it came.
-enum Arrival {
-    Connected(ConnId, ConnectionId),
-    Frame(ConnId, Hashed<ToBus>),
-    Admin(ConnId, Admin),
-    Disconnected(ConnId),
-}
-
 /// What waits at the door, which a process that stands still does not open.
 enum Knock {
     Upgrade(ConnectionId),
     Ask(ConnectionId, Admin),
     Read(ConnectionId),
-}
-
-/// An administrator's question.
-struct Question {
-    connection: ConnectionId,
-    until_us: u64,
 }
 
 /// Why the machine does not go on.
@@ -91,28 +80,20 @@ pub(super) struct BusProcess {
     config: ServerConfig,
     state: State,
     bus: Option<Bus>,
-    term: Term,
     began_us: u64,
     back_off: Duration,
     /// Which of the buses of this life runs.
     number: u64,
-    /// Connections that the bus knows. What comes from others is left over from a former one.
-    conns: BTreeMap<ConnId, ConnectionId>,
-    /// The tokens, where they are demanded, and who speaks on each connection.
-    tokens: Option<TokenBook>,
-    speakers: BTreeMap<ConnId, Speaker>,
-    /// The numbers of all connections that are open.
-    numbers: BTreeMap<ConnectionId, ConnId>,
-    last_conn: u64,
-    questions: BTreeMap<ConnId, Question>,
+    access: Arc<Access>,
+    connections: Connections<ConnectionId>,
+    clients: Clients,
     door: VecDeque<Knock>,
-    inbox: VecDeque<Arrival>,
     answers: VecDeque<Answered>,
     answers_due: u64,
-    /// Inputs that the process itself caused; they come before any other.
-    caused: VecDeque<Input>,
+    /// The commit that the store has not answered yet.
+    committing: Option<Arc<Commit>>,
     delayed: Option<(u64, Output)>,
-    taken_over: Option<StoreError>,
+    stop_cause: StopCause,
     /// No bus can begin, since there is no room on the disk.
     is_full: bool,
     asked_to_end: bool,
@@ -127,28 +108,24 @@ impl BusProcess {
         let incarnation = run_state.entropy(host);
         run_state.record(host, What::Started { incarnation });
         let config = setup::server_config(&run_state.plan);
+        let access = Arc::new(Access::new(&config));
         Self {
             host,
             back_off: config.restart_first,
+            connections: Connections::new(&access, &config.limits, Mode::Leading),
+            clients: Clients::new(host, config.limits.send_queue_bytes_max),
+            access,
             config,
             state: State::Begins,
             bus: None,
-            term: Term::default(),
             began_us: 0,
             number: 0,
-            conns: BTreeMap::new(),
-            tokens: run_state.plan.settings.guarded.then(setup::tokens),
-            speakers: BTreeMap::new(),
-            numbers: BTreeMap::new(),
-            last_conn: 0,
-            questions: BTreeMap::new(),
             door: VecDeque::new(),
-            inbox: VecDeque::new(),
             answers: VecDeque::new(),
             answers_due: 0,
-            caused: VecDeque::new(),
+            committing: None,
             delayed: None,
-            taken_over: None,
+            stop_cause: StopCause::new(Term::default()),
             is_full: false,
             asked_to_end: false,
             turns: 0,
@@ -178,17 +155,8 @@ impl BusProcess {
                 Asked::Log => self.door.push_back(Knock::Read(connection)),
                 Asked::Service { .. } => {}
             },
-            Heard::ToBus(frame) => {
-                if let Some(conn) = self.numbers.get(&connection) {
-                    self.inbox.push_back(Arrival::Frame(*conn, run_state.through_wire_to_bus(frame)));
-                }
-            }
-            Heard::Ended => {
-                if let Some(conn) = self.numbers.remove(&connection) {
-                    self.questions.remove(&conn);
-                    self.inbox.push_back(Arrival::Disconnected(conn));
-                }
-            }
+            Heard::ToBus(frame) => self.clients.hear(run_state, connection, frame),
+            Heard::Ended => self.clients.ended(connection),
             Heard::Opened | Heard::Refused(_) | Heard::FromBus(..) | Heard::Response(_) => {}
         }
     }
@@ -232,7 +200,7 @@ impl BusProcess {
             if !self.open_door(run_state) {
                 return Some(Returned::Died);
             }
-            self.expire_questions(run_state);
+            self.clients.expire_questions(run_state);
             if self.is_full {
                 self.answer_while_full(run_state);
             }
@@ -307,7 +275,7 @@ impl BusProcess {
                     input
                 }
                 State::Closes { until_us } => match self.answers.pop_front() {
-                    Some(answered) => self.heard(answered)?,
+                    Some(answered) => self.heard(run_state, answered)?,
                     None if self.answers_due == 0 || until_us <= run_state.now_us => {
                         return Some(match self.close_all(run_state, "the bus is shutting down") {
                             Ok(()) => self.end(run_state, None),
@@ -335,7 +303,9 @@ impl BusProcess {
 
     fn begin(&mut self, run_state: &mut RunState, recovered: Recovered) {
         run_state.record(self.host, What::Recovered { recovered: Box::new(recovered.clone()) });
-        self.term = recovered.term;
+        self.stop_cause = StopCause::new(recovered.term);
+        self.connections = Connections::new(&self.access, &self.config.limits, Mode::Leading);
+        self.clients.durable = recovered.position;
         self.began_us = run_state.now_us;
         let config = bus::Config { limits: self.config.limits.clone(), planted: self.config.planted, record: true };
         self.bus = Some(Bus::new(config, recovered, run_state.clock(self.host)));
@@ -347,12 +317,11 @@ impl BusProcess {
         self.close_all(run_state, &format!("the bus recovers from its store: {reason}"))?;
         self.bus = None;
         self.number += 1;
-        self.conns.clear();
-        self.speakers.clear();
-        self.caused.clear();
         self.answers.clear();
         self.answers_due = 0;
-        self.taken_over = None;
+        if self.stop_cause.is_full_disk() {
+            self.fill_up(run_state);
+        }
         if run_state.now_us - self.began_us > self.config.restart_max.as_micros() as u64 {
             self.back_off = self.config.restart_first;
         }
@@ -366,6 +335,7 @@ impl BusProcess {
     }
 
     fn end(&mut self, run_state: &mut RunState, reason: Option<String>) -> Returned {
+        self.leave_full_disk(run_state);
         let returned = if reason.is_some() { Returned::Because } else { Returned::Quietly };
         let said = reason.unwrap_or_else(|| "it was asked to".to_owned());
         run_state.record(self.host, What::Stopped { reason: said });
@@ -376,89 +346,64 @@ impl BusProcess {
     fn open_door(&mut self, run_state: &mut RunState) -> bool {
         while let Some(knock) = self.door.pop_front() {
             let runs = matches!(self.state, State::Runs | State::Drains { .. }) || self.is_full;
-            match knock {
-                Knock::Upgrade(connection) => {
-                    let speaker = self.speaker(run_state, connection);
-                    if runs && speaker.is_err() {
+            let (Knock::Upgrade(connection) | Knock::Ask(connection, _) | Knock::Read(connection)) = knock;
+            let speaker = runs.then(|| self.speaker(run_state, connection, &knock));
+            match (knock, speaker) {
+                (Knock::Upgrade(_), Some(Ok(speaker))) => {
+                    run_state.admit(connection, true);
+                    self.clients.let_in(connection, speaker);
+                }
+                (Knock::Upgrade(_), refused) => {
+                    if refused.is_some() {
                         run_state.mark(self.host, marks::TURNED_AWAY_AT_THE_DOOR);
                     }
-                    let admitted = runs && speaker.is_ok();
-                    run_state.admit(connection, admitted);
-                    if admitted {
-                        let conn = self.let_in(connection);
-                        if let Ok(Some(speaker)) = speaker {
-                            self.speakers.insert(conn, speaker);
-                        }
-                    }
+                    run_state.admit(connection, false);
                 }
-                Knock::Read(connection) if runs => {
+                (_, None) => run_state.respond(connection, Response::error(503, "the bus is not running")),
+                (_, Some(Err(denied))) => {
+                    let error = denied.to_frame(None);
+                    run_state.respond(connection, Response::error(status_of(error.code), &error.message));
+                }
+                (Knock::Ask(_, admin), Some(Ok(speaker))) => {
+                    let until_us = run_state.now_us + self.config.request_deadline.as_micros() as u64;
+                    self.clients.ask(connection, speaker, admin, until_us);
+                }
+                (Knock::Read(_), Some(Ok(_))) => {
                     if !self.read_for(run_state, connection) {
                         return false;
                     }
                 }
-                Knock::Ask(connection, _) | Knock::Read(connection) if !runs => {
-                    run_state.respond(connection, Response::error(503, "the bus is not running"));
-                }
-                Knock::Ask(connection, admin) => {
-                    let conn = self.let_in(connection);
-                    let until_us = run_state.now_us + self.config.request_deadline.as_micros() as u64;
-                    self.questions.insert(conn, Question { connection, until_us });
-                    self.inbox.push_back(Arrival::Admin(conn, admin));
-                }
-                Knock::Read(_) => {}
             }
         }
         true
     }
 
-    /// Who it is that knocks; none where no token is demanded.
-    fn speaker(&self, run_state: &mut RunState, connection: ConnectionId) -> Result<Option<Speaker>, Denied> {
-        let Some(book) = &self.tokens else { return Ok(None) };
-        let hash = run_state.network.shown(connection).map(Secret::hash);
-        Speaker::of(book, hash.as_ref(), run_state.clock(self.host).wall).map(Some)
-    }
-
-    fn let_in(&mut self, connection: ConnectionId) -> ConnId {
-        self.last_conn += 1;
-        let conn = ConnId(self.last_conn);
-        self.numbers.insert(connection, conn);
-        self.inbox.push_back(Arrival::Connected(conn, connection));
-        conn
-    }
-
-    fn expire_questions(&mut self, run_state: &mut RunState) {
-        if self.questions.is_empty() {
-            return;
+    /// Who it is that knocks, if its token has the right that the server's route needs.
+    fn speaker(&self, run_state: &mut RunState, connection: ConnectionId, knock: &Knock) -> Result<Speaker, Denied> {
+        let now = run_state.clock(self.host).wall;
+        let speaker = self.access.speaker(run_state.network.shown(connection), now)?;
+        match knock {
+            // Frames are judged one by one, and the token may still come with the hello.
+            Knock::Upgrade(_) => {}
+            Knock::Ask(..) => speaker.may_administer(now)?,
+            Knock::Read(_) => speaker.may_read(now)?,
         }
-        let now_us = run_state.now_us;
-        let late: Vec<ConnId> =
-            self.questions.iter().filter(|(_, asked)| asked.until_us <= now_us).map(|(conn, _)| *conn).collect();
-        for conn in late {
-            self.reply(run_state, conn, 504, "the bus did not answer in time");
-        }
-    }
-
-    /// Answers an administrator, whose connection is over then.
-    fn reply(&mut self, run_state: &mut RunState, conn: ConnId, status: u16, sentence: &str) {
-        let Some(asked) = self.questions.remove(&conn) else { return };
-        run_state.respond(asked.connection, Response::error(status, sentence));
-        self.numbers.remove(&asked.connection);
-        self.inbox.push_back(Arrival::Disconnected(conn));
+        Ok(speaker)
     }
 
     fn next_input(&mut self, run_state: &mut RunState) -> Option<Input> {
-        if let Some(input) = self.caused.pop_front() {
+        if let Some(input) = self.connections.poll_caused() {
             return Some(input);
         }
         if let Some(answered) = self.answers.pop_front() {
-            return self.heard(answered);
+            return self.heard(run_state, answered);
         }
         let now = run_state.clock(self.host).monotonic;
         if self.bus.as_ref().and_then(Bus::poll_timeout).is_some_and(|due| due <= now) {
             // Before the inbox, or a busy one would put off every deadline.
             return Some(Input::Timeout);
         }
-        while let Some(arrival) = self.inbox.pop_front() {
+        while let Some(arrival) = self.clients.inbox.pop_front() {
             if let Some(input) = self.arrive(run_state, arrival) {
                 return Some(input);
             }
@@ -470,83 +415,34 @@ impl BusProcess {
         if let Some(due) = self.bus.as_ref().and_then(Bus::poll_timeout) {
             run_state.wake_at_local(self.host, due);
         }
-        if let Some(until_us) = self.questions.values().map(|asked| asked.until_us).min() {
+        if let Some(until_us) = self.clients.due_us() {
             run_state.wake_at(self.host, until_us);
         }
     }
 
     fn arrive(&mut self, run_state: &mut RunState, arrival: Arrival) -> Option<Input> {
+        let (connections, sockets) = (&mut self.connections, &mut self.clients.on(run_state));
+        let bus = self.bus.as_ref()?;
         match arrival {
-            Arrival::Connected(conn, connection) => {
-                self.conns.insert(conn, connection);
-                run_state.record(self.host, What::Connected { connection: conn.0 });
-                if self.tokens.is_some() && !self.questions.contains_key(&conn) {
-                    // One that a former bus let in has shown this one nothing.
-                    let speaker = self.speakers.entry(conn).or_insert(Speaker::Nobody);
-                    if let Some(what) = speaker.recorded(conn.0) {
-                        run_state.record(self.host, what);
-                    }
-                }
-                Some(Input::Connected { conn })
-            }
-            Arrival::Frame(conn, frame) => {
-                self.conns.get(&conn)?;
-                let recorded = Frame::ToBus(frame.clone());
-                run_state.record(self.host, What::FrameReceived { connection: conn.0, frame: recorded });
-                let frame = frame.into_inner();
-                match self.judge(run_state, conn, &frame) {
-                    Judgement::Pass => return Some(Input::Frame { conn, frame }),
-                    Judgement::Answer(frame) => self.send(run_state, conn, frame),
-                    Judgement::End(error) => {
-                        let reason = error.message.clone();
-                        self.send(run_state, conn, error.into());
-                        self.send(run_state, conn, Closing { reason }.into());
-                        self.close(run_state, conn);
-                    }
-                }
-                None
-            }
-            Arrival::Admin(conn, admin) => {
-                self.conns.contains_key(&conn).then_some(Input::Admin { conn, admin, by: None })
-            }
-            Arrival::Disconnected(conn) => {
-                self.conns.remove(&conn)?;
-                self.speakers.remove(&conn);
-                run_state.record(self.host, What::Disconnected { connection: conn.0 });
-                Some(Input::Disconnected { conn })
-            }
+            Arrival::Connected(conn, socket, speaker) => Some(connections.connect(sockets, conn, socket, speaker)),
+            Arrival::Frame(conn, frame) => connections.receive(sockets, bus, conn, frame),
+            Arrival::Admin(conn, admin, by) => connections.admin(sockets, bus, conn, admin, by),
+            Arrival::Disconnected(conn) => connections.disconnect(sockets, conn),
         }
-    }
-
-    /// Asks whether the sender's token allows the frame, as the server's driver does.
-    fn judge(&mut self, run_state: &mut RunState, conn: ConnId, frame: &ToBus) -> Judgement {
-        let (Some(book), Some(speaker)) = (&self.tokens, self.speakers.get_mut(&conn)) else { return Judgement::Pass };
-        let judgement = speaker.hear(book, frame, run_state.clock(self.host).wall);
-        if matches!(frame, ToBus::Hello(_))
-            && let Some(what) = speaker.recorded(conn.0)
-        {
-            run_state.record(self.host, what);
-        }
-        judgement
     }
 
     /// Takes note of an answer of the store on its way to the machine.
-    fn heard(&mut self, answered: Answered) -> Option<Input> {
+    fn heard(&mut self, run_state: &mut RunState, answered: Answered) -> Option<Input> {
         let Answered::Input(input) = answered else { return None };
-        match &*input {
-            Input::CommitFailed { error, .. } => self.note_term(error),
-            Input::TermIs { term: Ok(current) } if *current > self.term => {
-                self.note_term(&StoreError::Fenced { mine: self.term, current: *current });
-            }
-            _ => {}
+        if matches!(*input, Input::Committed { .. })
+            && let Some(commit) = self.committing.take()
+            && let Some(last) = commit.events.last()
+        {
+            self.connections.committed(&mut self.clients.on(run_state), &commit.events);
+            self.clients.durable = last.position;
         }
+        self.stop_cause.note(&input);
         Some(*input)
-    }
-
-    fn note_term(&mut self, error: &StoreError) {
-        if matches!(error, StoreError::Fenced { .. }) {
-            self.taken_over.get_or_insert_with(|| error.clone());
-        }
     }
 
     fn drain(&mut self, run_state: &mut RunState) -> Result<Drained, BusExit> {
@@ -586,23 +482,21 @@ impl BusProcess {
     fn carry_out(&mut self, run_state: &mut RunState, output: Output) -> Result<(), BusExit> {
         let bus = self.id();
         match output {
-            Output::Send { conn, frame } => self.send(run_state, conn, frame),
-            Output::Answer { conn, answer } => match answer {
-                AdminAnswer::Error(error) => self.reply(run_state, conn, status_of(error.code), &error.message),
-                _ => self.reply(run_state, conn, 200, "done"),
-            },
-            Output::Close { conn } => self.close(run_state, conn),
+            Output::Send { conn, frame } => self.connections.send(&mut self.clients.on(run_state), conn, frame, None),
+            Output::Answer { conn, answer } => self.connections.answer(&mut self.clients.on(run_state), conn, answer),
+            Output::Close { conn } => self.connections.close(&mut self.clients.on(run_state), conn, Ending::ByTheBus),
             Output::Commit(commit) => {
                 let (sequence, events, completions) = (commit.sequence, commit.events.len(), commit.completions.len());
                 run_state.record(self.host, What::CommitSubmitted { sequence, events, completions });
-                return self.called(run_state.store_commits(bus, Arc::clone(&commit)));
+                self.committing = Some(Arc::clone(&commit));
+                return self.called(run_state.store_commits(bus, commit));
             }
             Output::LookUp { id, look_up } => return self.called(run_state.store_looks_up(bus, id, &look_up)),
             Output::Read { id, read } => return self.called(run_state.store_reads(bus, id, &read)),
             Output::CheckTerm => return self.called(run_state.store_tells_term(bus)),
             Output::Record(what) => run_state.record(self.host, what),
             Output::Stop { reason } => {
-                return Err(match self.taken_over.take() {
+                return Err(match self.stop_cause.taken_over() {
                     Some(error) => BusExit::TakenOver(error),
                     None => BusExit::Stopped(reason),
                 });
@@ -617,72 +511,17 @@ impl BusProcess {
         if alive { Ok(()) } else { Err(BusExit::Died) }
     }
 
-    fn send(&mut self, run_state: &mut RunState, conn: ConnId, frame: FromBus) {
-        let Some(connection) = self.conns.get(&conn).copied() else { return };
-        let frame = Hashed::new(frame);
-        let recorded = Frame::FromBus(frame.clone());
-        run_state.record(self.host, What::FrameSent { connection: conn.0, frame: recorded });
-        if self.questions.contains_key(&conn) {
-            match &*frame {
-                FromBus::Error(error) => self.reply(run_state, conn, status_of(error.code), &error.message),
-                FromBus::Closing(_) => self.reply(run_state, conn, 503, "the bus stopped before it answered"),
-                _ => {}
-            }
-            return;
-        }
-        let queued = run_state.network.unread(connection, self.host).saturating_sub(WINDOW_BYTES);
-        let queued = (queued > 0).then_some(queued);
-        let bytes_max = self.config.limits.send_queue_bytes_max;
-        let Some(bytes) = queued_weight(queued, weight_of(&frame), bytes_max) else {
-            let error = wire::Error {
-                code: ErrorCode::SlowReader,
-                message: format!("more than {bytes_max} bytes wait for this connection, which does not read"),
-                help: "reconnect, read faster, or ask for less credit".to_owned(),
-                request: None,
-            };
-            run_state.mark(self.host, marks::SLOW_READER_CUT);
-            run_state.send_from_bus(connection, Hashed::new(error.into()), 0);
-            self.close(run_state, conn);
-            return;
-        };
-        let frame = run_state.through_wire_from_bus(frame);
-        run_state.send_from_bus(connection, frame, bytes);
-    }
-
-    /// Closes a connection, and tells the bus.
-    fn close(&mut self, run_state: &mut RunState, conn: ConnId) {
-        let Some(connection) = self.conns.remove(&conn) else { return };
-        self.numbers.remove(&connection);
-        self.questions.remove(&conn);
-        run_state.close(connection, self.host);
-        run_state.record(self.host, What::Disconnected { connection: conn.0 });
-        self.caused.push_back(Input::Disconnected { conn });
-    }
-
     /// Tells everyone why, and closes.
     fn close_all(&mut self, run_state: &mut RunState, reason: &str) -> Result<(), BusExit> {
-        let conns: Vec<ConnId> = self.conns.keys().copied().collect();
-        for conn in conns {
+        for conn in self.connections.open() {
             let frame = FromBus::from(Closing { reason: reason.to_owned() });
-            match run_state.before(self.host, None, points::of_frame(&frame)) {
+            let closing = match run_state.before(self.host, None, points::of_frame(&frame)) {
                 Verdict::Die => return Err(BusExit::Died),
-                Verdict::Lose => {}
-                Verdict::Go | Verdict::Delay(_) | Verdict::Twice | Verdict::Fail(_) => {
-                    self.send(run_state, conn, frame)
-                }
-            }
-            self.close(run_state, conn);
+                Verdict::Lose => None,
+                Verdict::Go | Verdict::Delay(_) | Verdict::Twice | Verdict::Fail(_) => Some(frame),
+            };
+            self.connections.dismiss(&mut self.clients.on(run_state), conn, closing);
         }
         Ok(())
-    }
-}
-
-/// The status with which the server's routes answer this.
-fn status_of(code: ErrorCode) -> u16 {
-    match code {
-        ErrorCode::NotFound => 404,
-        ErrorCode::LimitReached => 429,
-        ErrorCode::Unavailable | ErrorCode::Silent | ErrorCode::SlowReader => 503,
-        _ => 400,
     }
 }

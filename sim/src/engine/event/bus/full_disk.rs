@@ -1,10 +1,10 @@
-//! The behaviour of the process while its disk is full; see `backends/src/server/full.rs` for the real one.
+//! The process while its disk is full, as `backends/src/server/full_disk.rs` runs it in the server.
 
-use dacapo_backends::server::{answer_while_full, closing_while_full};
-use dacapo_core::trace::{Frame, What};
+use dacapo_backends::server::admission::{Connections, Mode};
+use dacapo_core::trace::What;
 use dacapo_service::Response;
 
-use super::{Arrival, BusProcess};
+use super::{BusProcess, clients::Arrival};
 use crate::engine::event::{queue::ConnectionId, run_state::RunState};
 
 impl BusProcess {
@@ -12,54 +12,30 @@ impl BusProcess {
     pub(super) fn fill_up(&mut self, run_state: &mut RunState) {
         if !std::mem::replace(&mut self.is_full, true) {
             run_state.record(self.host, What::Full {});
+            self.connections = Connections::new(&self.access, &self.config.limits, Mode::DiskFull);
         }
     }
 
     /// Answers whoever has come.
     pub(super) fn answer_while_full(&mut self, run_state: &mut RunState) {
-        while let Some(arrival) = self.inbox.pop_front() {
+        while let Some(arrival) = self.clients.inbox.pop_front() {
+            let (connections, sockets) = (&mut self.connections, &mut self.clients.on(run_state));
             match arrival {
-                Arrival::Connected(conn, connection) => {
-                    self.conns.insert(conn, connection);
-                    run_state.record(self.host, What::Connected { connection: conn.0 });
+                Arrival::Connected(conn, connection, speaker) => {
+                    connections.connect(sockets, conn, connection, speaker);
                 }
-                Arrival::Frame(conn, frame) => {
-                    if !self.conns.contains_key(&conn) {
-                        continue;
-                    }
-                    let recorded = Frame::ToBus(frame.clone());
-                    run_state.record(self.host, What::FrameReceived { connection: conn.0, frame: recorded });
-                    if let Some(answer) = answer_while_full(&frame) {
-                        self.send(run_state, conn, answer);
-                    } else {
-                        self.send(run_state, conn, closing_while_full().into());
-                        self.close(run_state, conn);
-                    }
-                }
-                Arrival::Admin(conn, _) => {
-                    self.reply(run_state, conn, 503, "the disk is full, so the bus cannot start")
-                }
-                Arrival::Disconnected(conn) => {
-                    if self.conns.remove(&conn).is_some() {
-                        run_state.record(self.host, What::Disconnected { connection: conn.0 });
-                    }
-                }
+                Arrival::Frame(conn, frame) => connections.receive_while_full(sockets, conn, frame),
+                Arrival::Admin(conn, ..) => connections.admin_while_full(sockets, conn),
+                Arrival::Disconnected(conn) => _ = connections.disconnect(sockets, conn),
             }
         }
-        // There is no machine to be told.
-        self.caused.clear();
     }
 
-    /// There is room: lets everyone go, for a bus begins that knows none of them.
+    /// There is room, or the process ends: lets everyone go.
     pub(super) fn leave_full_disk(&mut self, run_state: &mut RunState) {
-        if !std::mem::take(&mut self.is_full) {
-            return;
+        if std::mem::take(&mut self.is_full) {
+            self.connections.dismiss_all_after_full_disk(&mut self.clients.on(run_state));
         }
-        for conn in self.conns.keys().copied().collect::<Vec<_>>() {
-            self.send(run_state, conn, closing_while_full().into());
-            self.close(run_state, conn);
-        }
-        self.caused.clear();
     }
 
     /// Reads the log for somebody; whether the process lives on.

@@ -1,0 +1,408 @@
+//! Admission, rights and queue overflow: what happens between the connections of a server and its bus.
+//!
+//! This module does no IO and reads no clock. The server runs it on WebSockets and the simulator's event engine on its
+//! model of a network, each through a [`Transport`], so that simulated runs test the decisions that are deployed.
+
+mod queue;
+mod refusals;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
+
+use dacapo_core::{
+    Event, Limits, Position, TokenName, WallTime,
+    access::{Denied, Judgement, Speaker},
+    bus::{Admin, AdminAnswer, Bus, ConnId, Input},
+    hashed::Hashed,
+    trace::{Frame, What},
+    wire::{Closing, Error, FromBus, Hello, Refused, ToBus},
+};
+
+pub(super) use self::queue::FRAME;
+pub use self::{
+    queue::{Full, charge, queued_weight, waiting_weight, weight_of},
+    refusals::{answer_while_full, closing_while_full, status_of},
+};
+pub use super::access::Access;
+use super::read_filter::{FrameReader, ReadFilter, change_refused};
+
+/// What [`Connections`] needs of the process around it.
+pub trait Transport {
+    /// The means to write to one connection.
+    type Socket;
+
+    /// The wall clock, by which tokens and retired types expire.
+    fn now(&mut self) -> WallTime;
+
+    /// The end of what is durable.
+    fn durable(&self) -> Position;
+
+    /// Whether records are kept. Those that are expensive to make are left out otherwise.
+    fn is_recording(&self) -> bool;
+
+    /// Adds a record to the trace.
+    fn record(&mut self, what: What);
+
+    /// Records a frame and queues it as [`charge`] says. The frame that passes the limit is queued too.
+    fn send(&mut self, conn: ConnId, to: &Self::Socket, frame: FromBus, about: Option<Position>) -> Result<(), Full>;
+
+    /// Queues the answer to an administrator.
+    fn answer(&mut self, conn: ConnId, to: &Self::Socket, answer: AdminAnswer) -> Result<(), Full>;
+
+    /// Closes a connection behind what is queued.
+    fn close(&mut self, conn: ConnId, socket: &Self::Socket, ending: Ending);
+
+    /// Is told of every frame before it is judged.
+    fn received(&mut self, _conn: ConnId, _frame: &ToBus) {}
+
+    /// Is told of every frame that was refused for its sender's rights.
+    fn denied(&mut self) {}
+
+    /// Is told of every connection that is gone.
+    fn left(&mut self, _conn: ConnId) {}
+}
+
+/// A frame as a transport holds it. A simulation hashes a frame once, however many records contain it.
+pub trait Received {
+    /// Wraps a frame.
+    fn of(frame: ToBus) -> Self;
+
+    /// The frame.
+    fn frame(&self) -> &ToBus;
+
+    /// The frame for a record.
+    fn recorded(&self) -> Frame;
+
+    /// The frame for the bus.
+    fn into_frame(self) -> ToBus;
+}
+
+/// Why the server closes a connection.
+#[derive(Debug, Clone, PartialEq)]
+#[non_exhaustive]
+pub enum Ending {
+    /// The bus wants it closed.
+    ByTheBus,
+    /// The client may not go on, and was told why.
+    NotAllowed,
+    /// Its queue has passed the limit. The error is sent behind all that waits.
+    SlowReader(Error),
+    /// The bus ends, or the next one begins.
+    Closing,
+}
+
+/// What the server can do at present.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Mode {
+    /// Its bus writes the log.
+    Leading,
+    /// Another bus leads. This one answers reads up to a position.
+    Standby(Position),
+    /// There is no bus, because none can start on a full disk.
+    DiskFull,
+}
+
+/// The connections that one life of a bus knows. What comes from others is left over from a former life.
+pub struct Connections<S> {
+    access: Arc<Access>,
+    mode: Mode,
+    queue_bytes_max: usize,
+    peers: BTreeMap<ConnId, Peer<S>>,
+    caused: VecDeque<Input>,
+}
+
+/// Who is at the other end.
+struct Peer<S> {
+    socket: S,
+    speaker: Speaker,
+    reader: FrameReader,
+}
+
+impl<S> Connections<S> {
+    /// No connections yet.
+    pub fn new(access: &Arc<Access>, limits: &Limits, mode: Mode) -> Self {
+        let (access, queue_bytes_max) = (Arc::clone(access), limits.send_queue_bytes_max);
+        Self { access, mode, queue_bytes_max, peers: BTreeMap::new(), caused: VecDeque::new() }
+    }
+
+    /// All that are open, in the order in which they came.
+    pub fn open(&self) -> Vec<ConnId> {
+        self.peers.keys().copied().collect()
+    }
+
+    /// The next input that the server itself has caused. The bus must get these before any other.
+    pub fn poll_caused(&mut self) -> Option<Input> {
+        self.caused.pop_front()
+    }
+
+    /// Takes in a connection whose speaker [`Access::speaker`] has admitted.
+    pub fn connect(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId, socket: S, speaker: Speaker) -> Input {
+        io.record(What::Connected { connection: conn.0 });
+        if self.mode != Mode::DiskFull {
+            record_speaker(io, conn, &speaker);
+        }
+        self.peers.insert(conn, Peer { socket, speaker, reader: FrameReader::default() });
+        Input::Connected { conn }
+    }
+
+    /// Forgets a connection that its client has ended.
+    pub fn disconnect(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId) -> Option<Input> {
+        self.peers.remove(&conn)?;
+        io.left(conn);
+        io.record(What::Disconnected { connection: conn.0 });
+        Some(Input::Disconnected { conn })
+    }
+
+    /// Judges a frame. Returns it if the bus may hear it, and answers it otherwise.
+    pub fn receive(
+        &mut self,
+        io: &mut impl Transport<Socket = S>,
+        bus: &Bus,
+        conn: ConnId,
+        received: impl Received,
+    ) -> Option<Input> {
+        let peer = self.peers.get_mut(&conn)?;
+        io.received(conn, received.frame());
+        let judgement = peer.judge(io, &self.access, bus, received.frame());
+        if matches!(received.frame(), ToBus::Hello(_)) {
+            record_speaker(io, conn, &peer.speaker);
+        }
+        let received = record_received(io, conn, received);
+        if let Mode::Standby(shown) = self.mode
+            && let Some(error) = refusals::of_a_standby(received.frame(), shown)
+        {
+            self.turn_away(io, conn, received.frame().asked().answer(error));
+            return None;
+        }
+        match judgement {
+            Judgement::Pass => return Some(Input::Frame { conn, frame: received.into_frame() }),
+            Judgement::Answer(answer) => self.send(io, conn, answer, None),
+            Judgement::End(error) => self.turn_away(io, conn, received.frame().asked().answer(error)),
+        }
+        io.denied();
+        None
+    }
+
+    /// Answers a frame while the disk is full. No answer needs a right, because none shows or changes the log.
+    pub fn receive_while_full(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId, received: impl Received) {
+        if !self.peers.contains_key(&conn) {
+            return;
+        }
+        io.received(conn, received.frame());
+        match answer_while_full(record_received(io, conn, received).frame()) {
+            Some(answer) => self.send(io, conn, answer, None),
+            None => self.dismiss(io, conn, Some(closing_while_full().into())),
+        }
+    }
+
+    /// Judges the request of an administrator, whose right the route has checked. Returns it if the bus may hear it.
+    pub fn admin(
+        &mut self,
+        io: &mut impl Transport<Socket = S>,
+        bus: &Bus,
+        conn: ConnId,
+        admin: Admin,
+        by: Option<TokenName>,
+    ) -> Option<Input> {
+        self.peers.get(&conn)?;
+        let refusal = match self.mode {
+            Mode::Standby(_) => Some(refusals::leader_only()),
+            Mode::Leading | Mode::DiskFull => change_refused(&self.access, bus, &admin),
+        };
+        let Some(error) = refusal else { return Some(Input::Admin { conn, admin, by }) };
+        self.answer(io, conn, AdminAnswer::Error(error));
+        None
+    }
+
+    /// Answers an administrator while the disk is full.
+    pub fn admin_while_full(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId) {
+        self.answer(io, conn, AdminAnswer::Error(refusals::disk_full(None)));
+    }
+
+    /// Sends a frame, and with an error the delivery that it is about. A page loses what its reader may not see.
+    pub fn send(
+        &mut self,
+        io: &mut impl Transport<Socket = S>,
+        conn: ConnId,
+        mut frame: FromBus,
+        about: Option<Position>,
+    ) {
+        let Some(Peer { socket, speaker, reader }) = self.peers.get(&conn) else { return };
+        if let FromBus::Events(page) = &mut frame
+            && !page.events.is_empty()
+            && let Some(read) = reader.show(&ReadFilter::new(&self.access, speaker, io.now()), page)
+        {
+            return self.cause(Input::Frame { conn, frame: read.into() });
+        }
+        if io.send(conn, socket, frame, about).is_err() {
+            let ending = match self.mode {
+                Mode::DiskFull => Ending::Closing,
+                Mode::Leading | Mode::Standby(_) => Ending::SlowReader(queue::slow_reader(self.queue_bytes_max)),
+            };
+            self.close(io, conn, ending);
+        }
+    }
+
+    /// Sends the answer to an administrator.
+    pub fn answer(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId, answer: AdminAnswer) {
+        if let Some(peer) = self.peers.get(&conn)
+            && io.answer(conn, &peer.socket, answer).is_err()
+        {
+            self.leave(io, conn);
+        }
+    }
+
+    /// Closes a connection, and lets the bus know.
+    pub fn close(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId, ending: Ending) {
+        if let Some(peer) = self.peers.get(&conn) {
+            io.close(conn, &peer.socket, ending);
+            self.leave(io, conn);
+        }
+    }
+
+    /// Closes a connection because the bus ends or the next one begins. A fault may have lost the `closing` frame.
+    pub fn dismiss(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId, closing: Option<FromBus>) {
+        if let Some(closing) = closing {
+            self.send(io, conn, closing, None);
+        }
+        self.close(io, conn, Ending::Closing);
+    }
+
+    /// Closes all that came while the disk was full, since the next bus knows none of them.
+    pub fn dismiss_all_after_full_disk(&mut self, io: &mut impl Transport<Socket = S>) {
+        for conn in self.open() {
+            self.dismiss(io, conn, Some(closing_while_full().into()));
+        }
+    }
+
+    /// Follows the log. A token that was revoked counts no more from the moment at which that is durable.
+    pub fn committed(&mut self, io: &mut impl Transport<Socket = S>, events: &[Arc<Event>]) {
+        if self.access.learn(events) {
+            self.cut_the_revoked(io);
+        }
+    }
+
+    /// A standby shows the log up to this position now, and has read the tokens up to there.
+    pub(super) fn show_up_to(&mut self, io: &mut impl Transport<Socket = S>, shown: Position) {
+        self.mode = Mode::Standby(shown);
+        self.cut_the_revoked(io);
+    }
+
+    /// On a standby, the position up to which it shows the log.
+    pub(super) fn shown(&self) -> Option<Position> {
+        match self.mode {
+            Mode::Standby(shown) => Some(shown),
+            Mode::Leading | Mode::DiskFull => None,
+        }
+    }
+
+    /// Adds an input for [`poll_caused`](Self::poll_caused), unless there is no bus to take it.
+    pub(super) fn cause(&mut self, input: Input) {
+        if self.mode != Mode::DiskFull {
+            self.caused.push_back(input);
+        }
+    }
+
+    fn cut_the_revoked(&mut self, io: &mut impl Transport<Socket = S>) {
+        let stale = self.peers.iter().filter(|(_, peer)| !self.access.is_current(&peer.speaker));
+        let stale: Vec<ConnId> = stale.map(|(conn, _)| *conn).collect();
+        for conn in stale {
+            self.turn_away(io, conn, Denied::UnknownToken.to_frame(None).into());
+        }
+    }
+
+    /// Ends a connection that may not go on, and says why.
+    fn turn_away(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId, refused: Refused) {
+        let Refused { error, position } = refused;
+        let reason = error.message.clone();
+        self.send(io, conn, error.into(), position);
+        self.send(io, conn, Closing { reason }.into(), None);
+        self.close(io, conn, Ending::NotAllowed);
+    }
+
+    fn leave(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId) {
+        if let Some(input) = self.disconnect(io, conn) {
+            self.cause(input);
+        }
+    }
+}
+
+impl<S> Peer<S> {
+    /// Most frames need neither the clock nor a lock, so both are only asked for where they decide.
+    fn judge(&mut self, io: &mut impl Transport, access: &Access, bus: &Bus, frame: &ToBus) -> Judgement {
+        let by_rights = match self.speaker {
+            Speaker::Anyone => Judgement::Pass,
+            _ => self.speaker.hear(&access.book(), frame, io.now()),
+        };
+        match (by_rights, frame) {
+            (Judgement::Pass, ToBus::Publish(publish)) => access.judge_timers(publish),
+            (Judgement::Pass, ToBus::Hello(_) | ToBus::Read(_) | ToBus::Rebuild(_)) => {
+                self.reader.judge(&ReadFilter::new(access, &self.speaker, io.now()), bus, frame, io.durable())
+            }
+            (judgement, _) => judgement,
+        }
+    }
+}
+
+impl Received for ToBus {
+    fn of(frame: ToBus) -> Self {
+        frame
+    }
+
+    fn frame(&self) -> &ToBus {
+        self
+    }
+
+    fn recorded(&self) -> Frame {
+        self.clone().into()
+    }
+
+    fn into_frame(self) -> ToBus {
+        self
+    }
+}
+
+impl Received for Hashed<ToBus> {
+    fn of(frame: ToBus) -> Self {
+        Self::new(frame)
+    }
+
+    #[inline]
+    fn frame(&self) -> &ToBus {
+        self
+    }
+
+    #[inline]
+    fn recorded(&self) -> Frame {
+        Frame::ToBus(self.clone())
+    }
+
+    #[inline]
+    fn into_frame(self) -> ToBus {
+        self.into_inner()
+    }
+}
+
+fn record_speaker(io: &mut impl Transport, conn: ConnId, speaker: &Speaker) {
+    if io.is_recording()
+        && let Some(what) = speaker.recorded(conn.0)
+    {
+        io.record(what);
+    }
+}
+
+/// Takes the token out of a hello first, so that neither a record nor the bus ever holds one.
+fn record_received<R: Received>(io: &mut impl Transport, conn: ConnId, mut received: R) -> R {
+    if let ToBus::Hello(hello @ Hello { bearer: Some(_), .. }) = received.frame() {
+        received = R::of(Hello { bearer: None, ..hello.clone() }.into());
+    }
+    if io.is_recording() {
+        io.record(What::FrameReceived { connection: conn.0, frame: received.recorded() });
+    }
+    received
+}

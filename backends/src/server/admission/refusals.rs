@@ -1,0 +1,82 @@
+//! What is answered without asking the bus: on a full disk, by a standby, and in HTTP.
+
+use dacapo_core::{
+    Position, Receipt,
+    wire::{Closing, Error, ErrorCode, FromBus, Pong, Receipts, ToBus},
+};
+
+/// What is said to a frame while the disk is full; none where the connection ends with [`closing_while_full`].
+pub fn answer_while_full(frame: &ToBus) -> Option<FromBus> {
+    Some(match frame {
+        ToBus::Publish(publish) => {
+            let receipts = vec![Receipt::Throttled; publish.events.len().max(1)];
+            Receipts { request: publish.request, receipts }.into()
+        }
+        ToBus::Ping(ping) => Pong { nonce: ping.nonce }.into(),
+        ToBus::Read(read) => disk_full(Some(read.request)).into(),
+        ToBus::Rebuild(rebuild) => disk_full(Some(rebuild.request)).into(),
+        // What an instance does ends in commits; a delivery of a bus that is gone is void.
+        ToBus::Hello(_)
+        | ToBus::Ready(_)
+        | ToBus::Complete(_)
+        | ToBus::Nack(_)
+        | ToBus::Extend(_)
+        | ToBus::Credit(_)
+        | ToBus::Bye(_) => return None,
+    })
+}
+
+/// The frame that closes a connection while the disk is full.
+pub fn closing_while_full() -> Closing {
+    Closing { reason: "the disk is full; reconnect when there is space".to_owned() }
+}
+
+pub(super) fn disk_full(request: Option<u64>) -> Error {
+    Error {
+        code: ErrorCode::Unavailable,
+        message: "the disk is full, so the bus cannot start".to_owned(),
+        help: "free some space; the bus continues by itself".to_owned(),
+        request,
+    }
+}
+
+/// Why a standby that shows the log up to `shown` does not take this frame, if it does not.
+pub(super) fn of_a_standby(frame: &ToBus, shown: Position) -> Option<Error> {
+    match frame {
+        // The bus would take the client for one of another log.
+        ToBus::Rebuild(rebuild) if rebuild.after > shown => Some(Error {
+            message: format!("this standby shows the log up to {shown}, which is before {}", rebuild.after),
+            ..leader_only()
+        }),
+        ToBus::Ping(_) | ToBus::Read(_) | ToBus::Rebuild(_) | ToBus::Credit(_) | ToBus::Bye(_) => None,
+        ToBus::Hello(_)
+        | ToBus::Ready(_)
+        | ToBus::Publish(_)
+        | ToBus::Complete(_)
+        | ToBus::Nack(_)
+        | ToBus::Extend(_) => Some(leader_only()),
+    }
+}
+
+pub(super) fn leader_only() -> Error {
+    Error {
+        code: ErrorCode::Unavailable,
+        message: "this bus stands by, and only answers reads".to_owned(),
+        help: "connect again, and follow the redirect to the leader".to_owned(),
+        request: None,
+    }
+}
+
+/// The status with which a route answers an error of the bus.
+pub fn status_of(code: ErrorCode) -> u16 {
+    match code {
+        ErrorCode::Malformed | ErrorCode::UnknownKind | ErrorCode::Reserved => 400,
+        ErrorCode::Unauthorized => 401,
+        ErrorCode::Forbidden => 403,
+        ErrorCode::NotFound => 404,
+        ErrorCode::OutOfTurn | ErrorCode::TypesDiffer | ErrorCode::InstanceAlive | ErrorCode::Superseded => 409,
+        ErrorCode::TooLarge => 413,
+        ErrorCode::LimitReached => 429,
+        ErrorCode::Unavailable | ErrorCode::Silent | ErrorCode::SlowReader => 503,
+    }
+}

@@ -1,0 +1,42 @@
+//! Why a bus stops, as the answers of its store tell. The server and the simulator's event engine both ask here.
+
+use dacapo_core::{Term, bus::Input, store::StoreError};
+
+/// What the store has answered to one life of a bus.
+#[derive(Debug)]
+pub struct StopCause {
+    term: Term,
+    taken_over: Option<StoreError>,
+    found_no_space: bool,
+}
+
+impl StopCause {
+    /// For the bus of this term.
+    pub fn new(term: Term) -> Self {
+        Self { term, taken_over: None, found_no_space: false }
+    }
+
+    /// Takes note of an answer of the store on its way to the bus.
+    pub fn note(&mut self, answer: &Input) {
+        match answer {
+            Input::CommitFailed { error: StoreError::Full(_), .. } => self.found_no_space = true,
+            Input::CommitFailed { error: error @ StoreError::Fenced { .. }, .. } => {
+                self.taken_over.get_or_insert_with(|| error.clone());
+            }
+            Input::TermIs { term: Ok(current) } if *current > self.term => {
+                self.taken_over.get_or_insert(StoreError::Fenced { mine: self.term, current: *current });
+            }
+            _ => {}
+        }
+    }
+
+    /// The error that tells of a newer term. Recovering again would take the store back from its bus.
+    pub fn taken_over(&self) -> Option<StoreError> {
+        self.taken_over.clone()
+    }
+
+    /// Whether a commit found no space. Then clients are throttled from the stop on, without trying to recover first.
+    pub fn is_full_disk(&self) -> bool {
+        self.found_no_space
+    }
+}
