@@ -20,12 +20,12 @@ use serde::Serialize;
 use super::table;
 use crate::{
     arguments::{EngineName, duration},
-    exit::{Exit, Usage},
+    exit::Exit,
     interrupt::Interrupt,
     provenance::Provenance,
     scenarios,
     seed::Seed,
-    sim_command::{CampaignConfig, Pool, planted, word},
+    sim_command::{CampaignConfig, Pool, demand_planted_bugs, planted, word},
     stopwatch::Stopwatch,
     terminal::{Terminal, count, strong},
 };
@@ -104,12 +104,7 @@ pub(crate) struct Small {
 
 /// Makes the table.
 pub(crate) fn run(terminal: &Terminal, arguments: &PlantedArguments) -> anyhow::Result<Exit> {
-    if !BUILT_IN {
-        return Err(Usage::error(
-            "this build has no planted bugs; build one that has with `cargo build --release --features planted-bugs`, \
-             or run `cargo run --release --features planted-bugs -- bugs planted`",
-        ));
-    }
+    demand_planted_bugs(BUILT_IN, "bugs planted")?;
     let bugs: Vec<Bug> = if arguments.bug.is_empty() {
         Bug::ALL.to_vec()
     } else {

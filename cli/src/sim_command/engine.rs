@@ -88,14 +88,19 @@ impl CampaignConfig {
 /// A planted bug by name. In a build without planted bugs, the error says how to build one that has them.
 pub(crate) fn planted(name: &str) -> anyhow::Result<Bug> {
     let bug: Bug = name.parse().map_err(Usage::error)?;
-    if BUILT_IN {
-        Ok(bug)
-    } else {
-        Err(Usage::error(format!(
-            "cannot plant {name}: this build has no planted bugs; build one that has with `cargo build --release \
-             --features planted-bugs`, or run `cargo run --release --features planted-bugs -- sim --bug {name}`"
-        )))
+    demand_planted_bugs(BUILT_IN, &format!("sim --bug {name}"))?;
+    Ok(bug)
+}
+
+/// Refuses a command line that needs planted bugs, unless they are built in.
+pub(crate) fn demand_planted_bugs(built_in: bool, command: &str) -> anyhow::Result<()> {
+    if built_in {
+        return Ok(());
     }
+    Err(Usage::error(format!(
+        "this build has no planted bugs; build one that has with `cargo build --release --features planted-bugs`, or \
+         run `cargo run --release --features planted-bugs -- {command}`"
+    )))
 }
 
 /// Runs one seed; runner and tester are those of the scenario.
@@ -107,4 +112,18 @@ pub(crate) fn run_seed(config: &CampaignConfig, runner: &dyn Runner, tester: &Te
         Ok(result)
     });
     result.unwrap_or_else(|error| SeedResult::harness(seed.0, config.engines.of(seed.0), format!("{error:#}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::exit::Exit;
+
+    #[test]
+    fn a_build_without_planted_bugs_refuses_them_and_says_how_to_build_the_other() {
+        assert!(demand_planted_bugs(true, "bugs planted").is_ok());
+        let refusal = demand_planted_bugs(false, "bugs planted").expect_err("there are none");
+        assert_eq!(Exit::of(&refusal), Exit::Usage);
+        assert!(refusal.to_string().contains("`cargo run --release --features planted-bugs -- bugs planted`"));
+    }
 }

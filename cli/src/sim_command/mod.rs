@@ -23,7 +23,7 @@ use dacapo_core::trace::Record;
 pub(crate) use dacapo_harness::campaign::result::violated_in;
 use dacapo_sim::narrate;
 
-pub(crate) use engine::{CampaignConfig, planted, run_seed};
+pub(crate) use engine::{CampaignConfig, demand_planted_bugs, planted, run_seed};
 pub(crate) use failure::{engine_flag, program, tell, word};
 pub(crate) use pool::Pool;
 pub(crate) use profile::ShapeArguments;

@@ -131,21 +131,8 @@ fn seeds_are_written_down_before_they_run() {
 }
 
 #[test]
-fn the_default_binary_refuses_to_plant_bugs_and_says_how_to_build_the_other() {
+fn an_unknown_planted_bug_is_refused_and_the_known_ones_are_named() {
     let scratch = Scratch::new("bugs");
-    for verb in [&["sim"][..], &["replay", "1"]] {
-        let output = run(scratch.path(), &[verb, &["--bug", "receipt-before-commit"]].concat());
-        if dacapo_core::planted::BUILT_IN {
-            continue;
-        }
-        assert_eq!(code(&output), 2, "{output:?}");
-        assert!(stderr(&output).contains("cargo build --release --features planted-bugs"), "{output:?}");
-    }
-    let table = run(scratch.path(), &["bugs", "planted", "--campaigns", "1", "--bug", "debit-twice"]);
-    if !dacapo_core::planted::BUILT_IN {
-        assert_eq!(code(&table), 2, "{table:?}");
-        assert!(stderr(&table).contains("cargo build --release --features planted-bugs"), "{table:?}");
-    }
     let output = run(scratch.path(), &["sim", "--bug", "no-such-bug"]);
     assert_eq!(code(&output), 2, "{output:?}");
     assert!(stderr(&output).contains("receipt-before-commit"), "the known ones are named: {output:?}");
