@@ -23,6 +23,8 @@
 //! | [`export`] | runs and events as single files |
 //! | [`ask`], [`site`], [`server`] | requests, routes, HTTP server |
 
+#![doc(hidden)]
+
 pub mod ask;
 pub mod code;
 pub mod draw;

@@ -9,6 +9,8 @@
 //!
 //! Everything here is deterministic on a paused single-threaded runtime, so that the simulator runs it, too.
 
+#![doc(hidden)]
+
 mod accept;
 mod fair_watch;
 pub mod names;

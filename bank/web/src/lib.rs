@@ -18,6 +18,8 @@
 //! It makes no decision about money. It shows what is in the event log, and sends what users want to the services, with
 //! an idempotency key. Passwords and sessions never enter the event log.
 
+#![doc(hidden)]
+
 pub mod actions;
 mod amount;
 pub mod chaos;

@@ -15,6 +15,8 @@
 //! | [`declared`] | which events move money |
 //! | [`words`], [`calendar`] | how numbers and times are shown |
 
+#![doc(hidden)]
+
 pub mod by_host;
 pub mod calendar;
 pub mod declared;

@@ -6,6 +6,8 @@
 //! | [`directory`] | the names of files |
 //! | [`cut`] | what a power cut leaves |
 
+#![doc(hidden)]
+
 pub mod content;
 pub mod cut;
 pub mod directory;

@@ -46,6 +46,7 @@ pub mod cast;
 pub mod cluster;
 mod deadline;
 pub mod draw;
+#[doc(hidden)]
 pub mod engine;
 pub mod engines;
 pub mod explain;

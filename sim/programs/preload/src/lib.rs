@@ -25,6 +25,7 @@
 //! | [`begin`] | where it all begins |
 //! | [`raw`], [`libc`], [`abi`] | the system itself |
 
+#![doc(hidden)]
 #![cfg_attr(not(test), no_std)]
 #![allow(
     unsafe_code,
