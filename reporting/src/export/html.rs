@@ -71,7 +71,7 @@ pub fn events(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, title: &str
 
 /// The correlations of the events that the violation is about, with the first of them that is the newest.
 fn graphs(run: &Run, declared: Option<&Declared>) -> Result<Vec<Markup>, StoreError> {
-    let Some(violation) = &run.manifest.violation else { return Ok(Vec::new()) };
+    let Some(violation) = run.manifest.violation.as_ref().filter(|_| run.has_bus()) else { return Ok(Vec::new()) };
     let mut log = Log::of_run(run)?;
     let standing = log.standing()?;
     let steps: Vec<u64> = violation.steps.iter().copied().chain([violation.step]).collect();

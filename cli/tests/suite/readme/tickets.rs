@@ -3,7 +3,7 @@
 use std::{fs, process::Command};
 
 use super::pages::Page;
-use crate::support::{code, run, scratch_for_programs, stdout};
+use crate::support::{code, run, scratch_for_programs, stderr, stdout};
 
 const PYTHON: &str = "/usr/bin/python3";
 /// The line that the README tells the reader to add.
@@ -33,6 +33,8 @@ fn a_ticket_is_sold_twice_until_the_line_is_added() {
     let found = run(scratch.path(), &arguments);
     assert_eq!(code(&found), 1, "{found:?}");
     let printed = stdout(&found);
+    let picture = printed.lines().find_map(|line| line.strip_prefix("picture")).expect("it names a picture").trim();
+    assert!(scratch.join(picture).is_file() && !stderr(&found).contains("error:"), "{found:?}");
     for shown in page.block("ticket sold twice").iter().skip(1).filter(|line| *line != "…") {
         assert!(printed.lines().any(|line| without_numbers(line) == without_numbers(shown)), "{shown}\n{printed}");
     }
