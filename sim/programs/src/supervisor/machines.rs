@@ -1,6 +1,10 @@
 //! The machines of a run: each has a disk, and one or more hosts.
 
-use std::{collections::BTreeMap, io, path::PathBuf};
+use std::{
+    collections::BTreeMap,
+    io,
+    path::{Path, PathBuf},
+};
 
 use dacapo_harness::engine::disk_faults::DiskFaults;
 use dacapo_preload::shared_page::SharedPage;
@@ -17,11 +21,11 @@ pub(super) struct Machines {
 
 impl Machines {
     /// No disk yet. In memory, if the system has such a folder.
-    pub(super) fn new(seed: u64, can_lose_power: bool) -> Self {
+    pub(super) fn new(seed: u64, can_lose_power: bool) -> io::Result<Self> {
         let memory = PathBuf::from("/dev/shm");
         let parent = if memory.is_dir() { memory } else { std::env::temp_dir() };
-        let folder = parent.join(format!("dacapo-run-{}", std::process::id()));
-        Self { folder, disks: BTreeMap::new(), seed, can_lose_power }
+        let folder = new_folder(&parent)?;
+        Ok(Self { folder, disks: BTreeMap::new(), seed, can_lose_power })
     }
 
     /// The disk of a machine, which is empty before its first life.
@@ -49,8 +53,19 @@ impl Machines {
 
 impl Drop for Machines {
     fn drop(&mut self) {
-        // It may never have been made.
         let _ = std::fs::remove_dir_all(&self.folder);
+    }
+}
+
+/// Makes a folder that no other run has. A run that was killed, or one in another namespace, may have this process's number.
+fn new_folder(parent: &Path) -> io::Result<PathBuf> {
+    let mut attempt = 0_u32;
+    loop {
+        let folder = parent.join(format!("dacapo-run-{}-{attempt}", std::process::id()));
+        match std::fs::create_dir(&folder) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => attempt += 1,
+            made => return made.map(|()| folder),
+        }
     }
 }
 
@@ -66,5 +81,18 @@ pub(super) fn trouble(faults: &DiskFaults, sync_us: u64) -> Trouble {
         write_ns: harm.write_us * 1_000,
         sync_ns: (sync_us + harm.sync_us) * 1_000,
         room_bytes: faults.full.iter().map(|(_, room)| *room).min(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn runs_of_processes_with_one_number_have_folders_of_their_own() {
+        let (one, other) = (Machines::new(1, false).unwrap(), Machines::new(1, false).unwrap());
+        assert_ne!(one.folder, other.folder);
+        drop(one);
+        assert!(other.folder.is_dir());
     }
 }

@@ -156,7 +156,7 @@ impl<'a> Run<'a> {
         };
         let can_lose_power = request.plan.faults.iter().any(|fault| takes_power(&fault.what));
         Ok(Self {
-            machines: Machines::new(request.plan.seed, can_lose_power),
+            machines: Machines::new(request.plan.seed, can_lose_power)?,
             tidied_ns: 0,
             request,
             out: BufWriter::new(socket),
