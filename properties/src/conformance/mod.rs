@@ -4,7 +4,7 @@
 //! Each case begins with an empty store and uses only the public interface. Durability is not tested, since that takes
 //! a power cut. Test your store with
 //!
-//! ```ignore
+//! ```text
 //! #[test]
 //! fn my_store_conforms() {
 //!     dacapo_properties::conformance::check(&mut || Box::new(MyStore::empty()));

@@ -1,9 +1,6 @@
 //! Buses on one log, each a process at a port of its own.
 
-use std::{
-    fs::File,
-    io::{Read as _, Write as _},
-};
+use std::{fs::File, io::Write as _};
 
 use rustix::process::{Pid, Signal, kill_process};
 
