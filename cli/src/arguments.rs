@@ -192,7 +192,7 @@ pub(crate) struct SimArguments {
     /// Continue after the first failure
     #[arg(long)]
     pub(crate) keep_going: bool,
-    /// End as inconclusive if a handler or a route is never called, instead of warning of it
+    /// End as inconclusive if a handler or a route is never called, or a request has no route, instead of warning of it
     #[arg(long)]
     pub(crate) strict: bool,
     /// Print all counters: faults by kind, checks by property, coverage marks

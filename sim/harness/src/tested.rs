@@ -55,6 +55,11 @@ impl Tested {
         self.nowhere.iter().cloned().chain(refused.map(|first| format!("no request succeeded ({first})"))).collect()
     }
 
+    /// The first request for which there is no route, if that is all that is wrong with the requests.
+    pub(crate) fn only_unrouted(&self) -> Option<&String> {
+        self.nowhere.as_ref().filter(|_| self.succeeded)
+    }
+
     /// What was never called, in sentences.
     pub fn never_called(&self) -> Vec<String> {
         let never = self.called.iter().filter(|(_, called)| !**called);

@@ -142,6 +142,7 @@ fn what_was_not_tested_is_named_unless_it_was_meant_so() {
     let text = told(&typo(), 10);
     assert!(text.contains("tickets has no route for POST /tikets/1"), "{text}");
     assert!(text.contains("the handler of tickets for Returned was never called"), "{text}");
+    assert!(asking(TICKETS, &["/tickets/1", "/tikets/1"]).try_check(seeds(10)).is_ok(), "it is only warned of");
     assert!(typo().untested(["/tikets/*", "Returned"]).try_check(seeds(10)).is_ok());
     let text = told(&asking(TICKETS, &["/tikets/1"]).untested(["*"]), 2);
     assert!(text.contains("no request succeeded (POST /tikets/1 got 404)"), "{text}");

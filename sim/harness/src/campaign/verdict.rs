@@ -33,7 +33,7 @@ pub struct Verdict {
     pub conclusion: Conclusion,
     /// What had to be tested and was not, in sentences.
     pub untested: Vec<String>,
-    /// The handlers and routes that were never called, in sentences.
+    /// The handlers and routes that were never called, and a request without a route, in sentences.
     pub(crate) unreached: Vec<String>,
     /// Whether they count as untested. Otherwise they are only warned of: partial coverage is no wrong result.
     is_strict: bool,
@@ -63,10 +63,13 @@ impl Verdict {
         let (mut untested, mut unreached) = (tally.gaps.clone(), Vec::new());
         // Coverage is judged over all partitions together.
         if let Some(missed) = missed.filter(|_| !tally.is_part && tally.gaps.is_empty()) {
-            if tally.seeds >= handlers_from {
-                unreached = tally.tested.never_called();
+            match tally.tested.only_unrouted() {
+                Some(unrouted) => unreached.push(unrouted.clone()),
+                None => untested = tally.tested.in_vain(),
             }
-            untested = tally.tested.in_vain();
+            if tally.seeds >= handlers_from {
+                unreached.extend(tally.tested.never_called());
+            }
             untested.extend(unreached.iter().filter(|_| is_strict).cloned().chain(missed));
         }
         let failures = tally.failed.iter().filter_map(|result| result.failure.as_ref()).map(|failure| match failure {
