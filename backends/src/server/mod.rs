@@ -63,6 +63,7 @@ use dacapo_core::{
     store::{Recovered, StoreError},
     trace::What,
 };
+use futures_util::future::BoxFuture;
 use tokio::{
     sync::mpsc,
     task::JoinSet,
@@ -143,7 +144,22 @@ async fn run<L: Listener>(
     old_clients: Option<OldClients>,
     ip_of: fn(L::Addr) -> Option<IpAddr>,
 ) -> Result<(), ServeError> {
-    let Parts { listener, port, world, config, mut shutdown } = parts;
+    let Parts { listener, port, world, config, shutdown } = parts;
+    let accept =
+        move |router, shared| -> BoxFuture<'static, ()> { Box::pin(accept::run(listener, router, shared, ip_of)) };
+    boxed(Parts { listener: Box::new(accept), port, world, config, shutdown }, old_clients).await
+}
+
+/// Starts to take connections, from whatever listener.
+type Accept = Box<dyn FnOnce(axum::Router, Arc<Shared>) -> BoxFuture<'static, ()> + Send>;
+
+/// A future is compiled in the crate that polls it, and again for each listener. This one is compiled here, and once.
+fn boxed(parts: Parts<Accept>, old_clients: Option<OldClients>) -> BoxFuture<'static, Result<(), ServeError>> {
+    Box::pin(live(parts, old_clients))
+}
+
+async fn live(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(), ServeError> {
+    let Parts { listener: accept, port, world, config, mut shutdown } = parts;
     if world.hooks.recording() {
         world.record(What::Started { incarnation: world.entropy.next_u64() });
     }
@@ -158,7 +174,7 @@ async fn run<L: Listener>(
     if let Some(old_clients) = old_clients {
         router = http::old_clients::beside(router, &shared, old_clients);
     }
-    accepting.spawn(accept::run(listener, router, Arc::clone(&shared), ip_of));
+    accepting.spawn(accept(router, Arc::clone(&shared)));
 
     let mut writing = JoinSet::new();
     if let Some(member) = shared.port.member() {
