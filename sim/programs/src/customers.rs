@@ -10,7 +10,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use dacapo_core::{NodeName, trace::What};
+use dacapo_core::{
+    NodeName, Timestamp,
+    trace::{self, Record, What},
+};
 use dacapo_harness::{
     Settings, cast,
     engine::{
@@ -99,9 +102,10 @@ fn now_us() -> u64 {
 /// Puts a record of a customer into the trace.
 fn record(customer: u32, what: &What) {
     let mut out = std::io::stdout().lock();
-    let what = serde_json::to_string(what).unwrap_or_default();
+    // The supervisor gives it its step and its time.
+    let record = Record { step: 0, at: Timestamp(0), node: cast::customer(customer), what: what.clone() };
     // The other end is memory.
-    let _ = writeln!(out, "{}@{} {what}", supervisor::MARK, cast::customer(customer));
+    let _ = writeln!(out, "{}@{}", supervisor::MARK, trace::encode(&record));
 }
 
 async fn run(all: Rc<Customers>, customer: u32) {

@@ -6,7 +6,7 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use dacapo_core::{Timestamp, trace::What};
+use dacapo_core::trace::{Record, What};
 use dacapo_harness::{
     Outcome, Plan, PlanError, RunOptions, Runner,
     engine::{Carried, phases},
@@ -63,12 +63,12 @@ impl<S: Scenario> Engine<S> {
             if lines.read_line(&mut line)? == 0 {
                 return Err(ForkServerError::Ended);
             }
-            match serde_json::from_str(&line).map_err(std::io::Error::from)? {
-                Line::Record(at_us, node, what) => {
-                    run.now_us = at_us;
+            match Line::decode(&line).map_err(std::io::Error::from)? {
+                Line::Record(Record { at, node, what, .. }) => {
+                    run.now_us = at.0;
                     run.count(&what);
                     run.ends.see(&node, &what);
-                    recorder.record(Timestamp(at_us), &node, what);
+                    recorder.record(at, &node, what);
                 }
                 Line::End(at_us, ending) => {
                     run.now_us = at_us;

@@ -2,14 +2,18 @@
 
 use std::path::PathBuf;
 
-use dacapo_core::{NodeName, ServiceName, trace::What};
+use dacapo_core::{
+    NodeName, ServiceName,
+    trace::{self, Record},
+};
 use dacapo_harness::{Plan, engine::Branch};
 use dacapo_properties::Operation;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 /// A run, as it is to be carried out.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct RunRequest {
+    #[serde(serialize_with = "write_plan", deserialize_with = "read_plan")]
     pub(crate) plan: Plan,
     pub(crate) hosts: Vec<HostSpec>,
     /// What customers ask at the end.
@@ -53,12 +57,40 @@ pub(crate) enum CodeSpec {
 }
 
 /// What the supervisor tells.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug)]
 pub(crate) enum Line {
-    /// A record of the trace, with the run's time in microseconds.
-    Record(u64, NodeName, What),
-    /// The run is over at this time.
+    /// A record of the trace. Its step does not count: the recorder numbers them.
+    Record(Record),
+    /// The run is over at this time, in microseconds.
     End(u64, Ending),
+}
+
+impl Line {
+    /// One line, without its end. Records and plans go through the functions of their own crates: their derived code is
+    /// large, and would be compiled here again.
+    pub(crate) fn encode(&self) -> serde_json::Result<String> {
+        match self {
+            Self::Record(record) => Ok(trace::encode(record)),
+            Self::End(at_us, ending) => serde_json::to_string(&(at_us, ending)),
+        }
+    }
+
+    /// Reads what [`encode`](Self::encode) wrote: a record is an object, and the end an array.
+    pub(crate) fn decode(line: &str) -> serde_json::Result<Self> {
+        if line.starts_with('[') {
+            serde_json::from_str(line).map(|(at_us, ending)| Self::End(at_us, ending))
+        } else {
+            trace::decode(line).map(Self::Record)
+        }
+    }
+}
+
+fn write_plan<S: Serializer>(plan: &Plan, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(&plan.to_json())
+}
+
+fn read_plan<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Plan, D::Error> {
+    Plan::from_json(&String::deserialize(deserializer)?).map_err(D::Error::custom)
 }
 
 /// How a run ended.

@@ -25,7 +25,10 @@ use std::{
     sync::atomic::Ordering::Relaxed,
 };
 
-use dacapo_core::{NodeName, trace::What};
+use dacapo_core::{
+    NodeName, Timestamp,
+    trace::{self, Record, What},
+};
 use dacapo_harness::{
     Harm, cast,
     engine::{
@@ -176,14 +179,19 @@ impl<'a> Run<'a> {
     }
 
     fn tell(&mut self, line: &Line) -> io::Result<()> {
-        serde_json::to_writer(&mut self.out, line)?;
+        self.out.write_all(line.encode()?.as_bytes())?;
         self.out.write_all(b"\n")
     }
 
     fn record(&mut self, node: &NodeName, what: What) -> io::Result<()> {
         self.step += 1;
         self.chance.set_step(self.step);
-        self.tell(&Line::Record(self.now_ns / US_NS, node.clone(), what))
+        self.tell(&Line::Record(Record {
+            step: self.step,
+            at: Timestamp(self.now_ns / US_NS),
+            node: node.clone(),
+            what,
+        }))
     }
 
     /// The process of all customers.
@@ -500,8 +508,8 @@ impl<'a> Run<'a> {
             }
             return self.record(&name, What::Said { text: line.to_owned() });
         };
-        match marked.strip_prefix('@').and_then(|record| record.split_once(' ')) {
-            Some((node, what)) => self.record(&NodeName::of(node), serde_json::from_str(what)?),
+        match marked.strip_prefix('@').map(trace::decode).transpose()? {
+            Some(Record { node, what, .. }) => self.record(&node, what),
             None => self.record(&name, What::Said { text: marked.to_owned() }),
         }
     }
