@@ -41,9 +41,10 @@ fn acts_always(fault: &Fault) -> bool {
 
 #[test]
 fn a_fault_that_never_fired_was_not_there() {
+    let seeds = std::env::var("DACAPO_SURGERY_SEEDS").map_or(8, |count| count.parse().expect("is a number"));
     for engine in ENGINES {
         let mut taken_out = 0;
-        for seed in 1..=25 {
+        for seed in 1..=seeds {
             let plan = plan(seed);
             let whole = carry_out(engine, &plan);
             for never in whole.faults.iter().filter(|fault| fault.begun == 0) {

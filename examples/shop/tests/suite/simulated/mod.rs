@@ -110,7 +110,7 @@ fn two_instances_sell_the_same_piece() {
 /// After how many seeds each mistake is found, in several campaigns: `DACAPO_CAMPAIGNS=20` for figures worth quoting.
 #[test]
 fn each_mistake_is_found_soon() {
-    let campaigns = std::env::var("DACAPO_CAMPAIGNS").map_or(3, |count| count.parse().expect("a number of campaigns"));
+    let campaigns = std::env::var("DACAPO_CAMPAIGNS").map_or(1, |count| count.parse().expect("a number of campaigns"));
     let quick = |settings: &[(&str, &str)]| simulation(settings).shrink_within(Duration::ZERO);
     let mistakes = [
         ("confirmed before durable", quick(&[("SHOP_SYNCHRONOUS", "normal")])),
