@@ -71,9 +71,8 @@ fn fill(store: &mut SqliteStore) {
 }
 
 /// A file as a Dacapo of this schema left it.
-fn as_of(version: i32) -> PathBuf {
-    let scratch = dacapo_testkit::Scratch::new("older");
-    let path = scratch.join("bank.db");
+fn as_of(version: i32, folder: &Path) -> PathBuf {
+    let path = folder.join("bank.db");
     let now = path.with_extension("now");
     let options = Options { synchronous: Synchronous::Off, ..Options::default() };
     fill(&mut SqliteStore::open_with(&now, options).expect("can be made"));
@@ -88,7 +87,8 @@ fn schema_of(path: &Path) -> i32 {
 #[test]
 fn a_store_of_every_former_schema_is_brought_forward_and_keeps_everything() {
     for version in 1..schema::VERSION {
-        let path = as_of(version);
+        let scratch = dacapo_testkit::Scratch::new("older");
+        let path = as_of(version, &scratch);
         assert_eq!(schema_of(&path), version);
         let reading = SqliteReader::open_read_only(&path).expect_err("a reader changes nothing").to_string();
         assert!(reading.contains(&format!("schema {version}, this one reads {}", schema::VERSION)), "{reading}");

@@ -4,17 +4,31 @@ use std::{
     fs,
     path::{Path, PathBuf},
     process::{Command, Output},
+    sync::LazyLock,
+    time::SystemTime,
 };
 
 use crate::support::{Running, Scratch, code, run, stdout};
 
-/// Makes the packages in a test's folder, and returns where they are.
-fn packages(scratch: &Path) -> PathBuf {
-    let packages = scratch.join("packages");
-    let mut script = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/package"));
-    succeeds(script.arg(&packages).env("DACAPO_BINARY", env!("CARGO_BIN_EXE_dacapo")));
+/// Where the packages are. Packing takes long, so the first test of a run does it for the others.
+fn packages() -> PathBuf {
+    let (binary, kept) = (env!("CARGO_BIN_EXE_dacapo"), Path::new(env!("CARGO_TARGET_TMPDIR")));
+    let (packages, made_in) = (kept.join("package"), kept.join("package.run"));
+    let lock = fs::File::create(kept.join("package.lock")).expect("can be made");
+    lock.lock().expect("can be locked");
+    // nextest gives each test a process; `cargo test` runs all in one.
+    let run = std::env::var("NEXTEST_RUN_ID").unwrap_or_else(|_| format!("{:?}", *BEGUN));
+    if fs::read_to_string(&made_in).ok().as_ref() != Some(&run) {
+        let _ = fs::remove_dir_all(&packages);
+        let mut script = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/package"));
+        succeeds(script.arg(&packages).env("DACAPO_BINARY", binary));
+        fs::write(&made_in, run).expect("can be written");
+    }
     packages
 }
+
+#[expect(clippy::disallowed_methods, reason = "it tells one run of the tests from the next")]
+static BEGUN: LazyLock<SystemTime> = LazyLock::new(SystemTime::now);
 
 fn succeeds(command: &mut Command) -> Output {
     let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
@@ -23,8 +37,8 @@ fn succeeds(command: &mut Command) -> Output {
 }
 
 /// The only package with this ending.
-fn package(scratch: &Path, ending: &str) -> PathBuf {
-    let files = fs::read_dir(packages(scratch)).expect("was made").map(|entry| entry.expect("can be read").path());
+fn package(ending: &str) -> PathBuf {
+    let files = fs::read_dir(packages()).expect("was made").map(|entry| entry.expect("can be read").path());
     let found: Vec<PathBuf> = files.filter(|path| path.to_string_lossy().ends_with(ending)).collect();
     let [package] = found.as_slice() else { panic!("one file ends with {ending}: {found:?}") };
     package.clone()
@@ -45,9 +59,8 @@ fn unpacked(file: &Path) -> String {
 #[test]
 fn the_archive_holds_all_that_a_user_needs() {
     let scratch = Scratch::new("archive");
-    let (archive, into) = (package(&scratch, ".tar.gz"), Scratch::below(&scratch, "unpacked"));
-    succeeds(Command::new("tar").arg("--extract").arg("--file").arg(archive).current_dir(&into));
-    let entries: Vec<_> = fs::read_dir(&into).expect("is there").flatten().collect();
+    succeeds(Command::new("tar").arg("--extract").arg("--file").arg(package(".tar.gz")).current_dir(scratch.path()));
+    let entries: Vec<_> = fs::read_dir(scratch.path()).expect("is there").flatten().collect();
     assert_eq!(entries.len(), 1, "everything is in one directory: {entries:?}");
     let root = entries[0].path();
     works(&root.join("bin/dacapo"), scratch.path());
@@ -63,7 +76,7 @@ fn the_archive_holds_all_that_a_user_needs() {
 /// The root directory of a system on which the package was installed: by `dpkg` if this is Debian's and the user may,
 /// else by hand.
 fn installed(scratch: &Path) -> PathBuf {
-    let (root, package) = (scratch.join("root"), package(scratch, ".deb"));
+    let (root, package) = (scratch.join("root"), package(".deb"));
     for directory in ["etc", "var/lib/dpkg/info", "var/lib/dpkg/updates"] {
         fs::create_dir_all(root.join(directory)).expect("can be made");
     }
@@ -127,7 +140,7 @@ fn words(dockerfile: &str, instruction: &str) -> Vec<String> {
 #[test]
 fn the_image_serves_as_another_user_and_knows_whether_it_is_healthy() {
     let scratch = Scratch::new("image");
-    let context = packages(&scratch).join("container");
+    let context = packages().join("container");
     let dockerfile = fs::read_to_string(context.join("Dockerfile")).expect("is there");
     for line in dockerfile.lines().filter_map(|line| line.strip_prefix("COPY ")) {
         let file = line.split(' ').next().expect("names a file");

@@ -45,6 +45,9 @@ fn every_planted_bug_is_looked_for_here() {
     assert_eq!(listed, Bug::ALL);
 }
 
+/// A step behind the end of any run. With it, `replay` does not also try the plan without each of its faults.
+const WHOLE_RUN: &str = "--until=1000000000";
+
 /// A folder for a test; none in a build without planted bugs.
 fn scratch(test: &str) -> Option<Scratch> {
     if !BUILT_IN {
@@ -80,11 +83,11 @@ fn planted_bugs_are_found_and_replayed_in_the_same_step() {
         let (seed, property) = (&summary["failed"][0]["seed"], &summary["failed"][0]["property"]);
         assert_eq!(property, &found.0);
 
-        let by_seed = run(scratch.path(), &["replay", &seed.to_string(), "--bug", name, "--json"]);
+        let by_seed = run(scratch.path(), &["replay", &seed.to_string(), "--bug", name, WHOLE_RUN, "--json"]);
         assert_eq!((code(&by_seed), violation(&stdout(&by_seed))), (1, found.clone()), "{name}, by its seed");
         let kept = lines(&stdout(&output), "bug").pop().expect("it is kept");
         let saved = kept["file"].as_str().expect("has a path");
-        let by_file = run(scratch.path(), &["replay", saved, "--as-found", "--json"]);
+        let by_file = run(scratch.path(), &["replay", saved, "--as-found", WHOLE_RUN, "--json"]);
         assert_eq!((code(&by_file), violation(&stdout(&by_file))), (1, found), "{name}, by its plan");
     }
 }
@@ -232,7 +235,7 @@ fn failures_are_shrunk_to_a_handful_of_items_and_kept_once() {
 
         // The base has it, the replay breaks the same, and no item can go.
         let breaks = |without: &[&str]| {
-            let output = run(scratch.path(), &[&["replay", id, "--json"], without].concat());
+            let output = run(scratch.path(), &[&["replay", id, WHOLE_RUN, "--json"], without].concat());
             lines(&stdout(&output), "violation").pop().map(|line| line["violation"]["property"].clone())
         };
         assert_eq!(breaks(&[]).as_ref(), Some(&first["property"]), "{name}");

@@ -67,7 +67,7 @@ fn a_program_in_c_keeps_its_notes_and_one_that_does_not_sync_loses_them() {
     let report = stdout(&found);
     assert_eq!(code(&found), 1, "{found:?}");
     assert!(report.contains("VIOLATED written_is_there") && report.contains("was confirmed, and is"), "{report}");
-    assert!(report.contains("1 operation and 1 fault"), "{report}");
+    assert!(report.contains("1 operation, 1 fault"), "{report}");
 
     // What was printed can be copied; the saved plan knows its program.
     let repeat = report.lines().find_map(|line| line.strip_prefix("repeat")).expect("it says how to repeat it");

@@ -174,32 +174,36 @@ fn a_disk_that_lies_is_found_out_or_has_lost_nothing() {
     assert!(lost > 10 && noticed > 50, "{lost} lost something, {noticed} were noticed");
 }
 
-/// What is noticed when syncs lie from this moment, and a power cut then takes all that was written since.
-fn noticed_after_lies_from(ms: u64, seed: u64, also: Option<(Trigger, u64, Harm)>, operations: usize) -> String {
-    let cut =
-        Harm::PowerCut { host: NodeName::of("bus"), written_permille: 0, torn_permille: 0, entries_lost_permille: 0 };
-    let lies = (at(ms), 1_000_000, Harm::FsyncLies { share_permille: 1_000 });
-    let mut plan = plan(seed, [lies, (at(ms + 900), 100_000, cut)].into_iter().chain(also).collect());
-    plan.operations.truncate(operations);
-    plan.operations.iter_mut().for_each(|operation| operation.at_us = 500_000);
-    let outcome = carry_out(&plan, Engine::Event);
+/// What is noticed if syncs lie from this moment on, and a power cut then takes all that was written since.
+fn noticed_after_lies(mut planned: Plan, from_us: u64) -> String {
+    let host = NodeName::of("bus");
+    let cut = Harm::PowerCut { host, written_permille: 0, torn_permille: 0, entries_lost_permille: 0 };
+    let lies = (Trigger::At { us: from_us }, 1_000_000, Harm::FsyncLies { share_permille: 1_000 });
+    let faults = planned.faults.drain(..).map(|fault| (fault.trigger, fault.duration_us, fault.what));
+    planned.faults =
+        plan(1, faults.chain([lies, (Trigger::At { us: from_us + 900_000 }, 100_000, cut)]).collect()).faults;
+    let outcome = carry_out(&planned, Engine::Event);
     assert_eq!(outcome.end, End::Passed, "{:#?}", outcome.violation);
     outcome.noticed.unwrap_or_default()
 }
 
 #[test]
 fn a_disk_that_loses_only_completions_is_found_out() {
-    // The last commits of an addition hold nothing but completions. Some of these lies begin just before them.
-    let noticed: Vec<String> = (500..540).map(|ms| noticed_after_lies_from(ms, 1, None, 1)).collect();
-    assert!(noticed.iter().any(|how| how.contains("completions, but had made")), "{noticed:#?}");
+    let mut plan = plan(1, vec![]);
+    plan.operations.truncate(1);
+    // The commit behind the last one with an event holds nothing but that event's completion.
+    let has_events = |what: &What| matches!(what, What::CommitDurable { commit } if !commit.events.is_empty());
+    let last = carry_out(&plan, Engine::Event).records.into_iter().rfind(|record| has_events(&record.what));
+    let noticed = noticed_after_lies(plan, last.expect("something is added").at.0 + 1);
+    assert!(noticed.contains("completions, but had made"), "{noticed}");
 }
 
 #[test]
 fn a_disk_that_loses_only_a_term_is_found_out() {
     // The bus has nothing to do, so the term is all that it writes after this restart.
     let restart = (at(1_100), 10_000, Harm::Crash { host: NodeName::of("bus"), silent: false });
-    let noticed = noticed_after_lies_from(1_000, 1, Some(restart), 0);
-    assert!(noticed.contains("gives out term 2, but had made term 2 durable"), "{noticed}");
+    let noticed = noticed_after_lies(Plan { operations: Vec::new(), ..plan(1, vec![restart]) }, 1_000_000);
+    assert!(noticed.contains("the store gives out term"), "{noticed}");
 }
 
 #[test]

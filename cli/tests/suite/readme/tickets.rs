@@ -27,7 +27,7 @@ fn a_ticket_is_sold_twice_until_the_line_is_added() {
     save("tickets.py", &server);
     save("workload.lua", &page.block("workload"));
     let commands = page.commands();
-    let arguments = commands.iter().filter_map(|command| command.of_dacapo()).find(|all| all.contains(&"--program"));
+    let arguments = commands.iter().filter_map(super::pages::Command::of_dacapo).find(|all| all.contains(&"--program"));
     let arguments = [arguments.expect("the command is shown"), vec!["--no-shrink"]].concat();
 
     let found = run(scratch.path(), &arguments);

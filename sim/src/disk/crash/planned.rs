@@ -10,8 +10,13 @@ fn cut_in_the_opening_after_a_failed_sync(seed: u64, nth: u64, with_spare: bool)
     run.trouble(Trouble::default());
     let mut store = run.open()?;
     let term = run.recover(&mut store)?.term;
-    run.work(&mut store, term, 2, Death::Quiet, &Trouble::default())?;
+    run.work(&mut store, term, 6, Death::Quiet, &Trouble::default())?;
+    // The next log is then short, and cannot repair pages of the file by chance.
+    run.end(Some(store), Ending::Close);
 
+    run.trouble(Trouble::default());
+    let mut store = run.open()?;
+    let term = run.recover(&mut store)?.term;
     run.trouble(Trouble { syncs_fail_permille: 1_000, ..Trouble::default() });
     let commit = run.commit(term);
     assert!(matches!(store.commit(&commit), Err(StoreError::Io(_))), "the sync fails");

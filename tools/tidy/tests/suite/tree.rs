@@ -55,7 +55,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("examples/shop", &["sim/programs"]),
     ("tools/testkit", &[]),
     ("tools/tidy", &[]),
-    ("tools/features", &["cli", "benches", "properties", "sim", "examples/orders", "examples/seats", "examples/shop"]),
+    (
+        "tools/features",
+        &["cli", "benches", "properties", "service", "sim", "examples/orders", "examples/seats", "examples/shop"],
+    ),
 ];
 
 /// The only package with a build script: it compiles the library that is loaded into simulated programs.
