@@ -1,7 +1,6 @@
 //! What the README and the pages below docs/ show is what happens.
 //!
-//! `DACAPO_UPDATE_README=1` writes what happens into the pages instead, from a release build (with `--features
-//! planted-bugs` for the failures): `DACAPO_UPDATE_README=1 cargo test --release --package dacapo --test readme`.
+//! `DACAPO_UPDATE_README=1` writes what happens into the pages instead; docs/CONTRIBUTING.md has the command.
 
 #[expect(dead_code, clippy::print_stdout, reason = "that it compiles is what is tested")]
 mod client;
