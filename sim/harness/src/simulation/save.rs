@@ -13,8 +13,9 @@ use crate::plan::Plan;
 /// Cargo's target folder, found from where the test's program lies; `target` here, if it lies elsewhere.
 fn target() -> PathBuf {
     let program = std::env::current_exe().unwrap_or_default();
-    // Cargo marks the folder as one that backups may leave out.
-    let marked = program.ancestors().find(|folder| folder.join("CACHEDIR.TAG").exists());
+    // Cargo leaves the first only in a folder that it has made itself, and not in one that was mounted, for example.
+    let marks = ["CACHEDIR.TAG", ".rustc_info.json"];
+    let marked = program.ancestors().find(|folder| marks.iter().any(|mark| folder.join(mark).exists()));
     marked.map_or_else(|| PathBuf::from("target"), Path::to_owned)
 }
 
