@@ -87,9 +87,9 @@ pub use self::{
     simulation::Simulation,
 };
 
-/// The former name of [`ForkServerError`].
-#[deprecated(note = "renamed to `ForkServerError`")]
-pub type StageError = ForkServerError;
+/// Deprecated: use [`ForkServerError`].
+// Not a type alias, through which variants cannot be imported.
+pub use self::error::ForkServerError as StageError;
 
 /// Everything that a test of programs needs.
 pub mod prelude {
