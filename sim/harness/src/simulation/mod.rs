@@ -55,6 +55,6 @@ pub use self::{
     which::{Environment, Which, plan, seed, seeds},
 };
 
-/// The former name of [`Observation`].
-#[deprecated(note = "renamed to `Observation`")]
-pub type Sight<'a> = Observation<'a>;
+/// Deprecated: use [`Observation`].
+// Not a type alias, through which variants cannot be imported.
+pub use self::Observation as Sight;
