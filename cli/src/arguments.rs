@@ -11,17 +11,15 @@ use dacapo_sim::{Engine, Engines};
 use crate::{
     administer::{RetryArguments, SkipArguments, TypesArguments},
     bench::BenchArguments,
-    bugs::{self, BugsArguments},
+    bugs::BugsArguments,
     client::ClientArguments,
     demo::DemoArguments,
     diagnose::arguments::{BlameArguments, ShrinkArguments},
     exit, help,
-    programs::{ProgramArguments, ProgramScenario},
     restore::RestoreArguments,
-    seed::Seed,
     service::serviced::{self, ServicedArguments},
     settings::SettingArguments,
-    sim_command::ShapeArguments,
+    sim_command::arguments::{ReplayArguments, SimArguments},
     token::TokenArguments,
     verify::VerifyArguments,
 };
@@ -70,7 +68,7 @@ pub(crate) enum Verb {
     Service(ServiceArguments),
     /// Run a script of the old platform, with the flags of its host
     Serviced(ServicedArguments),
-    /// Create a service from a template
+    /// Create a service or a program from a template, ready to simulate
     New(NewArguments),
     /// Measure the throughput and latency of a bus
     Bench(BenchArguments),
@@ -153,132 +151,6 @@ impl EngineName {
     pub(crate) const fn of(self, seed: u64) -> Engine {
         self.engines().of(seed)
     }
-}
-
-/// `sim`
-#[derive(Debug, Args)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
-pub(crate) struct SimArguments {
-    /// The scenario to simulate; see `dacapo list scenarios`
-    #[arg(default_value = "bank")]
-    pub(crate) scenario: String,
-    /// Simulate your own services instead: the Lua scripts in this directory
-    #[arg(long, value_name = "DIR", requires = "asking", group = "own")]
-    pub(crate) services: Option<PathBuf>,
-    /// The requests to send to your services or programs and the invariants to check, in Lua
-    #[arg(long, value_name = "FILE.lua", requires = "own")]
-    pub(crate) workload: Option<PathBuf>,
-    /// How many seeds to run [default: 100; 1 with --seed; at most 10000 with --until-covered]
-    #[arg(short = 'n', long, value_name = "N", conflicts_with = "time", value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) seeds: Option<u64>,
-    /// The first seed: decimal, hexadecimal with 0x, or a commit hash
-    #[arg(long)]
-    pub(crate) seed: Option<Seed>,
-    /// Run seeds for this long instead, such as 90s, 15m or 2h
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
-    pub(crate) time: Option<std::time::Duration>,
-    /// Stop when every coverage mark was reached and the last SEEDS seeds (50 if left out) showed nothing new
-    #[arg(long, value_name = "SEEDS", num_args = 0..=1, default_missing_value = "50", value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) until_covered: Option<u64>,
-    /// Which faults to inject, and how many; see `dacapo list profiles`
-    #[arg(long, default_value = "swarm")]
-    pub(crate) profile: String,
-    /// The simulation engine
-    #[arg(long, value_enum, default_value = "both", conflicts_with = "program")]
-    pub(crate) engine: EngineName,
-    /// How many seeds to run at the same time [default: the number of cores]
-    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1024))]
-    pub(crate) jobs: Option<u64>,
-    /// Continue after the first failure
-    #[arg(long)]
-    pub(crate) keep_going: bool,
-    /// End as inconclusive if a handler or a route is never called, or a request has no route, instead of warning of it
-    #[arg(long)]
-    pub(crate) strict: bool,
-    /// Print all counters: faults by kind, checks by property, coverage marks
-    #[arg(short, long = "stats", alias = "verbose")]
-    pub(crate) verbose: bool,
-    /// Write all counters into this directory, and of each failure its plans, its recording, its picture and all files
-    /// that are needed to run it elsewhere
-    #[arg(long, value_name = "DIR")]
-    pub(crate) report: Option<PathBuf>,
-    /// Run every plan twice, and fail if the two runs differ
-    #[arg(long)]
-    pub(crate) verify: bool,
-    /// Do not shrink the first failing plan
-    #[arg(long)]
-    pub(crate) no_shrink: bool,
-    /// Shrink every failing plan, not only the first
-    #[arg(long, conflicts_with = "no_shrink")]
-    pub(crate) shrink_all: bool,
-    /// The directory in which failures are saved
-    #[arg(long, value_name = "DIR", default_value = bugs::DIRECTORY)]
-    pub(crate) bugs: PathBuf,
-    /// Plant this bug and see it found; needs a build with `--features planted-bugs`
-    #[arg(long, value_name = "NAME", conflicts_with = "program")]
-    pub(crate) bug: Option<String>,
-    /// Its share of a campaign on many machines
-    #[command(flatten)]
-    pub(crate) share: crate::sim_command::partition::PartitionArguments,
-    /// What differs from the profile
-    #[command(flatten)]
-    pub(crate) shape: ShapeArguments,
-    #[command(flatten)]
-    pub(crate) recorded: crate::past::recorded::FromArguments,
-    /// Programs instead of services
-    #[command(flatten)]
-    pub(crate) programs: ProgramArguments,
-}
-
-/// `replay`
-#[derive(Debug, Args)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
-pub(crate) struct ReplayArguments {
-    /// A seed, a bug from `dacapo bugs list`, or the file of a saved plan
-    #[arg(value_name = "SEED|BUG|FILE")]
-    pub(crate) what: String,
-    /// The scenario of the seed
-    #[arg(long, default_value = "bank")]
-    pub(crate) scenario: String,
-    /// The profile of the seed
-    #[arg(long, default_value = "swarm")]
-    pub(crate) profile: String,
-    /// The simulation engine [default: the one that `sim` used]
-    #[arg(long, value_enum)]
-    pub(crate) engine: Option<EngineName>,
-    /// Stop at this step, and print the last records before it
-    #[arg(long, value_name = "STEP")]
-    pub(crate) until: Option<u64>,
-    /// Leave out fault N of the plan; repeatable
-    #[arg(long, value_name = "N")]
-    pub(crate) without_fault: Vec<u32>,
-    /// Leave out operation N of the plan, and those that wait for it; repeatable
-    #[arg(long, value_name = "N")]
-    pub(crate) without_operation: Vec<u64>,
-    /// Run the original plan of a bug, not the smallest one
-    #[arg(long)]
-    pub(crate) as_found: bool,
-    /// The directory in which failures are saved
-    #[arg(long, value_name = "DIR", default_value = bugs::DIRECTORY)]
-    pub(crate) bugs: PathBuf,
-    /// Print every record of the run, or write them to FILE as JSON Lines
-    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
-    pub(crate) trace: Option<String>,
-    /// Run the plan twice, and fail if the two runs differ
-    #[arg(long)]
-    pub(crate) verify: bool,
-    /// Record the run and open it in the viewer
-    #[arg(long, conflicts_with = "until")]
-    pub(crate) view: bool,
-    /// Print all counters: faults by kind, checks by property, coverage marks
-    #[arg(short, long)]
-    pub(crate) verbose: bool,
-    /// Plant this bug and see it found; needs a build with `--features planted-bugs`
-    #[arg(long, value_name = "NAME")]
-    pub(crate) bug: Option<String>,
-    /// Programs, of a seed; for a saved plan, those that take the place of its own
-    #[command(flatten)]
-    pub(crate) programs: ProgramScenario,
 }
 
 /// `search`
@@ -404,6 +276,8 @@ pub(crate) struct ServiceArguments {
 pub(crate) enum NewWhat {
     /// A service in Lua, with a workload and an invariant to simulate it with
     Service,
+    /// A web service in Python that needs no bus, with a workload and a mistake to switch on
+    Program,
 }
 
 /// `new`

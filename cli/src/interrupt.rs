@@ -6,7 +6,7 @@
 use std::{
     process,
     sync::{
-        Arc,
+        Arc, Mutex, PoisonError,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -25,8 +25,13 @@ pub(crate) struct Interrupt {
 }
 
 impl Interrupt {
-    /// Listens for SIGINT, SIGTERM and SIGHUP from here on.
+    /// Listens for SIGINT, SIGTERM and SIGHUP from here on, unless the process does already.
     pub(crate) fn listen() -> anyhow::Result<Self> {
+        static LISTENING: Mutex<Option<Interrupt>> = Mutex::new(None);
+        let mut listening = LISTENING.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(interrupt) = &*listening {
+            return Ok(interrupt.clone());
+        }
         let interrupt = Self::default();
         let handle = interrupt.clone();
         ctrlc::set_handler(move || {
@@ -36,7 +41,7 @@ impl Interrupt {
             // This stores a permit, so a task that begins to wait later is woken too.
             handle.notify.notify_one();
         })?;
-        Ok(interrupt)
+        Ok(listening.insert(interrupt).clone())
     }
 
     /// Whether it was asked for.

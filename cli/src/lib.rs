@@ -31,7 +31,7 @@ mod interrupt;
 mod list;
 mod logging;
 mod moving_consumer;
-mod new_service;
+mod new;
 mod past;
 mod production;
 mod programs;
@@ -92,7 +92,7 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Verify(arguments) => verify::run(terminal, &arguments),
         Verb::Service(arguments) => service::run(terminal, &arguments),
         Verb::Serviced(arguments) => service::serviced::run(terminal, arguments),
-        Verb::New(arguments) => new_service::run(terminal, &arguments),
+        Verb::New(arguments) => new::run(terminal, &arguments),
         Verb::Bench(arguments) => bench::run(terminal, &arguments),
         Verb::Events(arguments) => events::run(terminal, &arguments),
         Verb::Backup(arguments) => backup::run(terminal, &arguments),

@@ -18,12 +18,15 @@ pub(crate) struct Item {
     pub(crate) name: String,
     /// One line.
     pub(crate) sentence: String,
+    /// Of a kind of fault, who can meet it: `bus`, `programs`.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    pub(crate) applies_to: &'static [&'static str],
 }
 
 impl Item {
     /// A name with its sentence.
     pub(crate) fn new(name: impl Into<String>, sentence: impl Into<String>) -> Self {
-        Self { name: name.into(), sentence: sentence.into() }
+        Self { name: name.into(), sentence: sentence.into(), applies_to: &[] }
     }
 }
 
@@ -50,7 +53,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ListArguments) -> Exit {
         let width = items.iter().map(|item| item.name.len()).max().unwrap_or_default();
         terminal.line(strong(title));
         for item in &items {
-            terminal.line(format_args!("  {:<width$}  {}", item.name, item.sentence));
+            let applies =
+                if item.applies_to.is_empty() { String::new() } else { format!("{:<15}", item.applies_to.join(", ")) };
+            terminal.line(format_args!("  {:<width$}  {applies}{}", item.name, item.sentence));
             terminal.object("item", &Listed { subject: title, item });
         }
     }

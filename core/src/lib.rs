@@ -43,6 +43,7 @@
 //! | [`glob`] | patterns of names |
 //! | [`system`] | the clock and the entropy of the operating system |
 //! | [`underway`] | what a simulated run is doing |
+//! | [`details`] | data that a released struct has no field for |
 //! | [`uri`] | texts as parts of an address |
 //! | [`hashed`] | values that records share and hash once |
 //! | [`hooks`] | clock, entropy, and where a simulator injects faults |
@@ -59,6 +60,7 @@ pub mod bus;
 pub mod calendar;
 pub mod call;
 mod correlation;
+pub mod details;
 pub mod digest;
 pub mod duration;
 pub mod event;

@@ -126,6 +126,7 @@ fn words(what: &What) -> String {
             format!("all faults have ended; the rest has {} s to complete", bound_us / 1_000_000)
         }
         What::Cluster(what) => what.to_string(),
+        What::Program(what) => what.to_string(),
         What::Called { called } => format!("calls for {}: {called}", called.key),
         What::Said { text } => text.clone(),
         What::Message { to, text } => format!("→ {to}: {text}"),

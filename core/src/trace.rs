@@ -4,12 +4,16 @@
 //! fingerprints are, and the first record that differs can be found by bisection.
 
 mod cluster;
+mod program;
 
 use std::{hash::Hash, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-pub use self::cluster::{InCluster, WriteKind};
+pub use self::{
+    cluster::{InCluster, WriteKind},
+    program::InProgram,
+};
 use crate::{
     access::Rights,
     call::Called,
@@ -382,6 +386,8 @@ pub enum What {
     },
     /// Something that only happens to several buses on a replicated database.
     Cluster(InCluster),
+    /// Something that only happens to finished programs.
+    Program(InProgram),
 }
 
 /// The chained hash of a run's records.

@@ -5,6 +5,7 @@
 
 use std::{
     cell::{Cell, RefCell},
+    collections::BTreeMap,
     fmt,
     sync::{
         Arc, Mutex, PoisonError, Weak,
@@ -69,6 +70,8 @@ impl fmt::Display for Doing {
 thread_local! {
     static HERE: RefCell<Option<Arc<Underway>>> = const { RefCell::new(None) };
     static REPEATING: Cell<bool> = const { Cell::new(false) };
+    /// States by their digests, while somebody wants them.
+    static VALUES: RefCell<Option<BTreeMap<u64, String>>> = const { RefCell::new(None) };
 }
 
 static ALL: Mutex<Vec<Weak<Underway>>> = Mutex::new(Vec::new());
@@ -137,6 +140,35 @@ pub fn repeating<T>(call: impl FnOnce() -> T) -> T {
 /// Whether this thread is within [`repeating`].
 pub fn is_repeating() -> bool {
     REPEATING.get()
+}
+
+/// Makes a run in which the value behind each digest of a state is kept. That is slow, and only done for a report.
+#[doc(hidden)]
+pub fn keeping_values<T>(run: impl FnOnce() -> T) -> T {
+    VALUES.set(Some(BTreeMap::new()));
+    let returned = run();
+    VALUES.set(None);
+    returned
+}
+
+/// Returns the digest. Within [`keeping_values`], its value is kept as JSON.
+#[doc(hidden)]
+pub fn digest_with_value(digest: u64, value: &impl serde::Serialize) -> u64 {
+    VALUES.with_borrow_mut(|values| {
+        // JSON has no form for some values, such as a map with tuples as keys. They are shown as digests.
+        if let Some(values) = values
+            && let Ok(value) = serde_json::to_string(value)
+        {
+            values.insert(digest, value);
+        }
+    });
+    digest
+}
+
+/// The value behind a digest, if it was kept.
+#[doc(hidden)]
+pub fn value_of(digest: u64) -> Option<String> {
+    VALUES.with_borrow(|values| values.as_ref()?.get(&digest).cloned())
 }
 
 impl Underway {

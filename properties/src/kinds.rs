@@ -124,7 +124,7 @@ kinds! {
     FOUND,
     /// [`What::LogReplaced`]
     LOG_REPLACED,
-    /// [`What::Said`] and [`What::Message`]
+    /// [`What::Said`], [`What::Message`] and [`What::Program`]
     PROGRAM,
     /// [`What::Called`]
     CALLED,
@@ -208,7 +208,7 @@ impl Kinds {
             What::Mark { .. } => Self::MARK,
             What::Cluster(_) => Self::CLUSTER,
             What::Called { .. } => Self::CALLED,
-            What::Said { .. } | What::Message { .. } => Self::PROGRAM,
+            What::Said { .. } | What::Message { .. } | What::Program(_) => Self::PROGRAM,
         }
     }
 

@@ -28,6 +28,7 @@ mod members;
 #[cfg(feature = "testing")]
 pub mod model;
 pub mod observer;
+mod operation;
 pub mod property;
 pub mod releases;
 mod renewal;

@@ -1,110 +1,16 @@
 //! Scenarios: services, their workload and their properties.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use dacapo_core::{
-    Data, Event, InstanceName, Key, ServiceName,
+    Event, InstanceName, Key, ServiceName,
     call::{CallRequest, Served},
     store::Commit,
 };
-use dacapo_service::{HandlerFault, Instance, InstanceConfig, Machine, Method, Service};
-use serde::{Deserialize, Serialize};
+use dacapo_service::{HandlerFault, Instance, InstanceConfig, Machine, Service};
 
+pub use crate::operation::Operation;
 use crate::property::Property;
-
-/// Something that a customer does: one HTTP request to a service, repeated with the same idempotency key until its
-/// outcome is known.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Operation {
-    /// Its identity in the plan, and (as `op-<id>`) its idempotency key.
-    pub id: u64,
-    /// Who does it: customers are numbered from 0, and each does one thing at a time.
-    pub customer: u32,
-    /// Not before this time of the run, in microseconds.
-    pub at_us: u64,
-    /// Only after these have ended with a 2xx; if one did not, or is not in the plan, this one is skipped.
-    #[serde(default)]
-    pub after: Vec<u64>,
-    /// The service that is asked.
-    pub service: ServiceName,
-    /// The method.
-    pub method: Method,
-    /// The path, with its query.
-    pub path: String,
-    /// JSON, or empty.
-    pub body: String,
-}
-
-impl Operation {
-    /// A GET of this path, by customer 0 at the beginning. What it is not yet is said by the methods below; a workload
-    /// that leaves the id at 0 has its operations numbered in their order.
-    ///
-    /// # Panics
-    /// When the service's name is no name.
-    #[track_caller]
-    pub fn get(service: &str, path: impl Into<String>) -> Self {
-        Self::asking(service, Method::Get, path.into())
-    }
-
-    /// A POST, as [`get`](Self::get).
-    #[track_caller]
-    pub fn post(service: &str, path: impl Into<String>) -> Self {
-        Self::asking(service, Method::Post, path.into())
-    }
-
-    /// A PUT, as [`get`](Self::get).
-    #[track_caller]
-    pub fn put(service: &str, path: impl Into<String>) -> Self {
-        Self::asking(service, Method::Put, path.into())
-    }
-
-    /// A DELETE, as [`get`](Self::get).
-    #[track_caller]
-    pub fn delete(service: &str, path: impl Into<String>) -> Self {
-        Self::asking(service, Method::Delete, path.into())
-    }
-
-    #[track_caller]
-    fn asking(service: &str, method: Method, path: String) -> Self {
-        let service = ServiceName::of(service);
-        Self { id: 0, customer: 0, at_us: 0, after: Vec::new(), service, method, path, body: String::new() }
-    }
-
-    /// With this body, as JSON.
-    #[must_use]
-    pub fn body<T: Serialize + ?Sized>(mut self, body: &T) -> Self {
-        Data::of(body).as_str().clone_into(&mut self.body);
-        self
-    }
-
-    /// Done by this customer.
-    #[must_use]
-    pub fn by(mut self, customer: u32) -> Self {
-        self.customer = customer;
-        self
-    }
-
-    /// Not before this time of the run.
-    #[must_use]
-    pub fn at(mut self, at: Duration) -> Self {
-        self.at_us = at.as_micros() as u64;
-        self
-    }
-
-    /// Only if this operation has succeeded.
-    #[must_use]
-    pub fn after(mut self, operation: u64) -> Self {
-        self.after.push(operation);
-        self
-    }
-
-    /// With this id, which is not 0.
-    #[must_use]
-    pub fn numbered(mut self, id: u64) -> Self {
-        self.id = id;
-        self
-    }
-}
 
 /// A service of a scenario.
 #[derive(Clone)]

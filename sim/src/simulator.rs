@@ -2,15 +2,17 @@
 
 use std::ops::ControlFlow;
 
+use dacapo_core::underway;
 use dacapo_harness::{
     blame::{Blame, BlameError, BlameOptions},
     campaign::{Campaign, Progress, Report},
     hangs, logs,
+    recorder::Keep,
     run::{Outcome, RunOptions, Runner},
     shrink::{ShrinkError, ShrinkOptions, Shrunk},
     verify::Verified,
 };
-use dacapo_properties::Scenario;
+use dacapo_properties::{Scenario, Violation, always::rebuild_equals_live};
 
 use crate::{
     engine::{Engine, event, stack, turmoil},
@@ -34,6 +36,22 @@ impl Runner for Simulator<'_> {
 
 /// Carries a plan out and judges it.
 pub fn run(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
+    let mut outcome = run_once(scenario, plan, options)?;
+    let has_digests = |violation: &&mut Box<Violation>| {
+        violation.property == rebuild_equals_live::PROMISE.name && violation.message.contains("has the digest")
+    };
+    // A run knows only the digests of states. Their values take a second one.
+    if let Some(violation) = outcome.violation.as_mut().filter(has_digests) {
+        let options = RunOptions { keep: Keep::None, tap: None, ..options.clone() };
+        let again = underway::keeping_values(|| run_once(scenario, plan, &options))?.violation;
+        if let Some(again) = again.filter(|again| again.property == violation.property) {
+            violation.message = again.message;
+        }
+    }
+    Ok(outcome)
+}
+
+fn run_once(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
     plan.check(scenario)?;
     let connected = Connected::of(scenario, plan, options);
     let (scenario, options) = connected.as_ref().map_or((scenario, options), |(scenario, options)| (scenario, options));

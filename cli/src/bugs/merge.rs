@@ -3,6 +3,7 @@
 use std::{
     fs,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use anyhow::Context as _;
@@ -18,7 +19,8 @@ use dacapo_sim::BugBase;
 
 use crate::{
     exit::{Exit, Usage},
-    sim_command::partition,
+    interrupt::SearchTime,
+    sim_command::{arguments::Jobs, partition},
     terminal::{Terminal, bad, count, good},
 };
 
@@ -35,7 +37,7 @@ pub(crate) struct MergeArguments {
     /// Print all counters: faults by kind, checks by property, coverage marks
     #[arg(short, long = "stats")]
     verbose: bool,
-    /// End as inconclusive if a handler or a route is never called, also if the partitions were not strict
+    /// End as inconclusive instead of warning, as `sim --strict` does, also if the partitions were not strict
     #[arg(long)]
     strict: bool,
     /// Do not shrink the first failing plan
@@ -83,7 +85,8 @@ fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> an
             .and_then(|()| fs::write(report.join("partitions.json"), text))
             .with_context(|| format!("cannot write the report to {}", report.display()))?;
     }
-    let mut saver = FailureSaver::new(bugs, Shrinking::of(arguments.no_shrink, arguments.shrink_all));
+    let shrinking = Shrinking::of(arguments.no_shrink, arguments.shrink_all);
+    let mut saver = FailureSaver::new(bugs, shrinking, Arc::new(SearchTime::begin()?), Jobs::default().count());
     let mut conclusions = Vec::new();
     for merged in &campaigns {
         if !conclusions.is_empty() {
@@ -134,8 +137,7 @@ fn conclude_check(terminal: &Terminal, merged: &Merged, strict: bool) -> anyhow:
     } else {
         terminal.status("fingerprint", check.fingerprint);
         let seeds = count(check.seeds as u64, "seed", "seeds");
-        let advice = "If that is meant, name it in `.untested([…])`. With --strict, the check fails instead.";
-        warn(terminal, &seeds, &check.warnings, advice);
+        warn(terminal, &seeds, &check.warnings, ".untested([…])", "--strict, the check");
         let held = format!("every property held in {seeds}");
         terminal.sentence(match check.conclusion {
             Conclusion::Passed => format!("{}: {held}", good("passed")),

@@ -5,7 +5,7 @@
 //! is reached. Campaigns run in parallel, the seeds of one campaign do not: so the table does not depend on the number
 //! of workers.
 
-use std::{collections::BTreeMap, sync::Arc, thread, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use clap::{Args, ValueEnum as _, builder::PossibleValue};
 use dacapo_backends::clock::SystemClock;
@@ -25,7 +25,7 @@ use crate::{
     provenance::Provenance,
     scenarios,
     seed::Seed,
-    sim_command::{CampaignConfig, Pool, demand_planted_bugs, planted, word},
+    sim_command::{CampaignConfig, Pool, arguments::Jobs, demand_planted_bugs, planted, word},
     stopwatch::Stopwatch,
     terminal::{Terminal, count, strong},
 };
@@ -54,9 +54,8 @@ pub(crate) struct PlantedArguments {
     /// How long to shrink the first failing plan of each bug; 0s turns it off
     #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "10s")]
     pub(crate) shrink: Duration,
-    /// How many seeds to run at the same time [default: the number of cores]
-    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1024))]
-    pub(crate) jobs: Option<u64>,
+    #[command(flatten)]
+    pub(crate) jobs: Jobs,
     /// Write the table as Markdown, as in docs/PLANTED-BUGS.md
     #[arg(long)]
     pub(crate) markdown: bool,
@@ -182,8 +181,7 @@ fn hunt(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) -> anyhow
         ..CampaignConfig::new(scenario, profile, Some(bug.name()), false)?
     }
     .fitted()?;
-    let cores = thread::available_parallelism().map_or(1, usize::from);
-    let jobs = arguments.jobs.map_or(cores, |jobs| jobs as usize).min(arguments.campaigns as usize);
+    let jobs = arguments.jobs.count().min(arguments.campaigns as usize);
     let mut pool = Pool::start(&config, jobs)?;
     let mut campaigns: Vec<Campaign> = (0..arguments.campaigns).map(|_| Campaign::default()).collect();
     loop {
@@ -223,7 +221,9 @@ fn detection(result: SeedResult) -> anyhow::Result<Option<(String, Plan)>> {
         None => Ok(None),
         Some(SeedFailure::Violated(violated)) => Ok(Some((violated.property, Plan::from_json(&violated.plan)?))),
         Some(SeedFailure::Differs(words)) => anyhow::bail!("two runs of seed {} differ: {words}", result.seed),
-        Some(SeedFailure::Harness(reason)) => anyhow::bail!("the simulator failed at seed {}: {reason}", result.seed),
+        Some(SeedFailure::Harness(reason) | SeedFailure::Unusable(reason) | SeedFailure::Undecided(reason)) => {
+            anyhow::bail!("the simulator failed at seed {}: {reason}", result.seed)
+        }
     }
 }
 
@@ -264,7 +264,7 @@ fn small(arguments: &PlantedArguments, plan: &Plan) -> anyhow::Result<Option<Sma
     let options = ShrinkOptions {
         run: RunOptions { engine: arguments.engine.of(plan.seed), ..RunOptions::default() },
         budget: Some((Arc::new(SystemClock::default()), arguments.shrink)),
-        jobs: arguments.jobs.unwrap_or(1) as usize,
+        jobs: arguments.jobs.count(),
     };
     let shrunk = shrink(&*scenario, plan, &options)?;
     Ok(Some(Small {

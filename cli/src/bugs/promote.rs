@@ -10,7 +10,6 @@ use dacapo_harness::neighbours::Nearby;
 use dacapo_sim::{
     BugBase, Engine, Outcome, Plan, RunOptions,
     marks::{Needs, marks},
-    plan::VERSION,
 };
 use serde::Serialize;
 
@@ -82,7 +81,8 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
         mark: &mark,
         engine: bug.engine,
         // Its version says how the engine is called.
-        plan: &Plan { version: VERSION, ..plan.clone() },
+        // Version 1 has other names for engines. A later version would change how programs are run.
+        plan: &Plan { version: plan.version.max(2), ..plan.clone() },
     };
     let path = arguments.to.join(format!("{}-{}.json", bug.property, bug.id));
     fs::create_dir_all(&arguments.to)

@@ -1,6 +1,6 @@
 //! `dacapo bugs rerun`: whether saved bugs still fail.
 
-use dacapo_harness::{Runner, neighbours::Nearby};
+use dacapo_harness::{Runner, engine::phases::BEYOND_LIMITS, neighbours::Nearby};
 use dacapo_sim::{BugBase, Plan, RunOptions, bugbase::KnownBug};
 use serde::Serialize;
 
@@ -40,6 +40,9 @@ impl RerunResult {
     fn words(&self) -> String {
         match self {
             Self::StillFails { message } => format!("{}: {message}", bad("still fails")),
+            Self::FailsOtherwise { property, message } if property == BEYOND_LIMITS => {
+                format!("{}: {message}", bad("undecided"))
+            }
             Self::FailsOtherwise { property, message } => format!("{} {property}: {message}", bad("now violates")),
             Self::FailsNearby { .. } => "passes with this timing".to_owned(),
             Self::PassesNow => good("passes now"),

@@ -57,7 +57,9 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments
         "code",
         format_args!(
             "commit {}{clean}, version {}, profile {}",
-            bug.provenance.commit, bug.provenance.version, bug.plan.profile
+            bug.provenance.commit,
+            bug.provenance.version,
+            bug.plan.profile_name()
         ),
     );
     terminal.status("file", base.path(&bug).display());

@@ -5,12 +5,12 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use dacapo_sim::Engine;
 
-use super::plan_argument::{self, NamedPlan, PlanArgument};
+use super::plan_argument::NamedPlan;
 use crate::{
     arguments::{EngineName, duration},
     bugs::DIRECTORY,
-    programs::ProgramScenario,
     scenarios,
+    sim_command::arguments::{Jobs, RunArguments},
 };
 
 /// A plan on the command line, and how to run it.
@@ -19,42 +19,24 @@ pub(crate) struct PlanArguments {
     /// A seed, a bug from `dacapo bugs list`, or the file of a saved plan
     #[arg(value_name = "SEED|BUG|FILE")]
     pub(crate) what: String,
-    /// The scenario of the seed
-    #[arg(long, default_value = "bank")]
-    pub(crate) scenario: String,
-    /// The profile of the seed
-    #[arg(long, default_value = "swarm")]
-    pub(crate) profile: String,
+    /// The scenario of the seed [default: as for `sim`]
+    #[arg(long)]
+    pub(crate) scenario: Option<String>,
     /// The simulation engine [default: the one that `sim` used]
     #[arg(long, value_enum)]
     pub(crate) engine: Option<EngineName>,
     /// Plant this bug and see it found; needs a build with `--features planted-bugs`
     #[arg(long, value_name = "NAME")]
     pub(crate) bug: Option<String>,
-    /// How many plans to run at the same time
-    #[arg(short, long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1024))]
-    pub(crate) jobs: u64,
     /// The directory in which failures are saved
     #[arg(long, value_name = "DIR", default_value = DIRECTORY)]
     pub(crate) bugs: PathBuf,
-    /// Programs, of a seed; for a saved plan, those that take the place of its own
+    /// What a seed stands for; for a saved plan, the services or programs that take the place of its own
     #[command(flatten)]
-    pub(crate) programs: ProgramScenario,
+    pub(crate) run: RunArguments,
 }
 
 impl PlanArguments {
-    /// Finds the plan.
-    pub(crate) fn subject(&self) -> anyhow::Result<NamedPlan> {
-        plan_argument::find(&PlanArgument {
-            what: &self.what,
-            scenario: &self.scenario,
-            profile: &self.profile,
-            bug: self.bug.as_deref(),
-            bugs: &self.bugs,
-            programs: self.programs.name(),
-        })
-    }
-
     /// The engine to run it on.
     pub(crate) fn engine(&self, subject: &NamedPlan) -> Engine {
         let engine = self.engine.map_or_else(|| subject.engine(), |name| name.of(subject.plan.seed));
@@ -65,23 +47,22 @@ impl PlanArguments {
 /// `shrink`
 #[derive(Debug, Args)]
 pub(crate) struct ShrinkArguments {
-    /// Which plan
-    #[command(flatten)]
-    pub(crate) subject: PlanArguments,
-    /// How long to try, such as 90s, 15m or 2h
-    #[arg(long, value_name = "DURATION", value_parser = duration, default_value = "10s")]
-    pub(crate) time: Duration,
+    /// How long to try, such as 90s, 15m or 2h [default: the time of 1000 runs, between 20s and 15m]
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub(crate) time: Option<Duration>,
     /// Write the smallest plan to this file; a saved bug keeps it in any case
     #[arg(long, value_name = "FILE")]
     pub(crate) out: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) jobs: Jobs,
+    /// Which plan
+    #[command(flatten)]
+    pub(crate) subject: PlanArguments,
 }
 
 /// `blame`
 #[derive(Debug, Args)]
 pub(crate) struct BlameArguments {
-    /// Which plan
-    #[command(flatten)]
-    pub(crate) subject: PlanArguments,
     /// Examine the original plan of a bug, not the smallest one
     #[arg(long)]
     pub(crate) as_found: bool,
@@ -91,4 +72,9 @@ pub(crate) struct BlameArguments {
     /// How many random continuations to run from each step
     #[arg(long, value_name = "N", default_value_t = dacapo_sim::blame::SAMPLES, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     pub(crate) samples: u64,
+    #[command(flatten)]
+    pub(crate) jobs: Jobs,
+    /// Which plan
+    #[command(flatten)]
+    pub(crate) subject: PlanArguments,
 }

@@ -3,7 +3,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dacapo_backends::clock::SystemClock;
 use dacapo_core::{
     Timestamp, narrate,
     trace::{Record, What},
@@ -17,10 +16,10 @@ use dacapo_sim::{
 };
 use serde::Serialize;
 
-use super::arguments::BlameArguments;
+use super::{arguments::BlameArguments, is_undecided};
 use crate::{
     exit::{Exit, Usage},
-    interrupt::SearchTime,
+    interrupt::{Interrupt, SearchTime},
     scenarios,
     sim_command::{record_line, tell, violated_in},
     stopwatch::Stopwatch,
@@ -65,12 +64,15 @@ struct BlameLine<'a> {
 
 /// Finds the step, and prints it.
 pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Result<Exit> {
-    let subject = arguments.subject.subject()?;
+    let subject = arguments.subject.find(terminal)?;
     let engine = arguments.subject.engine(&subject);
     // As `replay`, so that the steps are those that it prints.
     let plan = &if arguments.as_found { subject.plan } else { subject.smallest() };
     let runner = scenarios::runner(&plan.scenario)?;
     let time = Arc::new(SearchTime::begin()?);
+    if is_undecided(terminal, &*runner, plan, engine)? {
+        return Ok(Exit::Inconclusive);
+    }
     terminal.note(format_args!(
         "{} seed {}, {}: {} continuations from each step, for up to {}",
         strong("blame"),
@@ -83,7 +85,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Re
         run: RunOptions { engine, ..RunOptions::default() },
         budget: Some((time, arguments.time)),
         samples: arguments.samples,
-        jobs: arguments.subject.jobs as usize,
+        jobs: arguments.jobs.count(),
     };
     let watch = Stopwatch::start();
     let blame = match blame_plan(&*runner, plan, &options) {
@@ -130,17 +132,23 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Re
 /// How long to look for the step before `sim` reports a failure.
 const BRIEF_BUDGET: Duration = Duration::from_secs(10);
 
+/// A search takes at least about so many runs. It is not begun if they do not fit.
+const RUNS_LEAST: u32 = 16 * SAMPLES as u32;
+
 /// The step that decides the run of a bug's smallest plan; none if it is not found in time, or if there is no such
 /// step.
-pub(crate) fn briefly(bug: &KnownBug) -> anyhow::Result<Option<Blamed>> {
+pub(crate) fn briefly(bug: &KnownBug, jobs: usize) -> anyhow::Result<Option<Blamed>> {
     let Some(Small { plan, .. }) = &bug.small else { return Ok(None) };
-    let options = BlameOptions {
-        run: RunOptions { engine: bug.engine, ..RunOptions::default() },
-        budget: Some((Arc::new(SystemClock::default()), BRIEF_BUDGET)),
-        samples: SAMPLES,
-        jobs: 1,
-    };
-    Ok(match blame_plan(&*scenarios::runner(&plan.scenario)?, plan, &options) {
+    let (runner, run) =
+        (scenarios::runner(&plan.scenario)?, RunOptions { engine: bug.engine, ..RunOptions::default() });
+    let watch = Stopwatch::start();
+    runner.run(plan, &run)?;
+    if Interrupt::listen()?.asked() || watch.elapsed() * RUNS_LEAST > BRIEF_BUDGET * jobs as u32 {
+        return Ok(None);
+    }
+    let options =
+        BlameOptions { run, budget: Some((Arc::new(SearchTime::begin()?), BRIEF_BUDGET)), samples: SAMPLES, jobs };
+    Ok(match blame_plan(&*runner, plan, &options) {
         Ok(blame) if blame.certainty == Certainty::Located => record_of(&blame).map(|record| {
             let Record { step, at, node, .. } = record;
             let Blame { before, after, .. } = &blame;

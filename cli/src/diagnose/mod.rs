@@ -8,3 +8,20 @@ pub(crate) mod blame;
 pub(crate) mod plan_argument;
 pub(crate) mod plan_text;
 pub(crate) mod shrink;
+
+use dacapo_harness::{Engine, Plan, RunOptions, Runner, engine::phases::BEYOND_LIMITS};
+
+use crate::{
+    exit::Usage,
+    terminal::{Terminal, bad},
+};
+
+/// Runs a plan, and says so if it meets a limit of the simulator: then there is no failure to look into.
+fn is_undecided(terminal: &Terminal, runner: &dyn Runner, plan: &Plan, engine: Engine) -> anyhow::Result<bool> {
+    let outcome = runner.run(plan, &RunOptions { engine, ..RunOptions::default() });
+    let violation = outcome.map_err(|error| Usage::error(error.to_string()))?.violation;
+    let Some(limit) = violation.filter(|violation| violation.property == BEYOND_LIMITS) else { return Ok(false) };
+    terminal.sentence(format_args!("{}: {}", bad("inconclusive"), limit.message));
+    terminal.object("undecided", &serde_json::json!({ "seed": plan.seed, "message": limit.message }));
+    Ok(true)
+}

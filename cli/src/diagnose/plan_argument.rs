@@ -8,31 +8,16 @@ use dacapo_sim::{
     bugbase::{self, KnownBug},
 };
 
+use super::arguments::PlanArguments;
 use crate::{
     bugs,
     exit::Usage,
-    files, scenarios,
+    files, programs, scenarios,
     seed::Seed,
     sim_command::{CampaignConfig, planted},
+    terminal::Terminal,
     view::export::found,
 };
-
-/// How a plan is named on the command line.
-#[derive(Debug)]
-pub(crate) struct PlanArgument<'a> {
-    /// A seed, a bug's id, or a file.
-    pub(crate) what: &'a str,
-    /// The scenario, for a seed.
-    pub(crate) scenario: &'a str,
-    /// The profile, for a seed.
-    pub(crate) profile: &'a str,
-    /// A bug to plant.
-    pub(crate) bug: Option<&'a str>,
-    /// The bug base.
-    pub(crate) bugs: &'a Path,
-    /// The scenario of programs that were named. It takes the place of any other.
-    pub(crate) programs: Option<String>,
-}
 
 /// The plan that was named.
 #[derive(Debug)]
@@ -61,35 +46,51 @@ impl NamedPlan {
     }
 }
 
-/// Finds the plan.
-pub(crate) fn find(argument: &PlanArgument<'_>) -> anyhow::Result<NamedPlan> {
-    let mut subject = named(argument)?;
-    if let Some(programs) = &argument.programs {
-        subject.plan.scenario.clone_from(programs);
-    }
-    if let Some(bug) = argument.bug {
-        subject.plan = subject.plan.with_bug(planted(bug)?);
-    }
-    Ok(subject)
-}
-
-fn named(argument: &PlanArgument<'_>) -> anyhow::Result<NamedPlan> {
-    let path = Path::new(argument.what);
-    match argument.what.parse::<Seed>() {
-        Ok(seed) => {
-            let scenario = argument.programs.as_deref().unwrap_or(argument.scenario);
-            let config = CampaignConfig::new(scenario, argument.profile, None, false)?;
-            let plan = config.plan(&*scenarios::named(scenario)?, seed)?;
-            Ok(NamedPlan { plan, known: None, found_on: None })
+impl PlanArguments {
+    /// Finds the plan.
+    pub(crate) fn find(&self, terminal: &Terminal) -> anyhow::Result<NamedPlan> {
+        let mut subject = match self.what.parse::<Seed>() {
+            Ok(seed) => self.drawn(terminal, seed)?,
+            Err(no_seed) => self.with_own_scenario(terminal, self.saved(&no_seed.to_string())?)?,
+        };
+        if let Some(bug) = &self.bug {
+            subject.plan = subject.plan.with_bug(planted(bug)?);
         }
-        Err(_) if bugbase::is_id(argument.what) => Ok(of(bugs::named(&BugBase::at(argument.bugs), argument.what)?)),
-        Err(_) if path.is_file() => from_file(path),
-        Err(error) => Err(Usage::error(match recorded(path) {
+        Ok(subject)
+    }
+
+    fn drawn(&self, terminal: &Terminal, seed: Seed) -> anyhow::Result<NamedPlan> {
+        let scenario = self.run.scenario(terminal, self.scenario.as_deref())?;
+        let config = CampaignConfig::new(&scenario, &self.run.profile(), None, false)?;
+        Ok(NamedPlan { plan: config.plan(&*scenarios::named(&scenario)?, seed)?, known: None, found_on: None })
+    }
+
+    fn saved(&self, no_seed: &str) -> anyhow::Result<NamedPlan> {
+        let path = Path::new(&self.what);
+        if bugbase::is_id(&self.what) {
+            return Ok(of(bugs::named(&BugBase::at(&self.bugs), &self.what)?));
+        }
+        if path.is_file() {
+            return from_file(path);
+        }
+        Err(Usage::error(match recorded(path) {
             Some(run) => {
                 format!("{} is a recorded run, not a plan; to repeat it: {}", run.path.display(), run.manifest.replay)
             }
-            None => format!("{error}; or use the id of a bug (see `dacapo bugs list`), or the file of a saved plan"),
-        })),
+            None => format!("{no_seed}; or use the id of a bug (see `dacapo bugs list`), or the file of a saved plan"),
+        }))
+    }
+
+    /// A saved plan for the services or programs that the flags name.
+    fn with_own_scenario(&self, terminal: &Terminal, mut subject: NamedPlan) -> anyhow::Result<NamedPlan> {
+        if ![subject.plan.profile_name(), "swarm"].contains(&self.run.profile().as_str()) {
+            terminal.aside("a saved plan has its requests and faults; flags that choose them apply only to a seed");
+        }
+        if let Some(own) = self.run.own_scenario()? {
+            subject.plan.scenario = self.run.with_recorded(terminal, own)?;
+            programs::set_waiting(&mut subject.plan)?;
+        }
+        Ok(subject)
     }
 }
 

@@ -24,7 +24,7 @@ pub(crate) fn lines(plan: &Plan) -> Vec<String> {
 
 /// `operation 7    1.204s  customer 2 asks accounts: POST /accounts/a-1/deposit {"pence":5}`
 pub(crate) fn operation_line(operation: &Operation) -> String {
-    let Operation { id, customer, at_us, after, service, method, path, body } = operation;
+    let (Operation { id, customer, at_us, after, service, method, body, .. }, path) = (operation, operation.target());
     let after = match &after[..] {
         [] => String::new(),
         ids => format!(", after {}", ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")),

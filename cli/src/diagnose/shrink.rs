@@ -7,14 +7,14 @@ use std::{
 };
 
 use anyhow::Context as _;
-use dacapo_harness::shrink_both;
+use dacapo_harness::shrink::{Watch, default_budget, shrink_watched};
 use dacapo_sim::{
     BugBase, Engines, Minimality, Plan, RunOptions, ShrinkError, ShrinkOptions, Shrunk,
     bugbase::{KnownBug, Small},
 };
 use serde::Serialize;
 
-use super::{arguments::ShrinkArguments, plan_text};
+use super::{arguments::ShrinkArguments, is_undecided, plan_text};
 use crate::{
     bugs,
     exit::{Exit, Usage},
@@ -45,26 +45,31 @@ struct ShrinkLine<'a> {
 
 /// Shrinks a plan, and prints it.
 pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::Result<Exit> {
-    let subject = arguments.subject.subject()?;
+    let subject = arguments.subject.find(terminal)?;
     let engine = arguments.subject.engine(&subject);
     let whole = &subject.plan;
     let runner = scenarios::runner(&whole.scenario)?;
     let time = Arc::new(SearchTime::begin()?);
+    if is_undecided(terminal, &*runner, whole, engine)? {
+        return Ok(Exit::Inconclusive);
+    }
+    let budget = arguments.time.map_or_else(|| default_budget(&*runner, whole, engine), Ok)?;
     terminal.note(format_args!(
         "{} seed {}, {}: {}, for up to {}",
         strong("shrink"),
         whole.seed,
         whole.scenario,
         plan_text::size(whole),
-        span(arguments.time.as_secs_f64()),
+        span(budget.as_secs_f64()),
     ));
     let options = ShrinkOptions {
         run: RunOptions { engine, ..RunOptions::default() },
-        budget: Some((time, arguments.time)),
-        jobs: arguments.subject.jobs as usize,
+        budget: Some((time, budget)),
+        jobs: arguments.jobs.count(),
     };
     let watch = Stopwatch::start();
-    let (shrunk, other) = match shrink_both(&*runner, whole, &options) {
+    let progress = Watch { note: &|note| terminal.note(note), smaller: &|_| {} };
+    let (shrunk, other) = match shrink_watched(&*runner, whole, &options, progress) {
         Ok(shrunk) => shrunk,
         Err(ShrinkError::Passes) => {
             terminal

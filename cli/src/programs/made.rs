@@ -4,11 +4,12 @@ use std::{path::Path, time::Duration};
 
 use dacapo_core::ServiceName;
 use dacapo_harness::{Plan, Profile, Runner};
-use dacapo_programs::{Program, ProgramRunner, lua::LuaScenario, try_executable};
+pub(crate) use dacapo_programs::can_meet;
+use dacapo_programs::{BUILT_IN_PROPERTIES, Program, ProgramRunner, lua::LuaScenario, try_executable};
 use dacapo_properties::Scenario;
 use dacapo_service::lua::Script;
 
-use super::{ProgramArguments, read};
+use super::{ProgramArguments, read, set_waiting};
 use crate::{arguments::duration, exit::Usage};
 
 /// What programs do by themselves when all is over has this long.
@@ -36,13 +37,20 @@ pub(crate) fn runner(name: &str) -> anyhow::Result<Box<dyn Runner>> {
 
 /// Draws the plan of a seed.
 pub(crate) fn draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> anyhow::Result<Plan> {
-    dacapo_programs::draw(scenario, seed, profile).ok_or_else(|| {
+    let mut plan = dacapo_programs::draw(scenario, seed, profile).ok_or_else(|| {
         Usage::error(format!(
             "the profile {} has only faults of a bus, which programs do not meet; use swarm, calm, network, process or \
-             disk",
+             disk, or see `dacapo list faults`",
             profile.name
         ))
-    })
+    })?;
+    set_waiting(&mut plan)?;
+    Ok(plan)
+}
+
+/// What is checked in every run of programs: names and sentences.
+pub(crate) fn properties() -> &'static [(&'static str, &'static str)] {
+    &BUILT_IN_PROPERTIES
 }
 
 fn made(name: &str) -> anyhow::Result<Made> {
@@ -59,7 +67,7 @@ fn made(name: &str) -> anyhow::Result<Made> {
 fn programs(arguments: &ProgramArguments) -> Result<Vec<Program>, String> {
     let mut programs: Vec<(String, Program)> = Vec::new();
     for flag in &arguments.program {
-        let (name, program) = program(flag)?;
+        let (name, program) = program(flag, arguments)?;
         if programs.iter().any(|(other, _)| *other == name) {
             return Err(format!("--program {flag}: there is a program {name} already; for two instances: {name}:2=…"));
         }
@@ -92,11 +100,33 @@ fn programs(arguments: &ProgramArguments) -> Result<Vec<Program>, String> {
     for name in &arguments.shared_files {
         change("--shared-files", name, &Program::sharing_files)?;
     }
+    for flag in &arguments.directory {
+        let Some((name, directory)) = flag.split_once(':').filter(|(_, directory)| !directory.is_empty()) else {
+            return Err(format!("--directory {flag}: use NAME:DIR, such as shop:server"));
+        };
+        change("--directory", name, &|program| program.directory(directory))?;
+    }
+    for flag in &arguments.file {
+        let Some((name, path, source)) = super::file_parts(flag) else {
+            return Err(format!("--file {flag}: use NAME:PATH=SOURCE, such as shop:/etc/shop.toml=test.toml"));
+        };
+        std::fs::metadata(source).map_err(|error| format!("--file {flag}: cannot read {source}: {error}"))?;
+        change("--file", name, &|program| program.copy(source, path))?;
+    }
+    for flag in &arguments.ready {
+        let Some((name, path)) = flag.split_once(':').filter(|(_, path)| path.starts_with('/')) else {
+            return Err(format!("--ready {flag}: use NAME:PATH, such as shop:/health"));
+        };
+        change("--ready", name, &|program| program.ready_when(path))?;
+    }
+    for name in &arguments.may_exit {
+        change("--may-exit", name, &Program::may_exit)?;
+    }
     Ok(programs.into_iter().map(|(_, program)| program).collect())
 }
 
 /// `shop:2=./shop --port 80`
-fn program(flag: &str) -> Result<(String, Program), String> {
+fn program(flag: &str, others: &ProgramArguments) -> Result<(String, Program), String> {
     let wrong = |why: &str| format!("--program {flag}: {why}; use NAME=COMMAND, such as shop=\"./shop --port 80\"");
     let (name, command) = flag.split_once('=').ok_or_else(|| wrong("there is no ="))?;
     let (name, instances) = name.split_once(':').unwrap_or((name, "1"));
@@ -109,11 +139,16 @@ fn program(flag: &str) -> Result<(String, Program), String> {
     let instances = instances.ok_or_else(|| wrong(&format!("there can be 1 to {INSTANCES_MAX} instances")))?;
     let words = shlex::split(command).ok_or_else(|| wrong("a quotation mark is open"))?;
     let (file, arguments) = words.split_first().ok_or_else(|| wrong("there is no command"))?;
+    // As a shell would after `cd`; but what is only in the current directory is found, too.
+    let directory = others.directory_of(name);
+    let there = |word: &str| directory.map(|directory| directory.join(word)).filter(|path| path.exists());
+    let file = there(file).filter(|_| file.contains('/')).unwrap_or_else(|| file.into());
     let program = try_executable(name, instances, file).map_err(|error| format!("--program {name}: {error}"))?;
-    Ok((name.to_owned(), arguments.iter().map(|argument| whole(argument)).fold(program, Program::argument)))
+    let arguments = arguments.iter().map(|word| if there(word).is_some() { word.clone() } else { whole(word) });
+    Ok((name.to_owned(), arguments.fold(program, Program::argument)))
 }
 
-/// A simulated program starts in `/`, so what names a file of the current directory gets its whole path.
+/// A simulated program may start elsewhere, so what names a file of the current directory gets its whole path.
 fn whole(argument: &str) -> String {
     let path = Path::new(argument);
     let path = std::path::absolute(path).ok().filter(|_| path.is_file());

@@ -1,6 +1,6 @@
 //! Where programs cannot be simulated.
 
-use dacapo_harness::{Plan, Profile, Runner};
+use dacapo_harness::{Family, Plan, Profile, Runner};
 use dacapo_properties::Scenario;
 
 use crate::exit::Usage;
@@ -22,4 +22,14 @@ pub(crate) fn runner(_: &str) -> anyhow::Result<Box<dyn Runner>> {
 /// Draws the plan of a seed.
 pub(crate) fn draw(_: &dyn Scenario, _: u64, _: &Profile) -> anyhow::Result<Plan> {
     refused()
+}
+
+/// What is checked in every run of programs: names and sentences.
+pub(crate) fn properties() -> &'static [(&'static str, &'static str)] {
+    &[]
+}
+
+/// Whether programs can meet faults of this kind.
+pub(crate) fn can_meet(_: Family) -> bool {
+    false
 }

@@ -12,10 +12,11 @@ mod made;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser};
+use dacapo_harness::Plan;
 
-pub(crate) use made::{draw, runner, scenario};
+pub(crate) use made::{can_meet, draw, properties, runner, scenario};
 
-use crate::{exit::Usage, sim_command::word};
+use crate::{arguments::duration, exit::Usage, sim_command::word};
 
 /// How the name of every such scenario begins.
 const PREFIX: &str = "programs ";
@@ -37,20 +38,40 @@ pub(crate) struct ProgramArguments {
     /// Let all instances of a program work on the same files, as on one machine; repeatable
     #[arg(long, value_name = "NAME", requires = "program")]
     pub(crate) shared_files: Vec<String>,
+    /// Start a program in this directory [default: /, or the current one if an argument names a folder there];
+    /// repeatable
+    #[arg(long, value_name = "NAME:DIR", requires = "program")]
+    pub(crate) directory: Vec<String>,
+    /// Copy the file or folder SOURCE to PATH on the disk of a program before each run; repeatable
+    #[arg(long, value_name = "NAME:PATH=SOURCE", requires = "program")]
+    pub(crate) file: Vec<String>,
+    /// A program is ready when it answers a GET of this path, such as /health, with a 2xx [default: when it listens];
+    /// repeatable
+    #[arg(long, value_name = "NAME:PATH", requires = "program")]
+    pub(crate) ready: Vec<String>,
+    /// Faults and requests wait for at most this long until the programs are ready; with 0s faults hit the first start
+    /// [default: 60s; 0s if the workload plans faults]
+    #[arg(long, value_name = "DURATION", requires = "program")]
+    pub(crate) ready_within: Option<String>,
+    /// How long a customer waits for an answer before it asks again [default: 1.5s while a fault is on, else 60s]
+    #[arg(long, value_name = "DURATION", requires = "program")]
+    pub(crate) patience: Option<String>,
+    /// This program is meant to end with an error now and then, also without a fault; repeatable
+    #[arg(long, value_name = "NAME", requires = "program")]
+    pub(crate) may_exit: Vec<String>,
     /// Continue each run for this long after the last answer, for what programs do by themselves [default: 5s]
     #[arg(long, value_name = "DURATION", requires = "program")]
     pub(crate) settling: Option<String>,
 }
 
-/// Programs and their workload.
-#[derive(Debug, Clone, Default, Args)]
-pub(crate) struct ProgramScenario {
-    /// The programs
+/// What the name of a scenario says.
+#[derive(Parser)]
+#[command(no_binary_name = true, disable_help_flag = true)]
+struct Flags {
     #[command(flatten)]
-    pub(crate) programs: ProgramArguments,
-    /// The requests to send to the programs and the invariants to check, in Lua
-    #[arg(long, value_name = "FILE.lua", requires = "program", help_heading = "Simulating finished programs")]
-    pub(crate) workload: Option<PathBuf>,
+    programs: ProgramArguments,
+    #[arg(long, requires = "program")]
+    workload: PathBuf,
 }
 
 impl ProgramArguments {
@@ -62,24 +83,56 @@ impl ProgramArguments {
             ("variable", &self.variable),
             ("port", &self.port),
             ("shared-files", &self.shared_files),
+            ("directory", &self.directory),
+            ("file", &self.file),
+            ("ready", &self.ready),
+            ("may-exit", &self.may_exit),
         ];
         let lists = lists.into_iter().flat_map(|(flag, values)| values.iter().map(move |value| (flag, value.as_str())));
+        let times = [("ready-within", &self.ready_within), ("patience", &self.patience), ("settling", &self.settling)];
+        let times = times.into_iter().filter_map(|(flag, value)| Some((flag, value.as_deref()?)));
         let workload = workload.to_string_lossy();
-        for (flag, value) in
-            lists.chain(self.settling.as_deref().map(|it| ("settling", it))).chain([("workload", &*workload)])
-        {
+        for (flag, value) in lists.chain(times).chain([("workload", &*workload)]) {
             name.extend([" --", flag, " ", word(value).as_str()]);
         }
         name
     }
+
+    fn directory_of(&self, program: &str) -> Option<&Path> {
+        self.directory.iter().rev().find_map(|flag| flag.strip_prefix(program)?.strip_prefix(':')).map(Path::new)
+    }
 }
 
-impl ProgramScenario {
-    /// The name of the scenario; none if no program is named.
-    pub(crate) fn name(&self) -> Option<String> {
-        let workload = self.workload.as_deref()?;
-        (!self.programs.program.is_empty()).then(|| self.programs.name(workload))
-    }
+/// The name of the scenario that these flags make with this workload. The error says what is wrong with them.
+pub(crate) fn name_of(flags: &str, workload: &Path) -> Result<String, String> {
+    let words = shlex::split(flags).ok_or("a quotation mark is open")?;
+    let words = words.into_iter().chain(["--workload".to_owned(), workload.display().to_string()]);
+    let first_part =
+        |error: clap::Error| error.to_string().split("\n\n").next().unwrap_or_default().replace("error: ", "");
+    let Flags { programs, workload } = Flags::try_parse_from(words).map_err(first_part)?;
+    Ok(programs.name(&workload))
+}
+
+/// Puts into a plan how long the flags of its scenario say to wait, for programs and for answers.
+pub(crate) fn set_waiting(plan: &mut Plan) -> anyhow::Result<()> {
+    let Ok((arguments, _)) = read(&plan.scenario) else { return Ok(()) };
+    let us = |flag: &str, value: Option<String>| {
+        let value =
+            value.as_deref().map(duration).transpose().map_err(|error| Usage::error(format!("{flag}: {error}")));
+        value.map(|value| value.map(|value| u64::try_from(value.as_micros()).unwrap_or(u64::MAX)))
+    };
+    let mut details = plan.details();
+    details.ready_within_us = us("--ready-within", arguments.ready_within)?.or(details.ready_within_us);
+    details.patience_us = us("--patience", arguments.patience)?.or(details.patience_us);
+    plan.set_details(&details);
+    Ok(())
+}
+
+/// The program, the path and the source in a value of `--file`.
+fn file_parts(flag: &str) -> Option<(&str, &str, &str)> {
+    let (name, rest) = flag.split_once(':')?;
+    let (path, source) = rest.split_once('=')?;
+    (!path.is_empty() && !source.is_empty()).then_some((name, path, source))
 }
 
 /// The flags that make this scenario; none if it is not one of programs.
@@ -92,26 +145,45 @@ pub(crate) fn scenario_flag(scenario: &str) -> String {
     flags(scenario).map_or_else(|| format!(" --scenario {}", word(scenario)), |flags| format!(" {flags}"))
 }
 
-/// The workload of this scenario, and the files that its commands name: programs, scripts, settings.
+/// The flags `--services` or `--program` of a scenario that was made of them, with a space before each.
+pub(crate) fn own_flags(scenario: &str) -> String {
+    match scenario.strip_prefix(dacapo_sim::lua::PREFIX).and_then(|paths| paths.split_once(':')) {
+        Some((services, workload)) => format!(" --services {} --workload {}", word(services), word(workload)),
+        None => scenario_flag(scenario),
+    }
+}
+
+/// The workload of this scenario, the files that its commands name (programs, scripts, settings), and those of `--file`.
 pub(crate) fn files(scenario: &str) -> Vec<PathBuf> {
     let Ok((arguments, workload)) = read(scenario) else { return Vec::new() };
-    let commands = arguments.program.iter().filter_map(|flag| shlex::split(flag.split_once('=')?.1));
-    commands.flatten().map(PathBuf::from).filter(|path| path.is_file()).chain([workload]).collect()
+    let mut files = vec![workload];
+    for (name, command) in arguments.program.iter().filter_map(|flag| flag.split_once('=')) {
+        let directory = arguments.directory_of(name.split(':').next().unwrap_or(name)).unwrap_or(Path::new(""));
+        let found = |word: String| [directory.join(&word), word.into()].into_iter().find(|path| path.is_file());
+        files.extend(shlex::split(command).into_iter().flatten().filter_map(found));
+    }
+    for (_, _, source) in arguments.file.iter().filter_map(|flag| file_parts(flag)) {
+        add_all(Path::new(source), &mut files);
+    }
+    files
+}
+
+/// Adds a file, or the files below a folder.
+fn add_all(path: &Path, files: &mut Vec<PathBuf>) {
+    files.extend(path.is_file().then(|| path.to_owned()));
+    for entry in std::fs::read_dir(path).into_iter().flatten().flatten() {
+        // A link may lead in a circle.
+        if entry.file_type().is_ok_and(|kind| !kind.is_symlink()) {
+            add_all(&entry.path(), files);
+        }
+    }
 }
 
 /// What a name says.
 fn read(scenario: &str) -> anyhow::Result<(ProgramArguments, PathBuf)> {
-    #[derive(Parser)]
-    #[command(no_binary_name = true)]
-    struct Flags {
-        #[command(flatten)]
-        scenario: ProgramScenario,
-    }
-    let words = flags(scenario).and_then(shlex::split);
-    let parsed = words.and_then(|words| Flags::try_parse_from(words).ok()).map(|flags| flags.scenario);
-    match parsed {
-        Some(ProgramScenario { programs, workload: Some(workload) }) => Ok((programs, workload)),
-        _ => Err(Usage::error(format!(
+    match flags(scenario).and_then(shlex::split).and_then(|words| Flags::try_parse_from(words).ok()) {
+        Some(Flags { programs, workload }) => Ok((programs, workload)),
+        None => Err(Usage::error(format!(
             "{scenario:?} does not name programs; use --program NAME=COMMAND --workload FILE.lua"
         ))),
     }
@@ -128,12 +200,18 @@ mod tests {
             variable: vec!["shop:NAME=ann's".to_owned()],
             port: vec!["db:81".to_owned()],
             shared_files: vec!["shop".to_owned()],
+            directory: vec!["shop:my shop".to_owned()],
+            file: vec!["db:/etc/db=a=b".to_owned()],
+            ready: vec!["shop:/health?a=b&c".to_owned()],
+            ready_within: Some("0s".to_owned()),
+            patience: Some("3s".to_owned()),
+            may_exit: vec!["db".to_owned()],
             settling: Some("20s".to_owned()),
         };
         let name = programs.name(Path::new("my orders.lua"));
         let (read, workload) = read(&name).expect("it was made so");
         assert_eq!((read.name(&workload), workload), (name.clone(), PathBuf::from("my orders.lua")));
-        assert_eq!(read.program, programs.program);
+        assert_eq!(format!("{read:?}"), format!("{programs:?}"));
         assert_eq!(scenario_flag(&name), format!(" {}", flags(&name).expect("it is of programs")));
         assert_eq!(scenario_flag("my bank"), " --scenario 'my bank'");
     }

@@ -7,14 +7,14 @@ use dacapo_sim::{
     marks::{Mark, Needs, marks as all_marks},
 };
 
-use crate::{list::Item, scenarios};
+use crate::{list::Item, programs, scenarios};
 
 /// The profiles.
 pub(crate) fn profiles() -> Vec<Item> {
     Profile::all().into_iter().map(|profile| Item::new(profile.name, profile.description)).collect()
 }
 
-/// The promises of the bus, and those of every scenario.
+/// The promises of the bus, those of every scenario, and those of programs.
 pub(crate) fn properties() -> Vec<Item> {
     let mut items: Vec<Item> = Vec::new();
     for scenario in scenarios::all() {
@@ -24,13 +24,28 @@ pub(crate) fn properties() -> Vec<Item> {
             }
         }
     }
+    for (name, sentence) in programs::properties() {
+        if items.iter().all(|item| item.name != *name) {
+            items.push(Item::new(*name, *sentence));
+        }
+    }
     items.push(Item::new("deterministic", "two runs of a plan on the same engine are equal (checked with --verify)"));
     items
 }
 
 /// The kinds of faults.
 pub(crate) fn faults() -> Vec<Item> {
-    Family::ALL.iter().map(|family| Item::new(family.name(), family.sentence())).collect()
+    let item =
+        |family: &Family| Item { applies_to: applies_to(*family), ..Item::new(family.name(), family.sentence()) };
+    Family::ALL.iter().map(item).collect()
+}
+
+fn applies_to(family: Family) -> &'static [&'static str] {
+    match family {
+        _ if family.is_of_programs() => &["programs"],
+        _ if programs::can_meet(family) => &["bus", "programs"],
+        _ => &["bus"],
+    }
 }
 
 /// The coverage marks.

@@ -9,7 +9,7 @@ use dacapo_harness::{
 };
 use dacapo_properties::Scenario;
 use dacapo_sim::{
-    Engines, Plan, Profile, RunOptions,
+    Engines, Plan, PlanError, Profile, RunOptions,
     marks::{Mark, Needs, Reach, Reached},
 };
 use serde::{Deserialize, Serialize};
@@ -105,11 +105,13 @@ pub(crate) fn demand_planted_bugs(built_in: bool, command: &str) -> anyhow::Resu
 
 /// Runs one seed; runner and tester are those of the scenario.
 pub(crate) fn run_seed(config: &CampaignConfig, runner: &dyn Runner, tester: &Tester, seed: Seed) -> SeedResult {
-    let result = config.plan(runner.scenario(), seed).and_then(|plan| {
+    let result = config.plan(runner.scenario(), seed).map(|plan| {
         let options = RunOptions { engine: config.engines.of(seed.0), ..RunOptions::default() };
-        let mut result = run_plan(runner, &plan, config.verify, config.telling, &tester.watching(options))?.result;
+        let ran = run_plan(runner, &plan, config.verify, config.telling, &tester.watching(options));
+        let unusable = |error: PlanError| SeedResult::unusable(seed.0, config.engines.of(seed.0), error.to_string());
+        let mut result = ran.map_or_else(unusable, |ran| ran.result);
         result.tested = tester.take();
-        Ok(result)
+        result
     });
     result.unwrap_or_else(|error| SeedResult::harness(seed.0, config.engines.of(seed.0), format!("{error:#}")))
 }

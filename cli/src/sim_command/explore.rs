@@ -1,13 +1,13 @@
 //! `dacapo sim`: a campaign of many seeds, with processes as its workers.
 
-use std::{fs, thread, time::Duration};
+use std::{fs, sync::Arc, time::Duration};
 
 use dacapo_core::planted::Bug;
 use dacapo_harness::{
     bugbase::saver::{FailureSaver, Shrinking},
     campaign::{
         end::{CampaignEnd, Coverage},
-        result::SeedResult,
+        result::{SeedFailure, SeedResult},
         schedule::{Schedule, Workers},
         tally::Tally,
         verdict::Verdict,
@@ -18,15 +18,23 @@ use dacapo_harness::{
 use dacapo_sim::{
     Engine, Engines,
     engines::{FULL_STACK_EVERY, TURMOIL_EVERY},
-    lua,
 };
 use serde::Serialize;
 
-use super::{CampaignConfig, partition, pool::Pool, report::report, summary::CampaignInfo};
-use crate::{
+use super::{
+    CampaignConfig,
     arguments::SimArguments,
+    junit::Junit,
+    partition,
+    pool::Pool,
+    profile,
+    report::{Files, report},
+    summary::CampaignInfo,
+};
+use crate::{
     exit::{Exit, Usage},
-    interrupt::Interrupt,
+    interrupt::{Interrupt, SearchTime},
+    programs,
     provenance::Provenance,
     scenarios,
     seed::Seed,
@@ -106,18 +114,31 @@ struct Processes<'a> {
 
 /// Runs a campaign.
 pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<Exit> {
-    let config = CampaignConfig {
-        // With many failures, finding out the needed faults of each would take too long.
-        telling: if arguments.keep_going { Telling::Story } else { Telling::Attributed },
-        engines: if arguments.programs.program.is_empty() { arguments.engine.engines() } else { Engines::Event },
-        ..CampaignConfig::new(
-            &arguments.recorded.applied_to(terminal, scenario_of(arguments)?)?,
-            &arguments.shape.name(&arguments.profile),
-            arguments.bug.as_deref(),
-            arguments.verify,
-        )?
+    let junit = arguments.junit.as_deref().map(Junit::begin).transpose()?;
+    let exit = campaign(terminal, arguments, junit.as_ref());
+    if let (Some(junit), Err(error)) = (&junit, &exit) {
+        // If this fails too, the first error is the one to tell.
+        let _ = junit.write_error(&format!("{error:#}"));
     }
-    .fitted()?;
+    exit
+}
+
+fn config_of(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<CampaignConfig> {
+    let scenario = arguments.run.scenario(terminal, arguments.scenario.as_deref())?;
+    let is_of_programs = programs::flags(&scenario).is_some();
+    // Finding out which faults are needed takes a run for each: too long for many failures, and for programs unless it
+    // is printed.
+    let is_too_long = arguments.keep_going || (is_of_programs && !arguments.no_shrink && !arguments.verbose);
+    CampaignConfig {
+        telling: if is_too_long { Telling::Story } else { Telling::Attributed },
+        engines: if is_of_programs { Engines::Event } else { arguments.engine.engines() },
+        ..CampaignConfig::new(&scenario, &arguments.run.profile(), arguments.bug.as_deref(), arguments.verify)?
+    }
+    .fitted()
+}
+
+fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>) -> anyhow::Result<Exit> {
+    let config = config_of(terminal, arguments)?;
     let provenance = Provenance::here();
     let reports = partition::report_directory(arguments);
     // Otherwise a long campaign might end without its report.
@@ -149,8 +170,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         None => seeds,
     };
     announce(terminal, arguments, &config, first, seeds);
-    let cores = thread::available_parallelism().map_or(1, usize::from);
-    let jobs = arguments.jobs.map_or(cores, |jobs| jobs as usize);
+    let jobs = arguments.jobs.count();
     let jobs = jobs.min(seeds_here.map_or(jobs, |seeds| seeds.max(1) as usize));
     let mut processes = Processes {
         terminal,
@@ -183,6 +203,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
             strict: arguments.strict,
         })?;
     }
+    let never = profile::never_began(&config.profile, config.engines, &tally);
     let info = CampaignInfo {
         scenario: &config.scenario,
         profile: &config.profile,
@@ -194,23 +215,14 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         verbose: arguments.verbose,
         wall_s: watch.elapsed().as_secs_f64(),
         provenance: &provenance,
-        verdict: Verdict::of_campaign(&tally, ended, &expected, arguments.strict),
+        verdict: Verdict::of_campaign(&tally, ended, &expected, never, arguments.strict),
     };
     // Who interrupts a campaign wants its results now, and can shrink and blame later.
     let shrinking = Shrinking::of(arguments.no_shrink || ended == CampaignEnd::Interrupted, arguments.shrink_all);
-    let mut saver = FailureSaver::new(&arguments.bugs, shrinking);
-    report(terminal, Some(&mut saver), &tally, &info, reports.as_deref())?;
+    let mut saver =
+        FailureSaver::new(&arguments.bugs, shrinking, Arc::new(SearchTime::begin()?), arguments.jobs.count());
+    report(terminal, Some(&mut saver), &tally, &info, Files { directory: reports.as_deref(), junit })?;
     Ok(info.verdict.conclusion.into())
-}
-
-/// The scenario's name; for `--services` and `--program`, it says where they are.
-fn scenario_of(arguments: &SimArguments) -> anyhow::Result<String> {
-    match (&arguments.services, &arguments.workload) {
-        (Some(services), workload) => lua::name_of(services, &workload.clone().unwrap_or_default())
-            .map_err(|error| Usage::error(error.to_string())),
-        (None, Some(workload)) => Ok(arguments.programs.name(workload)),
-        _ => Ok(arguments.scenario.clone()),
-    }
 }
 
 impl Workers<anyhow::Error> for Processes<'_> {
@@ -236,7 +248,8 @@ impl Workers<anyhow::Error> for Processes<'_> {
         let Some(result) = self.pool.next()? else { return Ok(None) };
         self.standing.done += 1;
         self.standing.simulated_s += result.simulated_us as f64 / 1e6;
-        if let Some(property) = result.failed() {
+        let is_told_later = matches!(result.failure, Some(SeedFailure::Unusable(_) | SeedFailure::Undecided(_)));
+        if let Some(property) = result.failed().filter(|_| !is_told_later) {
             self.standing.failed += 1;
             let note = || self.terminal.note(format_args!("{} seed {}: {property}", bad("failed"), result.seed));
             self.progress.aside(note);

@@ -10,7 +10,7 @@ use dacapo_harness::{
 use dacapo_reporting::run::Blamed;
 use dacapo_sim::{Engine, Engines, Plan, bugbase::Added};
 
-use super::{summary::CampaignInfo, summary_text::some_of};
+use super::{arguments::EXAMPLE, project, summary::CampaignInfo, summary_text::some_of};
 use crate::{
     programs, scenarios,
     terminal::{Terminal, bad, faint, strong},
@@ -55,24 +55,34 @@ impl Printer for Terminal {
 
 /// Prints the report.
 pub(crate) fn write(
-    terminal: &Terminal,
+    out: &dyn Printer,
     result: &SeedResult,
     kept: Option<&SavedFailure>,
     info: &CampaignInfo<'_>,
 ) -> anyhow::Result<()> {
+    let head = |word: &str, rest: String| out.print(Layout::Sentence, &(out.styled(Style::Bad, &word) + &rest));
+    let seed = result.seed;
     match &result.failure {
-        Some(SeedFailure::Violated(violated)) => return violation(terminal, result, violated, kept, info),
+        Some(SeedFailure::Violated(violated)) => return violation(out, result, violated, kept, info),
         Some(SeedFailure::Differs(difference)) => {
-            terminal.line(format_args!("{}: two runs of seed {} differ", bad("NOT DETERMINISTIC"), result.seed));
-            difference.lines().for_each(|line| terminal.item(line));
+            head("NOT DETERMINISTIC", format!(": two runs of seed {seed} differ"));
+            difference.lines().for_each(|line| out.print(Layout::Item, line));
         }
         Some(SeedFailure::Harness(reason)) => {
-            terminal.line(format_args!("{} at seed {}: {reason}", bad("SIMULATOR ERROR"), result.seed));
-            terminal.line("This is a bug in Dacapo or a problem of this machine. It says nothing about your services.");
+            head("SIMULATOR ERROR", format!(" at seed {seed}: {reason}"));
+            let whose = "This is a bug in Dacapo or a problem of this machine. It says nothing about your services.";
+            out.print(Layout::Sentence, whose);
+        }
+        Some(SeedFailure::Unusable(reason)) => head("CANNOT RUN", format!(" seed {seed}: {reason}")),
+        Some(SeedFailure::Undecided(reason)) => {
+            head("UNDECIDED", format!(" at seed {seed}: {reason}"));
+            if info.as_drawn {
+                out.print(Layout::Command("trace"), &format!("{} {} --trace", program(), replay_of_seed(result, info)));
+            }
         }
         None => return Ok(()),
     }
-    terminal.status("code", code(result, info));
+    out.print(Layout::Status("code"), &code(result, info));
     Ok(())
 }
 
@@ -82,7 +92,7 @@ pub(crate) fn tell(terminal: &Terminal, violated: &Violated, plan: &Plan) {
 }
 
 fn violation(
-    terminal: &Terminal,
+    out: &dyn Printer,
     result: &SeedResult,
     violated: &Violated,
     kept: Option<&SavedFailure>,
@@ -99,6 +109,7 @@ fn violation(
         _ => FailureReport { faults_of: Some(violated), ..FailureReport::of(violated, &plan) },
     };
     report.with_records = info.verbose;
+    let strong = |id: &String| out.styled(Style::Strong, id);
     let mut commands = Vec::new();
     commands.extend(info.as_drawn.then(|| ("repeat", replay_of_seed(result, info))));
     if let Some(SavedFailure { added, again, otherwise, bugs, picture, blamed, .. }) = kept {
@@ -118,7 +129,7 @@ fn violation(
     }
     report.facts.push(("code", code(result, info)));
     report.commands = commands.into_iter().map(|(label, rest)| (label, format!("{} {rest}", program()))).collect();
-    report.print(terminal);
+    report.print(out);
     Ok(())
 }
 
@@ -130,17 +141,16 @@ pub(crate) fn engine_flag(scenario: &str, engine: Engine, without: Engine) -> St
 /// `replay 42`, with all options that are not the default.
 pub(crate) fn replay_of_seed(result: &SeedResult, info: &CampaignInfo<'_>) -> String {
     let without = Engines::Both.of(result.seed);
-    let mut replay = format!("replay {}{}", result.seed, engine_flag(info.scenario, result.engine, without));
-    if info.scenario != "bank" {
-        replay.push_str(&programs::scenario_flag(info.scenario));
-    }
-    let flags = [("profile", Some(info.profile).filter(|profile| *profile != "swarm")), ("bug", info.bug)];
-    for (flag, value) in flags {
-        if let Some(value) = value {
-            replay.extend([" --", flag, " ", word(value).as_str()]);
-        }
-    }
-    replay
+    let (engine, run) = (engine_flag(info.scenario, result.engine, without), run_flags(info.scenario, info.profile));
+    let bug = info.bug.map(|bug| format!(" --bug {}", word(bug))).unwrap_or_default();
+    format!("replay {}{engine}{run}{bug}", result.seed)
+}
+
+/// The flags with which a seed stands for a run of this scenario and profile, each with a space before it.
+pub(super) fn run_flags(scenario: &str, profile: &str) -> String {
+    let is_default = scenario == EXAMPLE && project::is_none_here();
+    let scenario = if is_default { String::new() } else { programs::scenario_flag(scenario) };
+    if profile == "swarm" { scenario } else { format!("{scenario} --profile {}", word(profile)) }
 }
 
 fn code(result: &SeedResult, info: &CampaignInfo<'_>) -> String {

@@ -4,14 +4,17 @@
 //! runs one plan in this process. [`failure`] and [`summary_text`] print the results for people, [`summary`] for
 //! programs.
 
+pub(crate) mod arguments;
 pub(crate) mod catalogue;
 mod engine;
 pub(crate) mod explore;
 mod failure;
+mod junit;
 pub(crate) mod partition;
 mod picture;
 mod pool;
 mod profile;
+mod project;
 pub(crate) mod replay;
 mod report;
 mod report_files;
@@ -26,7 +29,7 @@ use dacapo_sim::narrate;
 pub(crate) use engine::{CampaignConfig, demand_planted_bugs, planted, run_seed};
 pub(crate) use failure::{engine_flag, program, tell, word};
 pub(crate) use pool::Pool;
-pub(crate) use profile::ShapeArguments;
+use profile::ShapeArguments;
 
 /// A trace record as a line for people.
 pub(crate) fn record_line(record: &Record) -> String {

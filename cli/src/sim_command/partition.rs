@@ -17,10 +17,15 @@ use dacapo_harness::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{CampaignConfig, explore::SeedLine, report::report, summary::CampaignInfo};
-use crate::{
-    arguments::SimArguments, exit::Usage, provenance::Provenance, scenario_files, seed::Seed, terminal::Terminal,
+use super::{
+    CampaignConfig,
+    arguments::SimArguments,
+    explore::SeedLine,
+    profile,
+    report::{Files, report},
+    summary::CampaignInfo,
 };
+use crate::{exit::Usage, provenance::Provenance, scenario_files, seed::Seed, terminal::Terminal};
 
 /// The name of the journals of `sim`. Those of checks in Rust are named after their tests.
 pub(crate) const NAME: &str = "sim";
@@ -114,6 +119,7 @@ pub(crate) fn conclude(
     let mut tally = Tally::of(&config.profile);
     let ended = share::count(merged, whole.keep_going, &mut tally, &|result| SeedLine::write(terminal, result))?;
     let ended = ended.unwrap_or(if whole.seeds.is_some() { CampaignEnd::SeedsDone } else { CampaignEnd::TimeOver });
+    let never = profile::never_began(&config.profile, config.engines, &tally);
     let info = CampaignInfo {
         scenario: &config.scenario,
         profile: &config.profile,
@@ -125,8 +131,8 @@ pub(crate) fn conclude(
         verbose,
         wall_s: ends.iter().map(|end| end.wall_s).fold(0.0, f64::max),
         provenance: &Provenance { commit: whole.commit, clean: ends.iter().map(|end| end.clean).min().flatten() },
-        verdict: Verdict::of_campaign(&tally, ended, &expected, strict || ends.iter().any(|end| end.strict)),
+        verdict: Verdict::of_campaign(&tally, ended, &expected, never, strict || ends.iter().any(|end| end.strict)),
     };
-    report(terminal, Some(saver), &tally, &info, directory)?;
+    report(terminal, Some(saver), &tally, &info, Files { directory, junit: None })?;
     Ok(info.verdict.conclusion)
 }

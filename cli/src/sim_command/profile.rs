@@ -5,7 +5,8 @@ use std::{ops::RangeInclusive, time::Duration};
 
 use clap::Args;
 use dacapo_core::duration;
-use dacapo_sim::{Family, Profile, simulation::Faults};
+use dacapo_harness::campaign::{tally::Tally, verdict};
+use dacapo_sim::{Engines, Family, Profile, simulation::Faults};
 
 use crate::exit::Usage;
 
@@ -25,7 +26,7 @@ pub(crate) struct ShapeArguments {
     /// How long faults may last, such as 30s [default: as the profile says]
     #[arg(long, value_name = "DURATION", value_parser = crate::arguments::duration)]
     pub(crate) lasting: Option<Duration>,
-    /// Only these kinds of faults, such as reset,pause; see `dacapo list faults`
+    /// Only these kinds of faults, each in every seed, such as reset,pause; see `dacapo list faults`
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     pub(crate) faults: Vec<String>,
 }
@@ -82,6 +83,13 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Profile> {
     }
     name.clone_into(&mut profile.name);
     Ok(profile)
+}
+
+/// Says which of the kinds of faults that this name of a profile asks for never began in a campaign.
+pub(super) fn never_began(name: &str, engines: Engines, tally: &Tally) -> Vec<String> {
+    let kinds = name.rsplit(':').find_map(|part| part.strip_prefix("faults=")).into_iter().flat_map(|it| it.split('+'));
+    let named: Vec<Family> = kinds.filter_map(|kind| family(kind).ok()).collect();
+    verdict::never_began(&named, |kind| engines.can_do(kind) && tally.faults.get(kind.name()).is_some_and(|n| *n > 0))
 }
 
 fn family(name: &str) -> anyhow::Result<Family> {

@@ -1,14 +1,16 @@
 //! `dacapo replay`: repeats one run, from its seed, its bug id or the file of its plan.
 
-use std::{fs, path::Path};
+use std::{fs, path::Path, sync::Arc};
 
 use anyhow::Context as _;
 use clap::ValueEnum as _;
+use dacapo_backends::clock::SystemClock;
 use dacapo_core::{
     planted::Bug,
     trace::{self, Record},
 };
 use dacapo_harness::{
+    Tester,
     bugbase::saver::{FailureSaver, Shrinking},
     campaign::{
         end::CampaignEnd,
@@ -22,16 +24,15 @@ use dacapo_harness::{
 use dacapo_sim::{End, Engine, Plan, RunOptions, bugbase::KnownBug, recorder::Keep};
 
 use super::{
+    arguments::ReplayArguments,
     explore::Begun,
-    failure::{program, word},
+    failure::{program, run_flags, word},
     picture,
-    report::report,
+    report::{Files, report},
     summary::CampaignInfo,
 };
 use crate::{
-    arguments::ReplayArguments,
     bugs::{self, mended},
-    diagnose::plan_argument::{self, PlanArgument},
     exit::{Exit, Usage},
     programs,
     provenance::Provenance,
@@ -48,7 +49,7 @@ const RECORDS_BEFORE_UNTIL: usize = 20;
 
 /// Replays.
 pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::Result<Exit> {
-    let (plan, engine, known) = plan_of(arguments)?;
+    let (plan, engine, known) = plan_of(terminal, arguments)?;
     let runner = scenarios::runner(&plan.scenario)?;
     plan.check(runner.scenario()).map_err(|error| Usage::error(error.to_string()))?;
     let provenance = Provenance::here();
@@ -58,7 +59,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         strong("replay"),
         plan.seed,
         plan.scenario,
-        plan.profile,
+        plan.profile_name(),
         scenarios::engine_words(&plan.scenario, engine),
         plan.operations.len(),
         plan.faults.len(),
@@ -68,7 +69,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     directory.record_start(&Begun {
         seed: Seed(plan.seed),
         scenario: &plan.scenario,
-        profile: &plan.profile,
+        profile: plan.profile_name(),
         bug,
         commit: &provenance.commit,
     })?;
@@ -82,8 +83,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     let watch = Stopwatch::start();
     let options = RunOptions { engine, keep, until: arguments.until, ..RunOptions::default() };
     let telling = if arguments.until.is_none() { Telling::Attributed } else { Telling::Story };
-    let (ran, logs) = logged(|| run_plan(&*runner, &plan, arguments.verify, telling, &options));
-    let ran = ran?;
+    let tester = Tester::of(runner.scenario());
+    let (ran, logs) = logged(|| run_plan(&*runner, &plan, arguments.verify, telling, &tester.watching(options)));
+    let ran = ran.map_err(|error| Usage::error(error.to_string()))?;
     let wall_s = watch.elapsed().as_secs_f64();
     show_records(terminal, arguments, &ran.outcome.records, &logs)?;
     let ran_partly = ran.outcome.end == End::Stopped;
@@ -97,10 +99,13 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     let mut tally = Tally::default();
     tally.add(ran.result);
     let whole = arguments.without_fault.is_empty() && arguments.without_operation.is_empty();
-    let as_drawn = whole && arguments.what.parse::<Seed>().is_ok();
+    let as_drawn = whole && arguments.subject.what.parse::<Seed>().is_ok();
+    // One plan is not judged by what it tests.
+    let verdict = Verdict::of_campaign(&tally, ended, &[], Vec::new(), false);
+    tally.tested = tester.take();
     let info = CampaignInfo {
         scenario: &plan.scenario,
-        profile: &plan.profile,
+        profile: plan.profile_name(),
         engines: engine.into(),
         ended,
         bug,
@@ -109,18 +114,18 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         verbose: arguments.verbose,
         wall_s,
         provenance: &provenance,
-        verdict: Verdict::of_campaign(&tally, ended, &[], false),
+        verdict,
     };
     let exit = Exit::from(info.verdict.conclusion);
     // A plan from which something was left out is an experiment, and a saved bug is known: neither is saved again.
-    let mut saver = FailureSaver::new(&arguments.bugs, Shrinking::None);
-    report(terminal, (whole && known.is_none()).then_some(&mut saver), &tally, &info, None)?;
+    let mut saver = FailureSaver::new(&arguments.subject.bugs, Shrinking::None, Arc::new(SystemClock::default()), 1);
+    report(terminal, (whole && known.is_none()).then_some(&mut saver), &tally, &info, Files::default())?;
     if let Some(bug) = known.filter(|_| whole && exit == Exit::Passed && !ran_partly && !terminal.is_json()) {
         terminal.sentence(mended::verdict(&mended::nearby(&*runner, &bug, &plan), &bug)?);
     }
     if arguments.view {
         let path = Path::new(record::DIRECTORY).join(format!("replay-{}", plan.seed));
-        let again = format!("{} {}", program(), typed(arguments));
+        let again = format!("{} {}", program(), typed(arguments, &plan));
         record::record(&path, picture::of_seed(&plan, engine, &info, again, Vec::new()))?;
         view::show_run(terminal, &path)?;
     }
@@ -128,19 +133,19 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
 }
 
 /// The command that repeats this replay.
-fn typed(arguments: &ReplayArguments) -> String {
-    let mut command = format!("replay {}{}", word(&arguments.what), bugs::flag(&arguments.bugs));
-    let mut flag = |name: &str, value: &str| command.extend([" --", name, " ", word(value).as_str()]);
-    let defaults = [("scenario", &arguments.scenario, "bank"), ("profile", &arguments.profile, "swarm")];
-    for (name, value, default) in defaults {
-        if value != default {
-            flag(name, value);
-        }
+fn typed(arguments: &ReplayArguments, plan: &Plan) -> String {
+    let subject = &arguments.subject;
+    let mut command = format!("replay {}{}", word(&subject.what), bugs::flag(&subject.bugs));
+    if subject.what.parse::<Seed>().is_ok() {
+        command.push_str(&run_flags(&plan.scenario, plan.profile_name()));
+    } else if let Ok(Some(own)) = subject.run.own_scenario() {
+        command.push_str(&programs::own_flags(&own));
     }
-    if let Some(engine) = arguments.engine.and_then(|engine| engine.to_possible_value()) {
+    let mut flag = |name: &str, value: &str| command.extend([" --", name, " ", word(value).as_str()]);
+    if let Some(engine) = subject.engine.and_then(|engine| engine.to_possible_value()) {
         flag("engine", engine.get_name());
     }
-    if let Some(bug) = &arguments.bug {
+    if let Some(bug) = &subject.bug {
         flag("bug", bug);
     }
     for fault in &arguments.without_fault {
@@ -152,24 +157,13 @@ fn typed(arguments: &ReplayArguments) -> String {
     if arguments.as_found {
         command.push_str(" --as-found");
     }
-    if let Some(programs) = arguments.programs.name() {
-        command.push_str(&programs::scenario_flag(&programs));
-    }
     command
 }
 
 /// The plan without what is to be left out; its engine; the saved bug that it belongs to.
-fn plan_of(arguments: &ReplayArguments) -> anyhow::Result<(Plan, Engine, Option<KnownBug>)> {
-    let subject = plan_argument::find(&PlanArgument {
-        what: &arguments.what,
-        scenario: &arguments.scenario,
-        profile: &arguments.profile,
-        bug: arguments.bug.as_deref(),
-        bugs: &arguments.bugs,
-        programs: arguments.programs.name(),
-    })?;
-    let engine = arguments.engine.map_or_else(|| subject.engine(), |name| name.of(subject.plan.seed));
-    let engine = scenarios::engine(&subject.plan.scenario, engine.for_plan(&subject.plan));
+fn plan_of(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::Result<(Plan, Engine, Option<KnownBug>)> {
+    let subject = arguments.subject.find(terminal)?;
+    let engine = arguments.subject.engine(&subject);
     let known = subject.known.clone();
     let mut plan = if arguments.as_found { subject.plan } else { subject.smallest() };
     for id in &arguments.without_fault {

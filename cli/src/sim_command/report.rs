@@ -6,8 +6,7 @@ use anyhow::Context as _;
 use dacapo_harness::{
     bugbase::saver::{FailureSaver, Kept},
     campaign::{
-        end::CampaignEnd,
-        result::{SeedResult, violated_in},
+        result::{SeedFailure, SeedResult, violated_in},
         tally::Tally,
     },
     report::Violated,
@@ -15,6 +14,7 @@ use dacapo_harness::{
 
 use super::{
     failure::{self, SavedFailure},
+    junit::Junit,
     picture, report_files,
     summary::{self, CampaignInfo},
     summary_text,
@@ -22,6 +22,7 @@ use super::{
 use crate::{
     bugs::{self, save},
     diagnose::blame,
+    exit::Usage,
     scenarios,
     terminal::Terminal,
 };
@@ -29,14 +30,27 @@ use crate::{
 /// The first seed of a bug, or a failure that was not saved.
 pub(super) type Found<'a> = (&'a SeedResult, Option<SavedFailure>);
 
-/// Saves the failures and prints the result; with a directory, writes it there as well.
-pub(crate) fn report(
+/// Where the result is written, besides the terminal.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Files<'a> {
+    /// Of `--report`.
+    pub(super) directory: Option<&'a Path>,
+    /// Of `--junit`.
+    pub(super) junit: Option<&'a Junit>,
+}
+
+/// Saves the failures and prints the result. A plan that cannot be carried out is an error of the user.
+pub(super) fn report(
     terminal: &Terminal,
     saver: Option<&mut FailureSaver>,
     tally: &Tally,
     info: &CampaignInfo<'_>,
-    directory: Option<&Path>,
+    Files { directory, junit }: Files<'_>,
 ) -> anyhow::Result<()> {
+    if let [SeedResult { seed, failure: Some(SeedFailure::Unusable(reason)), .. }] = &tally.failed[..] {
+        let which = if tally.seeds > 1 { format!("seed {seed}: ") } else { String::new() };
+        return Err(Usage::error(which + reason));
+    }
     summary_text::write_counts(terminal, tally, info);
     let found = by_bug(terminal, saver, tally, info);
     for (result, saved) in &found {
@@ -44,6 +58,7 @@ pub(crate) fn report(
         told(terminal, failure::write(terminal, result, saved.as_ref(), info));
     }
     if !found.is_empty() {
+        tally.tested.print_incidents(terminal);
         terminal.line("");
     }
     let seen = match &found[..] {
@@ -55,6 +70,7 @@ pub(crate) fn report(
         report_files::write(directory, tally, &found, info)
             .with_context(|| format!("cannot write the report to {}", directory.display()))?;
     }
+    junit.map(|junit| junit.write(tally, &found, info)).transpose()?;
     summary::write(terminal, tally, info);
     Ok(())
 }
@@ -103,8 +119,7 @@ fn examined(
     let (bug, bugs) = (&added.bug, bugs::flag(saver.directory()));
     let run_smallest = || Ok(violated_in(&*scenarios::runner(&bug.scenario)?, bug.smallest(), bug.engine)?);
     let small = bug.small.as_ref().filter(|_| saver.shrinks()).and_then(|_| told(terminal, run_smallest())?);
-    let blames = is_first && info.ended != CampaignEnd::Interrupted;
-    let blamed = if blames { told(terminal, blame::briefly(bug)).flatten() } else { None };
+    let blamed = if is_first { told(terminal, blame::briefly(bug, saver.jobs())).flatten() } else { None };
     let picture = told(terminal, picture::of_bug(terminal, violated, bug, blamed.clone(), &bugs, info));
     // Its step is one of the smallest plan's run.
     let blamed = blamed.filter(|_| small.is_some());

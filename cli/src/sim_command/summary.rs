@@ -47,6 +47,7 @@ impl From<Conclusion> for Exit {
             Conclusion::Passed => Self::Passed,
             Conclusion::Inconclusive => Self::Inconclusive,
             Conclusion::Interrupted => Self::Interrupted,
+            Conclusion::Unusable => Self::Usage,
             Conclusion::SimulatorFailed => Self::Failed,
             Conclusion::NotDeterministic => Self::NotDeterministic,
             Conclusion::Violated => Self::Violated,
@@ -55,7 +56,7 @@ impl From<Conclusion> for Exit {
 }
 
 #[derive(Serialize)]
-struct Summary<'a> {
+struct Summary<'a, Traffic> {
     passed: bool,
     seeds: u64,
     failed: Vec<FailedSeed<'a>>,
@@ -76,6 +77,7 @@ struct Summary<'a> {
     untested: &'a [String],
     provenance: &'a Provenance,
     warnings: &'a [String],
+    traffic: Traffic,
 }
 
 #[derive(Serialize)]
@@ -113,6 +115,7 @@ pub(crate) fn write(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>)
         untested: &info.verdict.untested,
         provenance: info.provenance,
         warnings: info.verdict.warnings(),
+        traffic: tally.tested.traffic(),
     };
     terminal.object("summary", &summary);
 }

@@ -19,8 +19,13 @@ pub(crate) fn write_counts(terminal: &Terminal, tally: &Tally, info: &CampaignIn
     let failed = tally.failed.len() as u64;
     let outcome = match (failed, tally.seeds) {
         (0, _) if info.ended == CampaignEnd::StepReached => "not to its end".to_owned(),
+        (0, _) if info.ended == CampaignEnd::Interrupted => "then interrupted".to_owned(),
+        (0, _) if info.verdict.conclusion != Conclusion::Passed => "none failed".to_owned(),
         (0, 1) => "passed".to_owned(),
         (0, _) => "all passed".to_owned(),
+        _ if info.verdict.conclusion == Conclusion::Inconclusive => {
+            format!("{} passed, {} undecided", grouped(tally.seeds - failed), grouped(failed))
+        }
         _ => format!("{} passed, {} failed", grouped(tally.seeds - failed), grouped(failed)),
     };
     terminal.status("seeds", format_args!("{} in {}, {outcome}", grouped(tally.seeds), span(info.wall_s)));
@@ -30,8 +35,8 @@ pub(crate) fn write_counts(terminal: &Terminal, tally: &Tally, info: &CampaignIn
     // After a failure, coverage does not matter.
     if failed == 0 {
         tested(terminal, tally, info);
-        let advice = "If that is meant, name it in `bus:untested(…)`. With --strict, the campaign fails instead.";
-        warn(terminal, &count(tally.seeds, "seed", "seeds"), info.verdict.warnings(), advice);
+        let seeds = count(tally.seeds, "seed", "seeds");
+        warn(terminal, &seeds, info.verdict.warnings(), "bus:untested(…)", "--strict, the campaign");
     }
 }
 
@@ -60,46 +65,59 @@ pub(super) fn some_of(items: impl ExactSizeIterator<Item = String>) -> String {
 
 /// Prints the last line: whether it passed. `seen` is what the property saw, if there is just one bug.
 pub(crate) fn write_verdict(terminal: &Terminal, tally: &Tally, seen: Option<&str>, info: &CampaignInfo<'_>) {
-    if !tally.failed.is_empty() {
-        let named = |result: &SeedResult| format!("{} ({})", result.seed, result.failed().unwrap_or_default());
-        let noun = if tally.failed.len() == 1 { "seed" } else { "seeds" };
-        let seen = seen.map(|seen| format!(": {seen}")).unwrap_or_default();
-        terminal.sentence(format_args!("{}: {noun} {}{seen}", bad("failed"), some_of(tally.failed.iter().map(named))));
+    if let Some((word, why)) = without_failure(tally, info) {
+        let style = match word {
+            "passed" => good,
+            "inconclusive" => bad,
+            _ => strong,
+        };
+        terminal.sentence(format_args!("{}: {why}", style(word)));
         return;
     }
-    let verdict = match info.verdict.conclusion {
+    let noun = if tally.failed.len() == 1 { "seed" } else { "seeds" };
+    if info.verdict.conclusion == Conclusion::Inconclusive {
+        let seeds = some_of(tally.failed.iter().map(|result| result.seed.to_string()));
+        terminal.sentence(format_args!("{}: {noun} {seeds} met a limit of the simulator", bad("inconclusive")));
+        return;
+    }
+    let named = |result: &SeedResult| format!("{} ({})", result.seed, result.failed().unwrap_or_default());
+    let seen = seen.and_then(|seen| seen.lines().next()).map(|seen| format!(": {seen}")).unwrap_or_default();
+    terminal.sentence(format_args!("{}: {noun} {}{seen}", bad("failed"), some_of(tally.failed.iter().map(named))));
+}
+
+/// The verdict in a word, and its reason; none if a seed has failed.
+pub(super) fn without_failure(tally: &Tally, info: &CampaignInfo<'_>) -> Option<(&'static str, String)> {
+    let seeds = count(tally.seeds, "seed", "seeds");
+    Some(match info.verdict.conclusion {
+        _ if !tally.failed.is_empty() => return None,
         // The rest of the run may fail.
         Conclusion::Passed if info.ended == CampaignEnd::StepReached => {
-            format!("{}: every property held until then", strong("stopped"))
+            ("stopped", "every property held until then".to_owned())
         }
-        Conclusion::Passed if tally.is_part => format!(
-            "{}: every property held in the {} of this partition; `dacapo bugs merge` judges the campaign",
-            good("passed"),
-            count(tally.seeds, "seed", "seeds")
+        Conclusion::Passed if tally.is_part => (
+            "passed",
+            format!("every property held in the {seeds} of this partition; `dacapo bugs merge` judges the campaign"),
         ),
-        Conclusion::Passed => {
-            format!("{}: every property held in {}", good("passed"), count(tally.seeds, "seed", "seeds"))
+        Conclusion::Passed => ("passed", format!("every property held in {seeds}")),
+        Conclusion::Interrupted => ("interrupted", "every property held until then".to_owned()),
+        _ if tally.seeds == 0 && tally.gaps.is_empty() => {
+            ("inconclusive", "no seed was completed; run it for longer".to_owned())
         }
-        Conclusion::Inconclusive if tally.seeds == 0 && tally.gaps.is_empty() => {
-            format!("{}: no seed was completed; run it for longer", bad("inconclusive"))
-        }
-        Conclusion::Inconclusive => match &info.verdict.untested[..] {
-            [] => format!("{}: not everything that can happen did happen; run more seeds", bad("inconclusive")),
+        _ => match &info.verdict.untested[..] {
+            [] => ("inconclusive", "not everything that can happen did happen; run more seeds".to_owned()),
             [first, others @ ..] => {
                 let others = if others.is_empty() { String::new() } else { format!(" ({} more)", others.len()) };
-                format!("{}: every property held, but {first}{others}", bad("inconclusive"))
+                ("inconclusive", format!("every property held, but {first}{others}"))
             }
         },
-        Conclusion::Interrupted => format!("{}: every property held until then", strong("interrupted")),
-        _ => return,
-    };
-    terminal.sentence(verdict);
+    })
 }
 
 fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
     let kinds = tally.faults.values().filter(|begun| **begun > 0).count() as u64;
     let faults = tally.faults.values().sum();
-    let checked = tally.checks.values().filter(|checks| **checks > 0).count();
+    let built_in = programs::flags(info.scenario).map_or(0, |_| programs::properties().len());
+    let checked = built_in + tally.checks.values().filter(|checks| **checks > 0).count();
     terminal.status(
         "tested",
         format_args!(
@@ -107,13 +125,15 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
             count(tally.operations, "operation", "operations"),
             count(faults, "fault", "faults"),
             count(kinds, "kind", "kinds"),
-            tally.checks.len(),
+            built_in + tally.checks.len(),
         ),
     );
     // Authors look for their own properties first.
     let own = scenarios::named(info.scenario).map(|scenario| scenario.properties()).unwrap_or_default();
     let own = own.iter().map(|property| property.name()).filter(|name| tally.checks.get(*name).is_some_and(|n| *n > 0));
     listed(terminal, "among them", own.map(str::to_owned));
+    tally.tested.print_answers(terminal);
+    tally.tested.print_incidents(terminal);
     if info.verbose {
         let reached = info.expected.iter().filter(|mark| tally.reached(mark.name)).count();
         terminal.status("coverage", format_args!("{reached} of {} marks reached", info.expected.len()));

@@ -3,7 +3,7 @@
 //! A worker is a process of its own, since SQLite's random generator and the panic hook are global to a process; and a
 //! session of its own, since a kernel that schedules by session would keep all workers on one core. It reads a
 //! [`CampaignConfig`] and then seeds from stdin, a JSON line each, and answers each seed with a line on stdout. It ends
-//! when its stdin is closed, so that no worker outlives its campaign.
+//! when its stdin is closed, and on Linux also in the middle of a run when its campaign is killed.
 
 use std::{
     io::{BufRead as _, Write as _},
@@ -20,6 +20,8 @@ use crate::{exit::Exit, scenarios, seed::Seed};
 pub(crate) fn run() -> anyhow::Result<Exit> {
     // Fails only for a process that leads its group already, such as a worker that was started by hand.
     let _ = rustix::process::setsid();
+    #[cfg(target_os = "linux")]
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
     let mut lines = std::io::stdin().lock().lines();
     let config = lines.next().context("a worker reads its orders from stdin; use `dacapo sim`")??;
     let config: CampaignConfig = serde_json::from_str(&config).context("cannot decode the order; use `dacapo sim`")?;

@@ -68,6 +68,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ExportArguments) -> anyhow::R
         let run = Run::open(&path).map_err(|error| Usage::error(error.to_string()))?;
         if arguments.filter.is_empty() {
             of_run(&run, arguments, format)?
+        } else if !run.has_bus() {
+            return Err(Usage::error("a filter selects events, and a run of programs has none; leave it out"));
         } else {
             of_log(terminal, Log::of_run(&run)?, arguments, format)?
         }
@@ -102,6 +104,7 @@ fn of_run(run: &Run, arguments: &ExportArguments, format: Format) -> anyhow::Res
         Format::Html => html::run(run, Some(&declared(arguments.money.as_deref())?))?,
         Format::Svg => svg::themed(&svg::run(run, arguments.rows), theme(arguments)),
         Format::JsonLines => lines::records(run),
+        Format::Dot if !run.has_bus() => dot::hosts(run),
         Format::Dot => {
             let steps: Vec<u64> = run.manifest.violation.iter().flat_map(|violation| violation.steps.clone()).collect();
             let mut log = Log::of_run(run)?;

@@ -6,7 +6,6 @@ use std::{
 };
 
 use anyhow::Context as _;
-use dacapo_harness::explain;
 use dacapo_reporting::{
     export,
     run::{self, Blamed, Fault, Manifest, Run},
@@ -48,9 +47,7 @@ pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Ru
     let outcome = runner.run(plan, &RunOptions { engine, keep: Keep::All, ..RunOptions::default() })?;
     commands.insert(0, ("repeat this run".to_owned(), replay.clone()));
     let mut manifest = recording::manifest(name, plan, engine, &outcome);
-    if let (Some(recorded), Some(violation)) = (&mut manifest.violation, &outcome.violation) {
-        recorded.tell(&explain(runner.scenario(), plan, &outcome.records, violation));
-    }
+    recording::explain_in(&mut manifest, runner.scenario(), plan, &outcome);
     let faults = manifest.faults.into_iter().map(|fault| Fault {
         needed: needed.iter().find(|(id, _)| *id == fault.id).map(|(_, needed)| *needed),
         ..fault

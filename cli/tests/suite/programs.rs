@@ -15,7 +15,7 @@ use serde_json::Value;
 use crate::support::{Scratch, code, dacapo, run, stderr, stdout};
 
 /// A directory with the programs' sources and workloads.
-fn scratch(test: &str) -> Scratch {
+pub(crate) fn scratch(test: &str) -> Scratch {
     let scratch = crate::support::scratch_for_programs(test);
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/programs");
     for file in fs::read_dir(sources).expect("is there").flatten() {
@@ -35,7 +35,7 @@ fn compiled(directory: &Path, flags: &[&str]) -> Option<()> {
 }
 
 /// The interpreter itself, not a script that looks for it.
-fn python() -> Option<String> {
+pub(crate) fn python() -> Option<String> {
     let asked = Command::new("python3").args(["-c", "import sqlite3, sys; print(sys.executable)"]).output();
     let path = asked.ok().filter(|output| output.status.success()).map(|output| stdout(&output).trim().to_owned());
     if path.is_none() {

@@ -146,7 +146,7 @@ fn the_story_is_the_same_everywhere_and_fits_a_terminal() {
         text.lines().last().is_some_and(|last| last.starts_with("failed: ") && last.contains(" holds -")),
         "{text}"
     );
-    has(&text, &["shrunk from 24 operations, 0 faults", ": customer-", ", of seed "]);
+    has(&text, &["shrunk from 24 operations, 0 faults", "s customer-", ", of seed "]);
     let id = project.bug();
     for (verb, exit) in [("bugs show", 0), ("replay", 1), ("blame", 1)] {
         has(&project.says(&format!("{verb} {id}"), exit), &[story]);
@@ -196,7 +196,7 @@ fn a_campaign_names_what_it_has_not_tested() {
         "workload.lua",
         &(asking(FILL) + &never.replace('>', ">=") + "bus:untested('Lost') bus:untested('/purses/*')"),
     );
-    assert!(project.says(&format!("{SIM} -n 3 --strict"), 0).lines().count() <= 7);
+    assert!(project.says(&format!("{SIM} -n 3 --strict"), 0).lines().count() <= 9);
 }
 
 #[test]
@@ -294,4 +294,46 @@ fn a_write_is_called_lost_only_if_no_rebuild_makes_it() {
     project.says(&format!("{SIM} -n 3"), 0);
     project.write("services/purses.lua", &(PURSES.to_owned() + &listener.replacen("purse-", "note-", 1)));
     has(&project.says(SIM, 1), &["writes note-ann", "lost in a rebuild"]);
+}
+
+#[test]
+fn a_bare_campaign_tests_the_project_of_its_folder_and_elsewhere_says_that_it_is_the_example() {
+    let project = Project::of("bare", PURSES, WORKLOAD);
+    let bare = SIM.replace(" --services services --workload workload.lua", "");
+    assert!(project.says(&format!("{bare} --no-shrink"), 1).contains("VIOLATED"));
+    assert!(project.says("sim bank --seeds 1", 0).contains("no_overdraft"));
+    fs::remove_file(project.0.join("workload.lua")).expect("is there");
+    assert!(stderr(&project.run("sim --seeds 1")).starts_with("this is the example"));
+}
+
+#[test]
+fn replay_takes_the_flags_of_the_campaign_and_both_list_the_requests() {
+    let project = Project::of("flags", PURSES, WORKLOAD);
+    let found = project.objects(&format!("{SIM} --no-shrink"), "seed").pop().expect("it ran");
+    let replay = SIM.replacen("sim", &format!("replay {}", found["seed"]), 1);
+    assert_eq!(project.objects(&replay, "summary")[0]["fingerprint"], found["fingerprint"]);
+    for report in [project.says(&replay, 1), project.says(SIM, 1)] {
+        assert!(report.lines().any(|line| line.starts_with("  At ") && line.contains("POST /purses/")), "{report}");
+        assert!(!report.contains("told above") && !report.contains("holds for"), "{report}");
+    }
+}
+
+#[test]
+fn a_campaign_that_is_interrupted_has_not_passed() {
+    use std::io::{BufRead as _, BufReader};
+    let scratch = Scratch::new("verdicts-interrupted");
+    let mut command = dacapo(scratch.path());
+    let piped = std::process::Stdio::piped;
+    let mut child = command
+        .args(["sim", "bank", "--time", "1h", "--junit", "out.xml"])
+        .stdout(piped())
+        .stderr(piped())
+        .spawn()
+        .unwrap();
+    // It listens for signals before it announces the campaign.
+    BufReader::new(child.stderr.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
+    rustix::process::kill_process(rustix::process::Pid::from_child(&child), rustix::process::Signal::TERM).unwrap();
+    let output = child.wait_with_output().unwrap();
+    assert!(code(&output) == 130 && !stdout(&output).contains("passed"), "{output:?}");
+    assert!(fs::read_to_string(scratch.join("out.xml")).unwrap().contains("<error message=\"interrupted: "));
 }

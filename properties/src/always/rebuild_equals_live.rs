@@ -11,6 +11,7 @@ use dacapo_core::{
     InstanceName, Key, Position, ServiceName, Timestamp, Version,
     digest::StableHasher,
     trace::{Check, How, Record, What},
+    underway,
     unordered::Unordered,
 };
 use std::hash::Hash as _;
@@ -33,6 +34,9 @@ pub const PROMISE: Promise = Promise {
                or after a restart; so are views at one position, and a rebuild delivers each event exactly once",
     source: "ARCHITECTURE.md, promise 9",
 };
+
+/// Of a state in a message.
+const VALUE_CHARS_MAX: usize = 150;
 
 /// A service, and whether it is its former release.
 type Release = (ServiceName, bool);
@@ -170,7 +174,7 @@ impl RebuildEqualsLive {
 
 impl fmt::Display for Seen {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x} at {} (incarnation {}", self.digest, self.instance, self.incarnation)?;
+        write!(f, "at {} (incarnation {}", self.instance, self.incarnation)?;
         if let Some(how) = self.how {
             write!(f, ", {how:?}")?;
         }
@@ -182,7 +186,33 @@ fn same(record: &Record, what: impl FnOnce() -> String, service: &ServiceName, f
     if now.digest == first.digest {
         return Ok(());
     }
-    PROMISE.broken(record, format!("{} of {service} has the digest {now}, but had {first}", what()), &[first.when])
+    let message = match (underway::value_of(now.digest), underway::value_of(first.digest)) {
+        (Some(is), Some(was)) if is != was => {
+            let [is, was] = where_they_differ([&is, &was]);
+            format!("{} of {service} is {is} {now}, but was {was} {first}", what())
+        }
+        _ => format!(
+            "{} of {service} has the digest {:016x} {now}, but had {:016x} {first}",
+            what(),
+            now.digest,
+            first.digest
+        ),
+    };
+    PROMISE.broken(record, message, &[first.when])
+}
+
+/// Two values as they are; long ones as texts that hold what is around their first difference.
+fn where_they_differ(values: [&str; 2]) -> [String; 2] {
+    let equal = values[0].chars().zip(values[1].chars()).take_while(|(one, other)| one == other).count();
+    let from = equal.saturating_sub(VALUE_CHARS_MAX / 3);
+    values.map(|value| {
+        if value.chars().count() <= VALUE_CHARS_MAX {
+            return value.to_owned();
+        }
+        let part: String =
+            value.chars().skip(from).take(VALUE_CHARS_MAX).map(|c| if c == '"' { '\'' } else { c }).collect();
+        format!("\"…{part}…\"")
+    })
 }
 
 #[cfg(test)]
@@ -210,6 +240,20 @@ mod tests {
             RebuildEqualsLive::default(),
             "the state of acc-1 at version 1 of accounts has the digest 000000000000004e at accounts-2",
         );
+    }
+
+    #[test]
+    fn states_that_differ_are_shown_as_values_where_these_were_kept() {
+        underway::keeping_values(|| {
+            let mut run = Run::new();
+            for (instance, digest, seats) in [("accounts-1", 77, [1, 2]), ("accounts-2", 78, [2, 1])] {
+                run.node(instance, applied_with(instance, "acc-1", 1, underway::digest_with_value(digest, &seats)));
+            }
+            run.fails(RebuildEqualsLive::default(), "of accounts is [2,1] at accounts-2");
+        });
+        let long = |last: u32| format!("{:?}", [vec![7; 200], vec![last]].concat());
+        let [one, other] = where_they_differ([&long(1), &long(2)]);
+        assert!(one.ends_with("7, 1]…\"") && other.ends_with("7, 2]…\"") && one.len() < 100, "{one} {other}");
     }
 
     #[test]

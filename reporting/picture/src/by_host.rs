@@ -202,7 +202,7 @@ impl<'a> ByHost<'a> {
 fn violated(violation: &Violation) -> Markup {
     html! {
         div.violated data-problem-mark="" {
-            b { (violation.property) " is violated: " (violation.sentence) }
+            b { (violation.property) " is violated" @if violation.has_sentence() { ": " (violation.sentence) } }
             p { (violation.seen()) }
         }
     }

@@ -406,7 +406,8 @@ impl<'a> Diagram<'a> {
             return html! {};
         }
         let y = self.y(window, self.run.point());
-        let label = format!("{}: {}", violation.property, violation.sentence);
+        let words = if violation.has_sentence() { &violation.sentence } else { violation.seen() };
+        let label = format!("{}: {words}", violation.property);
         let y = y + ROW / 2 + 8;
         // In bold letters.
         let width = text_width(&label) as i32 * 11 / 10 + 30;

@@ -24,10 +24,16 @@ pub fn head(run: &Run, base: Option<&str>) -> Markup {
                 p.crumbs { "Run of " (manifest.scenario) ", " (manifest.name) }
                 h1 { (violation.property) " " span.faint { "is violated" } }
                 div.card.bad.verdict {
-                    p.sentence { "Promised: " (violation.sentence) }
+                    @if violation.has_sentence() { p.sentence { "Promised: " (violation.sentence) } }
+                    @else { p.sentence { (violation.seen()) } }
                     @let story = violation.story();
-                    @if !story.is_empty() { ol.told { @for sentence in story { li { (sentence) } } } }
-                    p { (violation.seen()) }
+                    @if !story.is_empty() { ol.told { @for sentence in story {
+                        // What a program wrote is set in, below the line that it belongs to.
+                        @if sentence.starts_with(' ') { li.detail { (sentence) } } @else { li { (sentence) } }
+                    } } }
+                    @if violation.has_sentence() { p { (violation.seen()) } }
+                    @let timeline = violation.timeline();
+                    @if !timeline.is_empty() { p.faint { "Requests and faults:" } ul.told { @for line in timeline { li { (line) } } } }
                     @if !run.has_bus() { p.faint { "What leads to it is marked below." } }
                     @else if violation.steps.len() > 1 { p.faint { "What leads to it is at steps " (listed(&violation.steps)) "." } }
                     @if let Some(blamed) = &manifest.blamed { p.blame { "Decided " (blamed.text) "." } }

@@ -67,6 +67,11 @@ pub fn shortened(text: &str, chars_max: usize) -> String {
     text.chars().take(chars_max - tail - 1).chain(['…']).chain(text.chars().skip(all - tail)).collect()
 }
 
+/// Whether the sentence of a property says more than its name. An invariant in Lua has no sentence of its own.
+pub fn says_more(sentence: &str, property: &str) -> bool {
+    !sentence.contains(&format!("invariant {property}")) && !sentence.starts_with(&format!("{property} holds"))
+}
+
 /// The reverse of [`encoded`]; a `+` is a space where forms write addresses. None if it is not UTF-8.
 #[deprecated(note = "use `dacapo_core::uri::decoded`, or `decoded_field` for forms")]
 pub fn decoded(text: &str, form: bool) -> Option<String> {

@@ -1,8 +1,10 @@
-//! The complete causation graph for Graphviz.
+//! Graphs for Graphviz: the causes of events, or what the hosts of a run without a bus sent each other.
 
-use std::fmt::Write as _;
+use std::{collections::BTreeMap, fmt::Write as _};
 
-use crate::graph::Graph;
+use dacapo_core::trace::What;
+
+use crate::{graph::Graph, run::Run};
 
 /// Writes it.
 pub fn graph(graph: &Graph) -> String {
@@ -32,6 +34,24 @@ pub fn graph(graph: &Graph) -> String {
     }
     out.push_str("}\n");
     out
+}
+
+/// The hosts of a run of programs, with an edge for each kind of message, and how often it was sent.
+pub fn hosts(run: &Run) -> String {
+    let mut sent = BTreeMap::new();
+    for record in run.records.iter() {
+        if let What::Message { to, text } = &record.what {
+            *sent.entry((record.node.as_str(), to.as_str(), text.as_str())).or_insert(0_u64) += 1;
+        }
+    }
+    let mut out = String::from("digraph hosts {\n  node [shape=box, style=rounded, fontname=\"sans-serif\"];\n");
+    for ((from, to, text), times) in sent {
+        let [from, to, text] = [from, to, text].map(escaped);
+        let times = if times > 1 { format!(" ({times} times)") } else { String::new() };
+        // Writing to a text cannot fail.
+        let _ = writeln!(out, "  \"{from}\" -> \"{to}\" [label=\"{text}{times}\"];");
+    }
+    out + "}\n"
 }
 
 fn escaped(text: &str) -> String {

@@ -227,7 +227,8 @@ impl<S: Service> Instance<S> {
         if !self.config.record {
             return;
         }
-        let digest = self.states.get(&event.key).map_or(0, |entry| StableHasher::digest(0, &entry.state));
+        let state = self.states.get(&event.key).map(|entry| &entry.state);
+        let digest = state.map_or(0, |state| underway::digest_with_value(StableHasher::digest(0, state), state));
         self.record(What::Applied {
             service: self.name.clone(),
             instance: self.config.name.clone(),

@@ -179,7 +179,8 @@ impl<S: Service> Instance<S> {
         let gather = contribution.gather;
         self.view.place(&event.key, gather.clone(), contribution.value);
         if self.config.record {
-            self.record_viewed(event, StableHasher::digest(0, &self.view.gathered.get(&gather)));
+            let gathered = self.view.gathered.get(&gather);
+            self.record_viewed(event, underway::digest_with_value(StableHasher::digest(0, &gathered), &gathered));
         }
     }
 

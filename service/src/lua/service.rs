@@ -16,7 +16,10 @@ use std::{
 };
 
 use dacapo_core::{
-    Data, Event, EventType, Key, Position, ServiceName, digest::digest_of, trace::Check, underway::repeating,
+    Data, Event, EventType, Key, Position, ServiceName,
+    digest::digest_of,
+    trace::Check,
+    underway::{digest_with_value, repeating},
 };
 
 use super::{
@@ -357,7 +360,7 @@ impl Service for LuaService {
             // A digest walks all that was written; only a simulation looks at it.
             if self.settings.compares {
                 let values: Vec<_> = change.values.iter().filter(|(name, _)| !is_hidden(name)).collect();
-                digest = (!values.is_empty()).then(|| digest_of(0, &values));
+                digest = (!values.is_empty()).then(|| digest_with_value(digest_of(0, &values), &values));
             }
             if let Some(store) = &self.store {
                 store.follow(change, event);

@@ -13,6 +13,7 @@ use std::fmt;
 use dacapo_core::{
     Event, EventType, Key, Position, ServiceName, WallTime,
     call::{CallRequest, Served},
+    details::{Details as _, Encoding, RequestDetails},
 };
 use mlua::{IntoLuaMulti as _, Lua, MultiValue, Value as LuaValue};
 use serde::Deserialize;
@@ -57,7 +58,7 @@ pub struct Asked {
     /// The method.
     #[serde(default = "post")]
     pub method: Method,
-    /// The path, with its query.
+    /// The path, with its query. It carries the request's [details](dacapo_core::details).
     pub path: String,
     /// What is sent: any value; null sends nothing.
     #[serde(default)]
@@ -328,8 +329,49 @@ impl LuaWorkload {
     }
 }
 
-fn read(handler: &Handler, shown: &str, request: Value) -> Result<Asked, String> {
-    serde_json::from_value(request).map_err(|error| format!("{}: {shown}: {error}", handler.line))
+fn read(handler: &Handler, shown: &str, mut request: Value) -> Result<Asked, String> {
+    let wrong = |why: String| format!("{}: {shown}: {why}", handler.line);
+    let details = take_details(&mut request).map_err(wrong)?;
+    let mut asked: Asked = serde_json::from_value(request).map_err(|error| {
+        let more = if error.to_string().starts_with("unknown field") { ", `headers`, `text`, `form`" } else { "" };
+        wrong(format!("{error}{more}"))
+    })?;
+    details.write(&mut asked.path);
+    Ok(asked)
+}
+
+/// Takes `headers` out of a request, and makes its `text` or `form` the body.
+fn take_details(request: &mut Value) -> Result<RequestDetails, String> {
+    let mut details = RequestDetails::default();
+    let Value::Object(fields) = request else { return Ok(details) };
+    // An empty table may be taken for a list.
+    let table = |name: &str, value: Value| match value {
+        Value::Object(table) => Ok(table),
+        Value::Array(list) if list.is_empty() => Ok(serde_json::Map::new()),
+        _ => Err(format!("{name} is no table of names and values; write {name} = {{ [\"a-name\"] = \"a value\" }}")),
+    };
+    let text = |name: &str, value: Value| match value {
+        Value::String(text) => Ok(text),
+        Value::Number(_) | Value::Bool(_) => Ok(value.to_string()),
+        _ => Err(format!("{name} is a table; use a string")),
+    };
+    for (name, value) in
+        fields.remove("headers").map(|headers| table("headers", headers)).transpose()?.unwrap_or_default()
+    {
+        let value = text(&format!("the header {name}"), value)?;
+        details.headers.insert(name.to_ascii_lowercase(), value);
+    }
+    let body = match (fields.remove("text"), fields.remove("form"), fields.contains_key("body")) {
+        (None, None, _) => None,
+        (Some(body), None, false) => Some((Encoding::Text, text("text", body)?.into())),
+        (None, Some(form), false) => Some((Encoding::Form, table("form", form)?.into())),
+        _ => return Err("a request has one body; use one of body, text and form".to_owned()),
+    };
+    if let Some((encoding, body)) = body {
+        details.encoding = encoding;
+        fields.insert("body".to_owned(), body);
+    }
+    details.check().map(|()| details)
 }
 
 impl Clone for LuaWorkload {

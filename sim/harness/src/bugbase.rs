@@ -23,8 +23,9 @@ use crate::{
     shrink::{Kinds, Minimality},
 };
 
-/// The version of a bug's JSON form. In version 1 the engine `stack` was called `turmoil`.
-pub const VERSION: u32 = 2;
+/// The version of a bug's JSON form. In version 1 the engine `stack` was called `turmoil`; from version 3 on its plans
+/// may have details.
+pub const VERSION: u32 = 3;
 
 /// How a bug's id begins, so that nobody takes it for a seed.
 const ID_PREFIX: &str = "bug-";

@@ -5,12 +5,15 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use dacapo_core::ServiceName;
+use dacapo_core::{
+    ServiceName,
+    details::{self, Details as _, Encoding, RequestDetails},
+};
 use dacapo_properties::Operation;
 use dacapo_service::lua::Asked;
 use serde_json::{Value, json};
 
-use crate::simulation::Answer;
+use crate::simulation::{Answer, Attempt, Exchange};
 
 /// The operations of these requests, numbered from `first_id`. The error says which request is wrong, and why.
 pub fn operations(
@@ -37,8 +40,13 @@ pub fn operations(
             ));
         }
         if !path.starts_with('/') {
-            return Err(format!("the path {path:?} of request {place} does not begin with a slash"));
+            return Err(format!("the path {:?} of request {place} does not begin with a slash", details::text(&path)));
         }
+        let body = match body {
+            Value::Null => String::new(),
+            Value::String(text) if RequestDetails::read(&path).encoding == Encoding::Text => text,
+            body => body.to_string(),
+        };
         Ok(Operation {
             id: id(place),
             customer,
@@ -47,7 +55,7 @@ pub fn operations(
             service: (*service).clone(),
             method,
             path,
-            body: if body.is_null() { String::new() } else { body.to_string() },
+            body,
         })
     };
     (1..).zip(asked).map(operation).collect()
@@ -72,6 +80,22 @@ pub fn answer(answer: &Answer) -> Value {
         "body": value_of(&answer.body),
         "at_the_end": answer.at_the_end,
     })
+}
+
+/// The same with its headers, its times in seconds, and the attempts before it.
+pub fn exchange(exchange: &Exchange) -> Value {
+    let attempt = |Attempt { began, ended, status, error }: &Attempt| json!({ "began": began.as_secs_f64(), "ended": ended.as_secs_f64(), "status": status, "error": error });
+    let mut headers = serde_json::Map::new();
+    for (name, value) in &exchange.headers {
+        let before = headers.get(name).and_then(Value::as_str).map(|before| format!("{before}, "));
+        headers.insert(name.clone(), (before.unwrap_or_default() + value).into());
+    }
+    let mut shown = answer(exchange);
+    shown["headers"] = headers.into();
+    shown["began"] = exchange.began.as_secs_f64().into();
+    shown["ended"] = exchange.ended.as_secs_f64().into();
+    shown["unanswered"] = exchange.unanswered.iter().map(attempt).collect();
+    shown
 }
 
 /// A text that lives as long as the process, as names of scenarios and promises do. A process sees few of them.

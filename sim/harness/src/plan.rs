@@ -4,6 +4,8 @@
 //! generating it again. Random draws *during* a run depend on the plan's seed and on identities only
 //! ([`stateless`](crate::draw::stateless)), so that removing an item changes no timing of others.
 
+mod details;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
@@ -13,6 +15,7 @@ use dacapo_core::{Limits, NodeName, planted::Bug};
 use dacapo_properties::{Operation, Scenario};
 use serde::{Deserialize, Serialize};
 
+pub use self::details::PlanDetails;
 use crate::{
     cast::Cast,
     draw::Stream,
@@ -22,9 +25,9 @@ use crate::{
     swarm,
 };
 
-/// The version of the plan's JSON form. A plan of version 1 is read as it is; the version tells on which
-/// [engine](crate::Engines::of_plan) it runs.
-pub const VERSION: u32 = 2;
+/// The version of the plan's JSON form. Older plans run as they did: the version tells on which
+/// [engine](crate::Engines::of_plan), and whether [programs are waited for](Plan::ready_within).
+pub const VERSION: u32 = 3;
 
 /// Schemas that a store had before the present one, numbered from 1: a run may begin with a file of each.
 pub const FORMER_SCHEMAS: i32 = 5;
@@ -245,14 +248,14 @@ impl Settings {
 }
 
 /// Which former schema the store of a run has, if one.
-fn older_schema(seed: u64) -> Option<i32> {
+fn older_schema(seed: u64, is_needed: bool) -> Option<i32> {
     let mut stream = Stream::new(seed, "older store");
-    stream.chance(OLDER_PERMILLE).then(|| stream.between(1, FORMER_SCHEMAS as u64) as i32)
+    (stream.chance(OLDER_PERMILLE) || is_needed).then(|| stream.between(1, FORMER_SCHEMAS as u64) as i32)
 }
 
 /// What customers do and what goes wrong.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "details::Written", into = "details::Written")]
 pub struct Plan {
     /// [`VERSION`], or a former one.
     pub version: u32,
@@ -260,7 +263,8 @@ pub struct Plan {
     pub seed: u64,
     /// The scenario's name.
     pub scenario: String,
-    /// The profile's name.
+    /// The profile's name. Behind it travel the [details](Self::details), if any were set;
+    /// [`profile_name`](Self::profile_name) is without them.
     pub profile: String,
     /// Everything else about the run.
     pub settings: Settings,
@@ -271,15 +275,15 @@ pub struct Plan {
     /// What goes wrong.
     pub faults: Vec<Fault>,
     /// A planted bug, for the harness's own test.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bug: Option<Bug>,
 }
 
 /// Why a plan cannot be carried out.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PlanError {
-    /// Not JSON of a plan.
-    #[error("this is not a plan: {0}; use a file that `dacapo sim --report` or `dacapo shrink` has written")]
+    /// It is not JSON of a plan, or cannot be carried out for a reason that has no variant of its own, such as a program
+    /// that does not start. The text says why, and what to do.
+    #[error("{0}")]
     Malformed(String),
     /// Of another version.
     #[error("the plan has version {0}, but this program reads versions up to {VERSION}; use the program that wrote it")]
@@ -352,7 +356,8 @@ impl Plan {
         let mut mask = swarm::mask(seed, profile);
         mask.retain(|family, _| on_disk || !family.is_of_disk());
         mask.retain(|family, _| !family.is_of_outsides() || !scenario.calls().is_empty());
-        settings.older = (on_disk && scenario.past().is_none()).then(|| older_schema(seed)).flatten();
+        let must_migrate = profile.family_permille >= 1_000 && mask.contains_key(&Family::MigrationCutShort);
+        settings.older = (on_disk && scenario.past().is_none()).then(|| older_schema(seed, must_migrate)).flatten();
         mask.retain(|family, _| settings.older.is_some() || *family != Family::MigrationCutShort);
         // A bus that demands tokens is the better place for a stranger.
         settings.guarded |= mask.contains_key(&Family::HostileClient)
@@ -439,7 +444,11 @@ impl Plan {
         struct Versioned {
             version: u32,
         }
-        let malformed = |error: serde_json::Error| PlanError::Malformed(error.to_string());
+        let malformed = |error: serde_json::Error| {
+            PlanError::Malformed(format!(
+                "this is not a plan: {error}; use a file that `dacapo sim --report` or `dacapo shrink` has written"
+            ))
+        };
         let Versioned { version } = serde_json::from_str(text).map_err(malformed)?;
         if !(1..=VERSION).contains(&version) {
             return Err(PlanError::Version(version));
@@ -460,6 +469,7 @@ impl Plan {
         self.check_settings()?;
         let cast = Cast::of(scenario, self.settings.customers);
         self.check_operations(&cast)?;
+        self.check_details(scenario)?;
         crate::engine::releases::check(self, scenario)?;
         self.check_faults(&cast)
     }

@@ -5,14 +5,27 @@ use dacapo_picture::{
     run::{self, Fault, Manifest, Operation, Violation, Way},
     words,
 };
+use dacapo_properties::Scenario;
 
 use crate::{
     cast,
     engine::Engine,
+    explain,
     fault::{self, Harm, Trigger},
     plan::Plan,
     run::Outcome,
 };
+
+/// Adds to the violation of a manifest what led to it. The outcome has all records of its run.
+#[doc(hidden)]
+pub fn explain_in(manifest: &mut Manifest, scenario: &dyn Scenario, plan: &Plan, outcome: &Outcome) {
+    let (Some(recorded), Some(violation)) = (&mut manifest.violation, &outcome.violation) else { return };
+    recorded.tell(&explain::explain(scenario, plan, &outcome.records, violation));
+    recorded.list(&explain::timeline(scenario, plan, &outcome.records, violation));
+    if !run::has_bus(&outcome.records) {
+        recorded.steps = explain::listed_steps(scenario, plan, &outcome.records, violation);
+    }
+}
 
 /// Describes a run of a plan. Where the code comes from, and which commands repeat the run, is for the caller to add.
 pub fn manifest(name: String, plan: &Plan, engine: Engine, outcome: &Outcome) -> Manifest {
@@ -28,7 +41,7 @@ pub fn manifest(name: String, plan: &Plan, engine: Engine, outcome: &Outcome) ->
         name,
         seed: plan.seed,
         scenario: plan.scenario.clone(),
-        profile: plan.profile.clone(),
+        profile: plan.profile_name().to_owned(),
         engine: engine.name().to_owned(),
         bug: plan.bug.map(|bug: Bug| bug.name().to_owned()),
         fingerprint: outcome.fingerprint.to_string(),
@@ -83,7 +96,7 @@ fn clock_of(harm: &Harm) -> Option<String> {
 
 fn operation_of(operation: &dacapo_properties::Operation) -> Operation {
     let method = format!("{:?}", operation.method).to_uppercase();
-    let text = format!("{} {method} {} {}", operation.service, operation.path, operation.body);
+    let text = format!("{} {method} {} {}", operation.service, operation.target(), operation.body);
     Operation {
         id: operation.id,
         at_us: operation.at_us,

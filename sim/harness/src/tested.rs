@@ -1,5 +1,7 @@
 //! What runs have tested at all. A campaign whose requests reach nothing passes every property.
 
+mod traffic;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, PoisonError},
@@ -17,7 +19,8 @@ use dacapo_service::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{run::RunOptions, simulation::INSPECTIONS_FROM};
+use self::traffic::{Counter, Traffic};
+use crate::{report::Printer, run::RunOptions, simulation::INSPECTIONS_FROM};
 
 /// The routes of each service of a scenario. Those of programs are not known.
 pub(crate) fn routes(scenario: &dyn Scenario) -> BTreeMap<ServiceName, Vec<Route>> {
@@ -36,6 +39,14 @@ pub struct Tested {
     nowhere: Option<String>,
     /// Each handler, and each route but those that only read: whether it was called.
     called: BTreeMap<String, bool>,
+    /// Whether any request succeeded that changes something.
+    #[serde(default)]
+    changed: bool,
+    /// The first such request that did not, with its answer.
+    #[serde(default)]
+    change_refused: Option<String>,
+    #[serde(default)]
+    traffic: Traffic,
 }
 
 impl Tested {
@@ -47,17 +58,55 @@ impl Tested {
         for (name, called) in &other.called {
             *self.called.entry(name.clone()).or_default() |= called;
         }
+        self.changed |= other.changed;
+        self.change_refused = self.change_refused.take().or_else(|| other.change_refused.clone());
+        self.traffic.add(&other.traffic);
     }
 
     /// What is wrong with the requests, in sentences. More seeds do not help against it.
     pub fn in_vain(&self) -> Vec<String> {
-        let refused = self.refused.iter().filter(|_| !self.succeeded);
-        self.nowhere.iter().cloned().chain(refused.map(|first| format!("no request succeeded ({first})"))).collect()
+        self.nowhere.iter().cloned().chain(self.no_success()).collect()
     }
 
     /// The first request for which there is no route, if that is all that is wrong with the requests.
     pub(crate) fn only_unrouted(&self) -> Option<&String> {
-        self.nowhere.as_ref().filter(|_| self.succeeded)
+        self.nowhere.as_ref().filter(|_| self.succeeded && self.no_success().is_none())
+    }
+
+    fn no_success(&self) -> Option<String> {
+        match (&self.refused, &self.change_refused) {
+            (Some(first), _) if !self.succeeded => Some(format!("no request succeeded ({first})")),
+            (_, Some(first)) if !self.changed => Some(format!("no request that changes something succeeded ({first})")),
+            _ => None,
+        }
+    }
+
+    /// Says so if no two requests were ever under way at once.
+    pub(crate) fn never_overlapped(&self) -> Option<String> {
+        self.traffic.never_overlapped()
+    }
+
+    /// The hosts that were not ready when the time of a plan began, in sentences.
+    pub(crate) fn not_ready(&self) -> impl Iterator<Item = String> {
+        self.traffic.not_ready()
+    }
+
+    /// Prints the answers by route and status, and how many requests overlapped.
+    #[doc(hidden)]
+    pub fn print_answers(&self, out: &dyn Printer) {
+        self.traffic.print_answers(out);
+    }
+
+    /// Prints the calls that the simulator refused, and how programs ended by themselves.
+    #[doc(hidden)]
+    pub fn print_incidents(&self, out: &dyn Printer) {
+        self.traffic.print_incidents(out);
+    }
+
+    /// The same figures for programs.
+    #[doc(hidden)]
+    pub fn traffic(&self) -> &impl Serialize {
+        &self.traffic
     }
 
     /// What was never called, in sentences.
@@ -80,8 +129,11 @@ struct Watched {
     /// The types that each service takes: whether one was delivered.
     types: BTreeMap<ServiceName, BTreeMap<EventType, bool>>,
     asked: BTreeSet<(ServiceName, &'static str, &'static str)>,
-    /// Method and path by operation, until one has succeeded.
-    open: BTreeMap<u64, String>,
+    /// Method and path by operation, and whether it changes something; until such an operation has succeeded.
+    open: BTreeMap<u64, (String, bool)>,
+    counter: Counter,
+    /// How many runs have begun. A plan that is verified runs twice, and counts once.
+    runs: u32,
     tested: Tested,
 }
 
@@ -102,7 +154,8 @@ impl Tester {
     /// What was tested since it was last asked.
     pub fn take(&self) -> Tested {
         let mut watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Watched { routes, exempt, types, asked, mut tested, .. } = std::mem::take(&mut *watched);
+        let Watched { routes, exempt, types, asked, mut tested, counter, .. } = std::mem::take(&mut *watched);
+        tested.traffic = counter.into_traffic();
         for (service, types) in types {
             let types =
                 types.into_iter().filter(|(taken, _)| !taken.is_reserved() && !is_exempt(&exempt, taken.as_str()));
@@ -128,6 +181,11 @@ fn is_exempt(exempt: &[String], name: &str) -> bool {
 
 impl Watched {
     fn observe(&mut self, record: &Record) {
+        self.runs += u32::from(record.step == 1);
+        if self.runs > 1 {
+            return;
+        }
+        self.counter.observe(record);
         match &record.what {
             What::FrameSent { frame: Frame::ToBus(frame), .. } => {
                 // A hostile client names services, too.
@@ -152,29 +210,44 @@ impl Watched {
                 }
             }
             What::OperationSent { operation, attempt: 1, service, method, path, .. } => {
-                self.route(service, method, path);
-                if !self.tested.succeeded && *operation < INSPECTIONS_FROM {
-                    self.open.insert(*operation, format!("{method} {path}"));
+                let path = path.split_once('?').map_or(path.as_str(), |(path, _)| path);
+                let route = self.route(service, method, path);
+                self.counter.name(*operation, service, method, route, path);
+                if !self.tested.changed && *operation < INSPECTIONS_FROM {
+                    let changes = method != "GET" && !is_exempt(&self.exempt, path);
+                    self.open.insert(*operation, (format!("{method} {path}"), changes));
                 }
             }
             What::OperationAnswered { operation, status, .. } => match self.open.remove(operation) {
-                Some(_) if (200..400).contains(status) => self.tested.succeeded = true,
-                Some(asked) => drop(self.tested.refused.get_or_insert_with(|| format!("{asked} got {status}"))),
+                Some((_, changes)) if (200..400).contains(status) => {
+                    self.tested.succeeded = true;
+                    self.tested.changed |= changes;
+                }
+                Some((asked, changes)) => {
+                    let got = || format!("{asked} got {status}");
+                    self.tested.refused.get_or_insert_with(got);
+                    if changes {
+                        self.tested.change_refused.get_or_insert_with(got);
+                    }
+                }
                 None => {}
             },
             _ => {}
         }
     }
 
-    fn route(&mut self, service: &ServiceName, method: &str, path: &str) {
-        let Some(routes) = self.routes.get(service) else { return };
-        let path = path.split_once('?').map_or(path, |(path, _)| path);
+    /// Notes that the route of a request was called, and returns it; none if it is not known.
+    fn route(&mut self, service: &ServiceName, method: &str, path: &str) -> Option<&'static str> {
+        let routes = self.routes.get(service)?;
         let known = routes.iter().map(|route| route.method).find(|known| method_name(*known) == method);
         if let Ok((route, _)) = resolve(routes, known, path, "") {
             self.asked.insert((service.clone(), method_name(route.method), route.path));
-        } else if !is_exempt(&self.exempt, path) {
+            return Some(route.path);
+        }
+        if !is_exempt(&self.exempt, path) {
             self.tested.nowhere.get_or_insert_with(|| format!("{service} has no route for {method} {path}"));
         }
+        None
     }
 }
 
@@ -189,6 +262,7 @@ mod tests {
             refused: Some("POST /a got 400".to_owned()),
             nowhere: None,
             called: [("a".to_owned(), a), ("b".to_owned(), b)].into(),
+            ..Tested::default()
         };
         let mut sum = run(false, false, true);
         assert_eq!(sum.in_vain(), ["no request succeeded (POST /a got 400)"]);

@@ -6,18 +6,22 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-use dacapo_core::trace::{Record, What};
+use dacapo_core::{
+    Timestamp,
+    trace::{InProgram, Record, What},
+};
 use dacapo_harness::{
     Outcome, Plan, PlanError, RunOptions, Runner,
     engine::{Carried, phases},
-    recorder::Recorder,
+    recorder::{Keep, Recorder},
 };
 use dacapo_properties::{Judge, Scenario, Violation};
 
 use crate::{
-    ends::Ends,
     fork_server::{ForkServer, ForkServerError},
-    run_request::{Ending, HostSpec, Line, RunRequest},
+    refusals::Refusals,
+    run_request::{Ending, Exit, HostSpec, Line, RunRequest},
+    runner::{EVERYTHING_ENDS, KEEPS_RUNNING, STARTS_AGAIN},
     supervisor::supervise,
 };
 
@@ -47,6 +51,28 @@ impl<S: Scenario> Engine<S> {
         self.servers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn request(&self, plan: Plan, options: &RunOptions) -> RunRequest {
+        RunRequest {
+            hosts: self.hosts.clone(),
+            inspections: phases::inspections(&self.scenario, &plan),
+            branch: options.branch.map(|branch| (branch.after_step, branch.seed)),
+            settle_us: self.settle_us,
+            client: self.client,
+            plan,
+        }
+    }
+
+    /// How a program ends with an error if the plan has no faults; none if none does.
+    fn exit_without_faults(&self, plan: &Plan) -> Result<Option<Exit>, ForkServerError> {
+        let mut details = plan.details();
+        details.ready_within_us = Some(plan.ready_within().as_micros() as u64);
+        let mut calm = Plan { faults: Vec::new(), ..plan.clone() };
+        calm.set_details(&details);
+        let mut recorder = Recorder::new(Judge::without_bus(Vec::new()), Keep::None, None, None);
+        let run = self.carry_out(&self.request(calm, &RunOptions::default()), &mut recorder)?;
+        Ok(if let Some(Ending::Exited(exit)) = run.ending { Some(exit) } else { None })
+    }
+
     /// Sends the request, and gives each record to the recorder, which may have seen enough before the end.
     fn carry_out(&self, request: &RunRequest, recorder: &mut Recorder) -> Result<Run, ForkServerError> {
         let server = self.servers().pop();
@@ -57,7 +83,7 @@ impl<S: Scenario> Engine<S> {
         socket.write_all(&text)?;
         let mut run = Run::default();
         let mut lines = BufReader::new(socket);
-        let mut line = String::new();
+        let (mut line, mut without_faults) = (String::new(), None);
         while !recorder.is_closed() {
             line.clear();
             if lines.read_line(&mut line)? == 0 {
@@ -66,11 +92,20 @@ impl<S: Scenario> Engine<S> {
             match Line::decode(&line).map_err(std::io::Error::from)? {
                 Line::Record(Record { at, node, what, .. }) => {
                     run.now_us = at.0;
-                    run.count(&what);
-                    run.ends.see(&node, &what);
+                    run.count(&what, node.as_str());
+                    run.refusals.see(&node, &what);
                     recorder.record(at, &node, what);
                 }
                 Line::End(at_us, ending) => {
+                    // Most runs have some fault. It excuses no exit that happens without it, too.
+                    if let Ending::Exited(exit @ Exit { after_fault: true, .. }) = &ending {
+                        if without_faults.is_none() {
+                            without_faults = Some(self.exit_without_faults(&request.plan)?);
+                        }
+                        if !without_faults.iter().flatten().any(|other| is_alike(exit, other)) {
+                            continue;
+                        }
+                    }
                     run.now_us = at_us;
                     run.ending = Some(ending);
                     break;
@@ -83,24 +118,49 @@ impl<S: Scenario> Engine<S> {
     }
 }
 
+/// Whether two exits are the same but for numbers, such as times and ids.
+fn is_alike(one: &Exit, other: &Exit) -> bool {
+    let words = |exit: &Exit| exit.said.replace(|letter: char| letter.is_ascii_digit(), "");
+    (&one.service, one.code, words(one)) == (&other.service, other.code, words(other))
+}
+
+/// A program that ends more often is the likely reason why nothing is answered.
+const EXITS_OFTEN: u64 = 5;
+
 /// What is known of a run besides its records.
 #[derive(Debug, Default)]
 struct Run {
     now_us: u64,
     ending: Option<Ending>,
-    /// Operations that have begun and not ended, with their attempts.
-    open: BTreeMap<u64, u32>,
+    /// Operations that have begun and not ended.
+    open: BTreeMap<u64, Open>,
     ended: BTreeSet<u64>,
     succeeded: u64,
     refused: u64,
     skipped: u64,
-    ends: Ends,
+    /// How often each host has ended with an error, and how it did so last.
+    exits: BTreeMap<String, (u64, String)>,
+    refusals: Refusals,
+}
+
+#[derive(Debug, Default)]
+struct Open {
+    request: String,
+    attempts: u32,
+    /// What became of the last attempt that has ended.
+    error: Option<String>,
 }
 
 impl Run {
-    fn count(&mut self, what: &What) {
+    fn count(&mut self, what: &What, node: &str) {
         match what {
-            What::OperationSent { operation, attempt, .. } => drop(self.open.insert(*operation, *attempt)),
+            What::OperationSent { operation, attempt, method, path, .. } => {
+                let open = self.open.entry(*operation).or_default();
+                (open.request, open.attempts) = (format!("{method} {path}"), *attempt);
+            }
+            What::OperationUnknown { operation, error, .. } => {
+                self.open.entry(*operation).or_default().error = error.lines().next().map(str::to_owned);
+            }
             What::OperationAnswered { operation, status, .. } => {
                 self.open.remove(operation);
                 self.ended.insert(*operation);
@@ -110,25 +170,29 @@ impl Run {
                 self.ended.insert(*operation);
                 self.skipped += 1;
             }
+            What::Program(exit @ InProgram::Exited { .. }) => {
+                let (times, how) = self.exits.entry(node.to_owned()).or_default();
+                (*times, *how) = (*times + 1, exit.to_string());
+            }
             _ => {}
         }
     }
 
-    fn stuck(&self, request: &RunRequest, why: &str) -> Violation {
-        let tried =
-            self.open.iter().map(|(id, attempts)| format!("operation {id} has no answer after {attempts} attempts"));
+    /// Why not everything has ended; `locks` says who waits for one.
+    fn stuck(&self, request: &RunRequest, locks: &str) -> String {
+        let often =
+            self.exits.iter().filter(|(_, (times, _))| *times > EXITS_OFTEN).max_by_key(|(_, (times, _))| times);
+        let often = often.map(|(host, (times, how))| format!("{host} has ended {times} times, and {how}"));
+        // Within quotation marks, what the last attempt met makes no other kind of failure.
+        let open = self.open.iter().next().map(|(id, Open { request, attempts, error })| {
+            let last = error.as_ref().map(|error| format!(" (the last: {error:?})")).unwrap_or_default();
+            format!("operation {id} has no answer after {attempts} attempts at {request}{last}")
+        });
         let all = request.plan.operations.iter().chain(&request.inspections).map(|operation| operation.id);
-        let never = all.filter(|id| !self.open.contains_key(id) && !self.ended.contains(id));
-        let never = never.map(|id| format!("operation {id} was never tried"));
-        let why = Some(why.to_owned()).filter(|why| !why.is_empty());
-        let ends = self.ends.words().into_iter();
-        Violation {
-            property: "everything_ends",
-            sentence: "once faults stop, every operation is answered within the bound",
-            step: 0,
-            message: ends.chain(tried.chain(never).take(3)).chain(why).collect::<Vec<_>>().join("; "),
-            steps: Vec::new(),
-        }
+        let never =
+            || all.clone().find(|id| !self.ended.contains(id)).map(|id| format!("operation {id} was never tried"));
+        let locks = Some(locks.to_owned()).filter(|locks| !locks.is_empty());
+        often.into_iter().chain(open.or_else(never)).chain(locks).collect::<Vec<_>>().join("; ")
     }
 }
 
@@ -139,37 +203,53 @@ impl<S: Scenario> Runner for Engine<S> {
 
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
         plan.check(&self.scenario)?;
-        let request = RunRequest {
-            plan: plan.clone(),
-            hosts: self.hosts.clone(),
-            inspections: phases::inspections(&self.scenario, plan),
-            branch: options.branch.map(|branch| (branch.after_step, branch.seed)),
-            settle_us: self.settle_us,
-            client: self.client,
-        };
+        let request = self.request(plan.clone(), options);
         let judge = Judge::without_bus(self.scenario.properties());
         let mut recorder =
             Recorder::new(judge, options.keep, options.until, options.tamper.clone()).tapped_by(options.tap.clone());
         let run = self.carry_out(&request, &mut recorder);
         let run = run.unwrap_or_else(|error| panic!("{error}"));
         let (mut panicked, mut stuck) = (false, false);
+        let violation =
+            |(property, sentence), step, message| Violation { property, sentence, step, message, steps: Vec::new() };
+        let step = recorder.step();
         match &run.ending {
-            Some(Ending::Panicked(node, how)) if !recorder.is_closed() => {
+            None => {}
+            Some(Ending::Done) => recorder.finish(),
+            Some(Ending::Panicked(node, how)) => {
                 panicked = true;
-                recorder.accuse(phases::panicked(recorder.step(), format!("{node}: {how}")));
+                recorder.accuse(phases::panicked(step, format!("{node}: {how}")));
             }
-            Some(Ending::Stuck(why)) if !recorder.is_closed() => {
+            Some(Ending::Exited(Exit { host, code, said, .. })) => {
+                let said = if said.is_empty() { String::new() } else { format!(": {said}") };
+                recorder.accuse(violation(
+                    KEEPS_RUNNING,
+                    step,
+                    format!("{host} ended by itself with code {code}{said}"),
+                ));
+            }
+            Some(Ending::DoesNotRestart(how)) => recorder.accuse(violation(STARTS_AGAIN, step, how.clone())),
+            Some(Ending::Stuck(locks)) => {
                 recorder.finish();
                 stuck = true;
-                if recorder.violation().is_none() {
-                    recorder.accuse(run.stuck(&request, why));
-                }
+                recorder.accuse(violation(EVERYTHING_ENDS, 0, run.stuck(&request, locks)));
             }
-            Some(Ending::Done) => recorder.finish(),
-            _ => {}
+            Some(Ending::Unusable(why)) => match run.refusals.excuse(why) {
+                Some(excuse) => recorder.accuse(phases::beyond_limits(step, excuse)),
+                None => return Err(PlanError::Malformed(why.clone())),
+            },
+            Some(Ending::BeyondLimits(why)) => {
+                recorder.accuse(phases::beyond_limits(step, format!("at {}, {why}", Timestamp(run.now_us))));
+            }
+        }
+        let mut recorded = recorder.into_parts();
+        if let Some(violation) = recorded.violation.as_deref_mut().filter(|it| it.property != phases::BEYOND_LIMITS)
+            && let Some(excuse) = run.refusals.excuse(&format!("{}: {}", violation.property, violation.message))
+        {
+            *violation = phases::beyond_limits(violation.step, excuse);
         }
         let carried = Carried {
-            recorded: recorder.into_parts(),
+            recorded,
             simulated_us: run.now_us,
             events: 0,
             operations: (run.succeeded, run.refused, run.skipped),

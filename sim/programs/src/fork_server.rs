@@ -55,7 +55,8 @@ impl ForkServer {
         let mut command = Command::new(std::env::current_exe()?);
         let (name, value) = PRELOAD.split_once('=').unwrap_or_default();
         command.env_clear().env(name, value).env(VARIABLE, format!("call:{entry}")).env(SUPERVISE, what.to_string());
-        command.stdin(Stdio::null());
+        // Ctrl-C is for the caller, which may still want to finish its run. The server ends when its socket does.
+        command.stdin(Stdio::null()).process_group(0);
         let fds = [(file.as_raw_fd(), LIBRARY_FD), (theirs.as_raw_fd(), REQUESTS_FD)];
         // SAFETY: the closure runs between `fork` and `exec`, where it must not allocate or lock. It only makes the
         // system calls `dup2` and `personality` and reads `errno`; `file` and `theirs` stay open until `spawn` has
@@ -108,13 +109,16 @@ extern "C" fn serve() -> libc::c_int {
     // SAFETY: `ForkServer::start` put the socket at this number before `exec`. `serve` runs once, and nothing else in
     // this process owns the number.
     let requests = unsafe { OwnedFd::from_raw_fd(REQUESTS_FD) };
-    stay_on_one_processor();
     while let Some(socket) = next(&requests) {
         // SAFETY: the program's `main` never ran here and `serve` starts no thread, so no other thread holds a lock
         // that the child needs. This assumes that no constructor of the executable or its libraries has started one.
         match unsafe { libc::fork() } {
             0 => {
                 drop(requests);
+                stay_on_one_processor();
+                // SAFETY: `SIG_IGN` is no handler. When the caller has seen enough and closes the socket, the supervisor
+                // gets an error, and still removes the disks of its run.
+                unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
                 supervise(UnixStream::from(socket));
                 // SAFETY: `_exit` takes a number and ends the child at once. It runs no exit handlers, which belong to
                 // the fork server.

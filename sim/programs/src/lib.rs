@@ -49,8 +49,6 @@ mod customers;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 mod disk;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
-mod ends;
-#[cfg(all(target_os = "linux", not(elsewhere)))]
 mod engine;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 #[allow(unsafe_code, reason = "functions travel to other processes of this program; each block says why it is right")]
@@ -60,6 +58,8 @@ mod file;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 #[allow(unsafe_code, reason = "it splits processes in two; each block says why it is right")]
 mod fork_server;
+#[cfg(all(target_os = "linux", not(elsewhere)))]
+mod refusals;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 mod supervisor;
 
@@ -73,8 +73,8 @@ pub use dacapo_harness::{
     self,
     fault::Family,
     simulation::{
-        Always, Answer, CheckError, Checked, Eventually, Failure, Faults, Planned, SetupError, Shape, Sometimes, Which,
-        at, plan, seed, seeds,
+        Always, Answer, Attempt, CheckError, Checked, Eventually, Exchange, Failure, Faults, Planned, SetupError,
+        Shape, Sometimes, Which, at, plan, seed, seeds,
     },
 };
 pub use dacapo_properties::{self, Operation, scenario::Draw};
@@ -83,7 +83,7 @@ pub use self::{
     error::{FileError, ForkServerError},
     program::{Program, executable, program, try_executable},
     promise::{Promise, Seen, promise},
-    runner::{ProgramRunner, draw},
+    runner::{BUILT_IN_PROPERTIES, ProgramRunner, can_meet, draw},
     simulation::Simulation,
 };
 
@@ -94,7 +94,7 @@ pub use self::error::ForkServerError as StageError;
 /// Everything that a test of programs needs.
 pub mod prelude {
     pub use crate::{
-        Draw, Family, Faults, Operation, Program, Seen, Shape, Simulation, at, executable, plan, program, promise,
-        seed, seeds,
+        Draw, Exchange, Family, Faults, Operation, Program, Seen, Shape, Simulation, at, executable, plan, program,
+        promise, seed, seeds,
     };
 }

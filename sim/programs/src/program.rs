@@ -21,8 +21,12 @@ pub struct Program {
     code: CodeSpec,
     variables: Vec<(String, String)>,
     files: Vec<(PathBuf, Vec<u8>)>,
+    copies: Vec<(PathBuf, PathBuf)>,
+    directory: Option<PathBuf>,
     shares_files: bool,
     port: Option<u16>,
+    probe: Option<String>,
+    may_exit: bool,
 }
 
 /// A program whose `main` this test can call: `program("shop", 2, shop::main)`. Each life of a host is a process of its
@@ -71,7 +75,20 @@ impl Program {
     #[track_caller]
     fn new(name: &str, instances: usize, code: CodeSpec) -> Self {
         let name = ServiceName::of(name);
-        Self { name, instances, code, variables: Vec::new(), files: Vec::new(), shares_files: false, port: None }
+        let (variables, files, copies, directory, port, probe) = Default::default();
+        Self {
+            name,
+            instances,
+            code,
+            variables,
+            files,
+            copies,
+            directory,
+            shares_files: false,
+            port,
+            probe,
+            may_exit: false,
+        }
     }
 
     /// Sets an environment variable. The program sees no others.
@@ -103,6 +120,39 @@ impl Program {
         self
     }
 
+    /// Copies a file or a folder of the real machine to this path of the disk before each run. A relative `path` starts
+    /// at the program's [directory](Self::directory).
+    #[must_use]
+    pub fn copy(mut self, source: impl AsRef<Path>, path: impl Into<PathBuf>) -> Self {
+        self.copies.push((path.into(), absolute(source.as_ref())));
+        self
+    }
+
+    /// The working directory; it is made if it does not exist. A relative path starts at the current directory.
+    ///
+    /// By default a program starts in `/`, or in the current directory if one of its arguments names something there.
+    #[must_use]
+    pub fn directory(mut self, directory: impl AsRef<Path>) -> Self {
+        self.directory = Some(absolute(directory.as_ref()));
+        self
+    }
+
+    /// It is ready when it answers a `GET` of this path with a 2xx; by default, when it listens. Faults and requests wait
+    /// for that.
+    #[must_use]
+    pub fn ready_when(mut self, path: impl Into<String>) -> Self {
+        self.probe = Some(path.into());
+        self
+    }
+
+    /// It is meant to end with an error now and then, and is started again. Otherwise that violates `keeps_running`,
+    /// unless a fault is the cause.
+    #[must_use]
+    pub fn may_exit(mut self) -> Self {
+        self.may_exit = true;
+        self
+    }
+
     /// All instances work on the same files, as on one machine or one volume. Otherwise each has a disk of its own.
     #[must_use]
     pub fn sharing_files(mut self) -> Self {
@@ -119,7 +169,10 @@ impl Program {
 
     /// Its hosts.
     pub(crate) fn hosts(&self) -> impl Iterator<Item = HostSpec> {
-        (0..self.instances).map(|n| {
+        let directory =
+            self.directory.clone().or_else(|| self.names_something_here().then(|| absolute(Path::new("."))));
+        (0..self.instances).map(move |n| {
+            let whole = |path: &Path| directory.as_deref().unwrap_or(Path::new("/")).join(path);
             let name: NodeName = dacapo_harness::cast::instance(&self.name, n);
             HostSpec {
                 machine: if self.shares_files { self.name.to_string() } else { name.to_string() },
@@ -127,11 +180,31 @@ impl Program {
                 service: self.name.clone(),
                 code: self.code.clone(),
                 variables: self.variables.clone(),
-                files: self.files.clone(),
+                files: self.files.iter().map(|(path, content)| (whole(path), content.clone())).collect(),
+                copies: self.copies.iter().map(|(path, source)| (whole(path), source.clone())).collect(),
+                directory: directory.clone(),
+                probe: self.probe.clone(),
+                may_exit: self.may_exit,
                 port: self.port,
             }
         })
     }
+
+    /// Whether an argument, or the value in one such as `--data=folder`, is a relative path to something that exists.
+    fn names_something_here(&self) -> bool {
+        let CodeSpec::Program(_, arguments) = &self.code else { return false };
+        let values = arguments.iter().filter_map(|argument| Some(argument.strip_prefix('-')?.split_once('=')?.1));
+        arguments
+            .iter()
+            .map(String::as_str)
+            .chain(values)
+            .map(Path::new)
+            .any(|path| path.is_relative() && path.exists())
+    }
+}
+
+fn absolute(path: &Path) -> PathBuf {
+    path.canonicalize().or_else(|_| std::path::absolute(path)).unwrap_or_else(|_| path.to_owned())
 }
 
 /// The code with which a program ends whose `main` returned this.

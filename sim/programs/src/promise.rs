@@ -1,13 +1,13 @@
 //! Properties made from closures, over what programs answer and say.
 
 use dacapo_core::NodeName;
-use dacapo_harness::simulation::{self, Always, Answer, Eventually, Observation};
+use dacapo_harness::simulation::{self, Always, Answer, Eventually, Exchange, Observation};
 
 /// An observation for the closures of a test, in the order in which things happen.
 #[derive(Debug, Clone, Copy)]
 pub enum Seen<'a> {
-    /// A customer has received an answer. Attempts with unknown outcome (a time-out, a 5xx) are repeated and not shown
-    /// here.
+    /// A customer has received an answer. Attempts with unknown outcome (a time-out, a 5xx) are repeated; an
+    /// [`Exchange`] shows them, with times and headers.
     Answer(&'a Answer),
     /// A program has written a line: host and text.
     Said(&'a NodeName, &'a str),
@@ -46,6 +46,20 @@ impl Promise {
         self.0.all_sights(start, move |state, observation| {
             Seen::of(observation).map_or(Ok(()), |seen| judge(state, seen))
         })
+    }
+
+    /// Checks each answer with its times, its headers and the attempts before it, in the order in which answers come.
+    pub fn exchanges<S: Clone + Send + Sync + 'static>(
+        self,
+        start: S,
+        judge: impl Fn(&mut S, &Exchange) -> Result<(), String> + Send + Sync + 'static,
+    ) -> Always {
+        self.0.exchanges(start, judge)
+    }
+
+    /// Checks all of them at the end, which is where an order of overlapping requests can be searched for.
+    pub fn history(self, judge: impl Fn(&[Exchange]) -> Result<(), String> + Send + Sync + 'static) -> Eventually {
+        self.0.history(judge)
     }
 
     /// Checks at the end: `gather` collects what it sees in a state, and `judge` checks it when everything is done and

@@ -41,6 +41,14 @@ pub(crate) struct HostSpec {
     pub(crate) variables: Vec<(String, String)>,
     /// What is on its disk before the run.
     pub(crate) files: Vec<(PathBuf, Vec<u8>)>,
+    /// Files and folders of the real machine that are copied there: to where, and from where.
+    pub(crate) copies: Vec<(PathBuf, PathBuf)>,
+    /// Where it starts; none: at the root.
+    pub(crate) directory: Option<PathBuf>,
+    /// A path that it answers with a 2xx when it is ready; none: it is ready when it listens.
+    pub(crate) probe: Option<String>,
+    /// Whether it is meant to end with an error now and then.
+    pub(crate) may_exit: bool,
     /// Hosts with one name here have their files in common.
     pub(crate) machine: String,
     /// Where it takes requests of customers; none: at the lowest port at which it listens.
@@ -100,6 +108,26 @@ pub(crate) enum Ending {
     Done,
     /// Something was not done in time: what is known of the programs.
     Stuck(String),
-    /// A program panicked, aborted, or did not stop to compute: who and how.
+    /// A program panicked or aborted: who and how.
     Panicked(NodeName, String),
+    /// A program that was ready has ended with an error. The run goes on, unless its socket is closed.
+    Exited(Exit),
+    /// A program that was ready once cannot start again: which, and how.
+    DoesNotRestart(String),
+    /// The programs cannot be tested like this: why, and what to do.
+    Unusable(String),
+    /// The run has met a limit of the simulator: which, and what to do.
+    BeyondLimits(String),
+}
+
+/// An exit with an error that nobody had asked for.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Exit {
+    pub(crate) host: NodeName,
+    pub(crate) service: ServiceName,
+    pub(crate) code: i32,
+    /// The line of its last output that says most.
+    pub(crate) said: String,
+    /// Whether any fault had begun.
+    pub(crate) after_fault: bool,
 }

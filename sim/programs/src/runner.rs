@@ -13,6 +13,21 @@ use crate::{
     swarm::{self, FAMILIES},
 };
 
+pub(crate) const KEEPS_RUNNING: (&str, &str) =
+    ("keeps_running", "a program ends with an error only because of a fault, or if it is meant to");
+pub(crate) const STARTS_AGAIN: (&str, &str) = ("starts_again", "a program that was stopped can start again");
+pub(crate) const EVERYTHING_ENDS: (&str, &str) = ("everything_ends", "once faults stop, every request is answered");
+
+/// What is checked in every run of programs, besides the properties of its scenario: names and sentences.
+#[doc(hidden)]
+pub const BUILT_IN_PROPERTIES: [(&str, &str); 4] =
+    [("no_panic", "no program panics or aborts"), KEEPS_RUNNING, STARTS_AGAIN, EVERYTHING_ENDS];
+
+/// Whether programs can meet faults of this kind.
+pub fn can_meet(family: Family) -> bool {
+    FAMILIES.contains(&family)
+}
+
 /// Carries out the plans of a scenario whose hosts are programs. Tests use [`Simulation`](crate::Simulation).
 pub struct ProgramRunner<S>(Engine<S>);
 
@@ -43,7 +58,7 @@ pub fn draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Option<Pla
         profile.families.retain(|family, _| !ASKED_FOR.contains(family));
         profile.families.insert(Family::Lookup, Strength { count_min: 1, count_max: 2 });
     }
-    let meets_none = !profile.families.is_empty() && !profile.families.keys().any(|family| FAMILIES.contains(family));
+    let meets_none = !profile.families.is_empty() && !profile.families.keys().any(|family| can_meet(*family));
     if meets_none || profile.is_of_cluster() {
         return None;
     }

@@ -7,6 +7,7 @@ use dacapo_harness::{
     Plan,
     cast::Cast,
     fault::Family,
+    plan::PlanDetails,
     profile::Strength,
     simulation::{
         Always, Check, CheckError, Checked, Definition, Environment, Eventually, Faults, Planned, Shape, Sometimes,
@@ -37,6 +38,8 @@ pub struct Simulation {
     programs: Vec<Program>,
     settle: Duration,
     client: Option<usize>,
+    details: PlanDetails,
+    untested: Vec<String>,
 }
 
 impl Simulation {
@@ -47,6 +50,8 @@ impl Simulation {
             programs: programs.into_iter().collect(),
             settle: SETTLE,
             client: None,
+            details: PlanDetails::default(),
+            untested: Vec::new(),
         };
         let mut simulation = simulation.faults(Faults::swarm().without(ASKED_FOR));
         simulation.definition.profile.families.insert(Family::Lookup, Strength { count_min: 1, count_max: 2 });
@@ -109,17 +114,40 @@ impl Simulation {
         self
     }
 
-    /// Makes a check inconclusive where it would pass with a warning that a handler or a route was never called. Those
-    /// of programs are not known, so that there is no such warning yet.
+    /// Makes a check inconclusive where it would pass with a warning: no two requests ever overlapped, or a program was
+    /// not ready in time.
     pub fn strict(mut self) -> Self {
         self.definition.demands.strict();
+        self
+    }
+
+    /// Paths whose requests are all meant to be refused; a `*` at the end stands for any rest. Otherwise a check is
+    /// inconclusive if it has requests that change something, and none of them succeeds.
+    pub fn untested<'a>(mut self, paths: impl IntoIterator<Item = &'a str>) -> Self {
+        self.untested.extend(paths.into_iter().map(str::to_owned));
+        self
+    }
+
+    /// How long a customer waits for an answer before it asks again, during the time of [`lasting`](Self::lasting). By
+    /// default that is 1.5 seconds where a fault meets the request, and a minute where none does.
+    pub fn patience(mut self, duration: Duration) -> Self {
+        self.details.patience_us = Some(duration.as_micros() as u64);
+        self
+    }
+
+    /// How long faults and requests wait for the programs that customers ask to be [ready](Program::ready_when); then
+    /// they begin anyway. With zero, faults can meet the first start. The default is a minute, and zero with
+    /// [`planned`](Self::planned) faults.
+    pub fn ready_within(mut self, duration: Duration) -> Self {
+        self.details.ready_within_us = Some(duration.as_micros() as u64);
         self
     }
 
     /// The kinds of faults; those that only a bus has count for nothing. The default is [`Faults::swarm`] without a disk
     /// that is full or fails.
     pub fn faults(mut self, faults: Faults) -> Self {
-        faults.apply(&mut self.definition.profile);
+        self.definition.set_faults(faults);
+        self.definition.demands.faults.retain(|family| crate::can_meet(*family));
         self
     }
 
@@ -155,7 +183,8 @@ impl Simulation {
         self
     }
 
-    /// How long to shrink a failing plan, by the system's clock; the default is 20 seconds. Zero turns shrinking off.
+    /// How long to shrink a failing plan, by the system's clock; the default grows with the time of a run. Zero turns
+    /// shrinking off.
     pub fn shrink_within(mut self, budget: Duration) -> Self {
         self.definition.shrink_within = budget;
         self
@@ -218,6 +247,7 @@ impl Simulation {
             change: &|plan: &mut Plan| {
                 swarm::redraw(plan, &cast);
                 planned::add(plan, &self.definition.planned);
+                plan.set_details(&self.details);
             },
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
             ..self.definition.check(&engine)
@@ -252,6 +282,10 @@ impl Scenario for Composed {
 
     fn inspections(&self, operations: &[Operation], _: u64) -> Vec<Operation> {
         self.0.definition.inspect(operations)
+    }
+
+    fn untested(&self) -> Vec<String> {
+        self.0.untested.clone()
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {

@@ -4,7 +4,7 @@
 use dacapo_core::{Position, WallTime};
 use dacapo_harness::{
     lua::{self, intern},
-    simulation::{Eye, Seen},
+    simulation::{Exchange, Eye, Observation},
 };
 use dacapo_properties::{Property, handlers};
 use dacapo_service::lua::{LuaWatch, LuaWorkload, Script, SentFrom};
@@ -24,16 +24,15 @@ struct Gathered {
 }
 
 impl Gathered {
-    fn add(&mut self, seen: Seen<'_>) {
-        match seen {
-            // What was proved durable later comes once more.
-            Seen::Event(event) if event.position <= self.position => {}
-            Seen::Event(event) => {
-                (self.position, self.time) = (event.position, event.time);
-                self.events.extend(LuaWorkload::shown(event));
-            }
-            Seen::Answer(answer) => self.answers.push(lua::answer(answer)),
+    fn add(&mut self, observation: Observation<'_>, exchange: Option<&Exchange>) {
+        // What was proved durable later comes once more.
+        if let Observation::Event(event) = observation
+            && event.position > self.position
+        {
+            (self.position, self.time) = (event.position, event.time);
+            self.events.extend(LuaWorkload::shown(event));
         }
+        self.answers.extend(exchange.map(lua::exchange));
     }
 }
 
@@ -45,7 +44,7 @@ pub(super) fn of<'a>(
 ) -> Vec<Box<dyn Property>> {
     let mut all = handlers::properties();
     for name in workload.names() {
-        let sentence = intern(&format!("the workload's invariant {name} holds for every event"));
+        let sentence = intern(&format!("the workload's invariant {name}, asked of every event"));
         let sent_from = sent_from.clone();
         let judge = promise(intern(&name), sentence).events(workload.clone(), move |workload, event| {
             workload.observe(&name, event).map_err(|why| sent_from.told(event, why))
@@ -53,11 +52,11 @@ pub(super) fn of<'a>(
         all.push(judge.property());
     }
     for name in workload.endings() {
-        let sentence = intern(&format!("{name} holds when a run is over"));
+        let sentence = intern(&format!("the workload's invariant {name}, asked when a run is over"));
         let start = (Gathered::default(), workload.clone());
-        let judge = promise(intern(&name), sentence).at_the_end(
+        let judge = promise(intern(&name), sentence).gathering(
             start,
-            |(gathered, _), seen| gathered.add(seen),
+            |(gathered, _), observation, exchange| gathered.add(observation, exchange),
             move |(all, workload)| workload.judge_end(&name, &[&all.events, &all.answers], all.time),
         );
         all.push(judge.property());
@@ -69,7 +68,7 @@ pub(super) fn of<'a>(
     for (script, watch) in watches {
         for name in watch.names() {
             let file = script.file();
-            let sentence = intern(&format!("the invariant {name} of {file} holds for every value of the state"));
+            let sentence = intern(&format!("the invariant {name} of {file}, asked of every value of the state"));
             let sent_from = sent_from.clone();
             let judge = promise(intern(&name), sentence).events(watch.clone(), move |watch, event| {
                 watch.observe(&name, event).map_err(|why| sent_from.told(event, why))

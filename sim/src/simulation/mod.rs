@@ -20,8 +20,8 @@ use std::{
 
 use dacapo_core::{Event, Key, Limits};
 pub use dacapo_harness::simulation::{
-    Always, Answer, CheckError, Checked, Eventually, Failure, Faults, Outside, Planned, Promise, Seen, SetupError,
-    Shape, Situation, Sometimes, Which, at, mark, outside, plan, promise, seed, seeds, situation,
+    Always, Answer, Attempt, CheckError, Checked, Eventually, Exchange, Failure, Faults, Outside, Planned, Promise,
+    Seen, SetupError, Shape, Situation, Sometimes, Which, at, mark, outside, plan, promise, seed, seeds, situation,
 };
 use dacapo_harness::simulation::{Check, Definition, Environment, planned};
 use dacapo_properties::{Operation, ServiceSpec, scenario::Draw};
@@ -142,7 +142,7 @@ impl Simulation {
 
     /// The kinds of faults; the default is [`Faults::swarm`].
     pub fn faults(mut self, faults: Faults) -> Self {
-        faults.apply(&mut self.definition.profile);
+        self.definition.set_faults(faults);
         self
     }
 
@@ -168,8 +168,8 @@ impl Simulation {
         self
     }
 
-    /// Makes a check of at least 10 seeds inconclusive if a handler, or a route other than `GET`, is never called. By
-    /// default it passes, with a warning on stderr.
+    /// Makes a check inconclusive if no two requests ever overlap or, from 10 seeds on, if a handler or a route other
+    /// than `GET` is never called. By default it passes, with a warning on stderr.
     pub fn strict(mut self) -> Self {
         self.definition.demands.strict();
         self
@@ -225,7 +225,8 @@ impl Simulation {
         self
     }
 
-    /// How long to shrink a failing plan, by the system's clock; the default is 20 seconds. Zero turns shrinking off.
+    /// How long to shrink a failing plan, by the system's clock; the default grows with the time of a run. Zero turns
+    /// shrinking off.
     pub fn shrink_within(mut self, budget: Duration) -> Self {
         self.definition.shrink_within = budget;
         self
@@ -276,7 +277,7 @@ impl Simulation {
                 planned::add(plan, &self.definition.planned);
             },
             engine_of: &|seed| self.engine_of(seed),
-            // The random numbers of the embedded store belong to the whole process.
+            // The services of a test may keep something in statics, or in the test's thread.
             jobs: 1,
             ..self.definition.check(&simulator)
         };

@@ -294,8 +294,9 @@ fn a_broken_promise_panics_with_its_story() {
         board-9 has it twice: as 9 and as 9 (at step 9, 9.9s, of seed 9)
           step …
 
+          At 9.9s customer-9: POST /boards/9 → no answer yet
+
         plan       9 operation, 9 faults; minimal, shrunk from 9 operations, 9 faults
-                   operation 9: customer-9 asks boards at 9.9s: POST /boards/9
 
         repeat     DACAPO_SEED=9 cargo test simulation::a_broken_promise_panics_with_its_story
                    .check(plan("FOLDER/echo-said_once-seed-9.json"))

@@ -239,6 +239,10 @@ fn logs_are_shown_once_and_of_one_seed() {
     let Some(mut command) = apart("logs_are_shown_once_and_of_one_seed", || tracing::info!(row = 3, "sold")) else {
         return;
     };
+    let said = |command: &mut Command| {
+        let is_summary = |line: &&str| line.starts_with("answers ") || line.starts_with("overlap ");
+        said(command).split_inclusive('\n').filter(|line| !is_summary(line)).collect::<String>()
+    };
     assert_eq!(said(&mut command), "");
     let one = said(command.env("DACAPO_SEED", "2"));
     assert!(one.lines().count() == 1 && one.contains("s  tickets-") && one.contains("INFO sold row=3"), "{one}");

@@ -39,8 +39,9 @@ pub use moment::Moment;
 pub use owners::{Owner, owners};
 pub use rows::{Life, Open, Row, RowKind, Rows, lanes};
 
-/// The version of the manifest's JSON form. In version 1 the engine `stack` was called `turmoil`.
-pub const VERSION: u32 = 2;
+/// The version of a recorded run. In version 1 the engine `stack` was called `turmoil`; version 3 has more kinds of
+/// records.
+pub const VERSION: u32 = 3;
 /// The manifest's file.
 pub const MANIFEST: &str = "run.json";
 /// The trace's file.
@@ -103,7 +104,8 @@ pub struct Violation {
     pub property: String,
     /// Its sentence.
     pub sentence: String,
-    /// Who did what: what was [seen](Self::seen), and below it the [story](Self::story), if there is one.
+    /// Who did what: what was [seen](Self::seen), and below it the [story](Self::story) and the
+    /// [timeline](Self::timeline), if there are any.
     pub message: String,
     /// Where it was seen; 0: at the end of the run.
     pub step: u64,
@@ -114,6 +116,9 @@ pub struct Violation {
 /// Stands between what was seen and the story.
 const STORY: &str = "\n\nWhat led to it:\n";
 
+/// Stands before the timeline.
+const TIMELINE: &str = "\n\nRequests and faults:\n";
+
 impl Violation {
     /// Adds what led to it, in sentences of one line each.
     pub fn tell(&mut self, story: &[String]) {
@@ -122,14 +127,36 @@ impl Violation {
         }
     }
 
+    /// Adds the requests and faults of the run, a line each, behind the story.
+    pub fn list(&mut self, timeline: &[String]) {
+        if !timeline.is_empty() {
+            self.message = [self.before_timeline(), TIMELINE, &timeline.join("\n")].concat();
+        }
+    }
+
     /// What the property saw.
     pub fn seen(&self) -> &str {
-        self.message.rsplit_once(STORY).map_or(&self.message, |(seen, _)| seen)
+        let message = self.before_timeline();
+        message.rsplit_once(STORY).map_or(message, |(seen, _)| seen)
     }
 
     /// What led to it, in sentences.
     pub fn story(&self) -> Vec<&str> {
-        self.message.rsplit_once(STORY).map_or_else(Vec::new, |(_, story)| story.lines().collect())
+        self.before_timeline().rsplit_once(STORY).map_or_else(Vec::new, |(_, story)| story.lines().collect())
+    }
+
+    /// The requests and faults of the run, unless the story tells them.
+    pub fn timeline(&self) -> Vec<&str> {
+        self.message.rsplit_once(TIMELINE).map_or_else(Vec::new, |(_, timeline)| timeline.lines().collect())
+    }
+
+    /// Whether its sentence says more than its name.
+    pub fn has_sentence(&self) -> bool {
+        crate::words::says_more(&self.sentence, &self.property)
+    }
+
+    fn before_timeline(&self) -> &str {
+        self.message.rsplit_once(TIMELINE).map_or(&self.message, |(before, _)| before)
     }
 }
 
@@ -291,7 +318,7 @@ pub fn manifest(path: &Path) -> Result<Manifest, RunError> {
     let malformed = |why: String| RunError::Malformed { path: file.clone(), why };
     let mut manifest: Manifest = serde_json::from_str(&read(&file)?).map_err(|error| malformed(error.to_string()))?;
     match manifest.version {
-        VERSION => {}
+        2..=VERSION => {}
         1 => of_version_1(&mut manifest),
         version => {
             return Err(malformed(format!("it is of version {version}, this program reads versions up to {VERSION}")));

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
     Key, NodeName, Position, Timestamp,
-    trace::{Frame, Record, What},
+    trace::{Frame, InProgram, Record, What},
     wire::{FromBus, ToBus},
 };
 
@@ -133,7 +133,8 @@ impl Rows {
         // A receipt is as quiet as its sending; one that was lost never is.
         let mut fold: Vec<&Record> = Vec::new();
         let mut before = Timestamp::ZERO;
-        for record in run.records.iter().filter(|record| !told.contains_key(&record.step)) {
+        let is_detail = |record: &Record| !quiet && matches!(record.what, What::Program(InProgram::Headers { .. }));
+        for record in run.records.iter().filter(|record| !told.contains_key(&record.step) && !is_detail(record)) {
             let is_loud = quiet || story.contains(&record.step) || lost.contains(&record.step) || loud(&record.what);
             if !is_loud {
                 fold.push(record);
@@ -335,6 +336,7 @@ fn is_of_simulator(record: &Record) -> bool {
             | What::FaultEnded { .. }
             | What::FaultNeverFired { .. }
             | What::Healed { .. }
+            | What::Program(InProgram::Begun { .. })
             | What::Mark { .. }
     )
 }
@@ -419,7 +421,7 @@ fn kind(what: &What) -> RowKind {
         What::FaultBegun { .. } | What::FaultEnded { .. } | What::FaultNeverFired { .. } | What::Healed { .. } => {
             RowKind::Fault
         }
-        What::Said { .. } | What::Sizes { .. } | What::Mark { .. } => RowKind::Other,
+        What::Said { .. } | What::Program(_) | What::Sizes { .. } | What::Mark { .. } => RowKind::Other,
     }
 }
 

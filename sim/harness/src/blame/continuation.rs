@@ -74,6 +74,10 @@ pub(super) fn draw(plan: &Plan, cast: &Cast, past: &Past, seed: u64) -> Future {
         return Future { plan: plan.clone(), left_out: 0, at_points: BTreeSet::new() };
     }
     let mut future = plan.clone();
+    // Other faults must not change when the time of the plan begins.
+    let mut details = plan.details();
+    details.ready_within_us = Some(plan.ready_within().as_micros() as u64);
+    future.set_details(&details);
     // An update decides with which release the run begins, so it is part of every past.
     let is_update = |fault: &Fault| matches!(fault.what, Harm::RollingUpdate { .. });
     future.faults.retain(|fault| past.begun.contains(&fault.id) || is_update(fault));

@@ -1,8 +1,8 @@
 //! Saving the failures of a campaign: each bug once, with its plan and the smallest plan that fails the same way.
 
-use std::{collections::BTreeMap, path::Path, time::Duration};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 
-use dacapo_core::{calendar, duration, hooks::Clock as _, system::SystemClock};
+use dacapo_core::{calendar, duration, hooks::Clock, system::SystemClock};
 
 use super::{Added, BugBase, BugBaseError, Finding, KnownBug, Provenance, Small};
 use crate::{
@@ -10,11 +10,8 @@ use crate::{
     plan::{Plan, PlanError},
     report::Violated,
     run::{RunOptions, Runner},
-    shrink::{ShrinkError, ShrinkOptions, Shrunk, shrink_both},
+    shrink::{ShrinkError, ShrinkOptions, Shrunk, Watch, default_budget, shrink_watched},
 };
-
-/// How long a failure may be shrunk before it is reported.
-const SHRINK_BUDGET: Duration = Duration::from_secs(10);
 
 /// Which failures are shrunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +39,10 @@ impl Shrinking {
 pub struct FailureSaver {
     base: BugBase,
     shrinking: Shrinking,
+    /// Tells when the time for shrinking is over.
+    clock: Arc<dyn Clock>,
+    /// Plans that are tried at once.
+    jobs: usize,
     has_shrunk: bool,
     /// What the smallest plans of saved bugs say when they are run now, by id; none if they keep their property.
     now: BTreeMap<String, Option<String>>,
@@ -56,9 +57,9 @@ pub struct Kept {
 }
 
 impl FailureSaver {
-    /// Into this directory.
-    pub fn new(directory: &Path, shrinking: Shrinking) -> Self {
-        Self { base: BugBase::at(directory), shrinking, has_shrunk: false, now: BTreeMap::new() }
+    /// Into this directory. It shrinks with so many plans at once, and by this clock.
+    pub fn new(directory: &Path, shrinking: Shrinking, clock: Arc<dyn Clock>, jobs: usize) -> Self {
+        Self { base: BugBase::at(directory), shrinking, clock, jobs, has_shrunk: false, now: BTreeMap::new() }
     }
 
     /// Whether smaller plans are wanted.
@@ -66,12 +67,18 @@ impl FailureSaver {
         self.shrinking != Shrinking::None
     }
 
+    /// How many plans may run at once.
+    pub fn jobs(&self) -> usize {
+        self.jobs
+    }
+
     /// The directory.
     pub fn directory(&self) -> &Path {
         &self.base.directory
     }
 
-    /// Saves the violation of a plan on an engine. `origin` says where a new bug comes from; `note` gets progress.
+    /// Saves the violation of a plan on an engine, and then shrinks it. `origin` says where a new bug comes from; `note`
+    /// gets progress.
     pub fn keep(
         &mut self,
         runner: &dyn Runner,
@@ -79,19 +86,24 @@ impl FailureSaver {
         engine: Engine,
         violated: &Violated,
         origin: &dyn Fn() -> Provenance,
-        note: &dyn Fn(String),
+        note: &(dyn Fn(String) + Sync),
     ) -> Result<Kept, BugBaseError> {
         let known = self.known(runner, &plan, violated)?;
+        let mut added = self.add(known, plan, None, violated, engine, origin)?;
         let is_due = self.shrinking == Shrinking::All || (self.shrinks() && !self.has_shrunk);
-        let (mut shrunk, mut other) = (None, None);
-        // The smaller plan of a known bug has to come of that bug's plan, and run on its engine.
-        let (whole, engine) = known.as_ref().map_or((&plan, engine), |bug| (&bug.plan, bug.engine));
-        if is_due && known.as_ref().is_none_or(|bug| bug.small.is_none()) {
-            self.has_shrunk = true;
-            (shrunk, other) = shrink_for(runner, whole, engine, violated, note)?.unzip();
+        if !is_due || added.bug.small.is_some() {
+            return Ok(Kept { added, otherwise: None });
         }
+        self.has_shrunk = true;
+        // The smaller plan of a known bug has to come of that bug's plan, and run on its engine.
+        let Some((shrunk, other)) = self.shrink(runner, &added.bug, note)? else {
+            return Ok(Kept { added, otherwise: None });
+        };
+        let (small, engine) = (Small { minimality: shrunk.minimality, plan: shrunk.plan }, added.bug.engine);
+        added.bug.small = Some(small.clone());
+        self.base.keep_small(added.bug.clone(), small)?;
         let mut otherwise = None;
-        if let Some(other) = other.flatten() {
+        if let Some(other) = other {
             let small = Small { minimality: other.minimality, plan: other.plan.clone() };
             let violated = Violated { message: other.violation.message.clone(), ..violated.clone() };
             otherwise = Some(match self.known(runner, &other.plan, &violated)? {
@@ -99,9 +111,31 @@ impl FailureSaver {
                 None => self.add(None, other.plan, Some(small), &violated, engine, origin)?,
             });
         }
-        let small = shrunk.map(|shrunk| Small { minimality: shrunk.minimality, plan: shrunk.plan });
-        let added = self.add(known, plan, small, violated, engine, origin)?;
         Ok(Kept { added, otherwise })
+    }
+
+    fn shrink(
+        &self,
+        runner: &dyn Runner,
+        KnownBug { id, seed, plan, engine, property, .. }: &KnownBug,
+        note: &(dyn Fn(String) + Sync),
+    ) -> Result<Option<(Shrunk, Option<Shrunk>)>, PlanError> {
+        let budget = default_budget(runner, plan, *engine)?;
+        note(format!(
+            "shrinking the plan of seed {seed} for up to {}; it is saved as {id}, and Ctrl-C keeps the smallest so far",
+            duration::show(budget)
+        ));
+        let run = RunOptions { engine: *engine, ..RunOptions::default() };
+        let options = ShrinkOptions { run, budget: Some((Arc::clone(&self.clock), budget)), jobs: self.jobs };
+        match shrink_watched(runner, plan, &options, Watch { note, smaller: &|_| {} }) {
+            Ok(shrunk) if shrunk.0.failing.property == *property => Ok(Some(shrunk)),
+            // The run is not deterministic.
+            Ok(_) | Err(ShrinkError::Passes) => {
+                note(format!("seed {seed} did not fail the same way again; check it with --verify"));
+                Ok(None)
+            }
+            Err(ShrinkError::Plan(error)) => Err(error),
+        }
     }
 
     fn add(
@@ -141,25 +175,5 @@ impl FailureSaver {
             });
             now.as_ref().is_some_and(|message| is_like(bug, message))
         }))
-    }
-}
-
-fn shrink_for(
-    runner: &dyn Runner,
-    plan: &Plan,
-    engine: Engine,
-    violated: &Violated,
-    note: &dyn Fn(String),
-) -> Result<Option<(Shrunk, Option<Shrunk>)>, PlanError> {
-    let (seed, budget) = (plan.seed, duration::show(SHRINK_BUDGET));
-    note(format!("shrinking the plan of seed {seed} for up to {budget} (--no-shrink turns this off)"));
-    match shrink_both(runner, plan, &ShrinkOptions::within(SHRINK_BUDGET, engine, 1)) {
-        Ok(shrunk) if shrunk.0.failing.property == violated.property => Ok(Some(shrunk)),
-        // The run is not deterministic.
-        Ok(_) | Err(ShrinkError::Passes) => {
-            note(format!("seed {seed} did not fail the same way again; check it with --verify"));
-            Ok(None)
-        }
-        Err(ShrinkError::Plan(error)) => Err(error),
     }
 }

@@ -6,7 +6,7 @@ use dacapo_properties::Judged;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    engine::Engine,
+    engine::{Engine, phases::BEYOND_LIMITS},
     fault::Family,
     marks::Reached,
     plan::{Plan, PlanError},
@@ -74,6 +74,10 @@ pub enum SeedFailure {
     Differs(String),
     /// The simulator itself failed: this is a bug of Dacapo, not of the simulated services.
     Harness(String),
+    /// The plan cannot be carried out, for example since a program does not start; why, and what to do.
+    Unusable(String),
+    /// The run has met a limit of the simulator, and says nothing about the programs; which, and what to do.
+    Undecided(String),
 }
 
 /// A finished run.
@@ -103,6 +107,7 @@ pub fn run_plan(
     };
     let failure = match (&difference, &outcome.violation) {
         (Some(difference), _) => Some(SeedFailure::Differs(difference::of_seed(difference))),
+        (None, Some(limit)) if limit.property == BEYOND_LIMITS => Some(SeedFailure::Undecided(limit.message.clone())),
         (None, Some(violation)) => {
             Some(SeedFailure::Violated(Violated::examined(runner, plan, options.engine, &outcome, violation, telling)?))
         }
@@ -123,6 +128,11 @@ impl SeedResult {
         Self { seed, engine, failure: Some(SeedFailure::Harness(reason)), ..Self::default() }
     }
 
+    /// A run whose plan cannot be carried out.
+    pub fn unusable(seed: u64, engine: Engine, reason: String) -> Self {
+        Self { seed, engine, failure: Some(SeedFailure::Unusable(reason)), ..Self::default() }
+    }
+
     /// The violated property, if that is what went wrong.
     pub fn violated(&self) -> Option<&Violated> {
         match &self.failure {
@@ -131,12 +141,14 @@ impl SeedResult {
         }
     }
 
-    /// The name of the violated property; `deterministic` and `harness` stand for the two other kinds of failure.
+    /// The name of the violated property; other kinds of failure have names of their own.
     pub fn failed(&self) -> Option<&str> {
         self.failure.as_ref().map(|failure| match failure {
             SeedFailure::Violated(violated) => violated.property.as_str(),
             SeedFailure::Differs(_) => "deterministic",
             SeedFailure::Harness(_) => "harness",
+            SeedFailure::Unusable(_) => "unusable",
+            SeedFailure::Undecided(_) => BEYOND_LIMITS,
         })
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::{
     end::{CampaignEnd, Coverage},
-    result::SeedResult,
+    result::{SeedFailure, SeedResult},
     tally::Tally,
 };
 use crate::{
@@ -70,9 +70,11 @@ impl Schedule<'_> {
             while let Some(next) = waiting.first_entry().filter(|next| *next.key() < turn) {
                 let result = next.remove();
                 workers.counted(&result);
+                // Other seeds would only say the same.
+                let is_unusable = matches!(result.failure, Some(SeedFailure::Unusable(_)));
                 tally.add(result);
                 let is_covered = until_covered.as_mut().is_some_and(|coverage| coverage.is_complete(tally));
-                if is_covered || (!keep_going && !tally.failed.is_empty()) {
+                if is_covered || is_unusable || (!keep_going && !tally.failed.is_empty()) {
                     let end = if is_covered { CampaignEnd::Covered } else { CampaignEnd::FirstFailure };
                     return Ok(if is_interrupted { CampaignEnd::Interrupted } else { end });
                 }
@@ -114,10 +116,7 @@ impl Schedule<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        campaign::result::SeedFailure,
-        marks::{Mark, Needs},
-    };
+    use crate::marks::{Mark, Needs};
 
     /// Workers that end the seed first that was started last.
     #[derive(Default)]

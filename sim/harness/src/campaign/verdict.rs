@@ -1,7 +1,7 @@
 //! What a campaign or a check comes to: the worst result of any seed, and whether enough was tested.
 
 use super::{end::CampaignEnd, result::SeedFailure, tally::Tally};
-use crate::marks::Mark;
+use crate::{fault::Family, marks::Mark};
 
 /// From so many seeds on, a campaign should call each handler. Nobody expects everything of a single seed.
 const SEEDS_OF_CAMPAIGN: u64 = 2;
@@ -18,6 +18,8 @@ pub enum Conclusion {
     Inconclusive,
     /// Every property held until the campaign was interrupted.
     Interrupted,
+    /// A plan cannot be carried out.
+    Unusable,
     /// The simulator could not complete a run.
     SimulatorFailed,
     /// Two runs of a plan differ.
@@ -33,25 +35,31 @@ pub struct Verdict {
     pub conclusion: Conclusion,
     /// What had to be tested and was not, in sentences.
     pub untested: Vec<String>,
-    /// The handlers and routes that were never called, and a request without a route, in sentences.
+    /// What was tested less than it could be, such as handlers that were never called, in sentences.
     pub(crate) unreached: Vec<String>,
     /// Whether they count as untested. Otherwise they are only warned of: partial coverage is no wrong result.
     is_strict: bool,
 }
 
 impl Verdict {
-    /// Judges a campaign that should reach these marks.
-    pub fn of_campaign(tally: &Tally, ended: CampaignEnd, expected: &[Mark], is_strict: bool) -> Self {
+    /// Judges a campaign that should reach these marks. `never` says which of the faults that were asked for never began.
+    pub fn of_campaign(
+        tally: &Tally,
+        ended: CampaignEnd,
+        expected: &[Mark],
+        never: Vec<String>,
+        is_strict: bool,
+    ) -> Self {
         let is_own = |mark: &str| tally.chances.runs().all(|(name, _)| name != mark);
         let is_due = |mark: &&str| tally.seeds >= SEEDS_OF_CAMPAIGN && (is_own(mark) || tally.chances.expect(mark));
         let missed = tally.missing(expected).into_iter().filter(is_due).map(|mark| format!("`{mark}` never happened"));
-        Self::of(tally, ended, Some(missed.collect()), SEEDS_OF_CAMPAIGN, is_strict)
+        Self::of(tally, ended, Some(missed.chain(never).collect()), (1, SEEDS_OF_CAMPAIGN), is_strict)
     }
 
     /// Judges a check. `missed` says which of its demands were never met; none if the check has run too little of what
     /// the test asks for to be judged by its coverage.
     pub(crate) fn of_check(tally: &Tally, missed: Option<Vec<String>>, is_strict: bool) -> Self {
-        Self::of(tally, CampaignEnd::SeedsDone, missed, SEEDS_OF_CHECK, is_strict)
+        Self::of(tally, CampaignEnd::SeedsDone, missed, (SEEDS_OF_CAMPAIGN, SEEDS_OF_CHECK), is_strict)
     }
 
     /// What was not tested and does not change the conclusion, in sentences.
@@ -59,7 +67,14 @@ impl Verdict {
         if self.is_strict { &[] } else { &self.unreached }
     }
 
-    fn of(tally: &Tally, ended: CampaignEnd, missed: Option<Vec<String>>, handlers_from: u64, is_strict: bool) -> Self {
+    /// From so many seeds on, requests should overlap, and each handler should be called.
+    fn of(
+        tally: &Tally,
+        ended: CampaignEnd,
+        missed: Option<Vec<String>>,
+        (overlap_from, handlers_from): (u64, u64),
+        is_strict: bool,
+    ) -> Self {
         let (mut untested, mut unreached) = (tally.gaps.clone(), Vec::new());
         // Coverage is judged over all partitions together.
         if let Some(missed) = missed.filter(|_| !tally.is_part && tally.gaps.is_empty()) {
@@ -70,12 +85,16 @@ impl Verdict {
             if tally.seeds >= handlers_from {
                 unreached.extend(tally.tested.never_called());
             }
+            unreached.extend(tally.tested.never_overlapped().filter(|_| tally.seeds >= overlap_from));
+            unreached.extend(tally.tested.not_ready());
             untested.extend(unreached.iter().filter(|_| is_strict).cloned().chain(missed));
         }
         let failures = tally.failed.iter().filter_map(|result| result.failure.as_ref()).map(|failure| match failure {
             SeedFailure::Violated(_) => Conclusion::Violated,
             SeedFailure::Differs(_) => Conclusion::NotDeterministic,
             SeedFailure::Harness(_) => Conclusion::SimulatorFailed,
+            SeedFailure::Unusable(_) => Conclusion::Unusable,
+            SeedFailure::Undecided(_) => Conclusion::Inconclusive,
         });
         let has_run_nothing = tally.seeds == 0 && !tally.is_part;
         let conclusion = failures.max().unwrap_or(match ended {
@@ -86,6 +105,13 @@ impl Verdict {
         });
         Self { conclusion, untested, unreached, is_strict }
     }
+}
+
+/// Those of the kinds of faults that were asked for by name of which none began, in sentences.
+pub fn never_began(named: &[Family], began: impl Fn(Family) -> bool) -> Vec<String> {
+    // `cluster` says what is simulated, and is no fault.
+    let never = named.iter().filter(|family| **family != Family::Cluster && !began(**family));
+    never.map(|family| format!("no fault of the kind `{family}` ever began")).collect()
 }
 
 #[cfg(test)]
@@ -103,7 +129,7 @@ mod tests {
     fn a_mark_counts_only_from_a_hundred_seeds_on() {
         let marks = ["redelivered", "conflict"].map(|name| Mark { name, risk: "", needs: Needs::Nothing });
         let of = |seeds, marks: &[Mark]| {
-            Verdict::of_campaign(&tally(seeds), CampaignEnd::SeedsDone, marks, false).conclusion
+            Verdict::of_campaign(&tally(seeds), CampaignEnd::SeedsDone, marks, Vec::new(), false).conclusion
         };
         assert_eq!(of(99, &marks), Conclusion::Passed);
         assert_eq!(of(100, &marks), Conclusion::Inconclusive);
@@ -114,7 +140,8 @@ mod tests {
 
     #[test]
     fn the_worst_that_happened_decides_the_conclusion() {
-        let of = |tally: &Tally| Verdict::of_campaign(tally, CampaignEnd::Interrupted, &[], false).conclusion;
+        let of =
+            |tally: &Tally| Verdict::of_campaign(tally, CampaignEnd::Interrupted, &[], Vec::new(), false).conclusion;
         let failing = |seed, failure| SeedResult { failure: Some(failure), ..SeedResult::reaching(seed, &[]) };
         let mut tally = tally(3);
         assert_eq!(of(&tally), Conclusion::Interrupted);

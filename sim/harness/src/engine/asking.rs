@@ -70,3 +70,9 @@ pub fn is_known(status: u16) -> bool {
 pub fn unsettled(from: &NodeName, status: u16, body: &str) -> String {
     format!("{from} answered {status}: {}", body.chars().take(200).collect::<String>())
 }
+
+/// The status in such words; none if the attempt had no answer at all.
+pub fn unsettled_status(error: &str) -> Option<u16> {
+    let (_, rest) = error.split_once(' ')?;
+    rest.strip_prefix("answered ")?.split_once(':')?.0.parse().ok()
+}

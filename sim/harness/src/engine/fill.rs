@@ -2,20 +2,33 @@
 //! `id` of the field `order` of the answer to operation 7.
 //!
 //! An operation can name only those that it comes after; `${before.id}` names the last of them. Anything else is the
-//! user's text, and stays as it is.
+//! user's text, and stays as it is. `${7.headers.location}` is a header of the answer, unless its body has such a field.
 
 use std::collections::BTreeMap;
 
-use dacapo_core::uri::encoded;
+use dacapo_core::{
+    details::{Encoding, RequestDetails},
+    uri::encoded,
+};
 use dacapo_properties::Operation;
 use serde_json::Value;
+
+use crate::simulation::INSPECTIONS_FROM;
 
 /// How such a place begins.
 const OPEN: &str = "${";
 
 /// Answers that other operations may name, by operation.
 #[derive(Debug, Default)]
-pub(super) struct Answers(BTreeMap<u64, Option<Value>>);
+pub(super) struct Answers(BTreeMap<u64, Kept>);
+
+/// An answer; null until there is one.
+#[derive(Debug, Default)]
+struct Kept {
+    body: Option<Value>,
+    /// An object with the one field `headers`.
+    headers: Value,
+}
 
 impl Answers {
     /// An operation that may name answers.
@@ -30,27 +43,54 @@ impl Answers {
     /// Keeps an answer, which is JSON or a text, if it may be named.
     pub(super) fn keep(&mut self, operation: u64, body: &str) {
         if let Some(answer) = self.0.get_mut(&operation) {
-            *answer = Some(serde_json::from_str(body).unwrap_or_else(|_| body.into()));
+            answer.body = Some(serde_json::from_str(body).unwrap_or_else(|_| body.into()));
         }
     }
 
-    /// The operation, with answers in the places that name them.
-    pub(super) fn fill(&self, operation: &Operation) -> Operation {
-        if self.0.is_empty() {
-            return operation.clone();
+    /// Keeps the headers of an answer, if it may be named.
+    pub(super) fn keep_headers(&mut self, operation: u64, headers: &[(String, String)]) {
+        if let Some(answer) = self.0.get_mut(&operation) {
+            let headers: Value = headers.iter().cloned().collect();
+            answer.headers = [("headers", headers)].into_iter().collect();
         }
-        let named = |name: &str| self.named(name, &operation.after);
-        let plain = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        let escaped = |value: &Value| {
-            let quoted = Value::from(plain(value)).to_string();
-            quoted[1..quoted.len() - 1].to_owned()
-        };
-        // A text that is nothing but such a place becomes the value itself, a number for example.
-        let body = replaced(&operation.body, |name, is_whole_text| {
-            named(name).map(|value| if is_whole_text { value.to_string() } else { escaped(value) })
-        });
-        let path = replaced(&operation.path, |name, _| named(name).map(|value| encoded(&plain(value))));
-        Operation { path, body, ..operation.clone() }
+    }
+
+    /// The operation as it is sent: with answers in the places that name them, and without details.
+    pub(super) fn fill(&self, operation: &Operation) -> Operation {
+        let (mut filled, encoding) = (operation.without_details(), operation.details().encoding);
+        if !self.0.is_empty() {
+            let named = |name: &str| self.named(name, &operation.after);
+            let escaped = |value: &Value| {
+                let quoted = Value::from(plain(value)).to_string();
+                quoted[1..quoted.len() - 1].to_owned()
+            };
+            filled.body = match encoding {
+                Encoding::Text => self.fill_text(&filled.body, &operation.after),
+                // A text that is nothing but such a place becomes the value itself, a number for example.
+                _ => replaced(&filled.body, true, |name, is_whole_text| {
+                    named(name).map(|value| if is_whole_text { value.to_string() } else { escaped(value) })
+                }),
+            };
+            filled.path = replaced(&filled.path, false, |name, _| {
+                let value = plain(named(name)?);
+                Some(if name.ends_with(".headers.location") { below_root(&value).to_owned() } else { encoded(&value) })
+            });
+        }
+        if encoding == Encoding::Form {
+            filled.body = form(&filled.body);
+        }
+        filled
+    }
+
+    /// The details of the operation, with answers in the places that name them.
+    pub(super) fn fill_details(&self, operation: &Operation) -> RequestDetails {
+        let mut details = operation.details();
+        details.headers.values_mut().for_each(|value| *value = self.fill_text(value, &operation.after));
+        details
+    }
+
+    fn fill_text(&self, text: &str, after: &[u64]) -> String {
+        replaced(text, false, |name, _| self.named(name, after).map(plain))
     }
 
     /// What stands in an answer: the operation, then the way to the field. Lists count from 1.
@@ -58,22 +98,53 @@ impl Answers {
         let mut parts = name.split('.');
         let id = match parts.next()? {
             "before" => *after.last()?,
-            id => id.parse().ok().filter(|id| after.contains(id))?,
+            // Requests at the end name each other by their places, too.
+            place => {
+                let place: u64 = place.parse().ok()?;
+                [place, place.saturating_add(INSPECTIONS_FROM - 1)].into_iter().find(|id| after.contains(id))?
+            }
         };
-        parts.try_fold(self.0.get(&id)?.as_ref()?, |value, part| match value {
-            Value::Array(items) => items.get(part.parse::<usize>().ok()?.checked_sub(1)?),
-            value => value.get(part),
+        let Kept { body, headers } = self.0.get(&id)?;
+        [body.as_ref()?, headers].into_iter().find_map(|whole| {
+            parts.clone().try_fold(whole, |value, part| match value {
+                Value::Array(items) => items.get(part.parse::<usize>().ok()?.checked_sub(1)?),
+                value => value.get(part),
+            })
         })
     }
 }
 
-/// Replaces each place that `by` knows. One that stands alone between double quotes is replaced with them.
-fn replaced(text: &str, by: impl Fn(&str, bool) -> Option<String>) -> String {
+/// A text without its quotation marks; any other value as JSON.
+fn plain(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+/// What follows the first slash of an address's path. It is encoded already.
+fn below_root(address: &str) -> &str {
+    let behind_scheme = ["http://", "https://"].iter().find_map(|scheme| address.strip_prefix(scheme));
+    behind_scheme.map_or(address.trim_start_matches('/'), |rest| rest.split_once('/').map_or("", |(_, path)| path))
+}
+
+/// The fields of a JSON object as a form.
+fn form(object: &str) -> String {
+    let fields: serde_json::Map<String, Value> = serde_json::from_str(object).unwrap_or_default();
+    let pairs = fields.iter().flat_map(|(name, value)| {
+        let values = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+        values
+            .iter()
+            .filter(|value| !value.is_null())
+            .map(|value| format!("{}={}", encoded(name), encoded(&plain(value))))
+    });
+    pairs.collect::<Vec<_>>().join("&")
+}
+
+/// Replaces each place that `by` knows. In JSON, one that stands alone between double quotes is replaced with them.
+fn replaced(text: &str, is_json: bool, by: impl Fn(&str, bool) -> Option<String>) -> String {
     let (mut filled, mut rest) = (String::new(), text);
     while let Some((before, from)) = rest.split_once(OPEN)
         && let Some((name, after)) = from.split_once('}')
     {
-        let is_quoted = before.ends_with('"') && !before.ends_with("\\\"") && after.starts_with('"');
+        let is_quoted = is_json && before.ends_with('"') && !before.ends_with("\\\"") && after.starts_with('"');
         if let Some(value) = by(name, is_quoted) {
             let quote = usize::from(is_quoted);
             filled.extend([&before[..before.len() - quote], &value]);
@@ -107,6 +178,22 @@ mod tests {
         assert_eq!(filled.path, "/orders/a%20b/lines");
         let body: Value = serde_json::from_str(&filled.body).expect("is JSON");
         assert_eq!(body, json!({ "price": 12, "note": "of a \"text\"" }));
+    }
+
+    #[test]
+    fn texts_forms_and_headers_use_answers_each_in_its_own_spelling() {
+        let asking = || Operation::post("shop", "/").after(7).after(8);
+        assert_eq!(filled(&asking().text("<a b=\"${7.order.id}\">${8}")).body, "<a b=\"a b\">a \"text\"");
+        let form = asking().form(&json!({ "a&b": "${7.order.id}=", "n": [1, "${7.lines.1.price}"] }));
+        assert_eq!((filled(&form).body.as_str(), filled(&form).path.as_str()), ("a%26b=a%20b%3D&n=1&n=12", "/"));
+
+        let mut answers = Answers::default();
+        let asking = Operation::get("shop", "/${7.headers.location}").after(7).header("X", "${7.id} ${7.headers.etag}");
+        answers.look_at(&asking);
+        answers.keep(7, r#"{"id":"a\"b"}"#);
+        answers.keep_headers(7, &[("etag", "\"1\""), ("location", "/orders/7")].map(|(a, b)| (a.into(), b.into())));
+        assert_eq!(answers.fill_details(&asking).headers["x"], "a\"b \"1\"");
+        assert_eq!(answers.fill(&asking).path, "/orders/7");
     }
 
     #[test]

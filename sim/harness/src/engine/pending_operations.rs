@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use dacapo_core::details::RequestDetails;
 use dacapo_properties::Operation;
 
 use super::fill::Answers;
@@ -132,6 +133,16 @@ impl PendingOperations {
     /// What an operation was answered with: others may use it.
     pub fn heard(&mut self, operation: u64, body: &str) {
         self.answers.keep(operation, body);
+    }
+
+    /// The headers of that answer: others may use them, too.
+    pub fn heard_headers(&mut self, operation: u64, headers: &[(String, String)]) {
+        self.answers.keep_headers(operation, headers);
+    }
+
+    /// The details of an operation as they are sent; [`Next::Do`] has none.
+    pub fn details(&self, operation: u64) -> RequestDetails {
+        self.answers.fill_details(&self.entries[&operation].operation)
     }
 
     /// The operation is passed over.

@@ -112,3 +112,13 @@ pub fn panicked(step: u64, message: String) -> Violation {
         steps: Vec::new(),
     }
 }
+
+/// Stands in the place of a property where a run has met a limit of the simulator, and says nothing about the programs.
+pub const BEYOND_LIMITS: &str = "beyond_limits";
+
+/// The run has met a limit of the simulator. An [`Outcome`](crate::Outcome) has no other way to say so than a violation;
+/// campaigns and checks end as inconclusive.
+pub fn beyond_limits(step: u64, message: String) -> Violation {
+    let sentence = "the simulator cannot decide this run";
+    Violation { property: BEYOND_LIMITS, sentence, step, message, steps: Vec::new() }
+}

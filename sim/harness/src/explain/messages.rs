@@ -123,13 +123,6 @@ fn answers(past: &Past<'_>, steps: &BTreeSet<u64>) -> Vec<u64> {
     answers.map(|record| record.step).collect()
 }
 
-/// A line of a log without the time, the level and the module that it may begin with.
-fn message_of(line: &str) -> &str {
-    let is_head =
-        |head: &str| head.starts_with(char::is_numeric) && head.split_whitespace().count() == 3 && head.contains(':');
-    line.split_once(": ").filter(|(head, _)| is_head(head)).map_or(line, |(_, message)| message)
-}
-
 /// The step of the publish that these receipts answer.
 fn request_of(past: &Past<'_>, answer: &Record) -> Option<u64> {
     let What::FrameSent { connection, frame: Frame::FromBus(frame) } = &answer.what else { return None };
@@ -308,8 +301,6 @@ impl<'a> Course<'a> {
                 body,
             ),
             What::OperationAnswered { status, body, .. } => with(format!("{node} is answered: {status}"), body),
-            What::Said { text } => with(format!("{node} writes:"), message_of(text)),
-            What::Message { to, text } => with(format!("{node} sends to {to}:"), text),
             What::CommitDurable { commit } => self.committed(commit)?,
             What::Recovered { recovered } => {
                 let bus = if record.node == crate::cast::bus() { "the bus" } else { record.node.as_str() };

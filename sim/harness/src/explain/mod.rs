@@ -7,12 +7,16 @@
 //! | `writes` | who wrote each event, knowing and demanding which version |
 //! | `key` | the story of a key: for what services promise |
 //! | `calls` | the story of a key with calls to other systems |
-//! | `messages` | the story of some events and requests, message by message: for what the bus promises, and for programs |
+//! | `messages` | the story of some events and requests, message by message: for what the bus promises |
+//! | `timeline` | the requests with their answers, and the faults: beside the story, and for programs in its place |
+//! | `output` | what programs wrote, and how they ended |
 
 mod calls;
 mod key;
 mod messages;
+mod output;
 mod steps;
+mod timeline;
 mod writes;
 
 use dacapo_core::{
@@ -20,13 +24,14 @@ use dacapo_core::{
     readable::readable,
     trace::{Record, What},
 };
+use dacapo_picture::run::has_bus;
 use dacapo_properties::{PROMISES, Scenario, Violation, cluster};
 
-use self::writes::Writes;
 pub use self::{
     key::{Decision, Race},
     steps::steps,
 };
+use self::{timeline::Timeline, writes::Writes};
 use crate::plan::Plan;
 
 /// With more faults than this, few of them have to do with it.
@@ -63,6 +68,9 @@ impl<'a> Past<'a> {
 /// Tells what led to the violation of a run with these records, which are all of it.
 pub fn explain(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation: &Violation) -> Vec<String> {
     let past = Past::of(scenario, records, violation);
+    if !has_bus(records) {
+        return in_plain_text(&Timeline::of(&past, plan).text());
+    }
     let is_of_bus = PROMISES.iter().chain(cluster::PROMISES).any(|promise| promise.name == violation.property);
     let is_of_handler =
         past.at(violation.step).is_some_and(|record| matches!(record.what, What::HandlerChecked { .. }));
@@ -76,7 +84,36 @@ pub fn explain(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violati
         (None, Some(history)) => [history.sentences(), messages::mishaps(&past, plan, &history.told())].concat(),
         (None, None) => messages::sentences(&past, plan),
     };
+    in_plain_text(&sentences)
+}
+
+fn in_plain_text(sentences: &[String]) -> Vec<String> {
     sentences.iter().map(|sentence| readable(sentence).to_string()).collect()
+}
+
+/// The requests with their answers, and the faults, a line each; nothing where [`explain`] tells just that.
+pub(crate) fn timeline(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation: &Violation) -> Vec<String> {
+    if !has_bus(records) {
+        return Vec::new();
+    }
+    in_plain_text(&Timeline::of(&Past::of(scenario, records, violation), plan).text())
+}
+
+/// The steps behind what [`explain`] tells of a run without a bus, and the violation's own.
+pub(crate) fn listed_steps(
+    scenario: &dyn Scenario,
+    plan: &Plan,
+    records: &[Record],
+    violation: &Violation,
+) -> Vec<u64> {
+    let mut steps = Timeline::of(&Past::of(scenario, records, violation), plan).steps();
+    steps.extend(Some(violation.step).filter(|step| *step > 0 && steps.last() != Some(step)));
+    steps
+}
+
+/// The operations that touch what the violation names.
+pub(crate) fn named_operations(scenario: &dyn Scenario, records: &[Record], violation: &Violation) -> Vec<u64> {
+    timeline::named_operations(&Past::of(scenario, records, violation))
 }
 
 /// The decisions that overtook each other, if that is what led to the violation.

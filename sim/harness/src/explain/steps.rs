@@ -45,14 +45,14 @@ fn naming(names: &BTreeSet<&str>, records: &[&Record]) -> Vec<u64> {
 
 /// What a message names: words with a digit. Plain numbers may be amounts, so that they count only if there is nothing
 /// else.
-fn names(message: &str) -> BTreeSet<&str> {
+pub(super) fn names(message: &str) -> BTreeSet<&str> {
     let is_number = |word: &&str| word.bytes().all(|byte| byte.is_ascii_digit());
     let with_digits = words(message).filter(|word| word.len() > 2 && word.bytes().any(|byte| byte.is_ascii_digit()));
     let (numbers, names): (BTreeSet<&str>, BTreeSet<&str>) = with_digits.partition(is_number);
     if names.is_empty() { numbers } else { names }
 }
 
-fn words(text: &str) -> impl Iterator<Item = &str> {
+pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|letter: char| !letter.is_alphanumeric() && !matches!(letter, '-' | '_')).filter(|word| !word.is_empty())
 }
 

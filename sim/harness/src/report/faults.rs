@@ -26,8 +26,11 @@ pub(super) fn lines(violated: &Violated, out: &dyn Printer) -> Vec<String> {
         // Each changes what happens after it, so that the failure may need less than all of them.
         lines.push("this run passes if any one of these is left out; to fail, fewer may be enough".to_owned());
         lines.extend(needed.iter().copied().map(line));
-        let rest = format!("had begun; to run without one: --without-fault {}", first.fault);
-        lines.push(others(faults.len() - needed.len(), &rest));
+        let how = format!("to run without one: --without-fault {}", first.fault);
+        lines.push(match faults.len() - needed.len() {
+            0 => out.styled(Style::Faint, &how),
+            more => others(more, &format!("had begun; {how}")),
+        });
     } else {
         if without_faults.is_some() {
             lines.push("some are needed, but any single one can be left out; the last ones were".to_owned());

@@ -18,20 +18,15 @@ mod warning;
 use std::path::Path;
 
 use dacapo_core::Timestamp;
-use dacapo_picture::words::count;
-use dacapo_properties::Operation;
-use dacapo_service::driver::routing::method_name;
+use dacapo_picture::words::{count, says_more};
 
-pub(crate) use self::{printer::Plain, violated::story};
 pub use self::{
-    printer::{Layout, Printer, Style},
+    printer::{Layout, Plain, Printer, Style},
     violated::{FaultLine, Telling, Violated},
     warning::warn,
 };
+pub(crate) use self::{violated::story, warning::has_remedy};
 use crate::{plan::Plan, shrink::Minimality};
-
-/// Operations and faults of a plan that are told one by one.
-const ITEMS_SHOWN_MAX: usize = 12;
 
 /// All that is known of a violated property.
 pub struct FailureReport<'a> {
@@ -86,6 +81,10 @@ impl<'a> FailureReport<'a> {
     /// Prints the whole report.
     pub fn print(&self, out: &dyn Printer) {
         self.print_story(out);
+        if !self.violated.timeline.is_empty() {
+            self.violated.timeline.iter().for_each(|line| out.print(Layout::Item, &format!("  {line}")));
+            out.blank();
+        }
         let faults = self.faults_of.map(|violated| faults::lines(violated, out)).unwrap_or_default();
         for (index, line) in faults.iter().enumerate() {
             out.print(Layout::Status(if index == 0 { "faults" } else { "" }), line);
@@ -110,8 +109,9 @@ impl<'a> FailureReport<'a> {
     /// Prints only its first part: what is violated, and what led to it.
     pub fn print_story(&self, out: &dyn Printer) {
         let Violated { property, sentence, step, at_us, message, told, story, .. } = self.violated;
+        let (headline, seen) = if says_more(sentence, property) { (sentence, Some(message)) } else { (message, None) };
         let (violated, property) = (out.styled(Style::Bad, &"VIOLATED"), out.styled(Style::Strong, property));
-        out.print(Layout::Sentence, &format!("{violated} {property}: {sentence}"));
+        out.print(Layout::Sentence, &format!("{violated} {property}: {headline}"));
         if let Some(file) = self.regression {
             let again = format!("this bug was fixed before: the regression {} fails again", file.display());
             out.print(Layout::Sentence, &again);
@@ -124,7 +124,8 @@ impl<'a> FailureReport<'a> {
             out.blank();
         }
         let place = if *step == 0 { "at the end of the run".to_owned() } else { format!("at step {step}") };
-        out.print(Layout::Sentence, &format!("{message} ({place}, {}, of seed {})", Timestamp(*at_us), self.seed));
+        let place = format!("{place}, {}, of seed {}", Timestamp(*at_us), self.seed);
+        out.print(Layout::Sentence, &seen.map_or_else(|| format!("Seen {place}."), |seen| format!("{seen} ({place})")));
         if let Some(backtrace) = self.backtrace {
             out.print(Layout::Sentence, &format!("stack backtrace:\n{backtrace}"));
         }
@@ -146,30 +147,14 @@ impl<'a> FailureReport<'a> {
             ),
         };
         out.print(Layout::Status("plan"), &format!("{}{shrunk}", size(self.plan)));
-        let Plan { operations, faults, .. } = self.plan;
-        let mut lines: Vec<String> = advice.iter().map(|line| (*line).to_owned()).collect();
-        if operations.len() <= ITEMS_SHOWN_MAX {
-            lines.extend(operations.iter().map(operation_words));
-        }
-        if faults.len() <= ITEMS_SHOWN_MAX {
-            lines.extend(faults.iter().map(|fault| format!("fault #{}: {}", fault.id, fault.describe())));
-        }
-        for line in lines {
-            out.print(Layout::Status(""), &line);
+        for line in advice {
+            out.print(Layout::Status(""), line);
         }
     }
 }
 
-fn size(plan: &Plan) -> String {
+/// `3 operations, 1 fault`
+pub(crate) fn size(plan: &Plan) -> String {
     let (operations, faults) = (plan.operations.len() as u64, plan.faults.len() as u64);
     format!("{}, {}", count(operations, "operation", "operations"), count(faults, "fault", "faults"))
-}
-
-fn operation_words(operation: &Operation) -> String {
-    let Operation { id, customer, at_us, after, service, method, path, body } = operation;
-    let after: Vec<String> = after.iter().map(u64::to_string).collect();
-    let after = if after.is_empty() { String::new() } else { format!(", after {}", after.join(" and ")) };
-    let body = if body.is_empty() { String::new() } else { format!(" {body}") };
-    let (at, method) = (Timestamp(*at_us), method_name(*method));
-    format!("operation {id}: customer-{customer} asks {service} at {at}{after}: {method} {path}{body}")
 }

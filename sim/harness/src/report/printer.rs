@@ -42,11 +42,11 @@ pub trait Printer {
 
 /// Collects the lines as plain text, for the message of a test.
 #[derive(Default)]
-pub(crate) struct Plain(RefCell<Vec<String>>);
+pub struct Plain(RefCell<Vec<String>>);
 
 impl Plain {
     /// The lines, without a line break after the last one.
-    pub(crate) fn text(self) -> String {
+    pub fn text(self) -> String {
         self.0.into_inner().join("\n")
     }
 }

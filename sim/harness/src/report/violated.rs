@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     engine::Engine,
-    explain::explain,
+    explain::{explain, timeline},
     fault::Fault,
     narrate::{self, StoryLine},
     plan::{Plan, PlanError},
@@ -43,6 +43,9 @@ pub struct Violated {
     pub message: String,
     /// What led to it, in sentences.
     pub told: Vec<String>,
+    /// The requests with their answers, and the faults, a line each; empty where `told` has them.
+    #[serde(default)]
+    pub timeline: Vec<String>,
     /// The records that belong to it, oldest first.
     pub story: Vec<StoryLine>,
     /// The faults that had begun by then, oldest first.
@@ -111,6 +114,7 @@ impl Violated {
             at_us: at(records, violation.step).map_or(end_us, |record| record.at.0),
             message: violation.message.clone(),
             told: if records.is_empty() { Vec::new() } else { explain(scenario, plan, records, violation) },
+            timeline: timeline(scenario, plan, records, violation),
             story: story(&steps, records, STORY_LINES_MAX),
             faults: fault_lines(plan, records, violation.step),
             without_faults: None,

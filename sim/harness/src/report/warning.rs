@@ -1,9 +1,15 @@
-//! The warning about handlers and routes that were never called.
+//! The warning about what a campaign has not tested.
 
 use super::{Layout, Printer, Style};
 
-/// Prints it, if there is anything to warn of. `runs` says what was run; `advice` says how to get rid of the warning.
-pub fn warn(out: &dyn Printer, runs: &str, warnings: &[String], advice: &str) {
+/// Whether a reason says itself what to do about it, which it does behind a semicolon.
+pub(crate) fn has_remedy(reason: &str) -> bool {
+    reason.contains("; ")
+}
+
+/// Prints it, if there is anything to warn of. `runs` says what was run, `exempt` how to leave something out on purpose,
+/// and `strict` how to fail instead.
+pub fn warn(out: &dyn Printer, runs: &str, warnings: &[String], exempt: &str, strict: &str) {
     if warnings.is_empty() {
         return;
     }
@@ -15,6 +21,11 @@ pub fn warn(out: &dyn Printer, runs: &str, warnings: &[String], advice: &str) {
     for warning in warnings {
         out.print(Layout::Item, &format!("  {warning}"));
     }
-    out.print(Layout::Sentence, &format!("Run more seeds, or extend the workload. {advice}"));
+    let advice = if warnings.iter().all(|warning| has_remedy(warning)) {
+        String::new()
+    } else {
+        format!("Run more seeds, or extend the workload. If that is meant, name it in `{exempt}`. ")
+    };
+    out.print(Layout::Sentence, &format!("{advice}With {strict} fails instead."));
     out.blank();
 }

@@ -54,7 +54,7 @@ impl Kinds {
         let fixed = routes.values().flatten().flat_map(|route| words(route.path)).collect();
         let mut kinds = Self { services: routes.keys().map(ToString::to_string).collect(), ..Self::default() };
         for operation in plans.iter().flat_map(|plan| &plan.operations) {
-            kinds.note(&operation.path, &operation.body, &fixed);
+            kinds.note(operation.target(), &operation.body, &fixed);
         }
         kinds
     }

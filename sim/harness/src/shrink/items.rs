@@ -52,6 +52,17 @@ pub(super) fn with_only(plan: &Plan, items: &[Item]) -> Plan {
     plan
 }
 
+/// The plan with all its faults, these operations, and those that they wait for.
+pub(super) fn with_only_operations(plan: &Plan, mut wanted: Vec<u64>) -> Plan {
+    let mut kept: BTreeSet<Item> = faults(plan).into_iter().collect();
+    while let Some(id) = wanted.pop() {
+        if kept.insert(Item::Operation(id)) {
+            wanted.extend(plan.operations.iter().filter(|it| it.id == id).flat_map(|it| &it.after));
+        }
+    }
+    with_only(plan, &kept.into_iter().collect::<Vec<_>>())
+}
+
 /// Takes out whatever waits for an operation that is not in the plan: it would be skipped.
 fn drop_dangling(plan: &mut Plan) {
     loop {

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use dacapo_core::details::Encoding;
 use serde_json::Value;
 
 use super::items::{self, Item};
@@ -15,6 +16,9 @@ use crate::{
 
 /// How long the lives of a crash loop, and the times between them, are at least.
 const LIFE_MIN_US: u64 = 1_000;
+
+/// The field of a fault that says how many in 1,000 it hits.
+const SHARE: &str = "share_permille";
 
 /// Among up to so many operations, any two are tried to meet.
 const ALL_MEET_MAX: usize = 6;
@@ -108,6 +112,26 @@ pub(super) fn lower_faults(fault: &Fault) -> Vec<Fault> {
     strength.chain(length).chain(earlier).collect()
 }
 
+/// Plans without one fault, in which another hits all instead of a share.
+pub(super) fn with_one_full_fault(plan: &Plan) -> Vec<Plan> {
+    let full = |fault: &Fault| {
+        let mut what = serde_json::to_value(&fault.what).ok()?;
+        *what.get_mut(SHARE)? = Value::from(1_000);
+        serde_json::from_value(what).ok().filter(|what: &Harm| *what != fault.what)
+    };
+    let mut plans = Vec::new();
+    for (index, what) in plan.faults.iter().enumerate().filter_map(|(index, fault)| Some((index, full(fault)?))) {
+        let mut stronger = plan.clone();
+        stronger.faults[index].what = what;
+        for other in plan.faults.iter().filter(|other| other.id != plan.faults[index].id) {
+            let all = items::faults(plan).into_iter().chain(items::operations(plan));
+            let rest: Vec<Item> = all.filter(|item| *item != Item::Fault(other.id)).collect();
+            plans.push(items::with_only(&stronger, &rest));
+        }
+    }
+    plans
+}
+
 /// Plans with one fault lowered in one way; `which` counts the plan's faults.
 pub(super) fn with_fault_lowered(plan: &Plan, which: usize) -> impl Iterator<Item = Plan> {
     lower_faults(&plan.faults[which]).into_iter().map(move |fault| {
@@ -181,7 +205,9 @@ pub(super) fn with_operation_traded(plan: &Plan) -> impl Iterator<Item = Plan> {
 /// Plans with one operation earlier, waiting for less, or asking for less; `which` counts the plan's operations.
 pub(super) fn with_operation_lowered(plan: &Plan, which: usize) -> impl Iterator<Item = Plan> {
     let operation = &plan.operations[which];
-    let less = lower_bodies(&operation.body, &|number| lower_numbers(number, 1)).into_iter().map(move |body| {
+    // A text that happens to be JSON would be written in another way.
+    let body = if operation.details().encoding == Encoding::Text { "" } else { &operation.body };
+    let less = lower_bodies(body, &|number| lower_numbers(number, 1)).into_iter().map(move |body| {
         let mut plan = plan.clone();
         plan.operations[which].body = body;
         plan

@@ -1,8 +1,9 @@
 //! Shrinking: the smallest plan that still fails the same way.
 //!
-//! First whole groups go (all faults, those of a family or a host, whatever comes after the failure), then items one by
-//! one (`ddmin`), then what is left is lowered: strengths, durations, times, settings. The seed stays as it is, and
-//! what is drawn during a run depends on it and on identities alone, so that taking one item out re-times no other.
+//! First whole groups go (the requests that the violation does not name, whatever comes after the failure, all faults,
+//! those of a family or a host), then items one by one (`ddmin`), then what is left is lowered: strengths, durations,
+//! times, settings. The seed stays as it is, and what is drawn during a run depends on it and on identities alone, so
+//! that taking one item out re-times no other.
 //! It never makes a plan larger. If it meets a smaller plan that breaks the same property in another way,
 //! [`shrink_both`] hands back that one, too.
 //!
@@ -13,14 +14,18 @@
 //! | `ddmin` | taking chunks out of any list |
 //! | `items` | what can be taken out of a plan |
 //! | `lower` | earlier, shorter, weaker, less |
+//! | `strike` | one fault that strikes one request at the right moment |
 //! | `settings` | plain settings, fewer customers |
+//! | `watch` | the default budget, and progress |
 
 mod ddmin;
 mod failure;
 mod items;
 mod lower;
 mod settings;
+mod strike;
 mod trials;
+mod watch;
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -28,17 +33,24 @@ use dacapo_core::system::SystemClock;
 use dacapo_properties::Violation;
 
 pub use self::failure::{Failing, Kinds};
+#[doc(hidden)]
+pub use self::watch::{Watch, default_budget};
 use self::{
     items::Item,
     trials::{Trials, size},
+    watch::Progress,
 };
 use crate::{
     deadline::{Budget, Deadline, OutOfTime},
     engine::Engine,
+    explain,
     plan::{Plan, PlanError},
     recorder::Keep,
     run::{Outcome, RunOptions, Runner},
 };
+
+/// With so few items, taking them out one by one costs less than a search for the moment of a fault.
+const STRUCK_ITEMS_MIN: usize = 8;
 
 /// Up to how many items are lowered one by one; more are taken to be a plan that resists.
 const LOWERED_ITEMS_MAX: usize = 40;
@@ -117,7 +129,7 @@ pub enum ShrinkError {
 
 /// Shrinks a plan that fails.
 pub fn shrink(runner: &dyn Runner, plan: &Plan, options: &ShrinkOptions) -> Result<Shrunk, ShrinkError> {
-    Ok(shrink_until(runner, plan, options, options.budget.as_ref().map(Deadline::within))?.0)
+    Ok(shrink_until(runner, plan, options, options.budget.as_ref().map(Deadline::within), Watch::NOBODY)?.0)
 }
 
 /// The same. If a still smaller plan was met that breaks the property in another way, that is shrunk as well, within the
@@ -127,10 +139,22 @@ pub fn shrink_both(
     plan: &Plan,
     options: &ShrinkOptions,
 ) -> Result<(Shrunk, Option<Shrunk>), ShrinkError> {
+    shrink_watched(runner, plan, options, Watch::NOBODY)
+}
+
+/// The same, and tells how it is getting on.
+#[doc(hidden)]
+pub fn shrink_watched(
+    runner: &dyn Runner,
+    plan: &Plan,
+    options: &ShrinkOptions,
+    watch: Watch<'_>,
+) -> Result<(Shrunk, Option<Shrunk>), ShrinkError> {
     let deadline = options.budget.as_ref().map(Deadline::within);
-    let (shrunk, other) = shrink_until(runner, plan, options, deadline.clone())?;
+    let (shrunk, other) = shrink_until(runner, plan, options, deadline.clone(), watch)?;
+    let watch = Watch { note: watch.note, ..Watch::NOBODY };
     let other = other.filter(|other| size(other) < size(&shrunk.plan));
-    let other = other.map(|other| shrink_until(runner, &other, options, deadline)).transpose()?;
+    let other = other.map(|other| shrink_until(runner, &other, options, deadline, watch)).transpose()?;
     Ok((shrunk, other.map(|(other, _)| other)))
 }
 
@@ -140,16 +164,19 @@ fn shrink_until(
     plan: &Plan,
     options: &ShrinkOptions,
     deadline: Option<Deadline>,
+    watch: Watch<'_>,
 ) -> Result<(Shrunk, Option<Plan>), ShrinkError> {
     let plain_run = RunOptions { keep: Keep::None, until: None, branch: None, ..options.run.clone() };
-    let first = runner.run(plan, &plain_run)?;
+    let mut first = runner.run(plan, &RunOptions { keep: Keep::All, ..plain_run.clone() })?;
     let Some(violation) = first.violation.as_deref() else { return Err(ShrinkError::Passes) };
+    let named = explain::named_operations(runner.scenario(), &std::mem::take(&mut first.records), violation);
     let kinds = Kinds::in_plans(runner.scenario(), &[plan]);
     let failing = kinds.of(violation.property, &violation.message);
-    let trials = Trials::new(runner, &plain_run, (kinds.clone(), failing.clone()), options.jobs, deadline);
+    let (sought, progress) = ((kinds.clone(), failing.clone()), Progress::of(watch, plan));
+    let trials = Trials::new(runner, &plain_run, sought, options.jobs, deadline, progress);
     let mut shrinking = Shrinking { plan: plan.clone(), trials };
     shrinking.bound(violation.step);
-    let minimality = match shrinking.go(&first) {
+    let minimality = match shrinking.go(&first, named) {
         Ok(()) => Minimality::Minimal,
         Err(OutOfTime) => Minimality::TimeRanOut,
     };
@@ -168,15 +195,24 @@ struct Shrinking<'a> {
 }
 
 impl Shrinking<'_> {
-    fn go(&mut self, first: &Outcome) -> Result<(), OutOfTime> {
+    /// `named` are the operations that touch what the violation names.
+    fn go(&mut self, first: &Outcome, named: Vec<u64>) -> Result<(), OutOfTime> {
+        if !named.is_empty() {
+            self.try_these([items::with_only_operations(&self.plan, named)])?;
+        }
         self.cut_what_came_too_late(first)?;
         self.cut_groups()?;
+        self.let_one_fault_strike()?;
         loop {
             let before = self.plan.clone();
             self.try_these(settings::plain(&self.plan).into_iter().chain(settings::without_spread(&self.plan)))?;
             self.take_items_out()?;
             self.lower()?;
-            if self.plan == before && self.is_minimal()? && !self.let_operations_meet()? {
+            if self.plan == before
+                && self.is_minimal()?
+                && !self.let_one_fault_do_all()?
+                && !self.let_operations_meet()?
+            {
                 return Ok(());
             }
         }
@@ -231,6 +267,17 @@ impl Shrinking<'_> {
         Ok(())
     }
 
+    /// Takes faults out, since few of them are needed. If one is, it may need only the request that it meets.
+    fn let_one_fault_strike(&mut self) -> Result<(), OutOfTime> {
+        self.ddmin(items::faults(&self.plan), &items::operations(&self.plan))?;
+        let whole = self.plan.clone();
+        if whole.faults.is_empty() || size(&whole) <= STRUCK_ITEMS_MIN {
+            return Ok(());
+        }
+        let records = self.trials.records(&whole);
+        self.try_these(strike::candidates(&whole, &records)).map(drop)
+    }
+
     /// Faults, then operations, then all together, until no single item can go.
     fn take_items_out(&mut self) -> Result<(), OutOfTime> {
         loop {
@@ -278,6 +325,11 @@ impl Shrinking<'_> {
             self.try_these(lower::with_operation_traded(&self.plan.clone()))?;
         }
         Ok(())
+    }
+
+    /// A fault that hits only a share may need others, which it does not need at its full strength.
+    fn let_one_fault_do_all(&mut self) -> Result<bool, OutOfTime> {
+        self.try_these(lower::with_one_full_fault(&self.plan))
     }
 
     /// Tries fewer items with operations at other times. That takes many runs, so it comes when nothing else helps.

@@ -5,9 +5,12 @@
 
 use std::{collections::BTreeMap, thread};
 
-use dacapo_core::digest::digest_of;
+use dacapo_core::{digest::digest_of, trace::Record};
 
-use super::failure::{Failing, Kinds};
+use super::{
+    failure::{Failing, Kinds},
+    watch::Progress,
+};
 use crate::{
     deadline::{Deadline, OutOfTime},
     plan::Plan,
@@ -34,6 +37,7 @@ pub(super) struct Trials<'a> {
     sought: (Kinds, Failing),
     jobs: usize,
     deadline: Option<Deadline>,
+    progress: Progress<'a>,
     /// By the plan's digest, what came of it and up to which step it was looked at.
     seen: BTreeMap<u64, (Fate, u64)>,
     /// Runs that were made.
@@ -53,11 +57,31 @@ impl<'a> Trials<'a> {
         sought: (Kinds, Failing),
         jobs: usize,
         deadline: Option<Deadline>,
+        progress: Progress<'a>,
     ) -> Self {
         let options = RunOptions { keep: Keep::None, clock: None, ..options.clone() };
         let seen = BTreeMap::new();
         let jobs = jobs.max(1);
-        Self { runner, options, sought, jobs, deadline, seen, runs: 0, known: 0, steps_max: None, otherwise: None }
+        Self {
+            runner,
+            options,
+            sought,
+            jobs,
+            deadline,
+            progress,
+            seen,
+            runs: 0,
+            known: 0,
+            steps_max: None,
+            otherwise: None,
+        }
+    }
+
+    /// The records of a plan's run; none if it cannot be run.
+    pub(super) fn records(&mut self, plan: &Plan) -> Vec<Record> {
+        self.runs += 1;
+        let outcome = self.runner.run(plan, &RunOptions { keep: Keep::All, ..self.options.clone() });
+        outcome.map(|outcome| outcome.records).unwrap_or_default()
     }
 
     /// The first of these that still fails the same way, with its step.
@@ -83,7 +107,8 @@ impl<'a> Trials<'a> {
                 let Fate::Fails(step) = fate else { return None };
                 Some((tried + index, plan, step))
             });
-            if found.is_some() {
+            if let Some((_, plan, _)) = &found {
+                self.progress.found(plan);
                 return Ok(found);
             }
             tried += self.jobs;
@@ -113,6 +138,7 @@ impl<'a> Trials<'a> {
             }),
         };
         self.runs += new.len() as u64;
+        self.progress.ran(self.runs);
         for (index, fate) in new.into_iter().zip(tried) {
             self.seen.insert(digests[index], (fate, bound));
             fates[index] = Some(fate);

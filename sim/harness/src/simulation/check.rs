@@ -26,7 +26,7 @@ use crate::{
         verdict::{Conclusion, Verdict},
     },
     cast::Cast,
-    engine::Engine,
+    engine::{Engine, phases::BEYOND_LIMITS},
     explain,
     logs::logged,
     neighbours::Nearby,
@@ -36,8 +36,8 @@ use crate::{
     recorder::Keep,
     report::{self, Plain, Telling, Violated},
     run::{Outcome, RunOptions, Runner},
-    shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, shrink_both},
-    tested::Tester,
+    shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, Watch, default_budget, shrink_watched},
+    tested::{Tested, Tester},
     verify::{Difference, verify},
 };
 
@@ -59,7 +59,8 @@ pub struct Check<'a> {
     pub engine_of: &'a dyn Fn(u64) -> Engine,
     /// What must hold, and what must happen.
     pub demands: &'a Demands,
-    /// How long to shrink a failing plan, by the system's clock; zero: not at all.
+    /// How long to shrink a failing plan, by the system's clock. Zero: not at all; [`Duration::MAX`]: as long as the
+    /// time of a run suggests.
     pub shrink_within: Duration,
     /// Plans that are tried at once while shrinking; 0 counts as 1.
     pub jobs: usize,
@@ -110,6 +111,7 @@ impl Check<'_> {
             return ran.and(written.map_err(CheckError::from)).map(|()| checked);
         }
         ran?;
+        summarise(&tally.tested);
         if demands_situations {
             let verdict = Verdict::of_check(&tally, Some(missed), self.demands.is_strict);
             warn(&verdict, checked.seeds.len());
@@ -155,7 +157,7 @@ impl Check<'_> {
 /// Why a check is inconclusive, in sentences.
 pub(super) fn reasons(verdict: &Verdict) -> Vec<String> {
     let mut reasons = verdict.untested.clone();
-    if let Some(last) = reasons.iter_mut().rfind(|reason| verdict.unreached.contains(reason)) {
+    if let Some(last) = reasons.iter_mut().rfind(|it| verdict.unreached.contains(it) && !report::has_remedy(it)) {
         last.push_str(" (if that is meant, name it in `.untested([…])`)");
     }
     reasons
@@ -167,10 +169,22 @@ fn warn(verdict: &Verdict, seeds: usize) {
     }
     let plain = Plain::default();
     let runs = format!("{seeds} seeds{}", test().map(|test| format!(" of {test}")).unwrap_or_default());
-    let advice = "If that is meant, name it in `.untested([…])`. With `.strict()`, the test fails instead.";
-    report::warn(&plain, &runs, verdict.warnings(), advice);
-    // Cargo captures what `eprintln!` writes, and drops it if the test passes. It does not capture this.
-    let _ = io::stderr().write_all((plain.text() + "\n").as_bytes());
+    report::warn(&plain, &runs, verdict.warnings(), ".untested([…])", "`.strict()`, the test");
+    tell(&plain.text());
+}
+
+/// Cargo captures what `eprintln!` writes, and drops it if the test passes. It does not capture this.
+fn tell(text: &str) {
+    let _ = io::stderr().write_all(format!("{text}\n").as_bytes());
+}
+
+/// Prints what the runs were like. Cargo shows it if the test fails, or with `--nocapture`.
+#[expect(clippy::print_stderr, reason = "it is the summary of a test")]
+fn summarise(tested: &Tested) {
+    let plain = Plain::default();
+    tested.print_answers(&plain);
+    tested.print_incidents(&plain);
+    eprintln!("{}", plain.text());
 }
 
 /// The name of the test, which is that of its thread.
@@ -342,12 +356,17 @@ impl Runs<'_> {
 
     /// What there is to tell of a plan that breaks a promise.
     fn broken(&self, drawn: &Plan, failed: &Outcome, origin: Origin<'_>) -> Result<CheckError, PlanError> {
+        let seen = failed.violation.as_deref().expect("it has failed");
+        if seen.property == BEYOND_LIMITS {
+            let missed = vec![format!("{}: {}", origin.whose(drawn), seen.message)];
+            return Ok(CheckError::Inconclusive { missed, seeds: self.seeds.len() + 1 });
+        }
         let again = verify(self.check.runner, drawn, &self.options(drawn))?;
         if let Some(difference) = again.difference.or_else(|| Difference::between(failed, &again.outcome)) {
             return Ok(CheckError::NotDeterministic(difference));
         }
         let Smaller { plan, minimality, otherwise } = match origin {
-            Origin::Seed => self.smaller(drawn)?,
+            Origin::Seed => self.smaller(drawn, seen.property)?,
             Origin::File(_) | Origin::Regression(_) | Origin::Retimed(_) => Smaller::of(drawn),
         };
         // Once more, with its records kept, to tell what led to the violation.
@@ -355,7 +374,7 @@ impl Runs<'_> {
         let (outcome, logged) = logged(|| self.check.runner.run(&plan, &keeping));
         let outcome = outcome?;
         let violation = outcome.violation.as_deref().expect("this very plan was seen to break a promise");
-        let Violated { property, sentence, step, at_us, message, told, .. } =
+        let Violated { property, sentence, step, at_us, message, told, timeline, .. } =
             Violated::of(self.check.runner.scenario(), &plan, &outcome, violation, &outcome.records);
         let steps = explain::steps(violation, &outcome.records);
         let save = |plan: &Plan, what: &str| save::plan(self.check.plans, plan, what);
@@ -389,19 +408,31 @@ impl Runs<'_> {
             backtrace: logged.backtrace,
             fingerprint: outcome.fingerprint,
             test: test(),
+            timeline,
         };
-        failure.picture = save::picture(self.check.plans, &failure, &picture::draw(&failure, steps, outcome));
+        let page = picture::draw(self.check.runner.scenario(), &failure, steps, outcome);
+        failure.picture = save::picture(self.check.plans, &failure, &page);
         Ok(CheckError::Broken(Box::new(failure)))
     }
 
     /// The smallest plan that breaks the same promise, as far as there is time.
-    fn smaller(&self, plan: &Plan) -> Result<Smaller, PlanError> {
-        let budget = self.check.shrink_within;
-        if budget.is_zero() {
+    fn smaller(&self, plan: &Plan, property: &str) -> Result<Smaller, PlanError> {
+        let (Check { runner, jobs, plans, .. }, engine) = (self.check, self.options(plan).engine);
+        if self.check.shrink_within.is_zero() {
             return Ok(Smaller::of(plan));
         }
-        let options = ShrinkOptions::within(budget, self.options(plan).engine, self.check.jobs);
-        match shrink_both(self.check.runner, plan, &options) {
+        let file = save::unfinished(*plans, plan, property);
+        save::so_far(&file, plan);
+        let budget = match self.check.shrink_within {
+            Duration::MAX => default_budget(*runner, plan, engine)?,
+            budget => budget,
+        };
+        let note = |note: String| tell(&format!("{note}; the smallest plan so far is in {}", file.display()));
+        let watch = Watch { note: &note, smaller: &|smaller| save::so_far(&file, smaller) };
+        let shrunk = shrink_watched(*runner, plan, &ShrinkOptions::within(budget, engine, *jobs), watch);
+        // It may never have been written.
+        let _ = fs::remove_file(&file);
+        match shrunk {
             Ok((Shrunk { plan, minimality, .. }, otherwise)) => {
                 Ok(Smaller { plan, minimality: Some(minimality), otherwise })
             }

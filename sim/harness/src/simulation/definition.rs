@@ -6,12 +6,10 @@ use dacapo_core::ServiceName;
 use dacapo_properties::{Operation, scenario::Draw};
 
 use super::{
-    check::Check, demands::Demands, error::SetupError, planned::Planned, seen::INSPECTIONS_FROM, shape::Shape,
+    check::Check, demands::Demands, error::SetupError, faults::Faults, planned::Planned, seen::INSPECTIONS_FROM,
+    shape::Shape,
 };
 use crate::{engine::Engine, profile::Profile, run::Runner};
-
-/// Longer shrinking would take too much time in a test.
-const SHRINK_WITHIN: Duration = Duration::from_secs(20);
 
 type Workload = Arc<dyn Fn(&mut dyn Draw, Shape) -> Vec<Operation> + Send + Sync>;
 type Inspections = Arc<dyn Fn(&[Operation]) -> Vec<Operation> + Send + Sync>;
@@ -43,11 +41,19 @@ impl Definition {
             demands: Demands::default(),
             profile: Profile::swarm(),
             planned: Vec::new(),
-            shrink_within: SHRINK_WITHIN,
+            shrink_within: Duration::MAX,
             twice: false,
             regressions: None,
             plans: None,
         }
+    }
+
+    /// Chooses the faults, in the place of those that were chosen before.
+    pub fn set_faults(&mut self, faults: Faults) {
+        let Profile { family_permille, disk_permille, .. } = Profile::swarm();
+        (self.profile.family_permille, self.profile.disk_permille) = (family_permille, disk_permille);
+        self.demands.faults = faults.named();
+        faults.apply(&mut self.profile);
     }
 
     /// Finds what is wrong before a plan is drawn. `cast` has each service or program with its number of instances;
@@ -88,7 +94,8 @@ impl Definition {
 
     /// The requests at the end of a run, for [`Scenario::inspections`](dacapo_properties::Scenario::inspections).
     pub fn inspect(&self, operations: &[Operation]) -> Vec<Operation> {
-        let asked = self.inspections.as_ref().map_or_else(Vec::new, |inspect| inspect(operations));
+        let Some(inspect) = &self.inspections else { return Vec::new() };
+        let asked = inspect(&operations.iter().map(Operation::without_details).collect::<Vec<_>>());
         (INSPECTIONS_FROM..).zip(asked).map(|(id, operation)| Operation { id, ..operation }).collect()
     }
 

@@ -8,12 +8,16 @@ use super::{
     promise::{Always, Eventually, Make},
     situation::Sometimes,
 };
+use crate::{campaign::verdict::never_began, fault::Family};
 
 /// What a test demands of its runs: properties that hold in each, and situations that happen in at least one.
 #[derive(Clone, Default)]
 pub struct Demands {
     promises: Vec<Make>,
     situations: Vec<Sometimes>,
+    /// The kinds of faults that have to begin.
+    #[doc(hidden)]
+    pub faults: Vec<Family>,
     pub(super) is_strict: bool,
 }
 
@@ -33,7 +37,8 @@ impl Demands {
         self.situations.push(situation);
     }
 
-    /// Each handler and each route must be called with at least one seed. Otherwise a check only warns of them.
+    /// Each handler and each route must be called, and two requests must overlap, with at least one seed. Otherwise a
+    /// check only warns.
     pub fn strict(&mut self) {
         self.is_strict = true;
     }
@@ -69,6 +74,7 @@ impl Demands {
         let promises = self.promises.iter().map(|make| make().name());
         let idle = promises.filter(|name| checked.checks.get(name).is_none_or(|checks| *checks == 0));
         missed.extend(idle.map(|name| format!("`{name}` was never checked")));
+        missed.extend(never_began(&self.faults, |family| checked.faults.contains_key(&family)));
         missed
     }
 }

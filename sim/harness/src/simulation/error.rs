@@ -2,7 +2,12 @@
 
 use std::path::PathBuf;
 
-use crate::{plan::PlanError, report::difference, simulation::failure::Failure, verify::Difference};
+use crate::{
+    plan::PlanError,
+    report::{difference, has_remedy},
+    simulation::failure::Failure,
+    verify::Difference,
+};
 
 /// The simulation is incomplete or contradicts itself: nothing was run, or nothing more.
 #[derive(Debug, thiserror::Error)]
@@ -111,14 +116,20 @@ pub enum CheckError {
     /// The same plan ran in two ways: something in a service depends on more than its inputs.
     #[error("{}", difference::of_check(.0))]
     NotDeterministic(Box<Difference>),
-    /// No property was violated, but a situation that should have been tested never occurred.
-    #[error("inconclusive after {seeds} seeds: {}; run more seeds, or change the workload so that it happens more often", .missed.join(", "))]
+    /// No property was violated, but something that should have been tested never occurred, or a run met a limit of the
+    /// simulator.
+    #[error("inconclusive after {seeds} seeds: {}", with_advice(.missed))]
     Inconclusive {
         /// What did not happen, in sentences.
         missed: Vec<String>,
         /// How many seeds were run.
         seeds: usize,
     },
+}
+
+fn with_advice(missed: &[String]) -> String {
+    let advice = "; run more seeds, or change the workload so that it happens more often";
+    missed.join(", ") + if missed.iter().all(|reason| has_remedy(reason)) { "" } else { advice }
 }
 
 impl CheckError {

@@ -62,16 +62,20 @@ pub struct Failure {
     pub fingerprint: Fingerprint,
     /// The name of the test, if it is known.
     pub(super) test: Option<String>,
+    /// The requests and faults of the run, unless `told` has them.
+    pub(super) timeline: Vec<String>,
 }
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { property, sentence, message, step, at, told, story, .. } = self.clone();
-        let violated = Violated { property, sentence, step, at_us: at.0, message, told, story, ..Violated::default() };
+        let Self { property, sentence, message, step, at, told, story, timeline, .. } = self.clone();
+        let violated =
+            Violated { property, sentence, step, at_us: at.0, message, told, timeline, story, ..Violated::default() };
         let place = |file: &Result<PathBuf, String>| file.as_deref().map_or_else(Clone::clone, shown);
         let report = FailureReport {
             seed: self.seed,
-            with_records: true,
+            // Without a bus the records say no more than the timeline does.
+            with_records: !self.timeline.is_empty(),
             regression: self.regression.as_deref(),
             backtrace: self.backtrace.as_deref(),
             shrunk: self.minimality.map(|minimality| (&self.drawn, minimality)),

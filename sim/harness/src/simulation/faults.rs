@@ -7,17 +7,30 @@ use crate::{
     profile::{Profile, Strength},
 };
 
-/// The kinds of faults that a seed may contain. Each kind is on in half of the seeds.
+/// The kinds of faults that a seed may contain. Each kind is on in half of the seeds, unless it is
+/// [named](Self::only).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Faults {
     name: String,
     families: BTreeMap<Family, Strength>,
+    are_named: bool,
 }
 
 impl Faults {
     /// Puts them into a profile, in the place of its own.
     pub fn apply(self, profile: &mut Profile) {
+        if self.are_named {
+            profile.family_permille = 1_000;
+            if self.families.keys().any(|family| family.is_of_disk()) {
+                profile.disk_permille = 1_000;
+            }
+        }
         (profile.name, profile.families) = (self.name, self.families);
+    }
+
+    /// The kinds that have to begin in some run.
+    pub(super) fn named(&self) -> Vec<Family> {
+        self.families.keys().copied().filter(|_| self.are_named).collect()
     }
 
     /// All faults that a correct system survives. This is the default.
@@ -50,12 +63,12 @@ impl Faults {
         Self::of(Profile::cluster())
     }
 
-    /// Only these kinds.
+    /// Only these kinds, each in every seed. A check in which one of them never begins is inconclusive.
     pub fn only(families: impl IntoIterator<Item = Family>) -> Self {
         let strength = Strength { count_min: 1, count_max: 4 };
         let families: BTreeMap<Family, Strength> = families.into_iter().map(|family| (family, strength)).collect();
         let names: Vec<&str> = families.keys().map(|family| family.name()).collect();
-        Self { name: if names.is_empty() { "calm".to_owned() } else { names.join("+") }, families }
+        Self { name: if names.is_empty() { "calm".to_owned() } else { names.join("+") }, families, are_named: true }
     }
 
     /// The same without these kinds.
@@ -71,12 +84,13 @@ impl Faults {
     }
 
     /// This profile, with these kinds of faults.
-    pub fn in_profile(self, profile: Profile) -> Profile {
-        Profile { name: self.name, families: self.families, ..profile }
+    pub fn in_profile(self, mut profile: Profile) -> Profile {
+        self.apply(&mut profile);
+        profile
     }
 
     fn of(profile: Profile) -> Self {
-        Self { name: profile.name, families: profile.families }
+        Self { name: profile.name, families: profile.families, are_named: false }
     }
 
     fn built_in(name: &str) -> Self {

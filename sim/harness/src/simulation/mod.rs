@@ -49,7 +49,7 @@ pub use self::{
     part::MergedCheck,
     planned::{Planned, at},
     promise::{Always, Eventually, Promise, promise},
-    seen::{Answer, Eye, INSPECTIONS_FROM, Observation, Seen},
+    seen::{Answer, Attempt, Exchange, Eye, INSPECTIONS_FROM, Observation, Seen},
     shape::Shape,
     situation::{Situation, Sometimes, mark, situation},
     which::{Environment, Which, plan, seed, seeds},

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use dacapo_picture::{file, run::Run};
+use dacapo_properties::Scenario;
 
 use super::failure::Failure;
 use crate::{recording, run::Outcome, shrink::Minimality};
 
 /// Draws the run of a failure with its records; these steps lead to the violation.
-pub(super) fn draw(failure: &Failure, steps: Vec<u64>, mut outcome: Outcome) -> String {
-    let records = std::mem::take(&mut outcome.records);
+pub(super) fn draw(scenario: &dyn Scenario, failure: &Failure, steps: Vec<u64>, outcome: Outcome) -> String {
     let name = format!("seed {}", failure.seed);
     let mut manifest = recording::manifest(name, &failure.plan, failure.engine, &outcome);
     if failure.minimality == Some(Minimality::Minimal) {
@@ -17,9 +17,9 @@ pub(super) fn draw(failure: &Failure, steps: Vec<u64>, mut outcome: Outcome) -> 
     }
     if let Some(violation) = &mut manifest.violation {
         violation.steps = steps;
-        violation.tell(&failure.told);
     }
+    recording::explain_in(&mut manifest, scenario, &failure.plan, &outcome);
     manifest.commands = failure.repeat().into_iter().map(|command| ("find it again".to_owned(), command)).collect();
-    let run = Run { id: String::new(), path: PathBuf::new(), manifest, records: records.into() };
+    let run = Run { id: String::new(), path: PathBuf::new(), manifest, records: outcome.records.into() };
     file::page(&run, None, &[])
 }

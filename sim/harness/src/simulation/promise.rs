@@ -29,7 +29,7 @@ use dacapo_core::{Event, EventType, Key, trace::Record};
 use dacapo_properties::{Property, Verdict, Violation};
 use dacapo_service::Service;
 
-use super::seen::{Eye, Observation, Seen};
+use super::seen::{Exchange, Eye, Observation, Seen};
 
 /// Creates a property for each run.
 pub(super) type Make = Arc<dyn Fn() -> Box<dyn Property> + Send + Sync>;
@@ -140,26 +140,30 @@ impl Promise {
         self.all_sights_at_the_end(start, gather, judge)
     }
 
+    /// Checks each answer with its times, its headers and the attempts before it, in the order in which answers come.
+    pub fn exchanges<S: Clone + Send + Sync + 'static>(
+        self,
+        start: S,
+        judge: impl Fn(&mut S, &Exchange) -> Result<(), String> + Send + Sync + 'static,
+    ) -> Always {
+        let judge = move |state: &mut S, _: Observation<'_>, exchange: Option<&Exchange>| {
+            exchange.map_or(Ok(()), |exchange| judge(state, exchange))
+        };
+        Always(self.rule(start, Arc::new(judge), None))
+    }
+
+    /// Checks all of them at the end, which is where an order of overlapping requests can be searched for.
+    pub fn history(self, judge: impl Fn(&[Exchange]) -> Result<(), String> + Send + Sync + 'static) -> Eventually {
+        self.gathering(Vec::new(), |all, _, exchange| all.extend(exchange.cloned()), move |all| judge(all))
+    }
+
     /// Like [`events_and_answers`](Self::events_and_answers), for observations of every kind.
     pub fn all_sights<S: Clone + Send + Sync + 'static>(
         self,
         start: S,
         judge: impl Fn(&mut S, Observation<'_>) -> Result<(), String> + Send + Sync + 'static,
     ) -> Always {
-        let judge = Arc::new(judge);
-        Always(Arc::new(move || {
-            let (state, eye, judge) = (start.clone(), Eye::default(), Arc::clone(&judge));
-            let judge = move |state: &mut S, observation: Observation<'_>| judge(state, observation);
-            Box::new(Rule {
-                promise: self,
-                state,
-                eye,
-                judge,
-                at_the_end: |_: &S| Ok(()),
-                judges_end: false,
-                checks: 0,
-            })
-        }))
+        Always(self.rule(start, Arc::new(move |state, observation, _| judge(state, observation)), None))
     }
 
     /// Like [`at_the_end`](Self::at_the_end), for observations of every kind.
@@ -169,17 +173,34 @@ impl Promise {
         gather: impl Fn(&mut S, Observation<'_>) + Send + Sync + 'static,
         judge: impl Fn(&S) -> Result<(), String> + Send + Sync + 'static,
     ) -> Eventually {
-        let (gather, judge) = (Arc::new(gather), Arc::new(judge));
-        Eventually(Arc::new(move || {
-            let (state, eye) = (start.clone(), Eye::default());
-            let (gather, at_the_end) = (Arc::clone(&gather), Arc::clone(&judge));
-            let judge = move |state: &mut S, observation: Observation<'_>| {
-                gather(state, observation);
-                Ok(())
-            };
-            let at_the_end = move |state: &S| at_the_end(state);
-            Box::new(Rule { promise: self, state, eye, judge, at_the_end, judges_end: true, checks: 0 })
-        }))
+        self.gathering(start, move |state, observation, _| gather(state, observation), judge)
+    }
+
+    /// The same; an answer comes with its exchange.
+    #[doc(hidden)]
+    pub fn gathering<S: Clone + Send + Sync + 'static>(
+        self,
+        start: S,
+        gather: impl Fn(&mut S, Observation<'_>, Option<&Exchange>) + Send + Sync + 'static,
+        judge: impl Fn(&S) -> Result<(), String> + Send + Sync + 'static,
+    ) -> Eventually {
+        let gather = move |state: &mut S, observation: Observation<'_>, exchange: Option<&Exchange>| {
+            gather(state, observation, exchange);
+            Ok(())
+        };
+        Eventually(self.rule(start, Arc::new(gather), Some(Arc::new(judge))))
+    }
+
+    fn rule<S: Clone + Send + Sync + 'static>(
+        self,
+        start: S,
+        judge: Judge<S>,
+        at_the_end: Option<JudgeEnd<S>>,
+    ) -> Make {
+        Arc::new(move || {
+            let (state, judge, at_the_end) = (start.clone(), Arc::clone(&judge), at_the_end.clone());
+            Box::new(Rule { promise: self, state, eye: Eye::default(), judge, at_the_end, checks: 0 })
+        })
     }
 
     fn broken(self, step: u64, message: String, steps: Vec<u64>) -> Verdict {
@@ -187,23 +208,20 @@ impl Promise {
     }
 }
 
+type Judge<S> = Arc<dyn Fn(&mut S, Observation<'_>, Option<&Exchange>) -> Result<(), String> + Send + Sync>;
+type JudgeEnd<S> = Arc<dyn Fn(&S) -> Result<(), String> + Send + Sync>;
+
 /// A promise over a run.
-struct Rule<S, J, E> {
+struct Rule<S> {
     promise: Promise,
     state: S,
     eye: Eye,
-    judge: J,
-    at_the_end: E,
-    judges_end: bool,
+    judge: Judge<S>,
+    at_the_end: Option<JudgeEnd<S>>,
     checks: u64,
 }
 
-impl<S, J, E> Property for Rule<S, J, E>
-where
-    S: Send,
-    J: Fn(&mut S, Observation<'_>) -> Result<(), String> + Send,
-    E: Fn(&S) -> Result<(), String> + Send,
-{
+impl<S: Send> Property for Rule<S> {
     fn name(&self) -> &'static str {
         self.promise.name
     }
@@ -217,10 +235,10 @@ where
     }
 
     fn observe(&mut self, record: &Record) -> Verdict {
-        let Self { state, judge, checks, judges_end, .. } = self;
-        let looked = self.eye.look(record, |observation| {
-            *checks += u64::from(!*judges_end);
-            judge(state, observation)
+        let Self { state, judge, checks, at_the_end, .. } = self;
+        let looked = self.eye.look_closely(record, &mut |observation, exchange| {
+            *checks += u64::from(at_the_end.is_none());
+            judge(state, observation, exchange)
         });
         looked.or_else(|(message, steps)| {
             let steps = steps.into_iter().filter(|step| *step != record.step).collect();
@@ -229,8 +247,9 @@ where
     }
 
     fn finish(&mut self) -> Verdict {
-        self.checks += u64::from(self.judges_end);
-        (self.at_the_end)(&self.state).or_else(|message| self.promise.broken(0, message, Vec::new()))
+        let Some(at_the_end) = &self.at_the_end else { return Ok(()) };
+        self.checks += 1;
+        at_the_end(&self.state).or_else(|message| self.promise.broken(0, message, Vec::new()))
     }
 
     fn checks(&self) -> u64 {

@@ -47,6 +47,18 @@ pub(super) fn plan(folder: Option<&Path>, plan: &Plan, property: &str) -> Result
     save(folder, &format!("{}.json", name_of(plan, property)), &plan.to_json())
 }
 
+/// The file that holds the smallest plan so far while this one is shrunk, in case the test is ended meanwhile.
+pub(super) fn unfinished(folder: Option<&Path>, plan: &Plan, property: &str) -> PathBuf {
+    self::folder(folder).join(format!("{}-so-far.json", name_of(plan, property)))
+}
+
+/// Replaces such a file, whole or not at all. If that fails, saving the final plan will say why.
+pub(super) fn so_far(file: &Path, plan: &Plan) {
+    let new = file.with_extension("unfinished");
+    let folder = file.parent().map_or(Ok(()), fs::create_dir_all);
+    let _ = folder.and_then(|()| fs::write(&new, plan.to_json())).and_then(|()| fs::rename(&new, file));
+}
+
 /// Saves the picture of a failure beside where its plan is, or would be.
 pub(super) fn picture(folder: Option<&Path>, failure: &Failure, page: &str) -> Result<PathBuf, String> {
     let Failure { plan, property, .. } = failure;

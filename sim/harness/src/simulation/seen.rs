@@ -3,14 +3,16 @@
 //! For everything else in the trace (frames, deliveries, pending commits), implement
 //! [`Property`](dacapo_properties::Property).
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Deref, time::Duration};
 
 use dacapo_core::{
     Event, Key, NodeName, ServiceName,
     call::Called,
-    trace::{Record, What},
+    trace::{InProgram, Record, What},
 };
 use serde::de::DeserializeOwned;
+
+use crate::engine::asking;
 
 /// The steps of a key that a violation names: enough to see what met.
 const STEPS_KEPT: usize = 4;
@@ -23,8 +25,8 @@ pub const INSPECTIONS_FROM: u64 = 1_000_000;
 pub enum Seen<'a> {
     /// An event is durable. Events come in the order of the log, including those of the bus itself.
     Event(&'a Event),
-    /// A customer has received an answer. Attempts with unknown outcome (a timeout, a 5xx) are repeated and not shown
-    /// here.
+    /// A customer has received an answer. Attempts with unknown outcome (a timeout, a 5xx) are repeated; an
+    /// [`Exchange`] shows them.
     Answer(&'a Answer),
 }
 
@@ -93,10 +95,68 @@ impl Answer {
     }
 }
 
+/// An [`Answer`] with all else that is known of it. Times are on the clock of
+/// [`Operation::at`](dacapo_properties::Operation::at).
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Exchange {
+    /// The request and its answer. Its fields can be named directly: `exchange.status`.
+    pub answer: Answer,
+    /// The headers of a program's answer, with names in small letters.
+    pub headers: Vec<(String, String)>,
+    /// When the request was first sent. It may have taken effect at any time from then on.
+    pub began: Duration,
+    /// When the answer came.
+    pub ended: Duration,
+    /// The attempts before the one that was answered.
+    pub unanswered: Vec<Attempt>,
+}
+
+impl Exchange {
+    /// The value of the first header of this name.
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().find(|(other, _)| other.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
+    }
+}
+
+impl Deref for Exchange {
+    type Target = Answer;
+
+    fn deref(&self) -> &Answer {
+        &self.answer
+    }
+}
+
+/// An attempt whose outcome the customer did not learn, so that it asked again.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Attempt {
+    /// When it was sent.
+    pub began: Duration,
+    /// When the customer gave it up.
+    pub ended: Duration,
+    /// A status that settles nothing, such as 503; none if nothing came.
+    pub status: Option<u16>,
+    /// What the customer saw, in words.
+    pub error: String,
+}
+
+type Judging<'a> = &'a mut dyn FnMut(Observation<'_>, Option<&Exchange>) -> Result<(), String>;
+
+/// A request that was sent.
+#[derive(Debug)]
+struct Asked {
+    exchange: Exchange,
+    /// The step of its first attempt.
+    step: u64,
+    /// When its latest attempt was sent.
+    latest: Duration,
+}
+
 /// Makes [`Observation`]s out of records, and remembers which steps belong together.
 #[derive(Debug, Default)]
 pub struct Eye {
-    asked: BTreeMap<u64, (Answer, u64)>,
+    asked: BTreeMap<u64, Asked>,
     steps: BTreeMap<Key, Vec<u64>>,
 }
 
@@ -107,6 +167,14 @@ impl Eye {
         record: &Record,
         mut judge: impl FnMut(Observation<'_>) -> Result<(), String>,
     ) -> Result<(), (String, Vec<u64>)> {
+        self.look_closely(record, &mut |observation, _| judge(observation))
+    }
+
+    /// The same; an answer comes with its exchange.
+    #[doc(hidden)]
+    pub fn look_closely(&mut self, record: &Record, closely: Judging<'_>) -> Result<(), (String, Vec<u64>)> {
+        let now = Duration::from_micros(record.at.0);
+        let mut judge = |observation: Observation<'_>| closely(observation, None);
         match &record.what {
             What::CommitDurable { commit } => commit.events.iter().try_for_each(|event| {
                 let steps = self.steps.entry(event.key.clone()).or_default();
@@ -120,7 +188,7 @@ impl Eye {
                 Ok(())
             }),
             What::OperationSent { operation, service, method, path, body, .. } => {
-                let asked = || Answer {
+                let answer = || Answer {
                     operation: *operation,
                     customer: record.node.clone(),
                     service: service.clone(),
@@ -132,15 +200,33 @@ impl Eye {
                     body: String::new(),
                     at_the_end: *operation >= INSPECTIONS_FROM,
                 };
-                let (answer, _) = self.asked.entry(*operation).or_insert_with(|| (asked(), record.step));
-                answer.attempts += 1;
+                let asked = self.asked.entry(*operation).or_insert_with(|| {
+                    let (headers, unanswered) = Default::default();
+                    let exchange = Exchange { answer: answer(), headers, began: now, ended: now, unanswered };
+                    Asked { exchange, step: record.step, latest: now }
+                });
+                asked.exchange.answer.attempts += 1;
+                asked.latest = now;
+                Ok(())
+            }
+            What::OperationUnknown { operation, error, .. } => {
+                if let Some(Asked { exchange, latest, .. }) = self.asked.get_mut(operation) {
+                    let status = asking::unsettled_status(error);
+                    exchange.unanswered.push(Attempt { began: *latest, ended: now, status, error: error.clone() });
+                }
+                Ok(())
+            }
+            What::Program(InProgram::Headers { operation, headers }) => {
+                if let Some(asked) = self.asked.get_mut(operation) {
+                    asked.exchange.headers.clone_from(headers);
+                }
                 Ok(())
             }
             What::OperationAnswered { operation, status, body, .. } => {
-                let Some((answer, sent)) = self.asked.get_mut(operation) else { return Ok(()) };
-                answer.status = *status;
-                answer.body.clone_from(body);
-                judge(Observation::Answer(answer)).map_err(|message| (message, vec![*sent]))
+                let Some(Asked { exchange, step, .. }) = self.asked.get_mut(operation) else { return Ok(()) };
+                (exchange.answer.status, exchange.ended) = (*status, now);
+                exchange.answer.body.clone_from(body);
+                closely(Observation::Answer(exchange), Some(exchange)).map_err(|message| (message, vec![*step]))
             }
             What::Called { called } => judge(Observation::Called(called)).map_err(|message| (message, Vec::new())),
             What::Said { text } => {

@@ -120,8 +120,8 @@ pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
             nr::RT_SIGSUSPEND => signals::suspend(me, arguments),
             nr::RT_SIGTIMEDWAIT => signals::wait_for(me, arguments),
             nr::TIMER_CREATE => process::refuses(b"timer_create", errno::ENOSYS),
-            nr::FORK | nr::VFORK | nr::CLONE => process::refuses(b"another process", errno::EAGAIN),
-            nr::EXECVE | nr::EXECVEAT => process::refuses(b"another program", errno::EACCES),
+            nr::FORK | nr::VFORK | nr::CLONE => process::refuses(b"another process (fork)", errno::EAGAIN),
+            nr::EXECVE | nr::EXECVEAT => process::refuses(b"another program (exec)", errno::EACCES),
             _ => files::answer(me, number, arguments),
         }
     }

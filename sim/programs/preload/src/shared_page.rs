@@ -22,6 +22,9 @@ pub const NAMES_MAX: usize = 256;
 /// The longest name of a host.
 pub const NAME_BYTES_MAX: usize = 55;
 
+/// The room for the path of a working directory.
+pub const DIRECTORY_BYTES_MAX: usize = 1_024;
+
 /// File descriptors, and sockets at once, that a process can have.
 pub const FDS_MAX: usize = 16_384;
 
@@ -86,6 +89,8 @@ pub struct SharedPage {
     pub root_length: AtomicU32,
     /// The folder. Its machine's processes share [`Disk`](crate::files::machine::Disk) beside it.
     pub root: [AtomicU8; 512],
+    /// The directory in which the process starts, up to the first zero; empty: the root.
+    pub directory: [AtomicU8; DIRECTORY_BYTES_MAX],
     /// All hosts by name.
     pub names: [Name; NAMES_MAX],
     /// By the number of a socket, from the beginning again at the end: what became of its connection ([`CONNECTED`], or

@@ -3,6 +3,7 @@
 //! Beside the folder are two files: the page that the processes share about it, and, if the machine's power can be cut,
 //! the journal of all that they do to it.
 
+mod losses;
 mod tree;
 
 use std::{
@@ -14,7 +15,7 @@ use std::{
         ffi::OsStrExt as _,
         fs::{FileExt as _, PermissionsExt as _, symlink},
     },
-    path::{Path, PathBuf},
+    path::{Component, Path, PathBuf},
     sync::atomic::Ordering::Relaxed,
 };
 
@@ -30,7 +31,13 @@ use dacapo_preload::{
 };
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT, utimensat};
 
-use self::tree::{ROOT, Tree};
+use self::{
+    losses::Before,
+    tree::{ROOT, Tree},
+};
+
+/// The most that is copied to a disk before a run. It is copied for each run, into memory.
+const COPY_BYTES_MAX: u64 = 1 << 30;
 
 /// A journal as large as this is taken into the tree before the next power cut, so that it does not grow for ever.
 const JOURNAL_MAX: u64 = 64 << 20;
@@ -144,28 +151,79 @@ impl Disk {
 
     /// Puts a file on the disk before the run, with all the folders that it needs.
     pub(crate) fn put(&mut self, path: &Path, bytes: &[u8]) -> io::Result<()> {
+        self.make(path, S_IFREG | 0o644, bytes)
+    }
+
+    /// The same for an empty folder.
+    pub(crate) fn put_folder(&mut self, path: &Path) -> io::Result<()> {
+        self.make(path, S_IFDIR | 0o755, &[])
+    }
+
+    /// The same for a file or a folder of the real machine, with its permissions. Links within a folder stay links.
+    pub(crate) fn copy(&mut self, source: &Path, path: &Path) -> io::Result<()> {
+        let (mut left, mut all, mut bytes) = (vec![(source.canonicalize()?, path.to_owned())], Vec::new(), 0);
+        while let Some((source, path)) = left.pop() {
+            let metadata = source.symlink_metadata()?;
+            bytes += metadata.len();
+            if bytes > COPY_BYTES_MAX {
+                return Err(io::Error::other("it has more than 1 GiB; programs can read it where it is"));
+            }
+            if metadata.is_dir() {
+                let mut names =
+                    fs::read_dir(&source)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
+                names.sort();
+                left.extend(names.iter().map(|name| (source.join(name), path.join(name))));
+            }
+            all.push((source, path, metadata.permissions().mode()));
+        }
+        for (source, path, mode) in all {
+            match mode & S_IFMT {
+                // Whoever runs the simulation has to fill it, and to remove it.
+                S_IFDIR => self.make(&path, mode | 0o700, &[])?,
+                S_IFREG => self.make(&path, mode, &fs::read(source)?)?,
+                S_IFLNK => self.make(&path, mode, fs::read_link(source)?.as_os_str().as_bytes())?,
+                // A socket or a pipe has no content.
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes something durable, with the folders above it. It replaces a file that is there.
+    fn make(&mut self, path: &Path, mode: u32, bytes: &[u8]) -> io::Result<()> {
+        let mut names: Vec<&OsStr> = Vec::new();
+        for part in path.components() {
+            match part {
+                Component::Normal(name) => names.push(name),
+                Component::ParentDir => drop(names.pop()),
+                _ => {}
+            }
+        }
         let mut whole = PathBuf::from("/");
-        let names: Vec<&OsStr> = path.iter().filter(|name| *name != "/").collect();
         for (index, name) in names.iter().enumerate() {
             whole.push(name);
             let real = below(&self.root, &whole);
-            let is_file = index + 1 == names.len();
-            if real.exists() && !is_file {
-                continue;
+            let mode = if index + 1 == names.len() { mode } else { S_IFDIR | 0o755 };
+            // A link that was copied may lead out of the disk, so none is followed.
+            match real.symlink_metadata() {
+                Ok(found) if found.is_dir() && mode & S_IFMT == S_IFDIR => continue,
+                Ok(_) => fs::remove_file(&real)?,
+                Err(_) => {}
+            }
+            match mode & S_IFMT {
+                S_IFDIR => fs::create_dir(&real)?,
+                S_IFLNK => symlink(OsStr::from_bytes(bytes), &real)?,
+                _ => fs::write(&real, bytes)?,
+            }
+            if mode & S_IFMT != S_IFLNK {
+                fs::set_permissions(&real, fs::Permissions::from_mode(mode & 0o7777))?;
             }
             let file = self.next_file()?;
-            let mode = if is_file { S_IFREG | 0o644 } else { S_IFDIR | 0o755 };
-            if is_file {
-                fs::write(&real, bytes)?;
-            } else {
-                fs::create_dir(&real)?;
-            }
-            fs::set_permissions(&real, fs::Permissions::from_mode(mode & 0o7777))?;
             mark(&real, file)?;
             if let Some((_, tree)) = &mut self.journal {
                 let named = Record { mode, ..Record::of(What::Name, file.0, DURABLE) };
                 tree.apply(&named, whole.as_os_str().as_bytes(), self.seed);
-                if is_file {
+                if mode & S_IFMT != S_IFDIR {
                     tree.apply(&Record::of(What::Write, file.0, 0), bytes, self.seed);
                     tree.apply(&Record::of(What::Sync, file.0, 0), &[], self.seed);
                 }
@@ -197,15 +255,18 @@ impl Disk {
         Ok(())
     }
 
-    /// The power is gone, and the machine's processes with it: what was not synced is kept, lost or torn.
-    pub(crate) fn cut(&mut self, cut: Cut) -> io::Result<()> {
+    /// The power is gone, and the machine's processes with it: what was not synced is kept, lost or torn. Returns the
+    /// files that this has changed, each with the rest of a sentence.
+    pub(crate) fn cut(&mut self, cut: Cut) -> io::Result<Vec<(String, String)>> {
         self.catch_up()?;
         let Some((_, tree)) = &mut self.journal else {
             return Err(io::Error::new(ErrorKind::Unsupported, "nobody has noted what was written to this disk"));
         };
+        let before = Before::of(tree);
         tree.cut(cut, self.seed);
         empty(&self.root)?;
-        restore(tree, ROOT, &self.root)
+        restore(tree, ROOT, &self.root)?;
+        Ok(before.losses(tree))
     }
 
     /// Takes what the journal tells into the tree, and begins it anew.

@@ -3,7 +3,7 @@
 use dacapo_core::{WallTime, trace::Record};
 use dacapo_harness::{
     engine::EPOCH_US,
-    lua::{answer, intern},
+    lua::{self, intern},
     simulation::{Eye, Observation},
 };
 use dacapo_properties::{Property, Verdict, Violation};
@@ -45,12 +45,15 @@ impl Invariant {
             checks: 0,
         };
         let each = workload.names().into_iter().map(|name| {
-            of(&name, &format!("the workload's invariant {name} holds for all that is seen"), Asked::OfEach)
+            of(&name, &format!("the workload's invariant {name}, asked of all that is seen"), Asked::OfEach)
         });
-        let endings = workload
-            .endings()
-            .into_iter()
-            .map(|name| of(&name, &format!("{name} holds when a run is over"), Asked::InTheEnd(Vec::new())));
+        let endings = workload.endings().into_iter().map(|name| {
+            of(
+                &name,
+                &format!("the workload's invariant {name}, asked when a run is over"),
+                Asked::InTheEnd(Vec::new()),
+            )
+        });
         let situations = workload
             .situations()
             .into_iter()
@@ -79,11 +82,11 @@ impl Property for Invariant {
     fn observe(&mut self, record: &Record) -> Verdict {
         self.now_us = record.at.0;
         let Self { name, workload, eye, checks, now_us, asked, .. } = self;
-        let judged = eye.look(record, |observation| {
-            let seen = match observation {
-                Observation::Answer(seen) => answer(seen),
-                Observation::Said(host, text) => json!({ "type": "said", "host": host, "text": text }),
-                Observation::Message(from, to, text) => {
+        let judged = eye.look_closely(record, &mut |observation, exchange| {
+            let seen = match (observation, exchange) {
+                (_, Some(exchange)) => lua::exchange(exchange),
+                (Observation::Said(host, text), _) => json!({ "type": "said", "host": host, "text": text }),
+                (Observation::Message(from, to, text), _) => {
                     json!({ "type": "message", "from": from, "to": to, "text": text })
                 }
                 _ => return Ok(()),

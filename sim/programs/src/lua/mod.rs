@@ -21,6 +21,9 @@ use serde_json::{Value, json};
 use self::invariant::Invariant;
 use crate::program::Program;
 
+/// The most customers of a run. A smaller plan may have fewer than a request at the end names; it is then another's.
+const CUSTOMERS_MAX: u32 = 100;
+
 /// Why there is no scenario in a workload.
 #[derive(Debug, thiserror::Error)]
 pub enum LuaError {
@@ -69,13 +72,13 @@ impl LuaScenario {
                 "at": operation.at_us as f64 / 1e6,
                 "service": operation.service,
                 "method": operation.method,
-                "path": operation.path,
+                "path": operation.target(),
+                "headers": operation.details().headers,
                 "body": value_of(&operation.body),
             })
         };
         let asked = self.workload.inspect(&operations.iter().map(request).collect())?;
-        let customers = operations.iter().map(|operation| operation.customer + 1).max().unwrap_or(1);
-        self::operations(asked, INSPECTIONS_FROM, &self.names(), customers)
+        self::operations(asked, INSPECTIONS_FROM, &self.names(), CUSTOMERS_MAX)
     }
 }
 
@@ -113,6 +116,10 @@ impl Scenario for LuaScenario {
     fn properties(&self) -> Vec<Box<dyn Property>> {
         let invariants = Invariant::all(&self.workload).into_iter();
         invariants.map(|invariant| -> Box<dyn Property> { Box::new(invariant) }).collect()
+    }
+
+    fn untested(&self) -> Vec<String> {
+        self.workload.untested()
     }
 
     fn planned(&self) -> Vec<Value> {

@@ -50,6 +50,12 @@ impl Datagrams {
         }
     }
 
+    /// Whether a host receives from anybody at some port.
+    pub(super) fn is_open(&self, host: Host) -> bool {
+        let mut own = self.sockets.range((host, 0)..(host + 1, 0)).filter_map(|(_, receiver)| receiver.own);
+        own.any(|(_, peer, _)| peer == [0, 0])
+    }
+
     pub(super) fn closes(&mut self, socket: Socket) {
         self.sockets.remove(&socket);
     }

@@ -7,7 +7,10 @@ use dacapo_harness::engine::{EPOCH_US, faults::ClocksOff, faults::Down};
 use dacapo_preload::shared_page::{NAME_BYTES_MAX, SharedPage};
 use rustix::process::Signal;
 
-use super::process::{Code, End, Process, Turn};
+use super::{
+    output::LastOutput,
+    process::{Code, End, Process, Turn},
+};
 use crate::{
     entry,
     fork_server::PRELOAD,
@@ -26,7 +29,7 @@ pub(crate) fn address(host: usize) -> u32 {
 #[derive(Debug)]
 pub(super) enum Role {
     /// It runs a program.
-    Program(HostSpec),
+    Program(Box<HostSpec>),
     /// It is a customer: an address alone, from which the process of all customers calls.
     Customer,
 }
@@ -41,6 +44,8 @@ pub(super) struct Host {
     pub(super) wakes_ns: u64,
     /// It is not started before this time.
     pub(super) starts_ns: u64,
+    /// What its latest life wrote last.
+    pub(super) output: LastOutput,
     /// It was asked to end at this time.
     asked_ns: Option<u64>,
     /// Since when threads of it wait for locks, without a break.
@@ -49,13 +54,24 @@ pub(super) struct Host {
 
 impl Host {
     pub(super) fn new(name: NodeName, role: Role) -> Self {
-        Self { name, role, life: 0, process: None, wakes_ns: u64::MAX, starts_ns: 0, asked_ns: None, locked_ns: None }
+        let output = LastOutput::default();
+        Self {
+            name,
+            role,
+            life: 0,
+            process: None,
+            wakes_ns: u64::MAX,
+            starts_ns: 0,
+            output,
+            asked_ns: None,
+            locked_ns: None,
+        }
     }
 
     /// Begins a life.
     pub(super) fn start(&mut self, code: Code, now_ns: u64, prepare: impl FnOnce(&SharedPage)) -> io::Result<()> {
         self.life += 1;
-        self.asked_ns = None;
+        (self.asked_ns, self.output) = (None, LastOutput::default());
         self.process = Some(Process::start(code, prepare)?);
         self.wakes_ns = now_ns;
         Ok(())
@@ -92,8 +108,8 @@ impl Host {
     }
 
     /// What its threads wait for, if that may be a deadlock.
-    pub(super) fn lock(&self) -> Option<String> {
-        let since = dacapo_core::Timestamp(self.locked_ns? / 1_000);
+    pub(super) fn lock(&self, origin_ns: u64) -> Option<String> {
+        let since = dacapo_core::Timestamp(self.locked_ns?.saturating_sub(origin_ns) / 1_000);
         let threads = self.process.as_ref()?.page.locked.load(Relaxed);
         Some(format!("{}: {threads} threads wait for a lock since {since}", self.name))
     }
@@ -138,6 +154,12 @@ pub(super) fn write_names<'a>(page: &SharedPage, names: impl Iterator<Item = (&'
             to.store(from, Relaxed);
         }
     }
+}
+
+/// Tells a process in which directory it starts.
+pub(super) fn write_directory(page: &SharedPage, spec: &HostSpec) {
+    let path = spec.directory.iter().flat_map(|path| path.as_os_str().as_encoded_bytes());
+    page.directory.iter().zip(path).for_each(|(to, from)| to.store(*from, Relaxed));
 }
 
 /// Sets the clocks of a process.

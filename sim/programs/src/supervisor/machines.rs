@@ -7,9 +7,12 @@ use std::{
 };
 
 use dacapo_harness::engine::disk_faults::DiskFaults;
-use dacapo_preload::shared_page::SharedPage;
+use dacapo_preload::shared_page::{DIRECTORY_BYTES_MAX, SharedPage};
 
-use crate::disk::{Disk, Trouble};
+use crate::{
+    disk::{Disk, Trouble},
+    run_request::HostSpec,
+};
 
 /// The disks of a run, by the names of their machines, in a folder that is gone with them.
 pub(super) struct Machines {
@@ -36,6 +39,33 @@ impl Machines {
             self.disks.insert(machine.to_owned(), disk);
         }
         self.disks.get_mut(machine).ok_or_else(|| io::Error::other("no disk"))
+    }
+
+    /// Puts on each disk what its programs begin with.
+    pub(super) fn furnish(&mut self, hosts: &[HostSpec]) -> io::Result<()> {
+        for host in hosts {
+            // Instances that share their files begin with the same.
+            if self.disks.contains_key(&host.machine) {
+                continue;
+            }
+            let disk = self.disk(&host.machine)?;
+            let failed = |path: &Path, error| {
+                io::Error::other(format!("cannot give {} to {}: {error}", path.display(), host.name))
+            };
+            if let Some(directory) = &host.directory {
+                if directory.as_os_str().len() >= DIRECTORY_BYTES_MAX {
+                    return Err(failed(directory, io::Error::other("the path is too long for a working directory")));
+                }
+                disk.put_folder(directory).map_err(|error| failed(directory, error))?;
+            }
+            for (path, source) in &host.copies {
+                disk.copy(source, path).map_err(|error| failed(source, error))?;
+            }
+            for (path, content) in &host.files {
+                disk.put(path, content).map_err(|error| failed(path, error))?;
+            }
+        }
+        Ok(())
     }
 
     /// Looks after the journals; while no process runs.

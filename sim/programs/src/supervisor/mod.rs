@@ -4,6 +4,9 @@
 //! |---|---|
 //! | `process` | one life of a host |
 //! | `host` | a host through all its lives |
+//! | `starts` | when a program is ready, and what it means if it ends by itself |
+//! | `phases` | from the start of the programs to the last look of the customers |
+//! | `output` | what processes write |
 //! | `machines` | the disks |
 //! | `network`, `datagrams`, `link_faults` | TCP and UDP between processes; what faults do to them |
 
@@ -12,22 +15,25 @@ pub(crate) mod host;
 mod link_faults;
 mod machines;
 mod network;
+mod output;
+mod phases;
 #[allow(
     unsafe_code,
     reason = "it splits processes in two, and shares memory with them; each block says why it is right"
 )]
 pub(crate) mod process;
+mod starts;
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     io::{self, BufWriter, Read, Write},
     os::unix::net::UnixStream,
     sync::atomic::Ordering::Relaxed,
 };
 
 use dacapo_core::{
-    NodeName, Timestamp,
-    trace::{self, Record, What},
+    NodeName, ServiceName, Timestamp,
+    trace::{InProgram, Record, What},
 };
 use dacapo_harness::{
     Harm, cast,
@@ -36,54 +42,39 @@ use dacapo_harness::{
         faults::{Down, FaultTable},
         phases::simulator,
     },
-    liveness,
 };
 use dacapo_preload::shared_page::Tell;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use self::{
     host::{Host, Role},
     link_faults::ActiveLinkFaults,
     machines::Machines,
     network::{Network, News},
+    phases::{Attempts, Phase},
     process::{Code, End, Turn},
+    starts::Start,
 };
 use crate::{
-    customers,
+    customers::Cookies,
     run_request::{Ending, Line, RunRequest},
 };
 
 const US_NS: u64 = 1_000;
+const SECOND_NS: u64 = 1_000_000_000;
 
 /// How often the journals of disks are looked after.
 const TIDY_EVERY_NS: u64 = 5_000_000_000;
 
-/// A process that ended by itself is started again after this.
-const RESTART_NS: u64 = 100_000_000;
+/// After so many moments the supervisor looks whether anybody still waits for the run.
+const LOOK_UP_EVERY: u64 = 32;
+
+/// Why a process stopped whose machine lost its power.
+pub(crate) const POWER_LOST: &str = "its machine lost its power";
 
 /// The begin of a line that says more than a program's text: a record of its own, or what the loaded library has to
 /// say.
 pub(crate) const MARK: char = '\u{1e}';
-
-/// Where a run is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Phase {
-    /// Faults are on until this time.
-    Faults(u64),
-    /// All is healed; the customers must be done before this time.
-    Healed(u64),
-    /// What programs do by themselves goes on until this time.
-    Settling(u64),
-    /// Customers look at everything, until this time at the latest.
-    Inspecting(u64),
-}
-
-impl Phase {
-    const fn until_ns(self) -> u64 {
-        match self {
-            Self::Faults(until) | Self::Healed(until) | Self::Settling(until) | Self::Inspecting(until) => until,
-        }
-    }
-}
 
 /// Carries out the run that is requested over this socket.
 pub(crate) fn supervise(socket: UnixStream) {
@@ -103,21 +94,15 @@ fn carry_out(mut socket: UnixStream) -> io::Result<()> {
     let request: RunRequest = serde_json::from_slice(&text)?;
     drop(text);
     let mut run = Run::new(&request, socket)?;
-    for host in &request.hosts {
-        for (path, content) in &host.files {
-            run.machines.disk(&host.machine)?.put(path, content)?;
-        }
+    let ending = match run.machines.furnish(&request.hosts) {
+        Ok(()) => run.go(),
+        Err(error) => Ok(Ending::Unusable(error.to_string())),
+    };
+    for process in run.hosts.iter().filter_map(|host| host.process.as_ref()) {
+        process.kill();
     }
-    let ending = run.go()?;
-    let now_us = run.now_ns / US_NS;
-    run.tell(&Line::End(now_us, ending))?;
-    run.out.flush()?;
-    for host in &run.hosts {
-        if let Some(process) = &host.process {
-            process.kill();
-        }
-    }
-    Ok(())
+    run.tell(&Line::End(run.plan_us(), ending?))?;
+    run.out.flush()
 }
 
 struct Run<'a> {
@@ -133,19 +118,32 @@ struct Run<'a> {
     network: Network,
     machines: Machines,
     tidied_ns: u64,
+    /// The time since the programs were first started.
     now_ns: u64,
+    /// When the time of the plan began, once it has.
+    origin_ns: Option<u64>,
     phase: Phase,
+    /// When the phase is over at the latest.
+    until_ns: u64,
+    /// Of each program's host.
+    starts: Vec<Start>,
+    attempts: Attempts,
+    /// Service and path of the operations that are under way, and what services have set.
+    asked: BTreeMap<u64, (ServiceName, String)>,
+    cookies: Cookies,
+    has_had_fault: bool,
     /// Records so far.
     step: u64,
     /// The fault table's changes that were carried out.
     changes: u64,
-    panicked: Option<Ending>,
+    ending: Option<Ending>,
 }
 
 impl<'a> Run<'a> {
     fn new(request: &'a RunRequest, socket: UnixStream) -> io::Result<Self> {
         let settings = &request.plan.settings;
-        let programs = request.hosts.iter().map(|host| Host::new(host.name.clone(), Role::Program(host.clone())));
+        let programs =
+            request.hosts.iter().map(|host| Host::new(host.name.clone(), Role::Program(Box::new(host.clone()))));
         let customers = (0..settings.customers).map(|n| Host::new(cast::customer(n), Role::Customer));
         let all = Host::new(NodeName::of("customers"), Role::Customer);
         let hosts: Vec<Host> = programs.chain(customers).chain([all]).collect();
@@ -171,11 +169,28 @@ impl<'a> Run<'a> {
             hosts,
             names,
             now_ns: 0,
-            phase: Phase::Faults(settings.duration_us * US_NS),
+            origin_ns: None,
+            phase: Phase::Starting,
+            until_ns: 0,
+            starts: request.hosts.iter().map(|spec| Start::of(request, spec)).collect(),
+            attempts: Attempts::default(),
+            asked: BTreeMap::new(),
+            cookies: Cookies::default(),
+            has_had_fault: false,
             step: 0,
             changes: u64::MAX,
-            panicked: None,
+            ending: None,
         })
+    }
+
+    /// The time of the plan: that of its faults, its operations and all records. It stands at 0 until it begins.
+    fn plan_us(&self) -> u64 {
+        self.origin_ns.map_or(0, |origin_ns| (self.now_ns - origin_ns) / US_NS)
+    }
+
+    /// Ends the run, unless it has another ending already.
+    fn end(&mut self, ending: Ending) {
+        self.ending.get_or_insert(ending);
     }
 
     fn tell(&mut self, line: &Line) -> io::Result<()> {
@@ -186,12 +201,7 @@ impl<'a> Run<'a> {
     fn record(&mut self, node: &NodeName, what: What) -> io::Result<()> {
         self.step += 1;
         self.chance.set_step(self.step);
-        self.tell(&Line::Record(Record {
-            step: self.step,
-            at: Timestamp(self.now_ns / US_NS),
-            node: node.clone(),
-            what,
-        }))
+        self.tell(&Line::Record(Record { step: self.step, at: Timestamp(self.plan_us()), node: node.clone(), what }))
     }
 
     /// The process of all customers.
@@ -200,17 +210,23 @@ impl<'a> Run<'a> {
     }
 
     fn go(&mut self) -> io::Result<Ending> {
-        self.start_customers(false)?;
+        self.begin()?;
+        let mut moments = 0_u64;
         loop {
+            moments += 1;
+            if moments.is_multiple_of(LOOK_UP_EVERY) && self.is_abandoned() {
+                return Err(io::ErrorKind::BrokenPipe.into());
+            }
             self.change_faults()?;
             self.move_hosts()?;
             self.deliver()?;
             self.take_turns()?;
-            if let Some(ending) = self.panicked.take() {
-                return Ok(ending);
-            }
+            self.look_at_starts();
             let phase = self.phase;
-            if let Some(ending) = self.change_phase()? {
+            if self.ending.is_none() {
+                self.change_phase()?;
+            }
+            if let Some(ending) = self.ending.take() {
                 return Ok(ending);
             }
             // Hosts that the healing brings back start before any time passes.
@@ -220,21 +236,27 @@ impl<'a> Run<'a> {
         }
     }
 
+    /// Whether the other end of the socket is closed.
+    fn is_abandoned(&self) -> bool {
+        let mut socket = [PollFd::new(self.out.get_ref(), PollFlags::empty())];
+        poll(&mut socket, Some(&Timespec::default())).is_ok_and(|ready| ready > 0)
+    }
+
     /// When something next happens.
     fn next_ns(&self) -> u64 {
-        let now_us = self.now_ns / US_NS;
+        let (now_us, origin_ns) = (self.plan_us(), self.origin_ns.unwrap_or_default());
         let is_paused = |host: &Host| self.faults.paused_until(&host.name).is_some_and(|until| until.0 > now_us);
         // Something to read, or room to write, came up since these had their turn.
         if self.mail.iter().any(|n| self.hosts[*n].process.is_some() && !is_paused(&self.hosts[*n])) {
             return self.now_ns + US_NS;
         }
-        let mut next = self.phase.until_ns().min(self.network.next_due_ns().unwrap_or(u64::MAX));
-        if let Some(change_us) = self.faults.next_change_us(now_us) {
-            next = next.min(change_us * US_NS);
+        let mut next = self.until_ns.min(self.network.next_due_ns().unwrap_or(u64::MAX));
+        if let Some(change_us) = self.origin_ns.and(self.faults.next_change_us(now_us)) {
+            next = next.min(origin_ns + change_us * US_NS);
         }
         for host in &self.hosts {
             let wakes = match self.faults.paused_until(&host.name) {
-                Some(until) if until.0 > now_us => host.wakes_ns.max(until.0 * US_NS),
+                Some(until) if until.0 > now_us => host.wakes_ns.max(origin_ns + until.0 * US_NS),
                 _ => host.wakes_ns,
             };
             let starts =
@@ -254,11 +276,15 @@ impl<'a> Run<'a> {
             self.tidied_ns = self.now_ns;
             self.machines.tidy(self.now_ns)?;
         }
-        let now_us = self.now_ns / US_NS;
+        if self.origin_ns.is_none() {
+            return Ok(());
+        }
+        let now_us = self.plan_us();
         for fault in self.faults.end_due(now_us) {
             self.record(&simulator(), What::FaultEnded { fault })?;
         }
         for fault in self.faults.begin_due(now_us) {
+            self.has_had_fault = true;
             self.record(&simulator(), What::FaultBegun { fault })?;
             let harm = self.faults.fault(fault).map(|fault| fault.what.clone());
             if let Some(Harm::Reset { a, b }) = harm {
@@ -280,7 +306,7 @@ impl<'a> Run<'a> {
 
     /// Lives begin and end as the faults want it.
     fn move_hosts(&mut self) -> io::Result<()> {
-        let now_us = self.now_ns / US_NS;
+        let now_us = self.plan_us();
         let has_changed = std::mem::replace(&mut self.changes, self.faults.changes()) != self.changes;
         for n in 0..self.request.hosts.len() {
             // The fault that has asked it to end may be over by now.
@@ -292,7 +318,7 @@ impl<'a> Run<'a> {
                     let now_ns = self.now_ns;
                     if self.hosts[n].ends(down, now_ns) {
                         let silent = down == Down::Silent;
-                        self.kill(n, silent, if silent { "its machine lost its power" } else { "killed" })?;
+                        self.kill(n, silent, if silent { POWER_LOST } else { "killed" })?;
                     }
                 }
                 None if self.hosts[n].process.is_none() && self.hosts[n].starts_ns <= self.now_ns => self.start(n)?,
@@ -339,11 +365,10 @@ impl<'a> Run<'a> {
         self.hosts[n].wakes_ns = u64::MAX;
         self.silent[n] = silent;
         self.network.died(n, silent);
-        if silent {
-            self.cut_power(n)?;
-        }
+        self.starts[n].is_stopped();
         let name = self.names[n].clone();
-        self.record(&name, What::Stopped { reason: why.to_owned() })
+        self.record(&name, What::Stopped { reason: why.to_owned() })?;
+        if silent { self.cut_power(n) } else { Ok(()) }
     }
 
     /// What the machine of a host had not synced is kept, lost or torn, as soon as none of its hosts is left.
@@ -353,14 +378,18 @@ impl<'a> Run<'a> {
         if neighbours.any(|(other, host)| other.machine == *machine && host.process.is_some()) {
             return Ok(());
         }
-        let cut = self.faults.disk(&self.names[n]).cut;
-        self.machines.disk(machine)?.cut(cut)
+        let (name, cut) = (self.names[n].clone(), self.faults.disk(&self.names[n]).cut);
+        let losses = self.machines.disk(machine)?.cut(cut)?;
+        losses
+            .into_iter()
+            .try_for_each(|(file, change)| self.record(&name, What::Program(InProgram::Lost { file, change })))
     }
 
     fn start(&mut self, n: usize) -> io::Result<()> {
         let Role::Program(spec) = &self.hosts[n].role else { return Ok(()) };
         let code = host::code(spec);
         self.begin_life(n, code)?;
+        self.starts[n].begins(self.now_ns);
         self.set_trouble(n)?;
         if std::mem::take(&mut self.silent[n]) {
             let Self { network, hosts, .. } = self;
@@ -374,25 +403,22 @@ impl<'a> Run<'a> {
         let now_us = self.now_ns / US_NS;
         let (name, life) = (&self.names[n], self.hosts[n].life + 1);
         let seed = self.chance.number("life", &(name.as_str(), life));
-        let clocks = self.faults.clocks(name, now_us);
+        let (clocks, spec) = (self.faults.clocks(name, self.plan_us()), self.request.hosts.get(n));
         let services = self.request.hosts.iter().enumerate().map(|(n, host)| (host.service.as_str(), host::address(n)));
         let names = self.names.iter().enumerate().map(|(n, name)| (name.as_str(), host::address(n)));
-        let machine = self.request.hosts.get(n).map_or("customers", |host| &host.machine);
+        let machine = spec.map_or("customers", |host| &host.machine);
         self.machines.disk(machine)?;
         let machines = &self.machines;
         self.hosts[n].start(code, self.now_ns, |page| {
             page.seed.store(seed, Relaxed);
             page.address.store(host::address(n), Relaxed);
             machines.prepare(machine, page);
+            if let Some(spec) = spec {
+                host::write_directory(page, spec);
+            }
             host::set_clocks(page, now_us * US_NS, clocks);
             host::write_names(page, names.chain(services));
         })
-    }
-
-    fn start_customers(&mut self, at_the_end: bool) -> io::Result<()> {
-        let work = customers::Work::of(self.request, at_the_end);
-        let n = self.customers();
-        self.begin_life(n, Code::Function(Vec::new(), Box::new(move || work.run())))
     }
 
     fn deliver(&mut self) -> io::Result<()> {
@@ -407,6 +433,8 @@ impl<'a> Run<'a> {
         for news in std::mem::take(&mut self.network.news) {
             match news {
                 News::Message { from, to, line } => {
+                    let is_answer = line.starts_with("HTTP/") || line.starts_with(char::is_numeric);
+                    self.starts.get_mut(from).into_iter().for_each(|start| start.has_spoken_http |= is_answer);
                     let (from, to) = (self.names[from].clone(), self.names[to].clone());
                     self.record(&from, What::Message { to, text: line })?;
                 }
@@ -423,7 +451,7 @@ impl<'a> Run<'a> {
 
     /// Every process that can go on does.
     fn take_turns(&mut self) -> io::Result<()> {
-        let now_us = self.now_ns / US_NS;
+        let now_us = self.plan_us();
         let is_paused = |host: &Host| self.faults.paused_until(&host.name).is_some_and(|until| until.0 > now_us);
         let can_run = |(n, host): &(usize, &Host)| {
             host.process.is_some() && (host.wakes_ns <= self.now_ns || self.mail.contains(n)) && !is_paused(host)
@@ -490,30 +518,6 @@ impl<'a> Run<'a> {
         self.tell_news()
     }
 
-    /// Takes what a process has written.
-    fn hear(&mut self, n: usize) -> io::Result<()> {
-        let lines = self.hosts[n].process.as_mut().map(process::Process::said).unwrap_or_default();
-        lines.into_iter().try_for_each(|line| self.said(n, &line))
-    }
-
-    fn said(&mut self, n: usize, line: &str) -> io::Result<()> {
-        let name = self.names[n].clone();
-        let Some(marked) = line.strip_prefix(MARK) else {
-            let line = &without_colours(line);
-            if line.trim().is_empty() {
-                return Ok(());
-            }
-            if is_panic(line) && self.panicked.is_none() && n != self.customers() {
-                self.panicked = Some(Ending::Panicked(name.clone(), line.to_owned()));
-            }
-            return self.record(&name, What::Said { text: line.to_owned() });
-        };
-        match marked.strip_prefix('@').map(trace::decode).transpose()? {
-            Some(Record { node, what, .. }) => self.record(&node, what),
-            None => self.record(&name, What::Said { text: marked.to_owned() }),
-        }
-    }
-
     /// A process has ended by itself, or since it was asked to.
     fn ended(&mut self, n: usize, end: &End) -> io::Result<()> {
         if let Some(words) = self.hosts[n].process.as_mut().and_then(process::Process::last_words) {
@@ -527,78 +531,8 @@ impl<'a> Run<'a> {
                 end => Err(io::Error::other(format!("the customers' process: {}", host::describe(end)))),
             };
         }
-        self.hosts[n].starts_ns = self.now_ns + RESTART_NS;
+        self.program_ended(n, end)?;
         let name = self.names[n].clone();
-        let words = host::describe(end);
-        let was_asked = self.hosts[n].was_asked();
-        if !matches!(end, End::Code(_)) && !was_asked && self.panicked.is_none() {
-            self.panicked = Some(Ending::Panicked(name.clone(), words.clone()));
-        }
-        self.record(&name, What::Stopped { reason: words })
-    }
-
-    /// Whether the run is over, or goes on in another way.
-    fn change_phase(&mut self) -> io::Result<Option<Ending>> {
-        let are_done = self.hosts[self.customers()].process.is_none();
-        let is_late = self.now_ns >= self.phase.until_ns();
-        let settings = &self.request.plan.settings;
-        let bound_ns = liveness::bound_us(settings, self.request.plan.operations.len() as u64) * US_NS;
-        match self.phase {
-            Phase::Faults(_) if is_late => {
-                let (ended, never) = self.faults.heal(self.now_ns / US_NS);
-                for fault in ended {
-                    self.record(&simulator(), What::FaultEnded { fault })?;
-                }
-                for fault in never {
-                    self.record(&simulator(), What::FaultNeverFired { fault })?;
-                }
-                self.record(&simulator(), What::Healed { bound_us: bound_ns / US_NS })?;
-                self.phase = Phase::Healed(self.now_ns + bound_ns);
-            }
-            Phase::Healed(_) if are_done => self.phase = Phase::Settling(self.now_ns + self.request.settle_us * US_NS),
-            Phase::Settling(_) if is_late => {
-                if self.request.inspections.is_empty() {
-                    return Ok(Some(Ending::Done));
-                }
-                self.start_customers(true)?;
-                self.phase = Phase::Inspecting(self.now_ns + bound_ns);
-            }
-            Phase::Inspecting(_) if are_done => return Ok(Some(Ending::Done)),
-            Phase::Healed(_) | Phase::Inspecting(_) if is_late => {
-                let locks: Vec<String> = self.hosts.iter().filter_map(Host::lock).collect();
-                return Ok(Some(Ending::Stuck(locks.join("; "))));
-            }
-            _ => {}
-        }
-        Ok(None)
-    }
-}
-
-/// The text of a line without what tells a terminal how to show it.
-fn without_colours(line: &str) -> String {
-    let mut text = String::with_capacity(line.len());
-    let mut rest = line;
-    while let Some((before, code)) = rest.split_once("\u{1b}[") {
-        text.push_str(before);
-        rest = code.trim_start_matches(|c: char| !('@'..='~').contains(&c));
-        rest = rest.get(1..).unwrap_or_default();
-    }
-    text + rest
-}
-
-/// Whether a program of Rust says that it panicked.
-fn is_panic(line: &str) -> bool {
-    line.starts_with("thread '") && line.contains(" panicked at ")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn colours_of_a_terminal_are_no_text() {
-        assert_eq!(without_colours("\u{1b}[2m00:01\u{1b}[0m \u{1b}[1;32m INFO\u{1b}[0m ready"), "00:01  INFO ready");
-        assert_eq!(without_colours("plain"), "plain");
-        assert_eq!(without_colours("cut \u{1b}[3"), "cut ");
+        self.record(&name, What::Stopped { reason: host::describe(end) })
     }
 }

@@ -217,9 +217,18 @@ impl Network {
 
     /// The lowest port at which a host listens for others.
     pub(crate) fn first_port(&self, host: Host) -> Option<u32> {
-        let mut ports = self.listeners.range((host, 0)..(host + 1, 0));
+        self.ports(host).find(|(_, is_open)| *is_open).map(|(port, _)| port)
+    }
+
+    /// The ports at which a host listens, in order, each with whether other hosts can reach it.
+    pub(crate) fn ports(&self, host: Host) -> impl Iterator<Item = (u32, bool)> {
         let is_open = |listener: &Listener| listener.address >> 24 != 127 && listener.families & SHORT != 0;
-        ports.find(|(_, listeners)| listeners.iter().any(is_open)).map(|((_, port), _)| *port)
+        self.listeners.range((host, 0)..(host + 1, 0)).map(move |((_, port), all)| (*port, all.iter().any(is_open)))
+    }
+
+    /// Whether a host receives datagrams.
+    pub(crate) fn receives_datagrams(&self, host: Host) -> bool {
+        self.datagrams.is_open(host)
     }
 
     fn at(&mut self, due_ns: u64, event: Event) {

@@ -36,10 +36,10 @@ use rustix::{
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 
 /// Work without a wait that is taken to be endless, in processor time.
-const WORK_MAX: Duration = Duration::from_secs(5);
+pub(super) const WORK_MAX: Duration = Duration::from_secs(5);
 
 /// A wait that is not simulated, in real time.
-const WAIT_MAX: Duration = Duration::from_secs(30);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// What a life runs.
 pub(crate) enum Code {
@@ -304,8 +304,9 @@ fn live(code: Code, [memory, control_socket, said]: [RawFd; 3]) -> ! {
                 texts.iter().map(|text| text.as_ptr()).chain([ptr::null()]).collect()
             };
             // SAFETY: `path` is a C string, and each list is an array of C strings that ends with null and lives until
-            // the end of the statement. `_exit` takes a number.
+            // the end of the statement. `_exit` takes a number, and `SIG_DFL` is no handler.
             unsafe {
+                libc::signal(libc::SIGPIPE, libc::SIG_DFL);
                 libc::execve(path.as_ptr(), list(&arguments).as_ptr(), list(&variables).as_ptr());
                 libc::_exit(127)
             }

@@ -31,14 +31,18 @@ fn serve_and(then: fn()) {
     serve();
 }
 
-/// What is told of one run without faults; none if all is well.
-fn told<M: Fn() + Copy + Send + 'static>(main: M) -> Option<String> {
-    let simulation = Simulation::of_programs([program("host", 1, main)])
+/// Customers ask this program for two seconds, without faults.
+fn asking(program: Program) -> Simulation {
+    Simulation::of_programs([program])
         .workload(|draw, shape| shape.operations(draw, |_, _| Operation::get("host", "/")))
         .lasting(Duration::from_secs(2))
         .shrink_within(Duration::ZERO)
-        .faults(Faults::calm());
-    simulation.try_check(seed(1)).err().map(|error| error.to_string())
+        .faults(Faults::calm())
+}
+
+/// What is told of one run without faults; none if all is well.
+fn told<M: Fn() + Copy + Send + 'static>(main: M) -> Option<String> {
+    asking(program("host", 1, main)).try_check(seed(1)).err().map(|error| error.to_string())
 }
 
 fn tells<M: Fn() + Copy + Send + 'static>(main: M, words: &[&str]) {
@@ -54,8 +58,58 @@ fn a_program_that_serves_is_left_alone() {
 }
 
 #[test]
-fn a_program_that_ends_with_a_code_is_started_again() {
-    assert_eq!(told(|| serve_and(|| std::process::exit(3))), None);
+fn a_program_that_ends_with_an_error_without_a_fault_is_told() {
+    tells(|| serve_and(|| std::process::exit(3)), &["VIOLATED keeps_running", "host-0", "code 3"]);
+}
+
+#[test]
+fn a_program_that_ends_well_or_is_meant_to_end_is_started_again() {
+    assert_eq!(told(|| serve_and(|| std::process::exit(0))), None);
+    asking(program("host", 1, || serve_and(|| std::process::exit(3))).may_exit()).check(seed(1));
+}
+
+#[test]
+fn a_program_that_ends_because_of_a_fault_is_started_again() {
+    let main = || {
+        serve_and(|| {
+            let before = std::time::Instant::now();
+            std::thread::sleep(Duration::from_millis(500));
+            if before.elapsed() > Duration::from_secs(1) {
+                std::process::exit(3);
+            }
+            std::io::stdout().write_all(b"on time\n").expect("is heard");
+        });
+    };
+    let lives = promise("begins_again", "a second life is on time, and is all that is").at_the_end(
+        0,
+        |lives, seen| *lives += u32::from(matches!(seen, Seen::Said { .. })),
+        |lives| if *lives == 1 { Ok(()) } else { Err(format!("{lives} are")) },
+    );
+    let pause = at(Duration::from_millis(900)).lasting(Duration::from_secs(1)).pause("host-0");
+    asking(program("host", 1, main)).planned([pause]).eventually(lives).check(seed(1));
+}
+
+#[test]
+fn a_program_that_cannot_start_is_no_violation() {
+    let told = told(|| std::process::exit(2)).expect("it cannot run");
+    assert!(told.contains("3 tries") && !told.contains("VIOLATED"), "{told}");
+}
+
+#[test]
+fn a_strict_check_needs_requests_that_overlap() {
+    let error = asking(program("host", 1, serve)).customers(1).strict().try_check(seeds(2)).expect_err("none do");
+    assert!(error.to_string().contains("no two requests ever overlapped"), "{error}");
+}
+
+#[test]
+fn a_property_sees_the_headers_and_times_of_an_answer() {
+    let at = Duration::from_millis(1_250);
+    let exact = promise("exact", "the one answer is as it was").history(move |all| match all {
+        [only] if only.began == at && only.ended > at && only.header("Content-Length") == Some("0") => Ok(()),
+        _ => Err(format!("{all:?}")),
+    });
+    let workload = move |_: &mut dyn Draw, _| vec![Operation::get("host", "/").header("X-Token", "1").at(at)];
+    asking(program("host", 1, serve)).workload(workload).eventually(exact).check(seed(1));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 bus:workload(function(customers, operations, seconds)
   local requests = {}
   for n = 1, 10 do
-    requests[n] = { at = math.random() * seconds, service = "welcome", path = "/guests/guest-" .. n }
+    requests[n] = { customer = n % 2, at = n // 2 * seconds / 6, service = "welcome", path = "/guests/guest-" .. n }
   end
   return requests
 end)

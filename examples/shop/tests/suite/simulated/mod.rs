@@ -91,7 +91,7 @@ fn found(simulation: &Simulation, promise: &str, items: usize) -> String {
 fn an_order_confirmed_before_it_is_durable_is_lost_by_a_power_cut() {
     let simulation = simulation(&[("SHOP_SYNCHRONOUS", "normal")]);
     let story = found(&simulation.faults(Faults::only([Family::PowerCut])), "confirmed_is_there", 2);
-    for words in ["writes: order ", "power cut of shop-", "is answered: 201", " with 404"] {
+    for words in ["writes: order ", "power cut of shop-", "→ 201", "→ 404", "/shop.db-wal"] {
         assert!(story.contains(words), "{words}: {story}");
     }
 }

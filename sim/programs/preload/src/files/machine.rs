@@ -89,6 +89,16 @@ pub fn begin() {
         let Ok(fd) = open_beside(JOURNAL, abi::O_WRONLY | abi::O_APPEND) else { raw::exit(77) };
         system::move_to(fd, JOURNAL_FD);
     }
+    enter_directory();
+}
+
+/// Changes to the working directory that the supervisor names, and has made.
+fn enter_directory() {
+    let Some(page) = threads::shared_page() else { return };
+    let path = page.directory.each_ref().map(|byte| byte.load(Relaxed));
+    let length = path.iter().take_while(|byte| **byte != 0).count();
+    // An earlier life may have removed it. The process then starts at the root.
+    let _ = super::facts::change_folder(&path[..length]);
 }
 
 fn open_beside(name: &str, flags: i32) -> Result<i32, isize> {

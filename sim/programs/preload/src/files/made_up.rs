@@ -3,7 +3,13 @@
 use core::sync::atomic::Ordering::Relaxed;
 
 use super::{random, system};
-use crate::{abi::nr, names, raw, threads};
+use crate::{
+    abi::{Timespec, nr},
+    names, raw, threads,
+};
+
+/// When these files were last changed: a year before every run.
+const CHANGED: Timespec = Timespec { seconds: 1_735_689_600, nanoseconds: 0 };
 
 const PROCESSORS: &[u8] = b"0-1\n";
 
@@ -50,6 +56,7 @@ fn with(write: impl FnOnce(i32)) -> isize {
     if fd >= 0 {
         write(fd as i32);
         system::seek(fd as i32, 0, 0);
+        system::set_times_of(fd as i32, None, Some(CHANGED));
     }
     fd
 }

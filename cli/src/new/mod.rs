@@ -1,4 +1,4 @@
-//! `dacapo new`: a new service from a template.
+//! `dacapo new`: a new service or program from a template.
 
 use std::{fs, path::Path};
 
@@ -6,17 +6,27 @@ use anyhow::Context as _;
 use dacapo_core::ServiceName;
 
 use crate::{
-    arguments::NewArguments,
+    arguments::{NewArguments, NewWhat},
     exit::{Exit, Usage},
     terminal::{Terminal, strong},
 };
 
 /// The files of a service; `NAME` in them is its name.
-const FILES: &[(&str, &str)] = &[
-    ("services/NAME.lua", include_str!("new_service/service.lua")),
-    ("workload.lua", include_str!("new_service/workload.lua")),
-    ("README.md", include_str!("new_service/README.md")),
+const SERVICE: &[(&str, &str)] = &[
+    ("services/NAME.lua", include_str!("service/service.lua")),
+    ("workload.lua", include_str!("service/workload.lua")),
+    ("README.md", include_str!("service/README.md")),
 ];
+
+/// The files of a program; `PYTHON` in them is its interpreter.
+const PROGRAM: &[(&str, &str)] = &[
+    ("app.py", include_str!("program/app.py")),
+    ("workload.lua", include_str!("program/workload.lua")),
+    ("README.md", include_str!("program/README.md")),
+];
+
+/// It is preferred to the `python3` in `PATH`, which may be a script that starts another program.
+const SYSTEM_PYTHON: &str = "/usr/bin/python3";
 
 /// Writes them into a new directory of that name.
 pub(crate) fn run(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Result<Exit> {
@@ -33,17 +43,21 @@ pub(crate) fn run(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Resu
     if folder.exists() {
         return Err(Usage::error(format!("{name} exists already; choose another name, or remove it")));
     }
-    for (file, text) in FILES {
+    let python = if Path::new(SYSTEM_PYTHON).exists() { SYSTEM_PYTHON } else { "python3" };
+    let files = match arguments.what {
+        NewWhat::Service => SERVICE,
+        NewWhat::Program => PROGRAM,
+    };
+    for (file, text) in files {
         let path = folder.join(file.replace("NAME", name));
         if let Some(parent) = path.parent() {
             fs::create_dir_all(parent).with_context(|| format!("cannot create the directory {}", parent.display()))?;
         }
-        fs::write(&path, text.replace("NAME", name)).with_context(|| format!("cannot write {}", path.display()))?;
+        fs::write(&path, text.replace("PYTHON", python).replace("NAME", name))
+            .with_context(|| format!("cannot write {}", path.display()))?;
         terminal.object("written", &serde_json::json!({ "file": path.display().to_string() }));
         terminal.line(format_args!("{} {}", strong("wrote"), path.display()));
     }
-    terminal.line(format_args!(
-        "\nnext:  cd {name}\n       dacapo sim --services services --workload workload.lua --strict"
-    ));
+    terminal.line(format_args!("\nnext:  cd {name}\n       dacapo sim --strict"));
     Ok(Exit::Passed)
 }

@@ -1,0 +1,188 @@
+//! The command lines of `sim` and `replay`, and the flags that describe a run, which `shrink` and `blame` take too.
+
+use std::{path::PathBuf, thread, time::Duration};
+
+use clap::Args;
+use dacapo_sim::lua;
+
+use super::{ShapeArguments, partition::PartitionArguments, project};
+use crate::{
+    arguments::{EngineName, duration},
+    bugs,
+    diagnose::arguments::PlanArguments,
+    exit::Usage,
+    past::recorded::FromArguments,
+    programs::ProgramArguments,
+    seed::Seed,
+    terminal::Terminal,
+};
+
+/// The scenario that runs where nothing else is named or found.
+pub(crate) const EXAMPLE: &str = "bank";
+
+/// What a seed stands for: who is simulated, with which requests and faults.
+#[derive(Debug, Args)]
+pub(crate) struct RunArguments {
+    /// Simulate your own services: the Lua scripts in this directory
+    #[arg(long, value_name = "DIR", requires = "asking", group = "own")]
+    services: Option<PathBuf>,
+    /// The requests to send to your services or programs and the invariants to check, in Lua
+    #[arg(long, value_name = "FILE.lua", requires = "own")]
+    workload: Option<PathBuf>,
+    /// Which faults to inject, and how many; see `dacapo list profiles`
+    #[arg(long, default_value = "swarm")]
+    profile: String,
+    /// What differs from the profile
+    #[command(flatten)]
+    shape: ShapeArguments,
+    #[command(flatten)]
+    recorded: FromArguments,
+    /// Programs instead of services
+    #[command(flatten)]
+    programs: ProgramArguments,
+}
+
+impl RunArguments {
+    /// The name of the profile, with all that differs from it.
+    pub(crate) fn profile(&self) -> String {
+        self.shape.name(&self.profile)
+    }
+
+    /// The scenario of `--services` or `--program`, if one of them is given.
+    pub(crate) fn own_scenario(&self) -> anyhow::Result<Option<String>> {
+        match (&self.services, &self.workload) {
+            (Some(services), workload) => lua::name_of(services, &workload.clone().unwrap_or_default())
+                .map(Some)
+                .map_err(|error| Usage::error(error.to_string())),
+            (None, workload) => Ok(workload.as_ref().map(|workload| self.programs.name(workload))),
+        }
+    }
+
+    /// The scenario of a seed: that of the flags, the one that is `named`, that of the current folder, or the example.
+    pub(crate) fn scenario(&self, terminal: &Terminal, named: Option<&str>) -> anyhow::Result<String> {
+        let scenario = match self.own_scenario()?.or(named.map(str::to_owned)) {
+            Some(scenario) => scenario,
+            None => project::here()?.unwrap_or_else(|| {
+                terminal
+                    .aside("this is the example, a bank; for your own code see `dacapo new`, --services and --program");
+                EXAMPLE.to_owned()
+            }),
+        };
+        self.with_recorded(terminal, scenario)
+    }
+
+    /// This scenario with the requests of `--from`, if that is given.
+    pub(crate) fn with_recorded(&self, terminal: &Terminal, scenario: String) -> anyhow::Result<String> {
+        self.recorded.applied_to(terminal, scenario)
+    }
+}
+
+/// How many runs are made at the same time.
+#[derive(Debug, Clone, Copy, Default, Args)]
+pub(crate) struct Jobs {
+    /// How many runs to make at the same time [default: the number of cores]
+    #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1024))]
+    jobs: Option<u64>,
+}
+
+impl Jobs {
+    /// Their number.
+    pub(crate) fn count(self) -> usize {
+        self.jobs.map_or_else(|| thread::available_parallelism().map_or(1, usize::from), |jobs| jobs as usize)
+    }
+}
+
+/// `sim`
+#[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
+pub(crate) struct SimArguments {
+    /// The scenario to simulate; see `dacapo list scenarios` [default: the project in a folder that `dacapo new` made,
+    /// elsewhere bank]
+    pub(super) scenario: Option<String>,
+    /// How many seeds to run [default: 100; 1 with --seed; at most 10000 with --until-covered]
+    #[arg(short = 'n', long, value_name = "N", conflicts_with = "time", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(super) seeds: Option<u64>,
+    /// The first seed: decimal, hexadecimal with 0x, or a commit hash
+    #[arg(long)]
+    pub(super) seed: Option<Seed>,
+    /// Run seeds for this long instead, such as 90s, 15m or 2h
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub(super) time: Option<Duration>,
+    /// Stop when every coverage mark was reached and the last SEEDS seeds (50 if left out) showed nothing new
+    #[arg(long, value_name = "SEEDS", num_args = 0..=1, default_missing_value = "50", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(super) until_covered: Option<u64>,
+    /// The simulation engine
+    #[arg(long, value_enum, default_value = "both", conflicts_with = "program")]
+    pub(super) engine: EngineName,
+    #[command(flatten)]
+    pub(super) jobs: Jobs,
+    /// Continue after the first failure
+    #[arg(long)]
+    pub(super) keep_going: bool,
+    /// End as inconclusive instead of warning: if a handler or a route is never called, a request has no route, no two
+    /// requests overlap, or a program is not ready in time
+    #[arg(long)]
+    pub(super) strict: bool,
+    /// Print all counters: faults by kind, checks by property, coverage marks
+    #[arg(short, long = "stats", alias = "verbose")]
+    pub(super) verbose: bool,
+    /// Write all counters into this directory, and of each failure its plans, its recording, its picture and all files
+    /// that are needed to run it elsewhere
+    #[arg(long, value_name = "DIR")]
+    pub(super) report: Option<PathBuf>,
+    /// Write the result as XML that CI servers show: a test case for each property, with the report as its failure
+    #[arg(long, value_name = "FILE")]
+    pub(super) junit: Option<PathBuf>,
+    /// Run every plan twice, and fail if the two runs differ
+    #[arg(long)]
+    pub(super) verify: bool,
+    /// Do not shrink the first failing plan
+    #[arg(long)]
+    pub(super) no_shrink: bool,
+    /// Shrink every failing plan, not only the first
+    #[arg(long, conflicts_with = "no_shrink")]
+    pub(super) shrink_all: bool,
+    /// The directory in which failures are saved
+    #[arg(long, value_name = "DIR", default_value = bugs::DIRECTORY)]
+    pub(super) bugs: PathBuf,
+    /// Plant this bug and see it found; needs a build with `--features planted-bugs`
+    #[arg(long, value_name = "NAME", conflicts_with = "program")]
+    pub(super) bug: Option<String>,
+    /// Its share of a campaign on many machines
+    #[command(flatten)]
+    pub(super) share: PartitionArguments,
+    #[command(flatten)]
+    pub(super) run: RunArguments,
+}
+
+/// `replay`
+#[derive(Debug, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
+pub(crate) struct ReplayArguments {
+    /// Stop at this step, and print the last records before it
+    #[arg(long, value_name = "STEP")]
+    pub(super) until: Option<u64>,
+    /// Leave out fault N of the plan; repeatable
+    #[arg(long, value_name = "N")]
+    pub(super) without_fault: Vec<u32>,
+    /// Leave out operation N of the plan, and those that wait for it; repeatable
+    #[arg(long, value_name = "N")]
+    pub(super) without_operation: Vec<u64>,
+    /// Run the original plan of a bug, not the smallest one
+    #[arg(long)]
+    pub(super) as_found: bool,
+    /// Print every record of the run, or write them to FILE as JSON Lines
+    #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
+    pub(super) trace: Option<String>,
+    /// Run the plan twice, and fail if the two runs differ
+    #[arg(long)]
+    pub(super) verify: bool,
+    /// Record the run and open it in the viewer
+    #[arg(long, conflicts_with = "until")]
+    pub(super) view: bool,
+    /// Print all counters: faults by kind, checks by property, coverage marks
+    #[arg(short, long = "stats", alias = "verbose")]
+    pub(super) verbose: bool,
+    #[command(flatten)]
+    pub(super) subject: PlanArguments,
+}

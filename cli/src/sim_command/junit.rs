@@ -1,0 +1,130 @@
+//! `sim --junit`: the result as the XML of JUnit, which CI servers show.
+
+use std::{
+    collections::BTreeMap,
+    fmt::Write as _,
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use dacapo_harness::{
+    campaign::{tally::Tally, verdict::Conclusion},
+    report::Plain,
+};
+
+use super::{failure, report::Found, summary::CampaignInfo, summary_text};
+use crate::{exit::Usage, programs};
+
+/// The case that stands for all that is no property: errors, and whether enough was tested.
+const CAMPAIGN: &str = "campaign";
+
+/// What came of a case, unless it passed.
+struct Flaw {
+    /// `failure`, `error` or `skipped`.
+    element: &'static str,
+    message: String,
+    text: String,
+}
+
+/// The file.
+pub(super) struct Junit(PathBuf);
+
+impl Junit {
+    /// Writes that the campaign has not ended, so that no former result is taken for that of a campaign that dies.
+    pub(super) fn begin(path: &Path) -> anyhow::Result<Self> {
+        let junit = Self(path.to_owned());
+        junit.write_error("the campaign did not end; see its output")?;
+        Ok(junit)
+    }
+
+    /// Writes why there is no result.
+    pub(super) fn write_error(&self, why: &str) -> anyhow::Result<()> {
+        let flaw =
+            Flaw { element: "error", message: why.lines().next().unwrap_or_default().to_owned(), text: why.to_owned() };
+        self.save(&document("dacapo sim", 0.0, &[(CAMPAIGN, Some(flaw))].into()))
+    }
+
+    /// Writes the result.
+    pub(super) fn write(&self, tally: &Tally, found: &[Found<'_>], info: &CampaignInfo<'_>) -> anyhow::Result<()> {
+        let never = || Flaw { element: "skipped", message: "it was never checked".to_owned(), text: String::new() };
+        let checked = tally.checks.iter().map(|(name, checks)| (name.as_str(), (*checks == 0).then(never)));
+        let built_in = programs::properties().iter().filter(|_| programs::flags(info.scenario).is_some());
+        let mut cases: BTreeMap<&str, Option<Flaw>> = checked.chain(built_in.map(|(name, _)| (*name, None))).collect();
+        let verdict =
+            summary_text::without_failure(tally, info).filter(|_| info.verdict.conclusion != Conclusion::Passed);
+        let unproved = verdict.map(|(word, why)| Flaw {
+            element: "error",
+            message: format!("{word}: {why}"),
+            text: info.verdict.untested.join("\n"),
+        });
+        cases.insert(CAMPAIGN, unproved);
+        for (result, saved) in found {
+            let plain = Plain::default();
+            failure::write(&plain, result, saved.as_ref(), info)?;
+            let (text, violated) =
+                (plain.text(), saved.as_ref().and_then(|it| it.small.as_ref()).or(result.violated()));
+            let (name, element, message) = match violated {
+                Some(violated) => (result.failed().unwrap_or(CAMPAIGN), "failure", violated.message.as_str()),
+                None => (CAMPAIGN, "error", text.lines().next().unwrap_or_default()),
+            };
+            match cases.entry(name).or_default() {
+                Some(first) if first.element == element => first.text.extend(["\n\n", &text]),
+                case => *case = Some(Flaw { element, message: message.to_owned(), text: text.clone() }),
+            }
+        }
+        self.save(&document(info.scenario, info.wall_s, &cases))
+    }
+
+    fn save(&self, document: &str) -> anyhow::Result<()> {
+        let folder = self.0.parent().map_or(Ok(()), fs::create_dir_all);
+        let refused = |error: io::Error| Usage::error(format!("--junit: cannot write {}: {error}", self.0.display()));
+        folder.and_then(|()| fs::write(&self.0, document)).map_err(refused)
+    }
+}
+
+fn document(suite: &str, wall_s: f64, cases: &BTreeMap<&str, Option<Flaw>>) -> String {
+    let count = |element| cases.values().flatten().filter(|flaw| flaw.element == element).count();
+    let (tests, failures, errors, skipped) = (cases.len(), count("failure"), count("error"), count("skipped"));
+    let counts = format!(r#"tests="{tests}" failures="{failures}" errors="{errors}""#);
+    let suite = escaped(suite);
+    let mut xml = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"dacapo\" {counts}>\n");
+    let _ = writeln!(xml, r#"  <testsuite name="{suite}" {counts} skipped="{skipped}" time="{wall_s:.3}">"#);
+    for (name, flaw) in cases {
+        let _ = write!(xml, r#"    <testcase classname="{suite}" name="{}" time="0""#, escaped(name));
+        let _ = match flaw {
+            None => writeln!(xml, "/>"),
+            Some(Flaw { element, message, text }) => {
+                let (message, text) = (escaped(message), escaped(text));
+                writeln!(xml, ">\n      <{element} message=\"{message}\">{text}</{element}>\n    </testcase>")
+            }
+        };
+    }
+    xml + "  </testsuite>\n</testsuites>\n"
+}
+
+/// Text for an attribute or an element. XML has no spelling for most control characters.
+fn escaped(text: &str) -> String {
+    let mut escaped = String::new();
+    for character in text.chars() {
+        match character {
+            '&' => escaped.push_str("&amp;"),
+            '<' => escaped.push_str("&lt;"),
+            '>' => escaped.push_str("&gt;"),
+            '"' => escaped.push_str("&quot;"),
+            '\t' | '\n' => escaped.push(character),
+            '\0'..' ' | '\u{fffe}' | '\u{ffff}' => escaped.extend(character.escape_default()),
+            _ => escaped.push(character),
+        }
+    }
+    escaped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_of_users_stays_text() {
+        assert_eq!(escaped("<a b=\"c\">&\u{1b}[0m]]>\né"), "&lt;a b=&quot;c&quot;&gt;&amp;\\u{1b}[0m]]&gt;\né");
+    }
+}

@@ -1,0 +1,34 @@
+//! The project in the current folder, as `dacapo new` lays it out: what a bare `dacapo sim` tests.
+
+use std::path::Path;
+
+use dacapo_sim::lua;
+
+use crate::{exit::Usage, files, programs};
+
+const WORKLOAD: &str = "workload.lua";
+const SERVICES: &str = "services";
+
+/// Begins the line of a workload that has the flags of its programs.
+const FLAGS: &str = "-- sim:";
+
+/// Its scenario; none if this folder is no project.
+pub(super) fn here() -> anyhow::Result<Option<String>> {
+    let (workload, services) = (Path::new(WORKLOAD), Path::new(SERVICES));
+    if !workload.is_file() {
+        return Ok(None);
+    }
+    let text = files::read(workload, "the workload")?;
+    let flags: Vec<&str> = text.lines().filter_map(|line| line.trim().strip_prefix(FLAGS)).collect();
+    let wrong = |why: String| Usage::error(format!("{WORKLOAD}: its lines `{FLAGS} …` cannot be used: {why}"));
+    match (flags.is_empty(), services.is_dir()) {
+        (false, _) => programs::name_of(&flags.join(" "), workload).map(Some).map_err(wrong),
+        (true, true) => lua::name_of(services, workload).map(Some).map_err(|error| Usage::error(error.to_string())),
+        (true, false) => Ok(None),
+    }
+}
+
+/// Whether a command that names no scenario would run the example here.
+pub(super) fn is_none_here() -> bool {
+    here().is_ok_and(|project| project.is_none())
+}

@@ -1,0 +1,126 @@
+//! Details: data that a released struct has no field for, and cannot get one.
+//!
+//! The details of an operation or a plan are a `#[non_exhaustive]` struct. They travel behind a separator in one text
+//! field of the released struct, so that every copy, every smaller plan and every saved bug keeps them. The field holds
+//! more than its text only if somebody has set details, which no released function does. In files, details are ordinary
+//! members.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+/// Stands between the text of a field and the details. No path and no name can contain it.
+const SEPARATOR: char = '\u{1e}';
+
+/// What can travel in a field.
+pub trait Details: Default + PartialEq + Serialize + DeserializeOwned {
+    /// Reads the details that a field carries; the default if it carries none.
+    fn read(field: &str) -> Self {
+        let details = field.split_once(SEPARATOR).and_then(|(_, details)| serde_json::from_str(details).ok());
+        details.unwrap_or_default()
+    }
+
+    /// Makes a field carry these details, in the place of any others.
+    fn write(&self, field: &mut String) {
+        field.truncate(text(field).len());
+        if *self != Self::default() {
+            field.push(SEPARATOR);
+            field.push_str(&serde_json::to_string(self).expect("details are plain data"));
+        }
+    }
+}
+
+/// The text of a field, without the details that it carries.
+pub fn text(field: &str) -> &str {
+    field.split_once(SEPARATOR).map_or(field, |(text, _)| text)
+}
+
+/// The details of a request. They travel in its `path`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RequestDetails {
+    /// Its headers, by their names in small letters. They replace those that a customer sends by default.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub headers: BTreeMap<String, String>,
+    /// How its body is sent.
+    #[serde(default, skip_serializing_if = "Encoding::is_json")]
+    pub encoding: Encoding,
+}
+
+impl Details for RequestDetails {}
+
+impl RequestDetails {
+    /// Why one of the headers cannot be sent, if that is so.
+    pub fn check(&self) -> Result<(), String> {
+        let is_token = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
+        for (name, value) in &self.headers {
+            if name.is_empty() || !name.bytes().all(is_token) {
+                return Err(format!("{name:?} cannot be the name of a header; use letters, digits and -"));
+            }
+            if ["content-length", "transfer-encoding"].iter().any(|framing| name.eq_ignore_ascii_case(framing)) {
+                return Err(format!("the header {name} follows from the body; leave it out"));
+            }
+            if value.contains(|letter: char| letter.is_ascii_control() && letter != '\t') {
+                return Err(format!("the header {name} contains a line break or a control character: {value:?}"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// How the body of a request is sent.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Encoding {
+    /// It is JSON.
+    #[default]
+    Json,
+    /// It is any text, and is sent as it is.
+    Text,
+    /// It is a JSON object, and is sent as the fields of a form. A list stands for a field that is repeated.
+    Form,
+}
+
+impl Encoding {
+    /// The `Content-Type` of such a body.
+    pub const fn content_type(self) -> &'static str {
+        match self {
+            Self::Json => "application/json",
+            Self::Text => "text/plain; charset=utf-8",
+            Self::Form => "application/x-www-form-urlencoded",
+        }
+    }
+
+    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands it over by reference")]
+    fn is_json(&self) -> bool {
+        *self == Self::Json
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with(name: &str, value: &str) -> RequestDetails {
+        RequestDetails { headers: [(name.to_owned(), value.to_owned())].into(), ..RequestDetails::default() }
+    }
+
+    #[test]
+    fn a_field_keeps_its_text_whatever_it_carries() {
+        let mut path = "/notes?q=a#b".to_owned();
+        for details in [with("a", "\u{1e}\"}"), with("b", ""), RequestDetails::default()] {
+            details.write(&mut path);
+            assert_eq!((text(&path), RequestDetails::read(&path)), ("/notes?q=a#b", details));
+        }
+        assert_eq!(path, "/notes?q=a#b", "without details it is the text alone");
+    }
+
+    #[test]
+    fn no_header_can_add_another() {
+        assert_eq!(with("x-name", "Zoë\t${1.token}").check(), Ok(()));
+        for (name, value) in [("a", "1\r\nb: 2"), ("a: 1\r\nb", "2"), ("", "1"), ("Content-Length", "5")] {
+            assert!(with(name, value).check().is_err(), "{name:?}: {value:?}");
+        }
+    }
+}

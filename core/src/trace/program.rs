@@ -1,0 +1,69 @@
+//! What only happens where finished programs are simulated.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::time::Timestamp;
+
+/// Something that the supervisor of programs has seen.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum InProgram {
+    /// The time of the plan begins. All records before this one have the time 0.
+    Begun {
+        /// How long the programs took to start.
+        after_us: u64,
+        /// The hosts that were not ready when the limit was reached.
+        not_ready: Vec<String>,
+    },
+    /// The headers of the answer that this customer's next record tells of.
+    Headers {
+        /// The operation's id.
+        operation: u64,
+        /// Names in small letters, and values.
+        headers: Vec<(String, String)>,
+    },
+    /// The simulator has refused a call.
+    Refused {
+        /// Which, such as `io_uring_setup`.
+        call: String,
+    },
+    /// A program has ended with an error, although nobody stopped it.
+    Exited {
+        /// Its exit code.
+        code: i32,
+        /// The line of its last output that says most.
+        said: String,
+    },
+    /// A power cut has changed a file.
+    Lost {
+        /// Its path on the simulated machine.
+        file: String,
+        /// What became of it, as the rest of a sentence: `is gone`.
+        change: String,
+    },
+}
+
+impl fmt::Display for InProgram {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Begun { after_us, not_ready } => {
+                let after = Timestamp(*after_us);
+                match &not_ready[..] {
+                    [] => write!(f, "the programs are ready after {after}; the time of the plan begins"),
+                    hosts => write!(f, "not ready after {after}: {}; the time of the plan begins", hosts.join(", ")),
+                }
+            }
+            Self::Headers { headers, .. } => {
+                f.write_str("gets the headers")?;
+                headers.iter().try_for_each(|(name, value)| write!(f, " {name}: {value};"))
+            }
+            Self::Refused { call } => write!(f, "refused {call}"),
+            Self::Exited { code, said } if said.is_empty() => write!(f, "ends with code {code}"),
+            Self::Exited { code, said } => write!(f, "ends with code {code}: {said}"),
+            Self::Lost { file, change } => write!(f, "after the power cut, {file} {change}"),
+        }
+    }
+}

@@ -1,0 +1,206 @@
+//! What a customer does.
+
+use std::time::Duration;
+
+use dacapo_core::{
+    Data, ServiceName,
+    details::{self, Details as _, Encoding, RequestDetails},
+};
+use dacapo_service::Method;
+use serde::{Deserialize, Serialize};
+
+/// Something that a customer does: one HTTP request to a service, repeated with the same idempotency key until its
+/// outcome is known.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(from = "Written", into = "Written")]
+pub struct Operation {
+    /// Its identity in the plan, and (as `op-<id>`) its idempotency key.
+    pub id: u64,
+    /// Who does it: customers are numbered from 0, and each does one thing at a time.
+    pub customer: u32,
+    /// Not before this time of the run, in microseconds.
+    pub at_us: u64,
+    /// Only after these have ended with a 2xx; if one did not, or is not in the plan, this one is skipped.
+    pub after: Vec<u64>,
+    /// The service that is asked.
+    pub service: ServiceName,
+    /// The method.
+    pub method: Method,
+    /// The path, with its query. Behind it travel the [details](Self::details), if any were set;
+    /// [`target`](Self::target) is without them.
+    pub path: String,
+    /// JSON, or empty; any text after [`text`](Self::text).
+    pub body: String,
+}
+
+impl Operation {
+    /// A GET of this path, by customer 0 at the beginning. What it is not yet is said by the methods below; a workload
+    /// that leaves the id at 0 has its operations numbered in their order.
+    ///
+    /// # Panics
+    /// When the service's name is no name.
+    #[track_caller]
+    pub fn get(service: &str, path: impl Into<String>) -> Self {
+        Self::asking(service, Method::Get, path.into())
+    }
+
+    /// A POST, as [`get`](Self::get).
+    #[track_caller]
+    pub fn post(service: &str, path: impl Into<String>) -> Self {
+        Self::asking(service, Method::Post, path.into())
+    }
+
+    /// A PUT, as [`get`](Self::get).
+    #[track_caller]
+    pub fn put(service: &str, path: impl Into<String>) -> Self {
+        Self::asking(service, Method::Put, path.into())
+    }
+
+    /// A DELETE, as [`get`](Self::get).
+    #[track_caller]
+    pub fn delete(service: &str, path: impl Into<String>) -> Self {
+        Self::asking(service, Method::Delete, path.into())
+    }
+
+    #[track_caller]
+    fn asking(service: &str, method: Method, path: String) -> Self {
+        let service = ServiceName::of(service);
+        Self { id: 0, customer: 0, at_us: 0, after: Vec::new(), service, method, path, body: String::new() }
+    }
+
+    /// With this body, as JSON.
+    #[must_use]
+    pub fn body<T: Serialize + ?Sized>(self, body: &T) -> Self {
+        self.with_body(Data::of(body).as_str().to_owned(), Encoding::Json)
+    }
+
+    /// With this body, as it is.
+    #[must_use]
+    pub fn text(self, text: impl Into<String>) -> Self {
+        self.with_body(text.into(), Encoding::Text)
+    }
+
+    /// With the fields of this map or struct as the body, as a browser sends a form. A list repeats its field.
+    #[must_use]
+    pub fn form<T: Serialize + ?Sized>(self, fields: &T) -> Self {
+        self.with_body(Data::of(fields).as_str().to_owned(), Encoding::Form)
+    }
+
+    /// With this header, also in the place of one that customers send by default, such as `Host`. `${1.token}` in the
+    /// value stands for a field of an [earlier](Self::after) answer. Only programs see headers.
+    #[must_use]
+    pub fn header(self, name: &str, value: impl Into<String>) -> Self {
+        self.change_details(|details| drop(details.headers.insert(name.to_ascii_lowercase(), value.into())))
+    }
+
+    /// Done by this customer.
+    #[must_use]
+    pub fn by(mut self, customer: u32) -> Self {
+        self.customer = customer;
+        self
+    }
+
+    /// Not before this time of the run.
+    #[must_use]
+    pub fn at(mut self, at: Duration) -> Self {
+        self.at_us = at.as_micros() as u64;
+        self
+    }
+
+    /// Only if this operation has succeeded.
+    #[must_use]
+    pub fn after(mut self, operation: u64) -> Self {
+        self.after.push(operation);
+        self
+    }
+
+    /// With this id, which is not 0.
+    #[must_use]
+    pub fn numbered(mut self, id: u64) -> Self {
+        self.id = id;
+        self
+    }
+
+    /// The path with its query, as it is sent.
+    pub fn target(&self) -> &str {
+        details::text(&self.path)
+    }
+
+    /// Its headers, and how its body is sent.
+    pub fn details(&self) -> RequestDetails {
+        RequestDetails::read(&self.path)
+    }
+
+    /// The same without details, for code that reads `path`.
+    #[must_use]
+    pub fn without_details(&self) -> Self {
+        Self { path: self.target().to_owned(), ..self.clone() }
+    }
+
+    fn with_body(self, body: String, encoding: Encoding) -> Self {
+        Self { body, ..self }.change_details(|details| details.encoding = encoding)
+    }
+
+    fn change_details(mut self, change: impl FnOnce(&mut RequestDetails)) -> Self {
+        let mut details = self.details();
+        change(&mut details);
+        details.write(&mut self.path);
+        self
+    }
+}
+
+/// An operation in a file.
+#[derive(Serialize, Deserialize)]
+struct Written {
+    id: u64,
+    customer: u32,
+    at_us: u64,
+    #[serde(default)]
+    after: Vec<u64>,
+    service: ServiceName,
+    method: Method,
+    path: String,
+    body: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    details: Option<RequestDetails>,
+}
+
+impl From<Operation> for Written {
+    fn from(operation: Operation) -> Self {
+        let details = Some(operation.details()).filter(|details| *details != RequestDetails::default());
+        let Operation { id, customer, at_us, after, service, method, mut path, body } = operation;
+        RequestDetails::default().write(&mut path);
+        Self { id, customer, at_us, after, service, method, path, body, details }
+    }
+}
+
+impl From<Written> for Operation {
+    fn from(Written { id, customer, at_us, after, service, method, mut path, body, details }: Written) -> Self {
+        details.unwrap_or_default().write(&mut path);
+        Self { id, customer, at_us, after, service, method, path, body }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn details_are_members_in_a_file_and_come_back() {
+        let login = Operation::post("shop", "/login").header("X-Key", "7").form(&json!({ "name": "ann" }));
+        let written = serde_json::to_value(&login).unwrap();
+        assert_eq!(written["path"], "/login");
+        assert_eq!(written["details"], json!({ "headers": { "x-key": "7" }, "encoding": "form" }));
+        assert_eq!(serde_json::from_value::<Operation>(written).unwrap(), login);
+        assert_eq!(login.without_details().path, "/login");
+    }
+
+    #[test]
+    fn an_operation_without_details_has_nothing_but_its_path_there() {
+        let plain = Operation::put("shop", "/a").body(&7);
+        assert_eq!(plain.path, "/a");
+        assert_eq!(serde_json::to_value(&plain).unwrap().get("details"), None);
+    }
+}

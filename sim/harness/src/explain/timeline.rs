@@ -1,0 +1,305 @@
+//! The requests of a run with their answers, and its faults: in order, a line each. Of many, those that touch what the
+//! violation names.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    Event, NodeName, Timestamp,
+    trace::{InProgram, Record, What},
+};
+use dacapo_picture::words::{clipped, count};
+use serde_json::Value;
+
+use super::{Past, output};
+use crate::{engine::asking, fault::Fault, plan::Plan, simulation::INSPECTIONS_FROM};
+
+/// Requests and faults that are all listed.
+const LINES_MAX: usize = 12;
+/// Faults that are listed among more than that.
+const FAULTS_MAX: usize = 4;
+/// Exits of programs that are listed, and files that a power cut has changed.
+const INCIDENTS_MAX: usize = 3;
+/// Of the body of a request or an answer.
+const BODY_CHARS_MAX: usize = 60;
+
+/// Something that is listed.
+pub(super) struct Line {
+    /// Its records; the first says where it stands.
+    pub(super) steps: Vec<u64>,
+    pub(super) text: String,
+    /// What belongs to it, such as the last output of a program.
+    pub(super) below: Vec<String>,
+}
+
+impl Line {
+    pub(super) fn of(record: &Record, words: &str) -> Self {
+        Self { steps: vec![record.step], text: format!("At {} {words}", record.at), below: Vec::new() }
+    }
+}
+
+/// What is listed of a run.
+pub(super) struct Timeline {
+    lines: Vec<Line>,
+    /// Requests and faults that are not listed.
+    left_out: (usize, usize),
+}
+
+impl Timeline {
+    pub(super) fn of(past: &Past<'_>, plan: &Plan) -> Self {
+        let (mut requests, mut faults) = (requests(past), faults(past, plan));
+        let all = (requests.len(), faults.len());
+        if all.0 + all.1 > LINES_MAX {
+            // What stops a host is the likelier cause, and of those the later one.
+            let stops_host = |fault: &Fault| fault.what.hosts().into_iter().any(|host| fault.what.takes_down(host));
+            faults.sort_by_key(|(fault, line)| {
+                std::cmp::Reverse((!line.below.is_empty(), stops_host(fault), line.steps[0]))
+            });
+            faults.truncate(FAULTS_MAX);
+            let named = named(past, &requests);
+            let room = LINES_MAX - faults.len();
+            let last = requests.iter().rev().map(|request| request.operation);
+            let kept: BTreeSet<u64> =
+                if named.is_empty() { last.take(room).collect() } else { named.into_iter().take(room).collect() };
+            requests.retain(|request| kept.contains(&request.operation));
+        }
+        let left_out = (all.0 - requests.len(), all.1 - faults.len());
+        let has_several = past.scenario.cast().len() > 1;
+        let mut lines: Vec<Line> = requests.iter().map(|request| request.line(past, has_several)).collect();
+        lines.extend(faults.into_iter().map(|(_, line)| line));
+        lines.extend(output::lines(past, INCIDENTS_MAX));
+        lines.sort_by_key(|line| line.steps[0]);
+        Self { lines, left_out }
+    }
+
+    /// The lines; those that belong to the one above begin with spaces.
+    pub(super) fn text(self) -> Vec<String> {
+        let below =
+            |line: Line| [line.text].into_iter().chain(line.below.into_iter().map(|text| format!("    {text}")));
+        let mut text: Vec<String> = self.lines.into_iter().flat_map(below).collect();
+        let others =
+            [(self.left_out.0, "other request", "other requests"), (self.left_out.1, "other fault", "other faults")];
+        let others: Vec<String> =
+            others.iter().filter(|(n, ..)| *n > 0).map(|(n, one, many)| count(*n as u64, one, many)).collect();
+        text.extend((!others.is_empty()).then(|| format!("(Not listed: {}.)", others.join(", "))));
+        text
+    }
+
+    /// The records behind the lines, oldest first.
+    pub(super) fn steps(&self) -> Vec<u64> {
+        let steps: BTreeSet<u64> = self.lines.iter().flat_map(|line| line.steps.iter().copied()).collect();
+        steps.into_iter().collect()
+    }
+}
+
+/// The operations that touch what the violation names, the closest first.
+pub(super) fn named_operations(past: &Past<'_>) -> Vec<u64> {
+    named(past, &requests(past))
+}
+
+/// A request with all its attempts.
+struct Request<'a> {
+    operation: u64,
+    /// The record of its first attempt.
+    sent: &'a Record,
+    service: &'a str,
+    method: &'a str,
+    path: &'a str,
+    body: &'a str,
+    /// The records of how its attempts ended.
+    outcomes: Vec<&'a Record>,
+    is_under_way: bool,
+}
+
+fn requests<'a>(past: &Past<'a>) -> Vec<Request<'a>> {
+    let (mut all, mut places): (Vec<Request<'a>>, BTreeMap<u64, usize>) = Default::default();
+    for record in past.records {
+        match &record.what {
+            What::OperationSent { operation, service, method, path, body, .. } => {
+                let place = *places.entry(*operation).or_insert_with(|| {
+                    let (operation, service, outcomes) = (*operation, service.as_str(), Vec::new());
+                    all.push(Request {
+                        operation,
+                        sent: record,
+                        service,
+                        method,
+                        path,
+                        body,
+                        outcomes,
+                        is_under_way: true,
+                    });
+                    all.len() - 1
+                });
+                all[place].is_under_way = true;
+            }
+            What::OperationAnswered { operation, .. } | What::OperationUnknown { operation, .. } => {
+                if let Some(request) = places.get(operation).map(|place| &mut all[*place]) {
+                    request.outcomes.push(record);
+                    request.is_under_way = false;
+                }
+            }
+            _ => {}
+        }
+    }
+    all
+}
+
+impl Request<'_> {
+    fn answer(&self) -> Option<&str> {
+        match &self.outcomes.last()?.what {
+            What::OperationAnswered { body, .. } => Some(body),
+            _ => None,
+        }
+    }
+
+    /// `At 1.200s customer-0: PUT /items/3 7 → no answer, again → 201 at 2.900s`
+    fn line(&self, past: &Past<'_>, names_service: bool) -> Line {
+        let Self { operation, sent, service, method, path, body, .. } = self;
+        let whom = if names_service { format!(" asks {service}") } else { String::new() };
+        let note = match *operation {
+            INSPECTIONS_FROM.. => ", in the end".to_owned(),
+            id if past.names(&format!("operation {id}")) => format!(", operation {id}"),
+            _ => String::new(),
+        };
+        let words = format!("{}{whom}{note}: {method} {path}{} → {}", sent.node, spaced(body), self.outcomes());
+        let mut line = Line::of(sent, &words);
+        line.steps.extend(self.outcomes.last().map(|outcome| outcome.step));
+        line
+    }
+
+    fn outcomes(&self) -> String {
+        let mut told: Vec<(String, usize)> = Vec::new();
+        for record in &self.outcomes {
+            let words = match &record.what {
+                What::OperationAnswered { status, body, .. } => format!("{status}{} at {}", spaced(body), record.at),
+                What::OperationUnknown { error, .. } => {
+                    asking::unsettled_status(error).map_or_else(|| "no answer".to_owned(), |status| status.to_string())
+                }
+                _ => continue,
+            };
+            match told.last_mut().filter(|(last, _)| *last == words) {
+                Some((_, times)) => *times += 1,
+                None => told.push((words, 1)),
+            }
+        }
+        if told.is_empty() {
+            return "no answer yet".to_owned();
+        }
+        if told.len() > 3 {
+            told.splice(1..told.len() - 1, [("…".to_owned(), 1)]);
+        }
+        let times =
+            |(words, times): (String, usize)| if times > 1 { format!("{words} ({times} times)") } else { words };
+        let told = told.into_iter().map(times).collect::<Vec<_>>().join(", again → ");
+        if self.is_under_way { told + ", again" } else { told }
+    }
+}
+
+/// A body behind a space, on one line.
+fn spaced(body: &str) -> String {
+    let body = clipped(&body.split_whitespace().take(BODY_CHARS_MAX).collect::<Vec<_>>().join(" "), BODY_CHARS_MAX);
+    if body.is_empty() { body } else { format!(" {body}") }
+}
+
+/// The faults that began, each with what it did to files.
+fn faults<'a>(past: &Past<'_>, plan: &'a Plan) -> Vec<(&'a Fault, Line)> {
+    let mut faults: Vec<(&Fault, Line)> = Vec::new();
+    let mut lost: Vec<(usize, &NodeName, String)> = Vec::new();
+    for record in past.records {
+        match &record.what {
+            What::FaultBegun { fault } => {
+                let Some(fault) = plan.faults.iter().find(|planned| planned.id == *fault) else { continue };
+                let lasting = Some(fault.duration_us).filter(|us| *us > 0).map(|us| format!(", for {}", Timestamp(us)));
+                let words = format!("fault #{}: {}{}", fault.id, fault.what.describe(), lasting.unwrap_or_default());
+                faults.push((fault, Line::of(record, &words)));
+            }
+            What::Program(InProgram::Lost { file, change }) => {
+                let cut = faults.iter().rposition(|(fault, _)| fault.what.takes_down(&record.node));
+                let Some(cut) = cut.or(faults.len().checked_sub(1)) else { continue };
+                lost.push((cut, &record.node, format!("{file} {change}")));
+                faults[cut].1.steps.push(record.step);
+            }
+            _ => {}
+        }
+    }
+    for (index, (fault, line)) in faults.iter_mut().enumerate() {
+        let has_several = fault.what.hosts().len() > 1;
+        let own = lost.iter().filter(|(cut, ..)| *cut == index);
+        line.below =
+            own.map(|(_, host, what)| if has_several { format!("{host}: {what}") } else { what.clone() }).collect();
+        if line.below.len() > INCIDENTS_MAX + 1 {
+            let more = line.below.split_off(INCIDENTS_MAX).len();
+            line.below.push(format!("and {more} more files have changed"));
+        }
+    }
+    faults
+}
+
+/// On the bus: the operations that led to an event on a key that the violation names, the latest first. A service's record
+/// of a request has the correlation of those events.
+fn writing_named_keys(past: &Past<'_>, requests: &[Request<'_>]) -> Vec<u64> {
+    let events = || {
+        past.records.iter().flat_map(|record| match &record.what {
+            What::CommitDurable { commit } => &commit.events[..],
+            _ => &[],
+        })
+    };
+    let correlations: BTreeSet<_> =
+        events().filter(|it| past.names(it.key.as_str())).map(|it| &it.correlation).collect();
+    let key_of = |event: &Event| Some(event.data.to::<Value>().ok()?.pointer("/request/key")?.as_str()?.to_owned());
+    let keys: BTreeSet<String> =
+        events().filter(|it| correlations.contains(&it.correlation)).filter_map(|it| key_of(it)).collect();
+    requests.iter().rev().map(|it| it.operation).filter(|it| keys.contains(&asking::idempotency_key(*it))).collect()
+}
+
+/// The operations of these requests that touch what the violation names, the closest first: the one at which it was seen,
+/// and those that wrote a key that it names; or else those that it names by number or by path, and those that share rare
+/// words with its message.
+fn named(past: &Past<'_>, requests: &[Request<'_>]) -> Vec<u64> {
+    let message = past.violation.message.lines().next().unwrap_or_default();
+    // `workload.lua:21` names no item.
+    let is_place = |token: &&str| {
+        token.rsplit_once(':').is_some_and(|(file, line)| file.contains('.') && line.starts_with(char::is_numeric))
+    };
+    let named: BTreeSet<&str> = message.split_whitespace().filter(|token| !is_place(token)).flat_map(words).collect();
+    let shared: Vec<BTreeSet<&str>> = requests
+        .iter()
+        .map(|it| {
+            [it.path, it.body, it.answer().unwrap_or_default()]
+                .into_iter()
+                .flat_map(words)
+                .filter(|word| named.contains(word))
+                .collect()
+        })
+        .collect();
+    let mut sharing: BTreeMap<&str, u64> = BTreeMap::new();
+    shared.iter().flatten().for_each(|word| *sharing.entry(word).or_default() += 1);
+    let is_seen_at = |it: &Request<'_>| it.outcomes.last().is_some_and(|last| last.step == past.violation.step);
+    let seen_at = requests.iter().find(|it| is_seen_at(it));
+    let is_rare = |requests_with_it: usize| requests_with_it * 2 <= requests.len();
+    let is_own_path = |path: &str| is_rare(requests.iter().filter(|it| it.path == path).count());
+    let subject = seen_at.map(|it| it.path).filter(|path| is_own_path(path));
+    let score = |(request, shared): (&Request<'_>, &BTreeSet<&str>)| {
+        let rare = shared.iter().map(|word| sharing[word]).filter(|n| is_rare(*n as usize));
+        let by_words: u64 = rare.map(|n| 1_000 / n).sum();
+        let is_named = Some(request.path) == subject
+            || past.names(&format!("operation {}", request.operation))
+            || (past.names(request.path) && is_own_path(request.path));
+        (by_words + if is_named { 1_000 } else { 0 }, request.operation)
+    };
+    let mut scored: Vec<(u64, u64)> = requests.iter().zip(&shared).map(score).rev().collect();
+    scored.sort_by_key(|(score, _)| std::cmp::Reverse(*score));
+    let least = scored.first().map_or(0, |(best, _)| best / 3).max(1);
+    let close = scored.into_iter().take_while(|(score, _)| *score >= least).map(|(_, operation)| operation);
+    let mut close =
+        Some(writing_named_keys(past, requests)).filter(|all| !all.is_empty()).unwrap_or_else(|| close.collect());
+    close.retain(|operation| seen_at.is_none_or(|it| it.operation != *operation));
+    // Alone it says too little: the requests before it are the better guess.
+    if let Some(seen_at) = seen_at.filter(|_| !close.is_empty()) {
+        close.insert(0, seen_at.operation);
+    }
+    close
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty())
+}

@@ -1,0 +1,162 @@
+//! The [details](dacapo_core::details) of a plan, and its form in a file.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use dacapo_core::{
+    details::{self, Details, Encoding},
+    planted::Bug,
+};
+use dacapo_properties::{Operation, Scenario};
+use serde::{Deserialize, Serialize};
+
+use super::{Plan, PlanError, Settings};
+use crate::{
+    fault::{Family, Fault},
+    simulation::planned,
+};
+
+/// How long a run waits for its programs, unless the plan says otherwise.
+const READY_WITHIN: Duration = Duration::from_secs(60);
+
+/// The longest time in the details: a day.
+const WAIT_MAX_US: u64 = 86_400_000_000;
+
+/// Settings of a run that [`Settings`] has no field for. Times are in microseconds.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct PlanDetails {
+    /// How long the run waits for its programs before the time of the plan begins; see [`Plan::ready_within`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ready_within_us: Option<u64>,
+    /// How long a customer waits for the answer of a program before it asks again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub patience_us: Option<u64>,
+}
+
+impl Details for PlanDetails {}
+
+impl Plan {
+    /// Its details.
+    pub fn details(&self) -> PlanDetails {
+        PlanDetails::read(&self.profile)
+    }
+
+    /// Replaces its details.
+    pub fn set_details(&mut self, details: &PlanDetails) {
+        details.write(&mut self.profile);
+    }
+
+    /// The name of the profile that it was drawn from.
+    pub fn profile_name(&self) -> &str {
+        details::text(&self.profile)
+    }
+
+    /// How long a run of programs waits until those that customers ask are ready. Only then does the time of the plan
+    /// begin. Unless its details say otherwise, a plan with planned faults or of a version before 3 does not wait.
+    pub fn ready_within(&self) -> Duration {
+        match self.details().ready_within_us {
+            Some(us) => Duration::from_micros(us),
+            None if self.version < 3 || self.faults.iter().any(planned::is_planned) => Duration::ZERO,
+            None => READY_WITHIN,
+        }
+    }
+
+    pub(super) fn check_details(&self, scenario: &dyn Scenario) -> Result<(), PlanError> {
+        let PlanDetails { ready_within_us, patience_us } = self.details();
+        for (setting, value, least, range) in [
+            ("ready_within_us", ready_within_us, 0, "at most a day"),
+            ("patience_us", patience_us, 1_000, "a millisecond to a day"),
+        ] {
+            if let Some(value) = value.filter(|value| !(least..=WAIT_MAX_US).contains(value)) {
+                return Err(PlanError::Setting { setting, value, range });
+            }
+        }
+        let mut detailed = self.operations.iter().filter(|it| it.target().len() < it.path.len()).peekable();
+        let has_bus = detailed.peek().is_some() && !scenario.services().is_empty();
+        detailed.try_for_each(|operation| check_request(operation, has_bus))
+    }
+}
+
+fn check_request(operation: &Operation, has_bus: bool) -> Result<(), PlanError> {
+    let wrong =
+        |why: String| PlanError::Malformed(format!("operation {} ({}): {why}", operation.id, operation.target()));
+    let details = operation.details();
+    if has_bus && (!details.headers.is_empty() || details.encoding == Encoding::Form) {
+        return Err(wrong(
+            "a service on the bus sees no headers and no forms; put it into the path or the body".to_owned(),
+        ));
+    }
+    if details.encoding == Encoding::Form && !operation.body.starts_with('{') {
+        return Err(wrong("the fields of a form need names; use a map or a struct".to_owned()));
+    }
+    details.check().map_err(wrong)
+}
+
+/// A plan in a file.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Written {
+    version: u32,
+    seed: u64,
+    scenario: String,
+    profile: String,
+    settings: Settings,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    details: Option<PlanDetails>,
+    mask: BTreeMap<Family, u32>,
+    operations: Vec<Operation>,
+    faults: Vec<Fault>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    bug: Option<Bug>,
+}
+
+impl From<Plan> for Written {
+    fn from(mut plan: Plan) -> Self {
+        let details = Some(plan.details()).filter(|details| *details != PlanDetails::default());
+        plan.set_details(&PlanDetails::default());
+        let Plan { version, seed, scenario, profile, settings, mask, operations, faults, bug } = plan;
+        Self { version, seed, scenario, profile, settings, details, mask, operations, faults, bug }
+    }
+}
+
+impl From<Written> for Plan {
+    fn from(written: Written) -> Self {
+        let Written { version, seed, scenario, profile, settings, details, mask, operations, faults, bug } = written;
+        let mut plan = Self { version, seed, scenario, profile, settings, mask, operations, faults, bug };
+        plan.set_details(&details.unwrap_or_default());
+        plan
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::simulation::at;
+
+    fn plan(version: u32) -> Plan {
+        let (scenario, profile, settings) = ("programs".to_owned(), "calm".to_owned(), Settings::plain());
+        let (mask, operations, faults) = Default::default();
+        Plan { version, seed: 1, scenario, profile, settings, mask, operations, faults, bug: None }
+    }
+
+    #[test]
+    fn details_are_a_member_in_a_file_and_come_back() {
+        let mut plan = plan(3);
+        assert!(!plan.to_json().contains("details"));
+        plan.set_details(&PlanDetails { patience_us: Some(5_000), ..PlanDetails::default() });
+        let written: serde_json::Value = serde_json::from_str(&plan.to_json()).unwrap();
+        assert_eq!((&written["profile"], &written["details"]["patience_us"]), (&"calm".into(), &5_000.into()));
+        assert_eq!(Plan::from_json(&plan.to_json()), Ok(plan));
+    }
+
+    #[test]
+    fn older_plans_and_planned_faults_keep_the_time_of_the_run() {
+        assert_eq!((plan(2).ready_within(), plan(3).ready_within()), (Duration::ZERO, READY_WITHIN));
+        let mut planning = plan(3);
+        planned::add(&mut planning, &[at(Duration::ZERO).crash("shop-0")]);
+        assert_eq!(planning.ready_within(), Duration::ZERO);
+        planning.set_details(&PlanDetails { ready_within_us: Some(7), ..PlanDetails::default() });
+        assert_eq!(planning.ready_within(), Duration::from_micros(7));
+    }
+}

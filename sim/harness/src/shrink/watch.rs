@@ -1,0 +1,87 @@
+//! Shrinking for somebody who waits: how long it may take by default, and how it is getting on.
+
+use std::time::Duration;
+
+use dacapo_core::{Timestamp, duration, hooks::Clock as _, system::SystemClock};
+
+use crate::{
+    engine::Engine,
+    plan::{Plan, PlanError},
+    report::size,
+    run::{RunOptions, Runner},
+};
+
+/// The default budget has room for so many runs of the failing plan. Smaller plans that pass run for longer than it does.
+const RUNS: u32 = 1_000;
+
+/// The least and the most that the default budget is.
+const BUDGET: (Duration, Duration) = (Duration::from_secs(20), Duration::from_secs(15 * 60));
+
+/// The time between two notes.
+const NOTE_EVERY: Duration = Duration::from_secs(5);
+
+/// How long a plan may be shrunk unless somebody says otherwise. It runs the plan once, to see what a run costs.
+pub fn default_budget(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<Duration, PlanError> {
+    let clock = SystemClock::new();
+    let began = clock.now().monotonic;
+    runner.run(plan, &RunOptions { engine, ..RunOptions::default() })?;
+    Ok(budget_for(clock.now().monotonic.since(began)))
+}
+
+fn budget_for(cost: Duration) -> Duration {
+    Duration::from_secs((cost * RUNS).clamp(BUDGET.0, BUDGET.1).as_secs().next_multiple_of(10))
+}
+
+/// Who is told how shrinking is getting on.
+#[derive(Clone, Copy)]
+pub struct Watch<'a> {
+    /// Gets a line for people every few seconds.
+    pub note: &'a (dyn Fn(String) + Sync),
+    /// Gets each plan that is smaller than those before it.
+    pub smaller: &'a (dyn Fn(&Plan) + Sync),
+}
+
+impl Watch<'_> {
+    pub(super) const NOBODY: Watch<'static> = Watch { note: &|_| {}, smaller: &|_| {} };
+}
+
+/// Tells a watch what happens.
+pub(super) struct Progress<'a> {
+    watch: Watch<'a>,
+    clock: SystemClock,
+    began: Timestamp,
+    noted: Duration,
+    left: String,
+}
+
+impl<'a> Progress<'a> {
+    pub(super) fn of(watch: Watch<'a>, plan: &Plan) -> Self {
+        let clock = SystemClock::new();
+        Self { watch, began: clock.now().monotonic, clock, noted: Duration::ZERO, left: size(plan) }
+    }
+
+    pub(super) fn found(&mut self, smaller: &Plan) {
+        self.left = size(smaller);
+        (self.watch.smaller)(smaller);
+    }
+
+    pub(super) fn ran(&mut self, runs: u64) {
+        let elapsed = self.clock.now().monotonic.since(self.began);
+        if elapsed >= self.noted + NOTE_EVERY {
+            self.noted = elapsed;
+            let elapsed = duration::show(Duration::from_secs(elapsed.as_secs()));
+            (self.watch.note)(format!("shrinking: {} left after {runs} runs in {elapsed}", self.left));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_budget_grows_with_the_cost_of_a_run() {
+        let budgets = [1, 85, 5_000].map(|ms| budget_for(Duration::from_millis(ms)).as_secs());
+        assert_eq!(budgets, [20, 90, 900]);
+    }
+}

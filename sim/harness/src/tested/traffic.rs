@@ -1,0 +1,277 @@
+//! The figures of a summary: answers by route and status, overlapping requests, and what programs ran into.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    ServiceName, Timestamp,
+    readable::readable,
+    trace::{InProgram, Record, What},
+};
+use dacapo_picture::words::{clipped, count, grouped};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    engine::asking,
+    report::{Layout, Printer},
+};
+
+/// Rows of the table of answers, and kinds of exits, that are printed.
+const ROWS_MAX: usize = 8;
+
+/// Routes that are told apart. Paths with names in them would make a route each.
+const ROUTES_MAX: usize = 500;
+
+/// So many routes that differ in one segment only are taken for one.
+const SIBLINGS: usize = 4;
+
+/// In the place of a status.
+const NO_ANSWER: &str = "no answer";
+
+type Counts = BTreeMap<String, u64>;
+
+/// The sums over one run or many.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Traffic {
+    /// Requests that were sent, each once.
+    requests: u64,
+    /// Those that were under way at the same time as another.
+    overlapped: u64,
+    /// Whether a run had more than one request.
+    had_several: bool,
+    /// Attempts, by `SERVICE METHOD ROUTE` and by status.
+    answers: BTreeMap<String, Counts>,
+    /// Calls that the simulator refused, by `HOST: CALL`.
+    refused_calls: Counts,
+    /// Exits with an error, by `HOST: HOW`.
+    exits: Counts,
+    /// Hosts that were not ready, with the time that was waited for them.
+    not_ready: BTreeMap<String, u64>,
+}
+
+impl Traffic {
+    pub(super) fn add(&mut self, other: &Self) {
+        self.requests += other.requests;
+        self.overlapped += other.overlapped;
+        self.had_several |= other.had_several;
+        for (route, statuses) in &other.answers {
+            add(self.answers.entry(route.clone()).or_default(), statuses);
+        }
+        if self.answers.len() > ROUTES_MAX {
+            self.answers = folded(&self.answers);
+        }
+        add(&mut self.refused_calls, &other.refused_calls);
+        add(&mut self.exits, &other.exits);
+        self.not_ready.extend(other.not_ready.clone());
+    }
+
+    pub(super) fn never_overlapped(&self) -> Option<String> {
+        (self.had_several && self.overlapped == 0).then(|| {
+            "no two requests ever overlapped, so no race could show; a customer sends one request at a time, so name \
+             several (`customer = n % customers` in Lua, `.by(customer)` in Rust), and let them ask at the same time"
+                .to_owned()
+        })
+    }
+
+    pub(super) fn not_ready(&self) -> impl Iterator<Item = String> {
+        self.not_ready.iter().map(|(host, after_us)| {
+            format!(
+                "{host} was not ready after {}, when faults and requests began; check its probe, or wait longer \
+                 (--ready-within, `.ready_within(…)`)",
+                Timestamp(*after_us)
+            )
+        })
+    }
+
+    pub(super) fn print_answers(&self, out: &dyn Printer) {
+        let mut rows: Vec<(String, Counts)> = folded(&self.answers).into_iter().collect();
+        rows.sort_by_key(|(_, statuses)| std::cmp::Reverse(statuses.values().sum::<u64>()));
+        if rows.len() > ROWS_MAX {
+            let (rest, mut sum) = (rows.split_off(ROWS_MAX - 1), Counts::new());
+            for (_, statuses) in &rest {
+                add(&mut sum, statuses);
+            }
+            rows.push((format!("{} other routes", rest.len()), sum));
+        }
+        let width = rows.iter().map(|(route, _)| route.chars().count()).max().unwrap_or(0);
+        let row = |(route, statuses): &(String, Counts)| {
+            let statuses: Vec<String> =
+                statuses.iter().map(|(status, n)| format!("{status}: {}", grouped(*n))).collect();
+            format!("{route:<width$}  {}", statuses.join(" · "))
+        };
+        print(out, "answers", rows.iter().map(row));
+        if self.requests > 0 {
+            let requests = count(self.requests, "request", "requests");
+            out.print(Layout::Status("overlap"), &format!("{} of {requests} met another", grouped(self.overlapped)));
+        }
+    }
+
+    pub(super) fn print_incidents(&self, out: &dyn Printer) {
+        let line = |(what, times): (&String, &u64)| format!("{what} ({})", count(*times, "time", "times"));
+        print(out, "refused", self.refused_calls.iter().map(line));
+        let more = self.exits.len().saturating_sub(ROWS_MAX);
+        let more = (more > 0).then(|| format!("and {more} in other ways"));
+        print(out, "exits", self.exits.iter().take(ROWS_MAX).map(line).chain(more));
+    }
+}
+
+fn print(out: &dyn Printer, label: &str, lines: impl Iterator<Item = String>) {
+    for (index, line) in lines.enumerate() {
+        out.print(Layout::Status(if index == 0 { label } else { "" }), &readable(&line));
+    }
+}
+
+fn add(sum: &mut Counts, more: &Counts) {
+    for (name, n) in more {
+        *sum.entry(name.clone()).or_default() += n;
+    }
+}
+
+/// The table with a `*` for each segment in which many routes differ, and nothing else does. The first segment stays.
+fn folded(answers: &BTreeMap<String, Counts>) -> BTreeMap<String, Counts> {
+    let mut answers = answers.clone();
+    let depth = answers.keys().map(|route| route.split('/').count()).max().unwrap_or(0);
+    for place in 2..depth {
+        let starred = |route: &str| {
+            let segments =
+                route.split('/').enumerate().map(|(index, segment)| if index == place { "*" } else { segment });
+            segments.collect::<Vec<_>>().join("/")
+        };
+        let mut siblings = BTreeMap::new();
+        // A route with `{id}` is the service's own.
+        for route in answers.keys().filter(|route| !route.contains('{')) {
+            *siblings.entry(starred(route)).or_insert(0) += 1;
+        }
+        for (route, statuses) in std::mem::take(&mut answers) {
+            let starred = Some(starred(&route)).filter(|it| siblings.get(it).is_some_and(|n| *n >= SIBLINGS));
+            add(answers.entry(starred.unwrap_or(route)).or_default(), &statuses);
+        }
+    }
+    answers
+}
+
+/// Counts one run.
+#[derive(Debug, Default)]
+pub(super) struct Counter {
+    /// The row of each operation.
+    routes: BTreeMap<u64, String>,
+    under_way: BTreeSet<u64>,
+    overlapped: BTreeSet<u64>,
+    traffic: Traffic,
+}
+
+impl Counter {
+    /// Says which route an operation has. Where routes are not known, a segment with a digit is taken for an id.
+    pub(super) fn name(
+        &mut self,
+        operation: u64,
+        service: &ServiceName,
+        method: &str,
+        route: Option<&str>,
+        path: &str,
+    ) {
+        let guessed = || {
+            let is_version = |segment: &str| segment.len() == 2 && segment.starts_with('v');
+            let is_id =
+                |segment: &str| segment.contains(|letter: char| letter.is_ascii_digit()) && !is_version(segment);
+            clipped(&path.split('/').map(|it| if is_id(it) { "*" } else { it }).collect::<Vec<_>>().join("/"), 60)
+        };
+        self.routes.insert(operation, format!("{service} {method} {}", route.map_or_else(guessed, str::to_owned)));
+    }
+
+    pub(super) fn observe(&mut self, record: &Record) {
+        let once =
+            |counts: &mut Counts, what: &str| *counts.entry(format!("{}: {what}", record.node)).or_default() += 1;
+        match &record.what {
+            // What is looked at in the end races with nothing.
+            What::OperationSent { operation, attempt, .. } if *operation < crate::simulation::INSPECTIONS_FROM => {
+                self.traffic.requests += u64::from(*attempt == 1);
+                self.under_way.insert(*operation);
+                if self.under_way.len() > 1 {
+                    self.overlapped.extend(&self.under_way);
+                }
+            }
+            What::OperationAnswered { operation, status, .. } => self.ended(*operation, Some(*status)),
+            What::OperationUnknown { operation, error, .. } => self.ended(*operation, asking::unsettled_status(error)),
+            What::Program(InProgram::Refused { call }) => once(&mut self.traffic.refused_calls, call),
+            What::Program(exit @ InProgram::Exited { .. }) => {
+                // Times and numbers of processes would make each exit one of its own.
+                let words = clipped(&exit.to_string(), 120);
+                let is_like = |known: &&String| {
+                    let letters = |text: &str| text.replace(|letter: char| letter.is_ascii_digit(), "");
+                    letters(known) == letters(&format!("{}: {words}", record.node))
+                };
+                match self.traffic.exits.keys().find(is_like).cloned() {
+                    Some(known) => *self.traffic.exits.entry(known).or_default() += 1,
+                    None => once(&mut self.traffic.exits, &words),
+                }
+            }
+            What::Program(InProgram::Begun { after_us, not_ready }) => {
+                self.traffic.not_ready.extend(not_ready.iter().map(|host| (host.clone(), *after_us)));
+            }
+            _ => {}
+        }
+    }
+
+    fn ended(&mut self, operation: u64, status: Option<u16>) {
+        self.under_way.remove(&operation);
+        if let Some(route) = self.routes.get(&operation) {
+            let status = status.map_or_else(|| NO_ANSWER.to_owned(), |status| status.to_string());
+            *self.traffic.answers.entry(route.clone()).or_default().entry(status).or_default() += 1;
+        }
+    }
+
+    pub(super) fn into_traffic(self) -> Traffic {
+        Traffic { overlapped: self.overlapped.len() as u64, had_several: self.traffic.requests > 1, ..self.traffic }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_core::NodeName;
+
+    use super::*;
+    use crate::report::Plain;
+
+    /// Requests for these paths; those in one list are under way together.
+    fn counted(rounds: &[&[&str]]) -> Traffic {
+        let (mut counter, service) = (Counter::default(), ServiceName::of("shop"));
+        let record = |what| Record { step: 2, at: Timestamp(0), node: NodeName::of("customer-0"), what };
+        for (round, paths) in (0..).zip(rounds) {
+            for (operation, path) in (round * 10..).zip(*paths) {
+                let (method, path, body) = ("PUT".to_owned(), (*path).to_owned(), String::new());
+                counter.name(operation, &service, &method, None, &path);
+                let service = service.clone();
+                counter.observe(&record(What::OperationSent { operation, attempt: 1, service, method, path, body }));
+            }
+            for operation in (round * 10..).take(paths.len()) {
+                counter.observe(&record(What::OperationAnswered {
+                    operation,
+                    attempt: 1,
+                    status: 201,
+                    body: String::new(),
+                }));
+            }
+        }
+        counter.into_traffic()
+    }
+
+    #[test]
+    fn ids_and_names_make_no_routes_of_their_own() {
+        let users = ["/users/ann/cart", "/users/bob/cart", "/users/eve/cart", "/users/lou/cart"];
+        let plain = Plain::default();
+        counted(&[&users, &["/v1/items/7"], &["/v1/items/a8"], &["/login"]]).print_answers(&plain);
+        assert_eq!(
+            plain.text(),
+            "answers    shop PUT /users/*/cart  201: 4\n           shop PUT /v1/items/*    201: 2\n           \
+             shop PUT /login         201: 1\noverlap    4 of 7 requests met another"
+        );
+    }
+
+    #[test]
+    fn requests_one_after_the_other_do_not_overlap() {
+        assert!(counted(&[&["/a"], &["/a"]]).never_overlapped().is_some());
+        assert_eq!(counted(&[&["/a", "/a"]]).never_overlapped(), None);
+        assert_eq!(counted(&[&["/a"]]).never_overlapped(), None, "a lone request has nothing to meet");
+    }
+}

@@ -1,0 +1,96 @@
+//! The cookies of customers. They are kept for each service, as a browser keeps them for a site.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, SystemTime},
+};
+
+use dacapo_core::ServiceName;
+
+/// Those of all customers, by customer, service, path and name.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Cookies(BTreeMap<(u32, ServiceName, String, String), Cookie>);
+
+#[derive(Debug, Clone)]
+struct Cookie {
+    value: String,
+    expires: Option<SystemTime>,
+}
+
+/// A request, as far as cookies depend on it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Visit<'a> {
+    pub(crate) customer: u32,
+    pub(crate) service: &'a ServiceName,
+    /// It may have a query.
+    pub(crate) path: &'a str,
+    pub(crate) now: SystemTime,
+}
+
+impl Visit<'_> {
+    fn path(&self) -> &str {
+        self.path.split('?').next().unwrap_or_default()
+    }
+}
+
+impl Cookies {
+    /// Takes the `Set-Cookie` headers of an answer. `Domain` and `Secure` mean nothing in a run.
+    pub(crate) fn keep(&mut self, visit: Visit<'_>, headers: &[(String, String)]) {
+        for (_, header) in headers.iter().filter(|(name, _)| name == "set-cookie") {
+            let mut parts =
+                header.split(';').map(|part| part.split_once('=').map(|(name, value)| (name.trim(), value.trim())));
+            let Some((name, value)) = parts.next().flatten() else { continue };
+            let attribute = |wanted: &str| {
+                parts.clone().flatten().find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value)
+            };
+            let folder = visit.path().rsplit_once('/').map_or("", |(folder, _)| folder);
+            let path = attribute("path").filter(|path| path.starts_with('/')).unwrap_or(folder).trim_end_matches('/');
+            let expires = match attribute("max-age").and_then(|seconds| seconds.parse::<i64>().ok()) {
+                Some(seconds) => visit.now.checked_add(Duration::from_secs(seconds.max(0).unsigned_abs())),
+                // Some write the date with dashes.
+                None => attribute("expires").and_then(|date| httpdate::parse_http_date(&date.replace('-', " ")).ok()),
+            };
+            let key = (visit.customer, visit.service.clone(), path.to_owned(), name.to_owned());
+            self.0.insert(key, Cookie { value: value.to_owned(), expires });
+        }
+    }
+
+    /// The cookies for a request, each as `name=value`; those of longer paths first.
+    pub(crate) fn of(&self, visit: Visit<'_>) -> Vec<String> {
+        let is_below = |folder: &str| {
+            visit.path().strip_prefix(folder).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
+        let own = self.0.iter().rev().filter(|((customer, service, path, _), cookie)| {
+            (*customer, service) == (visit.customer, visit.service)
+                && is_below(path)
+                && cookie.expires.is_none_or(|at| at > visit.now)
+        });
+        own.map(|((.., name), cookie)| format!("{name}={}", cookie.value)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cookie_goes_back_to_its_service_and_path_until_it_expires() {
+        let (shop, other, mut cookies) = (ServiceName::of("shop"), ServiceName::of("other"), Cookies::default());
+        let at = |seconds: u64, path| Visit {
+            customer: 1,
+            service: &shop,
+            path,
+            now: SystemTime::UNIX_EPOCH + Duration::from_secs(seconds),
+        };
+        let set = |header: &str| [("set-cookie".to_owned(), header.to_owned())];
+        cookies.keep(at(10, "/login?to=/a/b"), &set("session=a=b; HttpOnly; Secure"));
+        cookies.keep(at(10, "/"), &set("step=1; path=/cart; Max-Age=5"));
+        assert_eq!(cookies.of(at(11, "/cart/7")), ["step=1", "session=a=b"]);
+        assert_eq!(cookies.of(at(11, "/cartoon")), ["session=a=b"]);
+        assert_eq!(cookies.of(at(15, "/cart")), ["session=a=b"]);
+        assert!(cookies.of(Visit { customer: 0, ..at(11, "/") }).is_empty());
+        assert!(cookies.of(Visit { service: &other, ..at(11, "/") }).is_empty());
+        cookies.keep(at(20, "/logout"), &set("session=; Path=/; Expires=Thu, 01-Jan-1970 00:00:01 GMT"));
+        assert!(cookies.of(at(20, "/")).is_empty());
+    }
+}

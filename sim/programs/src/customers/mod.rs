@@ -1,0 +1,316 @@
+//! The process that does what customers do. It is simulated like all others: each customer has an address of its own,
+//! does one thing at a time, and repeats a request with the same idempotency key until its outcome is known.
+//!
+//! | module | content |
+//! |---|---|
+//! | `http` | one request |
+//! | `cookies` | what services have set |
+//! | `patience` | when an attempt is given up |
+
+mod cookies;
+mod http;
+mod patience;
+
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    io::Write as _,
+    rc::Rc,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use dacapo_core::{
+    NodeName, ServiceName, Timestamp,
+    trace::{self, InProgram, Record, What},
+};
+use dacapo_harness::{
+    Settings, cast,
+    engine::{
+        EPOCH_US, asking,
+        chance::Chance,
+        pending_operations::{Next, PendingOperations},
+    },
+};
+use dacapo_properties::Operation;
+use dacapo_service::driver::routing::method_name;
+use serde::{Deserialize, Serialize};
+use tokio::{
+    sync::Notify,
+    task::{JoinHandle, LocalSet, spawn_local},
+    time::{sleep, timeout},
+};
+
+use self::http::{NoResponse, Request, Response};
+pub(crate) use self::{
+    cookies::{Cookies, Visit},
+    patience::Patience,
+};
+use crate::{
+    entry,
+    run_request::{Ending, RunRequest},
+    supervisor,
+};
+
+/// The time between two probes of a program that is not ready, and how long one may take.
+const PROBE_EVERY: Duration = Duration::from_millis(100);
+const PROBE_WITHIN: Duration = Duration::from_secs(5);
+
+/// What the process tells the supervisor besides its records.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Note {
+    /// The probe of the host at this place has succeeded.
+    Ready(usize),
+    /// The host at this place seems to speak something else than HTTP: what it did.
+    NotHttp(usize, String),
+    /// The run cannot go on.
+    End(Ending),
+}
+
+/// What is to be done, and what is known of the hosts.
+#[derive(Debug)]
+pub(crate) struct Work {
+    operations: Vec<Operation>,
+    settings: Settings,
+    chance: Chance,
+    patience: Patience,
+    /// Hosts of programs with their services, in the order of their addresses.
+    hosts: Vec<(NodeName, ServiceName)>,
+    /// What is done instead of a request over HTTP.
+    client: Option<usize>,
+    /// When the time of the plan began.
+    origin: SystemTime,
+    /// None in a plan of a version that has none.
+    cookies: Option<RefCell<Cookies>>,
+}
+
+impl Work {
+    /// These operations of a run, whose plan began so long after the run did.
+    pub(crate) fn of(request: &RunRequest, operations: &[Operation], origin_ns: u64, cookies: &Cookies) -> Self {
+        Self {
+            operations: operations.to_vec(),
+            settings: request.plan.settings.clone(),
+            chance: Chance::new(request.plan.seed, None),
+            patience: Patience::of(&request.plan),
+            client: request.client,
+            hosts: request.hosts.iter().map(|host| (host.name.clone(), host.service.clone())).collect(),
+            origin: wall(origin_ns),
+            cookies: (request.plan.version >= 3).then(|| RefCell::new(cookies.clone())),
+        }
+    }
+
+    /// Does all of it; returns the exit code.
+    pub(crate) fn run(self) -> i32 {
+        let pending = RefCell::new(PendingOperations::new(&self.operations));
+        let all = Rc::new(Customers { pending, changed: Notify::new(), speak_http: RefCell::default(), work: self });
+        run_all(|| (0..all.work.settings.customers).map(|n| spawn_local(Rc::clone(&all).run(n))).collect())
+    }
+}
+
+/// What the clocks of customers show at this time of the run.
+pub(crate) fn wall(now_ns: u64) -> SystemTime {
+    UNIX_EPOCH + Duration::from_micros(EPOCH_US) + Duration::from_nanos(now_ns)
+}
+
+/// Asks each host for the path of its probe until it answers with a 2xx; returns the exit code.
+pub(crate) fn probe(request: &RunRequest) -> impl FnOnce() -> i32 + Send + use<> {
+    let probes =
+        request.hosts.iter().enumerate().filter_map(|(to, host)| Some((to, host.name.clone(), host.probe.clone()?)));
+    let (probes, from): (Vec<_>, _) = (probes.collect(), request.hosts.len());
+    let one = move |(to, name, path): (usize, NodeName, String)| async move {
+        loop {
+            let headers = vec![("host".to_owned(), name.to_string())];
+            match timeout(PROBE_WITHIN, http::ask(Request { from, to, method: "GET", path: &path, headers, body: "" }))
+                .await
+            {
+                Ok(Ok(Response { status: 200..300, .. })) => return note(&Note::Ready(to)),
+                Ok(Err(NoResponse::Unsendable(error))) => {
+                    let why =
+                        format!("the probe {path:?} of {name} cannot be sent: {error}; name a path such as /health");
+                    return note(&Note::End(Ending::Unusable(why)));
+                }
+                _ => sleep(PROBE_EVERY).await,
+            }
+        }
+    };
+    move || run_all(|| probes.into_iter().map(|probe| spawn_local(one(probe))).collect())
+}
+
+fn run_all(start: impl FnOnce() -> Vec<JoinHandle<()>>) -> i32 {
+    let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return 1 };
+    runtime.block_on(LocalSet::new().run_until(async {
+        for task in start() {
+            if task.await.is_err() {
+                return 1;
+            }
+        }
+        0
+    }))
+}
+
+#[expect(clippy::disallowed_methods, reason = "this process is simulated: its clock is the run's")]
+fn now() -> SystemTime {
+    SystemTime::now()
+}
+
+fn tell(kind: char, text: &str) {
+    // The other end is memory.
+    let _ = writeln!(std::io::stdout().lock(), "{}{kind}{text}", supervisor::MARK);
+}
+
+/// Puts a record of a customer into the trace. The supervisor gives it its step and its time.
+fn record(customer: u32, what: What) {
+    tell('@', &trace::encode(&Record { step: 0, at: Timestamp(0), node: cast::customer(customer), what }));
+}
+
+fn note(note: &Note) {
+    tell('!', &serde_json::to_string(note).expect("notes are plain data"));
+}
+
+struct Customers {
+    work: Work,
+    pending: RefCell<PendingOperations>,
+    /// An operation has ended.
+    changed: Notify,
+    /// The hosts that are known to speak HTTP, by their places.
+    speak_http: RefCell<BTreeSet<usize>>,
+}
+
+impl Customers {
+    /// The time of the plan.
+    fn now_us(&self) -> u64 {
+        now().duration_since(self.work.origin).unwrap_or_default().as_micros() as u64
+    }
+
+    async fn run(self: Rc<Self>, customer: u32) {
+        let mut long_waits: BTreeMap<u64, u32> = BTreeMap::new();
+        loop {
+            let now = self.now_us();
+            let (next, due_us) = {
+                let pending = self.pending.borrow();
+                (pending.next(customer, now), pending.next_due_us(customer, now))
+            };
+            match next {
+                Next::Finished => return,
+                Next::Wait => {
+                    let left = due_us.map_or(Duration::from_secs(3_600), |due| Duration::from_micros(due - now));
+                    // Whichever comes first; both are looked at again.
+                    let _ = timeout(left, self.changed.notified()).await;
+                }
+                Next::Skip { operation, because } => {
+                    self.pending.borrow_mut().skip(operation);
+                    record(customer, What::OperationSkipped { operation, because });
+                    self.changed.notify_waiters();
+                }
+                Next::Do(operation) => self.attempt(&operation, long_waits.entry(operation.id).or_default()).await,
+            }
+        }
+    }
+
+    async fn attempt(&self, operation: &Operation, long_waits: &mut u32) {
+        let Work { settings, chance, hosts, patience, .. } = &self.work;
+        let (id, customer, service) = (operation.id, operation.customer, operation.service.clone());
+        let attempt = self.pending.borrow_mut().begin(id);
+        let of_service = hosts.iter().filter(|(_, of)| *of == service).map(|(name, _)| name.clone());
+        let to = asking::instance(chance, operation, attempt, of_service.collect());
+        let (method, path, body) =
+            (method_name(operation.method).to_owned(), operation.path.clone(), operation.body.clone());
+        record(customer, What::OperationSent { operation: id, attempt, service, method, path, body });
+        let wait_us = patience.wait_us(self.now_us(), *long_waits);
+        let error = match timeout(Duration::from_micros(wait_us), self.ask(&to, operation)).await {
+            Ok(Ok(response)) if asking::is_known(response.status) => return self.learn(operation, attempt, response),
+            Ok(Ok(Response { status, body, .. })) => asking::unsettled(&to, status, &body),
+            Ok(Err(error)) => format!("{to}: {error}"),
+            Err(_) => {
+                *long_waits += u32::from(wait_us >= patience.long_us());
+                format!("{to} gave no answer in time")
+            }
+        };
+        self.pending.borrow_mut().unknown(id);
+        record(customer, What::OperationUnknown { operation: id, attempt, error });
+        sleep(Duration::from_micros(asking::back_off_us(settings, chance, id, attempt))).await;
+    }
+
+    fn learn(&self, operation: &Operation, attempt: u32, Response { status, headers, body }: Response) {
+        let (id, customer) = (operation.id, operation.customer);
+        let mut pending = self.pending.borrow_mut();
+        pending.heard(id, &body);
+        pending.heard_headers(id, &headers);
+        pending.answered(id, status);
+        if let Some(cookies) = &self.work.cookies {
+            cookies.borrow_mut().keep(visit(operation), &headers);
+        }
+        if !headers.is_empty() {
+            record(customer, What::Program(InProgram::Headers { operation: id, headers }));
+        }
+        record(customer, What::OperationAnswered { operation: id, attempt, status, body });
+        self.changed.notify_waiters();
+    }
+
+    async fn ask(&self, host: &NodeName, operation: &Operation) -> Result<Response, NoResponse> {
+        if let Some(client) = self.work.client {
+            let (status, body) =
+                entry::client(client)(host.to_string(), operation.clone()).await.map_err(NoResponse::Other)?;
+            return Ok(Response { status, headers: Vec::new(), body });
+        }
+        let to = self.work.hosts.iter().position(|(name, _)| name == host).expect("it was chosen among these");
+        let from = self.work.hosts.len() + operation.customer as usize;
+        let (method, path, body) = (method_name(operation.method), &operation.path, &operation.body);
+        let asked = http::ask(Request { from, to, method, path, headers: self.headers(host, operation), body }).await;
+        match &asked {
+            Ok(_) => drop(self.speak_http.borrow_mut().insert(to)),
+            Err(NoResponse::Unsendable(error)) => note(&Note::End(Ending::Unusable(format!(
+                "the request {method} {path:?} cannot be sent: {error}; write a space in a path as %20, and no line break \
+                 into a header"
+            )))),
+            Err(NoResponse::TooLarge) => note(&Note::End(Ending::BeyondLimits(format!(
+                "the answer of {host} to {method} {path} has more than the {} MiB that a customer reads; ask for less",
+                http::BODY_BYTES_MAX >> 20
+            )))),
+            Err(NoResponse::NotHttp(_)) => note(&Note::NotHttp(to, "answers with something else".to_owned())),
+            Err(NoResponse::Closed(_)) => self.ask_anything(from, to, host).await,
+            Err(NoResponse::Other(_)) => {}
+        }
+        asked
+    }
+
+    /// A handler that fails and a database both close the connection. Only the former has an answer to `OPTIONS`. While
+    /// there are faults, a closed connection says nothing.
+    async fn ask_anything(&self, from: usize, to: usize, host: &NodeName) {
+        if self.now_us() <= self.work.settings.duration_us || self.speak_http.borrow().contains(&to) {
+            return;
+        }
+        let headers = vec![("host".to_owned(), host.to_string())];
+        match http::ask(Request { from, to, method: "OPTIONS", path: "/", headers, body: "" }).await {
+            Ok(_) => drop(self.speak_http.borrow_mut().insert(to)),
+            Err(NoResponse::Closed(_) | NoResponse::NotHttp(_)) => {
+                note(&Note::NotHttp(to, "closes each connection without an answer".to_owned()));
+            }
+            Err(_) => {}
+        }
+    }
+
+    /// The default headers, the customer's cookies, and those of the operation, which replace defaults.
+    fn headers(&self, host: &NodeName, operation: &Operation) -> Vec<(String, String)> {
+        let details = self.pending.borrow().details(operation.id);
+        let mut own: BTreeMap<String, String> =
+            details.headers.into_iter().map(|(name, value)| (name.to_ascii_lowercase(), value)).collect();
+        let kept = self.work.cookies.as_ref().map(|cookies| cookies.borrow().of(visit(operation))).unwrap_or_default();
+        let cookies: Vec<String> = own.remove("cookie").into_iter().chain(kept).collect();
+        let defaults = [
+            ("host", Some(host.to_string())),
+            ("idempotency-key", Some(asking::idempotency_key(operation.id))),
+            ("content-type", (!operation.body.is_empty()).then(|| details.encoding.content_type().to_owned())),
+            ("cookie", (!cookies.is_empty()).then(|| cookies.join("; "))),
+        ];
+        let mut headers: Vec<(String, String)> = defaults
+            .into_iter()
+            .filter_map(|(name, default)| Some((name.to_owned(), own.remove(name).or(default)?)))
+            .collect();
+        headers.extend(own);
+        headers
+    }
+}
+
+fn visit(operation: &Operation) -> Visit<'_> {
+    Visit { customer: operation.customer, service: &operation.service, path: &operation.path, now: now() }
+}

@@ -1,0 +1,166 @@
+//! The phases of a run, and when each ends.
+
+use std::{collections::BTreeMap, io};
+
+use dacapo_core::trace::{InProgram, What};
+use dacapo_harness::{engine::phases::simulator, liveness};
+use dacapo_properties::Operation;
+
+use super::{Run, SECOND_NS, US_NS, process::Code, starts::Start};
+use crate::{
+    customers::{self, Patience, Work},
+    run_request::Ending,
+};
+
+/// An attempt that takes so long is slow, and the run waits for it beyond its bound.
+const SLOW_NS: u64 = SECOND_NS;
+
+/// Where a run is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// The programs start; the time of the plan has not begun.
+    Starting,
+    /// Faults are on.
+    Faults,
+    /// All is healed, and the customers finish their operations.
+    Healed,
+    /// What programs do by themselves goes on.
+    Settling,
+    /// Customers look at everything.
+    Inspecting,
+}
+
+/// How the customers are getting on.
+#[derive(Debug, Default)]
+pub(super) struct Attempts {
+    /// When each attempt that is under way began.
+    under_way: BTreeMap<u64, u64>,
+    /// When a slow attempt was last given up.
+    slow_ns: Option<u64>,
+    /// When something was last achieved.
+    progress_ns: u64,
+}
+
+impl Run<'_> {
+    /// Begins the first phase.
+    pub(super) fn begin(&mut self) -> io::Result<()> {
+        self.until_ns = self.request.plan.ready_within().as_nanos() as u64;
+        if self.until_ns == 0 {
+            return self.begin_plan();
+        }
+        if self.starts.iter().any(|start| start.awaits_probe) {
+            self.begin_life(self.customers(), Code::Function(Vec::new(), Box::new(customers::probe(self.request))))?;
+        }
+        Ok(())
+    }
+
+    fn begin_plan(&mut self) -> io::Result<()> {
+        let n = self.customers();
+        if let Some(probes) = self.hosts[n].process.take() {
+            probes.kill();
+            self.network.died(n, false);
+        }
+        self.starts.iter_mut().for_each(|start| start.awaits_probe = false);
+        self.origin_ns = Some(self.now_ns);
+        self.enter(Phase::Faults, self.request.plan.settings.duration_us * US_NS);
+        self.start_customers(&self.request.plan.operations)
+    }
+
+    fn start_customers(&mut self, operations: &[Operation]) -> io::Result<()> {
+        let work = Work::of(self.request, operations, self.origin_ns.unwrap_or_default(), &self.cookies);
+        self.begin_life(self.customers(), Code::Function(Vec::new(), Box::new(move || work.run())))
+    }
+
+    fn enter(&mut self, phase: Phase, lasting_ns: u64) {
+        (self.phase, self.until_ns, self.attempts.progress_ns) = (phase, self.now_ns + lasting_ns, self.now_ns);
+    }
+
+    /// How long the customers may go on without any answer, once all is healed.
+    fn bound_ns(&self) -> u64 {
+        liveness::bound_us(&self.request.plan.settings, self.request.plan.operations.len() as u64) * US_NS
+    }
+
+    /// Takes a record of a customer.
+    pub(super) fn follow(&mut self, what: &What) {
+        match what {
+            What::OperationSent { operation, .. } => drop(self.attempts.under_way.insert(*operation, self.now_ns)),
+            What::OperationUnknown { operation, .. } => {
+                let began_ns = self.attempts.under_way.remove(operation);
+                if began_ns.is_some_and(|began_ns| began_ns + SLOW_NS <= self.now_ns) {
+                    self.attempts.slow_ns = Some(self.now_ns);
+                }
+            }
+            What::OperationAnswered { operation, .. } | What::OperationSkipped { operation, .. } => {
+                self.attempts.under_way.remove(operation);
+                self.progress();
+            }
+            _ => {}
+        }
+    }
+
+    /// Something was achieved: a service that is only slow has its bound anew.
+    pub(super) fn progress(&mut self) {
+        if matches!(self.phase, Phase::Healed | Phase::Inspecting) {
+            (self.until_ns, self.attempts.progress_ns) =
+                (self.until_ns.max(self.now_ns + self.bound_ns()), self.now_ns);
+        }
+    }
+
+    /// Whether a slow answer may still come: a customer waits for long, and then for twice as long.
+    fn may_be_slow(&self) -> bool {
+        let Attempts { under_way, slow_ns, progress_ns } = &self.attempts;
+        let is_slow = under_way.values().any(|began_ns| began_ns + SLOW_NS <= self.now_ns)
+            || slow_ns.is_some_and(|slow_ns| self.now_ns < slow_ns + 3 * SLOW_NS);
+        is_slow && self.now_ns < progress_ns + self.bound_ns() + 3 * Patience::of(&self.request.plan).long_us() * US_NS
+    }
+
+    /// Goes on in another way, or ends the run, if the time for that has come.
+    pub(super) fn change_phase(&mut self) -> io::Result<()> {
+        let are_done = self.hosts[self.customers()].process.is_none();
+        let is_late = self.now_ns >= self.until_ns;
+        // Whether such a program can start is decided first.
+        let is_failing = self.starts.iter().any(Start::is_failing);
+        match self.phase {
+            Phase::Starting if is_late || !self.starts.iter().any(Start::is_awaited) => {
+                let late = self.starts.iter().zip(&self.names).filter(|(start, _)| start.is_awaited());
+                let not_ready = late.map(|(_, name)| name.to_string()).collect();
+                if self.now_ns > 0 {
+                    self.record(
+                        &simulator(),
+                        What::Program(InProgram::Begun { after_us: self.now_ns / US_NS, not_ready }),
+                    )?;
+                }
+                self.begin_plan()?;
+            }
+            Phase::Faults if is_late => {
+                let (ended, never) = self.faults.heal(self.plan_us());
+                for fault in ended {
+                    self.record(&simulator(), What::FaultEnded { fault })?;
+                }
+                for fault in never {
+                    self.record(&simulator(), What::FaultNeverFired { fault })?;
+                }
+                self.record(&simulator(), What::Healed { bound_us: self.bound_ns() / US_NS })?;
+                // A request may be planned for a time after the faults.
+                let last_us = self.request.plan.operations.iter().map(|operation| operation.at_us).max();
+                let rest_us = last_us.unwrap_or_default().saturating_sub(self.plan_us());
+                self.enter(Phase::Healed, self.bound_ns() + rest_us * US_NS);
+            }
+            Phase::Healed if are_done => self.enter(Phase::Settling, self.request.settle_us * US_NS),
+            Phase::Inspecting if are_done => self.end(Ending::Done),
+            _ if !is_late => {}
+            _ if is_failing || self.may_be_slow() => self.until_ns = self.now_ns + SECOND_NS,
+            Phase::Settling if self.request.inspections.is_empty() => self.end(Ending::Done),
+            Phase::Settling => {
+                self.start_customers(&self.request.inspections)?;
+                self.enter(Phase::Inspecting, self.bound_ns());
+            }
+            _ => {
+                let origin_ns = self.origin_ns.unwrap_or_default();
+                let locks: Vec<String> = self.hosts.iter().filter_map(|host| host.lock(origin_ns)).collect();
+                self.end(self.listens_elsewhere().map_or_else(|| Ending::Stuck(locks.join("; ")), Ending::Unusable));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,304 @@
+//! When a program is ready, and what it means if it ends by itself.
+//!
+//! A life is *up* when it listens. One that customers do not ask over HTTP need not listen, and is up after a second. An
+//! exit of a life that is up is told to the engine, which judges it. An earlier one is a *failed start*. It counts only
+//! if nothing else explains it: no fault is on, and no other program is still starting. Three that count end the run.
+
+use std::{collections::BTreeSet, io};
+
+use dacapo_core::trace::{InProgram, What};
+
+use super::{
+    Run, SECOND_NS, host,
+    process::{End, WAIT_MAX, WORK_MAX},
+};
+use crate::run_request::{CodeSpec, Ending, Exit, HostSpec, Line, RunRequest};
+
+/// A process that ended by itself is started again after this.
+const RESTART_NS: u64 = SECOND_NS / 10;
+
+/// The waits after failed starts that count; one more is the last. A lock of the former life may have to expire.
+const RETRIES_NS: [u64; 2] = [SECOND_NS, 15 * SECOND_NS];
+
+/// The longest wait after one that does not.
+const RETRY_MAX_NS: u64 = 5 * SECOND_NS;
+
+/// For so long a program that does not listen may still be starting.
+const STARTING_NS: u64 = 60 * SECOND_NS;
+
+/// A program that has failed to start for so long without a fault cannot, whatever the others do.
+const FAILING_MAX_NS: u64 = 2 * STARTING_NS;
+
+/// What is known of the starts of a host.
+#[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
+pub(super) struct Start {
+    /// Customers ask it, or it has a probe: the time of the plan waits for it.
+    is_awaited: bool,
+    /// It is asked over HTTP.
+    must_listen: bool,
+    pub(super) awaits_probe: bool,
+    /// When its latest life began.
+    began_ns: u64,
+    is_up: bool,
+    was_up: bool,
+    has_listened: bool,
+    pub(super) has_spoken_http: bool,
+    /// Some life has ended by itself.
+    pub(super) has_exited: bool,
+    /// A fault has stopped it before any start had failed.
+    was_stopped: bool,
+    /// A fault was on during its latest life.
+    is_excused: bool,
+    /// Its first panic or abort.
+    pub(super) panic: Option<String>,
+    failing: Option<Failing>,
+}
+
+/// Failed starts in a row.
+#[derive(Debug, Default)]
+struct Failing {
+    /// How the last one ended.
+    how: String,
+    /// The last one has not been looked at yet.
+    is_new: bool,
+    /// Those without a fault.
+    tries: u32,
+    /// Those that count.
+    counted: usize,
+    /// Since when no fault has excused them.
+    since_ns: u64,
+}
+
+impl Start {
+    pub(super) fn of(request: &RunRequest, spec: &HostSpec) -> Self {
+        let is_asked = request.plan.operations.iter().chain(&request.inspections).any(|it| it.service == spec.service);
+        Self {
+            is_awaited: is_asked || spec.probe.is_some(),
+            must_listen: (is_asked && request.client.is_none()) || spec.probe.is_some(),
+            awaits_probe: spec.probe.is_some(),
+            ..Self::default()
+        }
+    }
+
+    /// A life begins.
+    pub(super) fn begins(&mut self, now_ns: u64) {
+        (self.began_ns, self.is_up, self.is_excused) = (now_ns, false, false);
+    }
+
+    /// A fault has stopped it.
+    pub(super) fn is_stopped(&mut self) {
+        self.was_stopped |= self.failing.is_none();
+        self.is_up = false;
+    }
+
+    /// Whether its last start has failed, and no later one is up yet.
+    pub(super) fn is_failing(&self) -> bool {
+        self.failing.is_some()
+    }
+
+    /// Whether the time of the plan still waits for it.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.is_awaited && !self.is_up
+    }
+}
+
+impl Run<'_> {
+    /// A program has ended by itself, or since it was asked to.
+    pub(super) fn program_ended(&mut self, n: usize, end: &End) -> io::Result<()> {
+        let (name, spec) = (self.names[n].clone(), &self.request.hosts[n]);
+        self.hosts[n].starts_ns = self.now_ns + RESTART_NS;
+        if self.hosts[n].was_asked() {
+            self.starts[n].is_stopped();
+            return Ok(());
+        }
+        // Nothing may have happened since the second was over.
+        self.starts[n].is_up |= self.has_lived_long_enough(n);
+        let (said, start) = (self.hosts[n].output.telling(), &mut self.starts[n]);
+        let was_up = std::mem::take(&mut start.is_up);
+        start.has_exited = true;
+        start.was_up |= was_up;
+        let code = match end {
+            End::Code(code) => *code,
+            End::Signal(_) => {
+                start.panic.get_or_insert_with(|| host::describe(end));
+                0
+            }
+            End::Hung | End::Strayed => {
+                self.end(Ending::BeyondLimits(format!("{name}: {}", beyond_limits(end))));
+                return Ok(());
+            }
+        };
+        if was_up {
+            start.failing = None;
+        } else if start.must_listen || (code != 0 && !spec.may_exit) {
+            let failing = start.failing.get_or_insert_with(|| Failing { since_ns: self.now_ns, ..Failing::default() });
+            (failing.how, failing.is_new) = (host::describe(end), true);
+        }
+        if code == 0 {
+            return Ok(());
+        }
+        let is_judged = was_up && !spec.may_exit && start.panic.is_none();
+        self.record(&name, What::Program(InProgram::Exited { code, said: said.clone() }))?;
+        if is_judged {
+            let exit = Exit { host: name, service: spec.service.clone(), code, said, after_fault: self.has_had_fault };
+            self.tell(&Line::End(self.plan_us(), Ending::Exited(exit)))?;
+        }
+        Ok(())
+    }
+
+    /// Looks at all programs when they have had their turns: who is up now, and who cannot start.
+    pub(super) fn look_at_starts(&mut self) {
+        let is_fault_on = self.faults.active().next().is_some();
+        for n in 0..self.starts.len() {
+            if self.hosts[n].process.is_some() && !self.starts[n].is_up {
+                self.starts[n].is_excused |= is_fault_on;
+                self.look_at_life(n);
+            }
+            let start = &self.starts[n];
+            // Who panics at each first start cannot start. Who gets further the next time has still panicked.
+            let may_never_start = start.must_listen && start.is_failing() && !start.was_up && !self.has_had_fault;
+            if let Some(panic) = start.panic.clone().filter(|_| !may_never_start) {
+                self.end(Ending::Panicked(self.names[n].clone(), panic));
+            }
+        }
+        (0..self.starts.len()).for_each(|n| self.count_failure(n, is_fault_on));
+        let mut failing = self.starts.iter().filter_map(|start| start.failing.as_ref()).peekable();
+        let is_hopeless = |failing: &Failing| self.now_ns > failing.since_ns + FAILING_MAX_NS;
+        if failing.peek().is_some()
+            && (failing.clone().all(|it| it.counted > RETRIES_NS.len()) || failing.any(is_hopeless))
+        {
+            let ending = self.cannot_start();
+            self.end(ending);
+        }
+    }
+
+    fn look_at_life(&mut self, n: usize) {
+        let listens = self.listens(n);
+        if !listens && !self.has_lived_long_enough(n) {
+            return;
+        }
+        let start = &mut self.starts[n];
+        (start.is_up, start.was_up) = (true, true);
+        start.has_listened |= listens;
+        if start.failing.take().is_some() {
+            self.progress();
+        }
+        // Others may have waited for this one.
+        for (host, start) in self.hosts.iter_mut().zip(&mut self.starts).filter(|_| listens) {
+            if let Some(failing) = &mut start.failing {
+                failing.counted = 0;
+                host.starts_ns = host.starts_ns.min(self.now_ns + RESTART_NS);
+            }
+        }
+    }
+
+    /// Whether a host listens where it is expected to.
+    fn listens(&self, n: usize) -> bool {
+        let (start, wanted) = (&self.starts[n], self.request.hosts[n].port.map(u32::from));
+        let mut ports = self.network.ports(n);
+        if start.must_listen {
+            !start.awaits_probe && ports.any(|(port, is_open)| is_open && wanted.is_none_or(|wanted| wanted == port))
+        } else {
+            ports.next().is_some() || self.network.receives_datagrams(n)
+        }
+    }
+
+    fn has_lived_long_enough(&self, n: usize) -> bool {
+        let start = &self.starts[n];
+        !start.must_listen
+            && self.origin_ns.is_some_and(|origin_ns| self.now_ns >= start.began_ns.max(origin_ns) + SECOND_NS)
+    }
+
+    fn count_failure(&mut self, n: usize, is_fault_on: bool) {
+        if !self.starts[n].is_failing() {
+            return;
+        }
+        let is_starting = |other: usize| {
+            let start = &self.starts[other];
+            let since_ns = if start.has_listened { start.began_ns } else { 0 };
+            other != n
+                && self.hosts[other].process.is_some()
+                && !self.listens(other)
+                && self.now_ns < since_ns + STARTING_NS
+        };
+        let is_another_starting = (0..self.starts.len()).any(is_starting);
+        let Start { failing: Some(failing), is_excused, .. } = &mut self.starts[n] else { return };
+        if is_fault_on {
+            failing.since_ns = self.now_ns;
+        }
+        if !std::mem::take(&mut failing.is_new) || is_fault_on || *is_excused {
+            return;
+        }
+        failing.tries += 1;
+        let wait_ns = if is_another_starting {
+            (RESTART_NS << (failing.tries - 1).min(8)).min(RETRY_MAX_NS)
+        } else {
+            failing.counted += 1;
+            RETRIES_NS.get(failing.counted - 1).copied().unwrap_or(RETRY_MAX_NS)
+        };
+        self.hosts[n].starts_ns = self.now_ns + wait_ns;
+    }
+
+    /// Tells of the programs that cannot start.
+    fn cannot_start(&self) -> Ending {
+        let failing = (0..self.starts.len()).filter_map(|n| Some((n, self.starts[n].failing.as_ref()?)));
+        let (again, first): (Vec<_>, Vec<_>) =
+            failing.partition(|(n, _)| self.starts[*n].was_up || self.starts[*n].was_stopped);
+        if let (true, Some((n, Failing { how, tries, .. }))) = (first.is_empty(), again.first()) {
+            let said = Some(self.hosts[*n].output.telling()).filter(|said| !said.is_empty());
+            let said = said.map(|said| format!(": {said}")).unwrap_or_default();
+            return Ending::DoesNotRestart(format!(
+                "{} does not start again; {tries} times {how}{said}",
+                self.names[*n]
+            ));
+        }
+        let mut services = BTreeSet::new();
+        let told = first.into_iter().filter(|(n, _)| services.insert(&self.request.hosts[*n].service));
+        let told = told.map(|(n, Failing { how, tries, .. })| {
+            let spec = &self.request.hosts[n];
+            let command = match &spec.code {
+                CodeSpec::Function(_) => "a function of the test".to_owned(),
+                CodeSpec::Program(path, arguments) => format!("{} {}", path.display(), arguments.join(" ")).trim_end().to_owned(),
+            };
+            let directory = spec.directory.as_deref().unwrap_or("/".as_ref()).display();
+            format!(
+                "{} cannot start: {how} before it was ready, in {tries} tries\n  Its command: {command}\n{}\n  It starts in \
+                 {directory}, and sees only the variables that it is given.",
+                spec.name,
+                self.hosts[n].output.shown(),
+            )
+        });
+        Ending::Unusable(told.collect::<Vec<_>>().join("\n"))
+    }
+
+    /// Why customers cannot reach a program that listens elsewhere than they ask, if there is one.
+    pub(super) fn listens_elsewhere(&self) -> Option<String> {
+        let never = (0..self.starts.len()).filter(|n| self.starts[*n].must_listen && !self.starts[*n].was_up);
+        never.filter(|n| !self.listens(*n)).find_map(|n| {
+            let (name, ports) = (&self.names[n], self.network.ports(n).collect::<Vec<_>>());
+            let wanted = self.request.hosts[n].port.map(u32::from);
+            let (port, is_open) = ports.iter().find(|(port, _)| Some(*port) == wanted).or(ports.first())?;
+            Some(match wanted.filter(|_| *is_open) {
+                Some(wanted) => format!("{name} listens at port {port}, but customers ask at {wanted}; correct --port, or `.port(…)`"),
+                None => format!("{name} listens at port {port} only for its own host, so no customer reaches it; let it listen on 0.0.0.0"),
+            })
+        })
+    }
+}
+
+fn beyond_limits(end: &End) -> String {
+    let how = host::describe(end);
+    if *end == End::Hung {
+        format!(
+            "{how} after {} s of work without a wait; that is an endless loop, a thread that spins for another, or more \
+             work than the simulator allows between two waits",
+            WORK_MAX.as_secs()
+        )
+    } else {
+        format!(
+            "{how} after {} s; it uses a call that is not simulated, or this machine is overloaded",
+            WAIT_MAX.as_secs()
+        )
+    }
+}
