@@ -44,7 +44,7 @@ pub struct Copied {
 pub fn copy(from: &Path, to: &Path, go_on: &mut dyn FnMut(Position, Position) -> bool) -> Result<Copied, StoreError> {
     let mut source = Source::open(from)?;
     let (standing, head) = (source.standing().clone(), source.head());
-    let mut target = Target::create(to, standing.term)?;
+    let mut target = Target::with_mode(to, standing.term, location::mode(from))?;
     let mut completions = 0;
     thread::scope(|scope| {
         let (read, commits) = mpsc::sync_channel(1);
@@ -162,11 +162,15 @@ impl Target {
     /// # Errors
     /// [`StoreError::NotAStore`] for a file that exists, and for a log that has events or a leader.
     pub fn create(location: &Path, term: Term) -> Result<Self, StoreError> {
+        Self::with_mode(location, term, 0o644)
+    }
+
+    fn with_mode(location: &Path, term: Term, mode: u32) -> Result<Self, StoreError> {
         #[cfg(feature = "postgres")]
         if let Some(address) = location::address(location)? {
             return Ok(Self(Box::new(postgres::copying::NewLog::create(&address, term)?)));
         }
-        Ok(Self(Box::new(sqlite::copying::target(location::file(location)?, term)?)))
+        Ok(Self(Box::new(sqlite::copying::target(location::file(location)?, term, mode)?)))
     }
 
     /// Applies a commit, whatever its term, with the checks of every store.

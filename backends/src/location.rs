@@ -1,12 +1,20 @@
-//! Where a store is: in a file, or at a `postgres://` address. Both come as a [`Path`], as a command line gives them.
+//! Where a store is: in a file, or at the address of a database. Both come as a [`Path`], as a command line gives them.
 
-use std::path::Path;
+pub(crate) mod spelling;
+
+use std::{
+    fs::{self, File},
+    io,
+    os::unix::fs::{MetadataExt as _, OpenOptionsExt as _},
+    path::Path,
+};
 
 use dacapo_core::{
     Position, Term,
     store::{Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, StoreError},
 };
 
+pub use self::spelling::without_passwords;
 use crate::{
     SqliteReader, Standing,
     sqlite::{ChainHead, ChainReport},
@@ -19,8 +27,21 @@ use crate::{
 
 /// Whether it is meant as the address of a database.
 pub fn is_address(location: &Path) -> bool {
-    let text = location.to_string_lossy().trim_start().to_ascii_lowercase();
-    text.starts_with("postgres:/") || text.starts_with("postgresql:/")
+    spelling::is_address(&location.to_string_lossy())
+}
+
+/// The mode of a file that is made from this store: nobody may read it who may not read the store. Of a database it is
+/// for its owner alone.
+pub fn mode(location: &Path) -> u32 {
+    fs::metadata(location).map_or(0o600, |store| store.mode() & 0o666 | 0o600)
+}
+
+/// Opens an empty file to write what comes from this store, with its [`mode`].
+pub fn create_like(location: &Path, path: &Path) -> io::Result<File> {
+    let mode = mode(location);
+    let file = File::options().write(true).create(true).truncate(true).mode(mode).open(path)?;
+    crate::sqlite::restrict(&file, mode);
+    Ok(file)
 }
 
 /// The address; none for a file.
@@ -35,7 +56,7 @@ pub fn shown(location: &Path) -> String {
     if let Ok(Some(address)) = address(location) {
         return address.to_string();
     }
-    if is_address(location) { "postgres://…".to_owned() } else { location.display().to_string() }
+    if is_address(location) { "postgres://…".to_owned() } else { without_passwords(&location.to_string_lossy()) }
 }
 
 /// Reads a store wherever it is, and never writes to it. Buses may be using it.
@@ -74,7 +95,29 @@ impl StoreReader {
             let store = Blocking::open(async move { Postgres::open_existing(&address).await })?;
             return Ok(Self(Opened::Postgres(store.seeing(Sight::Replica))));
         }
-        Ok(Self(Opened::File(SqliteReader::open_read_only(file(location)?)?)))
+        let reader = SqliteReader::open_read_only(file(location)?)?;
+        if let Err(StoreError::NotAStore(why)) = reader.has_its_values() {
+            tracing::warn!("personal values are shown as forgotten: {why}");
+        }
+        Ok(Self(Opened::File(reader)))
+    }
+
+    /// Refuses a backup whose personal values are in a file of their own.
+    pub(crate) fn has_its_values(&self) -> Result<(), StoreError> {
+        match &self.0 {
+            Opened::File(reader) => reader.has_its_values(),
+            #[cfg(feature = "postgres")]
+            Opened::Postgres(_) => Ok(()),
+        }
+    }
+
+    /// See [`mode`].
+    pub(crate) fn mode(&self) -> u32 {
+        match &self.0 {
+            Opened::File(reader) => reader.path().map_or(0o666, mode),
+            #[cfg(feature = "postgres")]
+            Opened::Postgres(_) => 0o600,
+        }
     }
 
     /// What stands beside the log, of one moment.

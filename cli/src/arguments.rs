@@ -123,6 +123,28 @@ pub(crate) enum Verb {
     Worker,
 }
 
+impl Verb {
+    /// Whether it may open a store itself, and starts no logging of its own.
+    pub(crate) const fn opens_a_store_without_logging(&self) -> bool {
+        matches!(
+            self,
+            Self::AcceptLoss(_)
+                | Self::Token(_)
+                | Self::Events(_)
+                | Self::State(_)
+                | Self::Rehearse(_)
+                | Self::Why(_)
+                | Self::Fork(_)
+                | Self::Join(_)
+                | Self::Copy(_)
+                | Self::View(_)
+                | Self::Export(_)
+                | Self::Verify(_)
+                | Self::Doctor(_)
+        )
+    }
+}
+
 /// What runs a plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum EngineName {

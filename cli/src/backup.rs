@@ -2,6 +2,7 @@
 
 use std::{
     fs::{self, File},
+    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
 };
 
@@ -60,7 +61,9 @@ fn of_bus(bus: &Client, to: &Path, rate: Option<u64>) -> anyhow::Result<BackedUp
     check_backup_name(to).map_err(store::told)?;
     let partial = Partial::of(to);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let mut file = File::create_new(&partial.0).with_context(|| format!("cannot write {}", partial.0.display()))?;
+    // Who may read the store is not known here.
+    let file = File::options().write(true).create_new(true).mode(0o600).open(&partial.0);
+    let mut file = file.with_context(|| format!("cannot write {}", partial.0.display()))?;
     let sent = runtime.block_on(bus.back_up(rate, &mut file))?;
     file.sync_all()?;
     let bytes = file.metadata()?.len();

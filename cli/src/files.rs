@@ -1,6 +1,10 @@
-//! Reading text files that users name.
+//! Reading and writing text files that users name.
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    io::{self, Write as _},
+    path::Path,
+};
 
 use dacapo_core::text_file;
 
@@ -11,4 +15,9 @@ pub(crate) fn read(path: &Path, what: &str) -> anyhow::Result<String> {
     let text = fs::read(path).map_err(|error| error.to_string());
     let text = text.and_then(|bytes| text_file::decode(&bytes).map_err(|error| error.to_string()));
     text.map_err(|why| Usage::error(format!("cannot read {what} in {}: {why}", path.display())))
+}
+
+/// Writes what comes from a store, for nobody who may not read that store.
+pub(crate) fn write_like(store: &Path, path: &Path, text: &str) -> io::Result<()> {
+    dacapo_backends::location::create_like(store, path)?.write_all(text.as_bytes())
 }

@@ -77,6 +77,9 @@ pub fn run() -> ExitCode {
 }
 
 fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
+    if verb.opens_a_store_without_logging() {
+        logging::warn_of_stores();
+    }
     let result = match verb {
         Verb::Sim(arguments) => sim_command::explore::run(terminal, &arguments),
         Verb::Replay(arguments) => sim_command::replay::run(terminal, &arguments),

@@ -1,4 +1,4 @@
-//! Logging of the long-running verbs, on stderr. `RUST_LOG` selects what is logged.
+//! Logging of the long-running verbs, and warnings of those that open a store, on stderr. `RUST_LOG` selects what is logged.
 
 use std::io::IsTerminal as _;
 
@@ -34,7 +34,14 @@ pub(crate) fn start() {
     start_at(None);
 }
 
-/// The same, or from this level on.
+/// For a verb that opens a store: only warnings about that, as plain lines.
+pub(crate) fn warn_of_stores() {
+    let plain =
+        tracing_subscriber::fmt().with_writer(std::io::stderr).with_ansi(false).with_target(false).without_time();
+    plain.finish().with(Targets::new().with_target("dacapo_backends", LevelFilter::WARN)).init();
+}
+
+/// The same as [`start`], or from this level on.
 pub(crate) fn start_at(level: Option<&str>) {
     let asked = level.map(EnvFilter::new).or_else(|| EnvFilter::try_from_default_env().ok());
     let asked = asked.unwrap_or_else(|| EnvFilter::new("info"));

@@ -93,7 +93,7 @@ pub(crate) fn world(node: &str) -> World {
 
 /// Serves until the shutdown is triggered, or an error ends the bus.
 pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
-    listener: L,
+    mut listener: L,
     store: Store,
     config: ServerConfig,
     mut shutdown: Shutdown,
@@ -108,6 +108,7 @@ pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
                 biased;
                 () = shutdown.requested() => return Ok(()),
                 member = Box::pin(cluster::join(&address, &settings, listening, world.clone())) => member?,
+                never = server::while_waiting(&mut listener) => match never {},
             };
             if config.tokens == Tokens::Demanded {
                 check_tokens(&mut StoreReader::open(&db)?, &db)?;

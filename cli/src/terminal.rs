@@ -129,7 +129,7 @@ impl Terminal {
 
     /// An error, on stderr; with `--json` on stdout as well.
     pub(crate) fn error(&self, error: &anyhow::Error) {
-        let sentence = sentence(error);
+        let sentence = dacapo_backends::location::without_passwords(&sentence(error));
         self.note(format_args!("{} {sentence}", bad("error:")));
         self.object("error", &serde_json::json!({ "message": sentence }));
     }

@@ -69,6 +69,9 @@ pub const PERSONAL_FIELDS_MAX: usize = 32;
 /// Bytes of a personal field's name, which is stored with each of its events.
 pub const PERSONAL_FIELD_BYTES_MAX: usize = 100;
 
+/// Persons whom one event names: all are stored with each of its personal fields.
+pub const PERSONS_OF_EVENT_MAX: usize = 1_000;
+
 /// Persons that are forgotten in one commit: one event names them all.
 pub const PERSONS_AT_ONCE_MAX: usize = 1_000;
 

@@ -11,6 +11,10 @@ use serde::Serialize;
 use super::row::{Acknowledged, Row};
 use crate::port::Pending;
 
+/// How a [`StoreError::Io`](dacapo_core::store::StoreError::Io) begins that says that another session has locked a table.
+/// Nothing was written, and the call may be repeated.
+pub(crate) const LOCKED: &str = "a table of the log is locked";
+
 /// One log in a replicated database, as one process reaches it.
 ///
 /// A call may take for ever: the caller keeps the deadline and drops the future. A write may still take effect after
@@ -40,6 +44,11 @@ pub trait Database: Send + Sync + 'static {
     fn completions(&self, sight: Sight, positions: Vec<Position>) -> Pending<Snapshot<Vec<Completion>>>;
     /// How the primary replicates.
     fn replication(&self) -> Pending<Replication>;
+    /// Whether a write within a tenure also takes the row for `seen` if only [`Row::writes`] has grown, and is still below
+    /// that of `next`. Then a leader can give signs of life while a large commit is on its way.
+    fn lets_beats_pass(&self) -> bool {
+        false
+    }
 }
 
 /// Where a read is answered, and where the log ends for it.

@@ -265,7 +265,7 @@ impl Node {
         pause(&self.world).await;
         let answer = timeout(deadline, call(&*self.database)).await;
         pause(&self.world).await;
-        answer.unwrap_or_else(|_| Err(StoreError::Io(format!("the database did not answer within {deadline:?}"))))
+        answer.unwrap_or_else(|_| Err(late(deadline)))
     }
 
     /// Replaces the row; whether it was still `seen`.
@@ -274,7 +274,12 @@ impl Node {
             Some(written) => written,
             None => self.call(|database| database.write(seen.clone(), next.clone(), commit)).await,
         };
-        let is_written = written?.is_done()?;
+        self.wrote(next, &written?)
+    }
+
+    /// Takes note of what became of a write; whether the row was replaced.
+    pub(super) fn wrote(&self, next: &Row, written: &Written) -> Result<bool, StoreError> {
+        let is_written = written.is_done()?;
         if is_written {
             self.knowledge.update(|knowledge| knowledge.follow(next.clone(), Some(next.known_to_writer()), self.now()));
         }
@@ -291,6 +296,14 @@ impl Written {
             Self::Warned(warning) => Err(StoreError::Io(format!("a write may not be replicated: {warning}"))),
         }
     }
+}
+
+pub(super) fn late(deadline: Duration) -> StoreError {
+    StoreError::Io(format!("the database did not answer within {deadline:?}"))
+}
+
+pub(super) fn is_locked(error: &StoreError) -> bool {
+    matches!(error, StoreError::Io(why) if why.starts_with(super::LOCKED))
 }
 
 pub(super) fn not_leading() -> StoreError {

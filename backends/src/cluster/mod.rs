@@ -24,6 +24,7 @@ mod row;
 mod standby;
 
 pub use blocking::Blocking;
+pub(crate) use database::LOCKED;
 pub use database::{Database, Replica, Replication, Sight, Snapshot, Written};
 pub use loss::{Loss, accept_loss};
 pub use member::{Config, HEARTBEAT_DEADLINE, Member};

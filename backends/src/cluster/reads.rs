@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use super::{
     Database, Row, Sight, Snapshot, Tenure,
-    member::{Knowledge, Node, Role, not_leading},
+    member::{Knowledge, Node, Role, is_locked, late, not_leading},
 };
 use crate::port::Pending;
 
@@ -25,11 +25,24 @@ impl Node {
         Box::pin(async move {
             let question = &question;
             let ask = |deadline, sight| node.call_within(deadline, move |database| question(database, sight));
+            // A lock goes away, and a large answer may need more time than a short one: neither ends a tenure.
+            let patiently = async {
+                let mut deadline = deadline;
+                loop {
+                    match ask(deadline, Sight::End).await {
+                        Err(error) if is_locked(&error) => tokio::time::sleep(node.config.poll).await,
+                        Err(error) if deadline < node.config.read_deadline && error == late(deadline) => {
+                            deadline = node.config.read_deadline;
+                        }
+                        answer => return answer,
+                    }
+                }
+            };
             match role {
                 Role::Leader(tenure) => tokio::select! {
                     biased;
                     error = node.deposed() => Err(error),
-                    answer = node.once_acknowledged(tenure, &before.row, ask(deadline, Sight::End)) => answer,
+                    answer = node.once_acknowledged(tenure, &before.row, patiently) => answer,
                 },
                 Role::Standby if node.config.planted.is(Bug::PrimaryBelieved) => {
                     let Snapshot { row, answer } = ask(deadline, Sight::End).await?;
@@ -53,6 +66,11 @@ impl Node {
                 Role::Halted(sentence) => Err(StoreError::Io(sentence)),
             }
         })
+    }
+
+    /// How far the primary shows the log; none if it does not answer.
+    pub(crate) async fn shown_on_primary(&self) -> Option<Position> {
+        self.call(Database::row).await.ok().map(|row| row.shown.position)
     }
 
     /// The primary may show a commit that is under way, and not replicated.

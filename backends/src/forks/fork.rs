@@ -34,6 +34,7 @@ pub struct ForkOptions {
 /// # Errors
 /// [`StoreError::NotAStore`] for what a person can correct, such as a moment that the log does not have.
 pub fn fork(source: &mut Source, target: &Target<'_>, how: &ForkOptions) -> Result<Made, StoreError> {
+    source.reader.has_its_values()?;
     let (end, until) = cut(source, &how.at)?;
     let standing = source.reader.standing()?;
     let book = how.personal.then(|| Book::read(&mut source.reader)).transpose()?;
@@ -49,7 +50,8 @@ pub fn fork(source: &mut Source, target: &Target<'_>, how: &ForkOptions) -> Resu
         services.extend(types.map(|types| ServiceRecord { types, ..today }));
     }
 
-    let (mut writer, mut walk, mut passed_over) = (Writer::begin(target, standing.term, book)?, Walk::up_to(end), 0);
+    let (mut writer, mut walk, mut passed_over) =
+        (Writer::begin(target, standing.term, book, source.reader.mode())?, Walk::up_to(end), 0);
     while let Some(events) = walk.page(&mut source.reader)? {
         let mut ended: BTreeMap<Position, Vec<Completion>> = BTreeMap::new();
         for completion in source.reader.completions(&events.iter().map(|it| it.position).collect::<Vec<_>>())? {

@@ -30,6 +30,8 @@ pub(super) struct Places {
 
 /// Joins two stores. With conflicts, nothing is written. It needs 32 bytes of memory for each event of the two.
 pub fn join(sources: &mut [Source; 2], target: &Target<'_>) -> Result<Result<Made, Conflicts>, StoreError> {
+    sources.iter().try_for_each(|source| source.reader.has_its_values())?;
+    let mode = sources[0].reader.mode() & sources[1].reader.mode();
     let standings = [sources[0].reader.standing()?, sources[1].reader.standing()?];
     let ends = standings.each_ref().map(|it| it.end);
     let compared = compare(sources, ends)?;
@@ -37,7 +39,7 @@ pub fn join(sources: &mut [Source; 2], target: &Target<'_>) -> Result<Result<Mad
         return Ok(Err(compared.conflicts));
     }
     let book = Some(book_of(sources)?).filter(|book| !book.is_empty());
-    let mut writer = Writer::begin(target, standings[0].term.max(standings[1].term), book)?;
+    let mut writer = Writer::begin(target, standings[0].term.max(standings[1].term), book, mode)?;
     let mut walks = ends.map(Walk::up_to);
     let places = merge(sources, &mut walks, &compared, &mut writer)?;
     let end = writer.end;

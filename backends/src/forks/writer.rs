@@ -37,13 +37,18 @@ pub(super) struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    pub(super) fn begin(target: &'a Target<'a>, former: Term, personal: Option<Book>) -> Result<Self, StoreError> {
+    pub(super) fn begin(
+        target: &'a Target<'a>,
+        former: Term,
+        personal: Option<Book>,
+        mode: u32,
+    ) -> Result<Self, StoreError> {
         if location::is_address(target.path) {
             let sentence = "the new store must be a file; `dacapo copy` brings it into a database afterwards";
             return Err(StoreError::NotAStore(sentence.to_owned()));
         }
         // A term of its own, since the ids of the bus's events hold theirs.
-        let file = Unnamed::begin(target.path, &target.options, former.next())?;
+        let file = Unnamed::begin(target.path, &target.options, former.next(), mode)?;
         Ok(Self {
             target,
             commit: Commit { sequence: 1, term: file.term, ..Commit::default() },

@@ -29,7 +29,8 @@ pub struct Outcome {
 }
 
 /// What no forgetting reaches.
-pub const NEVER_REACHED: &str = "earlier backups, forks, exports, logs of programs, mails and other systems";
+pub const NEVER_REACHED: &str = "earlier backups, forks, exports, logs of programs, mails and other systems; copies that \
+                                 a handler has shortened or encoded, and those made before a declaration";
 
 /// Salts that nobody can foresee.
 pub fn salts() -> Salts {

@@ -5,6 +5,8 @@ use std::{error::Error as _, fmt::Display, io};
 use dacapo_core::store::StoreError;
 use tokio_postgres::Error;
 
+use crate::cluster::LOCKED;
+
 /// By its SQLSTATE. What is not known to have written nothing is [`StoreError::Io`].
 pub(super) fn map(host: &impl Display, error: &Error) -> StoreError {
     let Some(refusal) = error.as_db_error() else { return of_client(host, error) };
@@ -19,6 +21,14 @@ pub(super) fn map(host: &impl Display, error: &Error) -> StoreError {
         "42P07" | "42703" | "42710" => mistake("the schema holds something else than a log; name another log"),
         "53100" if refusal.parsed_severity() == Some(tokio_postgres::error::Severity::Error) => {
             StoreError::Full(format!("{host}: {message}"))
+        }
+        // A wait for a row is told with its tuple.
+        "55P03" if !refusal.where_().unwrap_or_default().contains(" tuple (") => {
+            let of_values = [message, refusal.where_().unwrap_or_default()]
+                .iter()
+                .any(|it| it.contains("personal_values") || it.contains("values_at"));
+            let table = if of_values { ", personal_values," } else { "" };
+            StoreError::Io(format!("{LOCKED}{table} on {host}, as by VACUUM FULL; it goes on when that has ended"))
         }
         "55P03" => StoreError::Io(format!(
             "{host}: an earlier write still holds its lock; it may be waiting for a synchronous replica"
@@ -41,6 +51,8 @@ fn of_client(host: &impl Display, error: &Error) -> StoreError {
     let cause = error.source().map_or_else(|| error.to_string(), ToString::to_string);
     if is_of_tls(error) || cause == "server does not support TLS" {
         StoreError::NotAStore(format!("{host}: {cause}; check sslmode, sslrootcert and the name of the host"))
+    } else if cause == "server did not use channel binding" {
+        StoreError::NotAStore(format!("{host}: {cause}, which channel_binding demands; it needs TLS and scram-sha-256"))
     } else if cause == "password missing" {
         StoreError::NotAStore(format!("{host} asks for a password; {PASSWORD_HELP}"))
     } else {

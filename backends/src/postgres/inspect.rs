@@ -42,7 +42,27 @@ impl Server {
     }
 }
 
+/// Answers with what the user lacks to make the log, or to write to it.
+const LACKING: &str = "
+    SELECT 'a session that may write: default_transaction_read_only is on' WHERE current_setting('transaction_read_only')::boolean
+    UNION ALL
+    SELECT 'CREATE on the database' WHERE to_regnamespace('@') IS NULL AND NOT has_database_privilege(current_database(), 'CREATE')
+    UNION ALL
+    SELECT needed || ' on the schema' FROM pg_namespace n, unnest(ARRAY['USAGE', 'CREATE']) needed
+    WHERE n.oid = to_regnamespace('@') AND NOT has_schema_privilege(n.oid, needed)
+        AND (needed = 'USAGE' OR NOT EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid))
+    UNION ALL
+    SELECT needed || ' on its tables' FROM pg_class c, unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) needed
+    WHERE c.relnamespace = to_regnamespace('@') AND c.relkind = 'r' AND c.relname <> 'versions'
+        AND NOT has_table_privilege(c.oid, needed) GROUP BY needed";
+
 impl Postgres {
+    /// What the user of this address lacks to run a bus there, in words. It needs no log, and makes none.
+    pub async fn lacking_rights(address: &Address) -> Result<Vec<String>, StoreError> {
+        let log = Log::new(address, false)?;
+        log.in_time(log.script(Sight::End, Purpose::Lead, LACKING)).await
+    }
+
     /// The functions that would read a whole table or index, each with that table. The primary explains every
     /// statement, under the settings that its function has there; none is carried out.
     pub async fn whole_table_reads(&self) -> Result<BTreeSet<(&'static str, String)>, StoreError> {

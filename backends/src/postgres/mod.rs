@@ -29,7 +29,10 @@ mod write;
 
 use std::{
     fmt,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -61,6 +64,8 @@ struct Log {
     written: Mutex<Option<(Row, [u8; 32])>>,
     /// Whether this is the handle that copies into the log. No other one can use it meanwhile.
     is_copying: bool,
+    /// As of the opening.
+    has_current_functions: AtomicBool,
 }
 
 impl Postgres {
@@ -94,6 +99,11 @@ impl Postgres {
         log.in_time(log.script(Sight::End, Purpose::Lead, "DROP SCHEMA IF EXISTS @ CASCADE")).await.map(drop)
     }
 
+    /// Whether its stored functions are those of this build or a later one. A bus replaces older ones when it starts.
+    pub fn has_current_functions(&self) -> bool {
+        self.0.has_current_functions.load(Ordering::Relaxed)
+    }
+
     /// Once a log is open, even a refused password may be mended while the bus waits.
     fn pending<T, F>(&self, call: impl FnOnce(Arc<Log>) -> F) -> Pending<T>
     where
@@ -111,7 +121,8 @@ impl Postgres {
 
 impl Log {
     fn new(address: &Address, is_copying: bool) -> Result<Self, StoreError> {
-        Ok(Self { address: address.clone(), hosts: Hosts::new(address)?, written: Mutex::default(), is_copying })
+        let (hosts, written, has_current_functions) = (Hosts::new(address)?, Mutex::default(), AtomicBool::new(false));
+        Ok(Self { address: address.clone(), hosts, written, is_copying, has_current_functions })
     }
 
     async fn open(self) -> Result<Postgres, StoreError> {
@@ -174,5 +185,9 @@ impl Database for Postgres {
 
     fn replication(&self) -> Pending<Replication> {
         self.pending(|log| async move { log.replication().await })
+    }
+
+    fn lets_beats_pass(&self) -> bool {
+        self.has_current_functions()
     }
 }

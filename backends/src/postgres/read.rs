@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_core::{
-    Event, EventType, Key, Position, ServiceName, Term,
+    Event, EventType, Key, Position, ServiceName, Term, personal,
     store::{
         Completion, EVERY_TYPE, Found, KeyHead, LookUp, Page, Query, QueryPage, Read, Recovered, StoreError, Taken,
         UnhandledEvent,
@@ -115,15 +115,18 @@ impl Log {
                 self.undone(sight, service, Some((key, *through)), after.0, types, *limit).await
             }
             Read::Key { key, after, types, limit } => {
-                let arguments: &[Argument<'_>] = &[&key.as_str(), &bound(after.0), &distinct(types), &most(*limit)];
-                let lines = self.ask(sight, Purpose::Page, &reads::KEY, arguments).await?;
-                let (events, cut) = lines.page(*limit)?;
+                let ask = |after: u64, limit| async move {
+                    let arguments: &[Argument<'_>] = &[&key.as_str(), &bound(after), &distinct(types), &most(limit)];
+                    self.ask(sight, Purpose::Page, &reads::KEY, arguments).await
+                };
+                let lines = ask(after.0, *limit).await?;
+                let (events, cut) = lines.page(*limit, |last| ask(last.version.0, 1)).await?;
                 let head = lines.all(Kind::Version, Line::version)?.pop().map(|(_, head)| head).unwrap_or_default();
                 Ok(lines.with(Page::Key { events, head, read_at: lines.end, more: cut.is_some() }))
             }
             Read::Log { after, types, limit } => {
                 let lines = self.log(sight, *after, types, *limit).await?;
-                let (events, cut) = lines.page(*limit)?;
+                let (events, cut) = lines.page(*limit, |last| self.log(sight, last.position, types, 1)).await?;
                 let through = cut.unwrap_or(lines.end);
                 if types.is_empty() && events.len() as u64 != through.0.saturating_sub(after.0) {
                     return Err(StoreError::Damaged(format!("an event from {} to {through} is missing", after.next())));
@@ -163,10 +166,15 @@ impl Log {
         let (types, since): (Vec<_>, Vec<_>) =
             taken.iter().map(|taken| (taken.event_type.as_str(), bound(taken.since.0))).unzip();
         let every = types.iter().position(|name| *name == EVERY_TYPE).map(|index| since[index]);
-        let arguments: &[Argument<'_>] =
-            &[&service.as_str(), &key, &bound(after), &bound(through.0), &types, &since, &every, &most(limit)];
-        let lines = self.ask(sight, Purpose::Page, &reads::UNDONE, arguments).await?;
-        let (events, cut) = lines.page(limit)?;
+        let (types, since) = (&types, &since);
+        let ask = |after: u64, limit| async move {
+            let arguments: &[Argument<'_>] =
+                &[&service.as_str(), &key, &bound(after), &bound(through.0), types, since, &every, &most(limit)];
+            self.ask(sight, Purpose::Page, &reads::UNDONE, arguments).await
+        };
+        let lines = ask(after, limit).await?;
+        let behind = |last: Arc<Event>| ask(if key.is_some() { last.version.0 } else { last.position.0 }, 1);
+        let (events, cut) = lines.page(limit, behind).await?;
         let previous = lines.all(Kind::Event, |line| Ok(line.previous()))?;
         let events = events.into_iter().zip(previous).map(|(event, previous)| UnhandledEvent { event, previous });
         let through = cut.unwrap_or(lines.end.min(through));
@@ -174,6 +182,18 @@ impl Log {
     }
 
     pub(super) async fn query(&self, sight: Sight, query: &Query) -> Result<Snapshot<QueryPage>, StoreError> {
+        let lines = self.found(sight, query).await?;
+        let found = lines.events()?;
+        let events = Room::new(query.limit).fill(&found);
+        let behind = |last: Arc<Event>| async move {
+            self.found(sight, &Query { cursor: Some(last.position), limit: 1, ..query.clone() }).await
+        };
+        let is_cut = events.len() < found.len() || lines.goes_on(&events, behind).await?;
+        let next = events.last().map(|event| event.position).filter(|_| is_cut);
+        Ok(lines.with(QueryPage { events, next, read_at: lines.end }))
+    }
+
+    async fn found(&self, sight: Sight, query: &Query) -> Result<Lines, StoreError> {
         let Query { cursor, key, types, correlation, causation, source, id, from, until, newest_first, limit } = query;
         let arguments: &[Argument<'_>] = &[
             newest_first,
@@ -189,11 +209,7 @@ impl Log {
             // One more than fits tells whether there is a next page.
             &(most(*limit) + 1),
         ];
-        let lines = self.ask(sight, Purpose::Query, &reads::QUERY, arguments).await?;
-        let found = lines.events()?;
-        let events = Room::new(*limit).fill(&found);
-        let next = events.last().map(|event| event.position).filter(|_| events.len() < found.len());
-        Ok(lines.with(QueryPage { events, next, read_at: lines.end }))
+        self.ask(sight, Purpose::Query, &reads::QUERY, arguments).await
     }
 
     /// Only those that the first so many commits have brought.
@@ -240,12 +256,31 @@ impl Lines {
         self.all(Kind::Event, Line::event)
     }
 
-    /// The events that fit into a page, and the position of the last one if it is full.
-    fn page(&self, limit: usize) -> Result<(Vec<Arc<Event>>, Option<Position>), StoreError> {
+    /// The events that fit into a page, and the position of the last one if there may be more.
+    async fn page<F: Future<Output = Result<Self, StoreError>>>(
+        &self,
+        limit: usize,
+        behind: impl FnOnce(Arc<Event>) -> F,
+    ) -> Result<(Vec<Arc<Event>>, Option<Position>), StoreError> {
         let mut room = Room::new(limit);
         let events = room.fill(&self.events()?);
-        let cut = events.last().map(|event| event.position).filter(|_| room.is_full());
+        let is_cut = room.is_full() || self.goes_on(&events, behind).await?;
+        let cut = events.last().map(|event| event.position).filter(|_| is_cut);
         Ok((events, cut))
+    }
+
+    /// Whether events follow those of a page that is not full. The database cuts a page by the sizes that events had when
+    /// they were written, so where values are missing, only asking for what is `behind` the last one tells.
+    async fn goes_on<F: Future<Output = Result<Self, StoreError>>>(
+        &self,
+        events: &[Arc<Event>],
+        behind: impl FnOnce(Arc<Event>) -> F,
+    ) -> Result<bool, StoreError> {
+        let lacks_values = events.iter().flat_map(|event| personal::parts(event)).any(|part| part.value().is_none());
+        let Some(last) = events.last().filter(|_| lacks_values) else { return Ok(false) };
+        let next = Box::pin(behind(Arc::clone(last))).await?;
+        // A replica that is further behind cannot tell.
+        Ok(next.end < self.end || next.events()?.first().is_some_and(|event| event.position <= self.end))
     }
 }
 

@@ -5,13 +5,15 @@ use dacapo_core::store::StoreError;
 use super::{Log, Purpose, connect::Request, line::column};
 use crate::cluster::{Replica, Replication, Sight};
 
-/// A sender with a database is a logical one. A user without `pg_monitor` sees the names, and nulls for the rest.
+/// The last column says that it cannot be promoted: a sender with a database is a logical one, and an archiver replays
+/// nothing. A user without `pg_monitor` sees the names, and nulls for the rest.
 const SENDERS: &str = "
     SELECT current_setting('synchronous_standby_names'), current_setting('fsync')::boolean, r.application_name,
-        r.sync_state IN ('sync', 'quorum'), (pg_current_wal_lsn() - r.replay_lsn)::bigint
+        r.sync_state IN ('sync', 'quorum'), (pg_current_wal_lsn() - r.replay_lsn)::bigint,
+        (SELECT a.datid FROM pg_stat_get_activity(r.pid) a WHERE a.pid = r.pid) IS NOT NULL
+            OR (r.write_lsn IS NOT NULL AND r.replay_lsn IS NULL)
     FROM (VALUES (1)) one LEFT JOIN pg_stat_replication r
         ON r.state IS DISTINCT FROM 'backup' AND r.application_name <> 'pg_basebackup'
-        AND (SELECT a.datid FROM pg_stat_get_activity(r.pid) a) IS NULL
     ORDER BY r.application_name";
 
 /// They keep the write-ahead log, and are never promoted.
@@ -20,14 +22,17 @@ const ARCHIVERS: &[&str] = &["pg_receivewal", "barman_receive_wal", "barman_stre
 impl Log {
     pub(super) async fn replication(&self) -> Result<Replication, StoreError> {
         let rows = self.hosts.send(Sight::End, Purpose::Lead, Request::Statement(SENDERS, &[])).await?.rows;
-        let (awaited, names) = awaited(column(rows.first(), 0)?);
+        let (mut awaited, names) = awaited(column(rows.first(), 0)?);
         let mut replicas = Vec::new();
         for row in rows.iter().map(Some) {
             let Some(name) = column::<Option<&str>>(row, 2)? else { continue };
             let is_named = names.iter().any(|named| named == "*" || named.eq_ignore_ascii_case(name));
             let is_synchronous = column::<Option<bool>>(row, 3)?.unwrap_or(is_named);
             let lag_bytes = column::<Option<i64>>(row, 4)?.map(|bytes| bytes.max(0) as u64);
-            if is_synchronous || !ARCHIVERS.contains(&name) {
+            if ARCHIVERS.contains(&name) || column(row, 5)? {
+                // A commit that it has confirmed waits for one replica less.
+                awaited = awaited.saturating_sub(is_synchronous.into());
+            } else {
                 replicas.push(Replica { name: name.to_owned(), is_synchronous, lag_bytes });
             }
         }

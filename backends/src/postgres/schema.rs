@@ -3,13 +3,16 @@
 //! All steps are one transaction, which begins by entering the next version into `versions`. Of several processes that
 //! try at once, the primary key lets one through; the others fail, and find the work done.
 
+use std::sync::atomic::Ordering;
+
 use dacapo_core::store::StoreError;
+use tokio_postgres::types::Type;
 
 use super::{
     Log, Purpose,
     connect::Request,
     line::column,
-    sql::{self, MIGRATIONS},
+    sql::{self, MIGRATIONS, REVISION},
 };
 use crate::cluster::Sight;
 
@@ -19,8 +22,18 @@ const VERSION: usize = MIGRATIONS.len();
 /// As `server_version_num` counts.
 const SERVER_VERSION_MIN: i32 = 150_000;
 
+/// How the stored functions of a log are.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Functions {
+    Current,
+    /// Of an earlier revision; they work.
+    Older,
+    /// They name another schema, whose log they would read and write.
+    Renamed,
+}
+
 impl Log {
-    /// Only reads if the log is of this version.
+    /// Only reads if the log is of this version, and its functions are.
     pub(super) async fn migrate(&self) -> Result<(), StoreError> {
         let found = self.version(Sight::End).await?;
         if found != Some(VERSION)
@@ -29,12 +42,45 @@ impl Log {
         {
             return Err(error);
         }
+        if self.functions(Sight::End).await? != Functions::Current {
+            let made = self.script(Sight::End, Purpose::Lead, &self.steps(Some(VERSION))).await;
+            match (self.functions(Sight::End).await?, made) {
+                (Functions::Older, Err(error @ StoreError::NotAStore(_))) => {
+                    tracing::warn!(%error, "the log keeps the functions of an older Dacapo");
+                }
+                (Functions::Older | Functions::Renamed, Err(error)) => return Err(error),
+                _ => {}
+            }
+        }
         self.lead(Sight::End).await.map(drop)
+    }
+
+    async fn functions(&self, sight: Sight) -> Result<Functions, StoreError> {
+        let sql = "SELECT coalesce(bool_and(strpos(prosrc, $1 || '.') > 0), false),
+                coalesce(min(coalesce(substring(prosrc FROM '-- revision (\\d+)')::integer, 1)), 1)
+            FROM pg_proc WHERE pronamespace = to_regnamespace($1) AND proname::text = ANY($2)";
+        let (schema, names) = (self.address.schema(), sql::functions().iter().map(|it| it.name).collect::<Vec<_>>());
+        let arguments: &[(sql::Argument<'_>, Type)] = &[(&schema, Type::TEXT), (&names, Type::TEXT_ARRAY)];
+        let rows = Box::pin(self.hosts.send(sight, Purpose::Lead, Request::Statement(sql, arguments))).await?.rows;
+        let functions = match (column(rows.first(), 0)?, column::<i32>(rows.first(), 1)?) {
+            (false, _) => Functions::Renamed,
+            (true, ..REVISION) => Functions::Older,
+            (true, _) => Functions::Current,
+        };
+        self.has_current_functions.store(functions == Functions::Current, Ordering::Relaxed);
+        Ok(functions)
     }
 
     pub(super) async fn exists(&self) -> Result<bool, StoreError> {
         match self.version(Sight::Replica).await? {
             None | Some(0) => Ok(false),
+            Some(VERSION) if self.functions(Sight::Replica).await? == Functions::Renamed => {
+                Err(StoreError::NotAStore(format!(
+                    "the schema of {} was renamed, and its functions would read the log of its former name; `dacapo serve` \
+                     makes them anew",
+                    self.address
+                )))
+            }
             Some(VERSION) => self.lead(Sight::Replica).await.map(|_| true),
             Some(older) => Err(StoreError::NotAStore(format!(
                 "{} has schema {older}, and this build reads {VERSION}; `dacapo serve` brings it forward",
@@ -58,6 +104,7 @@ impl Log {
         for (step, version) in MIGRATIONS.iter().zip(1..).skip(taken) {
             script.push(format!("INSERT INTO @.versions VALUES ({version});\n{step}"));
         }
+        script.push(sql::VALUES_AT.to_owned());
         script.extend(sql::functions().into_iter().map(sql::Function::definition));
         script.extend((taken == 0 && self.is_copying).then(|| "UPDATE @.lead SET copying = true;".to_owned()));
         script.join("\n")

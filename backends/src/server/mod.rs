@@ -50,6 +50,7 @@ pub mod spans;
 mod standby;
 mod stop_cause;
 mod transport;
+mod waiting;
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -83,6 +84,7 @@ pub use old::{AddressRights, AddressRightsError, OldClients};
 pub use shutdown::{Shutdown, Trigger};
 #[doc(hidden)]
 pub use stop_cause::StopCause;
+pub use waiting::while_waiting;
 
 use driver::{Driver, DriverEnd};
 use full_disk::FullDisk;

@@ -82,6 +82,8 @@ pub(super) struct Shared {
     pub(super) phase: FairWatch<Phase>,
     /// The end of what is durable, as the driver has heard.
     pub(super) position: FairWatch<Position>,
+    /// Of a standby: it knows every revocation that the log showed at this time.
+    pub(super) tokens_as_of: FairWatch<Option<dacapo_core::Timestamp>>,
     /// One backup at a time: each takes as much of the disk as the store holds.
     pub(super) backups: Arc<Semaphore>,
     inbox: mpsc::Sender<Arrival>,
@@ -125,6 +127,7 @@ impl Shared {
             metrics: Metrics::default(),
             phase: FairWatch::new(Phase::Recovering),
             position: FairWatch::new(Position::ZERO),
+            tokens_as_of: FairWatch::new(None),
             backups: Arc::new(Semaphore::new(1)),
             inbox,
             inbox_room,

@@ -1,21 +1,34 @@
 //! What a server does while another bus leads: it follows the log and its tokens, and answers reads.
 //!
 //! Reads on a WebSocket are answered by a bus without services, which gets no frame that could lead to a commit.
+//!
+//! The leader does not know its standbys. So a standby trusts its tokens only for a moment after it has compared them with
+//! the primary, and the leader answers a revocation only when that moment is over.
 
-use std::{future::pending, pin::pin, sync::Arc};
+use std::{future::pending, pin::pin, sync::Arc, time::Duration};
 
 use dacapo_core::{
     bus::Bus,
     store::{Recovered, StoreError},
 };
-use tokio::{sync::mpsc, time::sleep};
+use tokio::{
+    sync::mpsc,
+    time::{sleep, timeout},
+};
 
 use super::{
-    ServeError,
+    ServeError, Tokens,
     driver::{Driver, DriverEnd},
     shared::{Arrival, Phase, Shared},
 };
 use crate::cluster::{Node, Role};
+
+/// How often a standby compares its tokens with the primary, and for how long it trusts them then.
+const TOKENS_COMPARED_EVERY: Duration = Duration::from_millis(200);
+const TOKENS_TRUSTED_FOR: Duration = Duration::from_millis(1_200);
+
+/// How long the leader waits for that. The margin is for clocks that differ in speed.
+const REVOCATION_WAIT: Duration = Duration::from_millis(1_400);
 
 /// Stands by until `until` has its result.
 pub(super) async fn stand_by<T>(
@@ -32,6 +45,7 @@ pub(super) async fn stand_by<T>(
             biased;
             result = &mut until => Some(result),
             () = shared.lost_since(shared.losses()) => None,
+            () = compare_tokens(shared, node) => None,
             () = follow(shared, node) => None,
             ended = driver.answer_reads(inbox) => matches!(ended, DriverEnd::Died).then_some(Err(ServeError::Died)),
         };
@@ -63,7 +77,62 @@ async fn follow(shared: &Shared, node: &Node) {
     }
 }
 
+/// Returns when a standby's tokens cannot be trusted any more: then its connections have to end.
+async fn compare_tokens(shared: &Shared, node: &Node) {
+    if shared.config.tokens != Tokens::Demanded {
+        return pending().await;
+    }
+    shared.tokens_as_of.set(None);
+    shared.phase.wait_until(|phase| *phase == Phase::Standby).await;
+    let comparing = async {
+        loop {
+            let asked = shared.world.clock.now().monotonic;
+            if let Some(shown) = node.shown_on_primary().await {
+                shared.position.wait_until(|followed| *followed >= shown).await;
+                shared.tokens_as_of.set(Some(asked));
+            }
+            sleep(TOKENS_COMPARED_EVERY).await;
+        }
+    };
+    let distrusting = async {
+        shared.tokens_as_of.wait_until(|as_of| !shared.tokens_trusted_for(*as_of).is_zero()).await;
+        while let Some(left) = Some(shared.tokens_trusted_for(shared.tokens_as_of.get())).filter(|left| !left.is_zero())
+        {
+            sleep(left).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = distrusting => tracing::warn!("this standby cannot ask the primary about tokens, and answers nobody until it can"),
+        () = comparing => {}
+    }
+}
+
 impl Shared {
+    fn tokens_trusted_for(&self, as_of: Option<dacapo_core::Timestamp>) -> Duration {
+        as_of.map_or(Duration::ZERO, |as_of| (as_of + TOKENS_TRUSTED_FOR).since(self.world.clock.now().monotonic))
+    }
+
+    /// Whether every revocation that was answered is known here. A standby may have to wait for that.
+    pub(super) async fn may_trust_tokens(&self) -> bool {
+        let Some(node) = self.node().filter(|_| self.config.tokens == Tokens::Demanded) else { return true };
+        if self.phase() != Phase::Standby {
+            return true;
+        }
+        let trusted = self.tokens_as_of.wait_until(|as_of| !self.tokens_trusted_for(*as_of).is_zero());
+        timeout(node.config.call_deadline, trusted).await.is_ok()
+    }
+
+    /// Waits until no standby takes a token that is revoked by now. False if that cannot be made sure.
+    pub(super) async fn outwait_standbys(&self) -> bool {
+        let Some(node) = self.node().filter(|_| self.config.tokens == Tokens::Demanded) else { return true };
+        let end = node.knowledge.get().row.end;
+        let is_shown =
+            timeout(node.config.read_deadline, node.knowledge.wait_until(|now| now.row.shown >= end)).await.is_ok();
+        sleep(REVOCATION_WAIT).await;
+        is_shown
+    }
+
     /// This server's part in a cluster, if it has one.
     pub(super) fn node(&self) -> Option<&Node> {
         self.port.member().map(|member| &*member.node)

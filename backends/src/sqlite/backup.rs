@@ -13,8 +13,9 @@
 
 use std::{
     ffi::OsStr,
+    fs::File,
     io::{self, ErrorKind},
-    os::unix::ffi::OsStrExt as _,
+    os::unix::{ffi::OsStrExt as _, fs::OpenOptionsExt as _},
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -71,7 +72,8 @@ fn make(
     if files.exists(to) {
         return Err(taken(to));
     }
-    let partial = Partial::beside(to, options)?;
+    let mode = from.connection.path().map_or(0o600, |store| crate::location::mode(Path::new(store)));
+    let partial = Partial::beside(to, options, mode)?;
     let before = from.snapshot(counts)?;
     copy(&mut from.connection, &partial, bytes_per_second, go_on)?;
     let after = from.snapshot(counts)?;
@@ -217,7 +219,8 @@ pub(super) struct Partial {
 }
 
 impl Partial {
-    pub(super) fn beside(to: &Path, options: &Options) -> Result<Self, StoreError> {
+    /// Among the system's files it is made at once, with this mode, which SQLite leaves as it is.
+    pub(super) fn beside(to: &Path, options: &Options, mode: u32) -> Result<Self, StoreError> {
         let mut name = to.as_os_str().to_owned();
         if options.vfs.is_none() {
             let directory = files::directory_of(to);
@@ -233,6 +236,13 @@ impl Partial {
         let partial = Self { path: PathBuf::from(name), files: options.files() };
         // Left by a process of this number that is gone.
         partial.remove().map_err(|error| io_error(&partial.path, &error))?;
+        if options.vfs.is_none() {
+            let made = File::options().write(true).create_new(true).mode(mode).open(&partial.path);
+            made.map_err(|error| match error.kind() {
+                ErrorKind::StorageFull => io_error(to, &error),
+                _ => StoreError::NotAStore(format!("{} cannot be written: {error}; check its directory", to.display())),
+            })?;
+        }
         Ok(partial)
     }
 

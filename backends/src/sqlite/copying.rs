@@ -7,7 +7,7 @@ use dacapo_core::{
     store::{Commit, Completion, Reader, Store as _, StoreError},
 };
 
-use super::{ChainHead, Options, Snapshot, SqliteReader, Unnamed, chain, error};
+use super::{ChainHead, Options, Place, Snapshot, SqliteReader, Unnamed, chain, error};
 use crate::copy::{Frozen, Source, Unfinished};
 
 /// Holds the pages that one large commit changes.
@@ -16,6 +16,7 @@ const CACHE_KIB: u32 = 128 << 10;
 /// One read transaction lasts as long as the source. Meanwhile the write-ahead log of a bus cannot be emptied.
 pub(crate) fn source(path: &Path) -> Result<Source, StoreError> {
     let mut reader = SqliteReader::open_read_only(path)?;
+    reader.has_its_values()?;
     let head = {
         let mut db = reader.db.lock();
         db.connection.execute_batch("BEGIN").map_err(error::map)?;
@@ -31,6 +32,21 @@ fn head(snapshot: &mut Snapshot<'_>) -> Result<ChainHead, StoreError> {
     Ok(ChainHead { position, hash: chain::end(snapshot.connection, position)? })
 }
 
+impl SqliteReader {
+    /// Its file; none in memory.
+    pub(crate) fn path(&self) -> Option<&Path> {
+        match &self.place {
+            Place::Memory => None,
+            Place::File { path, .. } => Some(path),
+        }
+    }
+
+    /// Refuses a backup whose personal values are in a file of their own.
+    pub(crate) fn has_its_values(&self) -> Result<(), StoreError> {
+        self.path().map_or(Ok(()), |path| super::personal::backup::has_its_values(&self.db.lock().connection, path))
+    }
+}
+
 impl Frozen for SqliteReader {
     fn reader(&mut self) -> &mut dyn Reader {
         self
@@ -41,8 +57,8 @@ impl Frozen for SqliteReader {
     }
 }
 
-pub(crate) fn target(to: &Path, term: Term) -> Result<Unnamed, StoreError> {
-    Unnamed::begin(to, &Options { writer_cache_kib: CACHE_KIB, ..Options::default() }, term)
+pub(crate) fn target(to: &Path, term: Term, mode: u32) -> Result<Unnamed, StoreError> {
+    Unnamed::begin(to, &Options { writer_cache_kib: CACHE_KIB, ..Options::default() }, term, mode)
 }
 
 impl Unfinished for Unnamed {

@@ -4,10 +4,12 @@
 //! brings this as well, over the same files.
 
 use std::{
+    ffi::OsStr,
     fmt,
     fs::{self, File, OpenOptions, TryLockError},
     io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _},
-    os::unix::fs::MetadataExt as _,
+    os::unix::ffi::OsStrExt as _,
+    os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown},
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -15,6 +17,7 @@ use std::{
 
 use dacapo_core::{hooks::Clock as _, store::GoOn};
 
+use super::wal::spare::BESIDE;
 use crate::clock::SystemClock;
 
 /// Steps of SQLite's machine between two looks at the clock, and at whether the copy is still wanted. They copy some
@@ -237,9 +240,27 @@ pub(super) fn resolved(path: &Path) -> PathBuf {
     path
 }
 
-/// Opens a file to write to, and makes it if there is none.
+/// Opens a file to write to, and makes it if there is none. One that belongs to a store gets that store's owner, and is
+/// open to nobody else than the store is.
 fn made(path: &Path) -> io::Result<File> {
-    OpenOptions::new().write(true).create(true).truncate(false).open(path)
+    let name = path.as_os_str().as_bytes();
+    let store = BESIDE.iter().chain(&[".forgotten"]).find_map(|ending| name.strip_suffix(ending.as_bytes()));
+    let store = store.and_then(|store| fs::metadata(OsStr::from_bytes(store)).ok());
+    let (mode, is_new) = (store.as_ref().map_or(0o666, |store| store.mode() & 0o666 | 0o600), !path.exists());
+    let file = OpenOptions::new().write(true).create(true).truncate(false).mode(mode).open(path)?;
+    if let Some(store) = store {
+        restrict(&file, mode);
+        // Only root can, and only root needs to.
+        let _ = is_new.then(|| fchown(&file, Some(store.uid()), Some(store.gid())));
+    }
+    Ok(file)
+}
+
+/// Takes from a plain file the rights that this mode does not have, if it is this user's.
+pub(crate) fn restrict(file: &File, mode: u32) {
+    if let Some(own) = file.metadata().ok().filter(|own| own.is_file() && own.mode() & 0o666 & !mode != 0) {
+        let _ = file.set_permissions(fs::Permissions::from_mode(own.mode() & mode));
+    }
 }
 
 /// Makes the directory entries beside a file durable.

@@ -108,6 +108,8 @@ pub enum Synchronous {
     Off,
 }
 
+pub(crate) use files::restrict;
+
 /// How a file is opened.
 #[derive(Debug, Clone)]
 pub struct Options {
@@ -304,9 +306,13 @@ impl SqliteStore {
 
     /// The same with other settings.
     pub fn open_with(path: impl AsRef<Path>, options: Options) -> Result<Self, StoreError> {
-        let path = resolved(path.as_ref(), &options);
+        Self::open_file(path.as_ref(), options, false)
+    }
+
+    fn open_file(path: &Path, options: Options, takes_backup: bool) -> Result<Self, StoreError> {
+        let path = resolved(path, &options);
         let spare = Spare::of(&path, options.files());
-        let mut connection = open::writer(&path, &options, &spare)?;
+        let mut connection = open::writer(&path, &options, &spare, takes_backup)?;
         let mark = (options.synchronous != Synchronous::Off).then(|| spare.mark().clone());
         let log = LogLength::watch(&mut connection, options.checkpoint_pages, mark)?;
         let ids = Arc::new(Ids::new(options.ids_kib));

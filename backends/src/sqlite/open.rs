@@ -31,9 +31,14 @@ use super::{
 /// Statements that a connection keeps compiled: all that this store ever uses.
 const STATEMENTS_MAX: usize = 128;
 
-/// Opens the connection that writes, making a new store where there is none.
-pub(super) fn writer(path: &Path, options: &Options, spare: &Spare) -> Result<Connection, StoreError> {
-    open_writer(path, options, spare).map_err(|error| told_of(path, error))
+/// Opens the connection that writes, making a new store where there is none. Only a restore `takes_backup`.
+pub(super) fn writer(
+    path: &Path,
+    options: &Options,
+    spare: &Spare,
+    takes_backup: bool,
+) -> Result<Connection, StoreError> {
+    open_writer(path, options, spare, takes_backup).map_err(|error| told_of(path, error))
 }
 
 /// Opens another connection to a store that this process has open.
@@ -46,7 +51,7 @@ pub(super) fn existing_reader(path: &Path, options: &Options) -> Result<(Connect
     open_existing_reader(path, options).map_err(|error| told_of(path, error))
 }
 
-fn open_writer(path: &Path, options: &Options, spare: &Spare) -> Result<Connection, StoreError> {
+fn open_writer(path: &Path, options: &Options, spare: &Spare, takes_backup: bool) -> Result<Connection, StoreError> {
     let on_files = options.vfs.is_none();
     if on_files {
         refuse_other_files(path)?;
@@ -64,6 +69,9 @@ fn open_writer(path: &Path, options: &Options, spare: &Spare) -> Result<Connecti
     let marks = marks(&connection, path)?;
     if let Marks::Store { version } = marks {
         refuse_newer(path, version)?;
+        if version >= PERSONAL && !takes_backup {
+            super::personal::backup::has_its_values(&connection, path)?;
+        }
     }
     set_up_writer(&connection, options)?;
     if let Some(alone) = alone {

@@ -301,7 +301,7 @@ impl Restoring {
     fn open(&self, backup: &Path, how: &RestoreOptions) -> Result<SqliteStore, StoreError> {
         let checked = || {
             let options = Options { check_kib_max: 0, alone: true, ..Options::default() };
-            let store = SqliteStore::open_with(&self.path, options)?;
+            let store = SqliteStore::open_file(&self.path, options, true)?;
             move_values_in(&store.db.lock().connection, backup, how)?;
             store.check()?;
             if let Some(altered) = store.db.lock().verify_chain(None)?.altered {

@@ -32,8 +32,8 @@ struct Companions {
 }
 
 impl Unnamed {
-    /// Its first bus gets a later term than this one.
-    pub(crate) fn begin(to: &Path, options: &Options, term: Term) -> Result<Self, StoreError> {
+    /// Its first bus gets a later term than this one, and its file this mode.
+    pub(crate) fn begin(to: &Path, options: &Options, term: Term, mode: u32) -> Result<Self, StoreError> {
         if options.vfs.is_none() {
             check_name(to)
                 .map_err(|error| StoreError::NotAStore(error.to_string().replace(" backup", " new store")))?;
@@ -44,7 +44,7 @@ impl Unnamed {
                 "{left} is left from another store of that name; use another name"
             )));
         }
-        let partial = Partial::beside(to, options)?;
+        let partial = Partial::beside(to, options, mode)?;
         let companions = Companions { store: partial.path.clone(), options: options.clone() };
         companions.remove()?;
         let store =
@@ -67,6 +67,10 @@ impl Unnamed {
         companions.remove()?;
         let checked = check(SqliteReader::open_read_only_with(&partial.path, &companions.options)?)?;
         if let Some(forgotten) = forgotten.filter(|_| !files.exists(&place)) {
+            // The store does not have its name yet, by which the list would get its mode.
+            if companions.options.vfs.is_none() {
+                crate::location::create_like(&partial.path, &place).map_err(|error| io_error(&place, &error))?;
+            }
             files.overwrite(&place, &forgotten).map_err(|error| io_error(&place, &error))?;
         }
         files.sync(&partial.path).map_err(|error| io_error(&to, &error))?;

@@ -31,7 +31,11 @@ pub(super) fn findings(address: &Address, settings: &Settings) -> anyhow::Result
     if primaries.is_empty() {
         return Ok(findings);
     }
+    let lacking = runtime.block_on(Postgres::lacking_rights(address));
+    let may_serve = lacking.as_ref().is_ok_and(Vec::is_empty);
+    findings.push(lacking.map_or_else(|error| failed("rights", error), |lacking| rights(&lacking)));
     match runtime.block_on(Postgres::find(address)) {
+        Ok(None) if !may_serve => {}
         Err(error) => findings.push(failed("store", error)),
         Ok(None) => {
             let sentence = format!("the log {:?} does not exist yet; `serve` will create it", address.log());
@@ -43,6 +47,14 @@ pub(super) fn findings(address: &Address, settings: &Settings) -> anyhow::Result
         }
     }
     Ok(findings)
+}
+
+fn rights(lacking: &[String]) -> Finding {
+    if lacking.is_empty() {
+        return Finding::new("rights", Health::Good, "this user may run a bus here");
+    }
+    let sentence = format!("this user cannot run a bus, and needs {}; see docs/POSTGRES.md", lacking.join(", "));
+    Finding::new("rights", Health::Bad, sentence)
 }
 
 fn failed(check: &'static str, error: StoreError) -> Finding {
@@ -89,6 +101,13 @@ fn replication(replication: &Replication, allows_risk: bool) -> Finding {
 }
 
 async fn plans(postgres: &Postgres) -> Result<Finding, StoreError> {
+    if !postgres.has_current_functions() {
+        return Ok(Finding::new(
+            "plans",
+            Health::Good,
+            "its functions are of an older Dacapo; `serve` will replace them",
+        ));
+    }
     let reads = postgres.whole_table_reads().await?;
     if reads.is_empty() {
         return Ok(Finding::new("plans", Health::Good, "every statement goes through an index"));

@@ -1,8 +1,12 @@
 //! The store: whether it is undamaged, and whether only its owner may use it.
 
-use std::{fs, os::unix::fs::MetadataExt as _, path::PathBuf};
+use std::{
+    fs,
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+};
 
-use dacapo_backends::SqliteReader;
+use dacapo_backends::{SqliteReader, personal::list};
 use rustix::fs::{Access, access};
 
 use super::{Finding, Health, disk::directory};
@@ -66,6 +70,16 @@ pub(super) fn permissions(settings: &Settings) -> Finding {
         && access(db, Access::READ_OK | Access::WRITE_OK).is_err()
     {
         let sentence = format!("this user may not read and write {}; change its owner", db.display());
+        return Finding::new("permissions", Health::Bad, sentence);
+    }
+    // It may be a link to a disk that is not there.
+    if let Some(list) = settings.db.as_deref().map(list::beside).filter(|list| list.symlink_metadata().is_ok())
+        && (list.is_dir() || access(&list, Access::READ_OK | Access::WRITE_OK).is_err())
+        && !fs::read_link(&list)
+            .is_ok_and(|to| !list.exists() && list.with_file_name(to).parent().is_some_and(Path::is_dir))
+    {
+        let sentence =
+            format!("the list of the forgotten, {}, cannot be written; check it and its disk", list.display());
         return Finding::new("permissions", Health::Bad, sentence);
     }
     let secret: Vec<&PathBuf> = settings.db.iter().chain(settings.tls.as_ref().map(|(_, key)| key)).collect();

@@ -45,7 +45,7 @@ pub(crate) struct ForgetArguments {
     /// Only search: tell how many values would be deleted, and where they would stay in clear
     #[arg(long, conflicts_with_all = ["no_search", "lift", "list"])]
     dry_run: bool,
-    /// Do not search, which reads the whole log
+    /// Do not search, which reads the whole log; copies that only the search finds then stay
     #[arg(long)]
     no_search: bool,
     /// Store new values of these persons again; the forgotten ones stay forgotten
@@ -97,6 +97,9 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
     if arguments.dry_run {
         return Ok(Exit::Passed);
     }
+    for copies in found.iter().flat_map(Findings::forgetting_copies) {
+        target.commit(copies)?;
+    }
     let outcome = target.commit(Change::Forgotten(persons.clone()))?;
     terminal.object(
         "forgotten",
@@ -107,6 +110,10 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
     terminal.line(format_args!("{} {who}{but}", good("forgotten  ")));
     for place in &outcome.not_reached {
         terminal.line(format_args!("{} {place}", strong("not reached")));
+    }
+    if arguments.no_search {
+        let copies = "copies in calls, kept answers and errors that only the search finds";
+        terminal.line(format_args!("{} {copies}", strong("not reached")));
     }
     Ok(Exit::Passed)
 }
@@ -120,7 +127,10 @@ fn tell(terminal: &Terminal, found: &Findings) {
     terminal.object("found", found);
     let places = found.places.len() as u64 + found.more_places;
     let (values, all) = (count(found.values, "value", "values"), count(places, "place", "places"));
-    terminal.line(format_args!("{} {values} to delete, and {all} in clear", strong("found      ")));
+    let copies = Some(found.copies.len() as u64).filter(|copies| *copies > 0);
+    let copies =
+        copies.map(|copies| format!(" and {}", count(copies, "further copy", "further copies"))).unwrap_or_default();
+    terminal.line(format_args!("{} {values}{copies} to delete, and {all} in clear", strong("found      ")));
     for Place { position, event_type, within, person, field, .. } in found.places.iter().take(PLACES_SHOWN) {
         terminal
             .line(format_args!("{} {field} of {person}: {event_type} at {position}, in {within}", bad("in clear   ")));

@@ -3,6 +3,7 @@
 use std::{
     fs::File,
     io::Write as _,
+    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
 };
 
@@ -62,7 +63,7 @@ enum Log {
 impl Target {
     pub(super) fn of(arguments: &TargetArguments) -> anyhow::Result<Self> {
         let log = match &arguments.db {
-            Some(path) if path.to_string_lossy().contains("://") => {
+            Some(path) if dacapo_backends::location::is_address(path) => {
                 return Err(Usage::error(
                     "--db takes a file here; reach a log in a database through its bus, with --bus",
                 ));
@@ -74,7 +75,8 @@ impl Target {
             }
         };
         let open = |path: &PathBuf| {
-            let opened = File::options().append(true).create(true).open(path);
+            let mode = arguments.db.as_deref().map_or(0o600, dacapo_backends::location::mode);
+            let opened = File::options().append(true).create(true).mode(mode).open(path);
             opened.map_err(|error| Usage::error(format!("cannot write {}: {error}; check the path", path.display())))
         };
         Ok(Self { log, list: arguments.list.as_ref().map(open).transpose()? })
@@ -147,8 +149,9 @@ fn commit_to_file(path: &Path, change: Change) -> anyhow::Result<Outcome> {
     let mut store = SqliteStore::open_with(path, Options { alone: true, ..Options::default() }).map_err(store::told)?;
     Book::read(&mut store)?.check(&change).map_err(Usage::error)?;
     let forgets = matches!(change, Change::Forgotten(_));
-    let position = Some(personal::write(&mut store, [(SystemClock::new().now().wall, change)], "$file")?);
-    let not_reached = match store.clean()? {
+    let written = personal::write(&mut store, [(SystemClock::new().now().wall, change)], "$file");
+    let position = Some(written.map_err(store::told)?);
+    let not_reached = match store.clean().map_err(store::told)? {
         _ if !forgets => Vec::new(),
         Cleaning::Done(places) => [places, vec![NEVER_REACHED.to_owned()]].concat(),
         Cleaning::Waits => {

@@ -57,7 +57,7 @@ impl FromArguments {
         // Another campaign may be reading the same excerpt.
         let unfinished = format!("{file}.{}", std::process::id());
         fs::create_dir_all(DIRECTORY)
-            .and_then(|()| fs::write(&unfinished, text))
+            .and_then(|()| files::write_like(store, Path::new(&unfinished), &text))
             .and_then(|()| fs::rename(&unfinished, &file))
             .with_context(|| format!("cannot write {file}; use a working directory that you may write to"))?;
         let (position, requests, passed_over) =

@@ -249,7 +249,13 @@ impl Values {
     fn take_text(&mut self, text: &str, path: &Path) -> anyhow::Result<()> {
         let table = text
             .parse::<Table>()
-            .map_err(|error| Usage::error(error.to_string()))
+            .map_err(|error| {
+                // The error's own text quotes the line, which may hold a password.
+                let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+                let (line, column) =
+                    (before.split('\n').count(), before.chars().rev().take_while(|it| *it != '\n').count());
+                Usage::error(format!("line {line}, column {}: {}", column + 1, error.message()))
+            })
             .with_context(|| format!("{} is not valid TOML", path.display()))?;
         let origin = Origin::File(path.to_owned());
         for (name, value) in table {

@@ -1,7 +1,6 @@
 //! `dacapo export`: a run or a selection of events as one file.
 
 use std::{
-    fs,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -24,7 +23,7 @@ use super::{declared, record::DIRECTORY};
 use crate::{
     arguments::{ExportArguments, ThemeName},
     exit::{Exit, Usage},
-    store,
+    files, store,
     terminal::Terminal,
 };
 
@@ -77,7 +76,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ExportArguments) -> anyhow::R
         let log = Log::open(&path).map_err(|error| Usage::error(store::told(error).to_string()))?;
         of_log(terminal, log, arguments, format)?
     };
-    fs::write(&arguments.output, &text).with_context(|| format!("cannot write {}", arguments.output.display()))?;
+    files::write_like(&path, &arguments.output, &text)
+        .with_context(|| format!("cannot write {}", arguments.output.display()))?;
     let file = arguments.output.display().to_string();
     terminal.object("exported", &serde_json::json!({ "file": file, "bytes": text.len() }));
     terminal.line(format_args!("{file}, {} bytes", text.len()));

@@ -28,3 +28,15 @@ fn the_sqlite_store_in_a_file_conforms() {
         Box::new(store) as Box<dyn Store>
     });
 }
+
+#[test]
+fn the_sqlite_store_misses_no_event_when_its_values_are_lost() {
+    let scratch = crate::support::Scratch::new("conformance-lost");
+    let path = scratch.join("bus.db");
+    conformance::check_without_values(Box::new(SqliteStore::open(&path).expect("can be made")), &mut || {
+        let behind_its_back = rusqlite::Connection::open(&path).expect("opens");
+        behind_its_back
+            .execute("UPDATE personal_values SET salted = zeroblob(length(salted))", [])
+            .expect("can be written");
+    });
+}

@@ -84,7 +84,7 @@ impl Bus {
         let origin = Origin {
             service: Some(service),
             cause: Some((first.event.id.clone(), first.event.correlation.clone())),
-            attributes: first.event.attributes.clone(),
+            handled: Some(std::sync::Arc::clone(&first.event)),
             is_bus: false,
         };
         let (epoch, attempt) = (token.epoch, token.attempt);

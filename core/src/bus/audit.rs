@@ -39,7 +39,7 @@ impl Bus {
     }
 
     pub(super) fn judge_audit(&mut self, conn: ConnId, publish: &Publish, facts: &Facts) {
-        let origin = Origin { service: None, cause: None, attributes: Attributes::default(), is_bus: true };
+        let origin = Origin { service: None, cause: None, handled: None, is_bus: true };
         let answer = match self.admit_batch(&publish.events, &publish.guards, facts, &origin) {
             Outcome::Accepted(produced) | Outcome::Known(produced) => match produced.first() {
                 Some(event) => AdminAnswer::Done(event.position),

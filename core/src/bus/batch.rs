@@ -39,8 +39,8 @@ pub(super) struct Origin<'a> {
     pub(super) service: Option<&'a ServiceName>,
     /// The event whose handling produced it.
     pub(super) cause: Option<(EventId, CorrelationId)>,
-    /// That event's attributes: its trace goes on.
-    pub(super) attributes: Attributes,
+    /// That event: its trace goes on, and its personal values may be in the batch.
+    pub(super) handled: Option<Arc<Event>>,
     /// The bus itself, to which reserved names belong.
     pub(super) is_bus: bool,
 }
@@ -93,6 +93,9 @@ impl Bus {
         if let Some((event, flaw)) = events.iter().find_map(|event| Some((event, event.data.flaw()?))) {
             return Outcome::Refused(Refusal::DataTooDeep, format!("the data of {} {flaw}", event.id));
         }
+        if let Some((event, flaw)) = events.iter().find_map(|event| Some((event, self.personal.book.flaw_of(event)?))) {
+            return Outcome::Refused(Refusal::DataTooDeep, format!("{} cannot be stored: {flaw}", event.id));
+        }
         for guard in guards {
             let head = self.head_of(&guard.key, facts);
             if head.version != guard.version {
@@ -102,7 +105,7 @@ impl Bus {
         // The heads as the batch's own events move them.
         let mut heads: BTreeMap<&Key, KeyHead> = BTreeMap::new();
         let mut accepted = Vec::with_capacity(events.len());
-        let mut position = self.knowledge.position;
+        let (mut position, none) = (self.knowledge.position, Attributes::default());
         for (event, (source, correlation, causation)) in events.iter().zip(settled) {
             let head = heads.remove(&event.key).unwrap_or_else(|| self.head_of(&event.key, facts));
             if matches!(event.expectation, Expectation::Version(version) if version != head.version) {
@@ -128,7 +131,10 @@ impl Bus {
                 time: self.now.wall,
                 source,
                 data: event.data.plain(),
-                attributes: event.attributes.clone().caused_by(&origin.attributes),
+                attributes: event
+                    .attributes
+                    .clone()
+                    .caused_by(origin.handled.as_ref().map_or(&none, |it| &it.attributes)),
             });
             let before = Arc::clone(&head.by_type);
             let head = head.advanced(&event);
@@ -136,7 +142,7 @@ impl Bus {
             let key = &events[accepted.len() - 1].key;
             heads.insert(key, head);
         }
-        self.separate(accepted.iter_mut().map(|(event, ..)| event), facts);
+        self.separate(accepted.iter_mut().map(|(event, ..)| event), origin.handled.as_ref(), facts);
         Outcome::Accepted(accepted.into_iter().map(|(event, before, head)| self.append(event, before, head)).collect())
     }
 
@@ -327,7 +333,7 @@ impl Bus {
                 }
                 facts.heads.insert(event.key.clone(), self.head_of(&event.key, &Facts::default()));
             }
-            let origin = Origin { service: Some(&service), cause, attributes: Attributes::default(), is_bus: false };
+            let origin = Origin { service: Some(&service), cause, handled: None, is_bus: false };
             self.admit_batch(&events, &[], &facts, &origin);
         }
     }

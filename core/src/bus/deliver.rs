@@ -13,7 +13,7 @@ use crate::{
     marks::bus as marks,
     names::{InstanceName, Key, Position, ServiceName, Version},
     planted::Bug,
-    store::{Completion, Ended, LaneChange},
+    store::{Completion, Ended},
     time::Timestamp,
     wire::{Deliver, Fenced, FromBus, Produced, Token},
 };
@@ -468,7 +468,7 @@ impl Bus {
         } else {
             if listed && let Some(lane) = self.lane_mut(name, key) {
                 let record = lane.record(name, key);
-                self.gather.commit.lanes.push(LaneChange::Put(record));
+                self.put_lane(record);
             }
             self.enqueue(name, key);
         }

@@ -285,7 +285,8 @@ impl Bus {
                 service.outstanding.remove(&pending.event.position);
             }
         }
-        self.gather.commit.lanes.push(LaneChange::Put(lane.record(name, key)));
+        let record = lane.record(name, key);
+        self.put_lane(record);
     }
 
     /// A lane has nothing left to do: its owner is remembered, the rest is forgotten.

@@ -4,14 +4,17 @@
 
 use std::sync::Arc;
 
-use super::{Bus, ConnId, batch::Facts, deliver::Lost, reads::Purpose};
+use super::{Bus, ConnId, batch::Facts, deliver::Lost, moves::UNMATCHED, reads::Purpose};
 use crate::{
     event::{Event, NewEvent, Refusal},
     names::{Key, Version},
     personal::{self, Book, Change, NOTICE, Rule, Salts},
-    store::{Page, Read},
+    store::{LaneChange, LaneRecord, Page, Read},
     wire::{Events, Fenced, FromBus},
 };
+
+/// Stands for the reason of a parked lane where forgetting could not reach it.
+const REASON_ELSEWHERE: &str = "the reason may be personal, so only its event has it: dacapo events 'type:$Parked'";
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Personal {
@@ -67,8 +70,21 @@ impl Bus {
         self.personal.book.check(&change).map(|()| true).map_err(|why| (Refusal::Reserved, why))
     }
 
-    /// Moves the personal fields out of a batch that is accepted.
-    pub(super) fn separate<'a>(&mut self, batch: impl Iterator<Item = &'a mut Arc<Event>>, facts: &Facts) {
+    /// Puts a lane on the durable list.
+    pub(super) fn put_lane(&mut self, mut record: LaneRecord) {
+        if !self.personal.book.is_empty() {
+            record.parked.iter_mut().for_each(hide_reason);
+        }
+        self.gather.commit.lanes.push(LaneChange::Put(record));
+    }
+
+    /// Moves the personal fields out of a batch that is accepted, and that may come of handling an event.
+    pub(super) fn separate<'a>(
+        &mut self,
+        batch: impl Iterator<Item = &'a mut Arc<Event>>,
+        handled: Option<&Arc<Event>>,
+        facts: &Facts,
+    ) {
         let book = &self.personal.book;
         if book.is_empty() {
             return;
@@ -76,7 +92,7 @@ impl Bus {
         // The keys that it writes or has read.
         let has_values = |key: &Key| self.head_of(key, facts).by_type.iter().any(|(of, _)| book.declares(of));
         let persons = facts.heads.keys().filter(|key| book.is_person(key) || has_values(key)).cloned().collect();
-        book.separate(batch, persons, &mut self.personal.salts);
+        book.separate(batch, persons, handled, &mut self.personal.salts);
     }
 
     /// Takes in the event that was appended last, if it changes the book.
@@ -130,6 +146,7 @@ impl Bus {
         let (mut lanes, mut fenced) = (Vec::new(), Vec::new());
         for (name, service) in &mut self.services {
             for (key, lane) in &mut service.lanes {
+                lane.parked.iter_mut().for_each(hide_reason);
                 let mut showed = false;
                 for (index, pending) in lane.pending.iter_mut().enumerate() {
                     showed |= hide(book, &mut pending.event) && index < lane.open.len();
@@ -154,6 +171,11 @@ impl Bus {
             self.send(conn, Fenced { position, token, reason });
         }
     }
+}
+
+/// A move knows the lanes that it has parked by how their reasons begin.
+fn hide_reason(reason: &mut String) {
+    *reason = [if reason.starts_with(UNMATCHED) { UNMATCHED } else { "" }, REASON_ELSEWHERE].concat();
 }
 
 /// Says whether there was something to hide.

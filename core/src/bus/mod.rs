@@ -441,7 +441,7 @@ impl Bus {
             None => (None, CorrelationId::from(&id)),
         };
         let head = self.services.existing(name).map(|service| service.head.clone()).unwrap_or_default();
-        let event = Arc::new(Event {
+        let mut event = Arc::new(Event {
             position: self.knowledge.position.next(),
             id,
             event_type: EventType::of(event_type),
@@ -454,6 +454,7 @@ impl Bus {
             data: Data::of(data),
             attributes: crate::Attributes::default(),
         });
+        self.separate([&mut event].into_iter(), None, &batch::Facts::default());
         let before = Arc::clone(&head.by_type);
         let head = head.advanced(&event);
         if let Some(service) = self.services.existing_mut(name) {

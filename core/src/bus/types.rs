@@ -22,7 +22,7 @@ use crate::{
     limits::TYPES_PER_SERVICE_MAX,
     marks::bus as marks,
     names::{EventType, Key, Position, ServiceName, TokenName, Version},
-    store::{LaneChange, Page, Read, Taken, service_key},
+    store::{Page, Read, Taken, service_key},
     wire::{ErrorCode, Hello, RECOVERING, Start},
 };
 
@@ -202,6 +202,7 @@ impl Bus {
         let Some(service) = self.services.existing_mut(name) else { return };
         service.types = types;
         service.lanes.retain(|_, lane| lane.listed);
+        let mut records = Vec::new();
         for (key, lane) in &mut service.lanes {
             let parked = lane.parked.take();
             let next_version = match (rewinds, lane.pending.front()) {
@@ -212,8 +213,12 @@ impl Bus {
             // Another event may be the first now, and it has not failed.
             let failures = if parked.is_some() { lane.failures } else { 0 };
             *lane = Lane { next_version, failures, parked, listed: true, spilled: true, ..Lane::default() };
-            self.gather.commit.lanes.push(LaneChange::Put(lane.record(name, key)));
+            records.push(lane.record(name, key));
         }
+        for record in records {
+            self.put_lane(record);
+        }
+        let Some(service) = self.services.existing_mut(name) else { return };
         service.idle.clear();
         service.unowned.clear();
         service.suspects.clear();

@@ -5,18 +5,14 @@ use std::{
     sync::Arc,
 };
 
-use super::{Change, Rule, Salts, fields, parts};
+use super::{Change, Rule, Salts, copies, fields, parts};
 use crate::{
     bookkeeping::REQUEST_ANSWERED,
-    event::Event,
+    event::{Event, NewEvent},
     limits::{FORGOTTEN_PERSONS_MAX, PERSONAL_RULES_MAX},
     names::{EventType, Key, Position, Version},
     store::{Query, Reader, StoreError},
 };
-
-/// The fields of a kept answer that may repeat personal values, or are a digest of them.
-pub(super) const OF_ANSWERS: &[&str] =
-    &["hash", "body", "request.parameters", "request.body", "request.caller", "request.key"];
 
 /// Which fields are personal, and who is forgotten.
 #[derive(Debug, Clone, Default)]
@@ -127,7 +123,8 @@ impl Book {
 
     /// The persons whose new values are not stored.
     pub fn forgotten(&self) -> impl Iterator<Item = &Key> {
-        self.persons.iter().filter(|(_, forgotten)| !forgotten.is_lifted).map(|(person, _)| person)
+        let persons = self.persons.iter().filter(|(_, forgotten)| !forgotten.is_lifted).map(|(person, _)| person);
+        persons.filter(|person| !copies::is_handle(person))
     }
 
     /// The latest event that forgot somebody.
@@ -145,39 +142,62 @@ impl Book {
     /// Moves the personal fields out of events that follow each other in a log.
     pub fn separate_all(&self, events: &mut [Arc<Event>], salts: &mut Salts) {
         for batch in events.chunk_by_mut(|one, next| one.correlation == next.correlation) {
-            self.separate(batch, BTreeSet::new(), salts);
+            self.separate(batch, BTreeSet::new(), None, salts);
         }
     }
 
-    /// The same for one batch. A kept answer is about all persons of its batch, and about these.
+    /// The same for one batch, which may come of handling an event. A kept answer is about all persons of its batch, and
+    /// about these; another copy is about those whose values it has from the batch or that event.
     pub(crate) fn separate<'a>(
         &self,
         batch: impl IntoIterator<Item = &'a mut Arc<Event>>,
         mut persons: BTreeSet<Key>,
+        handled: Option<&Arc<Event>>,
         salts: &mut Salts,
     ) {
+        let mut sources = Vec::from_iter(handled.cloned());
         for event in batch {
             let mut wanted = self.fields_of(event);
             persons.extend(wanted.iter().flat_map(|(_, about)| about).cloned());
             persons.extend(self.is_person(&event.key).then(|| event.key.clone()));
-            if event.event_type.as_str() == REQUEST_ANSWERED {
-                persons.extend(keys_read(event).filter(|key| self.is_person(key)));
-                if persons.is_empty() {
-                    continue;
-                }
-                wanted.extend(OF_ANSWERS.iter().map(|field| (*field, persons.iter().cloned().collect())));
+            for (fields, handle) in copies::of(event) {
+                let mut about = if event.event_type.as_str() == REQUEST_ANSWERED {
+                    &persons | &self.persons_of_request(event)
+                } else {
+                    copies::persons_in(event, fields[0], sources.iter().map(|source| &**source))
+                };
+                about.insert(handle);
+                wanted.extend(fields.iter().map(|field| (*field, about.iter().cloned().collect())));
             }
             if !wanted.is_empty()
                 && let Some(separated) = parts::separated(event, &wanted, salts)
             {
                 *event = Arc::new(self.hidden(&separated).unwrap_or(separated));
+                sources.push(Arc::clone(event));
             }
         }
     }
 
+    /// Those whom a kept request names, who sent it, or whose keys it has read. Any key that it has read may be a person
+    /// if it has a personal field and names nobody for it.
+    pub(super) fn persons_of_request(&self, answer: &Event) -> BTreeSet<Key> {
+        let likenesses = copies::likenesses(answer, self.rules());
+        let is_unnamed = likenesses.iter().any(|it| it.persons.is_empty() && !it.fields.is_empty());
+        let caller = fields::get(answer.data.as_str(), "request.caller").and_then(|it| serde_json::from_str(it).ok());
+        let read = keys_read(answer).chain(caller).filter(|key| is_unnamed || self.is_person(key));
+        likenesses.into_iter().flat_map(|it| it.persons).chain(read).collect()
+    }
+
+    /// Says why an event cannot be stored: it has personal fields, and who they are about cannot be read.
+    pub(crate) fn flaw_of(&self, event: &NewEvent) -> Option<String> {
+        let (data, rules) = (event.data.as_str(), self.rules().filter(|rule| rule.event_type == event.event_type));
+        let mut rules = rules.filter(|rule| rule.fields.iter().any(|field| fields::find(data, field).is_some()));
+        rules.find_map(|rule| rule.named_in(data).err())
+    }
+
     /// Whether a key is named like the persons of some rule.
     pub(crate) fn is_person(&self, key: &Key) -> bool {
-        let mut kinds = self.rules().filter_map(Rule::kind);
+        let mut kinds = self.rules().flat_map(Rule::kinds);
         kinds.any(|kind| key.as_str().strip_prefix(kind).is_some_and(|rest| rest.starts_with('-')))
     }
 

@@ -6,7 +6,7 @@ use super::{KEY, fields};
 use crate::{
     bookkeeping::REQUEST_ANSWERED,
     event::{Data, Event, Expectation, NewEvent},
-    limits::{PERSONAL_FIELD_BYTES_MAX, PERSONAL_FIELDS_MAX, PERSONS_AT_ONCE_MAX},
+    limits::{PERSONAL_FIELD_BYTES_MAX, PERSONAL_FIELDS_MAX, PERSONS_AT_ONCE_MAX, PERSONS_OF_EVENT_MAX},
     names::{EventType, Key},
     store::SystemEvent,
 };
@@ -42,7 +42,8 @@ impl Rule {
         Self { event_type, fields: fields.into_iter().map(Into::into).collect(), about: None }
     }
 
-    /// They are about the person whom this field names: with `"user": 7` that is `user-7`, also known as `7`.
+    /// They are about the person whom this field names: with `"user": 7` that is `user-7`, also known as `7`. The field
+    /// may hold a list of persons, or an object with an `id`.
     #[must_use]
     pub fn about(self, field: impl Into<String>) -> Self {
         Self { about: Some(field.into()), ..self }
@@ -90,24 +91,54 @@ impl Rule {
         }
     }
 
-    /// How the keys of its persons begin: `user` for the fields `user`, `user_id`, `userId` and `user.id`.
-    pub(super) fn kind(&self) -> Option<&str> {
-        let about = self.about.as_deref()?;
-        ["_id", "Id", ".id"].into_iter().find_map(|ending| about.strip_suffix(ending)).or(Some(about))
+    /// How the keys of its persons begin: `user` for the fields `user`, `users`, `user_id`, `userIds`, `user.id` and
+    /// `order.user`; and what is left of the field without such an ending.
+    pub(super) fn kinds(&self) -> Vec<&str> {
+        let Some(about) = self.about.as_deref() else { return Vec::new() };
+        let endings = ["_id", "Id", ".id", "_ids", "Ids"];
+        let whole = endings.into_iter().find_map(|ending| about.strip_suffix(ending)).unwrap_or(about);
+        let last = whole.rsplit('.').next().unwrap_or(whole);
+        let mut kinds = vec![whole, last, last.strip_suffix('s').unwrap_or(last)];
+        kinds.dedup();
+        kinds
     }
 
-    /// The names of the person whom this event is about.
+    /// The names of the persons whom this event is about.
     pub(super) fn persons(&self, event: &Event) -> Vec<Key> {
-        let text = event.data.as_str();
-        let named = || {
-            let (value, prefix) = (fields::get(text, self.about.as_ref()?)?, format!("{}-", self.kind()?));
-            let is_number = value.starts_with(|first: char| first.is_ascii_digit() || first == '-');
-            let id: String =
-                if is_number { value.trim_end_matches(".0").to_owned() } else { serde_json::from_str(value).ok()? };
-            let long = Key::new(format!("{prefix}{id}")).ok().filter(|_| !id.starts_with(&prefix));
-            Some(long.into_iter().chain([Key::new(id).ok()?]).collect())
+        let named = self.named_in(event.data.as_str()).ok().filter(|named| !named.is_empty());
+        named.unwrap_or_else(|| vec![event.key.clone()])
+    }
+
+    /// The names of the persons in the field `about` of some data. The error says why its value names nobody.
+    pub(super) fn named_in(&self, data: &str) -> Result<Vec<Key>, String> {
+        let Some(about) = self.about.as_ref().filter(|_| data.starts_with(['{', '['])) else { return Ok(Vec::new()) };
+        let wrong = || {
+            format!(
+                "its field {about} has to name whose personal fields it has; give a text or a number that can be a key, \
+                 an object with such an id, or a list of up to {PERSONS_OF_EVENT_MAX} of them"
+            )
         };
-        named().unwrap_or_else(|| vec![event.key.clone()])
+        let (values, kinds, mut names) = (fields::all(data, about), self.kinds(), Vec::new());
+        if values.len() > PERSONS_OF_EVENT_MAX {
+            return Err(wrong());
+        }
+        for value in values {
+            let value = if value.starts_with('{') { fields::get(value, "id").ok_or_else(wrong)? } else { value };
+            let is_number = value.starts_with(|first: char| first.is_ascii_digit() || first == '-');
+            let id = if is_number { Ok(value.trim_end_matches(".0").to_owned()) } else { serde_json::from_str(value) };
+            let id: String = id.map_err(|_| wrong())?;
+            if id.is_empty() {
+                continue;
+            }
+            let prefixes = || kinds.iter().map(|kind| format!("{kind}-"));
+            if !prefixes().any(|prefix| id.starts_with(&prefix)) {
+                names.extend(prefixes().filter_map(|prefix| Key::new(prefix + &id).ok()));
+            }
+            names.push(Key::new(id).map_err(|_| wrong())?);
+        }
+        let mut seen = std::collections::BTreeSet::new();
+        names.retain(|name| seen.insert(name.clone()));
+        Ok(names)
     }
 }
 

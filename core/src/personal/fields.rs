@@ -51,6 +51,39 @@ pub(super) fn get<'a>(text: &'a str, field: &str) -> Option<&'a str> {
     descend(text, field, &mut |_| ()).and_then(|(value, is_end)| is_end.then_some(value))
 }
 
+/// The values at the end of a path that may lead through lists. A list at its end counts as its items.
+pub(super) fn all<'a>(text: &'a str, path: &str) -> Vec<&'a str> {
+    if let Some(items) = items(text) {
+        return items.into_iter().flat_map(|item| all(item, path)).collect();
+    }
+    if path.is_empty() {
+        return Vec::from_iter((text != "null").then_some(text));
+    }
+    let members = members(text);
+    let last = |wanted: &str| members.iter().rfind(|(name, _)| name == wanted).map(|(_, value)| value.get());
+    // A member's own name may have a dot.
+    let (value, rest) = match (last(path), path.split_once('.')) {
+        (None, Some((first, rest))) => (last(first), rest),
+        (value, _) => (value, ""),
+    };
+    value.map(|value| all(value, rest)).unwrap_or_default()
+}
+
+/// The objects in a value, at any depth.
+pub(super) fn objects(value: &str) -> Vec<&str> {
+    let within = items(value).unwrap_or_else(|| members(value).into_iter().map(|(_, value)| value.get()).collect());
+    value.starts_with('{').then_some(value).into_iter().chain(within.into_iter().flat_map(objects)).collect()
+}
+
+fn items(value: &str) -> Option<Vec<&str>> {
+    let items: Vec<&RawValue> = value.starts_with('[').then(|| serde_json::from_str(value).ok())??;
+    Some(items.into_iter().map(RawValue::get).collect())
+}
+
+fn members(value: &str) -> Vec<(String, &RawValue)> {
+    serde_json::Deserializer::from_str(value).deserialize_map(Members).unwrap_or_default()
+}
+
 /// The text with `null` in those members on the way to a field that a later member of the same name overrides. No reader
 /// sees them, and they would stay in clear.
 pub(super) fn without_overridden(text: String, field: &str) -> String {

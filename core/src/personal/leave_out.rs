@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{
     Book, STAND_IN,
-    book::OF_ANSWERS,
+    copies::OF_ANSWERS,
     fields::{self, Kind},
 };
 use crate::{

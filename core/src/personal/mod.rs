@@ -15,13 +15,16 @@
 
 mod book;
 mod change;
+mod copies;
 mod fields;
 mod leave_out;
 mod parts;
 mod search;
+mod words;
 
 pub use book::Book;
 pub use change::{Change, Rule};
+pub use copies::is_handle;
 pub use leave_out::LeaveOut;
 pub use parts::{Part, Salts, Value, has_parts, parts, shown, stored, stored_attributes, values, without};
 pub(crate) use parts::{Separated, is_repeated, redacted};

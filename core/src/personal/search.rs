@@ -1,24 +1,27 @@
-//! Searching a log for the places where the values of some persons stand in clear, which forgetting does not reach.
+//! Searching a log for the values of some persons: for Dacapo's own copies of them, which are forgotten with them, and for
+//! the places where they stand in clear, which forgetting does not reach.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Book, KEY, fields, parts};
+use super::{
+    Book, Change, KEY, copies, fields, parts,
+    words::{Readings, Words},
+};
 use crate::{
-    bookkeeping::REQUEST_ANSWERED,
+    bookkeeping::{CALL_REQUESTED, REQUEST_ANSWERED},
     event::Event,
-    json,
-    limits::{PLACES_NAMED_MAX, VALUES_SEARCHED_MAX},
-    names::{EventType, Key, Position},
+    limits::{PERSONS_AT_ONCE_MAX, PLACES_NAMED_MAX, VALUES_SEARCHED_MAX},
+    names::{CorrelationId, EventType, Key, Position},
     store::{Query, QueryPage},
 };
 
-/// Scripts from here on (Thai, Chinese, …) may put no space between words.
-const UNSPACED_FROM: char = '\u{e00}';
+/// A shorter value may stand in a stranger's copy as a word of another meaning.
+const TELLING_BYTES: usize = 6;
 
-/// A value of so many bytes is also found with digits right beside it; a shorter one would be found in ids by chance.
-const DISTINCT_BYTES: usize = 8;
+/// Copies whose fate waits for the end of a search. Further ones stay, and are named.
+const DOUBTFUL_MAX: usize = 100_000;
 
 /// A search in two passes: one gathers the values, one looks for them. Answer [`query`](Self::query) with
 /// [`take`](Self::take) until there is none.
@@ -29,6 +32,12 @@ pub struct Search {
     next: Option<Query>,
     /// Each with its person and field.
     values: BTreeSet<(Words, Key, String)>,
+    /// Those that others have in their declared fields as well, such as the name of a town.
+    shared: BTreeSet<String>,
+    /// Of the events about the persons.
+    correlations: BTreeSet<CorrelationId>,
+    /// Copies that have a value and may be a namesake's: the handle, the value, and the place.
+    doubtful: Vec<(Key, String, Place)>,
     findings: Findings,
 }
 
@@ -46,6 +55,9 @@ pub struct Findings {
     pub more_places: u64,
     /// How many values were beyond the limit, and not looked for.
     pub unsearched: u64,
+    /// The handles of Dacapo's own copies that hold a value, and are not stored as those persons'.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub copies: BTreeSet<Key>,
 }
 
 /// A place where a personal value stands in clear. The value itself is not told.
@@ -72,7 +84,8 @@ impl Search {
         let types: BTreeSet<EventType> = book.rules().map(|rule| rule.event_type.clone()).collect();
         let next = (!types.is_empty()).then(|| Query { types: types.into_iter().collect(), ..Query::default() });
         let findings = Findings { unknown: persons.clone(), ..Findings::default() };
-        Self { book, persons, next, values: BTreeSet::new(), findings }
+        let (values, shared, correlations, doubtful) = Default::default();
+        Self { book, persons, next, values, shared, correlations, doubtful, findings }
     }
 
     /// What to ask the store next.
@@ -89,12 +102,20 @@ impl Search {
         }
         self.next = match page.next {
             Some(_) => Some(Query { cursor: page.next, ..query }),
-            None => (gathers && !self.values.is_empty()).then(Query::default),
+            None => gathers.then(Query::default),
         };
     }
 
     /// What it has found.
-    pub fn findings(self) -> Findings {
+    pub fn findings(mut self) -> Findings {
+        let is_telling = |value: &String| value.len() >= TELLING_BYTES && !self.shared.contains(value);
+        let theirs = self.doubtful.iter().filter(|(_, value, _)| is_telling(value));
+        self.findings.copies.extend(theirs.map(|(handle, ..)| handle.clone()));
+        for (handle, _, place) in self.doubtful {
+            if !self.findings.copies.contains(&handle) {
+                self.findings.note(place);
+            }
+        }
         self.findings
     }
 
@@ -106,8 +127,13 @@ impl Search {
             let Some(person) = about.iter().find(|person| self.persons.contains(*person)) else { continue };
             let Some(range) = fields::find(text, field) else { continue };
             self.findings.unknown.retain(|unknown| !about.contains(unknown));
+            self.correlations.insert(event.correlation.clone());
+            let stays = |part: &parts::Part| part.field == field && part.value().is_some() && !is_theirs(&part.about);
             if stands_in_clear(event, field) {
-                self.findings.note(event, "the data, which is older than the declaration", person, field);
+                self.findings.note(Place::of(event, "the data, which is older than the declaration", person, field));
+            } else if parts::parts(event).iter().any(stays) {
+                let within = format!("a field that was stored as that of {}; forget that, too", event.key);
+                self.findings.note(Place::of(event, &within, person, field));
             }
             for words in fields::leaves(&text[range]).iter().map(|leaf| Words::of(leaf)) {
                 if self.values.len() >= VALUES_SEARCHED_MAX {
@@ -119,23 +145,27 @@ impl Search {
         }
     }
 
-    fn look_into(&mut self, event: &Event) {
-        if event.key.as_str() == KEY {
+    fn look_into(&mut self, whole: &Event) {
+        if whole.key.as_str() == KEY {
             return;
         }
-        let left = parts::without(event, |person| self.persons.contains(person));
-        let mut data = left.as_ref().unwrap_or(event).data.as_str().to_owned();
-        // The first pass has seen their declared fields, and those of others belong to namesakes.
-        for (field, _) in self.book.fields_of(event) {
-            data = fields::replaced(data, field, |_| "0");
+        let left = parts::without(whole, |person| self.persons.contains(person));
+        if left.is_some() {
+            self.findings.unknown.retain(|person| parts::values(whole).all(|value| !value.about.contains(person)));
         }
-        // A kept body is JSON inside of a JSON string.
-        let data = json::unescaped(&json::unescaped(&data)).into_owned();
+        let event = left.as_ref().unwrap_or(whole);
         let within = match event.event_type.as_str() {
             REQUEST_ANSWERED => "a kept request or answer, and the digest and ids that were derived from it",
             "$Parked" | "$Retried" | "$Skipped" => "an error text",
+            name if name.starts_with(CALL_REQUESTED) => "a call to another system",
             _ => "the data, in a field that is not declared",
         };
+        self.look_into_request(event, within);
+        if self.values.is_empty() {
+            return;
+        }
+        let data = self.without_declared(event);
+        let data = self.without_copies(event, data, within);
         let names = [
             (within, data.as_str()),
             ("the key", event.key.as_str()),
@@ -144,23 +174,89 @@ impl Search {
             ("the source", event.source.as_str()),
         ];
         for (within, text) in names.into_iter().chain(event.attributes.iter().map(|(_, text)| ("an attribute", text))) {
-            let words = Words::of(text);
-            for (_, person, field) in self.values.iter().filter(|(value, ..)| words.contain(value)) {
-                self.findings.note(event, within, person, field);
+            let readings = Readings::of(text);
+            for (_, person, field) in self.values.iter().filter(|(value, ..)| readings.contain(value)) {
+                self.findings.note(Place::of(event, within, person, field));
             }
         }
+    }
+
+    /// A refused request may hold values that no declared field ever had.
+    fn look_into_request(&mut self, event: &Event, within: &str) {
+        if event.event_type.as_str() != REQUEST_ANSWERED {
+            return;
+        }
+        let Some(person) = self.book.persons_of_request(event).into_iter().find(|it| self.persons.contains(it)) else {
+            return;
+        };
+        let handle = parts::values(event).flat_map(|value| value.about).find(|key| copies::is_handle(key));
+        for field in copies::likenesses(event, self.book.rules()).into_iter().flat_map(|it| it.fields) {
+            self.findings.unknown.remove(&person);
+            match handle {
+                Some(handle) => drop(self.findings.copies.insert(handle.clone())),
+                None => self.findings.note(Place::of(event, within, &person, field)),
+            }
+        }
+    }
+
+    /// The first pass has seen their declared fields, and those of others belong to namesakes.
+    fn without_declared(&mut self, event: &Event) -> String {
+        let mut data = event.data.as_str().to_owned();
+        for (field, about) in self.book.fields_of(event) {
+            data = fields::replaced(data, field, |value| {
+                if !about.iter().any(|person| self.persons.contains(person)) {
+                    let values = fields::leaves(value).into_iter().map(|leaf| Words::of(&leaf).joined);
+                    self.shared.extend(values.filter(|value| self.values.iter().any(|(own, ..)| own.joined == *value)));
+                }
+                "0"
+            });
+        }
+        data
+    }
+
+    /// Looks into the copies that can be forgotten by their handles.
+    fn without_copies(&mut self, event: &Event, mut data: String, within: &str) -> String {
+        let is_theirs = self.correlations.contains(&event.correlation) || self.persons.contains(&event.key);
+        for part in parts::parts(event) {
+            let Some(handle) = part.about.iter().find(|key| copies::is_handle(key)) else { continue };
+            let readings = Readings::of(part.value().unwrap_or_default());
+            for (value, person, field) in self.values.iter().filter(|(value, ..)| readings.contain(value)) {
+                let place = Place::of(event, &format!("{within}; it may be a namesake's"), person, field);
+                if is_theirs {
+                    self.findings.copies.insert(handle.clone());
+                } else if self.doubtful.len() < DOUBTFUL_MAX {
+                    self.doubtful.push((handle.clone(), value.joined.clone(), place));
+                } else {
+                    self.findings.note(place);
+                }
+            }
+            data = fields::replaced(data, &part.field, |_| "0");
+        }
+        data
     }
 }
 
 impl Findings {
-    fn note(&mut self, event: &Event, within: &str, person: &Key, field: &str) {
+    /// What forgets the copies. Commit it before the persons are forgotten, since a search needs their values.
+    pub fn forgetting_copies(&self) -> Vec<Change> {
+        let handles: Vec<Key> = self.copies.iter().cloned().collect();
+        handles.chunks(PERSONS_AT_ONCE_MAX).map(|some| Change::Forgotten(some.to_vec())).collect()
+    }
+
+    fn note(&mut self, place: Place) {
         if self.places.len() >= PLACES_NAMED_MAX {
             self.more_places += 1;
-            return;
+        } else if !self.places.iter().rev().take_while(|known| known.position == place.position).any(|it| *it == place)
+        {
+            self.places.push(place);
         }
+    }
+}
+
+impl Place {
+    fn of(event: &Event, within: &str, person: &Key, field: &str) -> Self {
         let (position, event_type) = (event.position, event.event_type.clone());
-        let (within, person, field) = (within.to_owned(), person.clone(), field.to_owned());
-        self.places.push(Place { position, event_type, within, person, field });
+        Self { position, event_type, within: within.to_owned(), person: person.clone(), field: field.to_owned() }
     }
 }
 
@@ -168,38 +264,4 @@ fn stands_in_clear(event: &Event, field: &str) -> bool {
     let stored = parts::stored(event);
     let text = stored.data.as_str();
     fields::find(text, field).is_some_and(|range| !text[range].starts_with("\"personal:"))
-}
-
-/// A text without capitals and punctuation, so that `Ada Lovelace` is found in `user-ada-lovelace`.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Words {
-    joined: String,
-    /// Where words begin and end in it.
-    bounds: Vec<usize>,
-}
-
-impl Words {
-    fn of(text: &str) -> Self {
-        let text = percent_encoding::percent_decode_str(text).decode_utf8_lossy().to_lowercase();
-        let (mut joined, mut bounds) = (String::new(), vec![0]);
-        for word in text.split(|letter: char| !letter.is_alphanumeric()).filter(|word| !word.is_empty()) {
-            joined.push_str(word);
-            bounds.push(joined.len());
-        }
-        Self { joined, bounds }
-    }
-
-    fn contain(&self, Self { joined: value, .. }: &Self) -> bool {
-        let is_bound = |at: usize| {
-            let (before, after) = self.joined.split_at(at);
-            let is_unspaced = |letter: char| letter >= UNSPACED_FROM;
-            self.bounds.binary_search(&at).is_ok()
-                || before.ends_with(is_unspaced)
-                || after.starts_with(is_unspaced)
-                || (value.len() >= DISTINCT_BYTES
-                    && before.ends_with(char::is_numeric) != after.starts_with(char::is_numeric))
-        };
-        self.joined.contains(value)
-            && self.joined.match_indices(value).any(|(at, _)| is_bound(at) && is_bound(at + value.len()))
-    }
 }

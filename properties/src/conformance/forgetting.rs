@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use dacapo_core::{
-    Data, Event, EventType, Key, Position, Version,
+    Data, Event, EventType, Key, Position, ServiceName, Version,
     limits::PAGE_BYTES_MAX,
     personal::{self, Book, Change, Rule, Salts},
-    store::{Cleaning, LookUp, Page, Query, Read},
+    store::{Cleaning, LookUp, Page, Query, Read, Taken},
 };
 
 use super::{
@@ -75,6 +75,64 @@ fn pages_miss_nothing_behind_large_values_that_are_gone(fixture: &mut Fixture) {
     forget(&mut draft, "user-7");
     fixture.accept(draft);
     assert_eq!(fixture.query(&Query::default()).events.len(), 7);
+}
+
+/// Each way of reading finds all events when `lose` has deleted their values behind the store's back.
+pub(super) fn pages_miss_nothing_behind_lost_values(fixture: &mut Fixture, lose: &mut dyn FnMut()) {
+    const PAID: u64 = 9;
+    let (book, mut draft) = declared(fixture);
+    let large = WRITTEN.replace("Rex", &"x".repeat(PAGE_BYTES_MAX / 3));
+    let paid: Vec<Position> = (0..PAID).map(|_| paid_with(&book, &mut draft, "user-7", &large).position).collect();
+    fixture.accept(draft);
+    lose();
+    let (key, service, types) = (Key::of("user-7"), ServiceName::of("clerk"), vec![EventType::of("Paid")]);
+    for newest_first in [false, true] {
+        let (mut query, mut found) = (Query { types: types.clone(), newest_first, ..Query::default() }, Vec::new());
+        loop {
+            let page = fixture.query(&query);
+            assert!(page.events.iter().all(|event| personal::values(event).count() == 0), "the values are not lost");
+            found.extend(page.events.iter().map(|event| event.position));
+            let Some(next) = page.next else { break };
+            query.cursor = Some(next);
+        }
+        found.sort();
+        assert_eq!(found, paid, "a query ended early");
+    }
+    let taken = vec![Taken { event_type: types[0].clone(), since: Position::ZERO }];
+    for way in ["log", "key", "undone", "lane"] {
+        let (mut found, mut after) = (Vec::<Arc<Event>>::new(), Position::ZERO);
+        loop {
+            let (key, service, version) = (key.clone(), service.clone(), Version(found.len() as u64));
+            let (events, through, more) = match fixture.read(&match way {
+                "log" => Read::Log { after, types: types.clone(), limit: 0 },
+                "key" => Read::Key { key, after: version, types: Vec::new(), limit: 0 },
+                "undone" => Read::Undone { service, after, types: taken.clone(), limit: 0 },
+                _ => Read::Lane {
+                    service,
+                    key,
+                    after: version,
+                    through: Position(u64::MAX),
+                    types: taken.clone(),
+                    limit: 0,
+                },
+            }) {
+                Page::Log { events, through, more } => (events, through, more),
+                Page::Key { events, more, .. } => (events, after, more),
+                Page::Undone { events, through, more } => {
+                    (events.into_iter().map(|it| it.event).collect(), through, more)
+                }
+                page @ Page::Keys { .. } => panic!("events were asked for: {page:?}"),
+            };
+            found.extend(events);
+            // A frontier moves up to there.
+            assert_eq!(paid.iter().filter(|at| **at <= through).count().max(found.len()), found.len(), "{way}");
+            after = through;
+            if !more {
+                break;
+            }
+        }
+        assert!(found.iter().map(|event| event.position).eq(paid.iter().copied()), "reading the {way} ended early");
+    }
 }
 
 fn a_refused_commit_forgets_nobody(fixture: &mut Fixture) {

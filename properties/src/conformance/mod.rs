@@ -58,6 +58,16 @@ pub fn check(make: &mut dyn FnMut() -> Box<dyn Store>) {
     }
 }
 
+/// Checks that no reader misses an event when the personal values are gone without a forgetting, as after restoring a dump
+/// that leaves them out. The store is empty, and `lose` deletes all values behind its back.
+///
+/// # Panics
+/// If one does.
+pub fn check_without_values(store: Box<dyn Store>, lose: &mut dyn FnMut()) {
+    let case = || forgetting::pages_miss_nothing_behind_lost_values(&mut Fixture::new(store), lose);
+    named("pages_miss_nothing_behind_lost_values", case);
+}
+
 /// Runs a case; if it panics, panics with its name.
 fn named(name: &str, case: impl FnOnce()) {
     if let Err(payload) = catch_unwind(AssertUnwindSafe(case)) {

@@ -25,7 +25,10 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::ClientError;
+use super::{
+    ClientError,
+    status_line::{Beginning, Noting},
+};
 use crate::{
     driver::{
         CONNECT_DEADLINE, Connect as _, NO_HTTP,
@@ -37,6 +40,9 @@ use crate::{
 
 /// Larger than a page of the largest events.
 const BODY_BYTES_MAX: usize = 64 << 20;
+
+/// Fields in the head of an answer of another system.
+const HEADERS_MAX: usize = 1_000;
 
 /// Unused connections that are kept open.
 const IDLE_MAX: usize = 8;
@@ -117,6 +123,8 @@ pub(crate) struct Streaming {
 #[derive(Debug)]
 pub(crate) struct Failure {
     pub(crate) why: String,
+    /// The status, if its line came, and the rest of the head did not or cannot be read.
+    pub(crate) status: Option<u16>,
     /// Whether the server may have received the request.
     may_have_arrived: bool,
     /// The server is there, but the two sides do not agree on TLS or HTTP.
@@ -127,7 +135,7 @@ pub(crate) struct Failure {
 
 impl Failure {
     fn new(why: String, may_have_arrived: bool) -> Self {
-        Self { why, may_have_arrived, is_protocol_error: false, is_lasting: false }
+        Self { why, status: None, may_have_arrived, is_protocol_error: false, is_lasting: false }
     }
 
     fn before(error: &io::Error) -> Self {
@@ -152,6 +160,7 @@ impl Failure {
 struct Connection {
     to: Arc<Connector>,
     sender: SendRequest<Full<Bytes>>,
+    beginning: Beginning,
     _task: JoinSet<()>,
 }
 
@@ -353,12 +362,19 @@ impl Http {
         if let Some(bearer) = &self.bearer {
             request.headers_mut().insert(AUTHORIZATION, bearer.clone());
         }
+        connection.beginning.forget();
         let response = match timeout(within, connection.sender.send_request(request)).await {
-            Ok(answered) => answered.map_err(|error| Failure::during(&error))?,
-            Err(_) => return Err(Failure::late(within, true)),
+            Ok(answered) => answered.map_err(|error| Failure::during(&error)),
+            Err(_) => Err(Failure::late(within, true)),
         };
+        let response = response.map_err(|failure| Failure { status: connection.beginning.status(), ..failure })?;
         self.reached.store(true, Ordering::Relaxed);
         Ok((response, connection))
+    }
+
+    /// Keeps the connection of an answer that was read to its end.
+    pub(crate) fn finish(&self, answer: Streaming) {
+        self.keep(answer.connection);
     }
 
     fn keep(&self, connection: Connection) {
@@ -385,9 +401,20 @@ impl Http {
                 }
             }
         }
+        let (mut builder, beginning) = (http1::Builder::new(), Beginning::default());
+        if !self.is_of_buses {
+            builder
+                .allow_obsolete_multiline_headers_in_responses(true)
+                .allow_spaces_after_header_name_in_responses(true)
+                .ignore_invalid_headers_in_responses(true)
+                .max_headers(HEADERS_MAX);
+        }
         let open = async {
             let stream = bus.connect().await.map_err(|error| Failure::before(&error))?;
-            http1::handshake(TokioIo::new(stream)).await.map_err(|error| Failure::during(&error))
+            builder
+                .handshake(TokioIo::new(Noting(stream, beginning.clone())))
+                .await
+                .map_err(|error| Failure::during(&error))
         };
         let opened = timeout(CONNECT_DEADLINE, open).await;
         let (sender, connection) = opened.unwrap_or_else(|_| Err(Failure::late(CONNECT_DEADLINE, false)))?;
@@ -397,7 +424,7 @@ impl Http {
                 tracing::debug!(%error, "a connection ended with an error");
             }
         });
-        Ok(Connection { to: Arc::clone(bus), sender, _task: task })
+        Ok(Connection { to: Arc::clone(bus), sender, beginning, _task: task })
     }
 }
 

@@ -32,6 +32,7 @@ mod event_stream;
 mod follow;
 pub(crate) mod http;
 mod services;
+mod status_line;
 mod targets;
 
 use std::{fmt, io, sync::Arc, time::Duration};

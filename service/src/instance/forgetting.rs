@@ -64,8 +64,9 @@ impl<S: Service> Instance<S> {
             return;
         }
         self.forms.forget_data();
-        let [states, view] =
-            [&self.types, &self.view_types].map(|types| types.iter().any(|it| self.personal.may_lack_values(it)));
+        // The answers to calls may hold copies, and can be of any type.
+        let may_lack = |event_type| !self.outsides.is_empty() || self.personal.may_lack_values(event_type);
+        let [states, view] = [&self.types, &self.view_types].map(|types| types.iter().any(may_lack));
         if states {
             self.drop_states(0, &BTreeSet::new());
         }

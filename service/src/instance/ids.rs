@@ -39,6 +39,11 @@ pub(super) fn declared(service: &ServiceName, rule: &Data) -> EventId {
     EventId::of(derived(service, wide(&("declared", service, rule))))
 }
 
+/// The digest of what a request asks.
+pub(super) fn content(request: &Request) -> String {
+    hex(wide(&("content", request.method, request.route, &request.parameters, &request.body)))
+}
+
 /// What makes two requests the same: the idempotency key within its scope (service, method and route, caller).
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct RequestIdentity {
@@ -47,7 +52,8 @@ pub(crate) struct RequestIdentity {
     pub(super) key: Key,
     /// Shared by all that comes of the request.
     pub(crate) correlation: CorrelationId,
-    /// Of the request's content: the same idempotency key with another content is a mistake.
+    /// Of the request's content: the same idempotency key with another content is a mistake. It covers secrets, so it is
+    /// never written; answers that earlier versions kept have it.
     pub(super) hash: String,
 }
 
@@ -61,7 +67,7 @@ impl RequestIdentity {
             wide: wide_scope,
             key: Key::of(["request-", &correlation].concat()),
             correlation: CorrelationId::of(correlation),
-            hash: hex(wide(&("content", request.method, request.route, &request.parameters, &request.body))),
+            hash: content(request),
         })
     }
 

@@ -7,7 +7,7 @@ use dacapo_core::{
 };
 use serde_json::Value;
 
-use super::{Instance, context::HandlerRun};
+use super::{Instance, context::HandlerRun, ids};
 use crate::{
     driver::routing::method_name,
     service::{Request, Response, Service},
@@ -40,6 +40,33 @@ const SECRET_WORDS: [&str; 11] = ["pass", "pw", "pwd", "pin", "otp", "totp", "cv
 const STAND_IN: &str = "(secret)";
 
 impl<S: Service> Instance<S> {
+    /// The digest of what a request asks, without its secrets: who reads the log could try them against it.
+    pub(super) fn digest_without_secrets(&self, request: &Request) -> String {
+        let (mut secrets, mut request) =
+            (Secrets { declared: self.service.secrets(), found: Vec::new() }, request.clone());
+        secrets.remove_from_parameters(&mut request.parameters);
+        secrets.found.clear();
+        match serde_json::from_str(&request.body) {
+            Ok(mut body) => {
+                secrets.remove_from(&mut body);
+                if !secrets.found.is_empty() {
+                    request.body = body.to_string();
+                }
+            }
+            // Its secrets cannot be told from the rest.
+            Err(_)
+                if request
+                    .body
+                    .split(|it: char| !it.is_alphanumeric() && !"_-".contains(it))
+                    .any(|it| secrets.takes(it)) =>
+            {
+                STAND_IN.clone_into(&mut request.body);
+            }
+            Err(_) => {}
+        }
+        ids::content(&request)
+    }
+
     /// None if the answer leaves no room for it in an event.
     pub(super) fn on_record(
         &self,
@@ -53,11 +80,7 @@ impl<S: Service> Instance<S> {
         record.method = method_name(request.method).into();
         record.route = request.route.into();
         record.parameters.clone_from(&request.parameters);
-        for (name, value) in &mut record.parameters {
-            if secrets.takes(name) {
-                *value = STAND_IN.into();
-            }
-        }
+        secrets.remove_from_parameters(&mut record.parameters);
         match body_of(&request.body) {
             Some(body) => record.body = body,
             None => secrets.found.push(Recorded::BODY.to_owned()),
@@ -103,6 +126,12 @@ impl Secrets {
             self.found.push(name.to_owned());
         }
         is_secret
+    }
+
+    fn remove_from_parameters(&mut self, parameters: &mut std::collections::BTreeMap<String, String>) {
+        for (_, value) in parameters.iter_mut().filter(|(name, _)| self.takes(name)) {
+            *value = STAND_IN.into();
+        }
     }
 
     fn remove_from(&mut self, value: &mut Value) {

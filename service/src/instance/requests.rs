@@ -346,7 +346,7 @@ impl<S: Service> Instance<S> {
         let open = &self.requests.open[&id];
         let request = self.on_record(&open.request, &ran, &response, open.refused.is_some());
         let answered = RequestAnswered {
-            hash: identity.hash.clone(),
+            hash: self.digest_without_secrets(&open.request),
             status: response.status,
             body: response.body.clone(),
             request,
@@ -392,8 +392,9 @@ impl<S: Service> Instance<S> {
         if let Some(response) = super::forgetting::forgotten_answer(event) {
             return self.respond(id, response);
         }
+        let is_same = |hash: &str| hash == identity.hash || hash == self.digest_without_secrets(&open.request);
         let response = match event.data.to::<RequestAnswered>() {
-            Ok(answered) if event.event_type.as_str() == REQUEST_ANSWERED && answered.hash == identity.hash => {
+            Ok(answered) if event.event_type.as_str() == REQUEST_ANSWERED && is_same(&answered.hash) => {
                 self.mark(marks::REQUEST_FROM_LOG);
                 Response { status: answered.status, body: answered.body, position: Some(event.position) }
             }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use dacapo_core::{Data, EventType, ServiceName, bookkeeping::CALL_REQUESTED, call::CallRequest, uri::encoded};
 use http::{
     Method,
@@ -9,6 +10,8 @@ use http::{
     uri::PathAndQuery,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use super::Body;
 
 /// The most bytes of an answer's body, and of what a call is [about](Call::about). Both fit into one event, however
 /// much has to be escaped.
@@ -189,8 +192,11 @@ pub struct Outcome {
     /// the same.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<u16>,
-    /// The body of that answer.
+    /// The body of that answer: its text, or in Base64 if it is none.
     pub body: String,
+    /// Whether the body is in Base64; see [`bytes`](Self::bytes).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub base64: bool,
     /// Why there is no status, or no body.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
@@ -200,6 +206,25 @@ pub struct Outcome {
 }
 
 impl Outcome {
+    pub(super) fn of(status: Option<u16>, body: Body, about: Data) -> Self {
+        let (body, base64, error) = match body {
+            Body::Text(text) if text.len() > BODY_BYTES_MAX => (
+                String::new(),
+                false,
+                Some(format!("the body has {} bytes, the limit is {BODY_BYTES_MAX}", text.len())),
+            ),
+            Body::Text(text) => (text, false, None),
+            Body::Bytes(bytes, why) => (STANDARD.encode(bytes), true, why),
+            Body::Missing(why) => (String::new(), false, Some(why)),
+        };
+        Self { status, body, base64, error, about }
+    }
+
+    /// The bytes of the body: those that came if it is no text, else the text in UTF-8.
+    pub fn bytes(&self) -> Vec<u8> {
+        if self.base64 { STANDARD.decode(&self.body).unwrap_or_default() } else { self.body.clone().into_bytes() }
+    }
+
     /// Whether the status is a 2xx.
     pub fn succeeded(&self) -> bool {
         matches!(self.status, Some(200..300))

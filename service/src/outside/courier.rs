@@ -8,10 +8,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use dacapo_core::{
     Event, EventId, EventType, Key, Now, Position, ServiceName, Timestamp, call::CallRequest, digest::digest_of,
-    trace::What, wire::FromBus,
+    personal::FORGOTTEN, trace::What, wire::FromBus,
 };
 
-use super::call::{BODY_BYTES_MAX, Call, Outcome, Requested, type_of};
+use super::call::{Call, Outcome, Requested, type_of};
 use crate::{
     instance::{Context, Input, Instance, InstanceConfig, Machine, Output, facts::FACT},
     service::{Interrupt, Route, Service},
@@ -88,8 +88,25 @@ pub struct Attempt {
 pub enum Heard {
     /// The attempt with this id has ended: its answer, or why there is none.
     Ended(u64, Result<Reply, String>),
+    /// The attempt with this id has its status, and the pause that `Retry-After` asks for. The status counts, whatever
+    /// becomes of the body.
+    Status(u64, u16, Duration),
+    /// That attempt has ended with this body.
+    Body(u64, Body),
     /// For the trace.
     Record(What),
+}
+
+/// What came behind a status.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Body {
+    /// A text.
+    Text(String),
+    /// No text; with the reason, if it was meant to be decoded.
+    Bytes(Vec<u8>, Option<String>),
+    /// Nothing that could be kept, and why.
+    Missing(String),
 }
 
 /// An answer of an outside.
@@ -126,6 +143,8 @@ struct Open {
     hurried_attempts: u32,
     /// The attempt under way.
     attempt: Option<u64>,
+    /// Its status and the pause that it asks for, once they are in.
+    status: Option<(u16, Duration)>,
     /// When that is given up, or else when the next begins.
     due: Timestamp,
 }
@@ -155,19 +174,38 @@ impl<T: Transport> Courier<T> {
         while let Some(heard) = self.transport.poll(now) {
             match heard {
                 Heard::Record(what) => self.records.insert(0, what),
-                Heard::Ended(attempt, result) => self.ended(now, attempt, result),
+                Heard::Ended(attempt, Ok(Reply { status, body, retry_after })) => {
+                    self.answered(attempt, (status, retry_after));
+                    self.ended(now, attempt, Body::Text(body));
+                }
+                Heard::Ended(attempt, Err(why)) => self.ended(now, attempt, Body::Missing(why)),
+                Heard::Status(attempt, status, retry_after) => self.answered(attempt, (status, retry_after)),
+                Heard::Body(attempt, body) => self.ended(now, attempt, body),
             }
         }
         let late = self.open.values().filter(|open| open.due <= now.monotonic);
-        let late: Vec<(u64, u64)> = late.filter_map(|open| Some((open.attempt?, open.call.timeout_ms))).collect();
-        for (attempt, timeout_ms) in late {
-            self.ended(now, attempt, Err(format!("no answer within {timeout_ms} ms")));
+        let why = |open: &Open| {
+            format!(
+                "no {} within {} ms",
+                if open.status.is_some() { "whole body" } else { "answer" },
+                open.call.timeout_ms
+            )
+        };
+        let late: Vec<(u64, String)> = late.filter_map(|open| Some((open.attempt?, why(open)))).collect();
+        for (attempt, why) in late {
+            self.ended(now, attempt, Body::Missing(why));
         }
     }
 
-    fn ended(&mut self, now: Now, attempt: u64, result: Result<Reply, String>) {
+    fn answered(&mut self, attempt: u64, status: (u16, Duration)) {
+        if let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) {
+            open.status = Some(status);
+        }
+    }
+
+    fn ended(&mut self, now: Now, attempt: u64, body: Body) {
         let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) else { return };
-        let Some(outcome) = open.ended(now.monotonic, result) else { return };
+        let Some(outcome) = open.ended(now.monotonic, body) else { return };
         let (position, id) = (open.event.position, open.event.id.clone());
         self.open.remove(&position);
         let outcomes = &mut self.instance.service_mut().outcomes;
@@ -204,21 +242,27 @@ impl Open {
         let passed = Duration::from_micros(now.wall.0.saturating_sub(event.time.0));
         let deadline = now.monotonic + Duration::from_millis(call.deadline_ms).saturating_sub(passed);
         let event = Arc::clone(event);
-        Self { event, call, deadline, attempts: 0, hurried_attempts: 0, attempt: None, due: now.monotonic }
+        Self {
+            event,
+            call,
+            deadline,
+            attempts: 0,
+            hurried_attempts: 0,
+            attempt: None,
+            status: None,
+            due: now.monotonic,
+        }
     }
 
     /// Takes the end of an attempt; the outcome, unless there is to be another.
-    fn ended(&mut self, now: Timestamp, result: Result<Reply, String>) -> Option<Outcome> {
+    fn ended(&mut self, now: Timestamp, body: Body) -> Option<Outcome> {
         self.attempt = None;
-        let outcome = |status, body, error| Some(Outcome { status, body, error, about: self.call.about.clone() });
-        let (why, at_least) = match result {
-            Ok(reply) if !self.call.is_final(reply.status) => (format!("status {}", reply.status), reply.retry_after),
-            Ok(Reply { status, body, .. }) if body.len() > BODY_BYTES_MAX => {
-                let error = format!("the body has {} bytes, the limit is {BODY_BYTES_MAX}", body.len());
-                return outcome(Some(status), String::new(), Some(error));
-            }
-            Ok(Reply { status, body, .. }) => return outcome(Some(status), body, None),
-            Err(why) => (why, Duration::ZERO),
+        let outcome = |status, body| Some(Outcome::of(status, body, self.call.about.clone()));
+        let (why, at_least) = match (self.status.take(), body) {
+            (Some((status, _)), body) if self.call.is_final(status) => return outcome(Some(status), body),
+            (Some((status, retry_after)), _) => (format!("status {status}"), retry_after),
+            (None, Body::Missing(why)) => (why, Duration::ZERO),
+            (None, _) => ("a body without a status".to_owned(), Duration::ZERO),
         };
         let half = PAUSE_FIRST.saturating_mul(1 << (self.attempts - 1).min(20)).min(PAUSE_MAX) / 2;
         let jitter_ms = digest_of(0, &(&self.event.key, self.attempts)) % (half.as_millis() as u64 + 1);
@@ -226,7 +270,7 @@ impl Open {
         let (outside, key, attempt) = (self.call.to.as_str(), self.event.key.as_str(), self.attempts);
         if left <= at_least || self.hurried_attempts >= HURRIED_ATTEMPTS_MAX {
             tracing::error!(outside, key, attempt, "a call failed, and its deadline allows no other attempt: {why}");
-            return outcome(None, String::new(), Some(format!("no final answer before the deadline; last: {why}")));
+            return outcome(None, Body::Missing(format!("no final answer before the deadline; last: {why}")));
         }
         let pause = pause.clamp(at_least, left);
         tracing::warn!(outside, key, attempt, "a call failed, and is repeated in {} ms: {why}", pause.as_millis());
@@ -316,11 +360,20 @@ impl Service for Answering {
 
     fn handle(&self, event: &Event, context: &mut Context<'_, ()>) -> Result<(), Interrupt> {
         let Requested { call, answer } = event.data.to()?;
-        call.check().map_err(Interrupt::Failed)?;
-        match self.outcomes.get(&event.position) {
-            Some((id, outcome)) if *id == event.id => context.emit(answer, event.key.clone(), outcome),
-            _ => context.defer(),
-        }
+        let known = self.outcomes.get(&event.position).filter(|(id, _)| *id == event.id);
+        // What a call is about is not sent.
+        let is_gone = |fields: &str| fields.split(',').any(|field| !field.starts_with("call.about"));
+        let outcome = match known {
+            // The event has it without what was forgotten meanwhile.
+            Some((_, outcome)) => Outcome { about: call.about, ..outcome.clone() },
+            None if event.attributes.get(FORGOTTEN).is_some_and(is_gone) => {
+                let why =
+                    "its personal values were forgotten, so it is not sent; an earlier attempt may have taken effect";
+                Outcome::of(None, Body::Missing(why.to_owned()), call.about)
+            }
+            None => return call.check().map(|()| context.defer()).map_err(Interrupt::Failed),
+        };
+        context.emit(answer, event.key.clone(), &outcome);
         Ok(())
     }
 }

@@ -80,6 +80,13 @@ impl<State: Clone + Default + Serialize + DeserializeOwned> Context<'_, State> {
         }
         let past = if event.event_type == answers {
             let mut outcome: Outcome = event.data.to()?;
+            if outcome.about.as_str() == "{}" {
+                tracing::warn!(
+                    key = event.key.as_str(),
+                    "an async handler ends here, since what it had seen was forgotten"
+                );
+                return Ok(());
+            }
             let mut past: Past = std::mem::take(&mut outcome.about).to()?;
             if let Some(call) = past.steps.last_mut() {
                 call.got = Data::of(&outcome);

@@ -4,19 +4,20 @@ use std::{
     collections::VecDeque,
     fmt,
     sync::{Arc, Mutex, PoisonError},
-    time::Duration,
+    time::{Duration, SystemTime},
 };
 
 use dacapo_core::{Now, call::CallRequest};
 use hyper::{
     HeaderMap, Uri,
-    header::{CONTENT_LENGTH, HeaderValue, RETRY_AFTER, USER_AGENT},
+    body::Body as _,
+    header::{CONTENT_LENGTH, DATE, HeaderValue, RETRY_AFTER, USER_AGENT},
 };
 use tokio::{sync::Notify, time::timeout};
 
-use super::{Attempt, Heard, Reply, Transport, call::header};
+use super::{Attempt, BODY_BYTES_MAX, Body, Heard, Transport, body, call::header};
 use crate::{
-    client::http::{Ask, Deadlines, Http},
+    client::http::{Ask, Deadlines, Http, Streaming},
     reach::Reach,
 };
 
@@ -92,7 +93,49 @@ impl OverHttp {
 }
 
 impl Shared {
-    async fn ask(&self, request: CallRequest) -> Result<Reply, String> {
+    fn tell(&self, heard: Heard) {
+        self.heard.lock().unwrap_or_else(PoisonError::into_inner).push_back(heard);
+        self.wake.notify_one();
+    }
+
+    /// Tells the status as soon as it is in, and returns the body.
+    async fn ask(&self, now: Now, Attempt { id, request, timeout, .. }: Attempt) -> Result<Body, String> {
+        let ask = self.as_sent(request)?;
+        // A little sooner than the courier, so that the status of a head that never ends is in time.
+        let answer = match self.http.send(&ask, timeout.saturating_sub(timeout / 50)).await {
+            Ok(answer) => answer,
+            Err(failure) => {
+                // The advice behind the cause is about buses.
+                let why: String = failure.why.split("; ").take(1).collect();
+                let Some(status) = failure.status else { return Err(why) };
+                self.tell(Heard::Status(id, status, Duration::ZERO));
+                return Ok(Body::Missing(format!("the head of the answer cannot be read: {why}")));
+            }
+        };
+        self.tell(Heard::Status(id, answer.response.status().as_u16(), retry_after(answer.response.headers(), now)));
+        Ok(self.body_of(answer).await)
+    }
+
+    async fn body_of(&self, mut answer: Streaming) -> Body {
+        let announced = answer.response.body().size_hint().lower();
+        if announced > BODY_BYTES_MAX as u64 {
+            return Body::Missing(format!("the body has {announced} bytes, the limit is {BODY_BYTES_MAX}"));
+        }
+        let mut bytes = Vec::new();
+        loop {
+            match answer.piece().await {
+                Ok(Some(piece)) if bytes.len() + piece.len() > BODY_BYTES_MAX => return body::too_large(),
+                Ok(Some(piece)) => bytes.extend(piece),
+                Ok(None) => break,
+                Err(why) => return Body::Missing(format!("the body broke off: {why}")),
+            }
+        }
+        let body = body::decoded(answer.response.headers(), bytes);
+        self.http.finish(answer);
+        body
+    }
+
+    fn as_sent(&self, request: CallRequest) -> Result<Ask, String> {
         let own = request.headers.iter().map(|(name, value)| header(name, value));
         let mut headers: HeaderMap = own.collect::<Result<_, _>>()?;
         headers.extend(self.headers.clone());
@@ -108,30 +151,55 @@ impl Shared {
             _ => format!("{}{}", self.base.trim_end_matches('/'), request.path),
         };
         let method = request.method.parse().map_err(|_| "invalid method")?;
-        let ask = Ask { method, target, headers, body: request.body.into(), is_idempotent: true };
-        // The advice behind the cause is about buses.
-        let reply = self.http.reply(&ask).await.map_err(|it| it.why.split("; ").take(1).collect::<String>())?;
-        let seconds = reply.headers.get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
-        Ok(Reply {
-            status: reply.status.as_u16(),
-            body: String::from_utf8_lossy(&reply.body).into_owned(),
-            retry_after: seconds.map_or(Duration::ZERO, Duration::from_secs),
-        })
+        Ok(Ask { method, target, headers, body: request.body.into(), is_idempotent: true })
     }
 }
 
+/// Seconds, or a date. That is on the outside's clock, if the answer has one.
+fn retry_after(headers: &HeaderMap, now: Now) -> Duration {
+    let text = |name| headers.get(name).and_then(|value: &HeaderValue| value.to_str().ok());
+    let date = |name| httpdate::parse_http_date(text(name)?).ok();
+    let now = date(DATE).unwrap_or(SystemTime::UNIX_EPOCH + Duration::from_micros(now.wall.0));
+    let seconds = text(RETRY_AFTER).and_then(|seconds| seconds.parse().ok()).map(Duration::from_secs);
+    seconds.or_else(|| date(RETRY_AFTER)?.duration_since(now).ok()).unwrap_or_default()
+}
+
 impl Transport for OverHttp {
-    fn send(&mut self, _: Now, attempt: Attempt) {
+    fn send(&mut self, now: Now, attempt: Attempt) {
         let shared = Arc::clone(&self.0);
         tokio::spawn(async move {
+            let id = attempt.id;
             // The courier notices by itself that the time is over.
-            let Ok(result) = timeout(attempt.timeout, shared.ask(attempt.request)).await else { return };
-            shared.heard.lock().unwrap_or_else(PoisonError::into_inner).push_back(Heard::Ended(attempt.id, result));
-            shared.wake.notify_one();
+            match timeout(attempt.timeout, shared.ask(now, attempt)).await {
+                Ok(Ok(body)) => shared.tell(Heard::Body(id, body)),
+                Ok(Err(why)) => shared.tell(Heard::Ended(id, Err(why))),
+                Err(_) => {}
+            }
         });
     }
 
     fn poll(&mut self, _: Now) -> Option<Heard> {
         self.0.heard.lock().unwrap_or_else(PoisonError::into_inner).pop_front()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_core::WallTime;
+
+    use super::*;
+
+    #[test]
+    fn a_pause_is_asked_for_in_seconds_or_by_a_date() {
+        let now = Now { wall: WallTime(1_000_000), monotonic: dacapo_core::Timestamp(0) };
+        let at = |second: u32| format!("Thu, 01 Jan 1970 00:00:{second:02} GMT");
+        let pause = |headers: &[(_, &str)]| {
+            let headers = headers.iter().cloned().map(|(name, value): (_, &str)| (name, value.parse().unwrap()));
+            retry_after(&headers.collect(), now).as_secs()
+        };
+        assert_eq!(pause(&[(RETRY_AFTER, "7")]), 7);
+        assert_eq!(pause(&[(RETRY_AFTER, &at(31))]), 30);
+        assert_eq!(pause(&[(RETRY_AFTER, &at(31)), (DATE, &at(21))]), 10);
+        assert_eq!(pause(&[(RETRY_AFTER, &at(0))]) + pause(&[(RETRY_AFTER, "soon")]), 0);
     }
 }

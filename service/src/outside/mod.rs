@@ -21,6 +21,8 @@
 //!
 //! [`Flow`] does the same with `.await`. [`Address`] says where an outside is.
 
+#[cfg(feature = "net")]
+mod body;
 mod call;
 mod courier;
 mod flow;
@@ -35,6 +37,6 @@ pub use self::http::Address;
 pub(crate) use self::http::OverHttp;
 pub use self::{
     call::{BODY_BYTES_MAX, Call, Outcome},
-    courier::{Attempt, Courier, Heard, OutsideError, Reply, Transport, courier_name},
+    courier::{Attempt, Body, Courier, Heard, OutsideError, Reply, Transport, courier_name},
     flow::Flow,
 };

@@ -1,14 +1,17 @@
-//! The address of a log: a URL as libpq reads it, and `log=NAME`.
+//! The address of a log: what libpq reads, and `log=NAME`.
 //!
 //! No error quotes the address: in one that is written wrongly, any part may be a password.
 
 use std::{collections::BTreeMap, env, fmt, path::Path, sync::Arc, time::Duration};
 
 use dacapo_core::store::StoreError;
-use percent_encoding::percent_decode_str;
 use tokio_postgres::Config;
 
-use super::tls::Mode;
+use super::{
+    forms::{self, Given},
+    parameters::{self, Parameters},
+    tls::Mode,
+};
 
 const DEFAULT_LOG: &str = "main";
 const DEFAULT_PORT: u16 = 5432;
@@ -16,41 +19,11 @@ const DEFAULT_PORT: u16 = 5432;
 /// With its prefix, the name of a schema stays within PostgreSQL's 63 bytes.
 const LOG_BYTES_MAX: usize = 56;
 
-/// Parameters that are read here, each with the variable that stands in for it.
-const OWN: &[(&str, Option<&str>)] = &[
-    ("log", None),
-    ("host", Some("PGHOST")),
-    ("port", Some("PGPORT")),
-    ("user", Some("PGUSER")),
-    ("dbname", Some("PGDATABASE")),
-    ("password", None),
-    ("passfile", Some("PGPASSFILE")),
-    ("sslmode", Some("PGSSLMODE")),
-    ("sslrootcert", Some("PGSSLROOTCERT")),
-    ("sslcert", Some("PGSSLCERT")),
-    ("sslkey", Some("PGSSLKEY")),
-    // Without effect: all hosts are asked for their roles.
-    ("target_session_attrs", None),
-    ("load_balance_hosts", None),
-];
-
-/// Parameters that the client library reads.
-const PASSED_ON: &[&str] = &[
-    "application_name",
-    "channel_binding",
-    "connect_timeout",
-    "keepalives",
-    "keepalives_idle",
-    "keepalives_interval",
-    "options",
-    "sslnegotiation",
-];
-
 /// Where a log is, such as `postgres://dacapo@db-1,db-2:5433/shop?log=orders`. It is shown without its password.
 #[derive(Clone)]
 pub struct Address {
     shown: String,
-    parameters: BTreeMap<&'static str, String>,
+    parameters: Parameters,
     pub(super) hosts: Vec<Host>,
     /// Without host, password and TLS.
     pub(super) config: Arc<Config>,
@@ -98,48 +71,22 @@ impl Address {
     }
 
     fn read(text: &str) -> Result<Self, String> {
-        let (scheme, rest) = text
-            .split_once("://")
-            .filter(|_| Self::is_one(text))
-            .ok_or("write it as postgres://USER@HOST:PORT/DATABASE")?;
-        let (authority, rest) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
-        if rest.contains('@') {
-            return Err("it has an @ behind a / or ?; within a password or a value, write %40, %2F and %3F".to_owned());
+        let Given { parameters, shown } = forms::read(text)?;
+        if Path::new(text).is_file() {
+            return Err(
+                "a file has this name, since an earlier Dacapo took the address for one; rename that file, and move \
+                        its events into the database with `dacapo copy`"
+                    .to_owned(),
+            );
         }
-        let (login, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
-        let (user, password) = login.split_once(':').unwrap_or((login, ""));
-        let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
-
-        let mut given = vec![("user", user), ("password", password), ("host", hosts)];
-        given.push(("dbname", path.trim_start_matches('/')));
-        let (mut shown, mut passed_on) = (Vec::new(), Vec::new());
-        for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-            let (name, value) = pair.split_once('=').ok_or("a parameter has no value; write NAME=VALUE")?;
-            match OWN.iter().find(|(own, _)| *own == name) {
-                Some((own, _)) => given.push((own, value)),
-                None if PASSED_ON.contains(&name) => passed_on.push(pair),
-                None => return Err(unknown(if query.contains("password=") { "one of its parameters" } else { name })),
-            }
-            shown.extend((name != "password").then_some(pair));
+        let mut parameters = parameters::settled(parameters, text.contains("password"))?;
+        if let Some(numeric) = parameters.remove("hostaddr")
+            && parameters.insert("host", numeric.clone()).is_some_and(|host| host != numeric)
+        {
+            return Err("it has both a host and hostaddr (or the variable PGHOSTADDR); give one of them".to_owned());
         }
-        let mut parameters: BTreeMap<_, _> = OWN
-            .iter()
-            .filter_map(|(name, variable)| Some((*name, env::var((*variable)?).ok()?)))
-            .filter(|(_, value)| !value.is_empty())
-            .collect();
-        // An empty name of a log is more likely a variable that was not set than a wish for the default.
-        for (name, value) in given.into_iter().filter(|(name, value)| !value.is_empty() || *name == "log") {
-            let value = percent_decode_str(value).decode_utf8().ok().filter(|value| !value.contains('\0'));
-            parameters.insert(name, value.ok_or_else(|| format!("its {name} is no text; write a % as %25"))?.into());
-        }
-
-        let (at, mark) = (if user.is_empty() { "" } else { "@" }, if shown.is_empty() { "" } else { "?" });
-        let address = Self {
-            shown: format!("{scheme}://{user}{at}{hosts}{path}{mark}{}", shown.join("&")),
-            hosts: Host::list(&parameters)?,
-            config: Arc::new(config(&passed_on, &parameters)?),
-            parameters,
-        };
+        let address =
+            Self { shown, hosts: Host::list(&parameters)?, config: Arc::new(config(&parameters)?), parameters };
         let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"_-".contains(&byte);
         if !(1..=LOG_BYTES_MAX).contains(&address.log().len()) || !address.log().bytes().all(is_plain) {
             return Err(format!("name the log with 1 to {LOG_BYTES_MAX} of the characters a-z, 0-9, _ and -"));
@@ -149,14 +96,9 @@ impl Address {
     }
 }
 
-fn unknown(name: &str) -> String {
-    let known: Vec<_> = OWN.iter().map(|(name, _)| name).chain(PASSED_ON).copied().collect();
-    format!("{name} is unknown; the parameters are {}", known.join(", "))
-}
-
-fn config(passed_on: &[&str], parameters: &BTreeMap<&str, String>) -> Result<Config, String> {
+fn config(parameters: &Parameters) -> Result<Config, String> {
     let defaults = "application_name=dacapo&connect_timeout=5&keepalives_idle=30&keepalives_interval=5";
-    let mut config: Config = format!("postgres://?{defaults}&{}", passed_on.join("&"))
+    let mut config: Config = format!("postgres://?{defaults}&{}", parameters::passed_on(parameters))
         .parse()
         .map_err(|error| std::error::Error::source(&error).unwrap_or(&error).to_string())?;
     config.tcp_user_timeout(Duration::from_secs(60));

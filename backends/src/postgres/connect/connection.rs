@@ -1,6 +1,9 @@
 //! One connection. It has no task of its own: the call that uses it drives it, and closes it by dropping it.
 
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 use dacapo_core::store::StoreError;
 use futures_util::{FutureExt as _, StreamExt as _, stream, stream::BoxStream};
@@ -21,6 +24,9 @@ use crate::postgres::error;
 
 /// How long a host has to take a cancellation.
 const CANCEL_DEADLINE: Duration = Duration::from_secs(1);
+
+/// Whether the log says that a connection has fallen back to plain text.
+static WARNED: AtomicBool = AtomicBool::new(false);
 
 /// One transaction, sent in one piece.
 #[derive(Clone, Copy)]
@@ -63,7 +69,15 @@ impl Connection {
         let connecting = Box::pin(async {
             match config.connect(tls.clone()).await {
                 Err(error) if mode == SslMode::Prefer && may_work_without_tls(&error) => {
-                    config.ssl_mode(SslMode::Disable).connect(tls.clone()).await.map_err(|_| error)
+                    let plain = config.ssl_mode(SslMode::Disable).connect(tls.clone()).await;
+                    if plain.is_ok() && !WARNED.swap(true, Ordering::Relaxed) {
+                        let cause = std::error::Error::source(&error).unwrap_or(&error);
+                        tracing::warn!(
+                            "{host} is reached in plain text, since TLS failed: {cause}; mend its certificate, or say what \
+                             you want with sslmode=require or sslmode=disable"
+                        );
+                    }
+                    plain.map_err(|_| error)
                 }
                 connected => connected,
             }

@@ -2,7 +2,9 @@
 
 mod address;
 mod connection;
+mod forms;
 mod hosts;
+mod parameters;
 mod password;
 mod roles;
 mod tls;

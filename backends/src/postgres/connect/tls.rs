@@ -13,10 +13,12 @@ use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, SignatureScheme,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     crypto::{self, WebPkiSupportedAlgorithms},
-    pki_types::{CertificateDer, ServerName, UnixTime},
+    pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime},
+    version::{TLS12, TLS13},
 };
 use tokio_postgres::config::SslMode;
 use tokio_postgres_rustls::MakeRustlsConnect;
+use x509_cert::der::{Decode as _, Encode as _};
 
 use super::Address;
 use crate::tls;
@@ -33,7 +35,9 @@ pub(super) enum Mode {
 
 impl Mode {
     pub(super) fn of(address: &Address) -> Result<Self, &'static str> {
-        match (address.parameter("sslmode"), trusts_system(address)) {
+        let is = |name, value: &str| address.parameter(name).is_some_and(|it| it.eq_ignore_ascii_case(value));
+        let demanded = (is("ssl", "true") || is("requiressl", "1")) && !trusts_system(address);
+        match (address.parameter("sslmode").or(demanded.then_some("require")), trusts_system(address)) {
             (Some("verify-full"), _) | (None, true) => Ok(Self::VerifyFull),
             (_, true) => Err("anybody can get a certificate that sslrootcert=system trusts; use sslmode=verify-full"),
             (Some("disable"), _) => Ok(Self::Disable),
@@ -68,20 +72,31 @@ pub(super) fn connector(address: &Address) -> Result<(SslMode, MakeRustlsConnect
         }
         None => None,
     };
+    if signers.is_some() && !trusts_system(address) && file("sslcrl", "root.crl").is_some() {
+        return Err(mistake(
+            "~/.postgresql/root.crl demands that revocations are checked, which Dacapo cannot do; move it away",
+        ));
+    }
+    let is = |name, value: &str| address.parameter(name).is_some_and(|it| it.eq_ignore_ascii_case(value));
+    let versions =
+        [(&TLS12, is("ssl_min_protocol_version", "TLSv1.3")), (&TLS13, is("ssl_max_protocol_version", "TLSv1.2"))];
+    let versions: Vec<_> = versions.into_iter().filter(|(_, is_excluded)| !is_excluded).map(|(it, _)| it).collect();
     let provider = trust::provider();
     let verifier = Verifier { signers, mode, algorithms: provider.signature_verification_algorithms };
     let builder = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
+        .with_protocol_versions(&versions)
         .map_err(mistake)?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
-    let mut config = match (file("sslcert", "postgresql.crt"), file("sslkey", "postgresql.key")) {
+    let own = file("sslcert", "postgresql.crt").filter(|_| !is("sslcertmode", "disable"));
+    let mut config = match (own, file("sslkey", "postgresql.key")) {
         (Some(own), Some(key)) => builder
             .with_client_auth_cert(certificates(&own)?, tls::private_key(&key).map_err(mistake)?)
             .map_err(mistake)?,
         (Some(_), None) => return Err(mistake("the client's certificate has no key; add sslkey=FILE")),
         (None, _) => builder.with_no_client_auth(),
     };
+    config.enable_sni = !is("sslsni", "0");
     config.alpn_protocols = vec![b"postgresql".to_vec()];
     let mode = match mode {
         Mode::Disable => SslMode::Disable,
@@ -101,6 +116,12 @@ struct Verifier {
     signers: Option<Arc<dyn ServerCertVerifier>>,
     mode: Mode,
     algorithms: WebPkiSupportedAlgorithms,
+}
+
+/// The key of a certificate of version 1, as PostgreSQL's manual makes them; `rustls` reads only those of version 3.
+fn key_of_first_version(certificate: &CertificateDer<'_>) -> Option<SubjectPublicKeyInfoDer<'static>> {
+    let read = x509_cert::Certificate::from_der(certificate).ok()?.tbs_certificate;
+    (read.version == x509_cert::Version::V1).then(|| read.subject_public_key_info.to_der().ok().map(Into::into))?
 }
 
 impl ServerCertVerifier for Verifier {
@@ -128,7 +149,15 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
+        let Some(key) = key_of_first_version(certificate) else {
+            return crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms);
+        };
+        let key = webpki::RawPublicKeyEntity::try_from(&key).map_err(|_| CertificateError::BadEncoding)?;
+        let schemes = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signature.scheme);
+        let is_signed = schemes
+            .flat_map(|(_, all)| *all)
+            .any(|it| key.verify_signature(*it, message, signature.signature()).is_ok());
+        if is_signed { Ok(HandshakeSignatureValid::assertion()) } else { Err(CertificateError::BadSignature.into()) }
     }
 
     fn verify_tls13_signature(
@@ -137,7 +166,10 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms)
+        match key_of_first_version(certificate) {
+            Some(key) => crypto::verify_tls13_signature_with_raw_key(message, &key, signature, &self.algorithms),
+            None => crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms),
+        }
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -12,8 +12,19 @@ use tokio_postgres::types::{ToSql, Type};
 use super::line::Kind;
 
 /// The steps from one version to the next. A step never changes once released. The functions are made anew after the
-/// last step, so a change to them needs a step, too, be it an empty one.
+/// last step.
 pub(super) const MIGRATIONS: &[&str] = &[include_str!("1.sql")];
+
+/// The revision of the functions, which each names in a comment; the first had none. A bus replaces those of an earlier
+/// one. A revision does for every call what those before it did, so that older buses go on with it; any other change needs
+/// a step.
+pub(super) const REVISION: i32 = 2;
+
+/// A statement that named this table itself would wait for its lock, also where it reads no value.
+pub(super) const VALUES_AT: &str = "
+    CREATE OR REPLACE FUNCTION @.values_at(_position bigint) RETURNS text LANGUAGE plpgsql STABLE AS $$ BEGIN
+        RETURN (SELECT json_object_agg(v.part, v.salted)::text FROM @.personal_values v WHERE v.position = _position);
+    END $$;";
 
 /// In force within the functions.
 pub(super) const SETTINGS: &[&str] = &[
@@ -79,6 +90,7 @@ impl Function {
             |list: &[(&str, Type)]| -> Vec<_> { list.iter().map(|(name, of)| format!("{name} {of}")).collect() };
         format!(
             "CREATE OR REPLACE FUNCTION @.{}({}) RETURNS SETOF @.line LANGUAGE plpgsql {} SET {} AS $$\n\
+             -- revision {REVISION}\n\
              DECLARE _line @.line; {};\nBEGIN\n{}\nEND $$;",
             self.name,
             declared(&self.parameters).join(", "),

@@ -227,9 +227,7 @@ fn event(previous: &str) -> String {
     format!(
         "{}, ARRAY[e.position, e.version, e.time, e.checksum, {previous}],
          ARRAY[e.id, e.type, e.key, e.correlation, e.causation, e.source, e.data, e.attributes,
-                CASE WHEN strpos(e.attributes, '$personal') > 0 THEN
-                    (SELECT json_object_agg(v.part, v.salted)::text FROM @.personal_values v WHERE v.position = e.position)
-                END], e.chain",
+                CASE WHEN strpos(e.attributes, '$personal') > 0 THEN @.values_at(e.position) END], e.chain",
         Kind::Event as i32
     )
 }

@@ -31,13 +31,16 @@ pub(in crate::postgres) static WRITE: LazyLock<Function> = LazyLock::new(|| {
             chain = coalesce(_e_chain[cardinality(_e_chain)], chain),
             keys = keys + _new_keys,
             correlations = correlations + (SELECT count(*) FROM unnest(_correlations) c(name) WHERE {} IS NULL)
-         WHERE one = 1 AND ARRAY[{ROW_NUMBERS}] = _seen AND ARRAY[{ROW_TEXTS}] = _seen_texts
+         WHERE one = 1 AND ARRAY[{ROW_NUMBERS}] = _seen[1:2] || writes || _seen[4:8] AND ARRAY[{ROW_TEXTS}] = _seen_texts
+            AND (writes = _seen[3] OR (_seen[1:2] = _next[1:2] AND writes > _seen[3] AND writes < _next[3]))
          RETURNING {}",
         first_of_correlation("c.name"),
         lead_line(),
     );
     Function::new("write", "VOLATILE", parameters)
         .then(DURABLY)
+        // Waiting for it would silence the leader.
+        .then("IF _personal IS NOT NULL THEN LOCK TABLE @.personal_values, @.personal_about IN ROW EXCLUSIVE MODE NOWAIT; END IF;")
         .within(OR_TOO_LATE, &replace_row)
         .within(
             "IF _seen[1:2] <> _next[1:2] THEN …; END IF;",
@@ -149,8 +152,8 @@ impl Function {
             )
     }
 
-    /// One argument, which is null in most commits. An event's size must not stay above what it takes of a page, or a
-    /// page that was cut would pass for the last one.
+    /// One argument, which is null in most commits. An event's size shrinks with what is forgotten, so that pages stay
+    /// full.
     fn personal(self) -> Self {
         self.taking(&Type::TEXT, &["_personal"])
             .within(

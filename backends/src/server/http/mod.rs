@@ -158,6 +158,11 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .with_state(shared)
 }
 
+/// A 503 with this reason.
+pub(super) fn unavailable(reason: &str) -> Response {
+    HttpError::unavailable(reason).into_response()
+}
+
 #[derive(Serialize)]
 struct Health {
     status: &'static str,

@@ -11,7 +11,7 @@ use axum::{
 use dacapo_core::{
     Key, Position, TokenName,
     bus::{Admin, AdminAnswer},
-    personal::{Book, Change, Search},
+    personal::{Book, Change, Findings, Search},
     store::{Cleaning, StoreError},
 };
 use serde::Deserialize;
@@ -40,7 +40,10 @@ pub(super) async fn declare(
     let help = r#"send {"type": "UserCreated", "fields": ["name", "email"], "about": "user"}"#;
     let change = Change::Declared(parse(&body(&shared, request).await?, help)?);
     checked(&shared, &change).await?;
-    Ok(json(StatusCode::OK, &commit(&shared, permit, &change).await?))
+    let outcome = commit(&shared, permit, &change).await?;
+    // The list is first written now.
+    checked(&shared, &change).await?;
+    Ok(json(StatusCode::OK, &outcome))
 }
 
 /// Answers when the files are clean.
@@ -68,6 +71,9 @@ pub(super) async fn forget(
         outcome.found = Some(search.findings());
     }
     if !asked.dry_run {
+        for copies in outcome.found.iter().flat_map(Findings::forgetting_copies) {
+            commit(&shared, permit.clone(), &copies).await?;
+        }
         outcome = Outcome { found: outcome.found, ..commit(&shared, permit, &change).await? };
         outcome.not_reached = timeout(shared.config.request_deadline, cleaned(&shared)).await.map_err(|_| {
             let detail = "the values are deleted, but the files are not clean yet: a backup or another process still \
@@ -107,8 +113,12 @@ async fn checked(shared: &Shared, change: &Change) -> Result<Book, HttpError> {
         let (detail, help) = sentence.rsplit_once("; ").unwrap_or((&sentence, "see /openapi.json"));
         HttpError::new(status, detail, help)
     };
-    if let Err(StoreError::NotAStore(sentence)) = shared.port.clean().await {
-        return Err(refusal(StatusCode::NOT_IMPLEMENTED, sentence));
+    match shared.port.clean().await {
+        Err(error) if error == Cleaning::unsupported() => {
+            return Err(refusal(StatusCode::NOT_IMPLEMENTED, error.to_string()));
+        }
+        Err(StoreError::NotAStore(sentence)) => return Err(refusal(StatusCode::INTERNAL_SERVER_ERROR, sentence)),
+        _ => {}
     }
     let book = book(shared).await?;
     book.check(change).map_err(|sentence| refusal(StatusCode::BAD_REQUEST, sentence))?;
@@ -127,9 +137,16 @@ async fn commit(shared: &Arc<Shared>, permit: Permit, change: &Change) -> Result
     Ok(Outcome { position: Some(position), entry, ..Outcome::default() })
 }
 
-async fn cleaned(shared: &Shared) -> Result<Vec<String>, StoreError> {
+async fn cleaned(shared: &Shared) -> Result<Vec<String>, HttpError> {
+    let told = |error| match error {
+        StoreError::NotAStore(why) => {
+            let detail = format!("the values are deleted, but the files are not clean: {why}");
+            HttpError::new(StatusCode::INTERNAL_SERVER_ERROR, detail, "then forget again")
+        }
+        error => error.into(),
+    };
     loop {
-        match shared.port.clean().await? {
+        match shared.port.clean().await.map_err(told)? {
             Cleaning::Done(not_reached) => return Ok(not_reached),
             Cleaning::Waits => sleep(CLEANING_PAUSE).await,
         }

@@ -34,6 +34,9 @@ pub(super) async fn gate(State(shared): State<Arc<Shared>>, request: Request, ne
         // In vain, if it takes longer; then it is told to come again.
         let _ = timeout(shared.config.request_deadline, recovered).await;
     }
+    if !shared.may_trust_tokens().await {
+        return HttpError::unavailable("this standby cannot ask the primary which tokens are revoked").into_response();
+    }
     let admitted =
         if is_read && shared.node().is_some() && (shared.phase() == Phase::Standby || running(&shared).is_ok()) {
             match min_position(&request) {

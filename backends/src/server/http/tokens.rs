@@ -107,8 +107,12 @@ pub(super) async fn revoke(
     let token = known.ok_or_else(|| {
         HttpError::not_found(format!("there is no valid token {wanted}"), "GET /v1/tokens lists them")
     })?;
-    let event = access::revoked(&token, by);
-    ask(&shared, permit, event).await
+    let answer = ask(&shared, permit, access::revoked(&token, by)).await?;
+    if !shared.outwait_standbys().await {
+        let detail = "the token is revoked, but this bus lost the lead before it could tell the standbys";
+        return Err(HttpError::new(StatusCode::SERVICE_UNAVAILABLE, detail, "it is invalid once a bus leads again"));
+    }
+    Ok(answer)
 }
 
 /// Puts an event of the bus's own into the log.

@@ -8,7 +8,7 @@ use std::{
 };
 
 use dacapo_core::{
-    personal::Change,
+    personal::{Change, is_handle},
     store::{Reader as _, Store as _, StoreError},
 };
 use rusqlite::{Connection, OpenFlags};
@@ -56,7 +56,7 @@ pub fn move_values_out(copy: &Path, backup: &Path, options: &Options) -> Result<
     if !has_tables(&from)? {
         return Ok(());
     }
-    let partial = Partial::beside(&to, options)?;
+    let partial = Partial::beside(&to, options, crate::location::mode(&copy))?;
     let values =
         open::connect(&partial.path, options, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE)?;
     let moved = move || {
@@ -81,14 +81,31 @@ pub fn move_values_out(copy: &Path, backup: &Path, options: &Options) -> Result<
     partial.name(&to)
 }
 
+/// Whether they were moved out. A forgotten value keeps its row.
+fn lacks_values(store: &Connection) -> Result<bool, StoreError> {
+    let lacks = "SELECT EXISTS (SELECT 1 FROM personal_about) AND NOT EXISTS (SELECT 1 FROM personal_values)";
+    Ok(has_tables(store)? && store.query_row(lacks, [], |row| row.get(0)).map_err(error::map)?)
+}
+
+/// Refuses a backup in the place of a store: everybody would pass for forgotten.
+pub(in crate::sqlite) fn has_its_values(store: &Connection, path: &Path) -> Result<(), StoreError> {
+    if !lacks_values(store)? {
+        return Ok(());
+    }
+    let (shown, values) = (path.display(), values_beside(path));
+    Err(StoreError::NotAStore(format!(
+        "{shown} is a backup, whose personal values are in {}; make a store of both with `dacapo restore {shown} --db FILE`",
+        values.display()
+    )))
+}
+
 /// Puts the values back into the copy of a backup, if they were moved out.
 pub(in crate::sqlite) fn move_values_in(
     copy: &Connection,
     backup: &Path,
     how: &RestoreOptions,
 ) -> Result<(), StoreError> {
-    let lacks = "SELECT EXISTS (SELECT 1 FROM personal_about) AND NOT EXISTS (SELECT 1 FROM personal_values)";
-    if !has_tables(copy)? || !copy.query_row(lacks, [], |row| row.get::<_, bool>(0)).map_err(error::map)? {
+    if !lacks_values(copy)? {
         return Ok(());
     }
     if how.without_values {
@@ -153,8 +170,11 @@ pub(in crate::sqlite) fn apply_lists(
     }
     let mut known: BTreeSet<String> = own.iter().map(Entry::line).collect();
     listed.retain(|entry| known.insert(entry.line()));
-    let forgotten =
-        listed.iter().map(|it| if let Change::Forgotten(persons) = &it.change { persons.len() } else { 0 }).sum();
+    let persons = |entry: &Entry| match &entry.change {
+        Change::Forgotten(persons) => persons.iter().filter(|person| !is_handle(person)).count(),
+        _ => 0,
+    };
+    let forgotten = listed.iter().map(persons).sum();
     if !listed.is_empty() {
         crate::personal::write(copy, listed.into_iter().map(|entry| (entry.time, entry.change)), "$restore")?;
         copy.clean()?;

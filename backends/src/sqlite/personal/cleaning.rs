@@ -5,6 +5,7 @@
 use std::{
     collections::BTreeSet,
     fs,
+    io::{self, ErrorKind},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -54,14 +55,25 @@ impl Db {
     /// Adds what the list lacks. All of it is written, since an earlier attempt may be torn, or in the system's cache alone.
     fn write_list(&mut self, files: &dyn Files, path: &Path) -> Result<(), StoreError> {
         let (own, _) = self.snapshot(|snapshot| list::of_log(|query| snapshot.query(query)))?;
-        let former = files.read(path).map_err(|error| io_error(path, &error))?.unwrap_or_default();
+        let unwritten = |error: io::Error| match error.kind() {
+            ErrorKind::NotFound
+            | ErrorKind::PermissionDenied
+            | ErrorKind::IsADirectory
+            | ErrorKind::ReadOnlyFilesystem => StoreError::NotAStore(format!(
+                "the list of the forgotten, {}, cannot be written: {error}; check it, and the disk that it may be a \
+                     link to",
+                path.display()
+            )),
+            _ => io_error(path, &error),
+        };
+        let former = files.read(path).map_err(unwritten)?.unwrap_or_default();
         let own: Vec<String> = own.iter().map(Entry::line).collect();
         let known: BTreeSet<&String> = own.iter().collect();
         let others = list::read(&former).into_iter().flatten().map(|entry| entry.line());
         let mut content =
             (others.filter(|line| !known.contains(line)).collect::<String>() + &own.concat()).into_bytes();
         content.resize(content.len().max(former.len()), b'\n');
-        files.overwrite(path, &content).map_err(|error| io_error(path, &error))
+        files.overwrite(path, &content).map_err(unwritten)
     }
 
     /// Says no if readers are in the way.

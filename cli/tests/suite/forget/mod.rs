@@ -1,6 +1,7 @@
 //! Forgetting a person, as operators do it: with real processes, and a search over all bytes afterwards.
 
 mod backups;
+mod copies;
 mod customers;
 mod events;
 mod postgres;

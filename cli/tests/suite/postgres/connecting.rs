@@ -14,6 +14,14 @@ fn an_address_is_shown_without_its_password() {
         ("postgres://me:s3cret@a,b:5433,[::1]:6/shop", "postgres://me@a,b:5433,[::1]:6/shop", "main"),
         ("postgresql://me:s3@cr:et@a?log=x-1", "postgresql://me@a?log=x-1", "x-1"),
         ("postgres:///shop?host=/run/postgresql&password=s3cret", "postgres:///shop?host=/run/postgresql", "main"),
+        ("host=a password = 's3\\' cret' dbname=shop log=x", "host=a dbname=shop log=x", "x"),
+        ("jdbc:postgresql://a/shop?user=me&password=s3cret&ssl=true", "postgresql://a/shop?user=me&ssl=true", "main"),
+        ("'postgresql+psycopg://me:s3cret@a/shop'", "postgresql://me@a/shop", "main"),
+        (
+            "postgres://a?gssencmode=disable&client_encoding=utf8",
+            "postgres://a?gssencmode=disable&client_encoding=utf8",
+            "main",
+        ),
     ] {
         let address = Address::parse(text).expect("is one");
         assert_eq!((format!("{address} {address:?}"), address.log()), (format!("{shown} {shown}"), log));
@@ -30,6 +38,11 @@ fn a_wrong_address_is_explained_and_not_quoted() {
         ("postgres://a,,b/shop", "NAME:PORT"),
         ("postgres://a?password=x&s3cret=1", "is unknown"),
         ("postgres://a?lgo=x", "lgo is unknown"),
+        ("Host=a;Username=me;Password=s3cret", ".NET"),
+        ("mysql://me:s3cret@a/shop", "no address of PostgreSQL"),
+        ("DATABASE_URL=postgres://me:s3cret@a/shop", "stands before"),
+        ("host=a password=my s3cret", "write it as"),
+        ("postgres://a?gssencmode=require", "gssencmode (or the variable PGGSSENCMODE) demands"),
         ("postgres://a?log=", "name the log"),
         ("postgres://a?log=x%22;", "name the log"),
         ("postgres://a?sslmode=yes", "verify-full"),
@@ -111,6 +124,55 @@ fn passwords_and_certificates_are_taken_as_libpq_takes_them() {
     }
     file(".pgpass", &passfile);
     assert_eq!(read("PGPASSWORD", "").0, 0);
+}
+
+#[test]
+fn what_is_weaker_than_it_looks_is_told_or_refused() {
+    let Some(server) = Server::start() else { return };
+    let scratch = Scratch::new("postgres-weaker");
+    open(&server.url()).expect("makes the log");
+    let read = |store: &str, variables: &[(&str, &str)]| {
+        let output = dacapo(scratch.path()).envs(variables.iter().copied()).args(["verify", "--store", store]).output();
+        output.map(|output| (code(&output), stderr(&output))).expect("starts")
+    };
+    let listed = format!("host=127.0.0.1 port={} user=dacapo dbname=postgres", server.port());
+    assert_eq!((read(&listed, &[]).0, fs::read_dir(scratch.path()).expect("is there").count()), (0, 0));
+    for (variable, named) in [("PGCHANNELBINDING", "channel"), ("PGGSSENCMODE", "gssencmode"), ("PGSSLMODE", "TLS")] {
+        let (code, told) = read(&listed, &[(variable, "require")]);
+        assert!(code == 2 && told.contains(named), "{variable}: {told}");
+    }
+
+    // Signed without extensions, a certificate has version 1. rustls knows no keys on the curve P-521.
+    let openssl = |line: &str| {
+        let output = std::process::Command::new("openssl").args(line.split(' ')).current_dir(scratch.path()).output();
+        assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{output:?}");
+    };
+    for (curve, is_usable) in [("P-256", true), ("P-521", false)] {
+        openssl(&format!(
+            "req -new -newkey ec -pkeyopt ec_paramgen_curve:{curve} -nodes -subj /CN=db -keyout key -out csr"
+        ));
+        openssl("x509 -req -in csr -signkey key -out crt");
+        for ending in ["key", "crt"] {
+            server.put(&format!("{curve}.{ending}"), &fs::read_to_string(scratch.join(ending)).expect("is made"));
+        }
+        server.set("ssl_key_file", &format!("{curve}.key"));
+        server.set("ssl_cert_file", &format!("{curve}.crt"));
+        server.set("ssl", "on");
+        let (code, told) = read(&listed, &[]);
+        assert_eq!((code, told.contains("in plain text")), (0, !is_usable), "{curve}: {told}");
+        for newest in ["TLSv1.2", "TLSv1.3"] {
+            let (code, told) = read(&format!("{listed} sslmode=require ssl_max_protocol_version={newest}"), &[]);
+            assert_eq!(code == 0, is_usable, "{curve}, {newest}: {told}");
+        }
+    }
+}
+
+#[test]
+fn a_line_of_settings_that_cannot_be_read_is_not_quoted() {
+    let scratch = Scratch::new("postgres-toml");
+    fs::write(scratch.join("dacapo.toml"), "\ndb = \"host=a password='my s3cret'\n").expect("is written");
+    let told = stderr(&dacapo(scratch.path()).args(["serve", "--config", "dacapo.toml"]).output().expect("starts"));
+    assert!(told.contains("line 2") && !told.contains("s3cret"), "{told}");
 }
 
 fn authority() -> (String, Issuer<'static, KeyPair>) {

@@ -98,3 +98,16 @@ fn reads_go_to_a_replica_that_keeps_up_and_writes_to_the_newest_primary() {
     store.commit(&events(term, 3..=3)).expect("commits");
     assert_eq!([&former, &replica].map(|server| server.sql("SELECT position FROM dacapo_main.lead")), ["2", "3"]);
 }
+
+#[test]
+fn an_archiver_that_confirms_commits_is_no_synchronous_replica() {
+    let Some(primary) = Server::start() else { return };
+    let (_promotable, archiver) = [(); 2].map(|()| primary.replica(free_port(), Replicates::Asynchronously)).into();
+    let store = open(&primary.url()).expect("opens");
+    let follows = format!("host=127.0.0.1 port={} user=dacapo application_name=barman_receive_wal", primary.port());
+    archiver.set("primary_conninfo", &follows);
+    primary.set("synchronous_standby_names", "barman_receive_wal");
+    primary.wait_for("SELECT count(*) = 1 FROM pg_stat_replication WHERE sync_state = 'sync'");
+    let replication = store.call(Database::replication).expect("is told");
+    assert!(replication.risk().is_some_and(|risk| risk.contains("is asynchronous")), "{replication:?}");
+}

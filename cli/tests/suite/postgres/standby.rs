@@ -89,7 +89,7 @@ fn a_token_that_the_leader_revokes_ends_at_the_standby() {
     assert_eq!(standby.get("/v1/events").status, 401);
     assert_eq!(standby.ask("GET /v1/events", &[&guest], "").status, 200);
     assert!(leader.ask("DELETE /v1/tokens/guest", &[&ops], "").status < 300);
-    until("the standby refuses it", || standby.ask("GET /v1/events", &[&guest], "").status == 401);
+    assert_eq!(standby.ask("GET /v1/events", &[&guest], "").status, 401, "from the moment of that answer");
 }
 
 #[test]

@@ -21,7 +21,7 @@ use crate::{
 };
 
 /// How the reason begins of a lane that is parked here.
-const UNMATCHED: &str = "its former version may have been handled: ";
+pub(in crate::bus) const UNMATCHED: &str = "its former version may have been handled: ";
 
 /// What a move means for an event in a lane.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]

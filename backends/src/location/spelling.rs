@@ -1,0 +1,100 @@
+//! What is meant as the address of a database, and how a text is shown that may hold one.
+
+/// The names with which libpq's and .NET's lists of `NAME=VALUE` are known for what they are.
+const TELLING_NAMES: &[&str] =
+    &["host", "hostaddr", "server", "port", "dbname", "database", "user", "username", "password", "service"];
+
+/// The names that stand before a password.
+const PASSWORDS: &[&str] = &["password", "pwd"];
+
+/// Without the quotes that a file of variables has left around it.
+pub(crate) fn unquoted(text: &str) -> &str {
+    let text = text.trim();
+    ['"', '\''].into_iter().find_map(|quote| text.strip_prefix(quote)?.strip_suffix(quote)).map_or(text, str::trim)
+}
+
+/// Whether it is one in any form, also in one that cannot be used: nobody wants a file of such a name.
+pub(super) fn is_address(text: &str) -> bool {
+    let text = unquoted(text).trim_start_matches(['"', '\'']).to_ascii_lowercase();
+    if text.starts_with(['.', '/']) {
+        return false;
+    }
+    let names =
+        text.match_indices('=').filter_map(|(at, _)| text[..at].trim_end().rsplit([' ', '\t', '\n', ';']).next());
+    ["postgres:/", "postgresql:/", "jdbc:"].iter().any(|start| text.starts_with(start))
+        || text.contains("://")
+        || names.into_iter().any(|name| TELLING_NAMES.contains(&name))
+}
+
+/// The text with `…` for each password in it: behind the user of a URL, or behind a name such as `password=`.
+pub fn without_passwords(text: &str) -> String {
+    let (mut shown, mut rest) = (String::new(), text);
+    while let Some(password) = [in_url(rest), named(rest)].into_iter().flatten().min_by_key(|range| range.start) {
+        shown.extend([&rest[..password.start], "…"]);
+        rest = &rest[password.end..];
+    }
+    shown + rest
+}
+
+/// It may hold anything, an `@` too, so it ends at the last one of its word.
+fn in_url(text: &str) -> Option<std::ops::Range<usize>> {
+    text.match_indices("://").find_map(|(at, mark)| {
+        let start = at + mark.len();
+        let (login, _) = text[start..].split(char::is_whitespace).next()?.rsplit_once('@')?;
+        let (user, password) = login.split_once(':')?;
+        // In `http://host:7171/keys/a@3` a port follows the colon.
+        let is_port = password.split_once('/').is_some_and(|(port, _)| port.parse::<u16>().is_ok());
+        (!(user.contains('/') || is_port && text[..at].trim_end_matches('s').ends_with("http")))
+            .then(|| start + user.len() + 1..start + login.len())
+    })
+}
+
+fn named(text: &str) -> Option<std::ops::Range<usize>> {
+    text.match_indices('=').find_map(|(at, _)| {
+        let before = text[..at].trim_end_matches(' ');
+        let is_before = |name: &&str| {
+            before
+                .len()
+                .checked_sub(name.len())
+                .and_then(|at| before.get(at..))
+                .is_some_and(|it| it.eq_ignore_ascii_case(name))
+        };
+        let value = Some(text[at + 1..].trim_start_matches(' ')).filter(|_| PASSWORDS.iter().any(is_before))?;
+        let quoted = value.chars().next().filter(|first| matches!(first, '"' | '\''));
+        let mut is_escaped = false;
+        let length = value.char_indices().skip(usize::from(quoted.is_some())).find_map(|(index, letter)| {
+            let is_end = !is_escaped && quoted.map_or(letter.is_whitespace(), |quote| letter == quote);
+            is_escaped = !is_escaped && letter == '\\';
+            is_end.then_some(index + usize::from(quoted.is_some()))
+        });
+        let start = text.len() - value.len();
+        Some(start..start + length.unwrap_or(value.len()))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_people_paste_is_no_file_and_shows_no_password() {
+        for text in [
+            "host=db user=ann password=Zebra7",
+            "dbname = shop password = 'a Zebra7\\' Zebra7'",
+            "Server=db;User Id=ann;Pwd=Zebra7;",
+            "jdbc:postgresql://db/shop?user=ann&password=Zebra7",
+            "\"postgresql+psycopg://ann:Zebra7@db/shop\"",
+            "DATABASE_URL=postgres://ann:a/b@Zebra7@db/shop",
+            "mysql://ann:Zebra7@db/shop",
+        ] {
+            assert!(is_address(text), "{text}");
+            assert!(!without_passwords(&format!("cannot use {text} here")).contains("Zebra7"), "{text}");
+        }
+        for text in ["bus.db", "day=3.db", "./host=db", "/srv/user=7/bus.db", "logs/user=7/bus.db", "é"] {
+            assert!(!is_address(text), "{text}");
+        }
+        for text in ["see http://bus:7171/v1/keys/a@3", "postgres://ann@db:5432/shop", "a=b é=ü"] {
+            assert_eq!(without_passwords(text), text);
+        }
+    }
+}

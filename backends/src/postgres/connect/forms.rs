@@ -1,0 +1,89 @@
+//! The forms in which an address is written: a URL, also as other drivers have it, and libpq's `NAME=VALUE`.
+//!
+//! No error quotes the address: in one that is written wrongly, any part may be a password.
+
+use percent_encoding::percent_decode_str;
+
+const USUAL: &str = "write it as postgres://USER@HOST:PORT/DATABASE";
+
+/// What an address says.
+pub(super) struct Given {
+    /// Names and values. A later one counts more.
+    pub(super) parameters: Vec<(String, String)>,
+    /// Without its password.
+    pub(super) shown: String,
+}
+
+pub(super) fn read(text: &str) -> Result<Given, String> {
+    let text = crate::location::spelling::unquoted(text);
+    let url = text.get(..5).filter(|start| start.eq_ignore_ascii_case("jdbc:")).map_or(text, |_| &text[5..]);
+    let is_scheme =
+        |scheme: &str| scheme.chars().all(|letter| letter.is_ascii_alphanumeric() || "+_-".contains(letter));
+    match url.split_once("://") {
+        Some((scheme, rest)) if is_scheme(scheme) => match scheme.split('+').next().unwrap_or_default() {
+            known if ["postgres", "postgresql"].contains(&&*known.to_ascii_lowercase()) => of_url(known, rest),
+            _ => Err(format!("{scheme}:// is no address of PostgreSQL; {USUAL}, or name a file by its path")),
+        },
+        Some((before, _)) if !before.contains('=') || before.to_ascii_lowercase().contains("=postgres") => {
+            Err(format!("something stands before its URL, such as a variable's name or a quotation mark; {USUAL}"))
+        }
+        _ => of_list(text),
+    }
+}
+
+fn of_url(scheme: &str, rest: &str) -> Result<Given, String> {
+    let (authority, rest) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+    if rest.contains('@') {
+        return Err("it has an @ behind a / or ?; within a password or a value, write %40, %2F and %3F".to_owned());
+    }
+    let (login, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
+    let (user, password) = login.split_once(':').unwrap_or((login, ""));
+    let (path, query) = rest.split_once('?').unwrap_or((rest, ""));
+    let mut given =
+        vec![("user", user), ("password", password), ("host", hosts), ("dbname", path.trim_start_matches('/'))];
+    let mut shown = Vec::new();
+    for pair in query.split('&').filter(|pair| !pair.is_empty()) {
+        let (name, value) = pair.split_once('=').ok_or("a parameter has no value; write NAME=VALUE")?;
+        given.push((name, value));
+        shown.extend((name != "password").then_some(pair));
+    }
+    let decoded = |(name, value): (&str, &str)| {
+        let value = percent_decode_str(value).decode_utf8().ok().filter(|value| !value.contains('\0'));
+        let part = if query.contains("password=") { "a part of it".to_owned() } else { format!("its {name}") };
+        Ok((name.to_owned(), value.ok_or_else(|| format!("{part} is no text; write a % as %25"))?.into_owned()))
+    };
+    let (at, mark) = (if user.is_empty() { "" } else { "@" }, if shown.is_empty() { "" } else { "?" });
+    Ok(Given {
+        parameters: given.into_iter().map(decoded).collect::<Result<_, String>>()?,
+        shown: format!("{scheme}://{user}{at}{hosts}{path}{mark}{}", shown.join("&")),
+    })
+}
+
+/// `host=db password='a b'`, where a backslash makes the next character plain.
+fn of_list(mut text: &str) -> Result<Given, String> {
+    let (mut parameters, mut shown) = (Vec::new(), Vec::new());
+    while !text.is_empty() {
+        let (name, rest) = text.split_once('=').ok_or(USUAL)?;
+        let (name, rest) = (name.trim_end(), rest.trim_start());
+        let is_quoted = rest.starts_with('\'');
+        let (mut letters, mut value) = (rest[usize::from(is_quoted)..].chars(), String::new());
+        loop {
+            match letters.next() {
+                None if is_quoted => return Err("a quotation mark is open; close it".to_owned()),
+                Some('\'') if is_quoted => break,
+                Some('\\') => value.extend(letters.next()),
+                Some(letter) if is_quoted || !letter.is_whitespace() => value.push(letter),
+                _ => break,
+            }
+        }
+        if parameters.is_empty() && !is_quoted && name != "password" && value.contains(';') {
+            return Err(format!(
+                "it has the form of .NET, with semicolons; {USUAL}, or as host=HOST dbname=DATABASE user=USER"
+            ));
+        }
+        shown.extend((name != "password").then(|| text[..text.len() - letters.as_str().len()].trim_end()));
+        parameters.push((name.to_owned(), value));
+        text = letters.as_str().trim_start();
+    }
+    Ok(Given { parameters, shown: shown.join(" ") })
+}

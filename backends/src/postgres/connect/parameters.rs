@@ -1,0 +1,110 @@
+//! What becomes of each parameter of libpq, and of the variable that stands in for it. What one of them demands is obeyed
+//! or refused, never passed over.
+
+use std::{collections::BTreeMap, env};
+
+/// By their names.
+pub(super) type Parameters = BTreeMap<&'static str, String>;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Use {
+    /// It is read here.
+    Own,
+    /// The client library reads it.
+    PassedOn,
+    /// It demands nothing.
+    Harmless,
+    /// With other values than these it demands what cannot be done.
+    Only(&'static [&'static str]),
+}
+
+/// Each with its variable, or an empty text.
+const KNOWN: &[(&str, &str, Use)] = &[
+    ("log", "", Use::Own),
+    ("host", "PGHOST", Use::Own),
+    ("hostaddr", "PGHOSTADDR", Use::Own),
+    ("port", "PGPORT", Use::Own),
+    ("user", "PGUSER", Use::Own),
+    ("dbname", "PGDATABASE", Use::Own),
+    ("password", "", Use::Own),
+    ("passfile", "PGPASSFILE", Use::Own),
+    ("sslmode", "PGSSLMODE", Use::Own),
+    ("sslrootcert", "PGSSLROOTCERT", Use::Own),
+    ("sslcert", "PGSSLCERT", Use::Own),
+    ("sslkey", "PGSSLKEY", Use::Own),
+    ("ssl", "", Use::Only(&["true", "false"])),
+    ("requiressl", "PGREQUIRESSL", Use::Only(&["0", "1"])),
+    ("sslsni", "PGSSLSNI", Use::Only(&["0", "1"])),
+    ("sslcertmode", "PGSSLCERTMODE", Use::Only(&["allow", "disable"])),
+    ("ssl_min_protocol_version", "PGSSLMINPROTOCOLVERSION", Use::Only(&["TLSv1", "TLSv1.1", "TLSv1.2", "TLSv1.3"])),
+    ("ssl_max_protocol_version", "PGSSLMAXPROTOCOLVERSION", Use::Only(&["TLSv1.2", "TLSv1.3"])),
+    ("gssencmode", "PGGSSENCMODE", Use::Only(&["disable", "prefer"])),
+    ("min_protocol_version", "PGMINPROTOCOLVERSION", Use::Only(&["3.0"])),
+    ("replication", "", Use::Only(&["false", "off", "no", "0"])),
+    ("require_auth", "PGREQUIREAUTH", Use::Only(&[])),
+    ("requirepeer", "PGREQUIREPEER", Use::Only(&[])),
+    ("sslcrl", "PGSSLCRL", Use::Only(&[])),
+    ("sslcrldir", "PGSSLCRLDIR", Use::Only(&[])),
+    ("sslpassword", "", Use::Only(&[])),
+    // Its file may hold any of the others.
+    ("service", "PGSERVICE", Use::Only(&[])),
+    ("channel_binding", "PGCHANNELBINDING", Use::PassedOn),
+    ("sslnegotiation", "PGSSLNEGOTIATION", Use::PassedOn),
+    ("application_name", "", Use::PassedOn),
+    ("connect_timeout", "", Use::PassedOn),
+    ("keepalives", "", Use::PassedOn),
+    ("keepalives_idle", "", Use::PassedOn),
+    ("keepalives_interval", "", Use::PassedOn),
+    ("options", "", Use::PassedOn),
+    // All hosts are asked for their roles.
+    ("target_session_attrs", "", Use::Harmless),
+    ("load_balance_hosts", "", Use::Harmless),
+    ("client_encoding", "", Use::Harmless),
+    ("fallback_application_name", "", Use::Harmless),
+    ("keepalives_count", "", Use::Harmless),
+    ("tcp_user_timeout", "", Use::Harmless),
+    ("sslcompression", "", Use::Harmless),
+    ("max_protocol_version", "", Use::Harmless),
+    ("krbsrvname", "", Use::Harmless),
+    ("gsslib", "", Use::Harmless),
+    ("gssdelegation", "", Use::Harmless),
+    // Providers add these for the pools of other drivers.
+    ("pgbouncer", "", Use::Harmless),
+    ("connection_limit", "", Use::Harmless),
+    ("pool_timeout", "", Use::Harmless),
+    ("supa", "", Use::Harmless),
+];
+
+/// Those that are given, and the variables for the others. An unknown name is not told if it `may_be_password`.
+pub(super) fn settled(given: Vec<(String, String)>, may_be_password: bool) -> Result<Parameters, String> {
+    let variable = |name: &str| env::var(name).ok().filter(|value| !name.is_empty() && !value.is_empty());
+    let mut parameters: Parameters = KNOWN.iter().filter_map(|(name, of, _)| Some((*name, variable(of)?))).collect();
+    for (name, value) in given {
+        let Some((name, ..)) = KNOWN.iter().find(|(known, ..)| *known == name) else {
+            let name = if may_be_password { "one of its parameters" } else { &name };
+            return Err(format!("{name} is unknown; the parameters are those of libpq, and log"));
+        };
+        // An empty name of a log is more likely a variable that was not set than a wish for the default.
+        if !value.is_empty() || *name == "log" {
+            parameters.insert(name, value);
+        }
+    }
+    for (name, variable, usage) in KNOWN {
+        if let (Use::Only(values), Some(value)) = (usage, parameters.get(name))
+            && !values.iter().any(|known| known.eq_ignore_ascii_case(value))
+        {
+            let variable = if variable.is_empty() { String::new() } else { format!(" (or the variable {variable})") };
+            let others =
+                if values.is_empty() { String::new() } else { format!(", or set it to {}", values.join(" or ")) };
+            return Err(format!("{name}{variable} demands what Dacapo cannot do; leave it out{others}"));
+        }
+    }
+    Ok(parameters)
+}
+
+/// Those that the client library reads, as the query of a URL.
+pub(super) fn passed_on(parameters: &Parameters) -> String {
+    let names = KNOWN.iter().filter(|(.., usage)| *usage == Use::PassedOn).map(|(name, ..)| name);
+    let pairs = names.filter_map(|name| Some(format!("{name}={}", dacapo_core::uri::encoded(parameters.get(name)?))));
+    pairs.collect::<Vec<_>>().join("&")
+}
