@@ -20,6 +20,7 @@ mod page;
 mod past;
 mod planted;
 mod postgres;
+mod program_guards;
 mod program_verdicts;
 mod programs;
 mod readme;

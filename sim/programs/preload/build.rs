@@ -17,7 +17,9 @@ fn main() {
     rustc.args(["src/lib.rs", "--crate-name", "dacapo_preload", "--edition", "2024", "--crate-type", "cdylib"]);
     rustc.args(["--cfg", "preload", "--target", &variable("TARGET"), "--cap-lints", "allow"]);
     // Always optimized: each call of a simulated program goes through it.
-    rustc.args(["-Copt-level=2", "-Cpanic=abort", "-Cstrip=symbols", "-Clink-arg=-Wl,-z,now", "-o"]).arg(&out);
+    rustc.args(["-Copt-level=2", "-Cpanic=abort", "-Cstrip=symbols", "-o"]).arg(&out);
+    // Its constructor comes before those of all other libraries.
+    rustc.arg("-Clink-arg=-Wl,-z,now,-z,initfirst");
     if let Some(linker) = env::var_os("RUSTC_LINKER") {
         rustc.arg(format!("-Clinker={}", linker.to_string_lossy()));
     }

@@ -9,10 +9,14 @@ use crate::supervisor::POWER_LOST;
 
 /// How the refusals begin that programs have no usual way around, each with what to do. Libraries fall back from the
 /// others by themselves, such as from `io_uring` to `epoll`.
-const WITHOUT_FALLBACK: [(&str, &str); 4] = [
+const WITHOUT_FALLBACK: [(&str, &str); 8] = [
     ("another process", "a host is one process, so turn off the program's workers and background jobs"),
     ("another program", "a host runs one program, so name the one that it starts instead"),
     ("timer_create", "POSIX timers are not simulated"),
+    ("shmget", "shared memory of System V is not simulated"),
+    ("semget", "semaphores of System V are not simulated"),
+    ("msgget", "message queues are not simulated"),
+    ("mq_open", "message queues are not simulated"),
     ("a file of more than a gigabyte", "use less data, or no power cuts"),
 ];
 

@@ -1,202 +1,7 @@
 //! Numbers and layouts of Linux, for the two processors that are supported. The loaded library depends on nothing, so
 //! they stand here; a test compares each with the crate `libc`.
 
-/// The numbers of system calls. Where a processor lacks an older call, functions of the C library still do what it did:
-/// it has a number from [`MADE_UP`](nr::MADE_UP) on, which the system never sees.
-pub mod nr {
-    /// No processor has calls with such numbers.
-    pub const MADE_UP: usize = 0x1_0000;
-    const NONE: usize = usize::MAX;
-
-    macro_rules! numbers {
-        ($($name:ident $x86_64:expr, $aarch64:expr;)*) => {
-            $(
-                #[doc = concat!("`", stringify!($name), "`")]
-                pub const $name: usize = match ($x86_64, $aarch64) {
-                    (here, _) if cfg!(target_arch = "x86_64") => here,
-                    (there, NONE) => MADE_UP + there,
-                    (_, here) => here,
-                };
-            )*
-        };
-    }
-
-    numbers! {
-        READ 0, 63;
-        WRITE 1, 64;
-        OPEN 2, NONE;
-        CLOSE 3, 57;
-        STAT 4, NONE;
-        FSTAT 5, 80;
-        LSTAT 6, NONE;
-        POLL 7, NONE;
-        LSEEK 8, 62;
-        MMAP 9, 222;
-        MPROTECT 10, 226;
-        MUNMAP 11, 215;
-        RT_SIGACTION 13, 134;
-        RT_SIGPROCMASK 14, 135;
-        IOCTL 16, 29;
-        PREAD64 17, 67;
-        PWRITE64 18, 68;
-        READV 19, 65;
-        WRITEV 20, 66;
-        ACCESS 21, NONE;
-        PIPE 22, NONE;
-        SELECT 23, NONE;
-        SCHED_YIELD 24, 124;
-        MSYNC 26, 227;
-        DUP 32, 23;
-        DUP2 33, NONE;
-        PAUSE 34, NONE;
-        NANOSLEEP 35, 101;
-        ALARM 37, NONE;
-        SETITIMER 38, 103;
-        GETPID 39, 172;
-        SENDFILE 40, 71;
-        SOCKET 41, 198;
-        CONNECT 42, 203;
-        ACCEPT 43, 202;
-        SENDTO 44, 206;
-        RECVFROM 45, 207;
-        SENDMSG 46, 211;
-        RECVMSG 47, 212;
-        SHUTDOWN 48, 210;
-        BIND 49, 200;
-        LISTEN 50, 201;
-        GETSOCKNAME 51, 204;
-        GETPEERNAME 52, 205;
-        SOCKETPAIR 53, 199;
-        SETSOCKOPT 54, 208;
-        GETSOCKOPT 55, 209;
-        CLONE 56, 220;
-        FORK 57, NONE;
-        VFORK 58, NONE;
-        EXECVE 59, 221;
-        EXIT 60, 93;
-        KILL 62, 129;
-        UNAME 63, 160;
-        FCNTL 72, 25;
-        FLOCK 73, 32;
-        FSYNC 74, 82;
-        FDATASYNC 75, 83;
-        TRUNCATE 76, 45;
-        FTRUNCATE 77, 46;
-        GETDENTS64 217, 61;
-        GETCWD 79, 17;
-        CHDIR 80, 49;
-        FCHDIR 81, 50;
-        RENAME 82, NONE;
-        MKDIR 83, NONE;
-        RMDIR 84, NONE;
-        CREAT 85, NONE;
-        LINK 86, NONE;
-        UNLINK 87, NONE;
-        SYMLINK 88, NONE;
-        READLINK 89, NONE;
-        CHMOD 90, NONE;
-        CHOWN 92, NONE;
-        LCHOWN 94, NONE;
-        UMASK 95, 166;
-        GETTIMEOFDAY 96, 169;
-        TIMES 100, 153;
-        GETPPID 110, 173;
-        FCHMOD 91, 52;
-        FCHOWN 93, 55;
-        UTIME 132, NONE;
-        MKNOD 133, NONE;
-        STATFS 137, 43;
-        FSTATFS 138, 44;
-        SYNC 162, 81;
-        SETXATTR 188, 5;
-        LSETXATTR 189, 6;
-        FSETXATTR 190, 7;
-        GETXATTR 191, 8;
-        LGETXATTR 192, 9;
-        FGETXATTR 193, 10;
-        LISTXATTR 194, 11;
-        LLISTXATTR 195, 12;
-        FLISTXATTR 196, 13;
-        REMOVEXATTR 197, 14;
-        LREMOVEXATTR 198, 15;
-        FREMOVEXATTR 199, 16;
-        UTIMES 235, NONE;
-        INOTIFY_ADD_WATCH 254, 27;
-        MKNODAT 259, 33;
-        FUTIMESAT 261, NONE;
-        SYNC_FILE_RANGE 277, 84;
-        SYNCFS 306, 267;
-        FCHMODAT2 452, 452;
-        SIGALTSTACK 131, 132;
-        PRCTL 157, 167;
-        GETTID 186, 178;
-        TIME 201, NONE;
-        FUTEX 202, 98;
-        SCHED_GETAFFINITY 204, 123;
-        TIMER_CREATE 222, 107;
-        CLOCK_GETTIME 228, 113;
-        CLOCK_NANOSLEEP 230, 115;
-        EXIT_GROUP 231, 94;
-        EPOLL_WAIT 232, NONE;
-        TGKILL 234, 131;
-        OPENAT 257, 56;
-        MKDIRAT 258, 34;
-        FCHOWNAT 260, 54;
-        NEWFSTATAT 262, 79;
-        UNLINKAT 263, 35;
-        RENAMEAT 264, 38;
-        LINKAT 265, 37;
-        SYMLINKAT 266, 36;
-        READLINKAT 267, 78;
-        FCHMODAT 268, 53;
-        FACCESSAT 269, 48;
-        PSELECT6 270, 72;
-        PPOLL 271, 73;
-        UTIMENSAT 280, 88;
-        EPOLL_PWAIT 281, 22;
-        TIMERFD_CREATE 283, 85;
-        TIMERFD_SETTIME 286, 86;
-        GETRUSAGE 98, 165;
-        SYSINFO 99, 179;
-        IO_SETUP 206, 0;
-        SPLICE 275, 76;
-        TEE 276, 77;
-        VMSPLICE 278, 75;
-        GETCPU 309, 168;
-        TIMERFD_GETTIME 287, 87;
-        RT_SIGPENDING 127, 136;
-        RT_SIGQUEUEINFO 129, 138;
-        RT_TGSIGQUEUEINFO 297, 240;
-        RT_SIGTIMEDWAIT 128, 137;
-        RT_SIGSUSPEND 130, 133;
-        FALLOCATE 285, 47;
-        ACCEPT4 288, 242;
-        EVENTFD2 290, 19;
-        EPOLL_CREATE1 291, 20;
-        DUP3 292, 24;
-        PIPE2 293, 59;
-        PREADV 295, 69;
-        PWRITEV 296, 70;
-        RECVMMSG 299, 243;
-        SENDMMSG 307, 269;
-        RENAMEAT2 316, 276;
-        SECCOMP 317, 277;
-        GETRANDOM 318, 278;
-        MEMFD_CREATE 319, 279;
-        EXECVEAT 322, 281;
-        COPY_FILE_RANGE 326, 285;
-        PREADV2 327, 286;
-        PWRITEV2 328, 287;
-        STATX 332, 291;
-        IO_URING_SETUP 425, 425;
-        CLONE3 435, 435;
-        CLOSE_RANGE 436, 436;
-        OPENAT2 437, 437;
-        FACCESSAT2 439, 439;
-        EPOLL_PWAIT2 441, 441;
-        FUTEX_WAITV 449, 449;
-    }
-}
+pub mod nr;
 
 /// Error numbers.
 pub mod errno {
@@ -216,6 +21,7 @@ pub mod errno {
         EINTR 4;
         EIO 5;
         EBADF 9;
+        ECHILD 10;
         EAGAIN 11;
         ENOMEM 12;
         EACCES 13;
@@ -227,6 +33,7 @@ pub mod errno {
         EISDIR 21;
         EINVAL 22;
         EMFILE 24;
+        ENOTTY 25;
         EFBIG 27;
         ENOSPC 28;
         EROFS 30;
@@ -491,6 +298,10 @@ pub const S_IFMT: u32 = 0o170_000;
 pub const S_IFREG: u32 = 0o100_000;
 /// `S_IFDIR`
 pub const S_IFDIR: u32 = 0o040_000;
+/// `S_IFCHR`
+pub const S_IFCHR: u32 = 0o020_000;
+/// `S_IFBLK`
+pub const S_IFBLK: u32 = 0o060_000;
 /// `S_IFLNK`
 pub const S_IFLNK: u32 = 0o120_000;
 

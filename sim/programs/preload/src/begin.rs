@@ -1,4 +1,4 @@
-//! How a process comes to be simulated: before a program's `main`, or in the middle of one that has just split in two.
+//! How a process comes to be simulated: before a program's constructors, or in the middle of one that has just split in two.
 
 use core::{
     ffi::{CStr, c_char, c_int, c_void},
@@ -40,6 +40,34 @@ pub extern "C" fn dacapo_begin() {
     }
 }
 
+#[cfg(preload)]
+#[used]
+#[unsafe(link_section = ".init_array")]
+static FIRST: unsafe extern "C" fn(c_int, usize, *const *const c_char) = first;
+
+/// The first constructor of the process. A host is simulated from here on.
+///
+/// # Safety
+/// `variables` is the environment on the process's first stack, behind which the kernel has put the auxiliary vector.
+pub unsafe extern "C" fn first(_: c_int, _: usize, variables: *const *const c_char) {
+    const AT_RANDOM: usize = 25;
+    // SAFETY: the caller guarantees C strings up to a null, and behind it pairs of numbers up to one that begins with 0.
+    // The value of `AT_RANDOM` points to 16 bytes of that stack, from which the C library has taken what it needs.
+    unsafe {
+        let count = (0..usize::MAX).take_while(|n| !(*variables.add(*n)).is_null()).count();
+        let value = |n| CStr::from_ptr(*variables.add(n)).to_bytes().strip_prefix(VARIABLE.as_bytes());
+        if !(0..count).any(|n| value(n) == Some(b"=host")) {
+            return;
+        }
+        dacapo_begin();
+        let pairs = variables.add(count + 1).cast::<[usize; 2]>();
+        let mut pairs = (0..usize::MAX).map(|n| *pairs.add(n)).take_while(|[kind, _]| *kind != 0);
+        if let Some([_, bytes]) = pairs.find(|[kind, _]| *kind == AT_RANDOM) {
+            (bytes as *mut [u64; 2]).write_unaligned(files::random::of_start());
+        }
+    }
+}
+
 type Main = extern "C" fn(c_int, *mut *mut c_char, *mut *mut c_char) -> c_int;
 type Begin = unsafe extern "C" fn(Main, c_int, *mut *mut c_char, usize, usize, usize, usize) -> c_int;
 
@@ -75,16 +103,12 @@ extern "C" fn our_main(count: c_int, arguments: *mut *mut c_char, variables: *mu
     // SAFETY: glibc passes `main` the process's environment: a writable array of C strings that ends with null. The
     // strings are never freed, and the program's `main` has not run yet.
     let mode = unsafe { take_variable(variables) };
-    match mode {
-        Some(b"host") => dacapo_begin(),
-        Some([b'c', b'a', b'l', b'l', b':', digits @ ..]) => {
-            let offset = digits.iter().fold(0, |number, digit| number * 10 + usize::from(digit - b'0'));
-            // SAFETY: only `ForkServer::start` sets `call:`. It starts its own executable, and gives the offset in it
-            // of a function of this type.
-            let function: extern "C" fn() -> c_int = unsafe { transmute(beginning() + offset) };
-            return function();
-        }
-        _ => {}
+    if let Some(digits) = mode.and_then(|mode| mode.strip_prefix(b"call:")) {
+        let offset = digits.iter().fold(0, |number, digit| number * 10 + usize::from(digit - b'0'));
+        // SAFETY: only `ForkServer::start` sets `call:`. It starts its own executable, and gives the offset in it of a
+        // function of this type.
+        let function: extern "C" fn() -> c_int = unsafe { transmute(beginning() + offset) };
+        return function();
     }
     // SAFETY: `__libc_start_main` stored a `Main` there before it let glibc call this function.
     let main: Main = unsafe { transmute(MAIN.load(Relaxed)) };

@@ -1,19 +1,28 @@
 //! Who answers which system call.
 
 use crate::{
-    abi::{self, Timespec, errno, nr},
-    files, process,
+    abi::{self, Timespec, errno, nr, nr::Treatment},
+    commands, files, process,
     raw::{self, Arguments, failed},
-    signals, sockets, threads, time, timers, trap, waiting,
+    scheduling, signals, sockets, threads, time, timers, trap, waiting,
 };
 
-/// Answers a system call of a program: simulated, or by the system where that makes no difference.
+/// Answers a system call of a program: as the table in [`nr`] says.
 ///
 /// # Safety
 /// Every pointer among `arguments` is valid and aligned for what system call `number` reads or writes through it, until
 /// this returns. Unlike the kernel, this function does not answer a bad pointer with `EFAULT`. Whatever else the call
 /// does, such as unmapping memory, is the caller's responsibility.
 pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
+    if threads::shared_page().is_some() {
+        match nr::call(number) {
+            Some((_, Treatment::Simulated | Treatment::Harmless)) => {}
+            Some((_, Treatment::Ignored)) => return 0,
+            Some((_, Treatment::Absent)) => return failed(errno::ENOSYS),
+            Some((name, Treatment::Refused(error))) => return process::refuses_call(name, error),
+            None => return process::refuses_number(b"system call", number as u64, errno::ENOSYS),
+        }
+    }
     let Some(me) = threads::me() else {
         // SAFETY: this thread is not simulated, so the kernel gets the call unchanged, with the pointers that the
         // caller guarantees for it.
@@ -84,17 +93,20 @@ pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
             nr::GETSOCKOPT => sockets::option(arguments),
             nr::CLOSE => close(me, arguments),
             nr::DUP | nr::DUP2 | nr::DUP3 => duplicate(me, number, arguments),
-            nr::FCNTL => control(me, arguments),
-            nr::IOCTL => {
-                if b == abi::FIONBIO {
-                    waiting::forget_flags();
-                }
-                raw::call(nr::IOCTL, arguments)
-            }
+            nr::FCNTL => commands::of_file(me, arguments),
+            nr::IOCTL => commands::of_device(arguments),
+            nr::PRCTL => commands::of_process(arguments),
+            nr::SETPRIORITY => scheduling::set_priority(arguments),
+            nr::GETPRIORITY => scheduling::priority(arguments),
+            nr::SCHED_GETPARAM => scheduling::parameters(arguments),
+            nr::PRLIMIT64 => scheduling::limit(arguments),
+            nr::CAPGET => scheduling::capabilities(arguments),
+            nr::WAIT4 | nr::WAITID => failed(errno::ECHILD),
             nr::RT_SIGACTION => trap::action(arguments),
             nr::EXIT_GROUP => process::exit(a as i32),
             nr::KILL | nr::TGKILL => process::kill(me, number, arguments),
-            nr::GETPID => process::number(),
+            nr::TKILL => process::kill(me, nr::TGKILL, [0, a, b, 0, 0, 0]),
+            nr::GETPID | nr::GETPGID | nr::GETPGRP | nr::GETSID | nr::SETSID => process::number(),
             nr::GETPPID => 0,
             nr::GETTID => threads::number(me) as isize,
             nr::UNAME => process::system(arguments),
@@ -107,19 +119,15 @@ pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
             nr::GETRUSAGE => process::usage(me, arguments),
             nr::SYSINFO => process::machine(me, arguments),
             nr::GETCPU => process::processor(arguments),
-            nr::IO_SETUP => process::refuses(b"io_setup", errno::ENOSYS),
-            nr::SPLICE | nr::TEE | nr::VMSPLICE => process::refuses(b"splice", errno::EINVAL),
-            nr::IO_URING_SETUP => process::refuses(b"io_uring_setup", errno::ENOSYS),
-            nr::EPOLL_PWAIT2 | nr::FUTEX_WAITV | nr::OPENAT2 | nr::CLOSE_RANGE | nr::FCHMODAT2 => failed(errno::ENOSYS),
             nr::SENDMMSG | nr::RECVMMSG => waiting::messages(me, number, arguments),
             nr::TIMERFD_CREATE => timers::create(arguments),
             nr::TIMERFD_SETTIME | nr::TIMERFD_GETTIME => timers::set_or_get(number, arguments),
             nr::ALARM => timers::alarm(a),
             nr::SETITIMER => timers::set_interval(arguments),
+            nr::GETITIMER => timers::set_interval([a, 0, b, 0, 0, 0]),
             nr::PAUSE => signals::pause(me),
             nr::RT_SIGSUSPEND => signals::suspend(me, arguments),
             nr::RT_SIGTIMEDWAIT => signals::wait_for(me, arguments),
-            nr::TIMER_CREATE => process::refuses(b"timer_create", errno::ENOSYS),
             nr::FORK | nr::VFORK | nr::CLONE => process::refuses(b"another process (fork)", errno::EAGAIN),
             nr::EXECVE | nr::EXECVEAT => process::refuses(b"another program (exec)", errno::EACCES),
             _ => files::answer(me, number, arguments),
@@ -172,37 +180,4 @@ unsafe fn duplicate(me: usize, number: usize, arguments: Arguments) -> isize {
     sockets::duplicated(arguments[0] as i32, new);
     files::open::duplicated(arguments[0] as i32, new);
     new
-}
-
-/// # Safety
-/// If the `fcntl` command takes a pointer, the third argument is valid for the structure of that command.
-unsafe fn control(me: usize, arguments: Arguments) -> isize {
-    let (fd, command) = (arguments[0] as i32, arguments[1] as i32);
-    if command == abi::F_SETFL {
-        waiting::forget_flags();
-    }
-    match command {
-        abi::F_DUPFD | abi::F_DUPFD_CLOEXEC => {
-            // SAFETY: the third argument of `F_DUPFD` is a number, so the kernel touches no memory of the process.
-            let new = unsafe { raw::call(nr::FCNTL, arguments) };
-            sockets::duplicated(fd, new);
-            files::open::duplicated(fd, new);
-            new
-        }
-        // Who would wait for another process's lock asks again, while that has its turn.
-        abi::F_SETLKW | abi::F_OFD_SETLKW => {
-            let ask = if command == abi::F_SETLKW { abi::F_SETLK } else { abi::F_OFD_SETLK };
-            loop {
-                // SAFETY: the command that does not wait reads the same `struct flock` as the one that waits, and the
-                // caller keeps that valid until this returns.
-                let result = unsafe { raw::call(nr::FCNTL, [fd as usize, ask as usize, arguments[2], 0, 0, 0]) };
-                if !matches!(-result as i32, errno::EAGAIN | errno::EACCES) || result >= 0 {
-                    return result;
-                }
-                threads::wait(me, threads::Wait::Time, Some(threads::now_ns() + 1_000_000));
-            }
-        }
-        // SAFETY: the command is unchanged, and the caller guarantees that the third argument is valid for it.
-        _ => unsafe { raw::call(nr::FCNTL, arguments) },
-    }
 }

@@ -20,7 +20,10 @@
 //! | [`sockets`], [`datagrams`], [`names`] | TCP, UDP, and names of hosts |
 //! | [`files`] | files and random numbers |
 //! | [`process`] | what a process is told, and how it ends |
+//! | [`scheduling`] | priorities and limits |
+//! | [`commands`], [`interfaces`] | `ioctl`, `fcntl` and `prctl` |
 //! | [`calls`] | which of them answers a system call |
+//! | [`filter`] | which calls the kernel gets, by the table in [`abi::nr`] |
 //! | [`exports`], [`trap`] | the two ways on which calls come here |
 //! | [`begin`] | where it all begins |
 //! | [`raw`], [`libc`], [`abi`] | the system itself |
@@ -42,11 +45,17 @@ pub mod begin;
 #[cfg(target_os = "linux")]
 pub mod calls;
 #[cfg(target_os = "linux")]
+pub mod commands;
+#[cfg(target_os = "linux")]
 pub mod datagrams;
 #[cfg(target_os = "linux")]
 pub mod exports;
 #[cfg(target_os = "linux")]
 pub mod files;
+#[cfg(target_os = "linux")]
+pub mod filter;
+#[cfg(target_os = "linux")]
+pub mod interfaces;
 #[cfg(target_os = "linux")]
 pub mod libc;
 #[cfg(target_os = "linux")]
@@ -55,6 +64,8 @@ pub mod names;
 pub mod process;
 #[cfg(target_os = "linux")]
 pub mod raw;
+#[cfg(target_os = "linux")]
+pub mod scheduling;
 #[cfg(target_os = "linux")]
 pub mod shared_page;
 #[cfg(target_os = "linux")]

@@ -158,3 +158,26 @@ pub fn refuses(what: &[u8], error: i32) -> isize {
     say(&[b"refused ", what]);
     failed(error)
 }
+
+/// The same for a number that has no name here, such as `ioctl 35094`.
+pub fn refuses_number(what: &[u8], number: u64, error: i32) -> isize {
+    say(&[b"refused ", what, b" ", decimal(number, &mut [0; 20])]);
+    failed(error)
+}
+
+/// The same for a call of the table, whose name is in capitals.
+pub fn refuses_call(name: &str, error: i32) -> isize {
+    let mut small = [0; 32];
+    let length = small.iter_mut().zip(name.bytes()).map(|(to, from)| *to = from.to_ascii_lowercase()).count();
+    refuses(&small[..length], error)
+}
+
+/// The digits of a number.
+pub fn decimal(mut number: u64, room: &mut [u8; 20]) -> &[u8] {
+    let digits = &mut room[..=number.checked_ilog10().unwrap_or(0) as usize];
+    for digit in digits.iter_mut().rev() {
+        *digit = b'0' + (number % 10) as u8;
+        number /= 10;
+    }
+    digits
+}

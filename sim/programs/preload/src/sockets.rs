@@ -464,8 +464,8 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
 pub unsafe fn name(number: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     let Some(socket) = socket(fd) else {
-        // SAFETY: the kernel writes the address and its length, for which the caller guarantees room.
-        return unsafe { raw::call(number, arguments) };
+        // SAFETY: the caller guarantees the address and its length, which is what this needs.
+        return unsafe { crate::files::local::own_or_peer(number, arguments) };
     };
     settle(fd, socket);
     let wants_peer = number == nr::GETPEERNAME;

@@ -7,193 +7,9 @@ use core::{
 };
 
 use crate::{
-    abi::{self, errno, nr},
-    calls, process, raw, threads, time,
+    abi::{self, nr},
+    calls, filter, process, raw, threads, time,
 };
-
-/// Calls that are simulated, wherever they come from.
-const TRAPPED: &[usize] = &[
-    nr::READ,
-    nr::WRITE,
-    nr::READV,
-    nr::WRITEV,
-    nr::OPEN,
-    nr::OPENAT,
-    nr::OPENAT2,
-    nr::CREAT,
-    nr::CLOSE,
-    nr::CLOSE_RANGE,
-    nr::DUP,
-    nr::DUP2,
-    nr::DUP3,
-    nr::FCNTL,
-    nr::IOCTL,
-    nr::FLOCK,
-    nr::POLL,
-    nr::PPOLL,
-    nr::SELECT,
-    nr::PSELECT6,
-    nr::EPOLL_WAIT,
-    nr::EPOLL_PWAIT,
-    nr::EPOLL_PWAIT2,
-    nr::SCHED_YIELD,
-    nr::NANOSLEEP,
-    nr::CLOCK_NANOSLEEP,
-    nr::CLOCK_GETTIME,
-    nr::GETTIMEOFDAY,
-    nr::TIME,
-    nr::TIMES,
-    nr::GETRANDOM,
-    nr::FUTEX,
-    nr::FUTEX_WAITV,
-    nr::SOCKET,
-    nr::BIND,
-    nr::LISTEN,
-    nr::CONNECT,
-    nr::ACCEPT,
-    nr::ACCEPT4,
-    nr::GETSOCKNAME,
-    nr::GETPEERNAME,
-    nr::SETSOCKOPT,
-    nr::GETSOCKOPT,
-    nr::SENDTO,
-    nr::RECVFROM,
-    nr::SENDMSG,
-    nr::RECVMSG,
-    nr::SENDMMSG,
-    nr::RECVMMSG,
-    nr::SENDFILE,
-    nr::EXIT_GROUP,
-    nr::KILL,
-    nr::TGKILL,
-    nr::GETPID,
-    nr::GETPPID,
-    nr::GETTID,
-    nr::UNAME,
-    nr::SCHED_GETAFFINITY,
-    nr::IO_URING_SETUP,
-    nr::TIMERFD_CREATE,
-    nr::TIMERFD_SETTIME,
-    nr::TIMERFD_GETTIME,
-    nr::PAUSE,
-    nr::SHUTDOWN,
-    nr::GETRUSAGE,
-    nr::SYSINFO,
-    nr::IO_SETUP,
-    nr::SPLICE,
-    nr::TEE,
-    nr::VMSPLICE,
-    nr::GETCPU,
-    nr::RT_SIGSUSPEND,
-    nr::RT_SIGTIMEDWAIT,
-    nr::TIMER_CREATE,
-    nr::SETITIMER,
-    nr::ALARM,
-    nr::FORK,
-    nr::VFORK,
-    nr::EXECVE,
-    nr::EXECVEAT,
-    nr::RT_SIGACTION,
-    nr::PREAD64,
-    nr::PWRITE64,
-    nr::PREADV,
-    nr::PWRITEV,
-    nr::PREADV2,
-    nr::PWRITEV2,
-    nr::COPY_FILE_RANGE,
-    nr::FSYNC,
-    nr::FDATASYNC,
-    nr::TRUNCATE,
-    nr::FTRUNCATE,
-    nr::FALLOCATE,
-    nr::STAT,
-    nr::LSTAT,
-    nr::FSTAT,
-    nr::NEWFSTATAT,
-    nr::STATX,
-    nr::STATFS,
-    nr::ACCESS,
-    nr::FACCESSAT,
-    nr::FACCESSAT2,
-    nr::RENAME,
-    nr::RENAMEAT,
-    nr::RENAMEAT2,
-    nr::MKDIR,
-    nr::MKDIRAT,
-    nr::RMDIR,
-    nr::LINK,
-    nr::LINKAT,
-    nr::UNLINK,
-    nr::UNLINKAT,
-    nr::SYMLINK,
-    nr::SYMLINKAT,
-    nr::READLINK,
-    nr::READLINKAT,
-    nr::CHMOD,
-    nr::FCHMOD,
-    nr::FCHMODAT,
-    nr::CHOWN,
-    nr::LCHOWN,
-    nr::FCHOWNAT,
-    nr::UTIMENSAT,
-    nr::CHDIR,
-    nr::GETCWD,
-    nr::GETDENTS64,
-    nr::MKNOD,
-    nr::MKNODAT,
-    nr::FSTATFS,
-    nr::SYNC,
-    nr::SYNCFS,
-    nr::SYNC_FILE_RANGE,
-    nr::FCHMODAT2,
-    nr::INOTIFY_ADD_WATCH,
-    nr::SETXATTR,
-    nr::LSETXATTR,
-    nr::FSETXATTR,
-    nr::GETXATTR,
-    nr::LGETXATTR,
-    nr::FGETXATTR,
-    nr::LISTXATTR,
-    nr::LLISTXATTR,
-    nr::FLISTXATTR,
-    nr::REMOVEXATTR,
-    nr::LREMOVEXATTR,
-    nr::FREMOVEXATTR,
-];
-
-/// An instruction of a filter.
-#[repr(C)]
-#[derive(Clone, Copy)]
-struct Instruction {
-    code: u16,
-    if_true: u8,
-    if_false: u8,
-    value: u32,
-}
-
-/// A filter, as the system takes it.
-#[repr(C)]
-struct Program {
-    length: u16,
-    instructions: *const Instruction,
-}
-
-const LOAD: u16 = 0x20;
-const EQUALS: u16 = 0x15;
-const HAS_BITS: u16 = 0x45;
-const RETURN: u16 = 0x06;
-const ALLOW: u32 = 0x7fff_0000;
-const TRAP: u32 = 0x0003_0000;
-const ERROR: u32 = 0x0005_0000;
-
-const NUMBER_AT: u32 = 0;
-const PLACE_AT: u32 = 8;
-const FIRST_ARGUMENT_AT: u32 = 16;
-const CLONE_THREAD: u32 = 0x0001_0000;
-
-const fn step(code: u16, if_true: u8, if_false: u8, value: u32) -> Instruction {
-    Instruction { code, if_true, if_false, value }
-}
 
 /// An action for a signal, as the system has it.
 #[repr(C)]
@@ -234,8 +50,6 @@ fn set_action(signal: i32, new: Option<&Action>) -> Action {
 /// From here on this process is held to the simulation. Returns whether the system helps with that.
 pub fn begin() -> bool {
     const SET_COUNTER: usize = 26;
-    const SET_NO_NEW_PRIVILEGES: usize = 38;
-    const SET_FILTER: usize = 22;
     let action = |handler: usize, flags| Action {
         handler,
         flags: INFO | RESTORER | NO_DEFER | flags,
@@ -245,47 +59,11 @@ pub fn begin() -> bool {
     set_action(abi::SIGSYS, Some(&action(on_call as *const () as usize, 0)));
     let old = set_action(abi::SIGSEGV, Some(&action(on_fault as *const () as usize, ON_STACK)));
     FAULT_HANDLER.store(old.handler, Relaxed);
-    // SAFETY: the first two `prctl`s take numbers. The third reads the local `program` and the first `length` of the
-    // local `steps`, which `filter` has filled, and the kernel copies both.
-    unsafe {
-        if cfg!(target_arch = "x86_64") {
-            raw::call(nr::PRCTL, [SET_COUNTER, 2, 0, 0, 0, 0]);
-        }
-        raw::call(nr::PRCTL, [SET_NO_NEW_PRIVILEGES, 1, 0, 0, 0, 0]);
-        let mut steps = [step(RETURN, 0, 0, ALLOW); 256];
-        let length = filter(&mut steps, raw::place());
-        let program = Program { length: length as u16, instructions: steps.as_ptr() };
-        raw::call(nr::PRCTL, [SET_FILTER, 2, &raw const program as usize, 0, 0, 0]) == 0
+    if cfg!(target_arch = "x86_64") {
+        // SAFETY: this `prctl` takes numbers.
+        unsafe { raw::call(nr::PRCTL, [SET_COUNTER, 2, 0, 0, 0, 0]) };
     }
-}
-
-/// Our own calls pass; those above are caught; a new process is one of them, a new thread is not.
-fn filter(steps: &mut [Instruction], place: usize) -> usize {
-    let [low, high] = [place as u32, (place as u64 >> 32) as u32];
-    let known = TRAPPED.iter().filter(|number| **number < nr::MADE_UP);
-    let count = known.clone().count() as u8;
-    // After them come six steps, and then the one that traps.
-    let trapped = known.zip((0..count).rev()).map(|(number, left)| step(EQUALS, left + 6, 0, *number as u32));
-    let before = [
-        step(LOAD, 0, 0, PLACE_AT),
-        step(EQUALS, 0, 3, low),
-        step(LOAD, 0, 0, PLACE_AT + 4),
-        step(EQUALS, 0, 1, high),
-        step(RETURN, 0, 0, ALLOW),
-        step(LOAD, 0, 0, NUMBER_AT),
-    ];
-    let after = [
-        // The C library then falls back to the older call, whose flags can be seen.
-        step(EQUALS, 0, 1, nr::CLONE3 as u32),
-        step(RETURN, 0, 0, ERROR | errno::ENOSYS as u32),
-        step(EQUALS, 0, 2, nr::CLONE as u32),
-        step(LOAD, 0, 0, FIRST_ARGUMENT_AT),
-        step(HAS_BITS, 0, 1, CLONE_THREAD),
-        step(RETURN, 0, 0, ALLOW),
-        step(RETURN, 0, 0, TRAP),
-    ];
-    let all = before.into_iter().chain(trapped).chain(after);
-    steps.iter_mut().zip(all).map(|(place, step)| *place = step).count()
+    filter::install()
 }
 
 /// The registers of an interrupted thread, as the system keeps them.

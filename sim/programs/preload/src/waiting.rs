@@ -183,13 +183,15 @@ pub unsafe fn message(me: usize, number: usize, arguments: Arguments) -> isize {
     let [fd, base, len, flags, name, name_len] = arguments;
     let events = if matches!(number, nr::RECVFROM | nr::RECVMSG) { POLLIN } else { POLLOUT };
     // SAFETY: the caller guarantees the `msghdr` at `base`, or else the buffer, the address and, for `recvfrom`, the
-    // `u32` at `name_len` that make up the local message. One case is not covered: C lets `sendmsg` take a read-only
-    // `msghdr`, and `send_or_receive` clears its name.
+    // `u32` at `name_len` that make up the local message. That of `sendmsg` may be read-only, so it is copied.
     unsafe {
         if matches!(number, nr::SENDMSG | nr::RECVMSG) {
-            return match (base as *mut MsgHdr).as_mut() {
-                Some(message) => send_or_receive(me, fd as i32, events, message, len as i32),
-                None => raw::failed(abi::errno::EFAULT),
+            return match base as *mut MsgHdr {
+                message if message.is_null() => raw::failed(abi::errno::EFAULT),
+                message if number == nr::SENDMSG => {
+                    send_or_receive(me, fd as i32, events, &mut message.read(), len as i32)
+                }
+                message => send_or_receive(me, fd as i32, events, &mut *message, len as i32),
             };
         }
         let mut part = IoVec { base: base as *mut u8, len };
@@ -257,6 +259,15 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
             result
         })
     };
+    let named = |address: &[u8]| {
+        once(&mut MsgHdr { name: address.as_ptr().cast_mut(), name_len: address.len() as u32, ..*message })
+    };
+    let name = if events == POLLOUT { message.name as usize } else { 0 };
+    // SAFETY: the caller guarantees that the name is null or has its length.
+    let sent = unsafe { crate::files::local::with_address(nr::SENDMSG, name, message.name_len as usize, named) };
+    if let Some(sent) = sent {
+        return sent;
+    }
     let first = once(message);
     // Whoever waits does so until everything is sent.
     let wants_all = events == POLLOUT || flags & abi::MSG_WAITALL != 0;

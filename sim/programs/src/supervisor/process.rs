@@ -133,7 +133,12 @@ impl Process {
         // that the child needs. The child does not return from `live`.
         let pid = match unsafe { libc::fork() } {
             -1 => return Err(io::Error::last_os_error()),
-            0 => live(code, [memory.as_raw_fd(), theirs.as_raw_fd(), said.as_raw_fd()]),
+            0 => {
+                // A panic must not unwind into the child's copy of the supervisor.
+                let fds = [memory.as_raw_fd(), theirs.as_raw_fd(), said.as_raw_fd()];
+                let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| live(code, fds)));
+                std::process::abort()
+            }
             pid => pid,
         };
         let pid = Pid::from_raw(pid).ok_or_else(|| io::Error::other("no process"))?;
@@ -265,7 +270,7 @@ fn wake(word: &AtomicU32) {
 /// The child: what it needs is where the library looks for it, and nothing else is open.
 fn live(code: Code, [memory, control_socket, said]: [RawFd; 3]) -> ! {
     // SAFETY: the only pointer is a C string literal. The file descriptors that are replaced or closed belong to the
-    // supervisor's values, which this child neither uses nor drops, unless a panic below unwinds into them.
+    // supervisor's values, which this child neither uses nor drops.
     unsafe {
         libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
         libc::dup2(memory, shared_page::SHARED_PAGE_FD);

@@ -14,183 +14,66 @@ macro_rules! same {
 
 #[test]
 fn calls_have_the_numbers_of_the_system() {
-    same! {
-        nr::READ = SYS_read,
-        nr::WRITE = SYS_write,
-        nr::CLOSE = SYS_close,
-        nr::FSTAT = SYS_fstat,
-        nr::LSEEK = SYS_lseek,
-        nr::MMAP = SYS_mmap,
-        nr::MPROTECT = SYS_mprotect,
-        nr::MUNMAP = SYS_munmap,
-        nr::RT_SIGACTION = SYS_rt_sigaction,
-        nr::RT_SIGPROCMASK = SYS_rt_sigprocmask,
-        nr::IOCTL = SYS_ioctl,
-        nr::PREAD64 = SYS_pread64,
-        nr::PWRITE64 = SYS_pwrite64,
-        nr::READV = SYS_readv,
-        nr::WRITEV = SYS_writev,
-        nr::SCHED_YIELD = SYS_sched_yield,
-        nr::MSYNC = SYS_msync,
-        nr::DUP = SYS_dup,
-        nr::NANOSLEEP = SYS_nanosleep,
-        nr::SETITIMER = SYS_setitimer,
-        nr::GETPID = SYS_getpid,
-        nr::SENDFILE = SYS_sendfile,
-        nr::SOCKET = SYS_socket,
-        nr::CONNECT = SYS_connect,
-        nr::ACCEPT = SYS_accept,
-        nr::SENDTO = SYS_sendto,
-        nr::RECVFROM = SYS_recvfrom,
-        nr::SENDMSG = SYS_sendmsg,
-        nr::RECVMSG = SYS_recvmsg,
-        nr::SHUTDOWN = SYS_shutdown,
-        nr::BIND = SYS_bind,
-        nr::LISTEN = SYS_listen,
-        nr::GETSOCKNAME = SYS_getsockname,
-        nr::GETPEERNAME = SYS_getpeername,
-        nr::SOCKETPAIR = SYS_socketpair,
-        nr::SETSOCKOPT = SYS_setsockopt,
-        nr::GETSOCKOPT = SYS_getsockopt,
-        nr::CLONE = SYS_clone,
-        nr::EXECVE = SYS_execve,
-        nr::EXIT = SYS_exit,
-        nr::KILL = SYS_kill,
-        nr::UNAME = SYS_uname,
-        nr::FCNTL = SYS_fcntl,
-        nr::FLOCK = SYS_flock,
-        nr::FSYNC = SYS_fsync,
-        nr::FDATASYNC = SYS_fdatasync,
-        nr::TRUNCATE = SYS_truncate,
-        nr::FTRUNCATE = SYS_ftruncate,
-        nr::GETDENTS64 = SYS_getdents64,
-        nr::GETCWD = SYS_getcwd,
-        nr::CHDIR = SYS_chdir,
-        nr::FCHDIR = SYS_fchdir,
-        nr::UMASK = SYS_umask,
-        nr::GETTIMEOFDAY = SYS_gettimeofday,
-        nr::TIMES = SYS_times,
-        nr::GETPPID = SYS_getppid,
-        nr::FCHMOD = SYS_fchmod,
-        nr::FCHOWN = SYS_fchown,
-        nr::STATFS = SYS_statfs,
-        nr::FSTATFS = SYS_fstatfs,
-        nr::SYNC = SYS_sync,
-        nr::SETXATTR = SYS_setxattr,
-        nr::LSETXATTR = SYS_lsetxattr,
-        nr::FSETXATTR = SYS_fsetxattr,
-        nr::GETXATTR = SYS_getxattr,
-        nr::LGETXATTR = SYS_lgetxattr,
-        nr::FGETXATTR = SYS_fgetxattr,
-        nr::LISTXATTR = SYS_listxattr,
-        nr::LLISTXATTR = SYS_llistxattr,
-        nr::FLISTXATTR = SYS_flistxattr,
-        nr::REMOVEXATTR = SYS_removexattr,
-        nr::LREMOVEXATTR = SYS_lremovexattr,
-        nr::FREMOVEXATTR = SYS_fremovexattr,
-        nr::INOTIFY_ADD_WATCH = SYS_inotify_add_watch,
-        nr::MKNODAT = SYS_mknodat,
-        nr::SYNC_FILE_RANGE = SYS_sync_file_range,
-        nr::SYNCFS = SYS_syncfs,
-        nr::FCHMODAT2 = SYS_fchmodat2,
-        nr::SIGALTSTACK = SYS_sigaltstack,
-        nr::PRCTL = SYS_prctl,
-        nr::GETTID = SYS_gettid,
-        nr::FUTEX = SYS_futex,
-        nr::SCHED_GETAFFINITY = SYS_sched_getaffinity,
-        nr::TIMER_CREATE = SYS_timer_create,
-        nr::CLOCK_GETTIME = SYS_clock_gettime,
-        nr::CLOCK_NANOSLEEP = SYS_clock_nanosleep,
-        nr::EXIT_GROUP = SYS_exit_group,
-        nr::TGKILL = SYS_tgkill,
-        nr::OPENAT = SYS_openat,
-        nr::MKDIRAT = SYS_mkdirat,
-        nr::FCHOWNAT = SYS_fchownat,
-        nr::NEWFSTATAT = SYS_newfstatat,
-        nr::UNLINKAT = SYS_unlinkat,
-        nr::RENAMEAT = SYS_renameat,
-        nr::LINKAT = SYS_linkat,
-        nr::SYMLINKAT = SYS_symlinkat,
-        nr::READLINKAT = SYS_readlinkat,
-        nr::FCHMODAT = SYS_fchmodat,
-        nr::FACCESSAT = SYS_faccessat,
-        nr::PSELECT6 = SYS_pselect6,
-        nr::PPOLL = SYS_ppoll,
-        nr::UTIMENSAT = SYS_utimensat,
-        nr::EPOLL_PWAIT = SYS_epoll_pwait,
-        nr::TIMERFD_CREATE = SYS_timerfd_create,
-        nr::TIMERFD_SETTIME = SYS_timerfd_settime,
-        nr::GETRUSAGE = SYS_getrusage,
-        nr::SYSINFO = SYS_sysinfo,
-        nr::IO_SETUP = SYS_io_setup,
-        nr::SPLICE = SYS_splice,
-        nr::TEE = SYS_tee,
-        nr::VMSPLICE = SYS_vmsplice,
-        nr::GETCPU = SYS_getcpu,
-        nr::TIMERFD_GETTIME = SYS_timerfd_gettime,
-        nr::RT_SIGPENDING = SYS_rt_sigpending,
-        nr::RT_SIGQUEUEINFO = SYS_rt_sigqueueinfo,
-        nr::RT_TGSIGQUEUEINFO = SYS_rt_tgsigqueueinfo,
-        nr::RT_SIGTIMEDWAIT = SYS_rt_sigtimedwait,
-        nr::RT_SIGSUSPEND = SYS_rt_sigsuspend,
-        nr::FALLOCATE = SYS_fallocate,
-        nr::ACCEPT4 = SYS_accept4,
-        nr::EVENTFD2 = SYS_eventfd2,
-        nr::EPOLL_CREATE1 = SYS_epoll_create1,
-        nr::DUP3 = SYS_dup3,
-        nr::PIPE2 = SYS_pipe2,
-        nr::PREADV = SYS_preadv,
-        nr::PWRITEV = SYS_pwritev,
-        nr::RECVMMSG = SYS_recvmmsg,
-        nr::SENDMMSG = SYS_sendmmsg,
-        nr::RENAMEAT2 = SYS_renameat2,
-        nr::SECCOMP = SYS_seccomp,
-        nr::GETRANDOM = SYS_getrandom,
-        nr::MEMFD_CREATE = SYS_memfd_create,
-        nr::EXECVEAT = SYS_execveat,
-        nr::COPY_FILE_RANGE = SYS_copy_file_range,
-        nr::PREADV2 = SYS_preadv2,
-        nr::PWRITEV2 = SYS_pwritev2,
-        nr::STATX = SYS_statx,
-        nr::IO_URING_SETUP = SYS_io_uring_setup,
-        nr::CLONE3 = SYS_clone3,
-        nr::CLOSE_RANGE = SYS_close_range,
-        nr::OPENAT2 = SYS_openat2,
-        nr::FACCESSAT2 = SYS_faccessat2,
-        nr::EPOLL_PWAIT2 = SYS_epoll_pwait2,
-        nr::FUTEX_WAITV = SYS_futex_waitv,
+    macro_rules! all {
+        ($($theirs:ident)*) => { [$((stringify!($theirs), ::libc::$theirs as usize)),*] };
     }
+    let common = all! {
+        SYS_read SYS_write SYS_close SYS_fstat SYS_lseek SYS_mmap SYS_mprotect SYS_munmap SYS_brk SYS_rt_sigaction
+        SYS_rt_sigprocmask SYS_rt_sigreturn SYS_ioctl SYS_pread64 SYS_pwrite64 SYS_readv SYS_writev SYS_sched_yield
+        SYS_mremap SYS_msync SYS_mincore SYS_madvise SYS_shmget SYS_shmat SYS_shmctl SYS_dup SYS_nanosleep
+        SYS_getitimer SYS_setitimer SYS_getpid SYS_sendfile SYS_socket SYS_connect SYS_accept SYS_sendto SYS_recvfrom
+        SYS_sendmsg SYS_recvmsg SYS_shutdown SYS_bind SYS_listen SYS_getsockname SYS_getpeername SYS_socketpair
+        SYS_setsockopt SYS_getsockopt SYS_clone SYS_execve SYS_exit SYS_wait4 SYS_kill SYS_uname SYS_semget SYS_semop
+        SYS_semctl SYS_shmdt SYS_msgget SYS_msgsnd SYS_msgrcv SYS_msgctl SYS_fcntl SYS_flock SYS_fsync SYS_fdatasync
+        SYS_truncate SYS_ftruncate SYS_getcwd SYS_chdir SYS_fchdir SYS_fchmod SYS_fchown SYS_umask SYS_gettimeofday
+        SYS_getrusage SYS_sysinfo SYS_times SYS_ptrace SYS_getuid SYS_syslog SYS_getgid SYS_setuid SYS_setgid
+        SYS_geteuid SYS_getegid SYS_setpgid SYS_getppid SYS_setsid SYS_setreuid SYS_setregid SYS_getgroups
+        SYS_setgroups SYS_setresuid SYS_getresuid SYS_setresgid SYS_getresgid SYS_getpgid SYS_setfsuid SYS_setfsgid
+        SYS_getsid SYS_capget SYS_capset SYS_rt_sigpending SYS_rt_sigtimedwait SYS_rt_sigqueueinfo SYS_rt_sigsuspend
+        SYS_sigaltstack SYS_personality SYS_statfs SYS_fstatfs SYS_getpriority SYS_setpriority SYS_sched_setparam
+        SYS_sched_getparam SYS_sched_setscheduler SYS_sched_getscheduler SYS_sched_get_priority_max
+        SYS_sched_get_priority_min SYS_sched_rr_get_interval SYS_mlock SYS_munlock SYS_mlockall SYS_munlockall
+        SYS_vhangup SYS_pivot_root SYS_prctl SYS_adjtimex SYS_chroot SYS_sync SYS_acct SYS_settimeofday SYS_mount
+        SYS_umount2 SYS_swapon SYS_swapoff SYS_reboot SYS_sethostname SYS_setdomainname SYS_init_module
+        SYS_delete_module SYS_quotactl SYS_gettid SYS_readahead SYS_setxattr SYS_lsetxattr SYS_fsetxattr SYS_getxattr
+        SYS_lgetxattr SYS_fgetxattr SYS_listxattr SYS_llistxattr SYS_flistxattr SYS_removexattr SYS_lremovexattr
+        SYS_fremovexattr SYS_tkill SYS_futex SYS_sched_setaffinity SYS_sched_getaffinity SYS_io_setup SYS_io_destroy
+        SYS_io_getevents SYS_io_submit SYS_io_cancel SYS_remap_file_pages SYS_getdents64 SYS_set_tid_address
+        SYS_restart_syscall SYS_semtimedop SYS_fadvise64 SYS_timer_create SYS_timer_settime SYS_timer_gettime
+        SYS_timer_getoverrun SYS_timer_delete SYS_clock_settime SYS_clock_gettime SYS_clock_getres SYS_clock_nanosleep
+        SYS_exit_group SYS_epoll_ctl SYS_tgkill SYS_mbind SYS_set_mempolicy SYS_get_mempolicy SYS_mq_open
+        SYS_mq_unlink SYS_mq_timedsend SYS_mq_timedreceive SYS_mq_notify SYS_mq_getsetattr SYS_kexec_load SYS_waitid
+        SYS_add_key SYS_request_key SYS_keyctl SYS_ioprio_set SYS_ioprio_get SYS_inotify_add_watch
+        SYS_inotify_rm_watch SYS_migrate_pages SYS_openat SYS_mkdirat SYS_mknodat SYS_fchownat SYS_newfstatat
+        SYS_unlinkat SYS_linkat SYS_symlinkat SYS_readlinkat SYS_fchmodat SYS_faccessat SYS_pselect6 SYS_ppoll
+        SYS_unshare SYS_set_robust_list SYS_get_robust_list SYS_splice SYS_tee SYS_vmsplice SYS_move_pages
+        SYS_utimensat SYS_epoll_pwait SYS_timerfd_create SYS_fallocate SYS_timerfd_settime SYS_timerfd_gettime
+        SYS_accept4 SYS_signalfd4 SYS_eventfd2 SYS_epoll_create1 SYS_dup3 SYS_pipe2 SYS_inotify_init1 SYS_preadv
+        SYS_pwritev SYS_rt_tgsigqueueinfo SYS_perf_event_open SYS_recvmmsg SYS_fanotify_init SYS_fanotify_mark
+        SYS_prlimit64 SYS_name_to_handle_at SYS_open_by_handle_at SYS_clock_adjtime SYS_syncfs SYS_sendmmsg SYS_setns
+        SYS_getcpu SYS_process_vm_readv SYS_process_vm_writev SYS_kcmp SYS_finit_module SYS_sched_setattr
+        SYS_sched_getattr SYS_renameat2 SYS_seccomp SYS_getrandom SYS_memfd_create SYS_kexec_file_load SYS_bpf
+        SYS_execveat SYS_userfaultfd SYS_membarrier SYS_mlock2 SYS_copy_file_range SYS_preadv2 SYS_pwritev2
+        SYS_pkey_mprotect SYS_pkey_alloc SYS_pkey_free SYS_statx SYS_rseq SYS_pidfd_send_signal SYS_io_uring_setup
+        SYS_io_uring_enter SYS_io_uring_register SYS_open_tree SYS_move_mount SYS_fsopen SYS_fsconfig SYS_fsmount
+        SYS_fspick SYS_pidfd_open SYS_clone3 SYS_close_range SYS_openat2 SYS_pidfd_getfd SYS_faccessat2
+        SYS_process_madvise SYS_epoll_pwait2 SYS_mount_setattr SYS_quotactl_fd SYS_landlock_create_ruleset
+        SYS_landlock_add_rule SYS_landlock_restrict_self SYS_memfd_secret SYS_process_mrelease SYS_futex_waitv
+        SYS_set_mempolicy_home_node SYS_mseal
+    };
     #[cfg(target_arch = "x86_64")]
-    same! {
-        nr::OPEN = SYS_open,
-        nr::STAT = SYS_stat,
-        nr::LSTAT = SYS_lstat,
-        nr::POLL = SYS_poll,
-        nr::ACCESS = SYS_access,
-        nr::PIPE = SYS_pipe,
-        nr::SELECT = SYS_select,
-        nr::DUP2 = SYS_dup2,
-        nr::PAUSE = SYS_pause,
-        nr::ALARM = SYS_alarm,
-        nr::FORK = SYS_fork,
-        nr::VFORK = SYS_vfork,
-        nr::RENAME = SYS_rename,
-        nr::MKDIR = SYS_mkdir,
-        nr::RMDIR = SYS_rmdir,
-        nr::CREAT = SYS_creat,
-        nr::LINK = SYS_link,
-        nr::UNLINK = SYS_unlink,
-        nr::SYMLINK = SYS_symlink,
-        nr::READLINK = SYS_readlink,
-        nr::CHMOD = SYS_chmod,
-        nr::CHOWN = SYS_chown,
-        nr::LCHOWN = SYS_lchown,
-        nr::UTIME = SYS_utime,
-        nr::MKNOD = SYS_mknod,
-        nr::UTIMES = SYS_utimes,
-        nr::FUTIMESAT = SYS_futimesat,
-        nr::TIME = SYS_time,
-        nr::EPOLL_WAIT = SYS_epoll_wait,
+    let older = all! {
+        SYS_open SYS_stat SYS_lstat SYS_poll SYS_access SYS_pipe SYS_select SYS_dup2 SYS_pause SYS_alarm SYS_fork
+        SYS_vfork SYS_getdents SYS_rename SYS_mkdir SYS_rmdir SYS_creat SYS_link SYS_unlink SYS_symlink SYS_readlink
+        SYS_chmod SYS_chown SYS_lchown SYS_getrlimit SYS_getpgrp SYS_utime SYS_mknod SYS_ustat SYS_sysfs
+        SYS_modify_ldt SYS_arch_prctl SYS_setrlimit SYS_iopl SYS_ioperm SYS_time SYS_set_thread_area
+        SYS_get_thread_area SYS_epoll_create SYS_epoll_wait SYS_utimes SYS_inotify_init SYS_futimesat SYS_renameat
+        SYS_sync_file_range SYS_signalfd SYS_eventfd SYS_fchmodat2
+    };
+    #[cfg(not(target_arch = "x86_64"))]
+    let older = [];
+    for (name, number) in common.into_iter().chain(older) {
+        assert_eq!(nr::call(number).map(|(ours, _)| format!("SYS_{}", ours.to_lowercase())).as_deref(), Some(name));
     }
 }
 
@@ -293,6 +176,10 @@ fn errors_and_flags_are_those_of_the_system() {
         S_IFMT = S_IFMT,
         S_IFREG = S_IFREG,
         S_IFDIR = S_IFDIR,
+        S_IFCHR = S_IFCHR,
+        S_IFBLK = S_IFBLK,
+        errno::ECHILD = ECHILD,
+        errno::ENOTTY = ENOTTY,
         S_IFLNK = S_IFLNK,
         F_DUPFD = F_DUPFD,
         F_GETFL = F_GETFL,

@@ -6,6 +6,7 @@ use super::{
     machine::{disk, wall},
     marks, open,
     paths::{self, Found, Last, PATH_MAX, Place},
+    real,
     system::{self, Status, done},
 };
 use crate::{
@@ -161,8 +162,9 @@ pub fn read_link(folder: i32, path: &[u8], out: &mut [u8]) -> Result<isize, i32>
     if !place.is_system() {
         return done(system::read_link(place.seen(), out));
     }
-    let mut text = [0; PATH_MAX];
-    let length = done(system::read_link(place.real(), &mut text))? as usize;
+    let mut text = [b'1'; PATH_MAX];
+    let length =
+        if place.real() == c"/proc/self" { 1 } else { done(system::read_link(place.real(), &mut text))? as usize };
     let length = paths::without_root(&mut text[..length]).min(out.len());
     out[..length].copy_from_slice(&text[..length]);
     Ok(length as isize)
@@ -246,6 +248,17 @@ pub fn set_times(folder: i32, path: Option<&[u8]>, changed: Option<Timespec>, fl
     }
     open::own(&mut place)?;
     done(system::set_times(place.own(), None, changed))
+}
+
+/// `fchown`
+pub fn set_owner(fd: i32, user: usize, group: usize) -> Result<isize, i32> {
+    match real::path_of(fd, &mut [0; PATH_MAX]) {
+        Some(path) => change(nr::FCHOWNAT, abi::AT_FDCWD, path, [user, group, 0], 0),
+        // SAFETY: the only pointer is a C string literal, which means the open file itself.
+        None => done(unsafe {
+            raw::call(nr::FCHOWNAT, [fd as usize, c"".as_ptr() as usize, user, group, abi::AT_EMPTY_PATH as usize, 0])
+        }),
+    }
 }
 
 /// `fchmodat` and `fchownat`: the other arguments are passed on.

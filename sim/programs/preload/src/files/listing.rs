@@ -32,7 +32,8 @@ pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
     let length = paths::without_root(path.get_mut(..length.max(0) as usize).ok_or(errno::EBADF)?);
     let place = paths::find(abi::AT_FDCWD, &path[..length], Last::Followed, false);
     let mut place = match place {
-        Ok(place) if !place.is_system() => place,
+        // Listing opens files itself.
+        Ok(place) if !matches!(place.real().to_bytes(), b"/proc/self/fd" | b"/proc/self/task") => place,
         _ => return done(system::entries(fd, out)),
     };
     if !system::status_of(fd)?.is(abi::S_IFDIR) {

@@ -1,4 +1,5 @@
-//! Sockets that have a path: it leads where all paths of the host lead.
+//! The addresses of Unix sockets. A path leads where all paths of the host lead, and each machine has abstract names of
+//! its own.
 
 use core::ffi::CStr;
 
@@ -10,29 +11,89 @@ use super::{
 use crate::{
     abi::{self, errno, nr},
     raw::{self, Arguments},
+    threads,
 };
 
 /// The longest path of a socket's address, which begins with its family.
 const PATH_MAX: usize = 108;
 
-/// `bind` and `connect`, if the address is a path.
+/// The bytes that say whose an abstract name is.
+const PREFIX: usize = 8;
+
+/// `bind` and `connect`, if the address is that of a Unix socket.
 ///
 /// # Safety
 /// `number` is `bind` or `connect`. The second argument points to as many readable bytes as the third says.
-pub unsafe fn name(number: usize, arguments: Arguments) -> Option<isize> {
-    let [fd, address, length, ..] = arguments;
-    if paths::root().is_empty() || !(3..=PATH_MAX + 2).contains(&length) {
+pub unsafe fn name(number: usize, [fd, address, length, ..]: Arguments) -> Option<isize> {
+    // SAFETY: `bind` and `connect` only read the address, which is borrowed.
+    let call = |address: &[u8]| unsafe { raw::call(number, [fd, address.as_ptr() as usize, address.len(), 0, 0, 0]) };
+    // SAFETY: the caller guarantees `length` readable bytes at `address`.
+    unsafe { with_address(number, address, length, call) }
+}
+
+/// Calls `work` with the address that the kernel is to get, if this is one of a Unix socket.
+///
+/// # Safety
+/// `address` is null or points to `length` readable bytes.
+pub unsafe fn with_address(
+    number: usize,
+    address: usize,
+    length: usize,
+    work: impl FnOnce(&[u8]) -> isize,
+) -> Option<isize> {
+    let length = length as u32 as usize;
+    if paths::root().is_empty() || address == 0 || !(3..=PATH_MAX + 2).contains(&length) {
         return None;
     }
     // SAFETY: the caller guarantees `length` readable bytes at `address`, and the slice ends with this function.
-    let address = unsafe { core::slice::from_raw_parts(address as *const u8, length) };
-    let family = [address[0], address[1]];
-    let path = address[2..].split(|byte| *byte == 0).next().filter(|path| !path.is_empty())?;
-    if u16::from_ne_bytes(family) != abi::AF_UNIX as u16 {
+    let (family, name) = unsafe { core::slice::from_raw_parts(address as *const u8, length) }.split_at(2);
+    if family != (abi::AF_UNIX as u16).to_ne_bytes() {
         return None;
     }
-    let result = place(number, path).and_then(|place| name_at(number, fd, &place));
+    let result = match name.split(|byte| *byte == 0).next().unwrap_or_default() {
+        // A sender's name is told with its prefix, and may come back.
+        [] => joined(&[&[0], &prefix(), name[1..].strip_prefix(&prefix()).unwrap_or(&name[1..])], work),
+        path => place(number, path).and_then(|place| at(&place, work)),
+    };
     Some(result.unwrap_or_else(raw::failed))
+}
+
+/// `getsockname` and `getpeername`: an abstract name is told without its prefix.
+///
+/// # Safety
+/// `length` points to an aligned, writable `u32`, and `out` to that many writable bytes.
+pub unsafe fn own_or_peer(number: usize, [fd, out, length, ..]: Arguments) -> isize {
+    let (mut address, mut used) = ([0_u8; 128], 128_u32);
+    // SAFETY: the kernel writes at most `used` bytes to the local `address`, and its length to the local `used`.
+    let result = unsafe { raw::call(number, [fd, &raw mut address as usize, &raw mut used as usize, 0, 0, 0]) };
+    if result < 0 {
+        return result;
+    }
+    if address[2] == 0 && address[3..].starts_with(&prefix()) && !paths::root().is_empty() {
+        address.copy_within(3 + PREFIX.., 3);
+        used -= PREFIX as u32;
+    }
+    // SAFETY: the caller guarantees the `u32` at `length` and that many bytes at `out`; no more are copied.
+    unsafe {
+        let room = (length as *mut u32).replace(used);
+        (out as *mut u8).copy_from(address.as_ptr(), (used.min(room) as usize).min(address.len()));
+    }
+    0
+}
+
+/// No other machine of any run has the same folder.
+fn prefix() -> [u8; PREFIX] {
+    paths::root().iter().fold(0, |hash, byte| threads::mix(hash ^ u64::from(*byte))).to_le_bytes()
+}
+
+/// Calls `work` with the address whose name has these parts.
+fn joined(parts: &[&[u8]], work: impl FnOnce(&[u8]) -> isize) -> Result<isize, i32> {
+    let (mut address, mut length) = ([0; PATH_MAX + 2], 0);
+    for part in [&(abi::AF_UNIX as u16).to_ne_bytes()[..]].iter().chain(parts) {
+        address.get_mut(length..length + part.len()).ok_or(errno::ENAMETOOLONG)?.copy_from_slice(part);
+        length += part.len();
+    }
+    Ok(work(&address[..length]))
 }
 
 fn place(number: usize, path: &[u8]) -> Result<Place, i32> {
@@ -49,25 +110,14 @@ fn place(number: usize, path: &[u8]) -> Result<Place, i32> {
 }
 
 /// The whole path may be too long for an address. That from an open folder is not.
-fn name_at(number: usize, socket: usize, place: &Place) -> Result<isize, i32> {
+fn at(place: &Place, work: impl FnOnce(&[u8]) -> isize) -> Result<isize, i32> {
     let path = place.own().to_bytes();
     let (folder, name) = path.split_at(path.iter().rposition(|byte| *byte == b'/').unwrap_or(0));
     let mut text = [0; paths::PATH_MAX];
     text[..folder.len()].copy_from_slice(folder);
     let folder = CStr::from_bytes_until_nul(&text).unwrap_or_default();
     let folder = done(system::open(folder, abi::O_PATH | abi::CLOEXEC, 0))? as i32;
-    let link = paths::link_of(folder);
-    let mut address = [0; PATH_MAX + 2];
-    address[..2].copy_from_slice(&(abi::AF_UNIX as u16).to_ne_bytes());
-    let parts = link.as_text().to_bytes().iter().chain(name);
-    let mut length = 2;
-    for (to, from) in address[2..=PATH_MAX].iter_mut().zip(parts) {
-        *to = *from;
-        length += 1;
-    }
-    // SAFETY: `bind` and `connect` read `length + 1` bytes of the local `address`. The loop stops before its last byte,
-    // so that is at most its size.
-    let result = unsafe { raw::call(number, [socket, address.as_ptr() as usize, length + 1, 0, 0, 0]) };
+    let result = joined(&[paths::link_of(folder).as_text().to_bytes(), name], work);
     raw::close(folder);
-    done(result)
+    result
 }

@@ -4,14 +4,76 @@ use core::sync::atomic::Ordering::Relaxed;
 
 use super::{random, system};
 use crate::{
-    abi::{Timespec, nr},
-    names, raw, threads,
+    abi::{self, Timespec, nr},
+    names,
+    process::decimal,
+    raw, threads, time,
 };
 
 /// When these files were last changed: a year before every run.
 const CHANGED: Timespec = Timespec { seconds: 1_735_689_600, nanoseconds: 0 };
 
-const PROCESSORS: &[u8] = b"0-1\n";
+const PROCESSORS: Content = Content::Text("0-1\n");
+const MOUNTS: Content = Content::Text("/dev/root / ext4 rw 0 0\nproc /proc proc rw 0 0\ntmpfs /dev/shm tmpfs rw 0 0\n");
+
+#[derive(Clone, Copy)]
+enum Content {
+    Text(&'static str),
+    /// What this writes to a file.
+    Written(fn(i32)),
+}
+
+/// A machine with two processors and 8 GiB, on which the process takes 64 MiB.
+const FILES: &[(&str, Content)] = &[
+    ("/etc/hostname", Content::Written(host_name)),
+    // For resolvers that are not the C library's.
+    ("/etc/hosts", Content::Written(names::write)),
+    ("/etc/machine-id", Content::Written(|fd| write(fd, &[without_dashes(machine_id(&mut [0; 128]))]))),
+    ("/etc/resolv.conf", Content::Text("nameserver 127.0.0.1\noptions timeout:1 attempts:1\n")),
+    ("/proc/cpuinfo", Content::Written(processors)),
+    ("/proc/loadavg", Content::Text("0.00 0.00 0.00 1/100 1\n")),
+    (
+        "/proc/meminfo",
+        Content::Text(
+            "MemTotal:        8388608 kB\nMemFree:         4194304 kB\nMemAvailable:    6291456 kB\n\
+             Buffers:               0 kB\nCached:          2097152 kB\nSwapTotal:             0 kB\n\
+             SwapFree:              0 kB\n",
+        ),
+    ),
+    ("/proc/self/mounts", MOUNTS),
+    ("/proc/mounts", MOUNTS),
+    (
+        "/proc/self/stat",
+        Content::Text(
+            "1 (program) R 0 1 1 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 0 268435456 16384 18446744073709551615 \
+             0 0 0 0 0 0 0 0 0 0 0 0 17 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n",
+        ),
+    ),
+    ("/proc/self/statm", Content::Text("65536 16384 4096 1024 0 12288 0\n")),
+    ("/proc/self/status", Content::Written(status)),
+    ("/proc/stat", Content::Written(work)),
+    ("/proc/sys/fs/file-max", Content::Text("1048576\n")),
+    ("/proc/sys/kernel/hostname", Content::Written(host_name)),
+    ("/proc/sys/kernel/ngroups_max", Content::Text("65536\n")),
+    ("/proc/sys/kernel/pid_max", Content::Text("4194304\n")),
+    ("/proc/sys/kernel/random/boot_id", Content::Written(|fd| write(fd, &[machine_id(&mut [0; 128])]))),
+    (
+        "/proc/sys/kernel/random/uuid",
+        Content::Written(|fd| write(fd, &[uuid(random::number(), random::number(), &mut [0; 128])])),
+    ),
+    ("/proc/sys/net/core/somaxconn", Content::Text("4096\n")),
+    ("/proc/sys/vm/max_map_count", Content::Text("262144\n")),
+    ("/proc/sys/vm/overcommit_memory", Content::Text("1\n")),
+    ("/proc/uptime", Content::Written(uptime)),
+    ("/sys/devices/system/cpu/online", PROCESSORS),
+    ("/sys/devices/system/cpu/possible", PROCESSORS),
+    ("/sys/devices/system/cpu/present", PROCESSORS),
+];
+
+/// The paths of all of them.
+pub fn paths() -> impl Iterator<Item = &'static [u8]> {
+    FILES.iter().map(|(path, _)| path.as_bytes())
+}
 
 /// Whether reading from a path gives random numbers.
 pub fn is_random(path: &[u8]) -> bool {
@@ -20,33 +82,73 @@ pub fn is_random(path: &[u8]) -> bool {
 
 /// Opens such a file; none if the path is that of another one.
 pub fn open(path: &[u8], flags: i32) -> Option<isize> {
-    let mut text = [0; 128];
-    let content = match path {
-        path if is_random(path) => return Some(system::open(c"/dev/zero", flags, 0)),
-        b"/sys/devices/system/cpu/online"
-        | b"/sys/devices/system/cpu/possible"
-        | b"/sys/devices/system/cpu/present" => PROCESSORS,
-        b"/proc/sys/kernel/random/uuid" => uuid(random::number(), random::number(), &mut text),
-        b"/proc/sys/kernel/random/boot_id" | b"/etc/machine-id" => {
-            let address = threads::shared_page().map_or(0, |page| u64::from(page.address.load(Relaxed)));
-            let text = uuid(threads::mix(address), threads::mix(!address), &mut text);
-            if path.starts_with(b"/etc") { without_dashes(text) } else { text }
-        }
-        b"/etc/hostname" => name(&mut text),
-        // For resolvers that are not the C library's.
-        b"/etc/hosts" => return Some(with(names::write)),
-        b"/etc/resolv.conf" => b"nameserver 127.0.0.1\noptions timeout:1 attempts:1\n",
-        b"/proc/loadavg" => b"0.00 0.00 0.00 1/100 1\n",
-        b"/proc/meminfo" => {
-            b"MemTotal:        8388608 kB\nMemFree:         4194304 kB\nMemAvailable:    6291456 kB\n\
-              Buffers:               0 kB\nCached:          2097152 kB\nSwapTotal:             0 kB\n\
-              SwapFree:              0 kB\n"
-        }
-        _ => return None,
-    };
-    Some(with(|fd| {
-        raw::write(fd, content);
-    }))
+    if is_random(path) {
+        return Some(system::open(c"/dev/zero", flags, 0));
+    }
+    Some(match FILES.iter().find(|(known, _)| known.as_bytes() == path)?.1 {
+        Content::Text(text) => with(|fd| write(fd, &[text.as_bytes()])),
+        Content::Written(content) => with(content),
+    })
+}
+
+fn write(fd: i32, parts: &[&[u8]]) {
+    for part in parts {
+        raw::write(fd, part);
+    }
+}
+
+fn host_name(fd: i32) {
+    write(fd, &[name(&mut [0; 128])]);
+}
+
+fn machine_id(text: &mut [u8; 128]) -> &mut [u8] {
+    let address = threads::shared_page().map_or(0, |page| u64::from(page.address.load(Relaxed)));
+    uuid(threads::mix(address), threads::mix(!address), text)
+}
+
+fn processors(fd: i32) {
+    for n in [b"0", b"1"] {
+        let kind =
+            b"\nvendor_id\t: Dacapo\nmodel name\t: simulated\ncpu MHz\t\t: 1000.000\nphysical id\t: 0\ncore id\t\t: ";
+        write(fd, &[b"processor\t: ", n, kind, n, b"\ncpu cores\t: 2\nflags\t\t: fpu\n\n"]);
+    }
+}
+
+fn status(fd: i32) {
+    write(fd, &[b"Name:\tprogram\nState:\tR (running)\nTgid:\t1\nPid:\t1\nPPid:\t0\nTracerPid:\t0"]);
+    for (label, number) in [(b"\nUid:", nr::GETEUID), (b"\nGid:", nr::GETEGID)] {
+        let mut room = [0; 20];
+        // SAFETY: neither call takes an argument.
+        let id = decimal(unsafe { raw::call(number, [0; 6]) } as u64, &mut room);
+        write(fd, &[label, b"\t", id, b"\t", id, b"\t", id, b"\t", id]);
+    }
+    write(fd, &[b"\nVmPeak:\t262144 kB\nVmSize:\t262144 kB\nVmHWM:\t65536 kB\nVmRSS:\t65536 kB\nThreads:\t1\n"]);
+    write(fd, &[b"Cpus_allowed_list:\t0-1\nvoluntary_ctxt_switches:\t0\nnonvoluntary_ctxt_switches:\t0\n"]);
+}
+
+fn shown_ns(clock: i32) -> u64 {
+    time::shows(clock, threads::now_ns()).max(0) as u64
+}
+
+fn work(fd: i32) {
+    for processor in [&b"cpu "[..], b"cpu0", b"cpu1"] {
+        write(fd, &[processor, b" 0 0 0 0 0 0 0 0 0 0\n"]);
+    }
+    let started = shown_ns(abi::CLOCK_REALTIME).saturating_sub(shown_ns(abi::CLOCK_MONOTONIC)) / 1_000_000_000;
+    write(
+        fd,
+        &[
+            b"intr 0\nctxt 0\nbtime ",
+            decimal(started, &mut [0; 20]),
+            b"\nprocesses 1\nprocs_running 1\nprocs_blocked 0\n",
+        ],
+    );
+}
+
+fn uptime(fd: i32) {
+    let hundredths = shown_ns(abi::CLOCK_MONOTONIC) / 10_000_000;
+    let (whole, part) = (&mut [0; 20], &mut [0; 20]);
+    write(fd, &[decimal(hundredths / 100, whole), b".", &decimal(100 + hundredths % 100, part)[1..], b" 0.00\n"]);
 }
 
 /// A new file with what `write` writes to it.

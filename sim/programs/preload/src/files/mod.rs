@@ -13,6 +13,7 @@
 //! | [`machine`] | what the processes of a machine share |
 //! | [`journal`] | what a power cut needs to know |
 //! | [`made_up`], [`random`] | files and numbers that the run gives |
+//! | [`real`], [`visible`] | the real machine's files that are open, and those of its system that a host sees |
 //! | [`system`] | the system's own calls |
 
 pub mod facts;
@@ -26,9 +27,11 @@ pub mod marks;
 pub mod open;
 pub mod paths;
 pub mod random;
+pub mod real;
 pub mod system;
 pub mod transfer;
 pub mod tree;
+pub mod visible;
 
 use core::{ffi::CStr, slice};
 
@@ -39,7 +42,7 @@ use crate::{
 
 const HERE: usize = abi::AT_FDCWD as usize;
 
-/// Answers a call about files; everything else is the system's.
+/// Answers a call about files. What else comes here is harmless, and the system's.
 ///
 /// # Safety
 /// Every path among `arguments` is null or a C string. Every other pointer is valid and aligned for what system call
@@ -53,13 +56,13 @@ pub unsafe fn answer(me: usize, number: usize, arguments: Arguments) -> isize {
     // theirs.
     match unsafe { of_paths(number, arguments).or_else(|| of_open(me, number, arguments)) } {
         Some(Ok(result)) => result,
+        Some(Err(error)) if error != errno::ENOSYS || !paths::root().is_empty() => failed(error),
         // A host without a disk of its own has the real machine's.
-        Some(Err(errno::ENOSYS)) | None => {
+        _ => {
             // SAFETY: the kernel gets the call unchanged, and the references that were made from the caller's pointers
             // above have ended.
             unsafe { raw::call(number, arguments) }
         }
-        Some(Err(error)) => failed(error),
     }
 }
 
@@ -117,8 +120,30 @@ unsafe fn of_paths(number: usize, [a, b, c, d, fifth, _]: Arguments) -> Option<R
             nr::FCHMODAT => facts::change(nr::FCHMODAT, a as i32, path(b), [c, 0, 0], 0),
             nr::CHOWN => facts::change(nr::FCHOWNAT, HERE as i32, path(a), [b, c, 0], 0),
             nr::LCHOWN => facts::change(nr::FCHOWNAT, HERE as i32, path(a), [b, c, KEPT], KEPT as i32),
-            nr::FCHOWNAT if fifth as i32 & abi::AT_EMPTY_PATH == 0 => {
-                facts::change(nr::FCHOWNAT, a as i32, path(b), [c, d, fifth], fifth as i32)
+            nr::FCHOWN => facts::set_owner(a as i32, b, c),
+            nr::FCHOWNAT
+                if fifth as i32 & abi::AT_EMPTY_PATH != 0 && path(b).is_empty() && a as i32 != abi::AT_FDCWD =>
+            {
+                facts::set_owner(a as i32, c, d)
+            }
+            nr::FCHOWNAT => facts::change(nr::FCHOWNAT, a as i32, path(b), [c, d, fifth], fifth as i32),
+            nr::UTIME => {
+                let changed =
+                    (b as *const [i64; 2]).as_ref().map(|[_, seconds]| Timespec { seconds: *seconds, nanoseconds: 0 });
+                facts::set_times(abi::AT_FDCWD, Some(path(a)), changed, 0)
+            }
+            nr::UTIMES | nr::FUTIMESAT => {
+                let [folder, name, times] = if number == nr::UTIMES { [HERE, a, b] } else { [a, b, c] };
+                let exact = |[.., seconds, us]: &[i64; 4]| Timespec {
+                    seconds: *seconds,
+                    nanoseconds: us.saturating_mul(1_000),
+                };
+                facts::set_times(
+                    folder as i32,
+                    (name != 0).then(|| path(name)),
+                    (times as *const [i64; 4]).as_ref().map(exact),
+                    0,
+                )
             }
             nr::UTIMENSAT => {
                 let changed = (c as *const [Timespec; 2]).as_ref().map(|[_, changed]| *changed);

@@ -11,6 +11,7 @@ use super::{
     machine::{is_journaled, wall},
     made_up, marks,
     paths::{self, Found, Last, Place},
+    real,
     system::{self, Status, done},
 };
 use crate::{
@@ -211,10 +212,17 @@ pub fn named(place: &Place, file: u32, mode: u32, flags: u64) {
 /// What belongs to the system is opened there. Only what concerns this process alone can be written to.
 fn open_system(place: &Place, flags: i32, mode: u32, writes: bool) -> Result<isize, i32> {
     let path = place.real().to_bytes();
-    let is_harmless = path.starts_with(b"/proc/self/")
-        || path.starts_with(b"/dev/pts/")
-        || path == b"/dev/ptmx"
-        || matches!(path, b"/dev/null" | b"/dev/zero" | b"/dev/full" | b"/dev/tty" | b"/dev/stdout" | b"/dev/stderr");
+    if writes
+        && let Some(real) =
+            real::behind(place.real(), &mut [0; paths::PATH_MAX]).filter(|_| paths::is_in(path, b"/proc"))
+    {
+        return open(abi::AT_FDCWD, real, flags, mode);
+    }
+    // These lead on to an open file, which may be a real one.
+    if let Some(fd) = [&b"/dev/stdin"[..], b"/dev/stdout", b"/dev/stderr"].iter().position(|known| *known == path) {
+        return open(abi::AT_FDCWD, paths::link_of(fd as i32).as_text().to_bytes(), flags, mode);
+    }
+    let is_harmless = path.starts_with(b"/proc/self/") || matches!(path, b"/dev/null" | b"/dev/zero" | b"/dev/full");
     if writes && !is_harmless {
         return Err(if place.found == Found::Nothing { errno::ENOENT } else { errno::EACCES });
     }
@@ -342,6 +350,9 @@ pub fn has_mode(place: &Place, mode: u32) {
 
 /// `fchmod`
 pub fn set_mode(fd: i32, mode: u32) -> Result<isize, i32> {
+    if let Some(path) = real::path_of(fd, &mut [0; paths::PATH_MAX]) {
+        return super::facts::change(nr::FCHMODAT, abi::AT_FDCWD, path, [mode as usize, 0, 0], 0);
+    }
     // SAFETY: `fchmod` takes a file descriptor and a mode, and no pointer.
     done(unsafe { raw::call(nr::FCHMOD, [fd as usize, mode as usize, 0, 0, 0, 0]) })?;
     if let Some(open) = get(fd).filter(|open| open.is(OWN) && is_journaled()) {

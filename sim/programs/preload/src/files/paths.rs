@@ -9,8 +9,8 @@ use core::{
     sync::atomic::{AtomicU8, AtomicUsize, Ordering::Relaxed},
 };
 
-use super::{known, system};
-use crate::{abi, abi::errno, threads};
+use super::{known, system, visible::is_visible};
+use crate::{abi, abi::errno, process::decimal, threads};
 
 /// The longest path, with the zero at its end.
 pub const PATH_MAX: usize = 4_096;
@@ -24,8 +24,8 @@ const LINKS_MAX: usize = 40;
 /// Folders whose real content a host does not see: whatever others have left there is no part of a run.
 const OWN_ONLY: [&[u8]; 4] = [b"/tmp", b"/var/tmp", b"/dev/shm", b"/run"];
 
-/// What says how much of the real machine a program may use. Without them each machine has two processors.
-const ABSENT: [&[u8]; 4] = [b"/proc/self/cgroup", b"/proc/self/mountinfo", b"/sys/fs/cgroup", b"/.dockerenv"];
+/// It would say what the real machine is.
+const ABSENT: &[u8] = b"/.dockerenv";
 
 /// The folder in which the run was started; of a temporary one, the whole of what lies beside others' there. Its files
 /// are there, wherever it is.
@@ -181,7 +181,7 @@ impl Place {
                 },
             }
         }
-        if is_own_only(path) || ABSENT.contains(&path) {
+        if is_own_only(path) || path == ABSENT {
             return Ok((Found::Nothing, None));
         }
         match system::read_link(self.real(), text) {
@@ -271,6 +271,8 @@ pub fn find(folder: i32, path: &[u8], last: Last, makes: bool) -> Result<Place, 
     if path[0] != b'/' {
         let at = rest.at;
         let here = folder_path(folder, &mut rest.bytes[..at])?;
+        let (process, here) = here.strip_prefix(b"/proc/1").map_or((&b""[..], here), |rest| (b"/proc/self", rest));
+        place.path.push(process)?;
         place.path.push(here)?;
     }
     let (mut may_be_own, mut links, mut is_missing, mut is_known) = (true, 0, false, false);
@@ -293,7 +295,7 @@ pub fn find(folder: i32, path: &[u8], last: Last, makes: bool) -> Result<Place, 
         }
         place.path.push(b"/")?;
         // Every simulated process has the number 1.
-        let is_process = name == b"1" && place.real().to_bytes() == b"/proc/";
+        let is_process = matches!(name, b"1" | b"thread-self") && place.real().to_bytes() == b"/proc/";
         place.path.push(if is_process { b"self" } else { name })?;
         if is_missing {
             continue;
@@ -304,8 +306,8 @@ pub fn find(folder: i32, path: &[u8], last: Last, makes: bool) -> Result<Place, 
         (place.found, is_known) = (found, true);
         may_be_own = found == Found::Own;
         // What the system has at the end of a link, such as a pipe, may have no path.
-        let is_kept = ahead == Ahead::Nothing && (last == Last::Kept || place.is_system())
-            || matches!(place.real().to_bytes(), b"/proc/self" | b"/proc/thread-self");
+        let is_kept =
+            ahead == Ahead::Nothing && (last == Last::Kept || place.is_system()) || place.real() == c"/proc/self";
         if let Some(length) = link.filter(|_| !is_kept) {
             links += 1;
             if links > LINKS_MAX {
@@ -386,17 +388,24 @@ pub fn link_of(fd: i32) -> LinkOf {
     const FOLDER: &[u8] = b"/proc/self/fd/";
     let mut name = [0; 32];
     name[..FOLDER.len()].copy_from_slice(FOLDER);
-    let mut left = fd.unsigned_abs();
-    let digits = left.checked_ilog10().unwrap_or(0) as usize + 1;
-    for place in name[FOLDER.len()..][..digits].iter_mut().rev() {
-        *place = b'0' + (left % 10) as u8;
-        left /= 10;
-    }
+    name[FOLDER.len()..]
+        .iter_mut()
+        .zip(decimal(fd.unsigned_abs().into(), &mut [0; 20]))
+        .for_each(|(to, from)| *to = *from);
     LinkOf(name)
 }
 
-/// Takes the host's folder off the beginning of a real path; what is left of its length.
+/// Takes the host's folder off the beginning of a real path, or the kernel's number off that of the process; what is left
+/// of its length.
 pub fn without_root(path: &mut [u8]) -> usize {
+    const PROCESSES: &[u8] = b"/proc/";
+    let digits =
+        path.strip_prefix(PROCESSES).map_or(0, |rest| rest.iter().take_while(|it| it.is_ascii_digit()).count());
+    if digits > 0 {
+        path[PROCESSES.len()] = b'1';
+        path.copy_within(PROCESSES.len() + digits.., PROCESSES.len() + 1);
+        return path.len() + 1 - digits;
+    }
     let root = root();
     match path.strip_prefix(root) {
         _ if root.is_empty() => path.len(),
@@ -441,7 +450,7 @@ fn work_of(path: &[u8]) -> &[u8] {
 }
 
 /// Whether a path is this folder, or below it.
-fn is_in(path: &[u8], folder: &[u8]) -> bool {
+pub fn is_in(path: &[u8], folder: &[u8]) -> bool {
     path.strip_prefix(folder).is_some_and(|rest| matches!(rest, [] | [b'/', ..]))
 }
 
@@ -462,7 +471,7 @@ fn leads_to_start(path: &[u8]) -> bool {
 
 fn is_own_only(path: &[u8]) -> bool {
     let is_below = |folder: &&[u8]| path.strip_prefix(*folder).is_some_and(|rest| matches!(rest, [b'/', _, ..]));
-    OWN_ONLY.iter().any(is_below) && !leads_to_start(path)
+    if is_system(path) { !is_visible(path) } else { OWN_ONLY.iter().any(is_below) && !leads_to_start(path) }
 }
 
 /// Whether a container's image would have a folder that the real machine does not have.

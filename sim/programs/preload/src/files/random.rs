@@ -13,6 +13,12 @@ pub fn number() -> u64 {
     threads::draw(seed, 1, DRAWN.fetch_add(1, Relaxed))
 }
 
+/// What the kernel would give a process to begin with. It takes nothing from the numbers that the program draws.
+pub fn of_start() -> [u64; 2] {
+    let seed = threads::shared_page().map_or(0, |page| page.seed.load(Relaxed));
+    [0, 1].map(|n| threads::draw(seed, 1, u64::MAX - n))
+}
+
 /// Fills memory.
 pub fn fill(out: &mut [u8]) {
     for chunk in out.chunks_mut(8) {

@@ -276,6 +276,9 @@ pub unsafe fn copy(me: usize, from: i32, from_at: usize, to: i32, to_at: usize, 
 
 /// `flock`: who would wait asks again, while others have their turn.
 pub fn lock(me: usize, fd: usize, operation: usize) -> isize {
+    if super::real::is_real(fd as i32) {
+        return 0;
+    }
     loop {
         // SAFETY: `flock` takes a file descriptor and an operation, and no pointer.
         let result = unsafe { raw::call(nr::FLOCK, [fd, operation | abi::LOCK_NB as usize, 0, 0, 0, 0]) };

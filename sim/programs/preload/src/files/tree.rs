@@ -28,6 +28,10 @@ pub fn make_link(text: &CStr, folder: i32, path: &[u8]) -> Result<isize, i32> {
 
 /// `mknodat`
 pub fn make_node(folder: i32, path: &[u8], mode: u32, device: usize) -> Result<isize, i32> {
+    // It would lead to a real device.
+    if matches!(mode & abi::S_IFMT, abi::S_IFCHR | abi::S_IFBLK) {
+        return Err(errno::EPERM);
+    }
     let place = new_name(folder, path)?;
     let arguments = [abi::AT_FDCWD as usize, place.own().as_ptr() as usize, mode as usize, device, 0, 0];
     // SAFETY: the only pointer of `mknodat` is the path, a C string inside `place`, which outlives the call.
@@ -48,7 +52,8 @@ pub fn link_also(folder: i32, path: &[u8], new_folder: i32, new: &[u8], flags: i
     let mut from = paths::find(folder, path, if follows { Last::Followed } else { Last::Kept }, false)?;
     let to = new_name(new_folder, new)?;
     let flags = if from.is_system() {
-        // An open file that may have no name yet.
+        // An open file that may have no name yet. A real one would become the host's.
+        marks::number(&system::status(from.real(), 0)?).ok_or(errno::EXDEV)?;
         abi::AT_SYMLINK_FOLLOW
     } else {
         own(&mut from)?;

@@ -1,0 +1,124 @@
+//! `ioctl`, `fcntl` and `prctl`: each command is simulated, known to be harmless, or refused by its number.
+
+use crate::{
+    abi::{self, errno, nr},
+    files, interfaces, process,
+    raw::{self, Arguments, failed},
+    sockets, threads, waiting,
+};
+
+/// `ioctl`
+///
+/// # Safety
+/// If the command takes a pointer, the third argument is valid for the structure of that command.
+pub unsafe fn of_device(arguments: Arguments) -> isize {
+    /// `TIOCOUTQ`, `FIONREAD`, `FIONCLEX`, `FIOCLEX`, `SIOCATMARK`
+    const HARMLESS: [u32; 5] = [0x5411, 0x541b, 0x5450, 0x5451, 0x8905];
+    const ASYNCHRONOUS: u32 = 0x5452;
+    let command = arguments[1] as u32;
+    if command as usize == abi::FIONBIO {
+        waiting::forget_flags();
+    }
+    match command {
+        // SAFETY: the command is unchanged, and the caller guarantees that the third argument is valid for it.
+        _ if command as usize == abi::FIONBIO || HARMLESS.contains(&command) => unsafe {
+            raw::call(nr::IOCTL, arguments)
+        },
+        // As for `F_SETOWN`.
+        ASYNCHRONOUS => 0,
+        // A host has no terminal.
+        _ if (command >> 8) as u8 == b'T' => failed(errno::ENOTTY),
+        // SAFETY: the caller guarantees the structure of the command.
+        _ => unsafe { interfaces::ask(command, arguments[2]) }
+            .unwrap_or_else(|| process::refuses_number(b"ioctl", command.into(), errno::ENOTTY)),
+    }
+}
+
+/// `fcntl`
+///
+/// # Safety
+/// If the command takes a pointer, the third argument is valid for the structure of that command.
+pub unsafe fn of_file(me: usize, arguments: Arguments) -> isize {
+    /// `F_GETFD`, `F_SETFD`, `F_GETFL`, `F_SETFL`; the size of a pipe; seals.
+    const HARMLESS: [i32; 8] = [1, 2, 3, 4, 1_031, 1_032, 1_033, 1_034];
+    /// Who would get which signal: `F_SETOWN`, `F_GETOWN`, `F_SETSIG`, `F_GETSIG`, `F_SETOWN_EX`. None is ever sent.
+    const IGNORED: [i32; 5] = [8, 9, 10, 11, 15];
+    /// `F_GETLK`, `F_OFD_GETLK`
+    const ASKS_FOR_LOCK: [i32; 2] = [5, 36];
+    const UNLOCKED: i16 = 2;
+    let (fd, command) = (arguments[0] as i32, arguments[1] as i32);
+    if command == abi::F_SETFL {
+        waiting::forget_flags();
+    }
+    // SAFETY: the caller guarantees that the third argument is valid for its command. One that does not wait reads the
+    // same `struct flock` as the one that waits.
+    let ask = |command: i32| unsafe { raw::call(nr::FCNTL, [fd as usize, command as usize, arguments[2], 0, 0, 0]) };
+    match command {
+        abi::F_DUPFD | abi::F_DUPFD_CLOEXEC => {
+            let new = ask(command);
+            sockets::duplicated(fd, new);
+            files::open::duplicated(fd, new);
+            new
+        }
+        abi::F_SETLK | abi::F_OFD_SETLK | abi::F_SETLKW | abi::F_OFD_SETLKW if files::real::is_real(fd) => 0,
+        abi::F_SETLK | abi::F_OFD_SETLK => ask(command),
+        // Who would wait for another process's lock asks again, while that has its turn.
+        abi::F_SETLKW | abi::F_OFD_SETLKW => loop {
+            let result = ask(if command == abi::F_SETLKW { abi::F_SETLK } else { abi::F_OFD_SETLK });
+            if !matches!(-result as i32, errno::EAGAIN | errno::EACCES) {
+                return result;
+            }
+            threads::wait(me, threads::Wait::Time, Some(threads::now_ns() + 1_000_000));
+        },
+        _ if ASKS_FOR_LOCK.contains(&command) && files::real::is_real(fd) => {
+            // SAFETY: the caller guarantees a writable `struct flock`, which begins with the kind of the lock.
+            unsafe { (arguments[2] as *mut i16).write(UNLOCKED) };
+            0
+        }
+        _ if HARMLESS.contains(&command) || ASKS_FOR_LOCK.contains(&command) => ask(command),
+        _ if IGNORED.contains(&command) => 0,
+        _ => process::refuses_number(b"fcntl", u64::from(command as u32), errno::EINVAL),
+    }
+}
+
+/// `prctl`
+///
+/// # Safety
+/// Every pointer among the arguments is valid for what the command reads or writes through it.
+pub unsafe fn of_process(arguments: Arguments) -> isize {
+    const HARMLESS: &[u32] = &[
+        2,
+        3,
+        4, // the signal for the parent's end, to read; core dumps
+        7,
+        8,
+        23,
+        24,
+        27,
+        28,
+        47, // capabilities
+        15,
+        16, // the thread's name
+        29,
+        30,
+        41,
+        42,
+        0x5356_4d41, // slack of timers, huge pages, names of mappings
+        21,
+        38,
+        39,
+        52, // what protects the process
+        50,
+        51,
+        55,
+        56, // vectors and tagged addresses of aarch64
+    ];
+    /// The signal for the parent's end, by which a host ends with its run; adopting orphans; who may debug it.
+    const IGNORED: &[u32] = &[1, 36, 0x5961_6d61];
+    match arguments[0] as u32 {
+        // SAFETY: the command is unchanged, and the caller guarantees its pointers.
+        command if HARMLESS.contains(&command) => unsafe { raw::call(nr::PRCTL, arguments) },
+        command if IGNORED.contains(&command) => 0,
+        command => process::refuses_number(b"prctl", command.into(), errno::EINVAL),
+    }
+}

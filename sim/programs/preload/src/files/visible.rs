@@ -1,0 +1,70 @@
+//! What a host sees of `/proc`, `/sys` and `/dev`: a list of real files that concern only its own process, and those of
+//! [`made_up`]. All else is not there.
+
+use super::{made_up, paths::is_in};
+
+/// Each with all that is in it.
+const REAL: &[&[u8]] = &[
+    b"/dev/fd",
+    b"/dev/full",
+    b"/dev/null",
+    b"/dev/random",
+    b"/dev/shm",
+    b"/dev/stderr",
+    b"/dev/stdin",
+    b"/dev/stdout",
+    b"/dev/urandom",
+    b"/dev/zero",
+    b"/proc/self/auxv",
+    b"/proc/self/cmdline",
+    b"/proc/self/comm",
+    b"/proc/self/coredump_filter",
+    b"/proc/self/cwd",
+    b"/proc/self/environ",
+    b"/proc/self/exe",
+    b"/proc/self/fd",
+    b"/proc/self/limits",
+    // The C library finds the first thread's stack in it.
+    b"/proc/self/maps",
+    b"/proc/self/oom_score_adj",
+    b"/proc/self/root",
+    b"/sys/kernel/mm/transparent_hugepage",
+];
+
+/// Its names are the kernel's numbers, as the C library knows its threads by them.
+const THREADS: &[u8] = b"/proc/self/task";
+
+/// Whether a host sees this path of the system.
+pub fn is_visible(path: &[u8]) -> bool {
+    let is_of_thread = path.strip_prefix(THREADS).is_some_and(|rest| {
+        let mut names = rest.split(|byte| *byte == b'/');
+        names.next() == Some(b"") && matches!(names.nth(1), None | Some(b"comm"))
+    });
+    is_of_thread
+        || REAL.iter().any(|real| is_in(path, real) || is_in(real, path))
+        || made_up::paths().any(|it| is_in(it, path))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_listed_files_and_the_folders_above_them_are_there() {
+        for path in ["/proc", "/proc/self/fd/3", "/proc/self/task/7/comm", "/proc/uptime", "/sys/devices", "/dev/null"]
+        {
+            assert!(is_visible(path.as_bytes()), "{path}");
+        }
+        for path in [
+            "/proc/2",
+            "/proc/self/fdinfo",
+            "/proc/self/task/7/stat",
+            "/proc/net",
+            "/sys/class",
+            "/dev/sda",
+            "/dev/tty",
+        ] {
+            assert!(!is_visible(path.as_bytes()), "{path}");
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! The seccomp filter. It lets our own calls and the harmless ones through to the kernel, and catches all others.
+
+use crate::{
+    abi::{
+        errno,
+        nr::{self, Treatment},
+    },
+    raw,
+};
+
+/// An instruction of a filter.
+#[repr(C)]
+#[derive(Clone, Copy)]
+struct Instruction {
+    code: u16,
+    if_true: u8,
+    if_false: u8,
+    value: u32,
+}
+
+/// A filter, as the system takes it.
+#[repr(C)]
+struct Program {
+    length: u16,
+    instructions: *const Instruction,
+}
+
+const LOAD: u16 = 0x20;
+const EQUALS: u16 = 0x15;
+const HAS_BITS: u16 = 0x45;
+const RETURN: u16 = 0x06;
+const ALLOW: u32 = 0x7fff_0000;
+const TRAP: u32 = 0x0003_0000;
+const ERROR: u32 = 0x0005_0000;
+
+const NUMBER_AT: u32 = 0;
+const PROCESSOR_AT: u32 = 4;
+const PLACE_AT: u32 = 8;
+const FIRST_ARGUMENT_AT: u32 = 16;
+const CLONE_THREAD: u32 = 0x0001_0000;
+
+/// Calls in the convention of a 32-bit processor have other numbers.
+const PROCESSOR: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
+
+/// All calls of the table have lower numbers.
+const NUMBERS: usize = 512;
+
+const fn step(code: u16, if_true: u8, if_false: u8, value: u32) -> Instruction {
+    Instruction { code, if_true, if_false, value }
+}
+
+/// Returns whether the system has taken it.
+pub fn install() -> bool {
+    const SET_NO_NEW_PRIVILEGES: usize = 38;
+    const SET_FILTER: usize = 22;
+    let mut all = [step(RETURN, 0, 0, TRAP); NUMBERS];
+    let length = all.iter_mut().zip(steps(raw::place())).map(|(place, step)| *place = step).count();
+    let program = Program { length: length as u16, instructions: all.as_ptr() };
+    // SAFETY: the first `prctl` takes numbers. The second reads the local `program` and the first `length` of the local
+    // `all`, and the kernel copies both.
+    unsafe {
+        raw::call(nr::PRCTL, [SET_NO_NEW_PRIVILEGES, 1, 0, 0, 0, 0]);
+        raw::call(nr::PRCTL, [SET_FILTER, 2, &raw const program as usize, 0, 0, 0]) == 0
+    }
+}
+
+/// Our own calls are made at `place`.
+fn steps(place: usize) -> impl Iterator<Item = Instruction> {
+    let absent = ERROR | errno::ENOSYS as u32;
+    let before = [
+        step(LOAD, 0, 0, PLACE_AT),
+        step(EQUALS, 0, 3, place as u32),
+        step(LOAD, 0, 0, PLACE_AT + 4),
+        step(EQUALS, 0, 1, (place as u64 >> 32) as u32),
+        step(RETURN, 0, 0, ALLOW),
+        step(LOAD, 0, 0, PROCESSOR_AT),
+        step(EQUALS, 1, 0, PROCESSOR),
+        step(RETURN, 0, 0, absent),
+        step(LOAD, 0, 0, NUMBER_AT),
+    ];
+    let decided = (0..NUMBERS).filter_map(move |number| {
+        let result = match nr::call(number)?.1 {
+            Treatment::Harmless => ALLOW,
+            Treatment::Ignored => ERROR,
+            Treatment::Absent => absent,
+            Treatment::Simulated | Treatment::Refused(_) => return None,
+        };
+        Some([step(EQUALS, 0, 1, number as u32), step(RETURN, 0, 0, result)])
+    });
+    let after = [
+        step(EQUALS, 0, 3, nr::CLONE as u32),
+        step(LOAD, 0, 0, FIRST_ARGUMENT_AT),
+        step(HAS_BITS, 0, 1, CLONE_THREAD),
+        step(RETURN, 0, 0, ALLOW),
+        step(RETURN, 0, 0, TRAP),
+    ];
+    before.into_iter().chain(decided.flatten()).chain(after)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OURS: usize = 0x7f00_0000_1000;
+
+    /// Runs the filter as the kernel does.
+    fn decision(number: usize, processor: u32, place: usize, first: u32) -> u32 {
+        let words = [number as u32, processor, place as u32, (place >> 32) as u32, first];
+        let (steps, mut at, mut held): (Vec<_>, _, _) = (steps(OURS).take(NUMBERS).collect(), 0, 0);
+        loop {
+            let Instruction { code, if_true, if_false, value } = steps[at];
+            at += 1;
+            match code {
+                LOAD => held = words[value as usize / 4],
+                EQUALS => at += usize::from(if held == value { if_true } else { if_false }),
+                HAS_BITS => at += usize::from(if held & value == 0 { if_false } else { if_true }),
+                _ => return value,
+            }
+        }
+    }
+
+    #[test]
+    fn only_harmless_calls_new_threads_and_our_own_calls_reach_the_kernel() {
+        let elsewhere = OURS ^ 1 << 32;
+        for number in (0..2 * NUMBERS).chain([0x4000_0000 | nr::LSEEK]) {
+            let is_harmless = matches!(nr::call(number), Some((_, Treatment::Harmless)));
+            assert_eq!(decision(number, PROCESSOR, elsewhere, 0) == ALLOW, is_harmless, "{number}");
+            assert_eq!(decision(number, PROCESSOR, OURS, 0), ALLOW);
+            assert_ne!(decision(number, 0x4000_0003, elsewhere, 0), ALLOW);
+        }
+        assert_eq!(decision(nr::CLONE, PROCESSOR, elsewhere, CLONE_THREAD), ALLOW);
+        assert_eq!(decision(nr::UNSHARE, PROCESSOR, elsewhere, CLONE_THREAD), TRAP);
+    }
+}

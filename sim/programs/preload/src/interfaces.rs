@@ -1,0 +1,109 @@
+//! The network interfaces of a host, as `ioctl` tells them: `lo` and `eth0`.
+
+use core::sync::atomic::Ordering::Relaxed;
+
+use crate::{
+    abi::{self, errno},
+    raw::failed,
+    threads,
+};
+
+const NAME: u32 = 0x8910;
+const LIST: u32 = 0x8912;
+const FLAGS: u32 = 0x8913;
+const ADDRESS: u32 = 0x8915;
+const BROADCAST: u32 = 0x8919;
+const MASK: u32 = 0x891b;
+const MTU: u32 = 0x8921;
+const HARDWARE: u32 = 0x8927;
+const INDEX: u32 = 0x8933;
+
+/// `struct ifreq`
+#[repr(C)]
+#[derive(Clone, Copy)]
+struct Request {
+    name: [u8; 16],
+    value: [u8; 24],
+}
+
+/// `struct ifconf`
+#[repr(C)]
+struct List {
+    bytes: i32,
+    requests: *mut Request,
+}
+
+struct Interface {
+    name: &'static [u8],
+    index: i32,
+    address: u32,
+}
+
+impl Interface {
+    fn all() -> [Self; 2] {
+        let address = threads::shared_page().map_or(0, |page| page.address.load(Relaxed));
+        [Self { name: b"lo", index: 1, address: 0x7f00_0001 }, Self { name: b"eth0", index: 2, address }]
+    }
+
+    fn answer(&self, command: u32) -> Request {
+        let mut request = Request { name: [0; 16], value: [0; 24] };
+        request.name[..self.name.len()].copy_from_slice(self.name);
+        let mut put = |at: usize, bytes: &[u8]| request.value[at..][..bytes.len()].copy_from_slice(bytes);
+        let is_loopback = self.index == 1;
+        match command {
+            // Up and running; the other one also broadcasts and multicasts.
+            FLAGS => put(0, &if is_loopback { 0x49_u16 } else { 0x1043 }.to_ne_bytes()),
+            MTU => put(0, &if is_loopback { 65_536_i32 } else { 1_500 }.to_ne_bytes()),
+            NAME | INDEX => put(0, &self.index.to_ne_bytes()),
+            HARDWARE if is_loopback => put(0, &772_u16.to_ne_bytes()),
+            HARDWARE => {
+                put(0, &1_u16.to_ne_bytes());
+                put(2, &[2, 0]);
+                put(4, &self.address.to_be_bytes());
+            }
+            _ => {
+                let address = match command {
+                    MASK => 0xff00_0000,
+                    BROADCAST => self.address | 0x00ff_ffff,
+                    _ => self.address,
+                };
+                put(0, &(abi::AF_INET as u16).to_ne_bytes());
+                put(4, &address.to_be_bytes());
+            }
+        }
+        request
+    }
+}
+
+/// Answers a question about interfaces; none if the command is no such question.
+///
+/// # Safety
+/// `argument` points to the aligned, writable structure of that command. A list has room for the bytes that it says.
+pub unsafe fn ask(command: u32, argument: usize) -> Option<isize> {
+    let all = Interface::all();
+    match command {
+        LIST => {
+            // SAFETY: the caller guarantees a `struct ifconf`.
+            let list = unsafe { &mut *(argument as *mut List) };
+            let room = (list.bytes.max(0) as usize / size_of::<Request>()).min(all.len());
+            for (n, interface) in all.iter().enumerate().take(room).filter(|_| !list.requests.is_null()) {
+                // SAFETY: the caller guarantees room for `list.bytes`, which holds more than `n` requests.
+                unsafe { list.requests.add(n).write(interface.answer(ADDRESS)) };
+            }
+            list.bytes = (if list.requests.is_null() { all.len() } else { room } * size_of::<Request>()) as i32;
+            Some(0)
+        }
+        NAME | FLAGS | ADDRESS | BROADCAST | MASK | MTU | HARDWARE | INDEX => {
+            // SAFETY: the caller guarantees a `struct ifreq`.
+            let request = unsafe { &mut *(argument as *mut Request) };
+            let is_meant = |interface: &&Interface| match command {
+                NAME => request.value[..4] == interface.index.to_ne_bytes(),
+                _ => request.name.split(|byte| *byte == 0).next() == Some(interface.name),
+            };
+            let Some(interface) = all.iter().find(is_meant) else { return Some(failed(errno::ENODEV)) };
+            *request = interface.answer(command);
+            Some(0)
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,68 @@
+//! Priorities, limits and capabilities. Their calls name a process, and no number of the simulation may reach the kernel.
+
+use core::sync::atomic::{AtomicI32, Ordering::Relaxed};
+
+use crate::{
+    abi::{errno, nr},
+    raw::{self, Arguments, failed},
+    threads,
+};
+
+/// What the program has asked for. It has no effect: the seed says who runs.
+static NICE: AtomicI32 = AtomicI32::new(0);
+
+/// Whether a number means this process, or a thread of it.
+fn is_own(id: usize) -> bool {
+    id as i32 <= 1 || threads::known_as(u64::from(id as u32)).is_some()
+}
+
+/// `setpriority`
+pub fn set_priority([_, id, nice, ..]: Arguments) -> isize {
+    if !is_own(id) {
+        return failed(errno::ESRCH);
+    }
+    NICE.store((nice as i32).clamp(-20, 19), Relaxed);
+    0
+}
+
+/// `getpriority`, which counts down from 40.
+pub fn priority([_, id, ..]: Arguments) -> isize {
+    if is_own(id) { (20 - NICE.load(Relaxed)) as isize } else { failed(errno::ESRCH) }
+}
+
+/// `sched_getparam`: no thread has a priority of real time.
+///
+/// # Safety
+/// `out` is null or points to an aligned, writable `int`.
+pub unsafe fn parameters([_, out, ..]: Arguments) -> isize {
+    // SAFETY: the caller guarantees an `int` or null at `out`.
+    let Some(out) = (unsafe { (out as *mut i32).as_mut() }) else { return failed(errno::EINVAL) };
+    *out = 0;
+    0
+}
+
+/// `prlimit64`
+///
+/// # Safety
+/// `new` and `old` are each null or point to a `struct rlimit`; that at `old` is writable.
+pub unsafe fn limit([id, which, new, old, ..]: Arguments) -> isize {
+    // SAFETY: the caller guarantees both pointers, and 0 means this process.
+    if is_own(id) { unsafe { raw::call(nr::PRLIMIT64, [0, which, new, old, 0, 0]) } } else { failed(errno::ESRCH) }
+}
+
+/// `capget`
+///
+/// # Safety
+/// `header` is null or points to a writable version and process, and `out` is null or has the room that this version needs.
+pub unsafe fn capabilities([header, out, ..]: Arguments) -> isize {
+    // SAFETY: the caller guarantees two 32-bit numbers or null at `header`.
+    let Some([version, id]) = (unsafe { (header as *mut [u32; 2]).as_mut() }) else { return failed(errno::EFAULT) };
+    if !is_own(*id as usize) {
+        return failed(errno::ESRCH);
+    }
+    let mut own = [*version, 0];
+    // SAFETY: the kernel reads and writes the local `own`, and the caller guarantees `out`.
+    let result = unsafe { raw::call(nr::CAPGET, [&raw mut own as usize, out, 0, 0, 0, 0]) };
+    *version = own[0];
+    result
+}
