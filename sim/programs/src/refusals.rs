@@ -9,7 +9,7 @@ use crate::supervisor::POWER_LOST;
 
 /// How the refusals begin that programs have no usual way around, each with what to do. Libraries fall back from the
 /// others by themselves, such as from `io_uring` to `epoll`.
-const WITHOUT_FALLBACK: [(&str, &str); 8] = [
+const WITHOUT_FALLBACK: [(&str, &str); 13] = [
     ("another process", "a host is one process, so turn off the program's workers and background jobs"),
     ("another program", "a host runs one program, so name the one that it starts instead"),
     ("timer_create", "POSIX timers are not simulated"),
@@ -17,8 +17,15 @@ const WITHOUT_FALLBACK: [(&str, &str); 8] = [
     ("semget", "semaphores of System V are not simulated"),
     ("msgget", "message queues are not simulated"),
     ("mq_open", "message queues are not simulated"),
+    ("chroot", OWN_SANDBOX),
+    ("mount", OWN_SANDBOX),
+    ("unshare", OWN_SANDBOX),
+    ("rt_sigqueueinfo", "signals with values are not simulated"),
+    ("rt_tgsigqueueinfo", "signals with values are not simulated"),
     ("a file of more than a gigabyte", "use less data, or no power cuts"),
 ];
+
+const OWN_SANDBOX: &str = "turn off the program's own sandbox";
 
 /// How the refusal begins that says that a file is written through memory. It matters once the power is cut.
 const MAPPED: &str = "a power cut's effect";

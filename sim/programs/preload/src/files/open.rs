@@ -93,6 +93,17 @@ pub fn changed_ns(file: u32) -> Option<u64> {
 
 /// `openat`
 pub fn open(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i32> {
+    let opened = open_seen(folder, path, flags, mode);
+    if opened == Err(errno::ENOENT)
+        && let Some(name) = super::visible::withheld(path)
+    {
+        let rest = if name == path { "" } else { "…" };
+        crate::process::say(&[b"refused the real machine's ", name, rest.as_bytes()]);
+    }
+    opened
+}
+
+fn open_seen(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i32> {
     if paths::root().is_empty() && !made_up::is_random(path) {
         return Err(errno::ENOSYS);
     }

@@ -454,7 +454,8 @@ pub fn is_in(path: &[u8], folder: &[u8]) -> bool {
     path.strip_prefix(folder).is_some_and(|rest| matches!(rest, [] | [b'/', ..]))
 }
 
-fn is_system(path: &[u8]) -> bool {
+/// Whether a path belongs to the system: processes, devices.
+pub fn is_system(path: &[u8]) -> bool {
     is_in(path, b"/proc") || is_in(path, b"/sys") || (is_in(path, b"/dev") && !is_in(path, b"/dev/shm"))
 }
 

@@ -1,7 +1,10 @@
 //! What a host sees of `/proc`, `/sys` and `/dev`: a list of real files that concern only its own process, and those of
 //! [`made_up`]. All else is not there.
 
-use super::{made_up, paths::is_in};
+use super::{
+    made_up,
+    paths::{is_in, is_system},
+};
 
 /// Each with all that is in it.
 const REAL: &[&[u8]] = &[
@@ -15,6 +18,11 @@ const REAL: &[&[u8]] = &[
     b"/dev/stdout",
     b"/dev/urandom",
     b"/dev/zero",
+    // Which kernel it is, as `uname` says too.
+    b"/proc/filesystems",
+    b"/proc/sys/kernel/osrelease",
+    b"/proc/sys/kernel/ostype",
+    b"/proc/version",
     b"/proc/self/auxv",
     b"/proc/self/cmdline",
     b"/proc/self/comm",
@@ -45,9 +53,24 @@ pub fn is_visible(path: &[u8]) -> bool {
         || made_up::paths().any(|it| is_in(it, path))
 }
 
+/// What the trace is to name of a path that a program could not open; none unless the list is the reason.
+pub fn withheld(path: &[u8]) -> Option<&[u8]> {
+    /// Most runtimes look for the limits of a container, and do without.
+    const EXPECTED: [&[u8]; 4] = [b"/proc/cgroups", b"/proc/self/cgroup", b"/proc/self/mountinfo", b"/sys/fs/cgroup"];
+    let is_withheld = is_system(path) && !is_visible(path) && !EXPECTED.iter().any(|known| is_in(path, known));
+    // A number may be the kernel's, and differ from run to run.
+    path.split(u8::is_ascii_digit).next().filter(|_| is_withheld)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_withheld_file_is_named_without_its_numbers() {
+        assert_eq!(withheld(b"/proc/self/task/4711/stat"), Some(&b"/proc/self/task/"[..]));
+        assert_eq!([&b"/proc/self/fd/9"[..], b"/sys/fs/cgroup/cpu.max", b"/etc/none"].map(withheld), [None; 3]);
+    }
 
     #[test]
     fn only_the_listed_files_and_the_folders_above_them_are_there() {
