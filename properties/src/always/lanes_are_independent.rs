@@ -130,10 +130,10 @@ impl Observer for LanesAreIndependent {
                 self.ends = true;
                 self.end_life();
             }
-            What::FrameSent { connection, frame: Frame::FromBus(frame) }
-                if let FromBus::Deliver(deliver) = &**frame =>
-            {
-                self.delivered(known.log(), *connection, deliver);
+            What::FrameSent { connection, frame: Frame::FromBus(frame) } if matches!(**frame, FromBus::Deliver(_)) => {
+                if let FromBus::Deliver(deliver) = &**frame {
+                    self.delivered(known.log(), *connection, deliver);
+                }
             }
             _ => {
                 if let Some(service) = self.members.observe(record) {
