@@ -2,8 +2,8 @@
 //!
 //! The details of an operation or a plan are a `#[non_exhaustive]` struct. They travel behind a separator in one text
 //! field of the released struct, so that every copy, every smaller plan and every saved bug keeps them. The field holds
-//! more than its text only if somebody has set details, which no released function does. In files, details are ordinary
-//! members.
+//! more than its text only if somebody has set details, as drawing a plan for programs does. In files, details are
+//! ordinary members.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,9 @@
 //! Makes programs and their scenario of the flags that name them.
 
-use std::{path::Path, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use dacapo_core::ServiceName;
 use dacapo_harness::{Plan, Profile, Runner};
@@ -73,16 +76,30 @@ fn programs(arguments: &ProgramArguments) -> Result<Vec<Program>, String> {
         }
         programs.push((name, program));
     }
-    let mut change = |flag: &str, name: &str, change: &dyn Fn(Program) -> Program| {
+    let mut try_change = |flag: &str, name: &str, change: &dyn Fn(Program) -> Result<Program, String>| {
         let known: Vec<String> = programs.iter().map(|(name, _)| name.clone()).collect();
         match programs.iter_mut().find(|(other, _)| other == name) {
             Some((_, program)) => {
-                *program = change(program.clone());
+                *program = change(program.clone()).map_err(|error| format!("{flag} {name}: {error}"))?;
                 Ok(())
             }
             None => Err(format!("{flag}: there is no program {name}; the programs are: {}", known.join(", "))),
         }
     };
+    for flag in &arguments.prepare {
+        let wrong = |why: &str| format!("--prepare {flag}: {why}; use NAME:COMMAND, such as db:\"initdb -D /data\"");
+        let (name, text) = flag.split_once(':').ok_or_else(|| wrong("there is no :"))?;
+        let (file, words) = command(text, arguments.directory_of(name)).map_err(wrong)?;
+        try_change("--prepare", name, &|it| it.try_prepare(&file, words.clone()).map_err(|error| error.to_string()))?;
+    }
+    for flag in &arguments.stop_signal {
+        let Some((name, signal)) = flag.split_once(':') else {
+            return Err(format!("--stop-signal {flag}: use NAME:SIGNAL, such as db:INT"));
+        };
+        try_change("--stop-signal", name, &|program| program.try_stop_signal(signal))?;
+    }
+    let mut change =
+        |flag: &str, name: &str, change: &dyn Fn(Program) -> Program| try_change(flag, name, &|it| Ok(change(it)));
     for flag in &arguments.variable {
         let parts = flag.split_once(':').and_then(|(name, rest)| Some((name, rest.split_once('=')?)));
         let Some((name, (variable, value))) = parts.filter(|(_, (variable, _))| !variable.is_empty()) else {
@@ -128,7 +145,7 @@ fn programs(arguments: &ProgramArguments) -> Result<Vec<Program>, String> {
 /// `shop:2=./shop --port 80`
 fn program(flag: &str, others: &ProgramArguments) -> Result<(String, Program), String> {
     let wrong = |why: &str| format!("--program {flag}: {why}; use NAME=COMMAND, such as shop=\"./shop --port 80\"");
-    let (name, command) = flag.split_once('=').ok_or_else(|| wrong("there is no ="))?;
+    let (name, text) = flag.split_once('=').ok_or_else(|| wrong("there is no ="))?;
     let (name, instances) = name.split_once(':').unwrap_or((name, "1"));
     ServiceName::new(name).map_err(|error| wrong(&error.to_string()))?;
     // It is also the name of hosts.
@@ -137,15 +154,20 @@ fn program(flag: &str, others: &ProgramArguments) -> Result<(String, Program), S
     }
     let instances = instances.parse().ok().filter(|instances| (1..=INSTANCES_MAX).contains(instances));
     let instances = instances.ok_or_else(|| wrong(&format!("there can be 1 to {INSTANCES_MAX} instances")))?;
-    let words = shlex::split(command).ok_or_else(|| wrong("a quotation mark is open"))?;
-    let (file, arguments) = words.split_first().ok_or_else(|| wrong("there is no command"))?;
+    let (file, arguments) = command(text, others.directory_of(name)).map_err(wrong)?;
+    let program = try_executable(name, instances, file).map_err(|error| format!("--program {name}: {error}"))?;
+    Ok((name.to_owned(), arguments.into_iter().fold(program, Program::argument)))
+}
+
+/// The file and the arguments of a command that starts in this directory.
+fn command(text: &str, directory: Option<&Path>) -> Result<(PathBuf, Vec<String>), &'static str> {
+    let words = shlex::split(text).ok_or("a quotation mark is open")?;
+    let (file, arguments) = words.split_first().ok_or("there is no command")?;
     // As a shell would after `cd`; but what is only in the current directory is found, too.
-    let directory = others.directory_of(name);
     let there = |word: &str| directory.map(|directory| directory.join(word)).filter(|path| path.exists());
     let file = there(file).filter(|_| file.contains('/')).unwrap_or_else(|| file.into());
-    let program = try_executable(name, instances, file).map_err(|error| format!("--program {name}: {error}"))?;
     let arguments = arguments.iter().map(|word| if there(word).is_some() { word.clone() } else { whole(word) });
-    Ok((name.to_owned(), arguments.fold(program, Program::argument)))
+    Ok((file, arguments.collect()))
 }
 
 /// A simulated program may start elsewhere, so what names a file of the current directory gets its whole path.

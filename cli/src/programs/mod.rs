@@ -45,6 +45,10 @@ pub(crate) struct ProgramArguments {
     /// Copy the file or folder SOURCE to PATH on the disk of a program before each run; repeatable
     #[arg(long, value_name = "NAME:PATH=SOURCE", requires = "program")]
     pub(crate) file: Vec<String>,
+    /// Run this command once on the host of a program, such as db:"initdb -D /data", and begin every run from the disk
+    /// that it leaves; repeatable
+    #[arg(long, value_name = "NAME:COMMAND", requires = "program")]
+    pub(crate) prepare: Vec<String>,
     /// A program is ready when it answers a GET of this path, such as /health, with a 2xx [default: when it listens];
     /// repeatable
     #[arg(long, value_name = "NAME:PATH", requires = "program")]
@@ -59,6 +63,9 @@ pub(crate) struct ProgramArguments {
     /// This program is meant to end with an error now and then, also without a fault; repeatable
     #[arg(long, value_name = "NAME", requires = "program")]
     pub(crate) may_exit: Vec<String>,
+    /// Ask a program to end with this signal, such as db:INT [default: TERM]; repeatable
+    #[arg(long, value_name = "NAME:SIGNAL", requires = "program")]
+    pub(crate) stop_signal: Vec<String>,
     /// Continue each run for this long after the last answer, for what programs do by themselves [default: 5s]
     #[arg(long, value_name = "DURATION", requires = "program")]
     pub(crate) settling: Option<String>,
@@ -85,8 +92,10 @@ impl ProgramArguments {
             ("shared-files", &self.shared_files),
             ("directory", &self.directory),
             ("file", &self.file),
+            ("prepare", &self.prepare),
             ("ready", &self.ready),
             ("may-exit", &self.may_exit),
+            ("stop-signal", &self.stop_signal),
         ];
         let lists = lists.into_iter().flat_map(|(flag, values)| values.iter().map(move |value| (flag, value.as_str())));
         let times = [("ready-within", &self.ready_within), ("patience", &self.patience), ("settling", &self.settling)];
@@ -157,7 +166,8 @@ pub(crate) fn own_flags(scenario: &str) -> String {
 pub(crate) fn files(scenario: &str) -> Vec<PathBuf> {
     let Ok((arguments, workload)) = read(scenario) else { return Vec::new() };
     let mut files = vec![workload];
-    for (name, command) in arguments.program.iter().filter_map(|flag| flag.split_once('=')) {
+    let steps = arguments.prepare.iter().filter_map(|flag| flag.split_once(':'));
+    for (name, command) in arguments.program.iter().filter_map(|flag| flag.split_once('=')).chain(steps) {
         let directory = arguments.directory_of(name.split(':').next().unwrap_or(name)).unwrap_or(Path::new(""));
         let found = |word: String| [directory.join(&word), word.into()].into_iter().find(|path| path.is_file());
         files.extend(shlex::split(command).into_iter().flatten().filter_map(found));
@@ -202,10 +212,12 @@ mod tests {
             shared_files: vec!["shop".to_owned()],
             directory: vec!["shop:my shop".to_owned()],
             file: vec!["db:/etc/db=a=b".to_owned()],
+            prepare: vec!["db:./db init 'a b'".to_owned()],
             ready: vec!["shop:/health?a=b&c".to_owned()],
             ready_within: Some("0s".to_owned()),
             patience: Some("3s".to_owned()),
             may_exit: vec!["db".to_owned()],
+            stop_signal: vec!["db:INT".to_owned()],
             settling: Some("20s".to_owned()),
         };
         let name = programs.name(Path::new("my orders.lua"));
@@ -214,6 +226,12 @@ mod tests {
         assert_eq!(format!("{read:?}"), format!("{programs:?}"));
         assert_eq!(scenario_flag(&name), format!(" {}", flags(&name).expect("it is of programs")));
         assert_eq!(scenario_flag("my bank"), " --scenario 'my bank'");
+    }
+
+    #[test]
+    fn the_files_of_a_preparation_are_those_of_its_scenario() {
+        let files = files("programs --program db=nowhere --prepare 'db:nowhere Cargo.toml' --workload w.lua");
+        assert_eq!(files, ["w.lua", "Cargo.toml"].map(PathBuf::from));
     }
 
     #[test]

@@ -109,9 +109,7 @@ pub(crate) fn run_seed(config: &CampaignConfig, runner: &dyn Runner, tester: &Te
         let options = RunOptions { engine: config.engines.of(seed.0), ..RunOptions::default() };
         let ran = run_plan(runner, &plan, config.verify, config.telling, &tester.watching(options));
         let unusable = |error: PlanError| SeedResult::unusable(seed.0, config.engines.of(seed.0), error.to_string());
-        let mut result = ran.map_or_else(unusable, |ran| ran.result);
-        result.tested = tester.take();
-        result
+        ran.map_or_else(unusable, |ran| ran.result).watched_by(tester)
     });
     result.unwrap_or_else(|error| SeedResult::harness(seed.0, config.engines.of(seed.0), format!("{error:#}")))
 }

@@ -92,7 +92,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     if let (Some(until), false) = (arguments.until, ran_partly) {
         terminal.note(format_args!("the run ended at step {}, before step {until}", ran.result.records));
     }
-    if arguments.verify && !matches!(ran.result.failure, Some(SeedFailure::Differs(_) | SeedFailure::Harness(_))) {
+    let is_unequal = matches!(ran.result.failure, Some(SeedFailure::Differs(_) | SeedFailure::Harness(_)));
+    if let Some(warning) = ran.result.calls_differ() {
+        // The summary of a plan that passes has the warning.
+        warning.lines().filter(|_| ran.result.failure.is_some()).for_each(|line| terminal.note(line));
+    } else if arguments.verify && !is_unequal {
         terminal.note("the plan ran twice, and both runs are equal");
     }
     let ended = if ran_partly { CampaignEnd::StepReached } else { CampaignEnd::SeedsDone };

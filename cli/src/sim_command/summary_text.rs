@@ -107,6 +107,7 @@ pub(super) fn without_failure(tally: &Tally, info: &CampaignInfo<'_>) -> Option<
             [] => ("inconclusive", "not everything that can happen did happen; run more seeds".to_owned()),
             [first, others @ ..] => {
                 let others = if others.is_empty() { String::new() } else { format!(" ({} more)", others.len()) };
+                let first = first.lines().next().unwrap_or_default();
                 ("inconclusive", format!("every property held, but {first}{others}"))
             }
         },
@@ -138,7 +139,8 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
         let reached = info.expected.iter().filter(|mark| tally.reached(mark.name)).count();
         terminal.status("coverage", format_args!("{reached} of {} marks reached", info.expected.len()));
     }
-    for (index, untested) in info.verdict.untested.iter().filter(|it| !tally.gaps.contains(it)).enumerate() {
+    let untested = info.verdict.untested.iter().filter(|it| !tally.gaps.contains(it));
+    for (index, untested) in untested.flat_map(|it| it.lines()).enumerate() {
         terminal.status(if index == 0 { "untested" } else { "" }, untested);
     }
     match info.ended {

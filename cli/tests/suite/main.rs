@@ -21,6 +21,8 @@ mod past;
 mod planted;
 mod postgres;
 mod program_guards;
+mod program_preparation;
+mod program_trees;
 mod program_verdicts;
 mod programs;
 mod readme;

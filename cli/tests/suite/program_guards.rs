@@ -24,7 +24,7 @@ datagram.bind(here + "/datagram"); abstract.bind("\0" + here); abstract.listen()
 def state():
     file = os.stat("precious")
     return (file.st_mode, file.st_mtime_ns, file.st_ctime_ns, open("precious").read(), select.select([datagram, abstract], [], [], 0)[0],
-            os.nice(0), os.sched_getaffinity(0), open("/proc/1/limits").read(), socket.gethostname())
+            os.nice(0), os.sched_getaffinity(0), open("/proc/1/limits").read(), socket.gethostname(), open("/proc/sysvipc/shm").read())
 before = state()
 run = [dacapo, "replay", "1", "--profile", "calm", "--workload", "w.lua", "--trace", "--program", f"p={program} {here}"]
 first, second = (subprocess.run(run, capture_output=True, text=True) for _ in range(2))
@@ -68,7 +68,8 @@ fn calls_that_would_reach_the_machine_are_simulated_or_refused_by_name() {
         "limit = (1234, 1234)",
         "group = (1, 1, '1')",
         "host name = EPERM",
-        "shared memory = ENOSYS",
+        "shared memory = 1",
+        "queue = ENOSYS",
         "unknown = ENOSYS",
         "ioctl = ENOTTY",
         "fcntl = EINVAL",
@@ -80,7 +81,7 @@ fn calls_that_would_reach_the_machine_are_simulated_or_refused_by_name() {
         "hidden = [False, False, False, False]",
         "figures = (52, ",
         "sethostname",
-        "shmget",
+        "msgget",
         "system call 499",
         "ioctl 35092",
         "fcntl 1024",

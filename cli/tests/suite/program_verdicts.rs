@@ -5,7 +5,11 @@
 use std::{
     fs,
     io::{BufRead as _, BufReader},
+    os::unix::fs::FileExt as _,
     process::Stdio,
+    sync::mpsc::{self, RecvTimeoutError::Timeout},
+    thread,
+    time::Duration,
 };
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -103,6 +107,25 @@ fn requests_that_never_overlap_are_warned_of_and_no_strict_pass() {
 }
 
 #[test]
+fn a_silent_call_that_depends_on_a_real_file_is_warned_of_and_no_strict_pass() {
+    let Some(trial) = Trial::of("audit", &[WRITES]) else { return };
+    trial.write("changing", &"0".repeat(77));
+    trial.sim("peeks changing", &format!("{CALM} --verify --strict"), 0, &[]);
+    let file = fs::File::options().write(true).open(trial.scratch.join("changing")).expect("is there");
+    let (done, wait) = mpsc::channel::<()>();
+    let changes = thread::spawn(move || {
+        for n in (1_u64..).take_while(|_| wait.recv_timeout(Duration::from_millis(1)) == Err(Timeout)) {
+            file.write_all_at(format!("{n:077}").as_bytes(), 0).expect("can be written");
+        }
+    });
+    let words = ["their traces are equal", "first system call that differs is one of app-0", "the other:", "RDRAND"];
+    assert!(trial.sim("peeks changing", &format!("{CALM} --verify"), 0, &words).contains("WARNING"));
+    trial.sim("peeks changing", &format!("{CALM} --verify --strict"), 3, &words);
+    drop(done);
+    changes.join().expect("it does not panic");
+}
+
+#[test]
 fn an_exit_without_a_fault_is_a_violation_unless_it_is_meant() {
     let Some(trial) = Trial::of("exit", &[WRITES]) else { return };
     trial.sim("dies", CALM, 1, &["VIOLATED keeps_running", "code 3", "the fourth request is too much"]);
@@ -131,9 +154,9 @@ fn a_fault_that_is_named_begins_or_the_campaign_is_inconclusive() {
 #[test]
 fn a_failure_after_a_refused_call_is_undecided() {
     let Some(trial) = Trial::of("refused", &[WRITES]) else { return };
-    let text = trial.sim("forks", CALM, 3, &["UNDECIDED", "refused app-0: another process", "inconclusive"]);
+    let text = trial.sim("confines", CALM, 3, &["UNDECIDED", "refused app-0: chroot", "inconclusive"]);
     assert!(!text.contains("VIOLATED"), "{text}");
-    trial.says(&trial.line("shrink 1", "forks", "--profile calm --operations 1"), 3, &["another process"]);
+    trial.says(&trial.line("shrink 1", "confines", "--profile calm --operations 1"), 3, &["chroot"]);
 }
 
 #[test]

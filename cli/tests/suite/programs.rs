@@ -150,10 +150,6 @@ fn what_cannot_be_run_is_refused_before_anything_starts() {
     };
     assert!(refusal("notes=./nowhere", "notes.lua", &[]).contains("nowhere does not exist; build the program first"));
     assert!(refusal("notes=./notes.c", "notes.lua", &[]).contains("is not executable"));
-    if compiled(directory, &["-static"]).is_some() {
-        let refused = refusal("notes=./notes", "notes.lua", &[]);
-        assert!(refused.contains("linked statically") && refused.contains("link it dynamically"), "{refused}");
-    }
     if compiled(directory, &[]).is_some() {
         let service = "bus:add_event_listener('Sold', print)\nbus:workload(function() return {} end)\n";
         fs::write(directory.join("service.lua"), service).expect("can be written");

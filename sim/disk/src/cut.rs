@@ -84,3 +84,21 @@ impl<D: Draws> Fate for Drawn<'_, D> {
         }
     }
 }
+
+/// Another fate, but each sector of a torn write is old or new, never noise.
+#[derive(Debug)]
+pub struct WholeSectors<F>(pub F);
+
+impl<F: Fate> Fate for WholeSectors<F> {
+    fn operation(&mut self, index: usize, is_write: bool) -> Left {
+        self.0.operation(index, is_write)
+    }
+
+    fn sector(&mut self, index: usize, sector: usize) -> SectorLeft {
+        match self.0.sector(index, sector) {
+            SectorLeft::Noise(number) | SectorLeft::NoiseWithin(number) if number % 2 == 0 => SectorLeft::New,
+            SectorLeft::Noise(_) | SectorLeft::NoiseWithin(_) => SectorLeft::Old,
+            whole => whole,
+        }
+    }
+}

@@ -39,6 +39,12 @@ impl Directory {
         self.entries.iter().map(|(name, inode)| (name.as_str(), *inode))
     }
 
+    /// The names that begin like this, in order, each without that beginning.
+    pub fn names_after(&self, begin: String) -> impl Iterator<Item = (&str, Inode)> {
+        let entries = self.entries.range(begin.clone()..);
+        entries.map_while(move |(name, inode)| Some((name.strip_prefix(&begin)?, *inode)))
+    }
+
     /// The name means this file from now on.
     pub fn create(&mut self, name: &str, inode: Inode) {
         let before = self.entries.insert(name.to_owned(), inode);

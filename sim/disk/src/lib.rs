@@ -14,6 +14,6 @@ pub mod directory;
 
 pub use self::{
     content::Content,
-    cut::{Cut, Drawn, Draws},
+    cut::{Cut, Drawn, Draws, WholeSectors},
     directory::{Directory, Inode},
 };

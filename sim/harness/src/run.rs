@@ -15,6 +15,7 @@ use crate::{
     plan::{Expects, Plan, PlanError},
     recorder::{Keep, Recorded, Tamper, Tap},
     shapes::Shapes,
+    verify::Calls,
 };
 
 /// How a run is carried out. Only `engine` and `branch` change what happens in it.
@@ -49,6 +50,12 @@ pub trait Runner: Send + Sync {
     fn scenario(&self) -> &dyn Scenario;
     /// Carries a plan out and judges it.
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError>;
+    /// Like [`run`](Self::run), and tells `calls` of the system calls of programs. A runner that wraps another passes
+    /// it on.
+    #[doc(hidden)]
+    fn run_audited(&self, plan: &Plan, options: &RunOptions, _calls: &mut Calls) -> Result<Outcome, PlanError> {
+        self.run(plan, options)
+    }
 }
 
 /// How a run ended.

@@ -47,6 +47,9 @@ pub struct Tested {
     change_refused: Option<String>,
     #[serde(default)]
     traffic: Traffic,
+    /// The first two runs of a plan that had equal traces and different system calls, in words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) calls_differ: Option<String>,
 }
 
 impl Tested {
@@ -61,6 +64,7 @@ impl Tested {
         self.changed |= other.changed;
         self.change_refused = self.change_refused.take().or_else(|| other.change_refused.clone());
         self.traffic.add(&other.traffic);
+        self.calls_differ = self.calls_differ.take().or_else(|| other.calls_differ.clone());
     }
 
     /// What is wrong with the requests, in sentences. More seeds do not help against it.

@@ -2,8 +2,9 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io::{BufRead, BufReader, Write},
-    sync::{Mutex, PoisonError},
+    io::{self, BufRead, BufReader, Write},
+    path::Path,
+    sync::{Mutex, OnceLock, PoisonError},
 };
 
 use dacapo_core::{
@@ -11,19 +12,25 @@ use dacapo_core::{
     trace::{InProgram, Record, What},
 };
 use dacapo_harness::{
-    Outcome, Plan, PlanError, RunOptions, Runner,
+    Outcome, Plan, PlanError, RunOptions, Runner, Settings,
     engine::{Carried, phases},
+    plan,
     recorder::{Keep, Recorder},
+    verify::Calls,
 };
 use dacapo_properties::{Judge, Scenario, Violation};
 
 use crate::{
     fork_server::{ForkServer, ForkServerError},
+    prepared::Prepared,
     refusals::Refusals,
-    run_request::{Ending, Exit, HostSpec, Line, RunRequest},
+    run_request::{Audit, Ending, Exit, HostSpec, Line, Preparation, RunRequest, prepared_hosts},
     runner::{EVERYTHING_ENDS, KEEPS_RUNNING, STARTS_AGAIN},
     supervisor::supervise,
 };
+
+/// The seed of every preparation. A run with the same would draw the same random numbers, such as ids, once more.
+const PREPARATION_SEED: u64 = u64::from_be_bytes(*b"prepared");
 
 /// Runs the programs of a scenario.
 pub(crate) struct Engine<S> {
@@ -34,6 +41,8 @@ pub(crate) struct Engine<S> {
     pub(crate) client: Option<usize>,
     /// Processes that wait for a run.
     servers: Mutex<Vec<ForkServer>>,
+    /// The result of the steps of preparation, or why there is none. They run before the first run.
+    prepared: OnceLock<Result<Prepared, String>>,
 }
 
 impl<S: Scenario> Engine<S> {
@@ -44,20 +53,55 @@ impl<S: Scenario> Engine<S> {
         settle_us: u64,
         client: Option<usize>,
     ) -> Result<Self, ForkServerError> {
-        Ok(Self { scenario, hosts, settle_us, client, servers: Mutex::new(vec![ForkServer::start(supervise)?]) })
+        let servers = Mutex::new(vec![ForkServer::start(supervise)?]);
+        Ok(Self { scenario, hosts, settle_us, client, servers, prepared: OnceLock::new() })
     }
 
     fn servers(&self) -> std::sync::MutexGuard<'_, Vec<ForkServer>> {
         self.servers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Has the steps of preparation run, unless that was done.
+    fn prepare(&self) -> Result<(), PlanError> {
+        if prepared_hosts(&self.hosts).is_empty() {
+            return Ok(());
+        }
+        let make = || Prepared::of(&self.hosts, |result| self.run_steps(result)).map_err(|error| error.to_string());
+        self.prepared.get_or_init(make).as_ref().map(drop).map_err(|why| PlanError::Malformed(why.clone()))
+    }
+
+    fn run_steps(&self, result: &Path) -> io::Result<()> {
+        let (scenario, profile, mask, operations, faults, bug) = Default::default();
+        let (version, seed, settings) = (plan::VERSION, PREPARATION_SEED, Settings::plain());
+        let request = RunRequest {
+            plan: Plan { version, seed, scenario, profile, settings, mask, operations, faults, bug },
+            hosts: self.hosts.clone(),
+            inspections: Vec::new(),
+            branch: None,
+            settle_us: 0,
+            client: None,
+            preparation: Preparation::Make(result.to_owned()),
+            audit: Audit::None,
+        };
+        let run = self.carry_out(&request, &mut unjudged(), &mut Calls::default());
+        let run = run.map_err(|error| io::Error::other(format!("the preparation failed: {error}")))?;
+        match run.ending {
+            Some(Ending::Done) => Ok(()),
+            Some(Ending::Unusable(why)) => Err(io::Error::other(run.refusals.excuse(&why).unwrap_or(why))),
+            other => unreachable!("a preparation is done or unusable, not {other:?}"),
+        }
+    }
+
     fn request(&self, plan: Plan, options: &RunOptions) -> RunRequest {
+        let prepared = self.prepared.get().and_then(|prepared| prepared.as_ref().ok());
         RunRequest {
             hosts: self.hosts.clone(),
             inspections: phases::inspections(&self.scenario, &plan),
             branch: options.branch.map(|branch| (branch.after_step, branch.seed)),
             settle_us: self.settle_us,
             client: self.client,
+            audit: Audit::None,
+            preparation: prepared.map_or(Preparation::None, |prepared| Preparation::Made(prepared.folder.clone())),
             plan,
         }
     }
@@ -68,17 +112,22 @@ impl<S: Scenario> Engine<S> {
         details.ready_within_us = Some(plan.ready_within().as_micros() as u64);
         let mut calm = Plan { faults: Vec::new(), ..plan.clone() };
         calm.set_details(&details);
-        let mut recorder = Recorder::new(Judge::without_bus(Vec::new()), Keep::None, None, None);
-        let run = self.carry_out(&self.request(calm, &RunOptions::default()), &mut recorder)?;
+        let run =
+            self.carry_out(&self.request(calm, &RunOptions::default()), &mut unjudged(), &mut Calls::default())?;
         Ok(if let Some(Ending::Exited(exit)) = run.ending { Some(exit) } else { None })
     }
 
     /// Sends the request, and gives each record to the recorder, which may have seen enough before the end.
-    fn carry_out(&self, request: &RunRequest, recorder: &mut Recorder) -> Result<Run, ForkServerError> {
+    fn carry_out(
+        &self,
+        request: &RunRequest,
+        recorder: &mut Recorder,
+        calls: &mut Calls,
+    ) -> Result<Run, ForkServerError> {
         let server = self.servers().pop();
         let server = server.map_or_else(|| ForkServer::start(supervise), Ok)?;
         let mut socket = server.begin()?;
-        let text = serde_json::to_vec(request).map_err(std::io::Error::from)?;
+        let text = serde_json::to_vec(request).map_err(io::Error::from)?;
         socket.write_all(&(text.len() as u64).to_le_bytes())?;
         socket.write_all(&text)?;
         let mut run = Run::default();
@@ -89,13 +138,16 @@ impl<S: Scenario> Engine<S> {
             if lines.read_line(&mut line)? == 0 {
                 return Err(ForkServerError::Ended);
             }
-            match Line::decode(&line).map_err(std::io::Error::from)? {
+            match Line::decode(&line).map_err(io::Error::from)? {
                 Line::Record(Record { at, node, what, .. }) => {
                     run.now_us = at.0;
                     run.count(&what, node.as_str());
                     run.refusals.see(&node, &what);
+                    calls.checkpoint();
                     recorder.record(at, &node, what);
                 }
+                Line::Calls(hash) => calls.add(hash),
+                Line::Call(at_us, host, text) => calls.list(Timestamp(at_us), host, text),
                 Line::End(at_us, ending) => {
                     // Most runs have some fault. It excuses no exit that happens without it, too.
                     if let Ending::Exited(exit @ Exit { after_fault: true, .. }) = &ending {
@@ -106,6 +158,7 @@ impl<S: Scenario> Engine<S> {
                             continue;
                         }
                     }
+                    calls.checkpoint();
                     run.now_us = at_us;
                     run.ending = Some(ending);
                     break;
@@ -116,6 +169,11 @@ impl<S: Scenario> Engine<S> {
         self.servers().push(server);
         Ok(run)
     }
+}
+
+/// A recorder that keeps and judges nothing.
+fn unjudged() -> Recorder {
+    Recorder::new(Judge::without_bus(Vec::new()), Keep::None, None, None)
 }
 
 /// Whether two exits are the same but for numbers, such as times and ids.
@@ -202,12 +260,24 @@ impl<S: Scenario> Runner for Engine<S> {
     }
 
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
+        self.judged(plan, options, Audit::None, &mut Calls::default())
+    }
+
+    fn run_audited(&self, plan: &Plan, options: &RunOptions, calls: &mut Calls) -> Result<Outcome, PlanError> {
+        self.judged(plan, options, if calls.wants_list() { Audit::List } else { Audit::Hash }, calls)
+    }
+}
+
+impl<S: Scenario> Engine<S> {
+    /// Carries a plan out and judges it.
+    fn judged(&self, plan: &Plan, options: &RunOptions, audit: Audit, calls: &mut Calls) -> Result<Outcome, PlanError> {
         plan.check(&self.scenario)?;
-        let request = self.request(plan.clone(), options);
+        self.prepare()?;
+        let request = RunRequest { audit, ..self.request(plan.clone(), options) };
         let judge = Judge::without_bus(self.scenario.properties());
         let mut recorder =
             Recorder::new(judge, options.keep, options.until, options.tamper.clone()).tapped_by(options.tap.clone());
-        let run = self.carry_out(&request, &mut recorder);
+        let run = self.carry_out(&request, &mut recorder, calls);
         let run = run.unwrap_or_else(|error| panic!("{error}"));
         let (mut panicked, mut stuck) = (false, false);
         let violation =

@@ -25,20 +25,17 @@ pub enum FileError {
         /// Why.
         error: io::Error,
     },
-    /// The system loads no library into it.
+    /// Not returned any more: such a program runs, without those rights.
     #[error("{0} runs with the rights of its owner (setuid), so no library can be loaded into it; use a copy without")]
     OtherRights(PathBuf),
     /// Neither a program nor a script.
     #[error("{0} is neither a Linux program nor a script that begins with #!; name the program that runs it")]
     NoProgram(PathBuf),
-    /// It has no place for a library.
-    #[error(
-        "{0} is linked statically, so no library can be loaded into it, and it would run outside of the simulation; \
-         link it dynamically (gcc without -static, Rust for a -gnu target, Go with -linkmode=external)"
-    )]
+    /// Not returned any more: static programs run.
+    #[error("{0} is linked statically; link it dynamically")]
     Static(PathBuf),
-    /// Of another C library.
-    #[error("{path} is linked with another C library than glibc: its loader is {loader}; build it for glibc")]
+    /// Its C library is not installed.
+    #[error("{path} needs the loader {loader}, which this machine does not have; install it, or link statically")]
     OtherLibrary {
         /// Which.
         path: PathBuf,
@@ -62,10 +59,9 @@ pub enum FileError {
          the folder of the script, or move it elsewhere"
     )]
     Hidden(PathBuf),
-    /// The interpreter of a script is a script.
+    /// The interpreter of a script is a script, and so on, more often than Linux allows.
     #[error(
-        "{script} is run by {interpreter}, which is a script that starts another program; name that program: \
-         /path/to/program {script}"
+        "{script} is run by one script after another, up to {interpreter}; name a program: /path/to/program {script}"
     )]
     Wrapped {
         /// The script.

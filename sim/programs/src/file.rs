@@ -18,6 +18,9 @@ pub(crate) use crate::error::FileError;
 /// The longest first line of a script that the system reads.
 const FIRST_LINE_MAX: u64 = 255;
 
+/// Scripts that are the interpreters of scripts, as in Linux.
+const SCRIPTS_MAX: usize = 4;
+
 /// Each simulated machine has these folders for itself, and they are empty at first.
 const TEMPORARY: [&str; 4] = ["/tmp", "/var/tmp", "/dev/shm", "/run"];
 
@@ -28,24 +31,23 @@ pub(crate) struct Start {
     pub(crate) arguments: Vec<String>,
 }
 
-/// What is started for this file: the file itself, or the interpreter that its first line names. The system would load
-/// the library into `env`, and not into what that starts.
+/// What is started for this file: the file itself, or the interpreter that its first line names. What `env`
+/// would start is looked for here, since a simulated program has no `PATH`.
 pub(crate) fn start(file: &Path) -> Result<Start, FileError> {
-    let path = located(file)?;
-    let Some((interpreter, mut arguments)) = interpreter(&path)? else {
-        check(&path)?;
-        return Ok(Start { path, arguments: Vec::new() });
-    };
-    let interpreter = located(Path::new(&interpreter))?;
-    if self::interpreter(&interpreter)?.is_some() {
-        return Err(FileError::Wrapped { script: path, interpreter });
+    let first = located(file)?;
+    let (mut path, mut arguments) = (first.clone(), Vec::new());
+    for _ in 0..=SCRIPTS_MAX {
+        let Some((interpreter, before)) = interpreter(&path)? else {
+            check(&path)?;
+            return Ok(Start { path, arguments });
+        };
+        if is_hidden(&path, &std::env::current_dir().unwrap_or_default()) {
+            return Err(FileError::Hidden(path));
+        }
+        arguments = before.into_iter().chain([path.to_string_lossy().into_owned()]).chain(arguments).collect();
+        path = located(Path::new(&interpreter))?;
     }
-    check(&interpreter)?;
-    if is_hidden(&path, &std::env::current_dir().unwrap_or_default()) {
-        return Err(FileError::Hidden(path));
-    }
-    arguments.push(path.to_string_lossy().into_owned());
-    Ok(Start { path: interpreter, arguments })
+    Err(FileError::Wrapped { script: first, interpreter: path })
 }
 
 /// Whether simulated machines do not see a file: it is in a temporary folder, and not in what the run is started in.
@@ -93,13 +95,10 @@ fn interpreter(path: &Path) -> Result<Option<(String, Vec<String>)>, FileError> 
     Ok(words.next().map(|command| (command, words.collect())))
 }
 
-/// Whether the library can be loaded into this program.
+/// Whether the library can load this program.
 fn check(path: &Path) -> Result<(), FileError> {
     let unreadable = |error| FileError::Unreadable { path: path.to_owned(), error };
     let file = File::open(path).map_err(unreadable)?;
-    if file.metadata().map_err(unreadable)?.permissions().mode() & 0o6000 != 0 {
-        return Err(FileError::OtherRights(path.to_owned()));
-    }
     let data = ReadCache::new(file);
     let no_program = |_| FileError::NoProgram(path.to_owned());
     let header = match object::FileKind::parse(&data).map_err(no_program)? {
@@ -112,14 +111,16 @@ fn check(path: &Path) -> Result<(), FileError> {
     if machine != OURS {
         return Err(FileError::OtherProcessor { path: path.to_owned(), machine: name(machine) });
     }
-    for segment in header.program_headers(endian, &data).map_err(no_program)? {
+    let segments = header.program_headers(endian, &data).map_err(no_program)?;
+    for segment in segments {
         if let Some(loader) = segment.interpreter(endian, &data).map_err(no_program)? {
             let loader = String::from_utf8_lossy(loader).into_owned();
-            let is_known = loader.rsplit('/').next().is_some_and(|name| name.starts_with("ld-linux"));
-            return if is_known { Ok(()) } else { Err(FileError::OtherLibrary { path: path.to_owned(), loader }) };
+            if !Path::new(&loader).is_file() {
+                return Err(FileError::OtherLibrary { path: path.to_owned(), loader });
+            }
         }
     }
-    Err(FileError::Static(path.to_owned()))
+    if segments.is_empty() { Err(FileError::NoProgram(path.to_owned())) } else { Ok(()) }
 }
 
 /// The processor that this was compiled for.
@@ -186,7 +187,7 @@ mod tests {
     fn what_cannot_be_run_is_refused_with_what_to_do() {
         assert!(refusal("plain", 0o644, b"#!/bin/sh\n").contains("chmod +x"));
         assert!(refusal("text", 0o755, b"hello").contains("name the program that runs it"));
-        assert!(refusal("static", 0o755, &header(2, OURS.0)).contains("linked statically"));
+        assert!(refusal("empty", 0o755, &header(2, OURS.0)).contains("neither a Linux program"));
         assert!(refusal("narrow", 0o755, &header(1, 3)).contains("32-bit"));
         assert!(refusal("other", 0o755, &header(2, 243)).contains("another processor"));
         let missing = start(Path::new("./nowhere/shop")).expect_err("it is not there").to_string();

@@ -28,7 +28,7 @@ pub(crate) use crate::error::ForkServerError;
 const REQUESTS_FD: RawFd = LIBRARY_FD + 1;
 
 /// Where the library is, for the loader of the system.
-pub(crate) const PRELOAD: &str = "LD_PRELOAD=/proc/self/fd/1003";
+const PRELOAD: &str = "/proc/self/fd/1003";
 
 /// What a supervisor does with its end of a run's socket.
 pub(crate) type Supervise = fn(UnixStream);
@@ -44,7 +44,10 @@ impl ForkServer {
     /// Starts the process.
     pub(crate) fn start(supervise: Supervise) -> Result<Self, ForkServerError> {
         let library = dacapo_preload::LIBRARY.ok_or(ForkServerError::Unsupported)?;
-        let mut file = File::from(memfd_create("libdacapo.so", MemfdFlags::CLOEXEC).map_err(io::Error::from)?);
+        // Older kernels do not know the flag, and allow every such file to be executed.
+        let create = |flags| memfd_create("libdacapo.so", MemfdFlags::CLOEXEC | flags);
+        let file = create(MemfdFlags::EXEC).or_else(|_| create(MemfdFlags::empty()));
+        let mut file = File::from(file.map_err(io::Error::from)?);
         file.write_all(library)?;
         let kind = SocketType::SEQPACKET;
         let pair = socketpair(AddressFamily::UNIX, kind, SocketFlags::CLOEXEC, None).map_err(io::Error::from)?;
@@ -53,8 +56,8 @@ impl ForkServer {
         let entry = serve as *const () as usize - dacapo_preload::begin::beginning();
         let what = supervise as usize - dacapo_preload::begin::beginning();
         let mut command = Command::new(std::env::current_exe()?);
-        let (name, value) = PRELOAD.split_once('=').unwrap_or_default();
-        command.env_clear().env(name, value).env(VARIABLE, format!("call:{entry}")).env(SUPERVISE, what.to_string());
+        command.env_clear().env("LD_PRELOAD", PRELOAD);
+        command.env(VARIABLE, format!("call:{entry}")).env(SUPERVISE, what.to_string());
         // Ctrl-C is for the caller, which may still want to finish its run. The server ends when its socket does.
         command.stdin(Stdio::null()).process_group(0);
         let fds = [(file.as_raw_fd(), LIBRARY_FD), (theirs.as_raw_fd(), REQUESTS_FD)];

@@ -37,6 +37,7 @@ mod program;
 mod promise;
 mod run_request;
 mod runner;
+mod signal;
 mod simulation;
 mod swarm;
 
@@ -58,6 +59,8 @@ mod file;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 #[allow(unsafe_code, reason = "it splits processes in two; each block says why it is right")]
 mod fork_server;
+#[cfg(all(target_os = "linux", not(elsewhere)))]
+mod prepared;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 mod refusals;
 #[cfg(all(target_os = "linux", not(elsewhere)))]

@@ -10,6 +10,7 @@ use dacapo_core::{NodeName, ServiceName};
 use crate::{
     file::{self, FileError, Start},
     run_request::{CodeSpec, HostSpec},
+    signal,
 };
 
 /// A program, with its number of instances. Each is a host of its own: `shop-0`, `shop-1`. The name alone stands for
@@ -19,6 +20,7 @@ pub struct Program {
     pub(crate) name: ServiceName,
     pub(crate) instances: usize,
     code: CodeSpec,
+    steps: Vec<CodeSpec>,
     variables: Vec<(String, String)>,
     files: Vec<(PathBuf, Vec<u8>)>,
     copies: Vec<(PathBuf, PathBuf)>,
@@ -27,6 +29,7 @@ pub struct Program {
     port: Option<u16>,
     probe: Option<String>,
     may_exit: bool,
+    stop_signal: u32,
 }
 
 /// A program whose `main` this test can call: `program("shop", 2, shop::main)`. Each life of a host is a process of its
@@ -42,8 +45,8 @@ pub fn program<M: Fn() -> T + Copy + Send + 'static, T: Termination>(name: &str,
     Program::new(name, instances, CodeSpec::Function(crate::entry::of(main)))
 }
 
-/// A finished program in a file, such as `env!("CARGO_BIN_EXE_shop")`, or a script that begins with `#!`. It must be
-/// linked dynamically. A name without a slash is looked for in `PATH`.
+/// A finished program in a file, such as `env!("CARGO_BIN_EXE_shop")`, or a script that begins with `#!`. It may start
+/// other programs. A name without a slash is looked for in `PATH`.
 ///
 /// # Panics
 /// When the name is no name of a service, or the file cannot be run.
@@ -61,14 +64,19 @@ pub fn executable(name: &str, instances: usize, file: impl AsRef<Path>) -> Progr
 /// When the name is no name of a service.
 #[track_caller]
 pub fn try_executable(name: &str, instances: usize, file: impl AsRef<Path>) -> Result<Program, FileError> {
-    let file = file.as_ref();
-    let start = if dacapo_preload::LIBRARY.is_some() {
+    Ok(Program::new(name, instances, command(file.as_ref(), Vec::new())?))
+}
+
+/// What is started for a file with these arguments.
+fn command(file: &Path, arguments: Vec<String>) -> Result<CodeSpec, FileError> {
+    let mut start = if dacapo_preload::LIBRARY.is_some() {
         file::start(file)?
     } else {
         // Nothing can be simulated here, which the simulation says.
         Start { path: file.to_owned(), arguments: Vec::new() }
     };
-    Ok(Program::new(name, instances, CodeSpec::Program(start.path, start.arguments)))
+    start.arguments.extend(arguments);
+    Ok(CodeSpec::Program(start.path, start.arguments))
 }
 
 impl Program {
@@ -80,6 +88,7 @@ impl Program {
             name,
             instances,
             code,
+            steps: Vec::new(),
             variables,
             files,
             copies,
@@ -88,6 +97,7 @@ impl Program {
             port,
             probe,
             may_exit: false,
+            stop_signal: signal::TERM,
         }
     }
 
@@ -128,6 +138,33 @@ impl Program {
         self
     }
 
+    /// Adds a step of preparation, such as `["initdb", "-D", "/data"]` or a migration: a file, as for [`executable`],
+    /// and its arguments. It runs once, inside the simulation and without faults, as this program's host: with its
+    /// variables, directory and files. Every run begins from the disk that it left.
+    ///
+    /// Steps run in the order in which programs are named, and the programs that are named before this one are running
+    /// meanwhile. The result is kept in the user's cache until a command or a file that was read changes.
+    ///
+    /// # Panics
+    /// When the command is empty, or its file cannot be run.
+    #[must_use]
+    #[track_caller]
+    pub fn prepare(self, command: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        let mut words = command.into_iter().map(Into::into);
+        let Some(file) = words.next() else { panic!("the preparation of {} has no command; name a file", self.name) };
+        match self.try_prepare(file.as_ref(), words.collect()) {
+            Ok(program) => program,
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    /// Like [`prepare`](Self::prepare), but returns why the file cannot be run.
+    #[doc(hidden)]
+    pub fn try_prepare(mut self, file: &Path, arguments: Vec<String>) -> Result<Self, FileError> {
+        self.steps.push(command(file, arguments)?);
+        Ok(self)
+    }
+
     /// The working directory; it is made if it does not exist. A relative path starts at the current directory.
     ///
     /// By default a program starts in `/`, or in the current directory if one of its arguments names something there.
@@ -151,6 +188,27 @@ impl Program {
     pub fn may_exit(mut self) -> Self {
         self.may_exit = true;
         self
+    }
+
+    /// The signal that asks it to end: `"INT"`, `"SIGINT"` or `"2"`. The default is `TERM`. A program that still runs
+    /// 10 simulated seconds later is killed.
+    ///
+    /// # Panics
+    /// When there is no such signal.
+    #[must_use]
+    #[track_caller]
+    pub fn stop_signal(self, name: &str) -> Self {
+        match self.try_stop_signal(name) {
+            Ok(program) => program,
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    /// Like [`stop_signal`](Self::stop_signal), but returns what is wrong with the name.
+    #[doc(hidden)]
+    pub fn try_stop_signal(mut self, name: &str) -> Result<Self, String> {
+        self.stop_signal = signal::number(name)?;
+        Ok(self)
     }
 
     /// All instances work on the same files, as on one machine or one volume. Otherwise each has a disk of its own.
@@ -179,12 +237,14 @@ impl Program {
                 name,
                 service: self.name.clone(),
                 code: self.code.clone(),
+                steps: self.steps.clone(),
                 variables: self.variables.clone(),
                 files: self.files.iter().map(|(path, content)| (whole(path), content.clone())).collect(),
                 copies: self.copies.iter().map(|(path, source)| (whole(path), source.clone())).collect(),
                 directory: directory.clone(),
                 probe: self.probe.clone(),
                 may_exit: self.may_exit,
+                stop_signal: self.stop_signal,
                 port: self.port,
             }
         })
@@ -192,14 +252,12 @@ impl Program {
 
     /// Whether an argument, or the value in one such as `--data=folder`, is a relative path to something that exists.
     fn names_something_here(&self) -> bool {
-        let CodeSpec::Program(_, arguments) = &self.code else { return false };
-        let values = arguments.iter().filter_map(|argument| Some(argument.strip_prefix('-')?.split_once('=')?.1));
-        arguments
-            .iter()
-            .map(String::as_str)
-            .chain(values)
-            .map(Path::new)
-            .any(|path| path.is_relative() && path.exists())
+        let arguments = self.steps.iter().chain([&self.code]).flat_map(|code| match code {
+            CodeSpec::Program(_, arguments) => arguments.as_slice(),
+            CodeSpec::Function(_) => &[],
+        });
+        let values = arguments.clone().filter_map(|argument| Some(argument.strip_prefix('-')?.split_once('=')?.1));
+        arguments.map(String::as_str).chain(values).map(Path::new).any(|path| path.is_relative() && path.exists())
     }
 }
 

@@ -9,12 +9,10 @@ use crate::supervisor::POWER_LOST;
 
 /// How the refusals begin that programs have no usual way around, each with what to do. Libraries fall back from the
 /// others by themselves, such as from `io_uring` to `epoll`.
-const WITHOUT_FALLBACK: [(&str, &str); 13] = [
-    ("another process", "a host is one process, so turn off the program's workers and background jobs"),
-    ("another program", "a host runs one program, so name the one that it starts instead"),
-    ("timer_create", "POSIX timers are not simulated"),
-    ("shmget", "shared memory of System V is not simulated"),
-    ("semget", "semaphores of System V are not simulated"),
+const WITHOUT_FALLBACK: [(&str, &str); 11] = [
+    ("more than 1,024 processes", "let the program start fewer, and wait for those that have ended"),
+    ("a program without glibc's loader", "link it dynamically with glibc, or allow seccomp"),
+    ("clone with the flags", "namespaces, and processes that share memory without being threads, are not simulated"),
     ("msgget", "message queues are not simulated"),
     ("mq_open", "message queues are not simulated"),
     ("chroot", OWN_SANDBOX),

@@ -1,6 +1,6 @@
 //! What a supervisor is told of a run, and what it tells back.
 
-use std::path::PathBuf;
+use std::{fmt, path::PathBuf};
 
 use dacapo_core::{
     NodeName, ServiceName,
@@ -24,9 +24,43 @@ pub(crate) struct RunRequest {
     pub(crate) settle_us: u64,
     /// The function that does what customers do, as an offset in this program.
     pub(crate) client: Option<usize>,
+    pub(crate) preparation: Preparation,
+    pub(crate) audit: Audit,
+}
+
+/// What is told of the system calls of programs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Audit {
+    /// Nothing.
+    None,
+    /// Their hashes.
+    Hash,
+    /// Their hashes, and each call.
+    List,
+}
+
+/// What a request has to do with the steps of preparation.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Preparation {
+    /// There are none.
+    None,
+    /// They are run instead of the plan, and their result is saved in this folder.
+    Make(PathBuf),
+    /// The run begins from the result in this folder.
+    Made(PathBuf),
+}
+
+/// The hosts that take part in the preparation: all up to the last one that has a step.
+pub(crate) fn prepared_hosts(hosts: &[HostSpec]) -> &[HostSpec] {
+    &hosts[..hosts.iter().rposition(|host| !host.steps.is_empty()).map_or(0, |last| last + 1)]
 }
 
 impl RunRequest {
+    /// Whether the steps of preparation are run, and not the plan.
+    pub(crate) fn prepares(&self) -> bool {
+        matches!(self.preparation, Preparation::Make(_))
+    }
+
     pub(crate) fn branch(&self) -> Option<Branch> {
         self.branch.map(|(after_step, seed)| Branch { after_step, seed })
     }
@@ -38,6 +72,8 @@ pub(crate) struct HostSpec {
     pub(crate) name: NodeName,
     pub(crate) service: ServiceName,
     pub(crate) code: CodeSpec,
+    /// Its steps of preparation.
+    pub(crate) steps: Vec<CodeSpec>,
     pub(crate) variables: Vec<(String, String)>,
     /// What is on its disk before the run.
     pub(crate) files: Vec<(PathBuf, Vec<u8>)>,
@@ -49,6 +85,8 @@ pub(crate) struct HostSpec {
     pub(crate) probe: Option<String>,
     /// Whether it is meant to end with an error now and then.
     pub(crate) may_exit: bool,
+    /// The signal that asks it to end.
+    pub(crate) stop_signal: u32,
     /// Hosts with one name here have their files in common.
     pub(crate) machine: String,
     /// Where it takes requests of customers; none: at the lowest port at which it listens.
@@ -64,6 +102,18 @@ pub(crate) enum CodeSpec {
     Program(PathBuf, Vec<String>),
 }
 
+impl fmt::Display for CodeSpec {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Function(_) => f.write_str("a function of the test"),
+            Self::Program(path, arguments) => {
+                write!(f, "{}", path.display())?;
+                arguments.iter().try_for_each(|argument| write!(f, " {argument}"))
+            }
+        }
+    }
+}
+
 /// What the supervisor tells.
 #[derive(Debug)]
 pub(crate) enum Line {
@@ -71,6 +121,10 @@ pub(crate) enum Line {
     Record(Record),
     /// The run is over at this time, in microseconds.
     End(u64, Ending),
+    /// A program has made further system calls: a hash of all that its life has made.
+    Calls(u64),
+    /// A system call: its time in microseconds, its host, and its text.
+    Call(u64, NodeName, String),
 }
 
 impl Line {
@@ -80,12 +134,18 @@ impl Line {
         match self {
             Self::Record(record) => Ok(trace::encode(record)),
             Self::End(at_us, ending) => serde_json::to_string(&(at_us, ending)),
+            Self::Calls(hash) => Ok(format!("#{hash}")),
+            Self::Call(at_us, host, text) => Ok(format!("@{}", serde_json::to_string(&(at_us, host, text))?)),
         }
     }
 
-    /// Reads what [`encode`](Self::encode) wrote: a record is an object, and the end an array.
+    /// Reads what [`encode`](Self::encode) wrote: a record is an object, the end an array, and calls have a sign.
     pub(crate) fn decode(line: &str) -> serde_json::Result<Self> {
-        if line.starts_with('[') {
+        if let Some(hash) = line.strip_prefix('#') {
+            serde_json::from_str(hash).map(Self::Calls)
+        } else if let Some(call) = line.strip_prefix('@') {
+            serde_json::from_str(call).map(|(at_us, host, text)| Self::Call(at_us, host, text))
+        } else if line.starts_with('[') {
             serde_json::from_str(line).map(|(at_us, ending)| Self::End(at_us, ending))
         } else {
             trace::decode(line).map(Self::Record)

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use dacapo_harness::{Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner, cast::Cast, profile::Strength};
+use dacapo_harness::{
+    Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner, cast::Cast, profile::Strength, verify::Calls,
+};
 use dacapo_properties::Scenario;
 
 use crate::{
@@ -47,6 +49,10 @@ impl<S: Scenario> Runner for ProgramRunner<S> {
 
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
         self.0.run(plan, options)
+    }
+
+    fn run_audited(&self, plan: &Plan, options: &RunOptions, calls: &mut Calls) -> Result<Outcome, PlanError> {
+        self.0.run_audited(plan, options, calls)
     }
 }
 

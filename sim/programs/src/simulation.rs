@@ -114,8 +114,8 @@ impl Simulation {
         self
     }
 
-    /// Makes a check inconclusive where it would pass with a warning: no two requests ever overlapped, or a program was
-    /// not ready in time.
+    /// Makes a check inconclusive where it would pass with a warning: no two requests ever overlapped, a program was
+    /// not ready in time, or two runs of a seed differed in their system calls alone.
     pub fn strict(mut self) -> Self {
         self.definition.demands.strict();
         self
@@ -190,7 +190,8 @@ impl Simulation {
         self
     }
 
-    /// Runs every seed twice and compares the traces. The default is to do this with the first seed only.
+    /// Runs every seed twice and compares the traces and the system calls. The default is to do this with the first seed
+    /// only.
     pub fn twice(mut self) -> Self {
         self.definition.twice = true;
         self
@@ -245,9 +246,9 @@ impl Simulation {
         let cast = Cast::of(&engine.scenario, self.definition.profile.customers);
         let check = Check {
             change: &|plan: &mut Plan| {
+                plan.set_details(&self.details);
                 swarm::redraw(plan, &cast);
                 planned::add(plan, &self.definition.planned);
-                plan.set_details(&self.details);
             },
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
             ..self.definition.check(&engine)

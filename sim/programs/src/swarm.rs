@@ -38,8 +38,11 @@ pub(crate) const FAMILIES: &[Family] = &[
     Family::Lookup,
 ];
 
-/// Replaces the faults of a plan that was drawn for a bus.
+/// Replaces the faults of a plan that was drawn for a bus. Its power cuts leave whole sectors.
 pub(crate) fn redraw(plan: &mut Plan, cast: &Cast) {
+    let mut details = plan.details();
+    details.whole_sectors = true;
+    plan.set_details(&details);
     plan.mask.retain(|family, _| FAMILIES.contains(family));
     plan.faults.retain(planned::is_planned);
     for (family, count) in &plan.mask {

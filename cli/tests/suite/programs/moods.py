@@ -27,9 +27,9 @@ def answer(method, path, headers, body):
     if MOOD == "dies" and number == 4:
         print("the fourth request is too much", file=sys.stderr)
         os._exit(3)
-    if MOOD == "forks":
+    if MOOD == "confines":
         try:
-            os.fork()
+            os.chroot("/")
         except OSError:
             return 500, ""
     if MOOD == "slow":
@@ -67,6 +67,9 @@ if MOOD == "unset":
     sys.exit("DATABASE_URL is not set")
 if MOOD == "stale-lock":
     open("/moods.lock", "x").close()
+if MOOD == "peeks":
+    with open(sys.argv[2], "rb") as real, open(os.devnull, "wb") as nowhere:
+        nowhere.write(real.read())
 if MOOD == "late":
     time.sleep(20)
 listener = socket.create_server(("0.0.0.0", 8080))

@@ -13,8 +13,8 @@ use crate::{
     report::{Telling, Violated, difference},
     run::{Outcome, RunOptions, Runner},
     shapes::Shapes,
-    tested::Tested,
-    verify::{Difference, verify},
+    tested::{Tested, Tester},
+    verify::{Audited, Calls, Compared, Difference, compare},
 };
 
 /// The result of one run.
@@ -42,7 +42,7 @@ pub struct SeedResult {
     pub checks: BTreeMap<String, u64>,
     /// How often each mark was reached.
     pub marks: Reached,
-    /// Whether it tested anything; whoever has watched the run adds this.
+    /// Whether it tested anything; whoever has watched the run [adds](Self::watched_by) this.
     pub tested: Tested,
     /// The shapes of its state.
     pub shapes: Shapes,
@@ -89,6 +89,8 @@ pub struct FinishedRun {
     pub outcome: Outcome,
     /// How a second run differs, if there was one and it does.
     pub difference: Option<Box<Difference>>,
+    /// Its system calls, if it was run twice.
+    pub(crate) calls: Calls,
 }
 
 /// Runs one plan; twice, to compare the runs, if asked for.
@@ -99,12 +101,14 @@ pub fn run_plan(
     telling: Telling,
     options: &RunOptions,
 ) -> Result<FinishedRun, PlanError> {
-    let (outcome, difference) = if twice {
-        let verified = verify(runner, plan, options)?;
-        (verified.outcome, verified.difference)
+    let (compared, Audited { outcome, calls }) = if twice {
+        let first = Audited::run(runner, plan, options)?;
+        (compare(runner, plan, options, &first)?, first)
     } else {
-        (runner.run(plan, options)?, None)
+        (Compared::Equal, Audited { outcome: runner.run(plan, options)?, calls: Calls::default() })
     };
+    let calls_differ = if let Compared::Calls(warning) = &compared { Some(warning.clone()) } else { None };
+    let difference = compared.into_difference();
     let failure = match (&difference, &outcome.violation) {
         (Some(difference), _) => Some(SeedFailure::Differs(difference::of_seed(difference))),
         (None, Some(limit)) if limit.property == BEYOND_LIMITS => Some(SeedFailure::Undecided(limit.message.clone())),
@@ -113,7 +117,9 @@ pub fn run_plan(
         }
         (None, None) => None,
     };
-    Ok(FinishedRun { result: SeedResult::of(plan, options.engine, &outcome, failure), outcome, difference })
+    let mut result = SeedResult::of(plan, options.engine, &outcome, failure);
+    result.tested.calls_differ = calls_differ;
+    Ok(FinishedRun { result, outcome, difference, calls })
 }
 
 /// What a plan violates, and what leads to it; none if it passes.
@@ -131,6 +137,20 @@ impl SeedResult {
     /// A run whose plan cannot be carried out.
     pub fn unusable(seed: u64, engine: Engine, reason: String) -> Self {
         Self { seed, engine, failure: Some(SeedFailure::Unusable(reason)), ..Self::default() }
+    }
+
+    /// With what the tester has seen of its run.
+    #[must_use]
+    pub fn watched_by(mut self, tester: &Tester) -> Self {
+        let calls_differ = self.tested.calls_differ.take();
+        self.tested = tester.take();
+        self.tested.calls_differ = calls_differ;
+        self
+    }
+
+    /// How the system calls of a second run differ while its trace is equal, if they do.
+    pub fn calls_differ(&self) -> Option<&str> {
+        self.tested.calls_differ.as_deref()
     }
 
     /// The violated property, if that is what went wrong.

@@ -91,7 +91,7 @@ impl Workers<JournalError> for Threads<'_> {
     fn wait(&mut self, _: &Tally) -> Result<Option<SeedResult>, JournalError> {
         let ran = self.results.recv().expect("the threads outlive the campaign");
         let ran = ran.unwrap_or_else(|panic| resume_unwind(panic)).map_err(|error| self.error = Some(error));
-        let Ok(FinishedRun { result, outcome, difference }) = ran else { return Ok(None) };
+        let Ok(FinishedRun { result, outcome, difference, .. }) = ran else { return Ok(None) };
         self.done += 1;
         let progress = Progress { done: self.done, of: self.of, outcome: &outcome, difference: difference.as_deref() };
         self.is_stopped |= (self.progress)(progress).is_break();

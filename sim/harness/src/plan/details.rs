@@ -32,6 +32,9 @@ pub struct PlanDetails {
     /// How long a customer waits for the answer of a program before it asks again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub patience_us: Option<u64>,
+    /// After a power cut of a program's machine, each sector of a torn write is old or new. Otherwise it may be noise.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub whole_sectors: bool,
 }
 
 impl Details for PlanDetails {}
@@ -63,7 +66,7 @@ impl Plan {
     }
 
     pub(super) fn check_details(&self, scenario: &dyn Scenario) -> Result<(), PlanError> {
-        let PlanDetails { ready_within_us, patience_us } = self.details();
+        let PlanDetails { ready_within_us, patience_us, .. } = self.details();
         for (setting, value, least, range) in [
             ("ready_within_us", ready_within_us, 0, "at most a day"),
             ("patience_us", patience_us, 1_000, "a millisecond to a day"),
@@ -148,6 +151,14 @@ mod tests {
         let written: serde_json::Value = serde_json::from_str(&plan.to_json()).unwrap();
         assert_eq!((&written["profile"], &written["details"]["patience_us"]), (&"calm".into(), &5_000.into()));
         assert_eq!(Plan::from_json(&plan.to_json()), Ok(plan));
+    }
+
+    #[test]
+    fn sectors_are_whole_only_where_the_file_says_so() {
+        let mut plan = plan(3);
+        assert!(!Plan::from_json(&plan.to_json()).unwrap().details().whole_sectors);
+        plan.set_details(&PlanDetails { whole_sectors: true, ..PlanDetails::default() });
+        assert!(Plan::from_json(&plan.to_json()).unwrap().details().whole_sectors);
     }
 
     #[test]

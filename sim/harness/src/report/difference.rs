@@ -1,17 +1,30 @@
 //! Two runs of one plan that differ, in words.
 
-use crate::{narrate::line, verify::Difference};
+use crate::{
+    narrate::line,
+    verify::{
+        Difference,
+        calls::{Call, FirstCall},
+    },
+};
+
+/// How the warning begins that only the system calls of two runs differ.
+pub(super) const CALLS_DIFFER: &str = "the system calls of two runs";
 
 /// The text in the result of a seed, which programs read too.
 pub(crate) fn of_seed(difference: &Difference) -> String {
-    let Difference { fingerprints: (one, other), equal_until, led, .. } = difference;
+    with_calls(traces_of_seed(difference), difference)
+}
+
+fn traces_of_seed(difference: &Difference) -> String {
+    let Difference { fingerprints: (one, other), equal_until, .. } = difference;
     let mut lines =
         vec![format!("fingerprints {one} and {other}; the runs are equal up to step {equal_until} or later")];
     let Some(records) = records(difference, ["one run:", "the other:"], "(had ended)") else {
         return lines.remove(0) + "\nfurther runs of the plan were equal: it is not deterministic only now and then";
     };
     lines.extend(records);
-    for context in led {
+    for context in difference.led_and_calls().0 {
         lines.push(format!("earlier records of {}:", context.about));
         lines.extend(context.records.iter().map(|record| line(record).to_string()));
     }
@@ -24,11 +37,44 @@ pub(crate) fn of_check(difference: &Difference) -> String {
         Some(records) => format!("Both runs are equal up to here:\n{}", records.join("\n")),
         None => "Further runs were equal, so the first record that differs is not known.".to_owned(),
     };
-    format!(
+    let traces = format!(
         "two runs of seed {} differ: a service depends on something besides its state and its input (the order of a \
          `HashMap`, a clock, a random number, a global variable, a file, a thread of its own). {rest}",
         difference.seed
-    )
+    );
+    with_calls(traces, difference)
+}
+
+fn with_calls(traces: String, difference: &Difference) -> String {
+    difference.led_and_calls().1.into_iter().fold(traces, |text, calls| text + "\n" + calls)
+}
+
+/// The warning that two runs with equal traces make different system calls; `calls` is what [`of_calls`] says.
+pub(crate) fn of_calls_alone(seed: u64, calls: &str) -> String {
+    format!("{CALLS_DIFFER} of seed {seed} differ, although their traces are equal\n{calls}")
+}
+
+/// The first system call that differs, if it is known, and the usual causes. The first runs differed after this step.
+pub(crate) fn of_calls(after: usize, first: Option<&FirstCall>) -> String {
+    let line = |Call { at, host, text }: &Call| format!("  {at} {host} {text}");
+    let mut lines = Vec::new();
+    match first.and_then(|first| Some((first, first.variants.iter().flatten().next()?))) {
+        Some((FirstCall { before, variants }, Call { at, host, .. })) => {
+            lines.push(format!("the first system call that differs is one of {host}, at {at}"));
+            lines.extend((!before.is_empty()).then(|| "the calls before it:".to_owned()));
+            lines.extend(before.iter().map(line));
+            for (heading, call) in ["one run:", "the other:"].into_iter().zip(variants) {
+                lines.extend([heading.to_owned(), call.as_ref().map_or_else(|| "  (no more calls)".to_owned(), line)]);
+            }
+        }
+        None => lines.push(format!("a system call after step {after} differs, but further runs did not show which")),
+    }
+    lines.push(
+        "likely causes are the processor's instruction RDRAND, addresses (where the system refuses fixed ones), and real \
+         files that change; remove the cause, or a failure may not replay"
+            .to_owned(),
+    );
+    lines.join("\n")
 }
 
 /// The last equal records, the next one of each run below its heading, and the field that differs; none if they are

@@ -1,6 +1,6 @@
 //! The warning about what a campaign has not tested.
 
-use super::{Layout, Printer, Style};
+use super::{Layout, Printer, Style, difference::CALLS_DIFFER};
 
 /// Whether a reason says itself what to do about it, which it does behind a semicolon.
 pub(crate) fn has_remedy(reason: &str) -> bool {
@@ -14,12 +14,11 @@ pub fn warn(out: &dyn Printer, runs: &str, warnings: &[String], exempt: &str, st
         return;
     }
     out.blank();
-    out.print(
-        Layout::Sentence,
-        &format!("{}: not everything was tested in {runs}", out.styled(Style::Bad, &"WARNING")),
-    );
-    for warning in warnings {
-        out.print(Layout::Item, &format!("  {warning}"));
+    let is_of_calls = warnings.iter().all(|warning| warning.starts_with(CALLS_DIFFER));
+    let what = if is_of_calls { "not everything was deterministic" } else { "not everything was tested" };
+    out.print(Layout::Sentence, &format!("{}: {what} in {runs}", out.styled(Style::Bad, &"WARNING")));
+    for line in warnings.iter().flat_map(|warning| warning.lines()) {
+        out.print(Layout::Item, &format!("  {line}"));
     }
     let advice = if warnings.iter().all(|warning| has_remedy(warning)) {
         String::new()

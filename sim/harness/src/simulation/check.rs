@@ -38,7 +38,7 @@ use crate::{
     run::{Outcome, RunOptions, Runner},
     shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, Watch, default_budget, shrink_watched},
     tested::{Tested, Tester},
-    verify::{Difference, verify},
+    verify::{Audited, Compared, Difference, verify},
 };
 
 /// Records that are told with a failure.
@@ -241,7 +241,7 @@ struct Runs<'a> {
     environment: Environment,
     tester: Tester,
     /// The first plan, and its run with all records.
-    first: Option<(Plan, Outcome)>,
+    first: Option<(Plan, Audited)>,
     /// The result that the campaign has not taken yet.
     latest: Option<SeedResult>,
     /// The seeds that have passed.
@@ -277,16 +277,27 @@ impl Runs<'_> {
     fn seeds(&mut self, seeds: Vec<u64>, share: Option<&mut Share>, tally: &mut Tally) -> Result<(), CheckError> {
         let (seeds, engine_of) = (&mut seeds.into_iter(), self.check.engine_of);
         Schedule { seeds, engine_of, keep_going: false, until_covered: None, share }.run(self, tally)?;
-        self.first_again()
+        self.first_again(tally)
     }
 
     /// Runs the first plan once more when all are done: a clock in whole seconds, a file that was written or a variable
     /// of the process may show only later.
-    fn first_again(&self) -> Result<(), CheckError> {
+    fn first_again(&self, tally: &mut Tally) -> Result<(), CheckError> {
         let Some((plan, first)) = self.first.as_ref().filter(|_| self.seeds.len() > 1) else { return Ok(()) };
         let wrong = |error| SetupError::Plan { whose: Origin::Seed.whose(plan), error };
-        let again = self.check.runner.run(plan, &self.keeping(plan)).map_err(wrong)?;
-        Difference::between(first, &again).map_or(Ok(()), |difference| Err(CheckError::NotDeterministic(difference)))
+        let runner = self.check.runner;
+        let again = Audited::run(runner, plan, &self.keeping(plan)).map_err(wrong)?;
+        let traces = Difference::between(&first.outcome, &again.outcome);
+        if traces.is_none() && tally.tested.calls_differ.is_some() {
+            return Ok(());
+        }
+        let calls = first.differing_calls(&again, runner, plan, &self.options(plan)).map_err(wrong)?;
+        match Compared::of(plan.seed, traces, calls) {
+            Compared::Equal => {}
+            Compared::Calls(warning) => tally.tested.calls_differ = Some(warning),
+            Compared::Traces(difference) => return Err(CheckError::NotDeterministic(difference)),
+        }
+        Ok(())
     }
 
     /// Prints what is logged in a run of a plan. What is wrong with the plan is told when it is judged.
@@ -343,15 +354,15 @@ impl Runs<'_> {
         let is_first = self.first.is_none();
         let options = self.tester.watching(if is_first { self.keeping(plan) } else { self.options(plan) });
         let ran = run_plan(self.check.runner, plan, self.check.twice || is_first, Telling::Brief, &options);
-        let FinishedRun { result, outcome, difference } = ran.map_err(wrong)?;
+        let FinishedRun { result, outcome, difference, calls } = ran.map_err(wrong)?;
         if let Some(difference) = difference {
             return Err(CheckError::NotDeterministic(difference));
         }
         if outcome.violation.is_some() {
             return Err(self.broken(plan, &outcome, origin).map_err(wrong)?);
         }
-        self.first.get_or_insert_with(|| (plan.clone(), outcome));
-        Ok(SeedResult { tested: self.tester.take(), ..result })
+        self.first.get_or_insert_with(|| (plan.clone(), Audited { outcome, calls }));
+        Ok(result.watched_by(&self.tester))
     }
 
     /// What there is to tell of a plan that breaks a promise.

@@ -5,19 +5,29 @@
 //! differ are found by bisection. For the record itself the plan is carried out twice more up to there, with the
 //! records of that stretch kept and no others. What leaked need not leak at the same place again, so this is tried a
 //! few times over. Last comes one run that gathers what led to it ([`Context`]).
+//!
+//! Of programs the system calls are compared too, since they can differ while the records do not.
 
+pub(crate) mod calls;
 mod context;
 mod field;
 
-use dacapo_core::trace::{Fingerprint, Record};
+use dacapo_core::{
+    Timestamp,
+    trace::{Fingerprint, Record, What},
+};
 
+#[doc(hidden)]
+pub use self::calls::Calls;
 pub use self::{
     context::{Context, Subject},
     field::Field,
 };
 use crate::{
+    engine::phases::simulator,
     plan::{Plan, PlanError},
     recorder::{CHECKPOINT_RECORDS, Keep},
+    report,
     run::{Outcome, RunOptions, Runner},
 };
 
@@ -43,6 +53,7 @@ pub struct Difference {
     /// The same step of the other run.
     pub other: Option<Record>,
     /// What led to them: of each event, operation, connection, key and node that they are about, the last records.
+    /// If the system calls of programs differ too, the last entry says how, in a record of step 0.
     pub led: Vec<Context>,
 }
 
@@ -70,6 +81,20 @@ impl Difference {
     pub fn field(&self) -> Option<Field> {
         Field::of(self.one.as_ref()?, self.other.as_ref()?)
     }
+
+    /// What led to the records, and how the system calls differ, in words.
+    pub(crate) fn led_and_calls(&self) -> (&[Context], Option<&str>) {
+        match self.led.split_last().map(|(last, others)| (&last.records[..], others)) {
+            Some(([Record { step: 0, what: What::Said { text }, .. }], others)) => (others, Some(text)),
+            _ => (&self.led, None),
+        }
+    }
+
+    /// Adds how the system calls differ. This struct is released, and cannot get a field for that.
+    fn add_calls(&mut self, text: String) {
+        let record = Record { step: 0, at: Timestamp(0), node: simulator(), what: What::Said { text } };
+        self.led.push(Context { about: Subject::Node(simulator()), records: vec![record] });
+    }
 }
 
 /// What comes of verifying a plan.
@@ -83,11 +108,91 @@ pub struct Verified {
 
 /// Carries the plan out twice and compares.
 pub fn verify(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<Verified, PlanError> {
-    let first = runner.run(plan, options)?;
-    let second = runner.run(plan, options)?;
-    let Some(mut difference) = Difference::between(&first, &second) else {
-        return Ok(Verified { outcome: first, difference: None });
-    };
+    let first = Audited::run(runner, plan, options)?;
+    let difference = compare(runner, plan, options, &first)?.into_difference();
+    Ok(Verified { outcome: first.outcome, difference })
+}
+
+/// A run with its system calls.
+#[derive(Debug)]
+pub(crate) struct Audited {
+    pub(crate) outcome: Outcome,
+    pub(crate) calls: Calls,
+}
+
+impl Audited {
+    pub(crate) fn run(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<Self, PlanError> {
+        let mut calls = Calls::default();
+        Ok(Self { outcome: runner.run_audited(plan, options, &mut calls)?, calls })
+    }
+
+    /// How the system calls of another run of the plan differ, if they do, in words. Further runs find that out.
+    pub(crate) fn differing_calls(
+        &self,
+        other: &Self,
+        runner: &dyn Runner,
+        plan: &Plan,
+        options: &RunOptions,
+    ) -> Result<Option<String>, PlanError> {
+        let Some(after) = self.calls.differ_after(&other.calls) else { return Ok(None) };
+        let first = calls::first_differing(runner, plan, options, after)?;
+        Ok(Some(report::difference::of_calls(after, first.as_ref())))
+    }
+}
+
+/// How two runs of a plan compare.
+#[derive(Debug)]
+pub(crate) enum Compared {
+    Equal,
+    /// Only their system calls differ: the warning.
+    Calls(String),
+    /// Their traces differ.
+    Traces(Box<Difference>),
+}
+
+impl Compared {
+    /// Puts together how traces and calls differ.
+    pub(crate) fn of(seed: u64, traces: Option<Box<Difference>>, calls: Option<String>) -> Self {
+        match (traces, calls) {
+            (None, None) => Self::Equal,
+            (None, Some(calls)) => Self::Calls(report::difference::of_calls_alone(seed, &calls)),
+            (Some(mut difference), calls) => {
+                if let Some(calls) = calls {
+                    difference.add_calls(calls);
+                }
+                Self::Traces(difference)
+            }
+        }
+    }
+
+    /// How the traces differ, if they do.
+    pub(crate) fn into_difference(self) -> Option<Box<Difference>> {
+        if let Self::Traces(difference) = self { Some(difference) } else { None }
+    }
+}
+
+/// Carries the plan out a second time and compares.
+pub(crate) fn compare(
+    runner: &dyn Runner,
+    plan: &Plan,
+    options: &RunOptions,
+    first: &Audited,
+) -> Result<Compared, PlanError> {
+    let second = Audited::run(runner, plan, options)?;
+    let mut traces = Difference::between(&first.outcome, &second.outcome);
+    if let Some(difference) = &mut traces {
+        find_record(runner, plan, options, difference)?;
+    }
+    Ok(Compared::of(plan.seed, traces, first.differing_calls(&second, runner, plan, options)?))
+}
+
+/// Adds the first record that differs, and what led to it, if further runs differ too.
+fn find_record(
+    runner: &dyn Runner,
+    plan: &Plan,
+    options: &RunOptions,
+    difference: &mut Difference,
+) -> Result<(), PlanError> {
     let mut after = difference.equal_until;
     for _ in 0..TRIES_MAX {
         let found = stretch(runner, plan, options, after)?;
@@ -109,7 +214,7 @@ pub fn verify(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<
             }
         }
     }
-    Ok(Verified { outcome: first, difference: Some(difference) })
+    Ok(())
 }
 
 /// Up to which step two runs are certainly equal: that of the last checkpoint that they share.

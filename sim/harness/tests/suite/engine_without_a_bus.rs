@@ -18,11 +18,11 @@ use dacapo_harness::{
 use dacapo_properties::{Judge, Operation, Property, Scenario, ServiceSpec, scenario::Draw};
 
 /// Two hosts that count requests, and forget the count when they crash.
-struct Counters {
-    demands: Demands,
+pub(crate) struct Counters {
+    pub(crate) demands: Demands,
 }
 
-fn counters() -> Counters {
+pub(crate) fn counters() -> Counters {
     let mut demands = Demands::default();
     demands.always(promise("counts_grow", "a count is never told twice").events_and_answers(
         BTreeMap::<String, u64>::new(),
@@ -127,7 +127,7 @@ impl Runner for Counters {
     }
 }
 
-fn profile(faults: Faults) -> Profile {
+pub(crate) fn profile(faults: Faults) -> Profile {
     faults.in_profile(Profile { family_permille: 1_000, ..Profile::swarm() })
 }
 

@@ -20,6 +20,9 @@ pub mod errno {
         ESRCH 3;
         EINTR 4;
         EIO 5;
+        ENXIO 6;
+        E2BIG 7;
+        ENOEXEC 8;
         EBADF 9;
         ECHILD 10;
         EAGAIN 11;
@@ -43,6 +46,7 @@ pub mod errno {
         ENOSYS 38;
         ENOTEMPTY 39;
         ELOOP 40;
+        EIDRM 43;
         EDESTADDRREQ 89;
         EMSGSIZE 90;
         ENOPROTOOPT 92;
@@ -292,6 +296,14 @@ pub const LOCK_NB: i32 = 4;
 pub const PROT_WRITE: i32 = 2;
 /// `MAP_SHARED`; `MAP_SHARED_VALIDATE` has the bit too, and `MAP_PRIVATE` has not.
 pub const MAP_SHARED: i32 = 1;
+pub(crate) const MAP_PRIVATE: usize = 2;
+pub(crate) const MAP_FIXED: usize = 0x10;
+pub(crate) const MAP_ANONYMOUS: usize = 0x20;
+pub(crate) const MAP_FIXED_NOREPLACE: usize = 0x10_0000;
+pub(crate) const READ_AND_WRITE: usize = 3;
+pub(crate) const READ_AND_EXECUTE: usize = 5;
+pub(crate) const S_IFIFO: u32 = 0o010_000;
+pub(crate) const S_IFSOCK: u32 = 0o140_000;
 /// `S_IFMT`
 pub const S_IFMT: u32 = 0o170_000;
 /// `S_IFREG`
@@ -368,6 +380,26 @@ pub const SIGALRM: i32 = 14;
 pub const SIGSEGV: i32 = 11;
 /// `SIGSYS`
 pub const SIGSYS: i32 = 31;
+pub(crate) const SIGILL: i32 = 4;
+pub(crate) const SIGTRAP: i32 = 5;
+pub(crate) const SIGBUS: i32 = 7;
+pub(crate) const SIGFPE: i32 = 8;
+pub(crate) const SIGPIPE: i32 = 13;
+pub(crate) const SIGCHLD: i32 = 17;
+pub(crate) const SIGCONT: i32 = 18;
+pub(crate) const SIGSTOP: i32 = 19;
+pub(crate) const SIGURG: i32 = 23;
+pub(crate) const SIGXFSZ: i32 = 25;
+pub(crate) const SIGWINCH: i32 = 28;
+
+pub(crate) const CLONE_VM: usize = 0x100;
+pub(crate) const CLONE_VFORK: usize = 0x4000;
+pub(crate) const CLONE_PARENT: usize = 0x8000;
+pub(crate) const CLONE_THREAD: usize = 0x1_0000;
+pub(crate) const CLONE_SETTLS: usize = 0x8_0000;
+pub(crate) const CLONE_PARENT_SETTID: usize = 0x10_0000;
+pub(crate) const CLONE_CHILD_CLEARTID: usize = 0x20_0000;
+pub(crate) const CLONE_CHILD_SETTID: usize = 0x100_0000;
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,5 @@
-//! How a process comes to be simulated: before a program's constructors, or in the middle of one that has just split in two.
+//! How a process comes to be simulated: when the kernel executes this library in the place of a program, or in the middle of
+//! a test that has just split in two.
 
 use core::{
     ffi::{CStr, c_char, c_int, c_void},
@@ -7,64 +8,132 @@ use core::{
 };
 
 use crate::{
-    abi::nr,
-    files,
-    libc::Original,
-    process, raw,
-    shared_page::{LAYOUT, SHARED_PAGE_FD, SharedPage, VARIABLE},
-    threads, trap,
+    abi::{self, nr},
+    descriptors,
+    family::{fork, users, users::Users},
+    files, gate,
+    libc::{self, Original},
+    life::{self, Life, own},
+    loader, process, processor, raw,
+    shared_page::{LAYOUT, SHARED_PAGE_FD, VARIABLE},
+    signals,
+    threads::{self, births, turns},
+    trap,
 };
 
-/// From here on this process is simulated: its shared page and its control socket are where they belong.
+/// From here on this process is simulated: its life and its control socket are where they belong.
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub extern "C" fn dacapo_begin() {
-    const READ_AND_WRITE: usize = 3;
-    const SHARED: usize = 1;
-    let arguments = [0, size_of::<SharedPage>(), READ_AND_WRITE, SHARED, SHARED_PAGE_FD as usize, 0];
-    // SAFETY: the kernel chooses the address, so no mapping is replaced, and this one is never unmapped. The supervisor
-    // has made the file as large as a `SharedPage`, which consists of atomics, for which any bytes are valid.
-    let page = unsafe {
-        let place = raw::call(nr::MMAP, arguments);
-        if place < 0 { raw::exit(72) } else { &*(place as *const SharedPage) }
+    processor::has_abilities(libc::fact(loader::MORE_ABILITIES));
+    begin();
+    join_core();
+}
+
+/// The kernel has executed the library.
+///
+/// # Safety
+/// `stack` is as the kernel has made it: a count, arguments, variables and facts. The library is relocated.
+#[cfg_attr(not(preload), expect(dead_code, reason = "only the library itself is executed"))]
+pub(crate) unsafe extern "C" fn executed(stack: *mut usize) -> ! {
+    files::paths::set_loading(begin());
+    users::begin_program(fork::name());
+    // SAFETY: the caller guarantees that a null ends the arguments, another the variables, and the kind 0 the facts.
+    let entry = unsafe {
+        let variables = stack.add(*stack + 2);
+        let facts =
+            variables.add((0..usize::MAX).take_while(|n| *variables.add(*n) != 0).count() + 1).cast::<[usize; 2]>();
+        let count = (0..usize::MAX).take_while(|n| (*facts.add(*n))[0] != 0).count();
+        loader::load(core::slice::from_raw_parts_mut(facts, count + 1))
     };
-    if page.layout.load(Relaxed) != LAYOUT {
+    match entry {
+        // SAFETY: the program is mapped, and finds on the stack what the kernel would have given it.
+        Ok(entry) => unsafe { processor::enter(entry, stack) },
+        Err(error) => {
+            let why: &[u8] = match error {
+                abi::errno::ENOENT => b"it or its loader does not exist",
+                abi::errno::EPERM => b"it needs a filter of system calls, which this machine does not allow",
+                _ => b"it is no program for this machine",
+            };
+            for part in [b"cannot load ", own().program.get(), b": ", why, b"\n"] {
+                raw::write(2, part);
+            }
+            process::exit(126)
+        }
+    }
+}
+
+/// Makes this copy of the library the core. Returns whether the life begins with it.
+fn begin() -> bool {
+    gate::open();
+    let arguments = [0, size_of::<Life>(), abi::READ_AND_WRITE, abi::MAP_SHARED as usize, SHARED_PAGE_FD as usize, 0];
+    // SAFETY: the kernel chooses the address, so no mapping is replaced, and this one is never unmapped. The supervisor has
+    // made the file as large as a `Life`, for which zeros are valid.
+    let life = unsafe {
+        let place = raw::call(nr::MMAP, arguments);
+        if place < 0 { raw::exit(72) } else { &*(place as *const Life) }
+    };
+    if life.page.layout.load(Relaxed) != LAYOUT {
         raw::exit(73);
     }
-    trap::prepare_thread();
-    threads::begin(page);
+    life::join(life);
+    births::begin();
+    let is_first = !life.is_started.replace(true);
+    if is_first {
+        begin_life(life);
+    } else {
+        go_on();
+    }
+    is_first
+}
+
+fn begin_life(life: &Life) {
+    // Everything before this was not the program's.
+    life.wake_supervisor();
+    let news = own().await_turn();
+    life.real_users.set(Users::real());
+    own().users.set(Users::real());
+    if !own().program.get().is_empty() {
+        life.skew_ns.set((threads::draw(life.page.seed.load(Relaxed), 3, 0) % 1_000_000) as i64);
+    }
     files::machine::begin();
     if !trap::begin() {
+        life.is_unfiltered.set(true);
         process::say(&[
             b"refused the filter of system calls by this machine: only calls of the C library are simulated",
         ]);
     }
+    turns::hear(news);
 }
 
+/// After an `exec`, during which the process has kept the turn.
+fn go_on() {
+    trap::catch_signals();
+    signals::actions::inherit();
+    files::machine::open();
+    descriptors::adopt_all();
+    signals::route();
+}
+
+/// The first constructor of a program that glibc's loader has loaded.
 #[cfg(preload)]
 #[used]
 #[unsafe(link_section = ".init_array")]
-static FIRST: unsafe extern "C" fn(c_int, usize, *const *const c_char) = first;
+static FIRST: extern "C" fn() = join_core;
 
-/// The first constructor of the process. A host is simulated from here on.
-///
-/// # Safety
-/// `variables` is the environment on the process's first stack, behind which the kernel has put the auxiliary vector.
-pub unsafe extern "C" fn first(_: c_int, _: usize, variables: *const *const c_char) {
-    const AT_RANDOM: usize = 25;
-    // SAFETY: the caller guarantees C strings up to a null, and behind it pairs of numbers up to one that begins with 0.
-    // The value of `AT_RANDOM` points to 16 bytes of that stack, from which the C library has taken what it needs.
-    unsafe {
-        let count = (0..usize::MAX).take_while(|n| !(*variables.add(*n)).is_null()).count();
-        let value = |n| CStr::from_ptr(*variables.add(n)).to_bytes().strip_prefix(VARIABLE.as_bytes());
-        if !(0..count).any(|n| value(n) == Some(b"=host")) {
-            return;
+/// Tells the core, if there is one, where glibc is.
+extern "C" fn join_core() {
+    extern "C" fn visit(loaded: *const Loaded, _: usize, _: *mut c_void) -> c_int {
+        // SAFETY: `dl_iterate_phdr` passes a `dl_phdr_info`, which begins with the address and the name of a loaded file.
+        unsafe {
+            let name = files::system::last_name(CStr::from_ptr((*loaded).name).to_bytes());
+            let is_glibc = [&b"libc.so"[..], b"libpthread.so", b"ld-linux"].iter().any(|part| name.starts_with(part));
+            gate::core().filter(|_| is_glibc).inspect(|core| (core.is_loaded)((*loaded).address));
         }
-        dacapo_begin();
-        let pairs = variables.add(count + 1).cast::<[usize; 2]>();
-        let mut pairs = (0..usize::MAX).map(|n| *pairs.add(n)).take_while(|[kind, _]| *kind != 0);
-        if let Some([_, bytes]) = pairs.find(|[kind, _]| *kind == AT_RANDOM) {
-            (bytes as *mut [u64; 2]).write_unaligned(files::random::of_start());
-        }
+        0
+    }
+    if gate::find().is_some() {
+        // SAFETY: `visit` has the callback's signature, and uses no data.
+        unsafe { dl_iterate_phdr(visit, core::ptr::null_mut()) };
     }
 }
 
@@ -73,7 +142,7 @@ type Begin = unsafe extern "C" fn(Main, c_int, *mut *mut c_char, usize, usize, u
 
 static MAIN: AtomicUsize = AtomicUsize::new(0);
 
-/// The function with which each program begins; it gets another `main`.
+/// The function with which each program begins; the fork server gets another `main`.
 ///
 /// # Safety
 /// Only a program's start-up code calls it, once, with the arguments that glibc's function of this name expects.
@@ -93,12 +162,12 @@ pub unsafe extern "C" fn __libc_start_main(
     // arguments, and a `main` of the same type.
     unsafe {
         let begin: Begin = transmute(REAL.address());
-        begin(our_main, count, arguments, init, fini, rtld_fini, stack_end)
+        begin(if gate::core().is_some() { main } else { our_main }, count, arguments, init, fini, rtld_fini, stack_end)
     }
 }
 
-/// What the variable says: `host` for a program that is a host; `call:` and a number for one that calls a function of
-/// its own instead, so many bytes after its beginning.
+/// If the variable says `call:` and a number, the program calls a function of its own instead, so many bytes after its
+/// beginning.
 extern "C" fn our_main(count: c_int, arguments: *mut *mut c_char, variables: *mut *mut c_char) -> c_int {
     // SAFETY: glibc passes `main` the process's environment: a writable array of C strings that ends with null. The
     // strings are never freed, and the program's `main` has not run yet.
@@ -145,6 +214,7 @@ unsafe fn take_variable<'a>(variables: *mut *mut c_char) -> Option<&'a [u8]> {
 #[repr(C)]
 struct Loaded {
     address: usize,
+    name: *const c_char,
 }
 
 #[link(name = "c")]

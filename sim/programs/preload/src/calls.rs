@@ -1,11 +1,43 @@
 //! Who answers which system call.
 
+use core::sync::atomic::Ordering::Relaxed;
+
 use crate::{
     abi::{self, Timespec, errno, nr, nr::Treatment},
-    commands, files, process,
+    audit, commands, descriptors,
+    family::{ends, exec, fork, groups, users},
+    files, ipc,
+    life::{life, own},
+    process, processor,
     raw::{self, Arguments, failed},
-    scheduling, signals, sockets, threads, time, timers, trap, waiting,
+    scheduling, signals, sockets,
+    threads::{self, births},
+    time, timers, waiting,
 };
+
+/// Answers a call that has come through [`exports`](crate::exports), on the program's stack. What needs the thread's
+/// registers takes the way through the trap: new threads and processes, and handlers of signals.
+///
+/// # Safety
+/// As for [`answer`].
+pub(crate) unsafe fn of_export(number: usize, arguments: Arguments) -> isize {
+    // SAFETY: the trap answers the call as `answer` does, and the caller guarantees what that needs.
+    let trapped =
+        |number| unsafe { processor::call_through(processor::trapped_call as *const () as usize, number, arguments) };
+    if matches!(number, nr::CLONE | nr::FORK | nr::VFORK) {
+        return trapped(number);
+    }
+    loop {
+        // SAFETY: the caller guarantees the same.
+        let result = unsafe { answer(number, arguments) };
+        if signals::due(threads::running()) != 0 || threads::running().usual_mask.get().is_some() {
+            trapped(nr::RESTART_SYSCALL);
+        }
+        if result != signals::RESTART {
+            return result;
+        }
+    }
+}
 
 /// Answers a system call of a program: as the table in [`nr`] says.
 ///
@@ -14,20 +46,29 @@ use crate::{
 /// this returns. Unlike the kernel, this function does not answer a bad pointer with `EFAULT`. Whatever else the call
 /// does, such as unmapping memory, is the caller's responsibility.
 pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
-    if threads::shared_page().is_some() {
-        match nr::call(number) {
-            Some((_, Treatment::Simulated | Treatment::Harmless)) => {}
-            Some((_, Treatment::Ignored)) => return 0,
-            Some((_, Treatment::Absent)) => return failed(errno::ENOSYS),
-            Some((name, Treatment::Refused(error))) => return process::refuses_call(name, error),
-            None => return process::refuses_number(b"system call", number as u64, errno::ENOSYS),
-        }
+    // SAFETY: the kernel, `simulate` and `note` get the call unchanged, with the pointers that the caller guarantees.
+    unsafe {
+        let Some(me) = threads::me() else { return raw::call(number, arguments) };
+        life().calls.store(life().calls.load(Relaxed) + 1, Relaxed);
+        let result = match nr::call(number) {
+            Some((_, Treatment::Simulated)) => simulate(me, number, arguments),
+            Some((_, Treatment::Harmless)) if number == nr::MMAP => return files::answer(me, number, arguments),
+            Some((_, Treatment::Harmless)) => return raw::call(number, arguments),
+            Some((_, Treatment::Ignored)) => 0,
+            Some((_, Treatment::Absent)) => failed(errno::ENOSYS),
+            Some((name, Treatment::Refused(error))) => process::refuses_call(name, error),
+            None => process::refuses_number(b"system call", number as u64, errno::ENOSYS),
+        };
+        audit::note(me, number, arguments, result);
+        threads::turns::has_called(me);
+        result
     }
-    let Some(me) = threads::me() else {
-        // SAFETY: this thread is not simulated, so the kernel gets the call unchanged, with the pointers that the
-        // caller guarantees for it.
-        return unsafe { raw::call(number, arguments) };
-    };
+}
+
+/// # Safety
+/// As for [`answer`].
+unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
+    const HERE: usize = abi::AT_FDCWD as usize;
     if !is_quiet(number) {
         threads::is_active();
     }
@@ -36,6 +77,7 @@ pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
     // that their pointers are valid and aligned for that.
     unsafe {
         match number {
+            nr::READ if signals::files::signals_of(a as i32).is_some() => signals::files::read(me, arguments),
             nr::READ | nr::WRITE | nr::READV | nr::WRITEV => match files::transfer::transfer(me, number, arguments) {
                 Some(result) => result,
                 None => waiting::transfer(me, number, arguments),
@@ -45,7 +87,13 @@ pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
                 result.unwrap_or_else(|| raw::call(number, arguments))
             }
             nr::FUTEX => time::futex(me, arguments),
-            nr::EPOLL_WAIT | nr::EPOLL_PWAIT => waiting::epoll(me, arguments),
+            nr::EPOLL_WAIT => waiting::epoll(me, arguments),
+            nr::EPOLL_PWAIT => signals::with_mask(me, arguments[4], || waiting::epoll(me, arguments)),
+            nr::EPOLL_CTL => {
+                // Another thread may wait for what is added.
+                threads::touch();
+                raw::call(number, arguments)
+            }
             nr::SENDTO | nr::RECVFROM | nr::SENDMSG | nr::RECVMSG => waiting::message(me, number, arguments),
             nr::CLOCK_GETTIME => {
                 *(b as *mut Timespec) = time::read(me, a as i32);
@@ -65,7 +113,7 @@ pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
                 }
                 now as isize
             }
-            nr::TIMES => (time::read(me, abi::CLOCK_MONOTONIC).ns() / 10_000_000) as isize,
+            nr::TIMES => process::times(me, a),
             nr::SCHED_YIELD => {
                 threads::yields(me);
                 0
@@ -79,9 +127,12 @@ pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
                 b as isize
             }
             nr::POLL => waiting::poll_ms(me, arguments),
-            nr::PPOLL => waiting::ppoll(me, arguments),
+            nr::PPOLL => signals::with_mask(me, d, || waiting::ppoll(me, arguments)),
             nr::SELECT => waiting::select(me, arguments, 1_000),
-            nr::PSELECT6 => waiting::select(me, arguments, 1),
+            nr::PSELECT6 => {
+                let mask = (arguments[5] as *const usize).as_ref().map_or(0, |mask| *mask);
+                signals::with_mask(me, mask, || waiting::select(me, arguments, 1))
+            }
             nr::SOCKET => sockets::open(me, arguments),
             nr::BIND => files::local::name(number, arguments).unwrap_or_else(|| sockets::bind(me, arguments)),
             nr::LISTEN => sockets::listen(me, arguments),
@@ -91,8 +142,9 @@ pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
             nr::GETSOCKNAME | nr::GETPEERNAME => sockets::name(number, arguments),
             nr::SETSOCKOPT => sockets::set_option(arguments),
             nr::GETSOCKOPT => sockets::option(arguments),
-            nr::CLOSE => close(me, arguments),
-            nr::DUP | nr::DUP2 | nr::DUP3 => duplicate(me, number, arguments),
+            nr::CLOSE => descriptors::close(a as i32),
+            nr::CLOSE_RANGE => descriptors::close_range(arguments),
+            nr::DUP | nr::DUP2 | nr::DUP3 => descriptors::duplicate(number, arguments),
             nr::FCNTL => commands::of_file(me, arguments),
             nr::IOCTL => commands::of_device(arguments),
             nr::PRCTL => commands::of_process(arguments),
@@ -101,19 +153,65 @@ pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
             nr::SCHED_GETPARAM => scheduling::parameters(arguments),
             nr::PRLIMIT64 => scheduling::limit(arguments),
             nr::CAPGET => scheduling::capabilities(arguments),
-            nr::WAIT4 | nr::WAITID => failed(errno::ECHILD),
-            nr::RT_SIGACTION => trap::action(arguments),
+            nr::CLONE => fork::clone(me, arguments),
+            nr::FORK => fork::clone(me, [0; 6]),
+            nr::VFORK => fork::clone(me, [abi::CLONE_VFORK, 0, 0, 0, 0, 0]),
+            nr::EXECVE => exec::exec(me, [HERE, a, b, c, 0, 0]).unwrap_or_else(failed),
+            nr::EXECVEAT => exec::exec(me, arguments).unwrap_or_else(failed),
+            nr::WAIT4 => ends::wait_for_number(me, arguments),
+            nr::WAITID => ends::wait_for_kind(me, arguments),
+            nr::EXIT => births::end(a as i32),
             nr::EXIT_GROUP => process::exit(a as i32),
+            nr::SET_TID_ADDRESS => births::set_end_word(a),
+            // A function of the test has registered its first thread already, and glibc then insists on all others.
+            nr::RSEQ if own().program.get().is_empty() => 0,
+            nr::RSEQ => failed(errno::ENOSYS),
+            nr::GETPID => own().number.get() as isize,
+            nr::GETPPID => own().parent.get() as isize,
+            nr::GETPGID | nr::GETPGRP | nr::GETSID | nr::SETPGID | nr::SETSID => groups::answer(number, arguments),
+            nr::GETUID
+            | nr::GETEUID
+            | nr::GETRESUID
+            | nr::SETUID
+            | nr::SETREUID
+            | nr::SETRESUID
+            | nr::SETFSUID
+            | nr::GETGID
+            | nr::GETEGID
+            | nr::GETRESGID
+            | nr::SETGID
+            | nr::SETREGID
+            | nr::SETRESGID
+            | nr::SETFSGID => users::answer(number, arguments),
+            nr::GETGROUPS | nr::SETGROUPS => users::more_groups(number, arguments),
+            nr::FSTAT | nr::NEWFSTATAT | nr::STATX if descriptors::is_ours(a as i32) => failed(errno::EBADF),
+            nr::SHMGET => ipc::memory::get(arguments).unwrap_or_else(failed),
+            nr::SHMAT => ipc::memory::attach(arguments).unwrap_or_else(failed),
+            nr::SHMDT => ipc::memory::detach(a).unwrap_or_else(failed),
+            nr::SHMCTL => ipc::memory::control(arguments).unwrap_or_else(failed),
+            nr::SEMGET => ipc::semaphores::get(arguments).unwrap_or_else(failed),
+            nr::SEMOP => ipc::semaphores::operate(me, [a, b, c, 0, 0, 0]).unwrap_or_else(failed),
+            nr::SEMTIMEDOP => ipc::semaphores::operate(me, arguments).unwrap_or_else(failed),
+            nr::SEMCTL => ipc::semaphores::control(arguments).unwrap_or_else(failed),
             nr::KILL | nr::TGKILL => process::kill(me, number, arguments),
-            nr::TKILL => process::kill(me, nr::TGKILL, [0, a, b, 0, 0, 0]),
-            nr::GETPID | nr::GETPGID | nr::GETPGRP | nr::GETSID | nr::SETSID => process::number(),
-            nr::GETPPID => 0,
+            nr::TKILL => signals::kill_thread(None, a as i32, b as i32),
+            nr::RT_SIGACTION => signals::actions::action(arguments),
+            nr::RT_SIGPROCMASK => signals::actions::mask(arguments),
+            nr::SIGALTSTACK => signals::actions::stack(arguments),
+            nr::RT_SIGPENDING => {
+                (a as *mut u64).write_unaligned(signals::pending(threads::running()));
+                0
+            }
+            nr::SIGNALFD => signals::files::open([a, b, c, 0, 0, 0]),
+            nr::SIGNALFD4 => signals::files::open(arguments),
+            // No call is left to restart, and the trap itself answers the end of a handler.
+            nr::RESTART_SYSCALL | nr::RT_SIGRETURN => failed(errno::EINTR),
             nr::GETTID => threads::number(me) as isize,
             nr::UNAME => process::system(arguments),
             nr::SCHED_GETAFFINITY => process::processors(arguments),
             nr::SHUTDOWN => {
-                // Other threads may wait for this very socket.
-                threads::touch();
+                // Others may wait for this very socket.
+                threads::touch_all();
                 raw::call(number, arguments)
             }
             nr::GETRUSAGE => process::usage(me, arguments),
@@ -122,14 +220,16 @@ pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
             nr::SENDMMSG | nr::RECVMMSG => waiting::messages(me, number, arguments),
             nr::TIMERFD_CREATE => timers::create(arguments),
             nr::TIMERFD_SETTIME | nr::TIMERFD_GETTIME => timers::set_or_get(number, arguments),
+            nr::TIMER_CREATE => timers::create_posix(arguments),
+            nr::TIMER_SETTIME | nr::TIMER_GETTIME | nr::TIMER_GETOVERRUN | nr::TIMER_DELETE => {
+                timers::of_posix(number, arguments)
+            }
             nr::ALARM => timers::alarm(a),
             nr::SETITIMER => timers::set_interval(arguments),
             nr::GETITIMER => timers::set_interval([a, 0, b, 0, 0, 0]),
             nr::PAUSE => signals::pause(me),
             nr::RT_SIGSUSPEND => signals::suspend(me, arguments),
             nr::RT_SIGTIMEDWAIT => signals::wait_for(me, arguments),
-            nr::FORK | nr::VFORK | nr::CLONE => process::refuses(b"another process (fork)", errno::EAGAIN),
-            nr::EXECVE | nr::EXECVEAT => process::refuses(b"another program (exec)", errno::EACCES),
             _ => files::answer(me, number, arguments),
         }
     }
@@ -150,34 +250,7 @@ const fn is_quiet(number: usize) -> bool {
             | nr::CLOCK_NANOSLEEP
             | nr::SCHED_YIELD
             | nr::GETRANDOM
+            | nr::RT_SIGPROCMASK
+            | nr::GETPID
     )
-}
-
-/// # Safety
-/// The caller owns the file descriptor in the first argument, and does not use it afterwards.
-unsafe fn close(me: usize, arguments: Arguments) -> isize {
-    let fd = arguments[0] as i32;
-    // What is the simulation's own stays open, whatever a program tidies up.
-    if (crate::shared_page::SHARED_PAGE_FD..=files::journal::JOURNAL_FD).contains(&fd) {
-        return failed(errno::EBADF);
-    }
-    sockets::closes(me, fd);
-    files::open::closes(fd);
-    timers::closes(fd);
-    threads::touch();
-    raw::close(fd)
-}
-
-/// # Safety
-/// `number` is `dup`, `dup2` or `dup3`. The caller owns the file descriptor that the last two replace.
-unsafe fn duplicate(me: usize, number: usize, arguments: Arguments) -> isize {
-    if number != nr::DUP && arguments[0] != arguments[1] {
-        sockets::closes(me, arguments[1] as i32);
-        files::open::closes(arguments[1] as i32);
-    }
-    // SAFETY: `dup`, `dup2` and `dup3` take no pointer, and the caller owns the file descriptor that they may replace.
-    let new = unsafe { raw::call(number, arguments) };
-    sockets::duplicated(arguments[0] as i32, new);
-    files::open::duplicated(arguments[0] as i32, new);
-    new
 }

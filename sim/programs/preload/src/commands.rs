@@ -2,9 +2,11 @@
 
 use crate::{
     abi::{self, errno, nr},
-    files, interfaces, process,
+    descriptors, files, interfaces,
+    life::{life, own},
+    process,
     raw::{self, Arguments, failed},
-    sockets, threads, waiting,
+    threads, waiting,
 };
 
 /// `ioctl`
@@ -20,12 +22,15 @@ pub unsafe fn of_device(arguments: Arguments) -> isize {
         waiting::forget_flags();
     }
     match command {
+        _ if descriptors::is_ours(arguments[0] as i32) => failed(errno::EBADF),
         // SAFETY: the command is unchanged, and the caller guarantees that the third argument is valid for it.
         _ if command as usize == abi::FIONBIO || HARMLESS.contains(&command) => unsafe {
             raw::call(nr::IOCTL, arguments)
         },
         // As for `F_SETOWN`.
         ASYNCHRONOUS => 0,
+        // `FICLONE`, `FICLONERANGE`: as on ext4, programs copy instead.
+        0x4004_9409 | 0x4020_940d => failed(errno::EOPNOTSUPP),
         // A host has no terminal.
         _ if (command >> 8) as u8 == b'T' => failed(errno::ENOTTY),
         // SAFETY: the caller guarantees the structure of the command.
@@ -54,12 +59,8 @@ pub unsafe fn of_file(me: usize, arguments: Arguments) -> isize {
     // same `struct flock` as the one that waits.
     let ask = |command: i32| unsafe { raw::call(nr::FCNTL, [fd as usize, command as usize, arguments[2], 0, 0, 0]) };
     match command {
-        abi::F_DUPFD | abi::F_DUPFD_CLOEXEC => {
-            let new = ask(command);
-            sockets::duplicated(fd, new);
-            files::open::duplicated(fd, new);
-            new
-        }
+        _ if descriptors::is_ours(fd) => failed(errno::EBADF),
+        abi::F_DUPFD | abi::F_DUPFD_CLOEXEC => descriptors::duplicated(fd, ask(command)),
         abi::F_SETLK | abi::F_OFD_SETLK | abi::F_SETLKW | abi::F_OFD_SETLKW if files::real::is_real(fd) => 0,
         abi::F_SETLK | abi::F_OFD_SETLK => ask(command),
         // Who would wait for another process's lock asks again, while that has its turn.
@@ -68,14 +69,25 @@ pub unsafe fn of_file(me: usize, arguments: Arguments) -> isize {
             if !matches!(-result as i32, errno::EAGAIN | errno::EACCES) {
                 return result;
             }
-            threads::wait(me, threads::Wait::Time, Some(threads::now_ns() + 1_000_000));
+            if let Some(interrupted) = files::transfer::await_lock(me) {
+                return interrupted;
+            }
         },
         _ if ASKS_FOR_LOCK.contains(&command) && files::real::is_real(fd) => {
             // SAFETY: the caller guarantees a writable `struct flock`, which begins with the kind of the lock.
             unsafe { (arguments[2] as *mut i16).write(UNLOCKED) };
             0
         }
-        _ if HARMLESS.contains(&command) || ASKS_FOR_LOCK.contains(&command) => ask(command),
+        _ if ASKS_FOR_LOCK.contains(&command) => {
+            let result = ask(command);
+            // SAFETY: the caller guarantees a writable `struct flock`, whose seventh word is the holder's process.
+            let holder = unsafe { &mut *(arguments[2] as *mut i32).add(6) };
+            if result == 0 && *holder > 0 {
+                *holder = life().number_of(*holder);
+            }
+            result
+        }
+        _ if HARMLESS.contains(&command) => ask(command),
         _ if IGNORED.contains(&command) => 0,
         _ => process::refuses_number(b"fcntl", u64::from(command as u32), errno::EINVAL),
     }
@@ -86,36 +98,38 @@ pub unsafe fn of_file(me: usize, arguments: Arguments) -> isize {
 /// # Safety
 /// Every pointer among the arguments is valid for what the command reads or writes through it.
 pub unsafe fn of_process(arguments: Arguments) -> isize {
+    const SET_SIGNAL_FOR_PARENTS_END: u32 = 1;
+    const GET_SIGNAL_FOR_PARENTS_END: u32 = 2;
+    const SET_NAME: u32 = 15;
+    const GET_NAME: u32 = 16;
+    /// The facts of a new program, which libraries then read from `/proc`.
+    const GET_FACTS: u32 = 0x4155_5856;
+    #[rustfmt::skip]
     const HARMLESS: &[u32] = &[
-        2,
-        3,
-        4, // the signal for the parent's end, to read; core dumps
-        7,
-        8,
-        23,
-        24,
-        27,
-        28,
-        47, // capabilities
-        15,
-        16, // the thread's name
-        29,
-        30,
-        41,
-        42,
-        0x5356_4d41, // slack of timers, huge pages, names of mappings
-        21,
-        38,
-        39,
-        52, // what protects the process
-        50,
-        51,
-        55,
-        56, // vectors and tagged addresses of aarch64
+        3, 4, // core dumps
+        7, 23, 27, // capabilities, to read
+        29, 30, 41, 42, 0x5356_4d41, // slack of timers, huge pages, names of mappings
+        21, 38, 39, 52, // what protects the process
+        50, 51, 55, 56, // vectors and tagged addresses of aarch64
     ];
-    /// The signal for the parent's end, by which a host ends with its run; adopting orphans; who may debug it.
-    const IGNORED: &[u32] = &[1, 36, 0x5961_6d61];
+    /// Capabilities, to set; adopting orphans; who may debug it.
+    const IGNORED: &[u32] = &[8, 24, 28, 47, 36, 0x5961_6d61];
+    let value = arguments[1];
     match arguments[0] as u32 {
+        SET_SIGNAL_FOR_PARENTS_END if value > 64 => failed(errno::EINVAL),
+        command @ (SET_SIGNAL_FOR_PARENTS_END | GET_SIGNAL_FOR_PARENTS_END | SET_NAME | GET_NAME) => {
+            // SAFETY: the caller guarantees a writable `int`, a C string, or 16 writable bytes, as the command says.
+            unsafe {
+                match command {
+                    SET_SIGNAL_FOR_PARENTS_END => own().bereavement.set(value as i32),
+                    GET_SIGNAL_FOR_PARENTS_END => (value as *mut i32).write_unaligned(own().bereavement.get()),
+                    SET_NAME => threads::running().set_name(core::ffi::CStr::from_ptr(value as *const _).to_bytes()),
+                    _ => (value as *mut [u8; 16]).write(threads::running().name.get()),
+                }
+            }
+            0
+        }
+        GET_FACTS => failed(errno::EINVAL),
         // SAFETY: the command is unchanged, and the caller guarantees its pointers.
         command if HARMLESS.contains(&command) => unsafe { raw::call(nr::PRCTL, arguments) },
         command if IGNORED.contains(&command) => 0,

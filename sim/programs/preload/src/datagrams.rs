@@ -143,7 +143,7 @@ pub unsafe fn receive(me: usize, fd: i32, socket: &Socket, message: &mut MsgHdr,
             match waiting::until_ready(me, fd, POLLIN, due) {
                 Woken::There => continue,
                 Woken::TimedOut => return WOULD_WAIT,
-                Woken::Interrupted { .. } => return failed(errno::EINTR),
+                Woken::Interrupted { restarts } => return crate::signals::interrupted(restarts),
             }
         }
         // Whoever has shut it down reads nothing.

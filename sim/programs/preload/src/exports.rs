@@ -6,15 +6,22 @@ use core::{
     mem::transmute,
 };
 
+#[expect(deprecated, reason = "released names")]
+pub use crate::former::{pthread_create, pthread_join};
 use crate::{
     abi::{self, Timespec, nr},
-    calls::answer,
-    libc,
+    gate, libc,
     libc::Original,
-    names, threads,
-    threads::Wait,
-    trap,
+    names,
+    raw::{self, Arguments},
 };
+
+/// # Safety
+/// Every pointer among `arguments` is valid and aligned for system call `number`.
+unsafe fn answer(number: usize, arguments: Arguments) -> isize {
+    // SAFETY: the caller guarantees what both need.
+    unsafe { gate::core().map_or_else(|| raw::call(number, arguments), |core| (core.call)(number, arguments)) }
+}
 
 macro_rules! calls {
     ($($name:ident($($argument:ident),*) = $number:ident;)*) => {
@@ -74,6 +81,7 @@ calls! {
     sendmsg(fd, message, flags) = SENDMSG;
     recvmsg(fd, message, flags) = RECVMSG;
     poll(fds, count, ms) = POLL;
+    epoll_ctl(fd, operation, watched, event) = EPOLL_CTL;
     epoll_wait(fd, events, count, ms) = EPOLL_WAIT;
     epoll_pwait(fd, events, count, ms, signals) = EPOLL_PWAIT;
     clock_gettime(clock, time) = CLOCK_GETTIME;
@@ -204,19 +212,26 @@ pub extern "C" fn arc4random() -> u32 {
     u32::from_le_bytes(bytes)
 }
 
-/// `pthread_sigmask`, which returns its error. The signal that brings system calls here is never kept away: the system
-/// would end the program.
+/// The numbers of C++'s `std::random_device`, which libstdc++ takes from the processor.
+#[cfg(preload)]
+#[unsafe(export_name = "_ZNSt13random_device9_M_getvalEv")]
+extern "C" fn random_device() -> u32 {
+    arc4random()
+}
+
+/// `pthread_sigmask`, which returns its error.
 ///
 /// # Safety
 /// `set` is null or points to a `sigset_t`, and `old` is null or points to a writable one.
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub unsafe extern "C" fn pthread_sigmask(how: usize, set: *const u64, old: usize) -> c_int {
-    const UNBLOCK: usize = 1;
-    const OURS: u64 = 1 << (abi::SIGSYS - 1);
+    const UNBLOCK: i32 = 1;
+    /// glibc cancels threads and changes users with these, and lets no program block them.
+    const OF_GLIBC: u64 = 0b11 << 31;
     // SAFETY: the caller guarantees a `sigset_t` or null at `set` and at `old`; only the first eight bytes are used.
     // The changed copy of `set` is a local that outlives the call.
     unsafe {
-        let set = set.as_ref().map(|set| if how == UNBLOCK { *set } else { *set & !OURS });
+        let set = set.as_ref().map(|set| if how as i32 == UNBLOCK { *set } else { *set & !OF_GLIBC });
         let set = set.as_ref().map_or(0, |set| core::ptr::from_ref(set) as usize);
         -(answer(nr::RT_SIGPROCMASK, [how, set, old, 8, 0, 0]) as c_int)
     }
@@ -230,68 +245,6 @@ pub unsafe extern "C" fn pthread_sigmask(how: usize, set: *const u64, old: usize
 pub unsafe extern "C" fn sigprocmask(how: usize, set: *const u64, old: usize) -> c_int {
     // SAFETY: the caller guarantees a `sigset_t` or null at `set`, and a writable one or null at `old`.
     libc::returned(-unsafe { pthread_sigmask(how, set, old) } as isize) as c_int
-}
-
-type Create = unsafe extern "C" fn(*mut usize, *const c_void, extern "C" fn(usize) -> usize, usize) -> c_int;
-
-/// `pthread_create`
-///
-/// # Safety
-/// `thread` points to a writable `pthread_t`, `attributes` is null or initialised, and `start` may be called with
-/// `argument` on another thread.
-#[cfg_attr(preload, unsafe(no_mangle))]
-pub unsafe extern "C" fn pthread_create(
-    thread: *mut usize,
-    attributes: *const c_void,
-    start: extern "C" fn(usize) -> usize,
-    argument: usize,
-) -> c_int {
-    static REAL: Original = Original::of(c"pthread_create");
-    // SAFETY: the next `pthread_create` is glibc's, which has the signature `Create`, and the caller guarantees
-    // `thread` and `attributes` for it. `*thread` is read only after glibc has written it, and before the new thread's
-    // first turn.
-    unsafe {
-        let create: Create = transmute(REAL.address());
-        if threads::me().is_none() {
-            return create(thread, attributes, start, argument);
-        }
-        let place = threads::create(start as usize, argument);
-        let result = create(thread, attributes, begin_thread, place);
-        if result == 0 {
-            threads::is_called(place, *thread);
-        } else {
-            threads::was_not_created(place);
-        }
-        result
-    }
-}
-
-extern "C" fn begin_thread(place: usize) -> usize {
-    let (start, argument) = threads::arrives(place);
-    trap::prepare_thread();
-    // SAFETY: `arrives` returns what `pthread_create` stored for this thread, which was a function of this type.
-    let start: extern "C" fn(usize) -> usize = unsafe { transmute(start) };
-    start(argument)
-}
-
-/// `pthread_join`
-///
-/// # Safety
-/// `thread` can be joined and no other thread joins it. `out` is null or points to a writable pointer.
-#[cfg_attr(preload, unsafe(no_mangle))]
-pub unsafe extern "C" fn pthread_join(thread: usize, out: *mut usize) -> c_int {
-    static REAL: Original = Original::of(c"pthread_join");
-    if let Some(me) = threads::me() {
-        while let Some(other) = threads::called(thread) {
-            threads::wait(me, Wait::End(other), None);
-        }
-    }
-    // SAFETY: the next `pthread_join` is glibc's, which has this signature. The caller guarantees that `thread` can be
-    // joined, and that `out` is null or writable.
-    unsafe {
-        let join: unsafe extern "C" fn(usize, *mut usize) -> c_int = transmute(REAL.address());
-        join(thread, out)
-    }
 }
 
 type Resolve = unsafe extern "C" fn(*const c_char, *const c_char, *const names::Found, *mut *mut names::Found) -> c_int;
@@ -312,8 +265,8 @@ pub unsafe extern "C" fn getaddrinfo(
     // SAFETY: the caller guarantees the two C strings, `hints` and `out`, which both branches use alike. The next
     // `getaddrinfo` is glibc's, which has the signature `Resolve`.
     unsafe {
-        match threads::me() {
-            Some(me) => names::resolve(me, name, service, hints, out),
+        match gate::core() {
+            Some(_) => names::resolve(0, name, service, hints, out),
             None => transmute::<*mut c_void, Resolve>(REAL.address())(name, service, hints, out),
         }
     }
@@ -329,7 +282,7 @@ pub unsafe extern "C" fn freeaddrinfo(found: *mut names::Found) {
     // SAFETY: the caller gives up a list from `getaddrinfo`. Whether we or glibc made it, each entry is one block from
     // `malloc` that begins with an `addrinfo`, so either branch can free it; the next `freeaddrinfo` is glibc's.
     unsafe {
-        if threads::me().is_some() {
+        if gate::core().is_some() {
             names::release(found);
         } else {
             transmute::<*mut c_void, unsafe extern "C" fn(*mut names::Found)>(REAL.address())(found);

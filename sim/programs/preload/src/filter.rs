@@ -2,7 +2,7 @@
 
 use crate::{
     abi::{
-        errno,
+        self, errno,
         nr::{self, Treatment},
     },
     raw,
@@ -36,8 +36,7 @@ const ERROR: u32 = 0x0005_0000;
 const NUMBER_AT: u32 = 0;
 const PROCESSOR_AT: u32 = 4;
 const PLACE_AT: u32 = 8;
-const FIRST_ARGUMENT_AT: u32 = 16;
-const CLONE_THREAD: u32 = 0x0001_0000;
+const FOURTH_ARGUMENT_AT: u32 = 40;
 
 /// Calls in the convention of a 32-bit processor have other numbers.
 const PROCESSOR: u32 = if cfg!(target_arch = "x86_64") { 0xc000_003e } else { 0xc000_00b7 };
@@ -77,6 +76,12 @@ fn steps(place: usize) -> impl Iterator<Item = Instruction> {
         step(EQUALS, 1, 0, PROCESSOR),
         step(RETURN, 0, 0, absent),
         step(LOAD, 0, 0, NUMBER_AT),
+        // A power cut has to know of files that are written through memory.
+        step(EQUALS, 0, 4, nr::MMAP as u32),
+        step(LOAD, 0, 0, FOURTH_ARGUMENT_AT),
+        step(HAS_BITS, 0, 1, abi::MAP_SHARED as u32),
+        step(RETURN, 0, 0, TRAP),
+        step(RETURN, 0, 0, ALLOW),
     ];
     let decided = (0..NUMBERS).filter_map(move |number| {
         let result = match nr::call(number)?.1 {
@@ -87,14 +92,7 @@ fn steps(place: usize) -> impl Iterator<Item = Instruction> {
         };
         Some([step(EQUALS, 0, 1, number as u32), step(RETURN, 0, 0, result)])
     });
-    let after = [
-        step(EQUALS, 0, 3, nr::CLONE as u32),
-        step(LOAD, 0, 0, FIRST_ARGUMENT_AT),
-        step(HAS_BITS, 0, 1, CLONE_THREAD),
-        step(RETURN, 0, 0, ALLOW),
-        step(RETURN, 0, 0, TRAP),
-    ];
-    before.into_iter().chain(decided.flatten()).chain(after)
+    before.into_iter().chain(decided.flatten()).chain([step(RETURN, 0, 0, TRAP)])
 }
 
 #[cfg(test)]
@@ -104,8 +102,12 @@ mod tests {
     const OURS: usize = 0x7f00_0000_1000;
 
     /// Runs the filter as the kernel does.
-    fn decision(number: usize, processor: u32, place: usize, first: u32) -> u32 {
-        let words = [number as u32, processor, place as u32, (place >> 32) as u32, first];
+    fn decision(number: usize, processor: u32, place: usize) -> u32 {
+        decision_with(number, processor, place, 0)
+    }
+
+    fn decision_with(number: usize, processor: u32, place: usize, fourth: u32) -> u32 {
+        let words = [number as u32, processor, place as u32, (place >> 32) as u32, 0, 0, 0, 0, 0, 0, fourth];
         let (steps, mut at, mut held): (Vec<_>, _, _) = (steps(OURS).take(NUMBERS).collect(), 0, 0);
         loop {
             let Instruction { code, if_true, if_false, value } = steps[at];
@@ -120,15 +122,14 @@ mod tests {
     }
 
     #[test]
-    fn only_harmless_calls_new_threads_and_our_own_calls_reach_the_kernel() {
+    fn only_harmless_calls_and_our_own_reach_the_kernel() {
         let elsewhere = OURS ^ 1 << 32;
         for number in (0..2 * NUMBERS).chain([0x4000_0000 | nr::LSEEK]) {
             let is_harmless = matches!(nr::call(number), Some((_, Treatment::Harmless)));
-            assert_eq!(decision(number, PROCESSOR, elsewhere, 0) == ALLOW, is_harmless, "{number}");
-            assert_eq!(decision(number, PROCESSOR, OURS, 0), ALLOW);
-            assert_ne!(decision(number, 0x4000_0003, elsewhere, 0), ALLOW);
+            assert_eq!(decision(number, PROCESSOR, elsewhere) == ALLOW, is_harmless, "{number}");
+            assert_eq!(decision(number, PROCESSOR, OURS), ALLOW);
+            assert_ne!(decision(number, 0x4000_0003, elsewhere), ALLOW);
         }
-        assert_eq!(decision(nr::CLONE, PROCESSOR, elsewhere, CLONE_THREAD), ALLOW);
-        assert_eq!(decision(nr::UNSHARE, PROCESSOR, elsewhere, CLONE_THREAD), TRAP);
+        assert_eq!(decision_with(nr::MMAP, PROCESSOR, elsewhere, abi::MAP_SHARED as u32), TRAP);
     }
 }

@@ -1,6 +1,6 @@
 //! The library that Dacapo loads into simulated programs.
 //!
-//! A program that it is loaded into keeps its code, its threads and its memory. Its system calls are answered here:
+//! A program keeps its code and its memory. Its system calls are answered here:
 //! waiting gives the turn to another thread, time is the run's, and what goes to another host goes to the supervisor of
 //! the run, which is another process. Files are real ones, in a folder of the host.
 //!
@@ -12,21 +12,21 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | [`shared_page`] | what a process shares with its supervisor |
-//! | [`threads`] | one thread at a time, and who is next |
-//! | [`time`], [`timers`] | clocks, sleeps, words of memory that are waited for |
+//! | [`shared_page`], [`life`] | what the processes of a host share with each other and with the supervisor |
+//! | [`threads`], `spin` | one thread at a time, and who is next |
+//! | [`time`], [`timers`], `vdso` | clocks, sleeps, words of memory that are waited for |
 //! | [`signals`] | who gets a signal, and when |
-//! | [`waiting`] | reading, writing, polling |
+//! | [`waiting`], `descriptors` | reading, writing, polling; closing and handing on |
 //! | [`sockets`], [`datagrams`], [`names`] | TCP, UDP, and names of hosts |
 //! | [`files`] | files and random numbers |
-//! | [`process`] | what a process is told, and how it ends |
+//! | [`process`], `family`, `ipc` | what a process is told; `fork`, `exec`, `wait` and users; System V |
 //! | [`scheduling`] | priorities and limits |
 //! | [`commands`], [`interfaces`] | `ioctl`, `fcntl` and `prctl` |
-//! | [`calls`] | which of them answers a system call |
-//! | [`filter`] | which calls the kernel gets, by the table in [`abi::nr`] |
+//! | [`calls`], `audit` | which of them answers a system call; a hash of all calls |
+//! | [`filter`], `gate`, `patch` | which calls the kernel gets, by the table in [`abi::nr`]; what is done without a filter |
 //! | [`exports`], [`trap`] | the two ways on which calls come here |
-//! | [`begin`] | where it all begins |
-//! | [`raw`], [`libc`], [`abi`] | the system itself |
+//! | [`begin`], `loader`, `image` | where it all begins, and how a program is loaded |
+//! | [`raw`], [`libc`], [`abi`], `processor` | the system itself |
 
 #![doc(hidden)]
 #![cfg_attr(not(test), no_std)]
@@ -41,6 +41,8 @@ pub mod abi;
 #[cfg(target_os = "linux")]
 pub mod addresses;
 #[cfg(target_os = "linux")]
+mod audit;
+#[cfg(target_os = "linux")]
 pub mod begin;
 #[cfg(target_os = "linux")]
 pub mod calls;
@@ -49,19 +51,41 @@ pub mod commands;
 #[cfg(target_os = "linux")]
 pub mod datagrams;
 #[cfg(target_os = "linux")]
+mod descriptors;
+#[cfg(target_os = "linux")]
 pub mod exports;
+#[cfg(target_os = "linux")]
+mod family;
 #[cfg(target_os = "linux")]
 pub mod files;
 #[cfg(target_os = "linux")]
 pub mod filter;
 #[cfg(target_os = "linux")]
+mod former;
+#[cfg(target_os = "linux")]
+mod gate;
+#[cfg(target_os = "linux")]
+mod held;
+#[cfg(target_os = "linux")]
+mod image;
+#[cfg(target_os = "linux")]
 pub mod interfaces;
+#[cfg(target_os = "linux")]
+mod ipc;
 #[cfg(target_os = "linux")]
 pub mod libc;
 #[cfg(target_os = "linux")]
+pub mod life;
+#[cfg(target_os = "linux")]
+mod loader;
+#[cfg(target_os = "linux")]
 pub mod names;
 #[cfg(target_os = "linux")]
+mod patch;
+#[cfg(target_os = "linux")]
 pub mod process;
+#[cfg(target_os = "linux")]
+mod processor;
 #[cfg(target_os = "linux")]
 pub mod raw;
 #[cfg(target_os = "linux")]
@@ -73,6 +97,8 @@ pub mod signals;
 #[cfg(target_os = "linux")]
 pub mod sockets;
 #[cfg(target_os = "linux")]
+mod spin;
+#[cfg(target_os = "linux")]
 pub mod threads;
 #[cfg(target_os = "linux")]
 pub mod time;
@@ -80,6 +106,8 @@ pub mod time;
 pub mod timers;
 #[cfg(target_os = "linux")]
 pub mod trap;
+#[cfg(target_os = "linux")]
+mod vdso;
 #[cfg(target_os = "linux")]
 pub mod waiting;
 

@@ -1,4 +1,5 @@
-//! The few functions of the system's C library that this library calls, and the originals of those that it replaces.
+//! The few functions of the system's C library that this library calls, and the originals of those that it replaces. A
+//! core that the kernel has executed has none of them.
 
 use core::{
     ffi::{CStr, c_char, c_int, c_void},
@@ -6,40 +7,21 @@ use core::{
     sync::atomic::{AtomicPtr, Ordering::Relaxed},
 };
 
-/// How often the threads library calls destructors of places that are set again.
-pub const DESTRUCTOR_ROUNDS: u32 = 4;
+#[expect(deprecated, reason = "released names")]
+pub use crate::former::{DESTRUCTOR_ROUNDS, new_key, set_specific, specific};
 
 #[link(name = "c")]
 unsafe extern "C" {
-    fn pthread_key_create(key: *mut u32, destructor: extern "C" fn(usize)) -> c_int;
-    fn pthread_getspecific(key: u32) -> usize;
-    fn pthread_setspecific(key: u32, value: usize) -> c_int;
+    safe fn getauxval(kind: usize) -> usize;
     fn dlsym(handle: *mut c_void, name: *const c_char) -> *mut c_void;
     fn __errno_location() -> *mut c_int;
     fn malloc(size: usize) -> *mut c_void;
     fn free(memory: *mut c_void);
 }
 
-/// A key under which each thread keeps a number. The destructor gets it at the thread's end, unless it is 0.
-pub fn new_key(destructor: extern "C" fn(usize)) -> u32 {
-    let mut key = 0;
-    // SAFETY: glibc writes one `pthread_key_t`, a `u32`, to the local `key`. The destructor is a function of the right
-    // type, which takes the value as a number.
-    unsafe { pthread_key_create(&raw mut key, destructor) };
-    key
-}
-
-/// This thread's number; 0 if it has none.
-pub fn specific(key: u32) -> usize {
-    // SAFETY: `threads` passes only the key that it got from `new_key`. The value is never used as a pointer.
-    unsafe { pthread_getspecific(key) }
-}
-
-/// Sets this thread's number.
-pub fn set_specific(key: u32, value: usize) {
-    // SAFETY: `threads` passes only the key that it got from `new_key`. glibc stores the value and does not dereference
-    // it.
-    unsafe { pthread_setspecific(key, value) };
+/// What the kernel has told this program.
+pub(crate) fn fact(kind: usize) -> usize {
+    getauxval(kind)
 }
 
 /// Sets the error number of this thread, and returns what a failed call returns.

@@ -2,15 +2,16 @@
 
 use core::{
     ffi::{CStr, c_char, c_int},
-    sync::atomic::{AtomicU32, Ordering::Relaxed},
+    sync::atomic::Ordering::Relaxed,
 };
 
 use crate::{
     abi::{self, SockAddrIn, SockAddrIn6},
-    addresses, libc, raw,
+    addresses, gate, libc,
+    life::life,
+    process, raw,
     shared_page::{LONG, Name, SHORT, SharedPage},
-    threads,
-    threads::Wait,
+    threads::{self, turns},
 };
 
 /// The name of the host at an address.
@@ -48,15 +49,19 @@ pub fn write(fd: i32) {
     }
 }
 
-/// The addresses of a name, each a whole number of entries.
-fn look_up(page: &SharedPage, wanted: &[u8], found: &mut [u32]) -> usize {
-    if wanted.eq_ignore_ascii_case(b"localhost") {
-        found[0] = 0x7f00_0001;
-        return 1;
-    }
-    if let Some(address) = numeric(wanted) {
+/// Fills in the addresses of a name; how many it has.
+pub(crate) fn look_up(wanted: &[u8], found: &mut [u32]) -> Result<usize, c_int> {
+    let page = &life().page;
+    if let Some(address) = numeric(wanted).or(wanted.eq_ignore_ascii_case(b"localhost").then_some(addresses::LOOPBACK))
+    {
         found[0] = address;
-        return 1;
+        return Ok(1);
+    }
+    if let delay_ns @ 1.. = page.lookup_ns.load(Relaxed) {
+        turns::delay(threads::running_place(), delay_ns);
+    }
+    if page.lookup_fails.load(Relaxed) != 0 {
+        return Err(EAI_AGAIN);
     }
     let known = page.names.iter().take_while(|name| name.address.load(Relaxed) != 0);
     let same = known.filter(|name| letters(name).eq(wanted.iter().map(u8::to_ascii_lowercase)));
@@ -65,15 +70,15 @@ fn look_up(page: &SharedPage, wanted: &[u8], found: &mut [u32]) -> usize {
         *place = name.address.load(Relaxed);
         count += 1;
     }
+    if count == 0 {
+        process::say(&[b"unknown host ", wanted]);
+        return Err(EAI_NONAME);
+    }
     // Most programs take the first: it is another one each time.
-    let nth = LOOKED_UP.fetch_add(1, Relaxed);
-    let first = threads::draw(page.seed.load(Relaxed), 2, u64::from(nth)) as usize;
-    found[..count].rotate_left(first % count.max(1));
-    count
+    let first = threads::draw(page.seed.load(Relaxed), 2, life().counters.looked_up.change(|count| count + 1)) as usize;
+    found[..count].rotate_left(first % count);
+    Ok(count)
 }
-
-/// Names that this process has looked up.
-static LOOKED_UP: AtomicU32 = AtomicU32::new(0);
 
 fn numeric(text: &[u8]) -> Option<u32> {
     match text {
@@ -117,13 +122,13 @@ const AI_PASSIVE: c_int = 1;
 /// `name` and `service` are null or C strings, and `out` points to a writable pointer. `hints` is null or points to an
 /// `addrinfo`; all stay unchanged until this returns.
 pub unsafe fn resolve(
-    me: usize,
+    _: usize,
     name: *const c_char,
     service: *const c_char,
     hints: *const Found,
     out: *mut *mut Found,
 ) -> c_int {
-    let Some(page) = threads::shared_page() else { return EAI_AGAIN };
+    let Some(core) = gate::core() else { return EAI_AGAIN };
     // SAFETY: the caller guarantees C strings at `name` and `service`, and an `addrinfo` at `hints`, wherever they are
     // not null. The reference to `hints` is not fully covered: a `Found` is longer than an `addrinfo`, though only the
     // fields of that are read.
@@ -142,18 +147,9 @@ pub unsafe fn resolve(
     };
     let (mut addresses, mut count) = ([0_u32; 32], 1);
     if let Some(name) = name {
-        let is_looked_up = numeric(name).is_none() && name != b"localhost";
-        let delay_ns = page.lookup_ns.load(Relaxed);
-        if is_looked_up && delay_ns > 0 {
-            threads::wait(me, Wait::Time, Some(threads::now_ns() + delay_ns));
-        }
-        if is_looked_up && page.lookup_fails.load(Relaxed) != 0 {
-            return EAI_AGAIN;
-        }
-        count = look_up(page, name, &mut addresses);
-        if count == 0 {
-            crate::process::say(&[b"unknown host ", name]);
-            return EAI_NONAME;
+        match (core.look_up)(name, &mut addresses) {
+            Ok(found) => count = found,
+            Err(error) => return error,
         }
     } else if hints.is_none_or(|hints| hints.flags & AI_PASSIVE == 0) {
         addresses[0] = 0x7f00_0001;

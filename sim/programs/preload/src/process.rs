@@ -2,13 +2,10 @@
 
 use crate::{
     abi::{self, errno, nr},
+    family::ends,
     raw::{self, Arguments, failed},
-    shared_page::{ABORTED, ENDED},
     signals, threads, time,
 };
-
-/// The number that every simulated process has.
-const PROCESS: usize = 1;
 
 /// The file descriptor to which a process tells what the trace is to have, beside what it writes.
 pub const SAID_FD: i32 = 1_002;
@@ -16,63 +13,76 @@ pub const SAID_FD: i32 = 1_002;
 /// The file descriptor of this library's own file, for programs that it is to be loaded into.
 pub const LIBRARY_FD: i32 = 1_003;
 
-/// Says something for the trace: a line that begins with a byte that no text has.
-pub fn say(words: &[&[u8]]) {
-    let mut line = [0_u8; 512];
-    let mut length = 0;
-    let parts = [&b"\x1e"[..]].into_iter().chain(words.iter().copied()).chain([&b"\n"[..]]);
-    for byte in parts.flatten() {
-        if length < line.len() {
-            line[length] = *byte;
-            length += 1;
+/// A line for the supervisor, which begins with a byte that no text has. What is too long is cut.
+pub(crate) struct Line {
+    bytes: [u8; 1_024],
+    length: usize,
+}
+
+impl Line {
+    pub(crate) const fn new() -> Self {
+        Self { bytes: [0x1e; 1_024], length: 1 }
+    }
+
+    pub(crate) fn extend(&mut self, bytes: impl Iterator<Item = u8>) {
+        for (to, byte) in self.bytes[self.length..1_023].iter_mut().zip(bytes) {
+            *to = if byte == b'\n' { b' ' } else { byte };
+            self.length += 1;
         }
     }
-    line[length - 1] = b'\n';
+
+    /// The run goes on as it would without this line.
+    pub(crate) fn say_quietly(mut self) {
+        self.bytes[self.length] = b'\n';
+        raw::write(SAID_FD, &self.bytes[..=self.length]);
+    }
+}
+
+impl core::fmt::Write for Line {
+    fn write_str(&mut self, text: &str) -> core::fmt::Result {
+        self.extend(text.bytes());
+        Ok(())
+    }
+}
+
+/// Says something for the trace.
+pub fn say(words: &[&[u8]]) {
+    let mut line = Line::new();
+    line.extend(words.iter().copied().flatten().copied());
     threads::is_active();
-    raw::write(SAID_FD, &line[..length]);
+    line.say_quietly();
 }
 
 /// `exit_group`
 pub fn exit(code: i32) -> ! {
-    threads::end(ENDED | (code as u32 & 0xff));
-    raw::exit(code)
+    ends::end((code & 0xff) << 8)
 }
 
 /// `kill`, `tgkill`
 ///
 /// # Safety
-/// `number` is `kill` or `tgkill`. No argument is a pointer, but the signal may run a handler of the program, or end
-/// the process, before this returns.
-pub unsafe fn kill(me: usize, number: usize, mut arguments: Arguments) -> isize {
-    let own = threads::process() as usize;
-    if !matches!(arguments[0], PROCESS | 0) && arguments[0] != own {
-        return failed(errno::ESRCH);
-    }
-    arguments[0] = own;
-    let signal = arguments[if number == nr::KILL { 1 } else { 2 }] as i32;
-    if matches!(signal, abi::SIGABRT | abi::SIGKILL) {
-        threads::end(ABORTED | signal as u32);
-        // SAFETY: `kill` takes no pointer, and `own` is this process's real id, so no other process gets the signal.
-        return unsafe { raw::call(nr::KILL, [own, signal as usize, 0, 0, 0, 0]) };
-    }
-    if !(1..=64).contains(&signal) {
-        return if signal == 0 { 0 } else { failed(errno::EINVAL) };
-    }
-    if number == nr::KILL {
-        threads::interrupt(Some(me), signal);
-        return 0;
-    }
-    match threads::known_as(arguments[1] as u64) {
-        Some(thread) if thread == me => drop(signals::take(signal, threads::system_number(me))),
-        Some(thread) => threads::interrupts(thread, signal),
-        None => return failed(errno::ESRCH),
-    }
-    0
+/// No argument is a pointer, but the signal may end the process before this returns.
+pub unsafe fn kill(_: usize, number: usize, arguments: Arguments) -> isize {
+    let [process, second, third, ..] = arguments.map(|argument| argument as i32);
+    if number == nr::KILL { signals::kill(process, second) } else { signals::kill_thread(Some(process), second, third) }
 }
 
-/// `getpid`
+/// The number of a life's first process.
 pub const fn number() -> isize {
-    PROCESS as isize
+    1
+}
+
+/// `times`
+///
+/// # Safety
+/// `out` is null or points to a writable `struct tms`.
+pub(crate) unsafe fn times(me: usize, out: usize) -> isize {
+    let ticks = |clock| time::read(me, clock).ns() / 10_000_000;
+    if out != 0 {
+        // SAFETY: the caller guarantees these four numbers.
+        unsafe { (out as *mut [i64; 4]).write_unaligned([ticks(abi::CLOCK_PROCESS_CPUTIME_ID), 0, 0, 0]) };
+    }
+    ticks(abi::CLOCK_MONOTONIC) as isize
 }
 
 /// `sched_getaffinity`: two processors, on every machine.

@@ -1,51 +1,26 @@
-//! Real system calls, made from one single instruction: the filter of `trap` lets calls from there pass, and catches
-//! the same calls from everywhere else.
+//! Real system calls, made from one single instruction: the filter lets calls from there pass, and catches the same calls
+//! from everywhere else.
 
-use core::{arch::global_asm, ptr::null_mut, sync::atomic::AtomicU32};
+use core::{ptr::null_mut, sync::atomic::AtomicU32};
 
-use crate::abi::{self, IoVec, MsgHdr, PollFd, Timespec, errno, nr};
+use crate::{
+    abi::{self, IoVec, MsgHdr, PollFd, Timespec, errno, nr},
+    held::Held,
+    processor,
+};
 
-#[cfg(target_arch = "x86_64")]
-global_asm!(
-    ".hidden dacapo_system_call",
-    ".globl dacapo_system_call",
-    ".hidden dacapo_after_system_call",
-    ".globl dacapo_after_system_call",
-    "dacapo_system_call:",
-    "mov rax, rdi",
-    "mov rdi, rsi",
-    "mov rsi, rdx",
-    "mov rdx, rcx",
-    "mov r10, r8",
-    "mov r8, r9",
-    "mov r9, [rsp + 8]",
-    "syscall",
-    "dacapo_after_system_call:",
-    "ret",
-);
+/// The copy of [`processor::system_call`] in the gate, once there is one.
+static ROUTINE: Held<usize> = Held::new(0);
 
-#[cfg(target_arch = "aarch64")]
-global_asm!(
-    ".hidden dacapo_system_call",
-    ".globl dacapo_system_call",
-    ".hidden dacapo_after_system_call",
-    ".globl dacapo_after_system_call",
-    "dacapo_system_call:",
-    "mov x8, x0",
-    "mov x0, x1",
-    "mov x1, x2",
-    "mov x2, x3",
-    "mov x3, x4",
-    "mov x4, x5",
-    "mov x5, x6",
-    "svc #0",
-    "dacapo_after_system_call:",
-    "ret",
-);
+pub(crate) fn use_routine(routine: usize) {
+    ROUTINE.set(routine);
+}
 
-unsafe extern "C" {
-    fn dacapo_system_call(number: usize, a: usize, b: usize, c: usize, d: usize, e: usize, f: usize) -> isize;
-    static dacapo_after_system_call: u8;
+pub(crate) fn routine() -> usize {
+    match ROUTINE.get() {
+        0 => processor::system_call as *const () as usize,
+        routine => routine,
+    }
 }
 
 /// The arguments of a system call.
@@ -53,7 +28,7 @@ pub type Arguments = [usize; 6];
 
 /// Where the processor is when a call of ours is in the kernel.
 pub fn place() -> usize {
-    &raw const dacapo_after_system_call as usize
+    routine() + processor::CALL.len()
 }
 
 /// Makes a system call: its result, or an error number below zero.
@@ -61,12 +36,15 @@ pub fn place() -> usize {
 /// # Safety
 /// Every pointer among `arguments` is valid for what the kernel reads or writes through it in call `number`. The call
 /// does not unmap memory or close a file descriptor that is still in use.
-#[expect(clippy::many_single_char_names, reason = "arguments of calls have no other names")]
 pub unsafe fn call(number: usize, arguments: Arguments) -> isize {
-    let [a, b, c, d, e, f] = arguments;
-    // SAFETY: the assembly above keeps the C calling convention and only makes the system call, whose pointers and
-    // effects the caller guarantees.
-    unsafe { dacapo_system_call(number, a, b, c, d, e, f) }
+    loop {
+        // SAFETY: the routine only makes the system call, whose pointers and effects the caller guarantees.
+        let result = unsafe { processor::call_through(routine(), number, arguments) };
+        // A simulated process has no real signals but the library's, of which it must see nothing.
+        if result != failed(errno::EINTR) || ROUTINE.get() == 0 {
+            return result;
+        }
+    }
 }
 
 /// A call that takes numbers only, or that this module has checked.
@@ -96,6 +74,35 @@ pub fn poll(fds: &mut [PollFd]) -> isize {
 /// The flags of an open file.
 pub fn flags(fd: i32) -> isize {
     checked(nr::FCNTL, [fd as usize, abi::F_GETFL as usize, 0, 0, 0, 0])
+}
+
+/// Whether a file descriptor is closed by `exec`.
+pub(crate) fn closes_at_exec(fd: i32) -> bool {
+    checked(nr::FCNTL, [fd as usize, 1, 0, 0, 0, 0]) == 1
+}
+
+/// From now on it is.
+pub(crate) fn close_at_exec(fd: i32) {
+    checked(nr::FCNTL, [fd as usize, 2, 1, 0, 0, 0]);
+}
+
+pub(crate) fn set_flags(fd: i32, flags: i32) {
+    checked(nr::FCNTL, [fd as usize, abi::F_SETFL as usize, flags as usize, 0, 0, 0]);
+}
+
+/// A new counter of events.
+pub(crate) fn counter(flags: i32) -> isize {
+    checked(nr::EVENTFD2, [0, flags as usize, 0, 0, 0, 0])
+}
+
+/// The top of a new stack, below which nothing can be touched.
+pub(crate) fn stack(bytes: usize) -> Option<usize> {
+    /// The largest page of any system.
+    const GUARD: usize = 64 << 10;
+    let memory = crate::files::system::memory(GUARD + bytes)?.as_mut_ptr_range();
+    // SAFETY: the memory is new, and the reference to it has ended.
+    unsafe { call(nr::MPROTECT, [memory.start as usize, GUARD, 0, 0, 0, 0]) };
+    Some(memory.end as usize)
 }
 
 /// Closes.

@@ -13,13 +13,13 @@ static NICE: AtomicI32 = AtomicI32::new(0);
 
 /// Whether a number means this process, or a thread of it.
 fn is_own(id: usize) -> bool {
-    id as i32 <= 1 || threads::known_as(u64::from(id as u32)).is_some()
+    id as i32 <= 0 || id as i32 == crate::life::own().number.get() || threads::known_as(u64::from(id as u32)).is_some()
 }
 
 /// `setpriority`
 pub fn set_priority([_, id, nice, ..]: Arguments) -> isize {
     if !is_own(id) {
-        return failed(errno::ESRCH);
+        return if crate::life::life().member(id as i32).is_some() { 0 } else { failed(errno::ESRCH) };
     }
     NICE.store((nice as i32).clamp(-20, 19), Relaxed);
     0

@@ -22,7 +22,7 @@ pub const NAMES_MAX: usize = 256;
 /// The longest name of a host.
 pub const NAME_BYTES_MAX: usize = 55;
 
-/// The room for the path of a working directory.
+/// The longest path of a working directory, with its zero.
 pub const DIRECTORY_BYTES_MAX: usize = 1_024;
 
 /// File descriptors, and sockets at once, that a process can have.
@@ -47,7 +47,8 @@ pub struct Name {
 pub struct SharedPage {
     /// [`LAYOUT`].
     pub layout: AtomicU32,
-    /// 1 if the process may run.
+    /// Not used.
+    #[deprecated(note = "each process has a word of its own")]
     pub go: AtomicU32,
     /// 1 if it rests.
     pub rests: AtomicU32,
@@ -89,8 +90,6 @@ pub struct SharedPage {
     pub root_length: AtomicU32,
     /// The folder. Its machine's processes share [`Disk`](crate::files::machine::Disk) beside it.
     pub root: [AtomicU8; 512],
-    /// The directory in which the process starts, up to the first zero; empty: the root.
-    pub directory: [AtomicU8; DIRECTORY_BYTES_MAX],
     /// All hosts by name.
     pub names: [Name; NAMES_MAX],
     /// By the number of a socket, from the beginning again at the end: what became of its connection ([`CONNECTED`], or
@@ -115,7 +114,7 @@ pub enum Tell {
     Listen = 2,
     /// It calls `port` of `address`, from `local`.
     Connect = 3,
-    /// It is closed.
+    /// The last process that had it has closed it.
     Close = 4,
     /// A socket for datagrams was made; its other end comes with this.
     Datagrams = 5,

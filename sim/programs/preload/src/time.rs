@@ -4,16 +4,18 @@ use core::sync::atomic::{AtomicU32, Ordering::Relaxed, Ordering::SeqCst};
 
 use crate::{
     abi::{self, Timespec, errno},
+    life::life,
     raw::{Arguments, failed},
     shared_page::{ORIGIN_NS, SharedPage},
-    threads::{self, Wait, Woken},
+    signals,
+    threads::{self, Wait, Woken, turns},
 };
 
 /// How far the host's clocks are ahead of the run's time.
 fn ahead_ns(page: &SharedPage, now_ns: u64) -> i64 {
     let since = now_ns.saturating_sub(page.clock_since_ns.load(Relaxed));
     let drift = i128::from(since) * i128::from(page.clock_drift_ppb.load(Relaxed)) / 1_000_000_000;
-    page.clock_ahead_ns.load(Relaxed) + drift as i64
+    page.clock_ahead_ns.load(Relaxed) + life().skew_ns.get() + drift as i64
 }
 
 /// What a clock of the host shows.
@@ -32,12 +34,19 @@ pub fn shows(clock: i32, now_ns: u64) -> i64 {
 /// The run's time at which a clock of the host will show this.
 pub fn time_of(clock: i32, shown_ns: i64) -> u64 {
     let now = threads::now_ns();
-    (now as i64 + (shown_ns - shows(clock, now))).max(now as i64) as u64
+    now + shown_ns.saturating_sub(shows(clock, now)).max(0) as u64
 }
 
 /// What a clock shows, to a program that asks.
 pub fn read(me: usize, clock: i32) -> Timespec {
     Timespec::of_ns(shows(clock, threads::clock_ns(me)))
+}
+
+/// The processor's counter, at a tick a nanosecond. It never shows the same twice: programs measure it against itself.
+pub(crate) fn counter(me: usize) -> u64 {
+    let ticks = (read(me, abi::CLOCK_MONOTONIC).ns() as u64).max(life().counters.ticks.get() + 1);
+    life().counters.ticks.set(ticks);
+    ticks
 }
 
 /// The run's time after a while that a program names.
@@ -83,7 +92,7 @@ pub unsafe fn sleep_until(me: usize, clock: i32, flags: i32, time: Timespec, res
 /// The locks of the C library and of Rust's have this value while others wait for them.
 const CONTENDED: usize = 2;
 
-/// `futex`, among the threads of this process.
+/// `futex`
 ///
 /// # Safety
 /// For the operations that wait or requeue, `word` points to an aligned `u32` that is changed only atomically. For
@@ -92,7 +101,7 @@ pub unsafe fn futex(me: usize, [word, operation, value, time, other, bits]: Argu
     let operation = operation as i32;
     let command = operation & !(abi::FUTEX_PRIVATE_FLAG | abi::FUTEX_CLOCK_REALTIME);
     let has_bits = matches!(command, abi::FUTEX_WAIT_BITSET | abi::FUTEX_WAKE_BITSET);
-    let compared = bits as u32;
+    let (compared, is_shared, value) = (bits as u32, operation & abi::FUTEX_PRIVATE_FLAG == 0, value as u32 as usize);
     let bits = if has_bits { compared } else { u32::MAX };
     match command {
         abi::FUTEX_WAIT | abi::FUTEX_WAIT_BITSET => {
@@ -112,13 +121,22 @@ pub unsafe fn futex(me: usize, [word, operation, value, time, other, bits]: Argu
                 let is_wall = operation & abi::FUTEX_CLOCK_REALTIME != 0;
                 time_of(if is_wall { abi::CLOCK_REALTIME } else { abi::CLOCK_MONOTONIC }, time.ns())
             });
-            match threads::wait(me, Wait::Futex(word, bits, value == CONTENDED), due) {
+            let woken = if is_shared {
+                turns::wait_shared(me, word, bits, due)
+            } else {
+                threads::wait(me, Wait::Futex(word, bits, value == CONTENDED), due)
+            };
+            match woken {
                 Woken::There => 0,
-                Woken::Interrupted { .. } => failed(errno::EINTR),
+                Woken::Interrupted { restarts } => signals::interrupted(restarts && due.is_none()),
                 Woken::TimedOut => failed(errno::ETIMEDOUT),
             }
         }
-        abi::FUTEX_WAKE | abi::FUTEX_WAKE_BITSET => threads::wake(word, bits, value) as isize,
+        abi::FUTEX_WAKE | abi::FUTEX_WAKE_BITSET => {
+            let woken = threads::wake(word, bits, value);
+            let elsewhere = if is_shared && woken < value { turns::wake_elsewhere(word) } else { 0 };
+            (woken + elsewhere).min(value) as isize
+        }
         abi::FUTEX_REQUEUE | abi::FUTEX_CMP_REQUEUE => {
             // SAFETY: this operation requeues, so the caller guarantees an aligned `u32` at `word` that is changed only
             // atomically. `other` and `time` are used as numbers only.

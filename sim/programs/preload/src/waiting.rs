@@ -4,10 +4,11 @@ use core::sync::atomic::{AtomicU8, AtomicU32, Ordering::Relaxed};
 
 use crate::{
     abi::{self, IoVec, MMsgHdr, MsgHdr, POLLIN, POLLOUT, PollFd, Timespec, nr},
-    datagrams,
+    datagrams, descriptors,
+    life::life,
     raw::{self, Arguments, WOULD_WAIT},
     shared_page::FDS_MAX,
-    sockets, threads,
+    signals, sockets, threads,
     threads::{Wait, Woken},
     time,
 };
@@ -20,8 +21,9 @@ enum Kind {
     /// It never waits.
     File,
     Socket,
-    /// A pipe, a counter of events, a terminal.
+    /// A counter of events, a device.
     Other,
+    Pipe,
 }
 
 /// By file descriptor; unknown after it was opened.
@@ -55,18 +57,15 @@ fn kind(fd: i32) -> Kind {
         Some(1) => return Kind::File,
         Some(2) => return Kind::Socket,
         Some(3) => return Kind::Other,
+        Some(4) => return Kind::Pipe,
         _ => {}
     }
-    let mut status = [0_u32; 64];
-    // SAFETY: `fstat` writes at most 144 bytes, and the local `status` has 256.
-    if unsafe { raw::call(nr::FSTAT, [fd as usize, status.as_mut_ptr() as usize, 0, 0, 0, 0]) } < 0 {
-        return Kind::File;
-    }
-    let mode = status[if cfg!(target_arch = "x86_64") { 6 } else { 4 }];
-    let kind = match mode & 0o170_000 {
-        0o140_000 => Kind::Socket,
-        // Pipes and character devices; what has no type is a counter of events.
-        0o010_000 | 0o020_000 | 0 => Kind::Other,
+    let Ok(status) = crate::files::system::status_of(fd) else { return Kind::File };
+    let kind = match status.mode() & abi::S_IFMT {
+        abi::S_IFSOCK => Kind::Socket,
+        abi::S_IFIFO => Kind::Pipe,
+        // What has no type is a counter of events.
+        abi::S_IFCHR | 0 => Kind::Other,
         _ => Kind::File,
     };
     if let Some(known) = known {
@@ -75,26 +74,24 @@ fn kind(fd: i32) -> Kind {
     kind
 }
 
-/// By file descriptor: 0 until it is asked, 1 if calls wait, 2 if they do not.
-static FLAGS: [AtomicU8; FDS_MAX] = [const { AtomicU8::new(0) }; FDS_MAX];
+/// By file descriptor: 0 until it is asked. Then the life's count of changes, plus one, and a bit for whether calls wait.
+static FLAGS: [AtomicU32; FDS_MAX] = [const { AtomicU32::new(0) }; FDS_MAX];
 
-/// The flags of a file have changed, and with them those of all its descriptors.
+/// The flags of a file have changed, and with them those of all its descriptors, in all processes.
 pub fn forget_flags() {
-    for flags in &FLAGS {
-        flags.store(0, Relaxed);
-    }
+    life().counters.flag_changes.change(|changes| (changes + 1) % (u32::MAX >> 1));
 }
 
 /// Whether calls wait for this file descriptor.
 pub fn blocks(fd: i32) -> bool {
-    let known = FLAGS.get(fd as usize);
-    if let Some(known) = known.map(|known| known.load(Relaxed)).filter(|known| *known > 0) {
-        return known == 1;
+    let (known, changes) = (FLAGS.get(fd as usize), life().counters.flag_changes.get() + 1);
+    if let Some(known) = known.map(|known| known.load(Relaxed)).filter(|known| known >> 1 == changes) {
+        return known & 1 == 1;
     }
     let flags = raw::flags(fd);
     let blocks = flags >= 0 && flags as i32 & abi::NONBLOCK == 0;
-    if let Some(known) = known {
-        known.store(if blocks { 1 } else { 2 }, Relaxed);
+    if let Some(known) = known.filter(|_| flags >= 0) {
+        known.store(changes << 1 | u32::from(blocks), Relaxed);
     }
     blocks
 }
@@ -106,8 +103,9 @@ pub fn until_ready(me: usize, fd: i32, events: i16, due_ns: Option<u64>) -> Woke
         if due_ns.is_some_and(|due| due <= threads::now_ns()) {
             return Woken::TimedOut;
         }
-        if let interrupted @ Woken::Interrupted { restarts: false } = threads::wait(me, Wait::Files(&mut fds), due_ns) {
-            return interrupted;
+        if let Woken::Interrupted { restarts } = threads::wait(me, Wait::Files(&mut fds), due_ns) {
+            // As in Linux, a call with a time-out is never repeated.
+            return Woken::Interrupted { restarts: restarts && due_ns.is_none() };
         }
     }
     Woken::There
@@ -120,8 +118,9 @@ fn repeated(me: usize, fd: i32, events: i16, waits: bool, mut call: impl FnMut()
         let result = call();
         if result != WOULD_WAIT {
             let result = sockets::ended(fd, result, events);
-            if events == POLLOUT && result > 0 {
-                threads::touch();
+            // At the other end of a local socket there is now something to read, or room to write.
+            if result >= 0 && sockets::socket(fd).is_none() {
+                threads::touch_all();
             }
             return result;
         }
@@ -132,7 +131,7 @@ fn repeated(me: usize, fd: i32, events: i16, waits: bool, mut call: impl FnMut()
         match until_ready(me, fd, events, due) {
             Woken::There => {}
             Woken::TimedOut => return WOULD_WAIT,
-            Woken::Interrupted { .. } => return INTERRUPTED,
+            Woken::Interrupted { restarts } => return signals::interrupted(restarts),
         }
     }
 }
@@ -159,17 +158,55 @@ pub unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> isize 
             // `part` with the caller's buffer, and `events` has the direction of the call.
             unsafe { send_or_receive(me, fd, events, &mut message, 0) }
         }
-        Kind::Other => {
-            if blocks(fd) && until_ready(me, fd, events, None) != Woken::There {
-                return INTERRUPTED;
-            }
-            // SAFETY: the kernel gets the call unchanged, and the caller keeps its buffers valid during the wait above.
-            let result = unsafe { raw::call(number, arguments) };
-            if events == POLLOUT {
-                threads::touch();
-            }
-            result
+        // SAFETY: the call writes, so the caller guarantees that its buffers are readable.
+        Kind::Pipe if events == POLLOUT && blocks(fd) => unsafe { write_pipe(me, number, arguments) },
+        // SAFETY: the caller guarantees the buffers.
+        Kind::Pipe | Kind::Other => unsafe { when_ready(me, events, number, arguments) },
+    }
+}
+
+/// # Safety
+/// As for [`transfer`].
+unsafe fn when_ready(me: usize, events: i16, number: usize, arguments: Arguments) -> isize {
+    let fd = arguments[0] as i32;
+    // The wrong end of a pipe would never be ready.
+    let may = || raw::flags(fd) as i32 & 3 != if events == POLLIN { abi::O_WRONLY } else { 0 };
+    if arguments[2] > 0
+        && blocks(fd)
+        && may()
+        && let Woken::Interrupted { restarts } = until_ready(me, fd, events, None)
+    {
+        return signals::interrupted(restarts);
+    }
+    // SAFETY: the kernel gets the call unchanged, and the caller keeps its buffers valid during the wait above.
+    let result = unsafe { raw::call(number, arguments) };
+    if result > 0 {
+        threads::touch_all();
+    }
+    signals::after_write(result)
+}
+
+/// A pipe that is ready has room for one page; with more the kernel might wait.
+///
+/// # Safety
+/// As for [`transfer`], and the call writes.
+unsafe fn write_pipe(me: usize, number: usize, arguments @ [fd, base, length, ..]: Arguments) -> isize {
+    const PAGE: usize = 4_096;
+    let one = [IoVec { base: base as *mut u8, len: length }];
+    // SAFETY: the caller guarantees the parts, and each piece lies within one of them.
+    unsafe {
+        let parts = if number == nr::WRITE { &one } else { crate::files::transfer::parts(base, length) };
+        if parts.iter().map(|part| part.len).sum::<usize>() <= PAGE {
+            return when_ready(me, POLLOUT, number, arguments);
         }
+        let mut done = 0;
+        for (part, at) in parts.iter().flat_map(|part| (0..part.len).step_by(PAGE).map(move |at| (part, at))) {
+            match when_ready(me, POLLOUT, nr::WRITE, [fd, part.base as usize + at, PAGE.min(part.len - at), 0, 0, 0]) {
+                error @ ..0 => return if done == 0 { error } else { done },
+                written => done += written,
+            }
+        }
+        done
     }
 }
 
@@ -247,7 +284,7 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
         let number = if events == POLLIN { nr::RECVMSG } else { nr::SENDMSG };
         let flags = (flags | abi::MSG_DONTWAIT) as usize;
         let arguments = [fd as usize, core::ptr::from_mut(message) as usize, flags, 0, 0, 0];
-        repeated(me, fd, events, waits, || {
+        let result = repeated(me, fd, events, waits, || {
             // It may have waited since the program has made its call.
             threads::is_active();
             // SAFETY: `arguments` points to the borrowed `message`. It describes the memory that the caller guarantees,
@@ -257,7 +294,12 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
                 sockets::sent(result);
             }
             result
-        })
+        });
+        if result >= 0 && socket.is_none() {
+            // SAFETY: the kernel has just taken or filled the message.
+            unsafe { descriptors::have_travelled(message, events == POLLIN) };
+        }
+        if flags as i32 & abi::MSG_NOSIGNAL == 0 { signals::after_write(result) } else { result }
     };
     let named = |address: &[u8]| {
         once(&mut MsgHdr { name: address.as_ptr().cast_mut(), name_len: address.len() as u32, ..*message })
@@ -334,7 +376,7 @@ fn due_in(ms: i32) -> Option<u64> {
 }
 
 /// Nothing is there, and the program does not wait: now and then others get their turn.
-fn polled_for_nothing(me: usize) {
+pub(crate) fn polled_for_nothing(me: usize) {
     if IDLE_POLLS.fetch_add(1, Relaxed) >= IDLE_POLLS_MAX {
         IDLE_POLLS.store(0, Relaxed);
         threads::yields(me);
@@ -355,7 +397,7 @@ pub unsafe fn epoll(me: usize, [fd, events, max, ms, ..]: Arguments) -> isize {
             IDLE_POLLS.store(0, Relaxed);
             return result;
         }
-        if ms == 0 {
+        if ms as i32 == 0 {
             polled_for_nothing(me);
             return 0;
         }
@@ -450,11 +492,11 @@ pub unsafe fn select(me: usize, [count, read, write, except, time, _]: Arguments
                 return 0;
             }
             let what = if count == 0 { Wait::Time } else { Wait::Anything };
-            if let Woken::Interrupted { .. } = threads::wait(me, what, due_ns) {
-                return INTERRUPTED;
-            }
             for (kept, set) in asked.iter().zip(sets).filter(|(_, set)| *set != 0) {
                 core::ptr::copy_nonoverlapping(kept.as_ptr(), set as *mut u8, bytes);
+            }
+            if let Woken::Interrupted { .. } = threads::wait(me, what, due_ns) {
+                return INTERRUPTED;
             }
         }
     }

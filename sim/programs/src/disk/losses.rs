@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use dacapo_disk::Inode;
 use dacapo_preload::abi::{S_IFDIR, S_IFMT, S_IFREG};
 
-use super::tree::{Node, ROOT, Tree};
+use super::tree::{IN_MEMORY, Node, ROOT, Tree};
 
 /// Files that are told of one cut.
 const FILES_MAX: usize = 20;
@@ -54,10 +54,13 @@ fn change(before: &[u8], after: &[u8]) -> Option<String> {
     (!changes.is_empty()).then(|| format!("{}: it was not synced", changes.join(", and ")))
 }
 
-/// All files by their paths.
+/// All files by their paths, but for those in memory, which nobody expects to survive.
 fn files(tree: &Tree) -> BTreeMap<String, (Inode, &Node)> {
     let (mut files, mut folders) = (BTreeMap::new(), vec![(String::new(), ROOT)]);
     while let Some((above, folder)) = folders.pop() {
+        if above == IN_MEMORY {
+            continue;
+        }
         for (name, inode, node) in tree.inside(folder) {
             match node.mode & S_IFMT {
                 S_IFDIR => folders.push((format!("{above}/{name}"), inode)),

@@ -31,6 +31,7 @@ use dacapo_preload::{
 };
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT, utimensat};
 
+pub(crate) use self::tree::IN_MEMORY;
 use self::{
     losses::Before,
     tree::{ROOT, Tree},
@@ -113,6 +114,13 @@ impl Disk {
         Ok(disk)
     }
 
+    /// From now on, power cuts leave each sector of a torn write old or new, never noise.
+    pub(crate) fn keep_sectors_whole(&mut self) {
+        if let Some((_, tree)) = &mut self.journal {
+            tree.has_whole_sectors = true;
+        }
+    }
+
     /// Tells a new process of the machine where it is.
     pub(crate) fn prepare(&self, page: &SharedPage) {
         let root = self.root.as_os_str().as_bytes();
@@ -184,6 +192,32 @@ impl Disk {
                 S_IFLNK => self.make(&path, mode, fs::read_link(source)?.as_os_str().as_bytes())?,
                 // A socket or a pipe has no content.
                 _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes all that is on the disk to a new folder of the real machine, from which [`copy`](Self::copy) takes it.
+    /// Sockets, pipes and what is in memory are left out.
+    pub(crate) fn save(&self, to: &Path) -> io::Result<()> {
+        fs::create_dir_all(to)?;
+        let in_memory = below(&self.root, Path::new(IN_MEMORY));
+        let mut folders = vec![(self.root.clone(), to.to_owned())];
+        while let Some((folder, to)) = folders.pop() {
+            for entry in fs::read_dir(folder)? {
+                let entry = entry?;
+                let (from, to, mode) =
+                    (entry.path(), to.join(entry.file_name()), entry.metadata()?.permissions().mode());
+                match mode & S_IFMT {
+                    S_IFDIR if from != in_memory => {
+                        fs::create_dir(&to)?;
+                        fs::set_permissions(&to, fs::Permissions::from_mode(mode & 0o7777 | 0o700))?;
+                        folders.push((from, to));
+                    }
+                    S_IFREG => drop(fs::copy(from, to)?),
+                    S_IFLNK => symlink(fs::read_link(from)?, to)?,
+                    _ => {}
+                }
             }
         }
         Ok(())

@@ -15,7 +15,7 @@ use dacapo_preload::abi::{S_IFDIR, S_IFLNK, S_IFMT};
 
 use super::Disk;
 use crate::{
-    fork_server::{ForkServer, ForkServerError, PRELOAD},
+    fork_server::{ForkServer, ForkServerError},
     supervisor::process::{Code, Process, Turn},
 };
 
@@ -108,12 +108,7 @@ impl Machine {
         let code = Code::Program {
             path: text(program),
             arguments: [program].iter().chain(arguments).map(|argument| text(argument)).collect(),
-            variables: vec![
-                text(PRELOAD),
-                text("DACAPO_SIMULATED=host"),
-                text("HOME=/root"),
-                text("PATH=/usr/bin:/bin"),
-            ],
+            variables: vec![text("HOME=/root"), text("PATH=/usr/bin:/bin")],
         };
         self.run(vec![code], u64::MAX).remove(0)
     }

@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_disk::{Content, Cut, Directory, Drawn, Draws, Inode};
+use dacapo_disk::{Content, Cut, Directory, Drawn, Draws, Inode, WholeSectors};
 use dacapo_preload::{
     abi::{S_IFDIR, S_IFMT},
-    files::journal::{DURABLE, Record, TOGETHER, What},
+    files::journal::{DURABLE, EVERYTHING, Record, TOGETHER, What},
 };
 
 /// The top of the tree.
 pub(crate) const ROOT: Inode = Inode(1);
+
+/// The folder whose content is in memory only.
+pub(crate) const IN_MEMORY: &str = "/dev/shm";
 
 /// A file, a folder or a link.
 #[derive(Debug, Default)]
@@ -33,6 +36,8 @@ pub(crate) struct Tree {
     names: Directory,
     nodes: BTreeMap<Inode, Node>,
     cuts: u64,
+    /// Each sector of a torn write is old or new. Otherwise it may be noise.
+    pub(super) has_whole_sectors: bool,
 }
 
 impl Tree {
@@ -46,6 +51,7 @@ impl Tree {
                 let node = self.node(file);
                 node.mode = node.mode & S_IFMT | record.mode;
             }
+            Some(What::Sync) if record.file == EVERYTHING => self.write_back(),
             Some(What::Sync) if self.is_folder(file) => {
                 let folder = key(file, "");
                 self.names.sync_those(|name| name.starts_with(&folder));
@@ -80,14 +86,22 @@ impl Tree {
         self.forget_nameless();
     }
 
-    /// The power goes: what was not synced is kept, lost or torn.
+    /// The power goes: what was not synced is kept, lost or torn, and what was in memory is gone.
     pub(crate) fn cut(&mut self, cut: Cut, seed: u64) {
         self.cuts += 1;
         let number = self.cuts;
         self.names.cut(|index, name| !seed.happens("entry lost", &(number, name, index), cut.entries_lost_permille));
         for (inode, node) in &mut self.nodes {
             let identity = (number, inode.0);
-            node.content.cut(&mut Drawn { draws: &seed, identity, cut, is_powersafe: true });
+            let mut fate = Drawn { draws: &seed, identity, cut, is_powersafe: true };
+            if self.has_whole_sectors {
+                node.content.cut(&mut WholeSectors(fate));
+            } else {
+                node.content.cut(&mut fate);
+            }
+        }
+        if let Some(folder) = self.find(IN_MEMORY) {
+            self.empty(folder);
         }
         self.names.sync();
         // Nothing is open any more.
@@ -100,10 +114,15 @@ impl Tree {
 
     /// What is in a folder, in order.
     pub(crate) fn inside(&self, folder: Inode) -> impl Iterator<Item = (&str, Inode, &Node)> {
-        let folder = key(folder, "");
-        self.names
-            .names()
-            .filter_map(move |(name, inode)| Some((name.strip_prefix(&folder)?, inode, &self.nodes[&inode])))
+        self.names.names_after(key(folder, "")).map(|(name, inode)| (name, inode, &self.nodes[&inode]))
+    }
+
+    fn empty(&mut self, folder: Inode) {
+        let inside: Vec<_> = self.inside(folder).map(|(name, inode, _)| (key(folder, name), inode)).collect();
+        for (name, inode) in inside {
+            self.names.delete(&name);
+            self.empty(inode);
+        }
     }
 
     fn node(&mut self, file: Inode) -> &mut Node {
@@ -168,4 +187,52 @@ impl Tree {
 
 fn key(folder: Inode, name: &str) -> String {
     format!("{}/{name}", folder.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_disk::content::SECTOR;
+    use dacapo_preload::abi::S_IFREG;
+
+    use super::{super::losses::Before, *};
+
+    const ALL_TORN: Cut = Cut { written_permille: 0, torn_permille: 1_000, entries_lost_permille: 0 };
+
+    fn make(tree: &mut Tree, file: u32, mode: u32, path: &str) {
+        tree.apply(&Record { mode, ..Record::of(What::Name, file, DURABLE) }, path.as_bytes(), 1);
+    }
+
+    /// How many sectors are old, new and neither after a write of 64 is torn.
+    fn torn(has_whole_sectors: bool) -> [usize; 3] {
+        let mut tree = Tree { has_whole_sectors, ..Tree::default() };
+        make(&mut tree, 2, S_IFREG, "/data");
+        tree.apply(&Record::of(What::Write, 2, 0), &vec![1; 64 * SECTOR], 1);
+        tree.write_back();
+        tree.apply(&Record::of(What::Write, 2, 0), &vec![2; 64 * SECTOR], 1);
+        tree.cut(ALL_TORN, 1);
+        let sectors = tree.nodes[&Inode(2)].content.view().chunks(SECTOR);
+        let [old, new] = [1, 2].map(|byte| sectors.clone().filter(|sector| *sector == [byte; SECTOR]).count());
+        [old, new, 64 - old - new]
+    }
+
+    #[test]
+    fn a_whole_sector_is_old_or_new_and_another_may_be_noise() {
+        assert!(matches!(torn(true), [16..64, 16..64, 0]), "{:?}", torn(true));
+        assert!(matches!(torn(false), [1..64, 1..64, 1..64]), "{:?}", torn(false));
+    }
+
+    #[test]
+    fn a_power_cut_empties_shared_memory_and_that_is_no_loss() {
+        let mut tree = Tree::default();
+        for (file, path) in (2..).zip(["/dev", "/dev/shm", "/dev/shm/folder"]) {
+            make(&mut tree, file, S_IFDIR, path);
+        }
+        for (file, path) in (5..).zip(["/dev/shm/one", "/dev/shm/folder/other", "/kept"]) {
+            make(&mut tree, file, S_IFREG, path);
+        }
+        let before = Before::of(&tree);
+        tree.cut(ALL_TORN, 1);
+        assert_eq!(tree.nodes.keys().map(|file| file.0).collect::<Vec<_>>(), [2, 3, 7]);
+        assert_eq!(before.losses(&tree), []);
+    }
 }

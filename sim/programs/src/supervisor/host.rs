@@ -2,23 +2,22 @@
 
 use std::{ffi::CString, io, sync::atomic::Ordering::Relaxed};
 
-use dacapo_core::NodeName;
+use dacapo_core::{NodeName, digest::digest_of};
 use dacapo_harness::engine::{EPOCH_US, faults::ClocksOff, faults::Down};
 use dacapo_preload::shared_page::{NAME_BYTES_MAX, SharedPage};
-use rustix::process::Signal;
 
 use super::{
-    output::LastOutput,
-    process::{Code, End, Process, Turn},
+    output::{LastOutput, Unheard},
+    process::{Code, End, Process, Shared, Turn},
 };
 use crate::{
     entry,
-    fork_server::PRELOAD,
     run_request::{CodeSpec, HostSpec},
+    signal,
 };
 
 /// How long a program that was asked to end has for it, as with most supervisors.
-const END_WITHIN_NS: u64 = 10_000_000_000;
+pub(super) const END_WITHIN_NS: u64 = 10_000_000_000;
 
 /// A host's address, by its place in the run.
 pub(crate) fn address(host: usize) -> u32 {
@@ -46,6 +45,9 @@ pub(super) struct Host {
     pub(super) starts_ns: u64,
     /// What its latest life wrote last.
     pub(super) output: LastOutput,
+    pub(super) unheard: Unheard,
+    /// The count and the hash of the system calls of its latest life, as far as the engine knows them.
+    calls: (u64, u64),
     /// It was asked to end at this time.
     asked_ns: Option<u64>,
     /// Since when threads of it wait for locks, without a break.
@@ -63,15 +65,18 @@ impl Host {
             wakes_ns: u64::MAX,
             starts_ns: 0,
             output,
+            unheard: Unheard::default(),
+            calls: (0, 0),
             asked_ns: None,
             locked_ns: None,
         }
     }
 
     /// Begins a life.
-    pub(super) fn start(&mut self, code: Code, now_ns: u64, prepare: impl FnOnce(&SharedPage)) -> io::Result<()> {
+    pub(super) fn start(&mut self, code: Code, now_ns: u64, prepare: impl FnOnce(&Shared)) -> io::Result<()> {
         self.life += 1;
-        (self.asked_ns, self.output) = (None, LastOutput::default());
+        (self.asked_ns, self.output, self.unheard) = (None, LastOutput::default(), Unheard::default());
+        self.calls = (0, 0);
         self.process = Some(Process::start(code, prepare)?);
         self.wakes_ns = now_ns;
         Ok(())
@@ -93,14 +98,20 @@ impl Host {
         Some(turn)
     }
 
+    /// A hash of all system calls of this life, if it has made any since this was last asked.
+    pub(super) fn new_calls(&mut self) -> Option<u64> {
+        let calls = self.process.as_ref()?.calls();
+        (std::mem::replace(&mut self.calls, calls) != calls).then(|| digest_of(self.life, &(self.name.as_str(), calls)))
+    }
+
     /// What is to be done so that it is down in this way: its process is to be killed, or only asked.
     pub(super) fn ends(&mut self, down: Down, now_ns: u64) -> bool {
-        let Some(process) = &self.process else { return false };
-        if down != Down::Leaving {
+        let (Some(process), Role::Program(spec)) = (&self.process, &self.role) else { return false };
+        if down != Down::Leaving || spec.stop_signal == signal::KILL {
             return true;
         }
         self.asked_ns.get_or_insert_with(|| {
-            process.page.signal.store(Signal::TERM.as_raw() as u32, Relaxed);
+            process.page.signal.store(spec.stop_signal, Relaxed);
             self.wakes_ns = now_ns;
             now_ns
         });
@@ -138,8 +149,7 @@ pub(super) fn code(spec: &HostSpec) -> Code {
             let path = path.to_string_lossy();
             let arguments = [&*path].into_iter().chain(arguments.iter().map(String::as_str)).map(text).collect();
             let variables = spec.variables.iter().map(|(name, value)| text(&format!("{name}={value}")));
-            let ours = [text(PRELOAD), text(&format!("{}=host", dacapo_preload::shared_page::VARIABLE))];
-            Code::Program { path: text(&path), arguments, variables: variables.chain(ours).collect() }
+            Code::Program { path: text(&path), arguments, variables: variables.collect() }
         }
     }
 }
@@ -157,9 +167,8 @@ pub(super) fn write_names<'a>(page: &SharedPage, names: impl Iterator<Item = (&'
 }
 
 /// Tells a process in which directory it starts.
-pub(super) fn write_directory(page: &SharedPage, spec: &HostSpec) {
-    let path = spec.directory.iter().flat_map(|path| path.as_os_str().as_encoded_bytes());
-    page.directory.iter().zip(path).for_each(|(to, from)| to.store(*from, Relaxed));
+pub(super) fn write_directory(page: &Shared, spec: &HostSpec) {
+    page.life().starts_in(spec.directory.as_ref().map_or(&[], |path| path.as_os_str().as_encoded_bytes()));
 }
 
 /// Sets the clocks of a process.
@@ -175,7 +184,7 @@ pub(super) fn describe(end: &End) -> String {
     match end {
         End::Code(code) => format!("it ended with code {code}"),
         End::Signal(signal) => format!("it died of signal {signal}"),
-        End::Hung => "it did not stop to compute, and was ended".to_owned(),
+        End::Hung(_) => "it did not stop to compute, and was ended".to_owned(),
         End::Strayed => "it waited for something outside of the simulation, and was ended".to_owned(),
     }
 }

@@ -2,7 +2,9 @@
 
 use std::{
     collections::BTreeMap,
+    fs::File,
     io,
+    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
 };
 
@@ -10,13 +12,16 @@ use dacapo_harness::engine::disk_faults::DiskFaults;
 use dacapo_preload::shared_page::{DIRECTORY_BYTES_MAX, SharedPage};
 
 use crate::{
-    disk::{Disk, Trouble},
-    run_request::HostSpec,
+    disk::{Disk, IN_MEMORY, Trouble},
+    prepared,
+    run_request::{Preparation, RunRequest, prepared_hosts},
 };
 
 /// The disks of a run, by the names of their machines, in a folder that is gone with them.
 pub(super) struct Machines {
     folder: PathBuf,
+    /// Its lock says that the run is alive.
+    _lock: File,
     disks: BTreeMap<String, Disk>,
     seed: u64,
     can_lose_power: bool,
@@ -27,8 +32,11 @@ impl Machines {
     pub(super) fn new(seed: u64, can_lose_power: bool) -> io::Result<Self> {
         let memory = PathBuf::from("/dev/shm");
         let parent = if memory.is_dir() { memory } else { std::env::temp_dir() };
+        remove_abandoned(&parent);
         let folder = new_folder(&parent)?;
-        Ok(Self { folder, disks: BTreeMap::new(), seed, can_lose_power })
+        let lock = File::open(&folder)?;
+        lock.lock()?;
+        Ok(Self { folder, _lock: lock, disks: BTreeMap::new(), seed, can_lose_power })
     }
 
     /// The disk of a machine, which is empty before its first life.
@@ -42,8 +50,10 @@ impl Machines {
     }
 
     /// Puts on each disk what its programs begin with.
-    pub(super) fn furnish(&mut self, hosts: &[HostSpec]) -> io::Result<()> {
-        for host in hosts {
+    pub(super) fn furnish(&mut self, request: &RunRequest) -> io::Result<()> {
+        let prepared = prepared_hosts(&request.hosts);
+        let hosts = if request.prepares() { prepared } else { &request.hosts };
+        for (n, host) in hosts.iter().enumerate() {
             // Instances that share their files begin with the same.
             if self.disks.contains_key(&host.machine) {
                 continue;
@@ -52,16 +62,25 @@ impl Machines {
             let failed = |path: &Path, error| {
                 io::Error::other(format!("cannot give {} to {}: {error}", path.display(), host.name))
             };
+            let saved = match &request.preparation {
+                Preparation::Made(result) if n < prepared.len() => Some(prepared::disk_in(result, &host.machine)),
+                _ => None,
+            };
+            if let Some(saved) = &saved {
+                disk.copy(saved, Path::new("/")).map_err(|error| failed(saved, error))?;
+            }
+            // A saved disk has the program's files as the preparation left them, but for those in memory.
+            let is_due = |path: &Path| saved.is_none() || path.starts_with(IN_MEMORY);
             if let Some(directory) = &host.directory {
                 if directory.as_os_str().len() >= DIRECTORY_BYTES_MAX {
                     return Err(failed(directory, io::Error::other("the path is too long for a working directory")));
                 }
                 disk.put_folder(directory).map_err(|error| failed(directory, error))?;
             }
-            for (path, source) in &host.copies {
+            for (path, source) in host.copies.iter().filter(|(path, _)| is_due(path)) {
                 disk.copy(source, path).map_err(|error| failed(source, error))?;
             }
-            for (path, content) in &host.files {
+            for (path, content) in host.files.iter().filter(|(path, _)| is_due(path)) {
                 disk.put(path, content).map_err(|error| failed(path, error))?;
             }
         }
@@ -87,11 +106,28 @@ impl Drop for Machines {
     }
 }
 
+/// How the folders of runs are called.
+const PREFIX: &str = "dacapo-disks-";
+
+/// Frees the memory that killed runs have left. A folder that is still empty may be about to be locked.
+fn remove_abandoned(parent: &Path) {
+    let entries = std::fs::read_dir(parent).into_iter().flatten().flatten();
+    for entry in entries.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(PREFIX.as_bytes())) {
+        let is_ours = entry.metadata().is_ok_and(|it| it.is_dir() && it.uid() == rustix::process::geteuid().as_raw());
+        let is_used = is_ours && std::fs::read_dir(entry.path()).is_ok_and(|mut inside| inside.next().is_some());
+        let Some(folder) = is_used.then(|| File::open(entry.path()).ok()).flatten() else { continue };
+        // Its run may have removed it meanwhile, and another may have taken the name.
+        if folder.try_lock().is_ok() && folder.metadata().is_ok_and(|it| it.nlink() > 0) {
+            let _ = std::fs::remove_dir_all(entry.path());
+        }
+    }
+}
+
 /// Makes a folder that no other run has. A run that was killed, or one in another namespace, may have this process's number.
 fn new_folder(parent: &Path) -> io::Result<PathBuf> {
     let mut attempt = 0_u32;
     loop {
-        let folder = parent.join(format!("dacapo-run-{}-{attempt}", std::process::id()));
+        let folder = parent.join(format!("{PREFIX}{}-{attempt}", std::process::id()));
         match std::fs::create_dir(&folder) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => attempt += 1,
             made => return made.map(|()| folder),
@@ -124,5 +160,17 @@ mod tests {
         assert_ne!(one.folder, other.folder);
         drop(one);
         assert!(other.folder.is_dir());
+    }
+
+    #[test]
+    fn what_a_killed_run_has_left_is_removed_and_a_living_run_keeps_its_disks() {
+        let mut living = Machines::new(1, false).unwrap();
+        living.disk("db").unwrap();
+        let parent = living.folder.join("parent");
+        std::fs::create_dir_all(parent.join(format!("{PREFIX}1-0/db"))).unwrap();
+        remove_abandoned(&parent);
+        drop(Machines::new(1, false).unwrap());
+        assert_eq!(std::fs::read_dir(parent).unwrap().count(), 0);
+        assert!(living.folder.join("db").is_dir());
     }
 }

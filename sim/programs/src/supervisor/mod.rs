@@ -6,6 +6,7 @@
 //! | `host` | a host through all its lives |
 //! | `starts` | when a program is ready, and what it means if it ends by itself |
 //! | `phases` | from the start of the programs to the last look of the customers |
+//! | `preparation` | the steps that run once, before all runs |
 //! | `output` | what processes write |
 //! | `machines` | the disks |
 //! | `network`, `datagrams`, `link_faults` | TCP and UDP between processes; what faults do to them |
@@ -17,6 +18,7 @@ mod machines;
 mod network;
 mod output;
 mod phases;
+mod preparation;
 #[allow(
     unsafe_code,
     reason = "it splits processes in two, and shares memory with them; each block says why it is right"
@@ -52,12 +54,13 @@ use self::{
     machines::Machines,
     network::{Network, News},
     phases::{Attempts, Phase},
+    preparation::Preparing,
     process::{Code, End, Turn},
     starts::Start,
 };
 use crate::{
     customers::Cookies,
-    run_request::{Ending, Line, RunRequest},
+    run_request::{Audit, Ending, Line, Preparation, RunRequest},
 };
 
 const US_NS: u64 = 1_000;
@@ -94,9 +97,10 @@ fn carry_out(mut socket: UnixStream) -> io::Result<()> {
     let request: RunRequest = serde_json::from_slice(&text)?;
     drop(text);
     let mut run = Run::new(&request, socket)?;
-    let ending = match run.machines.furnish(&request.hosts) {
-        Ok(()) => run.go(),
-        Err(error) => Ok(Ending::Unusable(error.to_string())),
+    let ending = match (run.machines.furnish(&request), &request.preparation) {
+        (Ok(()), Preparation::Make(result)) => run.prepare(result),
+        (Ok(()), _) => run.go(),
+        (Err(error), _) => Ok(Ending::Unusable(error.to_string())),
     };
     for process in run.hosts.iter().filter_map(|host| host.process.as_ref()) {
         process.kill();
@@ -137,6 +141,7 @@ struct Run<'a> {
     /// The fault table's changes that were carried out.
     changes: u64,
     ending: Option<Ending>,
+    preparing: Preparing,
 }
 
 impl<'a> Run<'a> {
@@ -180,6 +185,7 @@ impl<'a> Run<'a> {
             step: 0,
             changes: u64::MAX,
             ending: None,
+            preparing: Preparing::default(),
         })
     }
 
@@ -379,7 +385,11 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         let (name, cut) = (self.names[n].clone(), self.faults.disk(&self.names[n]).cut);
-        let losses = self.machines.disk(machine)?.cut(cut)?;
+        let disk = self.machines.disk(machine)?;
+        if self.request.plan.details().whole_sectors {
+            disk.keep_sectors_whole();
+        }
+        let losses = disk.cut(cut)?;
         losses
             .into_iter()
             .try_for_each(|(file, change)| self.record(&name, What::Program(InProgram::Lost { file, change })))
@@ -403,7 +413,10 @@ impl<'a> Run<'a> {
         let now_us = self.now_ns / US_NS;
         let (name, life) = (&self.names[n], self.hosts[n].life + 1);
         let seed = self.chance.number("life", &(name.as_str(), life));
-        let (clocks, spec) = (self.faults.clocks(name, self.plan_us()), self.request.hosts.get(n));
+        let (mut clocks, spec) = (self.faults.clocks(name, self.plan_us()), self.request.hosts.get(n));
+        if self.request.prepares() {
+            clocks.wall_us -= preparation::EARLIER_US;
+        }
         let services = self.request.hosts.iter().enumerate().map(|(n, host)| (host.service.as_str(), host::address(n)));
         let names = self.names.iter().enumerate().map(|(n, name)| (name.as_str(), host::address(n)));
         let machine = spec.map_or("customers", |host| &host.machine);
@@ -418,7 +431,17 @@ impl<'a> Run<'a> {
             }
             host::set_clocks(page, now_us * US_NS, clocks);
             host::write_names(page, names.chain(services));
-        })
+        })?;
+        // The customers' process is part of the simulator.
+        if let Some(process) = self.hosts[n].process.as_ref().filter(|_| spec.is_some()) {
+            if self.request.prepares() {
+                process.note_inputs();
+            }
+            if self.request.audit != Audit::None {
+                process.audit(self.request.audit == Audit::List);
+            }
+        }
+        Ok(())
     }
 
     fn deliver(&mut self) -> io::Result<()> {
@@ -467,6 +490,7 @@ impl<'a> Run<'a> {
         for (_, n) in ready {
             let has_mail = self.mail.remove(&n);
             let Some(turn) = self.hosts[n].run(self.now_ns, has_mail) else { continue };
+            self.take_asides(n)?;
             let was_active = self.hosts[n].process.as_ref().is_some_and(process::Process::was_active);
             if was_active || matches!(turn, Turn::Ended(_)) {
                 self.carry(n)?;
@@ -520,9 +544,7 @@ impl<'a> Run<'a> {
 
     /// A process has ended by itself, or since it was asked to.
     fn ended(&mut self, n: usize, end: &End) -> io::Result<()> {
-        if let Some(words) = self.hosts[n].process.as_mut().and_then(process::Process::last_words) {
-            self.said(n, &words)?;
-        }
+        self.hear_last_words(n)?;
         self.hosts[n].process = None;
         self.network.died(n, false);
         if n == self.customers() {
@@ -530,6 +552,10 @@ impl<'a> Run<'a> {
                 End::Code(0) => Ok(()),
                 end => Err(io::Error::other(format!("the customers' process: {}", host::describe(end)))),
             };
+        }
+        if self.request.prepares() {
+            self.ended_in_preparation(n, end);
+            return Ok(());
         }
         self.program_ended(n, end)?;
         let name = self.names[n].clone();

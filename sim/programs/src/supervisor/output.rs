@@ -7,8 +7,14 @@ use dacapo_core::trace::{self, InProgram, Record, What};
 use super::{MARK, Run, process::Process};
 use crate::{
     customers::{self, Note, Visit},
-    run_request::Ending,
+    run_request::{Audit, Ending, Line},
 };
+
+/// How the library begins to say that a child has crashed.
+const CRASH: &str = "crash of process ";
+
+/// How it begins to say that the first process has ended with 0, and others have not.
+const ORPHANS: &str = "its first process has ended";
 
 /// Lines that are kept of what a life wrote last.
 const LINES_MAX: usize = 40;
@@ -44,6 +50,10 @@ impl LastOutput {
         line.unwrap_or_default().chars().take(TELLING_CHARS_MAX).collect()
     }
 
+    pub(super) fn tells_of_orphans(&self) -> bool {
+        self.0.iter().rev().take(2).any(|(_, line)| line.starts_with(ORPHANS))
+    }
+
     /// The last lines below a heading, for an error.
     pub(super) fn shown(&self) -> String {
         if self.0.is_empty() {
@@ -54,14 +64,91 @@ impl LastOutput {
     }
 }
 
+/// What the library says only because it was asked to. It is no part of the trace.
+#[derive(Debug, PartialEq, Eq)]
+enum Aside {
+    /// A real path that the process has looked at.
+    Input(String),
+    /// A system call that it has made.
+    Call(String),
+}
+
+/// What a life has written and the trace does not have yet, as it would be without asides.
+#[derive(Debug, Default)]
+pub(super) struct Unheard {
+    lines: Vec<String>,
+    /// The begin of a line that an aside has interrupted.
+    half_line: String,
+}
+
+impl Unheard {
+    /// Takes a line, and returns the aside at its end, if it has one.
+    fn take(&mut self, line: &str) -> Option<Aside> {
+        let found = line.match_indices(MARK).find_map(|(at, mark)| match line[at + mark.len()..].split_once(' ')? {
+            ("input", path) => Some((at, Aside::Input(path.to_owned()))),
+            ("call", text) => Some((at, Aside::Call(text.to_owned()))),
+            _ => None,
+        });
+        let Some((at, aside)) = found else {
+            // What the library says begins a line of its own, also behind words of a program that have no end yet.
+            let is_ours = |(at, mark): &(usize, &str)| {
+                ["refused ", CRASH, ORPHANS].iter().any(|it| line[at + mark.len()..].starts_with(it))
+            };
+            if let Some((at, _)) = line.match_indices(MARK).find(is_ours) {
+                self.half_line.push_str(&line[..at]);
+                self.lines.push(line[at..].to_owned());
+            } else {
+                self.lines.push(std::mem::take(&mut self.half_line) + line);
+            }
+            return None;
+        };
+        self.half_line.push_str(&line[..at]);
+        Some(aside)
+    }
+}
+
 impl Run<'_> {
-    /// Takes what a process has written.
-    pub(super) fn hear(&mut self, n: usize) -> io::Result<()> {
-        let lines = self.hosts[n].process.as_mut().map(Process::said).unwrap_or_default();
-        lines.into_iter().try_for_each(|line| self.said(n, &line))
+    /// Takes the inputs and calls of a process after its turn, if it was asked for them. Its other lines wait, so that
+    /// asking changes no record.
+    pub(super) fn take_asides(&mut self, n: usize) -> io::Result<()> {
+        if self.request.prepares() || self.request.audit == Audit::List {
+            self.read(n)?;
+        }
+        if self.request.audit != Audit::None
+            && n != self.customers()
+            && let Some(hash) = self.hosts[n].new_calls()
+        {
+            self.tell(&Line::Calls(hash))?;
+        }
+        Ok(())
     }
 
-    pub(super) fn said(&mut self, n: usize, line: &str) -> io::Result<()> {
+    fn read(&mut self, n: usize) -> io::Result<()> {
+        for line in self.hosts[n].process.as_mut().map(Process::said).unwrap_or_default() {
+            match self.hosts[n].unheard.take(&line) {
+                Some(Aside::Input(path)) => self.preparing.inputs.note(&path),
+                Some(Aside::Call(text)) => self.tell(&Line::Call(self.plan_us(), self.names[n].clone(), text))?,
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes what a process has written.
+    pub(super) fn hear(&mut self, n: usize) -> io::Result<()> {
+        self.read(n)?;
+        std::mem::take(&mut self.hosts[n].unheard.lines).into_iter().try_for_each(|line| self.said(n, &line))
+    }
+
+    /// Takes what a process that has ended wrote without an end of line.
+    pub(super) fn hear_last_words(&mut self, n: usize) -> io::Result<()> {
+        let host = &mut self.hosts[n];
+        let rest = host.process.as_mut().and_then(Process::last_words).unwrap_or_default();
+        let words = std::mem::take(&mut host.unheard.half_line) + &rest;
+        self.said(n, &words)
+    }
+
+    fn said(&mut self, n: usize, line: &str) -> io::Result<()> {
         let name = self.names[n].clone();
         let Some(marked) = line.strip_prefix(MARK) else {
             let line = without_colours(line);
@@ -81,7 +168,14 @@ impl Run<'_> {
                 Ok(())
             }
             (_, Some(call)) => self.record(&name, What::Program(InProgram::Refused { call: call.to_owned() })),
-            _ => self.record(&name, What::Said { text: marked.to_owned() }),
+            _ => {
+                let is_judged = marked.starts_with(CRASH) && !self.hosts[n].was_asked();
+                if let Some(start) = self.starts.get_mut(n).filter(|_| is_judged) {
+                    start.panic.get_or_insert_with(|| marked.to_owned());
+                }
+                self.hosts[n].output.push(self.now_ns, marked);
+                self.record(&name, What::Said { text: marked.to_owned() })
+            }
         }
     }
 
@@ -154,6 +248,15 @@ mod tests {
         assert_eq!(without_colours("\u{1b}[2m00:01\u{1b}[0m \u{1b}[1;32m INFO\u{1b}[0m ready"), "00:01  INFO ready");
         assert_eq!(without_colours("plain"), "plain");
         assert_eq!(without_colours("cut \u{1b}[3"), "cut ");
+    }
+
+    #[test]
+    fn an_aside_leaves_the_lines_as_they_would_be_without_it() {
+        let mut unheard = Unheard::default();
+        let lines = ["\u{1e}input /a b", "loading\u{1e}call sync() = 0", " is\u{1e}refused mount", " done", "input /d"];
+        let asides: Vec<_> = lines.into_iter().filter_map(|line| unheard.take(line)).collect();
+        assert_eq!(asides, [Aside::Input("/a b".to_owned()), Aside::Call("sync() = 0".to_owned())]);
+        assert_eq!(unheard.lines, ["\u{1e}refused mount", "loading is done", "input /d"]);
     }
 
     #[test]

@@ -92,6 +92,7 @@ impl Run<'_> {
             }
             What::OperationAnswered { operation, .. } | What::OperationSkipped { operation, .. } => {
                 self.attempts.under_way.remove(operation);
+                self.starts.iter_mut().for_each(Start::bears_fruit);
                 self.progress();
             }
             _ => {}

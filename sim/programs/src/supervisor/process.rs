@@ -1,4 +1,5 @@
-//! One life of a host: a process of its own, which runs only while the supervisor waits for it.
+//! One life of a host: a process and those that it starts, which run only while the supervisor waits for them. All are the
+//! supervisor's children.
 
 use std::{
     ffi::CString,
@@ -9,16 +10,14 @@ use std::{
         unix::fs::FileExt,
     },
     ptr,
-    sync::atomic::{
-        AtomicU32,
-        Ordering::{Relaxed, SeqCst},
-    },
+    sync::atomic::Ordering::{Relaxed, SeqCst},
     time::Duration,
 };
 
 use dacapo_preload::{
+    life::{ASKS_FOR_PLACE, Life},
     process::{LIBRARY_FD, SAID_FD},
-    shared_page::{self, Caller, SharedPage, Tell, Told},
+    shared_page::{self, ABORTED, Caller, SharedPage, Tell, Told},
 };
 use rustix::{
     fs::{MemfdFlags, memfd_create},
@@ -35,6 +34,9 @@ use rustix::{
 /// How long the supervisor waits before it looks whether the process is still there.
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 
+/// After so many looks without a call, and each time that this has doubled, a process is asked where it is.
+const QUIET_LOOKS: u32 = 4;
+
 /// Work without a wait that is taken to be endless, in processor time.
 pub(super) const WORK_MAX: Duration = Duration::from_secs(5);
 
@@ -45,7 +47,7 @@ pub(super) const WAIT_MAX: Duration = Duration::from_secs(30);
 pub(crate) enum Code {
     /// A function of this very program, with its variables.
     Function(Vec<(String, String)>, Box<dyn FnOnce() -> i32 + Send>),
-    /// A finished program: its path, its arguments, its variables, and the library to load into it.
+    /// A finished program: its path, its arguments and its variables.
     Program { path: CString, arguments: Vec<CString>, variables: Vec<CString> },
 }
 
@@ -65,22 +67,28 @@ pub(crate) enum End {
     Code(i32),
     /// By this signal.
     Signal(i32),
-    /// It computed for ever, and was ended.
-    Hung,
+    /// It computed for ever, and was ended; at this place of a file, if it made no calls.
+    Hung(Option<String>),
     /// It waited for something outside of the simulation, and was ended.
     Strayed,
 }
 
 /// Memory that both sides see.
-pub(crate) struct Shared(ptr::NonNull<SharedPage>);
+pub(crate) struct Shared(ptr::NonNull<Life>);
 
 impl Shared {
     fn new(file: impl AsFd) -> io::Result<Self> {
         let flags = ProtFlags::READ | ProtFlags::WRITE;
         // SAFETY: the kernel chooses the address, so no mapping is replaced. The only caller, `Process::start`, has
-        // made the file as large as a `SharedPage`.
-        let place = unsafe { mmap(ptr::null_mut(), size_of::<SharedPage>(), flags, MapFlags::SHARED, file, 0)? };
+        // made the file as large as a `Life`.
+        let place = unsafe { mmap(ptr::null_mut(), size_of::<Life>(), flags, MapFlags::SHARED, file, 0)? };
         ptr::NonNull::new(place.cast()).map(Self).ok_or_else(|| io::Error::other("no memory"))
+    }
+
+    pub(crate) fn life(&self) -> &Life {
+        // SAFETY: the mapping is aligned to a page and lasts until `self` is dropped. A `Life` begins as zeros, and is
+        // made to be written by whoever has the turn.
+        unsafe { self.0.as_ref() }
     }
 }
 
@@ -88,9 +96,7 @@ impl std::ops::Deref for Shared {
     type Target = SharedPage;
 
     fn deref(&self) -> &SharedPage {
-        // SAFETY: the mapping is aligned to a page and lasts until `self` is dropped. `SharedPage` consists of atomics,
-        // so any bytes are valid and the other process may write them.
-        unsafe { self.0.as_ref() }
+        &self.life().page
     }
 }
 
@@ -98,14 +104,13 @@ impl Drop for Shared {
     fn drop(&mut self) {
         // SAFETY: address and size are those that `new` has mapped, and every reference from `deref` borrows `self`, so
         // none is left.
-        let unmapped = unsafe { munmap(self.0.as_ptr().cast(), size_of::<SharedPage>()) };
+        let unmapped = unsafe { munmap(self.0.as_ptr().cast(), size_of::<Life>()) };
         debug_assert!(unmapped.is_ok());
     }
 }
 
 /// See the module.
 pub(crate) struct Process {
-    pid: Pid,
     pub(crate) page: Shared,
     control_socket: OwnedFd,
     said: File,
@@ -119,11 +124,12 @@ pub(crate) struct Process {
 
 impl Process {
     /// Starts a life. It does nothing before its first turn.
-    pub(crate) fn start(code: Code, prepare: impl FnOnce(&SharedPage)) -> io::Result<Self> {
+    pub(crate) fn start(code: Code, prepare: impl FnOnce(&Shared)) -> io::Result<Self> {
         let memory = memfd_create("shared page", MemfdFlags::CLOEXEC)?;
-        rustix::fs::ftruncate(&memory, size_of::<SharedPage>() as u64)?;
+        rustix::fs::ftruncate(&memory, size_of::<Life>() as u64)?;
         let page = Shared::new(&memory)?;
         page.layout.store(shared_page::LAYOUT, Relaxed);
+        page.life().runs(if let Code::Program { path, .. } = &code { path.as_bytes() } else { &[] });
         prepare(&page);
         let (control_socket, theirs) =
             socketpair(AddressFamily::UNIX, SocketType::SEQPACKET, SocketFlags::CLOEXEC, None)?;
@@ -141,75 +147,91 @@ impl Process {
             }
             pid => pid,
         };
-        let pid = Pid::from_raw(pid).ok_or_else(|| io::Error::other("no process"))?;
-        let mut process = Self { pid, page, control_socket, said, heard: 0, half_line: Vec::new(), stillborn: None };
+        page.life().has_begun(pid as u32);
+        let mut process = Self { page, control_socket, said, heard: 0, half_line: Vec::new(), stillborn: None };
         // Until it is ready it has copies of what the supervisor has open.
-        process.stillborn = process.wait();
+        process.stillborn = process.wait(&mut Effort::default());
         Ok(process)
     }
 
-    /// Lets the process run until all its threads wait.
+    /// Lets the processes run until all their threads wait.
     pub(crate) fn run(&self, now_ns: u64) -> Turn {
         if let Some(end) = &self.stillborn {
             return Turn::Ended(end.clone());
         }
+        let (life, mut effort) = (self.page.life(), Effort::default());
         self.page.now_ns.store(now_ns, Relaxed);
-        self.page.go.store(1, SeqCst);
-        wake(&self.page.go);
-        if let Some(end) = self.wait() {
-            return Turn::Ended(end);
-        }
-        if self.page.ended.load(SeqCst) != 0 {
-            let end = self.reap(WaitOptions::empty());
-            return Turn::Ended(end.unwrap_or(End::Signal(0)));
+        life.hear_supervisor();
+        while life.pass_turn() {
+            if let Some(end) = self.wait(&mut effort) {
+                return Turn::Ended(end);
+            }
+            let Some(leaving) = life.take_leaving() else { break };
+            reap(leaving, WaitOptions::empty());
+            if let how @ 1.. = self.page.ended.load(SeqCst) {
+                self.kill();
+                let number = (how & 0xff) as i32;
+                return Turn::Ended(if how & ABORTED == 0 { End::Code(number) } else { End::Signal(number) });
+            }
         }
         Turn::Rests { until_ns: self.page.wake_ns.load(Relaxed) }
     }
 
-    /// Waits until all its threads wait; how it ended, if it did so instead.
-    fn wait(&self) -> Option<End> {
+    /// Waits until it has the turn again; how the life has ended, if it did so without a word.
+    fn wait(&self, effort: &mut Effort) -> Option<End> {
         let short = rustix::time::Timespec { tv_sec: 0, tv_nsec: LOOK_EVERY.as_nanos() as i64 };
-        let (mut waited, mut worked_before) = (Duration::ZERO, None);
         while self.page.rests.swap(0, SeqCst) == 0 {
-            match futex::wait(&self.page.rests, futex::Flags::empty(), 0, Some(&short)) {
-                Err(Errno::TIMEDOUT) => {}
-                _ => continue,
-            }
-            if let Some(end) = self.reap(WaitOptions::NOHANG) {
-                return Some(end);
-            }
-            waited += LOOK_EVERY;
-            let worked = self.worked();
-            let worked = worked.saturating_sub(*worked_before.get_or_insert(worked));
-            if worked > WORK_MAX || waited > WAIT_MAX {
+            if futex::wait(&self.page.rests, futex::Flags::empty(), 0, Some(&short)) == Err(Errno::TIMEDOUT)
+                && let Some(end) = self.look(effort)
+            {
                 self.kill();
-                return Some(if worked > WORK_MAX { End::Hung } else { End::Strayed });
+                return Some(end);
             }
         }
         None
     }
 
-    /// The time that the process has used of a processor.
-    fn worked(&self) -> Duration {
-        let clock = !self.pid.as_raw_nonzero().get() << 3 | 2;
-        let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-        // SAFETY: `clock_gettime` writes one `timespec` to the local `time`; if the process is gone, it fails and
-        // writes nothing.
-        unsafe { libc::clock_gettime(clock, &raw mut time) };
-        Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+    /// Looks after the process that has the turn. Returns how the life is to end, if it is.
+    fn look(&self, effort: &mut Effort) -> Option<End> {
+        let life = self.page.life();
+        let (runner, calls) = life.progress();
+        if let Some(end) = reap(runner, WaitOptions::NOHANG) {
+            // It may have ended in good order since it was named.
+            return life.is_gone(runner).then_some(end);
+        }
+        effort.add(runner, calls);
+        if effort.quiet_looks >= QUIET_LOOKS && effort.quiet_looks.is_power_of_two() {
+            signal(runner, ASKS_FOR_PLACE);
+        }
+        if effort.worked > WORK_MAX {
+            return Some(End::Hung(place_in_file(runner, life.place()).filter(|_| effort.quiet_looks > QUIET_LOOKS)));
+        }
+        (effort.waited > WAIT_MAX).then_some(End::Strayed)
     }
 
-    fn reap(&self, options: WaitOptions) -> Option<End> {
-        let (_, status) = waitpid(Some(self.pid), options).ok()??;
-        let code = status.exit_status().map(End::Code);
-        code.or_else(|| status.terminating_signal().map(End::Signal))
-    }
-
-    /// Ends it at once.
+    /// Ends all its processes at once.
     pub(crate) fn kill(&self) {
-        // It may have ended by itself just now.
-        let _ = kill_process(self.pid, Signal::KILL);
-        self.reap(WaitOptions::empty());
+        let life = self.page.life();
+        life.processes().for_each(|process| signal(process, libc::SIGKILL));
+        for process in life.processes() {
+            reap(process, WaitOptions::empty());
+            life.is_gone(process);
+        }
+    }
+
+    /// From now on its calls are hashed; with `lists`, each is also said.
+    pub(crate) fn audit(&self, lists: bool) {
+        self.page.life().audit(lists);
+    }
+
+    /// The count and the hash of its calls.
+    pub(crate) fn calls(&self) -> (u64, u64) {
+        self.page.life().audited()
+    }
+
+    /// From now on it says each path of the real machine that it looks at.
+    pub(crate) fn note_inputs(&self) {
+        self.page.life().note_inputs();
     }
 
     /// Whether the process has done anything that others could see since this was last asked.
@@ -262,9 +284,54 @@ impl Process {
     }
 }
 
-fn wake(word: &AtomicU32) {
-    // Nobody waits if the process is gone.
-    let _ = futex::wake(word, futex::Flags::empty(), 1);
+/// What one turn of a life has taken so far.
+#[derive(Default)]
+struct Effort {
+    waited: Duration,
+    worked: Duration,
+    /// At the last look: who had the turn, its processor time, and the count of calls.
+    last: (u32, Duration, u64),
+    /// Looks in a row between which no call was made.
+    quiet_looks: u32,
+}
+
+impl Effort {
+    fn add(&mut self, runner: u32, calls: u64) {
+        let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+        // SAFETY: `clock_gettime` writes one `timespec` to the local `time`; if the process is gone, it fails and writes
+        // nothing.
+        unsafe { libc::clock_gettime(!(runner as i32) << 3 | 2, &raw mut time) };
+        let time = Duration::new(time.tv_sec as u64, time.tv_nsec as u32);
+        let (before, time_before, calls_before) = std::mem::replace(&mut self.last, (runner, time, calls));
+        self.waited += LOOK_EVERY;
+        self.worked += if before == runner { time.saturating_sub(time_before) } else { Duration::ZERO };
+        self.quiet_looks = if calls == calls_before { self.quiet_looks + 1 } else { 0 };
+    }
+}
+
+/// Only the supervisor waits for its children, so the number of one that it has not waited for is still theirs.
+fn signal(process: u32, signal: i32) {
+    if let Some((process, signal)) = Pid::from_raw(process as i32).zip(Signal::from_named_raw(signal)) {
+        // It may have ended by itself just now.
+        let _ = kill_process(process, signal);
+    }
+}
+
+fn reap(process: u32, options: WaitOptions) -> Option<End> {
+    let (_, status) = waitpid(Some(Pid::from_raw(process as i32)?), options).ok()??;
+    status.exit_status().map(End::Code).or_else(|| status.terminating_signal().map(End::Signal))
+}
+
+/// An address of a process as a file and an offset in it, such as `/usr/bin/shop+0x1f40`.
+fn place_in_file(process: u32, place: usize) -> Option<String> {
+    let mappings = std::fs::read_to_string(format!("/proc/{process}/maps")).ok()?;
+    mappings.lines().find_map(|line| {
+        let mut numbers = line.split(['-', ' ']).filter_map(|word| usize::from_str_radix(word, 16).ok());
+        let (start, end, offset) = (numbers.next()?, numbers.next()?, numbers.next()?);
+        let file = line.find('/').map(|at| &line[at..]);
+        let named = |file| format!("{file}+{:#x}", place - start + offset);
+        (start..end).contains(&place).then(|| file.map_or_else(|| "code that it has compiled".to_owned(), named))
+    })
 }
 
 /// The child: what it needs is where the library looks for it, and nothing else is open.
@@ -285,18 +352,16 @@ fn live(code: Code, [memory, control_socket, said]: [RawFd; 3]) -> ! {
     }
     match code {
         Code::Function(variables, main) => {
-            // SAFETY: this child of `fork` has one thread, so nothing reads the environment while it is cleared;
-            // `SIG_IGN` is no handler. Rust's start-up, which did not run here, would ignore `SIGPIPE` too, so that
-            // writing to a closed socket fails.
-            unsafe {
-                libc::clearenv();
-                libc::signal(libc::SIGPIPE, libc::SIG_IGN);
-            }
+            // SAFETY: this child of `fork` has one thread, so nothing reads the environment while it is cleared.
+            unsafe { libc::clearenv() };
             for (name, value) in variables {
                 // SAFETY: this child of `fork` still has one thread, so nothing else reads or writes the environment.
                 unsafe { std::env::set_var(name, value) };
             }
             begin();
+            // SAFETY: `SIG_IGN` is no handler. Rust's start-up, which did not run here, would ignore `SIGPIPE` too, so that
+            // writing to a closed socket fails.
+            unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
             // A thread of its own, so that nothing that the supervisor's has drawn is left in it.
             let main = std::thread::Builder::new().name("main".to_owned()).spawn(main);
             let code = main.ok().and_then(|main| main.join().ok()).unwrap_or(101);
@@ -304,15 +369,15 @@ fn live(code: Code, [memory, control_socket, said]: [RawFd; 3]) -> ! {
             // could after any `main`. The exit handlers are the program's own, since the supervisor registers none.
             unsafe { libc::exit(code) }
         }
-        Code::Program { path, arguments, variables } => {
+        // The library loads the program that the life names.
+        Code::Program { arguments, variables, .. } => {
             let list = |texts: &[CString]| -> Vec<*const libc::c_char> {
                 texts.iter().map(|text| text.as_ptr()).chain([ptr::null()]).collect()
             };
-            // SAFETY: `path` is a C string, and each list is an array of C strings that ends with null and lives until
-            // the end of the statement. `_exit` takes a number, and `SIG_DFL` is no handler.
+            // SAFETY: each list is an array of C strings that ends with null and lives until the end of the statement.
+            // `_exit` takes a number.
             unsafe {
-                libc::signal(libc::SIGPIPE, libc::SIG_DFL);
-                libc::execve(path.as_ptr(), list(&arguments).as_ptr(), list(&variables).as_ptr());
+                libc::fexecve(LIBRARY_FD, list(&arguments).as_ptr(), list(&variables).as_ptr());
                 libc::_exit(127)
             }
         }

@@ -12,7 +12,7 @@ use super::{
     Run, SECOND_NS, host,
     process::{End, WAIT_MAX, WORK_MAX},
 };
-use crate::run_request::{CodeSpec, Ending, Exit, HostSpec, Line, RunRequest};
+use crate::run_request::{Ending, Exit, HostSpec, Line, RunRequest};
 
 /// A process that ended by itself is started again after this.
 const RESTART_NS: u64 = SECOND_NS / 10;
@@ -22,6 +22,9 @@ const RETRIES_NS: [u64; 2] = [SECOND_NS, 15 * SECOND_NS];
 
 /// The longest wait after one that does not.
 const RETRY_MAX_NS: u64 = 5 * SECOND_NS;
+
+/// So often a program ends with an error while no customer gets an answer, before each restart waits twice as long.
+const QUICK_RESTARTS: u32 = 20;
 
 /// For so long a program that does not listen may still be starting.
 const STARTING_NS: u64 = 60 * SECOND_NS;
@@ -46,6 +49,10 @@ pub(super) struct Start {
     pub(super) has_spoken_http: bool,
     /// Some life has ended by itself.
     pub(super) has_exited: bool,
+    /// Lives that have ended with an error since a customer last got an answer.
+    fruitless: u32,
+    /// A customer has got an answer, from whomever.
+    has_borne_fruit: bool,
     /// A fault has stopped it before any start had failed.
     was_stopped: bool,
     /// A fault was on during its latest life.
@@ -92,6 +99,11 @@ impl Start {
         self.is_up = false;
     }
 
+    /// A customer has got an answer.
+    pub(super) fn bears_fruit(&mut self) {
+        (self.fruitless, self.has_borne_fruit) = (0, true);
+    }
+
     /// Whether its last start has failed, and no later one is up yet.
     pub(super) fn is_failing(&self) -> bool {
         self.failing.is_some()
@@ -112,6 +124,15 @@ impl Run<'_> {
             self.starts[n].is_stopped();
             return Ok(());
         }
+        if self.is_daemon(n) {
+            self.end(Ending::Unusable(format!(
+                "{name} goes to the background, but a host ends with its first process, as a container does; let it stay in \
+                 the foreground\n  Its command: {}\n{}",
+                spec.code,
+                self.hosts[n].output.shown()
+            )));
+            return Ok(());
+        }
         // Nothing may have happened since the second was over.
         self.starts[n].is_up |= self.has_lived_long_enough(n);
         let (said, start) = (self.hosts[n].output.telling(), &mut self.starts[n]);
@@ -124,7 +145,7 @@ impl Run<'_> {
                 start.panic.get_or_insert_with(|| host::describe(end));
                 0
             }
-            End::Hung | End::Strayed => {
+            End::Hung(_) | End::Strayed => {
                 self.end(Ending::BeyondLimits(format!("{name}: {}", beyond_limits(end))));
                 return Ok(());
             }
@@ -138,6 +159,11 @@ impl Run<'_> {
         if code == 0 {
             return Ok(());
         }
+        if was_up {
+            start.fruitless += 1;
+            let wait_ns = RESTART_NS << start.fruitless.saturating_sub(QUICK_RESTARTS).min(8);
+            self.hosts[n].starts_ns = self.now_ns + wait_ns.min(RETRY_MAX_NS);
+        }
         let is_judged = was_up && !spec.may_exit && start.panic.is_none();
         self.record(&name, What::Program(InProgram::Exited { code, said: said.clone() }))?;
         if is_judged {
@@ -145,6 +171,14 @@ impl Run<'_> {
             self.tell(&Line::End(self.plan_us(), Ending::Exited(exit)))?;
         }
         Ok(())
+    }
+
+    /// Whether a server that has just ended has left its work to other processes, before anything else has happened.
+    fn is_daemon(&self, n: usize) -> bool {
+        let start = &self.starts[n];
+        self.hosts[n].output.tells_of_orphans()
+            && (start.is_awaited || start.has_listened)
+            && !(start.has_borne_fruit || self.has_had_fault || self.request.hosts[n].may_exit)
     }
 
     /// Looks at all programs when they have had their turns: who is up now, and who cannot start.
@@ -257,10 +291,7 @@ impl Run<'_> {
         let told = first.into_iter().filter(|(n, _)| services.insert(&self.request.hosts[*n].service));
         let told = told.map(|(n, Failing { how, tries, .. })| {
             let spec = &self.request.hosts[n];
-            let command = match &spec.code {
-                CodeSpec::Function(_) => "a function of the test".to_owned(),
-                CodeSpec::Program(path, arguments) => format!("{} {}", path.display(), arguments.join(" ")).trim_end().to_owned(),
-            };
+            let command = &spec.code;
             let directory = spec.directory.as_deref().unwrap_or("/".as_ref()).display();
             format!(
                 "{} cannot start: {how} before it was ready, in {tries} tries\n  Its command: {command}\n{}\n  It starts in \
@@ -289,10 +320,11 @@ impl Run<'_> {
 
 fn beyond_limits(end: &End) -> String {
     let how = host::describe(end);
-    if *end == End::Hung {
+    if let End::Hung(place) = end {
+        let place = place.as_ref().map(|place| format!(", in {place}")).unwrap_or_default();
         format!(
-            "{how} after {} s of work without a wait; that is an endless loop, a thread that spins for another, or more \
-             work than the simulator allows between two waits",
+            "{how} after {} s of work without a wait{place}; that is an endless loop, a thread that counts while it spins \
+             for another, or more work than the simulator allows between two waits",
             WORK_MAX.as_secs()
         )
     } else {

@@ -53,11 +53,22 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ),
     // It is written as if Dacapo did not exist. Its tests are not.
     ("examples/shop", &["sim/programs"]),
+    ("examples/stacks", &["sim/programs"]),
     ("tools/testkit", &[]),
     ("tools/tidy", &[]),
     (
         "tools/features",
-        &["cli", "benches", "properties", "service", "sim", "examples/orders", "examples/seats", "examples/shop"],
+        &[
+            "cli",
+            "benches",
+            "properties",
+            "service",
+            "sim",
+            "examples/orders",
+            "examples/seats",
+            "examples/shop",
+            "examples/stacks",
+        ],
     ),
 ];
 
@@ -175,6 +186,7 @@ fn there_is_one_binary_beside_the_examples_and_no_build_script() {
         "examples/seats/src/main.rs",
         "examples/shop/src/main.rs",
         "examples/shop/src/bin/payments.rs",
+        "examples/stacks/src/main.rs",
     ];
     assert_eq!(mains, BTreeSet::from(examples).into_iter().chain(["cli/src/main.rs"]).collect());
     for (package, _) in DEPENDENCIES {

@@ -47,7 +47,6 @@ macro_rules! calls {
 }
 
 calls! {
-    // A `clone` that makes a thread passes the filter.
     Simulated => {
         READ 0, 63;
         WRITE 1, 64;
@@ -58,6 +57,8 @@ calls! {
         LSTAT 6, NONE;
         POLL 7, NONE;
         RT_SIGACTION 13, 134;
+        RT_SIGPROCMASK 14, 135;
+        RT_SIGRETURN 15, 139;
         IOCTL 16, 29;
         PREAD64 17, 67;
         PWRITE64 18, 68;
@@ -66,6 +67,9 @@ calls! {
         ACCESS 21, NONE;
         SELECT 23, NONE;
         SCHED_YIELD 24, 124;
+        SHMGET 29, 194;
+        SHMAT 30, 196;
+        SHMCTL 31, 195;
         DUP 32, 23;
         DUP2 33, NONE;
         PAUSE 34, NONE;
@@ -93,9 +97,14 @@ calls! {
         FORK 57, NONE;
         VFORK 58, NONE;
         EXECVE 59, 221;
+        EXIT 60, 93;
         WAIT4 61, 260;
         KILL 62, 129;
         UNAME 63, 160;
+        SEMGET 64, 190;
+        SEMOP 65, 193;
+        SEMCTL 66, 191;
+        SHMDT 67, 197;
         FCNTL 72, 25;
         FLOCK 73, 32;
         FSYNC 74, 82;
@@ -121,14 +130,33 @@ calls! {
         GETRUSAGE 98, 165;
         SYSINFO 99, 179;
         TIMES 100, 153;
+        GETUID 102, 174;
+        GETGID 104, 176;
+        SETUID 105, 146;
+        SETGID 106, 144;
+        GETEUID 107, 175;
+        GETEGID 108, 177;
+        SETPGID 109, 154;
         GETPPID 110, 173;
         GETPGRP 111, NONE;
         SETSID 112, 157;
+        SETREUID 113, 145;
+        SETREGID 114, 143;
+        GETGROUPS 115, 158;
+        SETGROUPS 116, 159;
+        SETRESUID 117, 147;
+        GETRESUID 118, 148;
+        SETRESGID 119, 149;
+        GETRESGID 120, 150;
         GETPGID 121, 155;
+        SETFSUID 122, 151;
+        SETFSGID 123, 152;
         GETSID 124, 156;
         CAPGET 125, 90;
+        RT_SIGPENDING 127, 136;
         RT_SIGTIMEDWAIT 128, 137;
         RT_SIGSUSPEND 130, 133;
+        SIGALTSTACK 131, 132;
         UTIME 132, NONE;
         MKNOD 133, NONE;
         STATFS 137, 43;
@@ -156,10 +184,19 @@ calls! {
         FUTEX 202, 98;
         SCHED_GETAFFINITY 204, 123;
         GETDENTS64 217, 61;
+        SET_TID_ADDRESS 218, 96;
+        RESTART_SYSCALL 219, 128;
+        SEMTIMEDOP 220, 192;
+        TIMER_CREATE 222, 107;
+        TIMER_SETTIME 223, 110;
+        TIMER_GETTIME 224, 108;
+        TIMER_GETOVERRUN 225, 109;
+        TIMER_DELETE 226, 111;
         CLOCK_GETTIME 228, 113;
         CLOCK_NANOSLEEP 230, 115;
         EXIT_GROUP 231, 94;
         EPOLL_WAIT 232, NONE;
+        EPOLL_CTL 233, 21;
         TGKILL 234, 131;
         UTIMES 235, NONE;
         WAITID 247, 95;
@@ -182,11 +219,13 @@ calls! {
         SYNC_FILE_RANGE 277, 84;
         UTIMENSAT 280, 88;
         EPOLL_PWAIT 281, 22;
+        SIGNALFD 282, NONE;
         TIMERFD_CREATE 283, 85;
         FALLOCATE 285, 47;
         TIMERFD_SETTIME 286, 86;
         TIMERFD_GETTIME 287, 87;
         ACCEPT4 288, 242;
+        SIGNALFD4 289, 74;
         DUP3 292, 24;
         PREADV 295, 69;
         PWRITEV 296, 70;
@@ -202,46 +241,26 @@ calls! {
         PREADV2 327, 286;
         PWRITEV2 328, 287;
         STATX 332, 291;
+        RSEQ 334, 293;
+        CLOSE_RANGE 436, 436;
         FACCESSAT2 439, 439;
     }
-    // Memory, descriptors, signal masks and the user of this process.
+    // Memory, limits and new descriptors of this process.
     Harmless => {
         LSEEK 8, 62;
         MMAP 9, 222;
         MPROTECT 10, 226;
         MUNMAP 11, 215;
         BRK 12, 214;
-        RT_SIGPROCMASK 14, 135;
-        RT_SIGRETURN 15, 139;
         PIPE 22, NONE;
         MREMAP 25, 216;
         MSYNC 26, 227;
         MINCORE 27, 232;
         MADVISE 28, 233;
         SOCKETPAIR 53, 199;
-        EXIT 60, 93;
         FCHDIR 81, 50;
         UMASK 95, 166;
         GETRLIMIT 97, 163;
-        GETUID 102, 174;
-        GETGID 104, 176;
-        SETUID 105, 146;
-        SETGID 106, 144;
-        GETEUID 107, 175;
-        GETEGID 108, 177;
-        SETREUID 113, 145;
-        SETREGID 114, 143;
-        GETGROUPS 115, 158;
-        SETGROUPS 116, 159;
-        SETRESUID 117, 147;
-        GETRESUID 118, 148;
-        SETRESGID 119, 149;
-        GETRESGID 120, 150;
-        SETFSUID 122, 151;
-        SETFSGID 123, 152;
-        CAPSET 126, 91;
-        RT_SIGPENDING 127, 136;
-        SIGALTSTACK 131, 132;
         PERSONALITY 135, 92;
         SCHED_GET_PRIORITY_MAX 146, 125;
         SCHED_GET_PRIORITY_MIN 147, 126;
@@ -253,17 +272,11 @@ calls! {
         SETRLIMIT 160, 164;
         READAHEAD 187, 213;
         EPOLL_CREATE 213, NONE;
-        SET_TID_ADDRESS 218, 96;
-        RESTART_SYSCALL 219, 128;
         FADVISE64 221, 223;
         CLOCK_GETRES 229, 114;
-        EPOLL_CTL 233, 21;
         INOTIFY_INIT 253, NONE;
         INOTIFY_RM_WATCH 255, 28;
-        SET_ROBUST_LIST 273, 99;
-        SIGNALFD 282, NONE;
         EVENTFD 284, NONE;
-        SIGNALFD4 289, 74;
         EVENTFD2 290, 19;
         EPOLL_CREATE1 291, 20;
         PIPE2 293, 59;
@@ -271,32 +284,32 @@ calls! {
         MEMFD_CREATE 319, 279;
         MEMBARRIER 324, 283;
         MLOCK2 325, 284;
-        PKEY_MPROTECT 329, 288;
-        PKEY_ALLOC 330, 289;
-        PKEY_FREE 331, 290;
-        RSEQ 334, 293;
         MSEAL 462, 462;
     }
-    // The simulation schedules. The C library makes some of these with all signals blocked, where none can be caught.
+    // The simulation schedules, and users are only numbers.
     Ignored => {
-        SETPGID 109, 154;
+        CAPSET 126, 91;
         SCHED_SETPARAM 142, 118;
         SCHED_SETSCHEDULER 144, 119;
         SCHED_GETSCHEDULER 145, 120;
         SCHED_SETAFFINITY 203, 122;
         IOPRIO_SET 251, 30;
         IOPRIO_GET 252, 31;
+        SET_ROBUST_LIST 273, 99;
         SCHED_SETATTR 314, 274;
     }
-    // Newer forms of simulated calls, and what describes the real machine's memory and scheduler.
+    // Newer forms of simulated calls, and what describes the real machine's memory, scheduler and processes.
     Absent => {
         SCHED_RR_GET_INTERVAL 148, 127;
         MBIND 237, 235;
         SET_MEMPOLICY 238, 237;
         GET_MEMPOLICY 239, 236;
         SCHED_GETATTR 315, 275;
+        PKEY_MPROTECT 329, 288;
+        PKEY_ALLOC 330, 289;
+        PKEY_FREE 331, 290;
+        PIDFD_OPEN 434, 434;
         CLONE3 435, 435;
-        CLOSE_RANGE 436, 436;
         OPENAT2 437, 437;
         EPOLL_PWAIT2 441, 441;
         FUTEX_WAITV 449, 449;
@@ -356,13 +369,6 @@ calls! {
     }
     // Not simulated.
     Refused(ENOSYS) => {
-        SHMGET 29, 194;
-        SHMAT 30, 196;
-        SHMCTL 31, 195;
-        SEMGET 64, 190;
-        SEMOP 65, 193;
-        SEMCTL 66, 191;
-        SHMDT 67, 197;
         MSGGET 68, 186;
         MSGSND 69, 189;
         MSGRCV 70, 188;
@@ -380,12 +386,6 @@ calls! {
         IO_CANCEL 210, 3;
         GET_THREAD_AREA 211, NONE;
         REMAP_FILE_PAGES 216, 234;
-        SEMTIMEDOP 220, 192;
-        TIMER_CREATE 222, 107;
-        TIMER_SETTIME 223, 110;
-        TIMER_GETTIME 224, 108;
-        TIMER_GETOVERRUN 225, 109;
-        TIMER_DELETE 226, 111;
         MQ_OPEN 240, 180;
         MQ_UNLINK 241, 181;
         MQ_TIMEDSEND 242, 182;
@@ -408,7 +408,6 @@ calls! {
         IO_URING_SETUP 425, 425;
         IO_URING_ENTER 426, 426;
         IO_URING_REGISTER 427, 427;
-        PIDFD_OPEN 434, 434;
         PIDFD_GETFD 438, 438;
         PROCESS_MADVISE 440, 440;
         LANDLOCK_CREATE_RULESET 444, 444;

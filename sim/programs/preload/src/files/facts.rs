@@ -35,6 +35,7 @@ pub unsafe fn status(folder: i32, path: &[u8], out: *mut Status, flags: i32) -> 
             system::set_times(place.seen(), read, Some(changed));
         });
     }
+    status.tell_owner();
     // SAFETY: the caller guarantees that `out` is writable for a whole `Status`; the write needs no alignment.
     unsafe { out.write_unaligned(status) };
     Ok(0)
@@ -51,6 +52,7 @@ pub unsafe fn status_of(fd: i32, out: *mut Status) -> Result<isize, i32> {
             system::set_times_of(fd, read, Some(changed));
         });
     }
+    status.tell_owner();
     // SAFETY: the caller guarantees that `out` is writable for a whole `Status`; the write needs no alignment.
     unsafe { out.write_unaligned(status) };
     Ok(0)
@@ -115,6 +117,7 @@ pub unsafe fn extended(folder: i32, path: &[u8], flags: i32, mask: usize, out: *
 impl Extended {
     /// Changes what is said about the host's own files.
     fn tell(&mut self, is_own: bool, set: impl FnOnce(Option<Timespec>, Timespec)) {
+        self.owner = crate::family::users::owner(self.owner);
         // Its nanoseconds have 32 bits; what follows them is not ours.
         let time = |time: Timespec| Timespec { nanoseconds: time.nanoseconds & 0xffff_ffff, ..time };
         let mut status = Status::of(self.size, time(self.read), time(self.changed));
@@ -145,7 +148,7 @@ fn existing(folder: i32, path: &[u8], flags: i32) -> Result<Place, i32> {
 
 /// `faccessat`: whether something may be done. A host may write wherever it could in a container.
 pub fn access(folder: i32, path: &[u8], what: i32) -> Result<isize, i32> {
-    if what == 0 && guessed(folder, path).is_some() {
+    if what == 0 && guessed(folder, path).is_some() || path == super::made_up::PRELOAD.as_bytes() {
         return Ok(0);
     }
     let place = existing(folder, path, 0)?;
@@ -162,9 +165,8 @@ pub fn read_link(folder: i32, path: &[u8], out: &mut [u8]) -> Result<isize, i32>
     if !place.is_system() {
         return done(system::read_link(place.seen(), out));
     }
-    let mut text = [b'1'; PATH_MAX];
-    let length =
-        if place.real() == c"/proc/self" { 1 } else { done(system::read_link(place.real(), &mut text))? as usize };
+    let mut text = [0; PATH_MAX];
+    let length = done(paths::read_system_link(place.real(), &mut text))? as usize;
     let length = paths::without_root(&mut text[..length]).min(out.len());
     out[..length].copy_from_slice(&text[..length]);
     Ok(length as isize)
@@ -255,10 +257,15 @@ pub fn set_owner(fd: i32, user: usize, group: usize) -> Result<isize, i32> {
     match real::path_of(fd, &mut [0; PATH_MAX]) {
         Some(path) => change(nr::FCHOWNAT, abi::AT_FDCWD, path, [user, group, 0], 0),
         // SAFETY: the only pointer is a C string literal, which means the open file itself.
-        None => done(unsafe {
+        None => owned(unsafe {
             raw::call(nr::FCHOWNAT, [fd as usize, c"".as_ptr() as usize, user, group, abi::AT_EMPTY_PATH as usize, 0])
         }),
     }
+}
+
+/// A host may give its files to anybody, also where the real user may not.
+fn owned(result: isize) -> Result<isize, i32> {
+    done(result).or_else(|error| if matches!(error, errno::EPERM | errno::EINVAL) { Ok(0) } else { Err(error) })
 }
 
 /// `fchmodat` and `fchownat`: the other arguments are passed on.
@@ -277,5 +284,5 @@ pub fn change(number: usize, folder: i32, path: &[u8], rest: [usize; 3], flags: 
     if number == nr::FCHMODAT && result == 0 {
         open::has_mode(&place, c as u32 & 0o7777);
     }
-    done(result)
+    if number == nr::FCHOWNAT { owned(result) } else { done(result) }
 }

@@ -49,6 +49,9 @@ impl What {
     }
 }
 
+/// In the place of a file that is synced: the whole disk.
+pub const EVERYTHING: u32 = u32::MAX;
+
 /// Of a name: it was on the disk before, as far as the run is concerned.
 pub const DURABLE: u64 = 1;
 /// Of a name: it reaches the disk with the one before it, or neither does.

@@ -33,7 +33,8 @@ pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
     let place = paths::find(abi::AT_FDCWD, &path[..length], Last::Followed, false);
     let mut place = match place {
         // Listing opens files itself.
-        Ok(place) if !matches!(place.real().to_bytes(), b"/proc/self/fd" | b"/proc/self/task") => place,
+        Ok(place) if place.real() != c"/proc/self/fd" => place,
+        Ok(_) => return descriptors(fd, out),
         _ => return done(system::entries(fd, out)),
     };
     if !system::status_of(fd)?.is(abi::S_IFDIR) {
@@ -62,6 +63,27 @@ pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
     }
     system::seek(fd, number as i64, 0);
     Ok(used as isize)
+}
+
+/// The kernel's entries of `/proc/self/fd`, without the simulation's own.
+fn descriptors(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
+    loop {
+        let (length, mut at, mut kept) = (done(system::entries(fd, out))? as usize, 0, 0);
+        while at < length {
+            let entry = at..at + usize::from(u16::from_le_bytes([out[at + 16], out[at + 17]]));
+            let name = CStr::from_bytes_until_nul(&out[at + NAME_AT..]).ok().and_then(|name| name.to_str().ok());
+            if !name.and_then(|name| name.parse().ok()).is_some_and(crate::descriptors::is_ours) {
+                out.copy_within(entry.clone(), kept);
+                // The kernel's number for it differs from run to run.
+                out[kept..kept + 8].copy_from_slice(&1_u64.to_le_bytes());
+                kept += entry.len();
+            }
+            at = entry.end;
+        }
+        if kept > 0 || length == 0 {
+            return Ok(kept as isize);
+        }
+    }
 }
 
 /// Whether a host sees nothing in a folder.
@@ -152,7 +174,7 @@ pub fn each_of(path: &CStr, work: impl FnMut(u8, &[u8], u64)) {
 }
 
 /// As [`each_of`], for a folder that was just opened, if it could be; closes it.
-fn each_in(fd: isize, mut work: impl FnMut(u8, &[u8], u64)) {
+pub(crate) fn each_in(fd: isize, mut work: impl FnMut(u8, &[u8], u64)) {
     if fd < 0 {
         return;
     }

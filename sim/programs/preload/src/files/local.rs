@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     abi::{self, errno, nr},
+    life::life,
     raw::{self, Arguments},
     threads,
 };
@@ -26,9 +27,40 @@ const PREFIX: usize = 8;
 /// `number` is `bind` or `connect`. The second argument points to as many readable bytes as the third says.
 pub unsafe fn name(number: usize, [fd, address, length, ..]: Arguments) -> Option<isize> {
     // SAFETY: `bind` and `connect` only read the address, which is borrowed.
-    let call = |address: &[u8]| unsafe { raw::call(number, [fd, address.as_ptr() as usize, address.len(), 0, 0, 0]) };
+    let ask = |address: &[u8]| unsafe { raw::call(number, [fd, address.as_ptr() as usize, address.len(), 0, 0, 0]) };
+    // The kernel must not wait for a listener that has too many callers.
+    let call = |address: &[u8]| loop {
+        let flags = raw::flags(fd as i32) as i32;
+        raw::set_flags(fd as i32, flags | abi::NONBLOCK);
+        let result = ask(address);
+        raw::set_flags(fd as i32, flags);
+        if result != raw::WOULD_WAIT || flags & abi::NONBLOCK != 0 {
+            return result;
+        }
+        if let Some(interrupted) = super::transfer::await_lock(threads::running_place()) {
+            return interrupted;
+        }
+    };
     // SAFETY: the caller guarantees `length` readable bytes at `address`.
-    unsafe { with_address(number, address, length, call) }
+    unsafe { with_address(number, address, length, call) }.inspect(|_| threads::touch_all())
+}
+
+/// `getsockopt`: the peer of a socket is told by the numbers that programs know.
+///
+/// # Safety
+/// `length` points to an aligned, writable `u32`, and `out` to that many writable bytes.
+pub(crate) unsafe fn option(arguments @ [_, level, option, out, length, _]: Arguments) -> isize {
+    const PEER: i32 = 17;
+    // SAFETY: the caller guarantees both, and the three numbers of the peer are used only if the kernel has written them.
+    unsafe {
+        let result = raw::call(nr::GETSOCKOPT, arguments);
+        if result == 0 && (level as i32, option as i32) == (abi::SOL_SOCKET, PEER) && *(length as *const u32) == 12 {
+            let number = life().number_of((out as *const i32).read_unaligned());
+            let users = life().member(number).map_or(life().real_users.get(), |peer| peer.users.get());
+            (out as *mut [u32; 3]).write_unaligned([number as u32, users.user(), users.group()]);
+        }
+        result
+    }
 }
 
 /// Calls `work` with the address that the kernel is to get, if this is one of a Unix socket.

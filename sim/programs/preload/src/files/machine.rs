@@ -12,7 +12,7 @@ use super::{
     paths::{self, PATH_MAX},
     system,
 };
-use crate::{abi, abi::nr, raw, threads, threads::Wait, time};
+use crate::{abi, abi::nr, life::life, raw, threads, threads::turns, time};
 
 /// The page's file is called like the folder, with this at the end.
 pub const STATE: &str = ".disk";
@@ -48,10 +48,6 @@ pub struct Disk {
 }
 
 static DISK: AtomicPtr<Disk> = AtomicPtr::new(null_mut());
-/// Reads and syncs in this life that may have failed. Each kind has numbers of its own, so that faults of one do not
-/// change those of the other.
-static READS: AtomicU64 = AtomicU64::new(0);
-static SYNCS: AtomicU64 = AtomicU64::new(0);
 
 /// The machine's disk, if it has one of its own.
 pub fn disk() -> Option<&'static Disk> {
@@ -65,40 +61,39 @@ pub fn is_journaled() -> bool {
     disk().is_some_and(|disk| disk.is_journaled.load(Relaxed) != 0)
 }
 
-/// Finds the machine's disk, where the shared page says that it is.
+/// A life begins on the machine's disk.
 pub fn begin() {
-    const READ_AND_WRITE: usize = 3;
     if paths::root().is_empty() {
         return;
     }
     paths::begin();
     // As in a container, whatever the user who starts the run has.
     system::set_mask(0o022);
+    open();
+    if is_journaled() {
+        let Ok(fd) = open_beside(JOURNAL, abi::O_WRONLY | abi::O_APPEND) else { raw::exit(77) };
+        system::move_to(fd, JOURNAL_FD);
+    }
+    // An earlier life may have removed it. The process then starts at the root.
+    let _ = super::facts::change_folder(life().directory.get());
+}
+
+/// Finds the machine's disk, where the shared page says that it is.
+pub(crate) fn open() {
+    if paths::root().is_empty() {
+        return;
+    }
     let Ok(fd) = open_beside(STATE, abi::O_RDWR) else { raw::exit(76) };
     // SAFETY: the kernel chooses the address, so no mapping is replaced. The supervisor has made the file as large as a
     // `Disk`.
     let place = unsafe {
-        raw::call(nr::MMAP, [0, size_of::<Disk>(), READ_AND_WRITE, abi::MAP_SHARED as usize, fd as usize, 0])
+        raw::call(nr::MMAP, [0, size_of::<Disk>(), abi::READ_AND_WRITE, abi::MAP_SHARED as usize, fd as usize, 0])
     };
     raw::close(fd);
     if place < 0 {
         raw::exit(76);
     }
     DISK.store(place as *mut Disk, Relaxed);
-    if is_journaled() {
-        let Ok(fd) = open_beside(JOURNAL, abi::O_WRONLY | abi::O_APPEND) else { raw::exit(77) };
-        system::move_to(fd, JOURNAL_FD);
-    }
-    enter_directory();
-}
-
-/// Changes to the working directory that the supervisor names, and has made.
-fn enter_directory() {
-    let Some(page) = threads::shared_page() else { return };
-    let path = page.directory.each_ref().map(|byte| byte.load(Relaxed));
-    let length = path.iter().take_while(|byte| **byte != 0).count();
-    // An earlier life may have removed it. The process then starts at the root.
-    let _ = super::facts::change_folder(&path[..length]);
 }
 
 fn open_beside(name: &str, flags: i32) -> Result<i32, isize> {
@@ -125,14 +120,14 @@ pub enum Concern {
     SyncStalls,
 }
 
-/// The number of the next read.
+/// The number of the next read. Reads and syncs have numbers of their own, so that faults of one do not change the other's.
 pub fn next_read() -> u64 {
-    READS.fetch_add(1, Relaxed)
+    life().counters.reads.change(|reads| reads + 1)
 }
 
 /// The number of the next sync.
 pub fn next_sync() -> u64 {
-    SYNCS.fetch_add(1, Relaxed)
+    life().counters.syncs.change(|syncs| syncs + 1)
 }
 
 /// Whether something happens to a call.
@@ -145,7 +140,7 @@ pub fn happens(concern: Concern, call: u64, permille: &AtomicU32) -> bool {
 /// Time passes for the caller.
 pub fn takes(me: usize, ns: u64) {
     if ns > 0 {
-        threads::wait(me, Wait::Time, Some(threads::now_ns() + ns));
+        turns::delay(me, ns);
     }
 }
 

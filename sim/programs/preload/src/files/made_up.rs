@@ -5,13 +5,17 @@ use core::sync::atomic::Ordering::Relaxed;
 use super::{random, system};
 use crate::{
     abi::{self, Timespec, nr},
-    names,
+    life::own,
+    loader, names,
     process::decimal,
     raw, threads, time,
 };
 
 /// When these files were last changed: a year before every run.
 const CHANGED: Timespec = Timespec { seconds: 1_735_689_600, nanoseconds: 0 };
+
+/// The libraries that glibc's loader brings into every program.
+pub(crate) const PRELOAD: &str = "/etc/ld.so.preload";
 
 const PROCESSORS: Content = Content::Text("0-1\n");
 const MOUNTS: Content = Content::Text("/dev/root / ext4 rw 0 0\nproc /proc proc rw 0 0\ntmpfs /dev/shm tmpfs rw 0 0\n");
@@ -28,6 +32,7 @@ const FILES: &[(&str, Content)] = &[
     ("/etc/hostname", Content::Written(host_name)),
     // For resolvers that are not the C library's.
     ("/etc/hosts", Content::Written(names::write)),
+    (PRELOAD, Content::Text("/proc/self/fd/1003\n")),
     ("/etc/machine-id", Content::Written(|fd| write(fd, &[without_dashes(machine_id(&mut [0; 128]))]))),
     ("/etc/resolv.conf", Content::Text("nameserver 127.0.0.1\noptions timeout:1 attempts:1\n")),
     ("/proc/cpuinfo", Content::Written(processors)),
@@ -40,19 +45,17 @@ const FILES: &[(&str, Content)] = &[
              SwapFree:              0 kB\n",
         ),
     ),
+    ("/proc/self/auxv", Content::Written(|fd| write(fd, &[loader::facts()]))),
+    ("/proc/self/comm", Content::Written(|fd| write(fd, &[program(), b"\n"]))),
+    ("/proc/self/maps", Content::Written(mappings)),
     ("/proc/self/mounts", MOUNTS),
     ("/proc/mounts", MOUNTS),
-    (
-        "/proc/self/stat",
-        Content::Text(
-            "1 (program) R 0 1 1 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 0 268435456 16384 18446744073709551615 \
-             0 0 0 0 0 0 0 0 0 0 0 0 17 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n",
-        ),
-    ),
+    ("/proc/self/stat", Content::Written(figures)),
     ("/proc/self/statm", Content::Text("65536 16384 4096 1024 0 12288 0\n")),
     ("/proc/self/status", Content::Written(status)),
     ("/proc/stat", Content::Written(work)),
     ("/proc/sys/fs/file-max", Content::Text("1048576\n")),
+    ("/proc/sys/kernel/cap_last_cap", Content::Text("40\n")),
     ("/proc/sys/kernel/hostname", Content::Written(host_name)),
     ("/proc/sys/kernel/ngroups_max", Content::Text("65536\n")),
     ("/proc/sys/kernel/pid_max", Content::Text("4194304\n")),
@@ -83,7 +86,7 @@ pub fn is_random(path: &[u8]) -> bool {
 /// Opens such a file; none if the path is that of another one.
 pub fn open(path: &[u8], flags: i32) -> Option<isize> {
     if is_random(path) {
-        return Some(system::open(c"/dev/zero", flags, 0));
+        return Some(system::open(c"/dev/urandom", flags, 0));
     }
     Some(match FILES.iter().find(|(known, _)| known.as_bytes() == path)?.1 {
         Content::Text(text) => with(|fd| write(fd, &[text.as_bytes()])),
@@ -114,12 +117,58 @@ fn processors(fd: i32) {
     }
 }
 
+/// The name that a process has in `/proc`.
+fn program() -> &'static [u8] {
+    let name = crate::family::fork::name();
+    if name.is_empty() { b"program" } else { &name[..name.len().min(15)] }
+}
+
+fn figures(fd: i32) {
+    write(fd, &[decimal(own().number.get() as u64, &mut [0; 20]), b" (", program(), b") R"]);
+    for number in [&own().parent, &own().group, &own().session] {
+        write(fd, &[b" ", decimal(number.get() as u64, &mut [0; 20])]);
+    }
+    write(fd, &[b" 0 -1 0 0 0 0 0 0 0 0 0 20 0 ", decimal(threads::all().count() as u64, &mut [0; 20])]);
+    write(fd, &[b" 0 0 268435456 16384 18446744073709551615 0 0 0 0 0 0 0 0 0 0 0 0 17 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n"]);
+}
+
+/// The real list, in which the C library finds the first thread's stack; without what differs from run to run: the numbers of
+/// files, and the host's folder.
+fn mappings(fd: i32) {
+    let Some(text) = system::memory(64 << 20) else { return };
+    let (real, mut length) = (system::open(c"/proc/self/maps", abi::CLOEXEC, 0) as i32, 0);
+    while let count @ 1.. = system::read(real, &mut text[length..]) {
+        length += count as usize;
+    }
+    raw::close(real);
+    for line in text[..length].split_inclusive(|byte| *byte == b'\n') {
+        let kept = line.split_inclusive(|byte| *byte == b' ').take(3).map(<[u8]>::len).sum();
+        let path = &line[line.iter().position(|byte| matches!(byte, b'/' | b'[' | b'\n')).unwrap_or(0)..];
+        let file = if path.starts_with(b"/") { b"08:01 1 " } else { b"00:00 0 " };
+        write(fd, &[&line[..kept], file, path.strip_prefix(super::paths::root()).unwrap_or(path)]);
+    }
+    system::give_back(text);
+}
+
+/// The name of a thread, which the C library reads and writes there; what is written is not kept.
+pub(super) fn open_thread_name(path: &[u8]) -> Option<isize> {
+    let number = path.strip_prefix(b"/proc/self/task/")?.strip_suffix(b"/comm")?;
+    let name = threads::get(threads::known_as(core::str::from_utf8(number).ok()?.parse().ok()?)?).name.get();
+    Some(with(|fd| write(fd, &[name.split(|byte| *byte == 0).next().unwrap_or_default(), b"\n"])))
+}
+
 fn status(fd: i32) {
-    write(fd, &[b"Name:\tprogram\nState:\tR (running)\nTgid:\t1\nPid:\t1\nPPid:\t0\nTracerPid:\t0"]);
-    for (label, number) in [(b"\nUid:", nr::GETEUID), (b"\nGid:", nr::GETEGID)] {
+    let (member, users) = (own(), own().users.get());
+    write(fd, &[b"Name:\t", program(), b"\nState:\tR (running)"]);
+    for (label, number) in
+        [(&b"\nTgid:\t"[..], &member.number), (b"\nPid:\t", &member.number), (b"\nPPid:\t", &member.parent)]
+    {
+        write(fd, &[label, decimal(number.get() as u64, &mut [0; 20])]);
+    }
+    write(fd, &[b"\nTracerPid:\t0"]);
+    for (label, number) in [(b"\nUid:", users.user()), (b"\nGid:", users.group())] {
         let mut room = [0; 20];
-        // SAFETY: neither call takes an argument.
-        let id = decimal(unsafe { raw::call(number, [0; 6]) } as u64, &mut room);
+        let id = decimal(number.into(), &mut room);
         write(fd, &[label, b"\t", id, b"\t", id, b"\t", id, b"\t", id]);
     }
     write(fd, &[b"\nVmPeak:\t262144 kB\nVmSize:\t262144 kB\nVmHWM:\t65536 kB\nVmRSS:\t65536 kB\nThreads:\t1\n"]);

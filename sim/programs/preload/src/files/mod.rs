@@ -187,9 +187,10 @@ unsafe fn of_open(me: usize, number: usize, arguments: Arguments) -> Option<Resu
                 Ok(0)
             }
             nr::GETDENTS64 => listing::read(fd, slice::from_raw_parts_mut(b as *mut u8, c)),
-            // What a power cut leaves is said file by file.
-            nr::SYNC | nr::SYNCFS => Ok(0),
-            nr::FSYNC | nr::FDATASYNC | nr::SYNC_FILE_RANGE => transfer::sync(me, fd),
+            nr::SYNC | nr::SYNCFS => Ok(transfer::sync_all(me)),
+            // It promises nothing about a power cut.
+            nr::SYNC_FILE_RANGE => system::status_of(fd).map(|_| 0),
+            nr::FSYNC | nr::FDATASYNC => transfer::sync(me, fd),
             nr::FCHMOD => open::set_mode(fd, b as u32),
             nr::FTRUNCATE => transfer::resize(fd, b),
             nr::FALLOCATE => transfer::allocate(fd, arguments),

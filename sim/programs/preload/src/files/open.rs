@@ -16,9 +16,11 @@ use super::{
 };
 use crate::{
     abi::{self, errno, nr},
-    raw,
+    descriptors, raw,
     shared_page::FDS_MAX,
-    threads, waiting,
+    signals,
+    threads::{self, Wait, Woken},
+    waiting,
 };
 
 /// On the host's own disk.
@@ -93,7 +95,7 @@ pub fn changed_ns(file: u32) -> Option<u64> {
 
 /// `openat`
 pub fn open(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i32> {
-    let opened = open_seen(folder, path, flags, mode);
+    let opened = made_up::open_thread_name(path).map_or_else(|| open_seen(folder, path, flags, mode), done);
     if opened == Err(errno::ENOENT)
         && let Some(name) = super::visible::withheld(path)
     {
@@ -145,28 +147,53 @@ fn open_seen(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i
         Found::Real => own(&mut place)?,
         Found::Own => {}
     }
-    let fd = done(system::open(place.own(), flags | if has(abi::O_PATH) { 0 } else { abi::O_NOATIME }, mode))?;
-    if !has(abi::O_PATH) {
-        opened(fd as i32, flags);
+    if has(abi::O_PATH) {
+        return done(system::open(place.own(), flags, mode));
     }
+    loop {
+        match open_own(place.own(), flags, mode) {
+            // A named pipe that nobody reads yet.
+            Err(errno::ENXIO) if !has(abi::NONBLOCK) && system::status(place.own(), 0)?.is(abi::S_IFIFO) => {}
+            result => return result,
+        }
+        if let Woken::Interrupted { restarts } = threads::wait(threads::running_place(), Wait::Anything, None) {
+            return Ok(signals::interrupted(restarts));
+        }
+    }
+}
+
+/// Opens an own file that is there. The kernel must not wait for the other end of a named pipe: its reader does when it reads.
+fn open_own(path: &CStr, flags: i32, mode: u32) -> Result<isize, i32> {
+    let fd = done(system::open(path, flags | abi::O_NOATIME | abi::NONBLOCK, mode))?;
+    raw::set_flags(fd as i32, flags | abi::O_NOATIME);
+    opened(fd as i32, flags);
     Ok(fd)
+}
+
+/// This process has got a file descriptor from another, or from its former program.
+pub(crate) fn adopt(fd: i32, status: &Status) {
+    /// `/dev/urandom`
+    const RANDOM_DEVICE: u32 = 0x109;
+    match marks::number(status) {
+        Some(file) if status.is(abi::S_IFREG) || status.is(abi::S_IFDIR) => {
+            set(fd, flags_of(raw::flags(fd) as i32), file);
+        }
+        _ if status.is(abi::S_IFCHR) && status.itself() == RANDOM_DEVICE => set(fd, RANDOM, 0),
+        _ => set(fd, 0, 0),
+    }
 }
 
 /// The short way, which is right for most files that are there.
 fn open_guessed(folder: i32, path: &[u8], flags: i32) -> Option<isize> {
     let place = paths::guess(folder, path)?;
-    let fd = system::open(place.own(), flags & !abi::O_CREAT | abi::O_NOFOLLOW | abi::O_NOATIME, 0);
-    (fd >= 0).then(|| {
-        opened(fd as i32, flags);
-        fd
-    })
+    open_own(place.own(), flags & !abi::O_CREAT | abi::O_NOFOLLOW, 0).ok()
 }
 
 /// An own file was opened that was there.
 fn opened(fd: i32, flags: i32) {
     // Pipes and sockets are no files.
     let is_file = |status: &Status| status.is(abi::S_IFREG) || status.is(abi::S_IFDIR);
-    let Some(status) = system::status_of(fd).ok().filter(is_file) else { return };
+    let Some(status) = system::status_of(fd).ok().filter(is_file) else { return threads::touch_all() };
     let file = marks::number(&status).unwrap_or_else(|| marks::mark_open(fd));
     set(fd, flags_of(flags), file);
     if status.is(abi::S_IFREG) {
@@ -240,6 +267,8 @@ fn open_system(place: &Place, flags: i32, mode: u32, writes: bool) -> Result<isi
     if place.found == Found::Nothing {
         return Err(errno::ENOENT);
     }
+    let flags =
+        if writes && descriptors::is_output(place.real()) { flags & !abi::O_TRUNC | abi::O_APPEND } else { flags };
     let fd = done(system::open(place.real(), flags & !(abi::O_CREAT | abi::O_EXCL), mode))?;
     // It may be one of the host's own files, open a second time.
     let status = system::status_of(fd as i32).unwrap_or_default();

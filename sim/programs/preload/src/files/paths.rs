@@ -4,13 +4,16 @@
 //! Symbolic links are followed here, name by name, since each may lead from one of the two to the other. A real file
 //! that the host has deleted has a mark in its place: a symbolic link to [`DELETED`].
 
-use core::{
-    ffi::CStr,
-    sync::atomic::{AtomicU8, AtomicUsize, Ordering::Relaxed},
-};
+use core::{ffi::CStr, sync::atomic::Ordering::Relaxed};
 
 use super::{known, system, visible::is_visible};
-use crate::{abi, abi::errno, process::decimal, threads};
+use crate::{
+    abi::{self, errno},
+    held::Held,
+    life::{life, own},
+    process::{self, decimal},
+    threads,
+};
 
 /// The longest path, with the zero at its end.
 pub const PATH_MAX: usize = 4_096;
@@ -27,10 +30,12 @@ const OWN_ONLY: [&[u8]; 4] = [b"/tmp", b"/var/tmp", b"/dev/shm", b"/run"];
 /// It would say what the real machine is.
 const ABSENT: &[u8] = b"/.dockerenv";
 
-/// The folder in which the run was started; of a temporary one, the whole of what lies beside others' there. Its files
-/// are there, wherever it is.
-static START: [AtomicU8; 512] = [const { AtomicU8::new(0) }; 512];
-static START_LENGTH: AtomicUsize = AtomicUsize::new(0);
+/// The first program of the life is being loaded: it and its libraries may be in any folder.
+static IS_LOADING: Held<bool> = Held::new(false);
+
+pub(crate) fn set_loading(is_loading: bool) {
+    IS_LOADING.set(is_loading);
+}
 
 /// A text with a zero at its end.
 pub struct Text {
@@ -184,7 +189,7 @@ impl Place {
         if is_own_only(path) || path == ABSENT {
             return Ok((Found::Nothing, None));
         }
-        match system::read_link(self.real(), text) {
+        match read_system_link(self.real(), text) {
             length @ 0.. => Ok((Found::Real, Some(length as usize))),
             result => match -result as i32 {
                 errno::EINVAL => Ok((Found::Real, None)),
@@ -271,7 +276,7 @@ pub fn find(folder: i32, path: &[u8], last: Last, makes: bool) -> Result<Place, 
     if path[0] != b'/' {
         let at = rest.at;
         let here = folder_path(folder, &mut rest.bytes[..at])?;
-        let (process, here) = here.strip_prefix(b"/proc/1").map_or((&b""[..], here), |rest| (b"/proc/self", rest));
+        let (process, here) = here.strip_prefix(b"/proc/0").map_or((&b""[..], here), |rest| (b"/proc/self", rest));
         place.path.push(process)?;
         place.path.push(here)?;
     }
@@ -294,8 +299,8 @@ pub fn find(folder: i32, path: &[u8], last: Last, makes: bool) -> Result<Place, 
             _ => {}
         }
         place.path.push(b"/")?;
-        // Every simulated process has the number 1.
-        let is_process = matches!(name, b"1" | b"thread-self") && place.real().to_bytes() == b"/proc/";
+        let is_process = place.real().to_bytes() == b"/proc/"
+            && (matches!(name, b"0" | b"thread-self") || name == decimal(own().number.get() as u64, &mut [0; 20]));
         place.path.push(if is_process { b"self" } else { name })?;
         if is_missing {
             continue;
@@ -304,10 +309,20 @@ pub fn find(folder: i32, path: &[u8], last: Last, makes: bool) -> Result<Place, 
         folder_is_own = may_be_own;
         let (found, link) = place.look(may_be_own, &mut rest.bytes[..at])?;
         (place.found, is_known) = (found, true);
-        may_be_own = found == Found::Own;
+        // `/dev` is the system's, and `/dev/shm` in it the host's.
+        may_be_own = found == Found::Own || place.real() == c"/dev";
         // What the system has at the end of a link, such as a pipe, may have no path.
-        let is_kept =
-            ahead == Ahead::Nothing && (last == Last::Kept || place.is_system()) || place.real() == c"/proc/self";
+        let has_path = !place.is_system() || place.real() == PROGRAM;
+        let is_kept = ahead == Ahead::Nothing && (last == Last::Kept || !has_path) || place.real() == c"/proc/self";
+        if life().audit.notes_inputs.get()
+            && found != Found::Own
+            && !place.is_system()
+            && (link.is_some() || found == Found::Nothing || ahead != Ahead::Names)
+        {
+            let mut line = process::Line::new();
+            line.extend(b"input ".iter().chain(place.real().to_bytes()).copied());
+            line.say_quietly();
+        }
         if let Some(length) = link.filter(|_| !is_kept) {
             links += 1;
             if links > LINKS_MAX {
@@ -342,6 +357,23 @@ pub fn find(folder: i32, path: &[u8], last: Last, makes: bool) -> Result<Place, 
         place.folder(|folder| known::remember(folder.real().to_bytes(), folder_is_own));
     }
     Ok(place)
+}
+
+const PROGRAM: &CStr = c"/proc/self/exe";
+
+/// Where a real link leads. Those that name this process and its program say what the simulation does.
+pub(super) fn read_system_link(path: &CStr, text: &mut [u8]) -> isize {
+    let room = &mut [0; 20];
+    let known = match path {
+        _ if path == PROGRAM => own().program.get(),
+        _ if path == c"/proc/self" => decimal(own().number.get() as u64, room),
+        _ => &[],
+    };
+    if known.is_empty() {
+        system::read_link(path, text)
+    } else {
+        text.iter_mut().zip(known).map(|(to, from)| *to = *from).count() as isize
+    }
 }
 
 /// Where a path leads if its folder is known to be the host's own, and nothing at its end is a link. Nobody has looked.
@@ -395,14 +427,14 @@ pub fn link_of(fd: i32) -> LinkOf {
     LinkOf(name)
 }
 
-/// Takes the host's folder off the beginning of a real path, or the kernel's number off that of the process; what is left
-/// of its length.
+/// Takes the host's folder off the beginning of a real path, or makes the kernel's number in that of the process 0;
+/// what is left of its length.
 pub fn without_root(path: &mut [u8]) -> usize {
     const PROCESSES: &[u8] = b"/proc/";
     let digits =
         path.strip_prefix(PROCESSES).map_or(0, |rest| rest.iter().take_while(|it| it.is_ascii_digit()).count());
     if digits > 0 {
-        path[PROCESSES.len()] = b'1';
+        path[PROCESSES.len()] = b'0';
         path.copy_within(PROCESSES.len() + digits.., PROCESSES.len() + 1);
         return path.len() + 1 - digits;
     }
@@ -432,12 +464,10 @@ pub fn root() -> &'static [u8] {
 
 /// Remembers the folder in which the run was started, and leaves it: a service begins at the root.
 pub fn begin() {
-    let mut text = [0; 512];
+    let mut text = [0; PATH_MAX];
     let length = system::current_folder(&mut text) - 1;
     if length > 1 {
-        let start = work_of(&text[..length as usize]);
-        START.iter().zip(start).for_each(|(to, from)| to.store(*from, Relaxed));
-        START_LENGTH.store(start.len(), Relaxed);
+        life().start.set(work_of(&text[..length as usize]));
     }
     system::change_folder(c"/");
 }
@@ -461,18 +491,16 @@ pub fn is_system(path: &[u8]) -> bool {
 
 /// Whether a path is in or above the folder where the run was started.
 fn leads_to_start(path: &[u8]) -> bool {
-    let start = START[..START_LENGTH.load(Relaxed)].iter().map(|byte| byte.load(Relaxed));
-    let is_boundary = |rest: Option<u8>| matches!(rest, None | Some(b'/'));
-    let same = start.clone().zip(path).take_while(|(one, other)| one == *other).count();
-    let (length, all) = (start.len(), path.len());
-    length > 0
-        && (same == length && is_boundary(path.get(length).copied())
-            || same == all && is_boundary(start.clone().nth(all)))
+    let start = life().start.get();
+    !start.is_empty() && (is_in(path, start) || is_in(start, path))
 }
 
 fn is_own_only(path: &[u8]) -> bool {
     let is_below = |folder: &&[u8]| path.strip_prefix(*folder).is_some_and(|rest| matches!(rest, [b'/', _, ..]));
-    if is_system(path) { !is_visible(path) } else { OWN_ONLY.iter().any(is_below) && !leads_to_start(path) }
+    if is_system(path) {
+        return !is_visible(path);
+    }
+    OWN_ONLY.iter().any(is_below) && !leads_to_start(path) && !is_in(own().program.get(), path) && !IS_LOADING.get()
 }
 
 /// Whether a container's image would have a folder that the real machine does not have.

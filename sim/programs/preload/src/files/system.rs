@@ -48,6 +48,17 @@ impl Status {
         self.middle[if cfg!(target_arch = "x86_64") { 2 } else { 0 }]
     }
 
+    /// Its owner is the one that programs are told.
+    pub(crate) fn tell_owner(&mut self) {
+        let at = if cfg!(target_arch = "x86_64") { 3 } else { 2 };
+        [self.middle[at], self.middle[at + 1]] = crate::family::users::owner([self.middle[at], self.middle[at + 1]]);
+    }
+
+    /// Which device it is, if it is one.
+    pub(crate) const fn itself(&self) -> u32 {
+        self.middle[if cfg!(target_arch = "x86_64") { 6 } else { 4 }]
+    }
+
     /// Whether it is of this type (`S_IF…`).
     pub const fn is(&self, kind: u32) -> bool {
         self.mode() & abi::S_IFMT == kind
@@ -71,6 +82,11 @@ fn numbers(number: usize, arguments: raw::Arguments) -> isize {
 /// A result as the functions of this module's neighbours have it.
 pub const fn done(result: isize) -> Result<isize, i32> {
     if result < 0 { Err(-result as i32) } else { Ok(result) }
+}
+
+/// What follows the last slash of a path.
+pub(crate) fn last_name(path: &[u8]) -> &[u8] {
+    path.rsplit(|byte| *byte == b'/').next().unwrap_or_default()
 }
 
 /// Opens a file.
@@ -181,9 +197,9 @@ pub fn resize(fd: i32, size: usize) -> isize {
     numbers(nr::FTRUNCATE, [fd as usize, size, 0, 0, 0, 0])
 }
 
-/// Gives an open file this very descriptor.
+/// Gives an open file this very descriptor, which outlasts `exec`.
 pub fn move_to(fd: i32, new: i32) {
-    numbers(nr::DUP3, [fd as usize, new as usize, abi::CLOEXEC as usize, 0, 0, 0]);
+    numbers(nr::DUP3, [fd as usize, new as usize, 0, 0, 0, 0]);
     raw::close(fd);
 }
 

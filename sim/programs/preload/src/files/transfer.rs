@@ -15,7 +15,8 @@ use crate::{
     abi::{self, IoVec, errno, nr},
     process,
     raw::{self, Arguments, failed},
-    threads::{self, Wait},
+    signals,
+    threads::{self, Wait, Woken},
     waiting,
 };
 
@@ -35,6 +36,9 @@ pub unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> Option
     if open.is(RANDOM) && reads {
         // SAFETY: `number` is one of `READS`, so the caller guarantees that its buffers are writable.
         return Some(unsafe { read_random(number, arguments) });
+    }
+    if open.is(RANDOM) && number == nr::WRITE {
+        return Some(arguments[2] as isize);
     }
     let disk = disk().filter(|_| open.is(OWN))?;
     if reads {
@@ -67,7 +71,7 @@ unsafe fn read_random(number: usize, [_, base, length, ..]: Arguments) -> isize 
 
 /// # Safety
 /// Unless `count` is 0, `base` points to `count` aligned `IoVec`s that stay unchanged for `'a`.
-unsafe fn parts<'a>(base: usize, count: usize) -> &'a [IoVec] {
+pub(crate) unsafe fn parts<'a>(base: usize, count: usize) -> &'a [IoVec] {
     // SAFETY: `count` is not 0 here, so the caller guarantees that many `IoVec`s at `base` for `'a`.
     if count == 0 { &[] } else { unsafe { core::slice::from_raw_parts(base as *const IoVec, count) } }
 }
@@ -226,8 +230,13 @@ pub fn allocate(fd: i32, arguments: Arguments) -> Result<isize, i32> {
     if let Some((open, disk)) = own.filter(|(_, disk)| disk.room_bytes.load(Relaxed) != u64::MAX) {
         take_room(disk, open, fd, Some(offset as u64), length as u64)?;
     }
-    // SAFETY: `fallocate` takes a file descriptor, a mode, an offset and a length, and no pointer.
-    done(unsafe { raw::call(nr::FALLOCATE, arguments) })?;
+    // Room is the simulation's to count: the real file stays sparse.
+    if own.is_none() || mode & !KEEPS_SIZE != 0 || length as isize <= 0 {
+        // SAFETY: `fallocate` takes a file descriptor, a mode, an offset and a length, and no pointer.
+        done(unsafe { raw::call(nr::FALLOCATE, arguments) })?;
+    } else if mode == 0 && (offset + length) as u64 > before {
+        done(system::resize(fd, offset + length))?;
+    }
     let after = size(fd);
     if let Some((open, _)) = own.filter(|_| before != after) {
         changes(fd, Record::of(What::Resize, open.file.load(Relaxed), after), &[]);
@@ -285,14 +294,36 @@ pub fn lock(me: usize, fd: usize, operation: usize) -> isize {
         if result != failed(errno::EAGAIN) || operation as i32 & abi::LOCK_NB != 0 {
             return result;
         }
-        threads::wait(me, Wait::Time, Some(threads::now_ns() + 1_000_000));
+        if let Some(interrupted) = await_lock(me) {
+            return interrupted;
+        }
     }
 }
 
-/// A file is about to be mapped. What is then written to it is in no journal: only `SQLite`'s index of its log, which
-/// means nothing after a power cut, may do without.
+/// Waits before a lock is asked for again; the call's result if a signal comes.
+pub(crate) fn await_lock(me: usize) -> Option<isize> {
+    match threads::wait(me, Wait::Time, Some(threads::now_ns() + 1_000_000)) {
+        Woken::Interrupted { restarts } => Some(signals::interrupted(restarts)),
+        _ => None,
+    }
+}
+
+/// `sync` and `syncfs`
+pub(crate) fn sync_all(me: usize) -> isize {
+    if is_journaled() {
+        journal::note(Record::of(What::Sync, journal::EVERYTHING, 0), &[]);
+    }
+    takes(me, disk().map_or(0, |disk| disk.sync_ns.load(Relaxed)));
+    0
+}
+
+/// A file is about to be mapped. What is then written to it is in no journal: only shared memory, the JVM's counters
+/// and `SQLite`'s index of its log, which mean nothing after a power cut, may do without.
 pub fn maps([_, _, protection, flags, fd, _]: Arguments) {
-    let is_written = protection as i32 & abi::PROT_WRITE != 0 && flags as i32 & abi::MAP_SHARED != 0;
+    /// Only persistent memory allows it, so the call will fail.
+    const SYNCED: usize = 0x8_0000;
+    let is_written =
+        protection as i32 & abi::PROT_WRITE != 0 && flags as i32 & abi::MAP_SHARED != 0 && flags & SYNCED == 0;
     let Some(open) = open::get(fd as i32).filter(|open| is_written && open.is(OWN)) else { return };
     if !is_journaled() || open.flags.fetch_or(SAID, Relaxed) & SAID != 0 {
         return;
@@ -300,7 +331,7 @@ pub fn maps([_, _, protection, flags, fd, _]: Arguments) {
     let mut path = [0; PATH_MAX];
     let length = paths::path_of(fd as i32, &mut path).max(0) as usize;
     let length = paths::without_root(&mut path[..length]);
-    if !path[..length].ends_with(b"-shm") {
+    if !path[..length].ends_with(b"-shm") && !path.starts_with(b"/dev/shm/") && !path.starts_with(b"/tmp/hsperfdata_") {
         process::say(&[b"refused a power cut's effect on what is written to memory: ", &path[..length]]);
     }
 }

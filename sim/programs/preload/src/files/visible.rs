@@ -23,40 +23,28 @@ const REAL: &[&[u8]] = &[
     b"/proc/sys/kernel/osrelease",
     b"/proc/sys/kernel/ostype",
     b"/proc/version",
-    b"/proc/self/auxv",
     b"/proc/self/cmdline",
-    b"/proc/self/comm",
     b"/proc/self/coredump_filter",
     b"/proc/self/cwd",
     b"/proc/self/environ",
     b"/proc/self/exe",
     b"/proc/self/fd",
     b"/proc/self/limits",
-    // The C library finds the first thread's stack in it.
-    b"/proc/self/maps",
     b"/proc/self/oom_score_adj",
     b"/proc/self/root",
     b"/sys/kernel/mm/transparent_hugepage",
 ];
 
-/// Its names are the kernel's numbers, as the C library knows its threads by them.
-const THREADS: &[u8] = b"/proc/self/task";
-
 /// Whether a host sees this path of the system.
 pub fn is_visible(path: &[u8]) -> bool {
-    let is_of_thread = path.strip_prefix(THREADS).is_some_and(|rest| {
-        let mut names = rest.split(|byte| *byte == b'/');
-        names.next() == Some(b"") && matches!(names.nth(1), None | Some(b"comm"))
-    });
-    is_of_thread
-        || REAL.iter().any(|real| is_in(path, real) || is_in(real, path))
-        || made_up::paths().any(|it| is_in(it, path))
+    REAL.iter().any(|real| is_in(path, real) || is_in(real, path)) || made_up::paths().any(|it| is_in(it, path))
 }
 
 /// What the trace is to name of a path that a program could not open; none unless the list is the reason.
 pub fn withheld(path: &[u8]) -> Option<&[u8]> {
-    /// Most runtimes look for the limits of a container, and do without.
-    const EXPECTED: [&[u8]; 4] = [b"/proc/cgroups", b"/proc/self/cgroup", b"/proc/self/mountinfo", b"/sys/fs/cgroup"];
+    /// Most runtimes look for the limits of a container, and shells for a terminal, and do without.
+    const EXPECTED: [&[u8]; 5] =
+        [b"/dev/tty", b"/proc/cgroups", b"/proc/self/cgroup", b"/proc/self/mountinfo", b"/sys/fs/cgroup"];
     let is_withheld = is_system(path) && !is_visible(path) && !EXPECTED.iter().any(|known| is_in(path, known));
     // A number may be the kernel's, and differ from run to run.
     path.split(u8::is_ascii_digit).next().filter(|_| is_withheld)
@@ -74,8 +62,7 @@ mod tests {
 
     #[test]
     fn only_the_listed_files_and_the_folders_above_them_are_there() {
-        for path in ["/proc", "/proc/self/fd/3", "/proc/self/task/7/comm", "/proc/uptime", "/sys/devices", "/dev/null"]
-        {
+        for path in ["/proc", "/proc/self/fd/3", "/proc/self/maps", "/proc/uptime", "/sys/devices", "/dev/null"] {
             assert!(is_visible(path.as_bytes()), "{path}");
         }
         for path in [

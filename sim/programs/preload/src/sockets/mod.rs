@@ -1,21 +1,24 @@
 //! TCP. Each socket is one end of a real pair, so that every way to wait for it works. The supervisor has the other
 //! end, and carries the bytes.
 
+mod table;
+
 use core::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
+pub(crate) use self::table::{Sockets, adopt, are_shared, has_any, mark, travels};
+pub use self::table::{closes, duplicated, socket};
+use self::table::{free_port, place, sockets};
 use crate::{
     abi::{self, POLLIN, POLLOUT, errno, nr},
     addresses::{LOOPBACK, Named, is_group, is_loopback, named, tell_name},
     datagrams,
+    held::Held,
     raw::{self, Arguments, WOULD_WAIT, failed},
     shared_page::{CONNECTED, CONTROL_SOCKET_FD, Caller, FDS_MAX, LONG, SHORT, Tell, Told},
-    threads,
+    signals, threads,
     threads::{Wait, Woken},
     time, waiting,
 };
-
-/// The first port that a socket gets that names none.
-const PORTS_FROM: u32 = 32_768;
 
 /// `SO_REUSEADDR`, `SO_BROADCAST`, `SO_KEEPALIVE`, `SO_OOBINLINE`, `SO_LINGER`.
 const REMEMBERED: [i32; 5] = [2, 6, 9, 10, 13];
@@ -44,6 +47,10 @@ const SHARES_PORT: u32 = 2;
 
 /// A socket of the simulated network.
 pub struct Socket {
+    /// File descriptors for it, in all processes and on their way to one.
+    holders: Held<u32>,
+    /// The kernel's number for it, once it has been handed on.
+    inode: Held<u64>,
     /// In this life, from 1; 0: not a socket of ours.
     number: AtomicU32,
     state: AtomicU32,
@@ -69,20 +76,18 @@ impl Socket {
         self.domain.load(Relaxed)
     }
 
-    const fn new() -> Self {
-        Self {
-            number: AtomicU32::new(0),
-            state: AtomicU32::new(0),
-            domain: AtomicU32::new(0),
-            kind: AtomicU32::new(0),
-            options: AtomicU32::new(0),
-            tcp_options: AtomicU64::new(0),
-            speaks: AtomicU32::new(0),
-            own: [const { AtomicU32::new(0) }; 2],
-            peer: [const { AtomicU32::new(0) }; 2],
-            receive_ns: AtomicU64::new(0),
-            send_ns: AtomicU64::new(0),
+    /// It is new, and has one file descriptor.
+    fn begin(&self, number: u32, domain: u32) {
+        let zeros =
+            [&self.state, &self.kind, &self.options, &self.speaks].into_iter().chain(&self.own).chain(&self.peer);
+        zeros.for_each(|zero| zero.store(0, Relaxed));
+        for zero in [&self.tcp_options, &self.receive_ns, &self.send_ns] {
+            zero.store(0, Relaxed);
         }
+        self.number.store(number, Relaxed);
+        self.domain.store(domain, Relaxed);
+        self.holders.set(1);
+        self.inode.set(0);
     }
 
     /// Whether it is in this state.
@@ -136,55 +141,6 @@ impl Socket {
         self.peer.iter().zip(place).for_each(|(to, from)| to.store(from, Relaxed));
         self.has_port()
     }
-
-    /// Becomes what another is.
-    fn copy(&self, other: &Self) {
-        let fields = |it: &Self| {
-            let [own, own_port] = it.own.each_ref().map(|part| part.load(Relaxed));
-            let [peer, peer_port] = it.peer.each_ref().map(|part| part.load(Relaxed));
-            [it.number.load(Relaxed), it.state.load(Relaxed), it.domain.load(Relaxed), own, own_port, peer, peer_port]
-        };
-        let [number, state, domain, own, own_port, peer, peer_port] = fields(other);
-        self.kind.store(other.kind.load(Relaxed), Relaxed);
-        self.options.store(other.options.load(Relaxed), Relaxed);
-        self.tcp_options.store(other.tcp_options.load(Relaxed), Relaxed);
-        self.speaks.store(other.speaks.load(Relaxed), Relaxed);
-        self.number.store(number, Relaxed);
-        self.state.store(state, Relaxed);
-        self.domain.store(domain, Relaxed);
-        self.own[0].store(own, Relaxed);
-        self.own[1].store(own_port, Relaxed);
-        self.peer[0].store(peer, Relaxed);
-        self.peer[1].store(peer_port, Relaxed);
-        self.receive_ns.store(other.receive_ns.load(Relaxed), Relaxed);
-        self.send_ns.store(other.send_ns.load(Relaxed), Relaxed);
-    }
-}
-
-static SOCKETS: [Socket; FDS_MAX] = [const { Socket::new() }; FDS_MAX];
-static MADE: AtomicU32 = AtomicU32::new(0);
-/// All sockets have lower file descriptors.
-static USED: AtomicUsize = AtomicUsize::new(0);
-static PORTS: AtomicU32 = AtomicU32::new(0);
-
-/// The socket with this file descriptor, if it is one of the simulated network.
-pub fn socket(fd: i32) -> Option<&'static Socket> {
-    SOCKETS.get(fd as usize).filter(|socket| socket.number.load(Relaxed) != 0)
-}
-
-fn sockets() -> impl Iterator<Item = &'static Socket> {
-    SOCKETS[..USED.load(Relaxed)].iter().filter(|socket| socket.number.load(Relaxed) != 0)
-}
-
-/// A place for a new socket.
-fn place(fd: i32, number: u32, domain: u32) -> &'static Socket {
-    let socket = &SOCKETS[fd as usize];
-    socket.copy(&Socket::new());
-    socket.number.store(number, Relaxed);
-    socket.domain.store(domain, Relaxed);
-    USED.fetch_max(fd as usize + 1, Relaxed);
-    waiting::forget(fd);
-    socket
 }
 
 fn fate(socket: &Socket) -> Option<&'static AtomicU32> {
@@ -201,7 +157,7 @@ fn tell(me: usize, told: Told, beside: Option<i32>) {
 
 /// Tells the supervisor something of a socket.
 pub fn tell_of(me: usize, fd: i32, what: Tell, [address, port]: [u32; 2], local: [u32; 2], families: u32) {
-    let number = SOCKETS[fd as usize].number.load(Relaxed);
+    let number = socket(fd).map_or(0, |socket| socket.number.load(Relaxed));
     tell(me, Told { what: what as u32, socket: number, fd: fd as u32, address, port, local, families }, None);
 }
 
@@ -220,13 +176,12 @@ pub fn open(me: usize, arguments: Arguments) -> isize {
                 Ok(pair) => pair,
                 Err(error) => return failed(error),
             };
-            if fd as usize >= FDS_MAX {
+            let number = table::next_number();
+            let Some(socket) = place(fd, number, domain as u32) else {
                 raw::close(fd);
                 raw::close(inner);
                 return failed(errno::EMFILE);
-            }
-            let number = MADE.fetch_add(1, Relaxed) << 1 | 1;
-            let socket = place(fd, number, domain as u32);
+            };
             socket.kind.store(plain as u32, Relaxed);
             if let Some(fate) = fate(socket) {
                 fate.store(0, Relaxed);
@@ -243,10 +198,6 @@ pub fn open(me: usize, arguments: Arguments) -> isize {
 
 fn own_address() -> u32 {
     threads::shared_page().map_or(0, |page| page.address.load(Relaxed))
-}
-
-fn free_port() -> u32 {
-    PORTS_FROM + PORTS.fetch_add(1, Relaxed) % (65_535 - PORTS_FROM)
 }
 
 /// `bind`
@@ -353,6 +304,7 @@ pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
     }
     if socket.is(State::Calls) {
         return match settle(fd, socket) {
+            None if waiting::blocks(fd) => await_answer(me, fd, socket),
             None => failed(errno::EALREADY),
             Some(0) => 0,
             Some(error) => failed(error),
@@ -376,9 +328,10 @@ pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
     while raw::send(fd, &[0; 2048]) > 0 {}
     let local = [socket.own[0].load(Relaxed), socket.own[1].load(Relaxed)];
     tell_of(me, fd, Tell::Connect, peer.place, local, peer.families);
-    if !waiting::blocks(fd) {
-        return failed(errno::EINPROGRESS);
-    }
+    if waiting::blocks(fd) { await_answer(me, fd, socket) } else { failed(errno::EINPROGRESS) }
+}
+
+fn await_answer(me: usize, fd: i32, socket: &Socket) -> isize {
     let due_ns = deadline(fd, POLLOUT);
     loop {
         match settle(fd, socket) {
@@ -389,7 +342,9 @@ pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
         if due_ns.is_some_and(|due| due <= threads::now_ns()) {
             return failed(errno::EINPROGRESS);
         }
-        threads::wait(me, Wait::Anything, due_ns);
+        if let Woken::Interrupted { restarts } = threads::wait(me, Wait::Anything, due_ns) {
+            return signals::interrupted(restarts && due_ns.is_none());
+        }
     }
 }
 
@@ -401,8 +356,10 @@ pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
 pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
     let fd = arguments[0] as i32;
     let Some(listener) = socket(fd) else {
-        if waiting::blocks(fd) {
-            waiting::until_ready(me, fd, POLLIN, None);
+        if waiting::blocks(fd)
+            && let Woken::Interrupted { restarts } = waiting::until_ready(me, fd, POLLIN, None)
+        {
+            return signals::interrupted(restarts);
         }
         // SAFETY: the kernel writes the peer's address and its length, for which the caller guarantees room or null.
         let new = unsafe { raw::call(nr::ACCEPT4, [arguments[0], arguments[1], arguments[2], flags as usize, 0, 0]) };
@@ -412,14 +369,14 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
     loop {
         let mut caller = Caller::default();
         match raw::receive_with(fd, caller.as_bytes_mut(), flags & abi::CLOEXEC != 0) {
-            Ok((_, Some(new))) if (new as usize) < FDS_MAX => {
+            Ok((_, Some(new))) => {
+                let Some(socket) = place(new, caller.number, listener.domain()) else {
+                    raw::close(new);
+                    return failed(errno::EMFILE);
+                };
                 if flags & abi::NONBLOCK != 0 {
-                    // SAFETY: the third argument of `F_SETFL` is a number, and `new` was received just now.
-                    unsafe {
-                        raw::call(nr::FCNTL, [new as usize, abi::F_SETFL as usize, abi::NONBLOCK as usize, 0, 0, 0])
-                    };
+                    raw::set_flags(new, abi::NONBLOCK);
                 }
-                let socket = place(new, caller.number, listener.domain.load(Relaxed));
                 socket.kind.store(abi::SOCK_STREAM as u32, Relaxed);
                 socket.speaks.store(caller.families, Relaxed);
                 socket.set(State::Connected);
@@ -439,16 +396,12 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
                 };
                 return new as isize;
             }
-            Ok((_, Some(new))) => {
-                raw::close(new);
-                return failed(errno::EMFILE);
-            }
             Ok((_, None)) => return failed(errno::EINVAL),
             Err(errno::EAGAIN) if waiting::blocks(fd) => {
                 match waiting::until_ready(me, fd, POLLIN, deadline(fd, POLLIN)) {
                     Woken::There => {}
                     Woken::TimedOut => return WOULD_WAIT,
-                    Woken::Interrupted { .. } => return failed(errno::EINTR),
+                    Woken::Interrupted { restarts } => return signals::interrupted(restarts),
                 }
             }
             Err(error) => return failed(error),
@@ -538,9 +491,8 @@ pub unsafe fn option(arguments: Arguments) -> isize {
     let [fd, level, option, value, length, _] = arguments;
     let fd = fd as i32;
     let Some(socket) = socket(fd) else {
-        // SAFETY: the kernel writes the `u32` at `length` and at most that many bytes at `value`; the caller guarantees
-        // both.
-        return unsafe { raw::call(nr::GETSOCKOPT, arguments) };
+        // SAFETY: the caller guarantees the same.
+        return unsafe { crate::files::local::option(arguments) };
     };
     if level as i32 == abi::SOL_SOCKET && REMEMBERED.contains(&(option as i32)) {
         // SAFETY: these options are kept by the real socket. The kernel writes the `u32` at `length` and at most that
@@ -621,35 +573,4 @@ pub fn sent(result: isize) {
         SENT.store(0, Relaxed);
         page.is_full.store(1, Relaxed);
     }
-}
-
-/// Another file descriptor for the same.
-pub fn duplicated(from: i32, to: isize) {
-    if to < 0 {
-        return;
-    }
-    waiting::forget(to as i32);
-    let Some(copy) = SOCKETS.get(to as usize) else { return };
-    match socket(from) {
-        Some(socket) => {
-            copy.copy(socket);
-            USED.fetch_max(to as usize + 1, Relaxed);
-        }
-        None => copy.number.store(0, Relaxed),
-    }
-}
-
-/// A file descriptor is about to be closed.
-pub fn closes(me: usize, fd: i32) {
-    waiting::forget(fd);
-    let Some(socket) = socket(fd) else { return };
-    let number = socket.number.load(Relaxed);
-    // The supervisor sees by itself when a connection is closed.
-    if socket.has_datagrams() || socket.is(State::Listens) || socket.is(State::Fresh) {
-        let same = sockets().filter(|other| other.number.load(Relaxed) == number).count();
-        if same == 1 {
-            tell_of(me, fd, Tell::Close, [0; 2], [0; 2], 0);
-        }
-    }
-    socket.number.store(0, Relaxed);
 }

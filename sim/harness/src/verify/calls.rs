@@ -1,0 +1,109 @@
+//! The audit: do the programs of two runs make the same system calls, also those of which no record tells?
+//!
+//! A run gives a chained hash of all calls before each record. The first that differs tells after which step the calls
+//! do. Further runs list the calls from there on.
+
+use std::collections::VecDeque;
+
+use dacapo_core::{NodeName, Timestamp, digest::digest_of};
+
+use crate::{
+    plan::{Plan, PlanError},
+    run::{RunOptions, Runner},
+};
+
+/// How many calls just before the first that differs are shown.
+const BEFORE_CALLS: usize = 5;
+
+/// The most calls that are listed of a run, to bound the memory.
+const LISTED_MAX: usize = 500_000;
+
+/// How often a pair of runs is made again to find the differing call.
+const TRIES_MAX: u32 = 4;
+
+/// A system call of a program.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Call {
+    pub(crate) at: Timestamp,
+    pub(crate) host: NodeName,
+    pub(crate) text: String,
+}
+
+/// The calls of one run, as its [`Runner`] tells them.
+#[derive(Debug, Default)]
+pub struct Calls {
+    hash: u64,
+    /// The hash before each record, and at the end.
+    hashes: Vec<u64>,
+    /// Calls are listed from a little before this step on.
+    list_after: Option<usize>,
+    listed: VecDeque<Call>,
+}
+
+impl Calls {
+    /// Whether each call is to be [listed](Self::list).
+    pub fn wants_list(&self) -> bool {
+        self.list_after.is_some()
+    }
+
+    /// Takes the hash of further calls.
+    pub fn add(&mut self, hash: u64) {
+        self.hash = digest_of(self.hash, &hash);
+    }
+
+    /// Takes one call, in words.
+    pub fn list(&mut self, at: Timestamp, host: NodeName, text: String) {
+        if self.listed.len() < LISTED_MAX {
+            self.listed.push_back(Call { at, host, text });
+        }
+        if self.listed.len() > BEFORE_CALLS && self.list_after.is_none_or(|after| self.hashes.len() < after) {
+            self.listed.pop_front();
+        }
+    }
+
+    /// A record or the end of the run has come. Calls after the last of these are not compared, so a run may be cut
+    /// short at any record.
+    pub fn checkpoint(&mut self) {
+        self.hashes.push(self.hash);
+    }
+
+    /// After which step the calls of two runs differ, if they do.
+    pub(crate) fn differ_after(&self, other: &Self) -> Option<usize> {
+        self.hashes.iter().zip(&other.hashes).position(|(one, other)| one != other)
+    }
+}
+
+/// The first call that differs between two runs.
+#[derive(Debug)]
+pub(crate) struct FirstCall {
+    /// The last calls before it, the same in both runs.
+    pub(crate) before: Vec<Call>,
+    /// That call in each run; none if a run made no further call.
+    pub(crate) variants: [Option<Call>; 2],
+}
+
+/// Runs a plan whose calls have differed after this step again, and finds the first that does; none if no more do.
+pub(crate) fn first_differing(
+    runner: &dyn Runner,
+    plan: &Plan,
+    options: &RunOptions,
+    mut after: usize,
+) -> Result<Option<FirstCall>, PlanError> {
+    for _ in 0..TRIES_MAX {
+        let listed = || {
+            let mut calls = Calls { list_after: Some(after), ..Calls::default() };
+            runner.run_audited(plan, options, &mut calls).map(|_| calls)
+        };
+        let (one, other) = (listed()?, listed()?);
+        let Some(step) = one.differ_after(&other) else { continue };
+        let (one, other) = (one.listed, other.listed);
+        // These two may differ before their lists begin, or after they are full.
+        if step >= after && one != other {
+            let at = one.iter().zip(&other).take_while(|(one, other)| one == other).count();
+            let before = one.range(at.saturating_sub(BEFORE_CALLS)..at).cloned().collect();
+            return Ok(Some(FirstCall { before, variants: [one.get(at).cloned(), other.get(at).cloned()] }));
+        }
+        after = step;
+    }
+    Ok(None)
+}

@@ -1,0 +1,187 @@
+//! How processes stop and end, and how their parents wait for that.
+
+use core::sync::atomic::Ordering::{Relaxed, SeqCst};
+
+use super::fork;
+use crate::{
+    abi::{self, errno},
+    descriptors, ipc,
+    life::{Member, life, news, own},
+    process::{self, decimal},
+    processor::Info,
+    raw::{self, Arguments, failed},
+    shared_page::{ABORTED, ENDED},
+    signals::{self, Origin, bit},
+    threads::{self, Wait, Woken, births, turns},
+};
+
+/// The low byte of the status of a process that is stopped.
+const STOPPED: i32 = 0x7f;
+
+const DOES_NOT_WAIT: usize = 1;
+const ALSO_STOPS: usize = 2;
+const ALSO_ENDS: usize = 4;
+const ONLY_LOOKS: usize = 0x0100_0000;
+
+/// This process ends, with a status as `wait` tells it: a signal, or a code in the second byte. The life ends with its first.
+pub(crate) fn end(status: i32) -> ! {
+    let (life, member) = (life(), own());
+    if member.number.get() == 1 {
+        if status == 0 && life.living().count() > 1 {
+            process::say(&[b"its first process has ended, and the others end with it"]);
+        }
+        life.page
+            .ended
+            .store(if status as u8 == 0 { ENDED | status as u32 >> 8 } else { ABORTED | status as u32 }, SeqCst);
+    } else {
+        leave(member, status);
+    }
+    life.leaving.store(member.real.swap(0, Relaxed), Relaxed);
+    life.wake_supervisor();
+    raw::exit(0)
+}
+
+fn leave(member: &Member, status: i32) {
+    if matches!(status, abi::SIGILL | abi::SIGABRT | abi::SIGBUS | abi::SIGFPE | abi::SIGSEGV) {
+        let (number, signal) = (&mut [0; 20], &mut [0; 20]);
+        let (number, signal) = (decimal(member.number.get() as u64, number), decimal(status as u64, signal));
+        let name = if fork::name().is_empty() { b"a child" } else { fork::name() };
+        process::say(&[b"crash of process ", number, b" (", name, b"): it died of signal ", signal]);
+    }
+    births::keep_only_running();
+    descriptors::close_all(|_| true);
+    ipc::memory::detach_all();
+    ipc::semaphores::undo();
+    fork::release_parent();
+    for child in life().all().filter(|other| other.parent.get() == member.number.get()) {
+        child.parent.set(1);
+        child.is_orphan.set(true);
+        child.lent.is_awaited.set(false);
+        match child.bereavement.get() {
+            _ if !child.is_alive() => child.number.set(0),
+            0 => {}
+            signal => signals::post(child, signal, Origin::own(0)),
+        }
+    }
+    threads::touch_all();
+    life().spread(news::MEMORY, None);
+    member.wanted_news.set(0);
+    member.change.set(status + 1);
+    match life().member(member.parent.get()).filter(|_| !member.is_orphan.get()) {
+        Some(parent) if parent.ignored.get() & bit(abi::SIGCHLD) == 0 => {
+            signals::post(parent, abi::SIGCHLD, origin(member));
+        }
+        parent => {
+            parent.inspect(|parent| parent.tell(news::OTHER));
+            member.number.set(0);
+        }
+    }
+}
+
+/// This process stops until it gets `SIGCONT`.
+pub(crate) fn stop(signal: i32) {
+    own().is_stopped.set(true);
+    own().change.set((signal << 8 | STOPPED) + 1);
+    life().member(own().parent.get()).inspect(|parent| parent.tell(news::OTHER));
+    turns::rest();
+    own().change.set(0);
+}
+
+/// What has become of a child, as `SIGCHLD` and `waitid` tell it.
+fn origin(child: &Member) -> Origin {
+    let status = child.change.get() - 1;
+    let (code, status) = match status & 0xff {
+        0 => (1, status >> 8),
+        STOPPED => (5, status >> 8),
+        signal => (2, signal),
+    };
+    Origin { code, process: child.number.get(), user: child.users.get().user(), value: status as usize }
+}
+
+/// A child that has ended or stopped, with its status; none if there is none yet, and the caller does not wait. `whom` is a
+/// process, a group below -1, this process's group, or -1 for any.
+fn wait(me: usize, whom: i32, options: usize) -> Result<Option<(Origin, i32)>, isize> {
+    let is_meant = |child: &&Member| match whom {
+        _ if child.parent.get() != own().number.get() || child.is_orphan.get() => false,
+        -1 => true,
+        0 => child.group.get() == own().group.get(),
+        ..-1 => child.group.get() == whom.wrapping_neg(),
+        1.. => child.number.get() == whom,
+    };
+    let is_told = |child: &&Member| {
+        child.change.get() != 0 && options & if child.is_alive() { ALSO_STOPS } else { ALSO_ENDS } != 0
+    };
+    let mut woken = Woken::There;
+    loop {
+        if let Some(child) = life().all().filter(is_meant).find(is_told) {
+            let told = (origin(child), child.change.get() - 1);
+            if options & ONLY_LOOKS == 0 {
+                child.change.set(0);
+                child.number.change(|number| if child.is_alive() { number } else { 0 });
+            }
+            return Ok(Some(told));
+        }
+        match woken {
+            _ if !life().all().any(|child| is_meant(&child)) => return Err(failed(errno::ECHILD)),
+            _ if options & DOES_NOT_WAIT != 0 => {
+                crate::waiting::polled_for_nothing(me);
+                return Ok(None);
+            }
+            Woken::Interrupted { restarts } => return Err(signals::interrupted(restarts)),
+            _ => woken = threads::wait(me, Wait::Anything, None),
+        }
+    }
+}
+
+/// # Safety
+/// `usage` is null or points to a writable `struct rusage`.
+unsafe fn has_used_nothing(usage: usize) {
+    if usage != 0 {
+        // SAFETY: the caller guarantees these 144 bytes.
+        unsafe { (usage as *mut [i64; 18]).write_unaligned([0; 18]) };
+    }
+}
+
+/// `wait4`
+///
+/// # Safety
+/// `out` is null or points to a writable `int`, and `usage` is null or points to a writable `struct rusage`.
+pub(crate) unsafe fn wait_for_number(me: usize, [whom, out, options, usage, ..]: Arguments) -> isize {
+    let (origin, status) = match wait(me, whom as i32, options | ALSO_ENDS) {
+        Ok(Some(told)) => told,
+        other => return other.err().unwrap_or(0),
+    };
+    // SAFETY: the caller guarantees both.
+    unsafe {
+        if out != 0 {
+            (out as *mut i32).write_unaligned(status);
+        }
+        has_used_nothing(usage);
+    }
+    origin.process as isize
+}
+
+/// `waitid`
+///
+/// # Safety
+/// `out` is null or points to a writable `siginfo_t`, and `usage` is null or points to a writable `struct rusage`.
+pub(crate) unsafe fn wait_for_kind(me: usize, [kind, id, out, options, usage, _]: Arguments) -> isize {
+    let whom = match (kind as u32, id as i32) {
+        (0, _) => -1,
+        (1, process @ 1..) => process,
+        (2, group @ 0..) => -group,
+        _ => return failed(errno::EINVAL),
+    };
+    let info = match wait(me, whom, options) {
+        Ok(told) => told.map_or([0; 32], |(origin, _)| origin.info(abi::SIGCHLD)),
+        Err(error) => return error,
+    };
+    // SAFETY: the caller guarantees both.
+    unsafe {
+        if out != 0 {
+            (out as *mut Info).write_unaligned(info);
+        }
+        has_used_nothing(usage);
+    }
+    0
+}

@@ -1,0 +1,181 @@
+//! `execve`. The filter outlasts it and the handler does not, so no loader could make a call. The kernel therefore executes
+//! this library, which sets the handler and then [loads](crate::loader) the program itself.
+
+use core::ffi::CStr;
+
+use super::fork;
+use crate::{
+    abi::{self, errno, nr},
+    descriptors,
+    files::{
+        paths::{self, Found, Last, PATH_MAX, Place},
+        system::{self, done},
+    },
+    image::File,
+    ipc,
+    life::own,
+    loader,
+    process::LIBRARY_FD,
+    raw::{self, Arguments},
+    signals,
+    threads::{self, births, turns},
+};
+
+/// Time passes, so that a script that starts a command again and again lets other hosts work.
+const TAKES_NS: u64 = 200_000;
+
+/// Scripts that are the interpreters of scripts, and the room for the first line of each: as in Linux.
+const SCRIPTS_MAX: usize = 5;
+const LINE_BYTES: usize = 256;
+
+/// Of one argument or variable, and of all: what Linux takes with the usual limit of the stack.
+const TEXT_BYTES_MAX: usize = 128 << 10;
+const TEXTS_BYTES_MAX: usize = (2 << 20) - PATH_MAX;
+
+/// `execveat`, which returns only if it fails.
+///
+/// # Safety
+/// `path` is a C string. `arguments` and `variables` are null, or arrays of C strings that end with null.
+pub(crate) unsafe fn exec(me: usize, [folder, path, arguments, variables, flags, _]: Arguments) -> Result<isize, i32> {
+    // SAFETY: the caller guarantees all three.
+    let (path, given, others) = unsafe { (CStr::from_ptr(path as *const _), texts(arguments)?, texts(variables)?) };
+    if given.1 + others.1 > TEXTS_BYTES_MAX {
+        return Err(errno::E2BIG);
+    }
+    let open = paths::link_of(folder as i32);
+    let path = if path.is_empty() && flags as i32 & abi::AT_EMPTY_PATH != 0 { open.as_text() } else { path };
+    // Each script puts two words before the arguments.
+    let memory = system::memory((2 * SCRIPTS_MAX + given.0.len() + 2) * size_of::<usize>()).ok_or(errno::ENOMEM)?;
+    // SAFETY: any bytes are a valid number, and `align_to_mut` sees to the alignment.
+    let (_, list, _) = unsafe { memory.align_to_mut::<usize>() };
+    list[2 * SCRIPTS_MAX..][..given.0.len()].copy_from_slice(given.0);
+    let mut lines = [[0; LINE_BYTES]; SCRIPTS_MAX];
+    match program(folder as i32, path, list, &mut lines) {
+        // SAFETY: the list has the caller's arguments and words of `path` and `lines`, and zeros behind them.
+        Ok((place, first)) => unsafe { replace(me, &place, &list[first..], variables) },
+        Err(error) => {
+            system::give_back(memory);
+            Err(error)
+        }
+    }
+}
+
+/// The addresses of some texts, and the bytes that they take.
+///
+/// # Safety
+/// `list` is null, or an array of C strings that ends with null and lasts for `'a`.
+unsafe fn texts<'a>(list: usize) -> Result<(&'a [usize], usize), i32> {
+    if list == 0 {
+        return Ok((&[], 0));
+    }
+    // SAFETY: the caller guarantees the array up to its null, and the strings.
+    unsafe {
+        let count = (0..usize::MAX).take_while(|n| *(list as *const usize).add(*n) != 0).count();
+        let list = core::slice::from_raw_parts(list as *const usize, count);
+        let mut lengths = list.iter().map(|text| CStr::from_ptr(*text as *const _).count_bytes() + 1);
+        let add = |sum, length| {
+            if length > TEXT_BYTES_MAX { Err(errno::E2BIG) } else { Ok(sum + length + size_of::<usize>()) }
+        };
+        Ok((list, lengths.try_fold(0, add)?))
+    }
+}
+
+/// The program that runs a file, and where its arguments begin in `list`.
+fn program(
+    folder: i32,
+    path: &CStr,
+    list: &mut [usize],
+    lines: &mut [[u8; LINE_BYTES]],
+) -> Result<(Place, usize), i32> {
+    let (mut place, mut name, mut first) =
+        (executable(folder, path.to_bytes())?, path.as_ptr() as usize, 2 * SCRIPTS_MAX);
+    for line in lines {
+        let file = File::open(place.seen())?;
+        file.read_at(&mut line[..LINE_BYTES - 1], 0);
+        let Some((interpreter, argument)) = split_line(line) else {
+            loader::check(&file)?;
+            return Ok((place, first));
+        };
+        place = executable(abi::AT_FDCWD, interpreter)?;
+        list[first] = core::mem::replace(&mut name, interpreter.as_ptr() as usize);
+        for word in [argument, interpreter].into_iter().filter(|word| !word.is_empty()) {
+            first -= 1;
+            list[first] = word.as_ptr() as usize;
+        }
+    }
+    Err(errno::ELOOP)
+}
+
+/// The interpreter and the one argument that a script names, each with a zero behind it.
+fn split_line(line: &mut [u8; LINE_BYTES]) -> Option<(&[u8], &[u8])> {
+    let is_blank = |byte: &u8| matches!(byte, b' ' | b'\t');
+    let text = line.strip_prefix(b"#!")?.split(|byte| matches!(byte, b'\n' | 0)).next()?;
+    let (start, end) =
+        (2 + text.iter().position(|byte| !is_blank(byte))?, 3 + text.iter().rposition(|byte| !is_blank(byte))?);
+    let middle = line[start..end].iter().position(is_blank).map_or(end, |length| start + length);
+    let argument = line[middle..end].iter().position(|byte| !is_blank(byte)).map_or(end, |blanks| middle + blanks);
+    (line[middle], line[end]) = (0, 0);
+    Some((&line[start..middle], &line[argument..end]))
+}
+
+/// Where a file is that may be executed.
+pub(crate) fn executable(folder: i32, path: &[u8]) -> Result<Place, i32> {
+    let mut place = paths::find(folder, path, Last::Followed, false)?;
+    if place.is_system() {
+        // An open file, perhaps.
+        let mut text = [0; PATH_MAX];
+        let length = done(system::read_link(place.real(), &mut text)).map_err(|_| errno::EACCES)? as usize;
+        let length = paths::without_root(&mut text[..length]);
+        place = paths::find(abi::AT_FDCWD, &text[..length], Last::Followed, false)?;
+    }
+    if place.found == Found::Nothing {
+        return Err(errno::ENOENT);
+    }
+    let status = system::status(place.seen(), 0)?;
+    if status.is(abi::S_IFREG) && status.mode() & 0o111 != 0 { Ok(place) } else { Err(errno::EACCES) }
+}
+
+/// # Safety
+/// `arguments` and `variables` are arrays of C strings that end with null; the latter may be null.
+unsafe fn replace(me: usize, program: &Place, arguments: &[usize], variables: usize) -> ! {
+    let thread = threads::running();
+    births::keep_only_running();
+    turns::delay(me, TAKES_NS);
+    descriptors::close_all(raw::closes_at_exec);
+    descriptors::hand_on_all();
+    ipc::memory::detach_all();
+    fork::release_parent();
+    own().mask.set(thread.mask.get());
+    own().pending.set(signals::pending(thread));
+    own().program.set(program.real().to_bytes());
+    let call = [
+        LIBRARY_FD as usize,
+        c"".as_ptr() as usize,
+        arguments.as_ptr() as usize,
+        variables,
+        abi::AT_EMPTY_PATH as usize,
+        0,
+    ];
+    // SAFETY: the caller guarantees both arrays, and the empty path means the open file.
+    unsafe { raw::call(nr::EXECVEAT, call) };
+    // As in Linux, when an `exec` fails after the old program is given up.
+    signals::die(abi::SIGSEGV)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_line_of_a_script_is_read_as_linux_reads_it() {
+        let split = |text: &str| {
+            let mut line = [0; LINE_BYTES];
+            line[..text.len()].copy_from_slice(text.as_bytes());
+            split_line(&mut line).map(|(first, second)| [first, second].map(|word| word.escape_ascii().to_string()))
+        };
+        assert_eq!(split("#!/bin/sh\necho a b").unwrap(), ["/bin/sh", ""]);
+        assert_eq!(split("#! /usr/bin/env \t-S sh -e \n").unwrap(), ["/usr/bin/env", "-S sh -e"]);
+        assert_eq!(split("#!/bin/sh\r\n").unwrap(), ["/bin/sh\\r", ""]);
+        assert_eq!([split("#! \n/bin/sh"), split("\x7fELF"), split("")], [None, None, None]);
+    }
+}

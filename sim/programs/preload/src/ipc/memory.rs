@@ -1,0 +1,127 @@
+//! Shared memory. A segment is a part of the life's own file, behind the [`Life`].
+
+use super::{OBJECTS_MAX, Object, REMOVE, SET, STATUS, find_or_make, place_of};
+use crate::{
+    abi::{self, errno, nr},
+    files::system::{self, done},
+    held::Held,
+    life::{Life, life},
+    raw::{self, Arguments},
+    shared_page::SHARED_PAGE_FD,
+};
+
+/// The largest segment. Each has this much room in the file, of which only what is written takes memory.
+const BYTES_MAX: usize = 64 << 30;
+
+#[repr(C)]
+pub(crate) struct Segments {
+    objects: [Object; OBJECTS_MAX],
+    attached: [Held<u32>; OBJECTS_MAX],
+    /// It is gone as soon as nobody has it attached.
+    is_removed: [Held<bool>; OBJECTS_MAX],
+}
+
+/// Where this process has which; 0: nowhere.
+static ATTACHED: [Held<(usize, usize)>; OBJECTS_MAX] = [const { Held::new((0, 0)) }; OBJECTS_MAX];
+
+const fn offset(place: usize) -> usize {
+    const { assert!(size_of::<Life>() < BYTES_MAX) };
+    (place + 1) * BYTES_MAX
+}
+
+/// `shmget`
+pub(crate) fn get([key, size, flags, ..]: Arguments) -> Result<isize, i32> {
+    const HUGE_PAGES: usize = 0o4_000;
+    if size > BYTES_MAX || flags & HUGE_PAGES != 0 {
+        return Err(errno::ENOMEM);
+    }
+    done(system::resize(SHARED_PAGE_FD, offset(OBJECTS_MAX)))?;
+    find_or_make(&life().segments.objects, key as u32, size, flags).map(|(place, _)| place as isize + 1)
+}
+
+/// `shmat`
+pub(crate) fn attach([id, address, flags, ..]: Arguments) -> Result<isize, i32> {
+    const ONLY_READS: usize = 0o10_000;
+    let segments = &life().segments;
+    let place = place_of(&segments.objects, id)?;
+    let free = ATTACHED.iter().find(|attached| attached.get().0 == 0).ok_or(errno::EMFILE)?;
+    let rights = if flags & ONLY_READS == 0 { abi::READ_AND_WRITE } else { 1 };
+    let how = abi::MAP_SHARED as usize | if address == 0 { 0 } else { abi::MAP_FIXED_NOREPLACE };
+    let arguments = [address, segments.objects[place].size.get(), rights, how, SHARED_PAGE_FD as usize, offset(place)];
+    // SAFETY: the mapping replaces none.
+    let address = done(unsafe { raw::call(nr::MMAP, arguments) }).map_err(|_| errno::EINVAL)?;
+    free.set((address as usize, place));
+    segments.attached[place].change(|count| count + 1);
+    Ok(address)
+}
+
+/// `shmdt`
+///
+/// # Safety
+/// Nothing uses the memory at `address` afterwards.
+pub(crate) unsafe fn detach(address: usize) -> Result<isize, i32> {
+    let attached = ATTACHED.iter().find(|attached| address != 0 && attached.get().0 == address).ok_or(errno::EINVAL)?;
+    let size = life().segments.objects[attached.get().1].size.get();
+    // SAFETY: `attach` has mapped exactly this, and the caller gives it up.
+    unsafe { raw::call(nr::MUNMAP, [address, size, 0, 0, 0, 0]) };
+    give_up(attached);
+    Ok(0)
+}
+
+fn give_up(attached: &Held<(usize, usize)>) {
+    let (_, place) = attached.replace((0, 0));
+    life().segments.attached[place].change(|count| count - 1);
+    free_if_unused(place);
+}
+
+fn free_if_unused(place: usize) {
+    const PUNCHES_HOLE: usize = 3;
+    let segments = &life().segments;
+    if segments.attached[place].get() == 0 && segments.is_removed[place].replace(false) {
+        segments.objects[place].size.set(0);
+        // SAFETY: `fallocate` takes numbers, and nobody has this part of the file any more.
+        unsafe { raw::call(nr::FALLOCATE, [SHARED_PAGE_FD as usize, PUNCHES_HOLE, offset(place), BYTES_MAX, 0, 0]) };
+    }
+}
+
+fn all_attached() -> impl Iterator<Item = &'static Held<(usize, usize)>> {
+    ATTACHED.iter().filter(|attached| attached.get().0 != 0)
+}
+
+/// The process ends, or becomes another program.
+pub(crate) fn detach_all() {
+    all_attached().for_each(give_up);
+}
+
+/// A new child has all that this process has.
+pub(crate) fn are_shared() {
+    all_attached().for_each(|attached| _ = life().segments.attached[attached.get().1].change(|count| count + 1));
+}
+
+/// `shmctl`
+///
+/// # Safety
+/// For `IPC_STAT`, `out` points to a writable `struct shmid_ds`.
+pub(crate) unsafe fn control([id, command, out, ..]: Arguments) -> Result<isize, i32> {
+    const LOCK: u32 = 11;
+    const UNLOCK: u32 = 12;
+    let segments = &life().segments;
+    let place = place_of(&segments.objects, id)?;
+    let object = &segments.objects[place];
+    match command as u32 & 0xff {
+        REMOVE => {
+            object.key.set(0);
+            segments.is_removed[place].set(true);
+            free_if_unused(place);
+        }
+        STATUS => {
+            let (mut status, size) = (object.status::<28>(), object.size.get());
+            (status[12], status[13], status[22]) = (size as u32, (size >> 32) as u32, segments.attached[place].get());
+            // SAFETY: the caller guarantees these 112 bytes.
+            unsafe { (out as *mut [u32; 28]).write_unaligned(status) };
+        }
+        SET | LOCK | UNLOCK => {}
+        _ => return Err(errno::EINVAL),
+    }
+    Ok(0)
+}

@@ -1,0 +1,301 @@
+//! One life of a host: its processes, whose turn it is, and all that they have in common. It is one piece of memory, which
+//! begins as zeros, and which they share with each other and with the supervisor.
+//!
+//! A process whose threads all wait gives the turn to another that has *news*; if none has, to the supervisor.
+
+use core::sync::atomic::{
+    AtomicU32, AtomicU64, AtomicUsize,
+    Ordering::{Relaxed, SeqCst},
+};
+
+use crate::{
+    abi,
+    audit::Audit,
+    family::{fork::LentStack, users::Users},
+    files::paths::PATH_MAX,
+    held::{Held, HeldText},
+    ipc::{memory::Segments, semaphores::Semaphores},
+    raw,
+    shared_page::SharedPage,
+    signals::{self, Origin},
+    sockets::Sockets,
+    threads,
+    timers::Timer,
+};
+
+/// Processes that a host can have at once.
+pub(crate) const MEMBERS_MAX: usize = 1_024;
+
+/// Why a process is to have a turn; and what of it one that rests wants to hear of.
+pub(crate) mod news {
+    /// A pipe, a local socket or the like may be ready.
+    pub(crate) const FILES: u32 = 1;
+    /// A socket of the network may be.
+    pub(crate) const NETWORK: u32 = 2;
+    /// Another process has run, and may have changed shared memory.
+    pub(crate) const MEMORY: u32 = 4;
+    /// The time has come that it has named.
+    pub(crate) const TIME: u32 = 8;
+    /// It is new, or has a signal, or a word that it waits for was woken.
+    pub(crate) const OTHER: u32 = 16;
+}
+
+/// A process.
+#[repr(C)]
+pub(crate) struct Member {
+    /// 1 if it has the turn.
+    go: AtomicU32,
+    /// Its number in the kernel; 0 once it has ended.
+    pub(crate) real: AtomicU32,
+    /// Its number for programs; 0: this place is free.
+    pub(crate) number: Held<i32>,
+    pub(crate) parent: Held<i32>,
+    pub(crate) group: Held<i32>,
+    pub(crate) session: Held<i32>,
+    /// What `wait` has not told its parent yet, plus one.
+    pub(crate) change: Held<i32>,
+    pub(crate) is_stopped: Held<bool>,
+    /// Its parent is not to wait for it.
+    pub(crate) is_orphan: Held<bool>,
+    /// The signal that it gets when its parent ends.
+    pub(crate) bereavement: Held<i32>,
+    pub(crate) users: Held<Users>,
+
+    pub(crate) news: Held<u32>,
+    pub(crate) wanted_news: Held<u32>,
+    pub(crate) wake_ns: Held<u64>,
+    /// Its threads that wait for a lock.
+    pub(crate) locked: Held<u32>,
+    /// The words of shared memory that its threads wait for, a bit for each kind of address; and those that were woken.
+    pub(crate) awaited_words: Held<u64>,
+    pub(crate) woken_words: Held<u64>,
+    turns: Held<u64>,
+
+    /// Signals that no thread has taken yet.
+    pub(crate) pending: Held<u64>,
+    /// Those whose action is to ignore them. They outlast `exec`, as does `mask`, that of the thread that calls it.
+    pub(crate) ignored: Held<u64>,
+    pub(crate) mask: Held<u64>,
+    pub(crate) alarm: Timer,
+    pub(crate) origins: [Held<Origin>; 64],
+
+    /// The path of its program; empty for a function of the test.
+    pub(crate) program: HeldText<PATH_MAX>,
+    pub(crate) lent: LentStack,
+}
+
+impl Member {
+    pub(crate) fn is_alive(&self) -> bool {
+        self.real.load(Relaxed) != 0
+    }
+
+    pub(crate) fn tell(&self, news: u32) {
+        self.news.change(|others| others | news);
+    }
+
+    /// Waits until it has the turn; why it has.
+    pub(crate) fn await_turn(&self) -> u32 {
+        while self.go.swap(0, SeqCst) == 0 {
+            raw::futex_wait(&self.go, 0, None);
+        }
+        self.news.replace(0)
+    }
+}
+
+/// Counters whose numbers no two processes of a life may have in common.
+#[repr(C)]
+pub(crate) struct Counters {
+    /// Of processes and threads.
+    pub(crate) born: Held<i32>,
+    pub(crate) drawn: Held<u64>,
+    pub(crate) reads: Held<u64>,
+    pub(crate) syncs: Held<u64>,
+    pub(crate) looked_up: Held<u64>,
+    /// What the processor's counter has shown last.
+    pub(crate) ticks: Held<u64>,
+    /// Changes of the flags of open files.
+    pub(crate) flag_changes: Held<u32>,
+}
+
+/// See the module. The supervisor uses its methods while it has the turn, but for those that say otherwise.
+#[repr(C)]
+pub struct Life {
+    /// Time, names and the like.
+    pub page: SharedPage,
+    /// The place in `members` of the process that has the turn, or had it last.
+    running: AtomicUsize,
+    /// The kernel's number of a process that has just ended.
+    pub(crate) leaving: AtomicU32,
+    /// Counts calls.
+    pub(crate) calls: AtomicU64,
+    /// Where a process was when it was last asked.
+    pub(crate) place: AtomicUsize,
+    /// All members are at lower places.
+    pub(crate) used: Held<usize>,
+    /// Its first program has begun.
+    pub(crate) is_started: Held<bool>,
+    /// Whoever has started the run.
+    pub(crate) real_users: Held<Users>,
+    /// The machine has refused the filter.
+    pub(crate) is_unfiltered: Held<bool>,
+    /// Some thread has given way in a loop.
+    pub(crate) has_spun: Held<bool>,
+    /// How far its clocks are ahead of those of other lives that begin in the same moment.
+    pub(crate) skew_ns: Held<i64>,
+    /// The folder in which the run was started; of a temporary one, the whole of what lies beside others' there.
+    pub(crate) start: HeldText<PATH_MAX>,
+    /// The directory in which the first process starts; empty: the root.
+    pub(crate) directory: HeldText<PATH_MAX>,
+    pub(crate) counters: Counters,
+    pub(crate) audit: Audit,
+    pub(crate) segments: Segments,
+    pub(crate) semaphores: Semaphores,
+    pub(crate) sockets: Sockets,
+    pub(crate) members: [Member; MEMBERS_MAX],
+}
+
+impl Life {
+    /// Its first process runs the program at this path; a function of the test if it is empty.
+    pub fn runs(&self, program: &[u8]) {
+        let first = &self.members[0];
+        for one in [&first.number, &first.group, &first.session, &self.counters.born] {
+            one.set(1);
+        }
+        first.program.set(program);
+        first.news.set(news::OTHER);
+        self.used.set(1);
+    }
+
+    /// That process starts in this directory.
+    pub fn starts_in(&self, directory: &[u8]) {
+        self.directory.set(directory);
+    }
+
+    /// The kernel knows that process by this number.
+    pub fn has_begun(&self, real: u32) {
+        self.members[0].real.store(real, Relaxed);
+    }
+
+    /// Takes what the supervisor has written to the page: the time, mail, a signal for the first process.
+    pub fn hear_supervisor(&self) {
+        if self.page.delivered.swap(0, Relaxed) != 0 {
+            self.spread(news::NETWORK, None);
+        }
+        let now_ns = self.page.now_ns.load(Relaxed);
+        self.living().filter(|member| member.wake_ns.get() <= now_ns).for_each(|member| member.tell(news::TIME));
+        if let signal @ 1..=64 = self.page.signal.swap(0, Relaxed) {
+            signals::post(&self.members[0], signal as i32, Origin::default());
+        }
+        self.page.clock_reads.store(0, Relaxed);
+    }
+
+    /// Gives the turn to a process that has news. If none has, the page says for what they all wait.
+    pub fn pass_turn(&self) -> bool {
+        let seed = self.page.seed.load(Relaxed);
+        let all = self.members[..self.used.get()].iter().enumerate();
+        let ready = all.filter(|(_, member)| member.news.get() != 0 && member.is_alive() && !member.is_stopped.get());
+        let draw = |member: &Member| threads::draw(seed, member.number.get() as u64, member.turns.get());
+        let Some((place, member)) = ready.min_by_key(|(_, member)| draw(member)) else {
+            let wakes = self.living().filter(|member| !member.is_stopped.get()).map(|member| member.wake_ns.get());
+            self.page.wake_ns.store(wakes.min().unwrap_or(u64::MAX), Relaxed);
+            self.page.locked.store(self.living().map(|member| member.locked.get()).sum(), Relaxed);
+            return false;
+        };
+        member.turns.change(|turns| turns + 1);
+        self.running.store(place, Relaxed);
+        member.go.store(1, SeqCst);
+        raw::futex_wake(&member.go);
+        true
+    }
+
+    /// The kernel's number of a process that has ended. Nobody goes on before it is gone, and its files with it.
+    pub fn take_leaving(&self) -> Option<u32> {
+        Some(self.leaving.swap(0, Relaxed)).filter(|real| *real != 0)
+    }
+
+    /// The kernel's numbers of all processes; at any time.
+    pub fn processes(&self) -> impl Iterator<Item = u32> {
+        let used = self.members.iter().take(self.used.get());
+        used.map(|member| &member.real).map(|real| real.load(Relaxed)).filter(|real| *real != 0)
+    }
+
+    /// The supervisor has waited for this process. Returns whether it was taken to be alive.
+    pub fn is_gone(&self, real: u32) -> bool {
+        let mut used = self.members.iter().take(self.used.get());
+        used.any(|member| member.real.compare_exchange(real, 0, Relaxed, Relaxed).is_ok())
+    }
+
+    /// That of the process that has the turn, and the calls of all so far; at any time.
+    pub fn progress(&self) -> (u32, u64) {
+        (self.runner().real.load(Relaxed), self.calls.load(Relaxed))
+    }
+
+    /// Where a process was when it last got [`ASKS_FOR_PLACE`]; at any time.
+    pub fn place(&self) -> usize {
+        self.place.load(Relaxed)
+    }
+
+    pub(crate) fn runner(&self) -> &Member {
+        &self.members[self.running.load(Relaxed) % MEMBERS_MAX]
+    }
+
+    /// Processes, also those that have ended and were not waited for.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Member> + Clone {
+        self.members[..self.used.get()].iter().filter(|member| member.number.get() != 0)
+    }
+
+    pub(crate) fn living(&self) -> impl Iterator<Item = &Member> + Clone {
+        self.all().filter(|member| member.is_alive())
+    }
+
+    pub(crate) fn member(&self, number: i32) -> Option<&Member> {
+        self.all().find(|member| member.number.get() == number)
+    }
+
+    /// The number for programs of the process that the kernel knows by this one; 0 if there is none.
+    pub(crate) fn number_of(&self, real: i32) -> i32 {
+        self.living().find(|member| member.real.load(Relaxed) == real as u32).map_or(0, |member| member.number.get())
+    }
+
+    /// The number of a new process or thread.
+    pub(crate) fn next_number(&self) -> i32 {
+        self.counters.born.change(|born| born + 1) + 1
+    }
+
+    /// Tells all who want to hear of it.
+    pub(crate) fn spread(&self, news: u32, from: Option<&Member>) {
+        let others =
+            self.members[..self.used.get()].iter().filter(|it| from.is_none_or(|from| !core::ptr::eq(*it, from)));
+        others.filter(|member| member.wanted_news.get() & news != 0).for_each(|member| member.tell(news));
+    }
+
+    pub(crate) fn wake_supervisor(&self) {
+        self.page.rests.store(1, SeqCst);
+        raw::futex_wake(&self.page.rests);
+    }
+}
+
+/// The real signal with which the supervisor asks a process where it is that has made no call for a while. It does no harm
+/// to one that has no handler yet.
+pub const ASKS_FOR_PLACE: i32 = abi::SIGURG;
+
+static LIFE: Held<Option<&'static Life>> = Held::new(None);
+
+/// The life, if this copy of the library simulates a process.
+pub(crate) fn current() -> Option<&'static Life> {
+    LIFE.get()
+}
+
+/// The life of this process, which is simulated.
+pub(crate) fn life() -> &'static Life {
+    LIFE.get().unwrap_or_else(|| raw::exit(70))
+}
+
+/// This process, while it has the turn.
+pub(crate) fn own() -> &'static Member {
+    life().runner()
+}
+
+pub(crate) fn join(life: &'static Life) {
+    LIFE.set(Some(life));
+}

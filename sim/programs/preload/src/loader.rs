@@ -1,0 +1,117 @@
+//! Loads a program into this process, as the kernel would into a new one. Its own loader, if it has one, is simulated too.
+
+use core::ffi::CStr;
+
+use crate::{
+    abi::{self, errno},
+    family::exec::executable,
+    files::{paths, paths::PATH_MAX, random, system},
+    held::Held,
+    image::File,
+    life::{life, own},
+    patch, process, processor, vdso,
+};
+
+/// The auxiliary vector: what the kernel tells a new program, as kinds and values.
+pub(crate) type Facts = [[usize; 2]];
+
+const TABLE: usize = 3;
+const SEGMENTS: usize = 5;
+const PAGE: usize = 6;
+const LOADER: usize = 7;
+const ENTRY: usize = 9;
+const RANDOM: usize = 25;
+pub(crate) const MORE_ABILITIES: usize = 26;
+const PATH: usize = 31;
+const VDSO: usize = 33;
+
+/// Those of this program; none of a function of the test.
+static FACTS: Held<&[u8]> = Held::new(&[]);
+
+/// The content of `/proc/self/auxv`.
+pub(crate) fn facts() -> &'static [u8] {
+    FACTS.get()
+}
+
+/// Whether a program can be loaded.
+pub(crate) fn check(file: &File) -> Result<(), i32> {
+    let mut room = [0; 256];
+    let interpreter = file.program()?.interpreter(&mut room);
+    if life().is_unfiltered.get() && !interpreter.is_some_and(is_of_glibc) {
+        process::say(&[
+            b"refused a program without glibc's loader, since this machine allows no filter of system calls",
+        ]);
+        return Err(errno::EPERM);
+    }
+    interpreter.map_or(Ok(()), |path| File::open(executable(abi::AT_FDCWD, path)?.seen())?.program().map(drop))
+}
+
+fn is_of_glibc(interpreter: &[u8]) -> bool {
+    system::last_name(interpreter).starts_with(b"ld-linux")
+}
+
+/// Maps this process's program, and makes the facts its own. Returns where it begins.
+///
+/// # Safety
+/// `facts` are those that the kernel has made, with the pair of zeros at their end.
+pub(crate) unsafe fn load(facts: &'static mut Facts) -> Result<usize, i32> {
+    const SET_NAME: usize = 15;
+    static PATH_TEXT: Held<[u8; PATH_MAX]> = Held::new([0; PATH_MAX]);
+    let fact = |kind| facts.iter().find(|[its, _]| *its == kind).map_or(0, |[_, value]| *value);
+    let page = fact(PAGE);
+    processor::has_abilities(fact(MORE_ABILITIES));
+    processor::hide_random_numbers();
+    let place = executable(abi::AT_FDCWD, own().program.get())?;
+    own().program.set(place.real().to_bytes());
+    let file = File::open(place.seen())?;
+    check(&file)?;
+    let (program, mut room) = (file.program()?, [0; 256]);
+    let moved = program.map(page)?;
+    let interpreter = program.interpreter(&mut room);
+    let (loader, entry) = match interpreter {
+        Some(path) => load_interpreter(executable(abi::AT_FDCWD, path)?.seen(), page)?,
+        None => (0, moved + program.header.entry),
+    };
+    if !interpreter.is_some_and(is_of_glibc) {
+        paths::set_loading(false);
+    }
+    PATH_TEXT.set(core::array::from_fn(|n| place.real().to_bytes().get(n).copied().unwrap_or(0)));
+    // For `ps` and `top` on the real machine.
+    let name = crate::threads::running().name.get();
+    // SAFETY: the kernel reads the local name, which ends with a zero.
+    unsafe { crate::raw::call(abi::nr::PRCTL, [SET_NAME, name.as_ptr() as usize, 0, 0, 0, 0]) };
+    let users = own().users.get();
+    for [kind, value] in facts.iter_mut() {
+        *value = match *kind {
+            TABLE => moved + program.table(),
+            SEGMENTS => program.header.segments.into(),
+            LOADER => loader,
+            ENTRY => moved + program.header.entry,
+            11 | 12 => users.user() as usize,
+            13 | 14 => users.group() as usize,
+            // `RNDR`
+            MORE_ABILITIES if cfg!(target_arch = "aarch64") => *value & !(1 << 16),
+            PATH => &raw const PATH_TEXT as usize,
+            VDSO => vdso::make().ok_or(errno::ENOMEM)?,
+            RANDOM => {
+                // SAFETY: the kernel has put 16 bytes there, on the stack.
+                random::fill(unsafe { &mut *(*value as *mut [u8; 16]) });
+                *value
+            }
+            _ => *value,
+        };
+    }
+    // SAFETY: the facts are numbers, and stay at the top of the first stack.
+    FACTS.set(unsafe { core::slice::from_raw_parts(facts.as_ptr().cast(), size_of_val(facts)) });
+    Ok(entry)
+}
+
+/// Where it is, and where it begins.
+fn load_interpreter(path: &CStr, page: usize) -> Result<(usize, usize), i32> {
+    let file = File::open(path)?;
+    let program = file.program()?;
+    let moved = program.map(page)?;
+    // SAFETY: without a filter `check` has found it to be glibc's loader, which is a library, and now mapped.
+    unsafe { patch::if_unfiltered(moved) };
+    Ok((moved, moved + program.header.entry))
+}

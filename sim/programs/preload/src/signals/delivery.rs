@@ -1,0 +1,84 @@
+//! Into a handler and out of it. The program gets the frame that Linux would give it, on its own stack, and the library keeps
+//! nothing meanwhile: a handler may jump away, fork, or change the registers that it returns to.
+
+use super::{
+    actions::{self, Action, Effect, effect},
+    bit, die, take_one,
+};
+use crate::{
+    abi,
+    family::ends,
+    process,
+    processor::{Frame, Info, RED_ZONE},
+    threads,
+};
+
+/// The running thread is about to go on from this frame: it enters the handlers of all signals that are due.
+pub(crate) fn deliver(frame: Frame) {
+    let thread = threads::running();
+    while let Some((signal, origin)) = take_one(!thread.mask.get()) {
+        match effect(signal) {
+            Effect::Nothing => {}
+            Effect::End => die(signal),
+            Effect::Stop => ends::stop(signal),
+            Effect::Handler(action) => enter(frame, action, &origin.info(signal)),
+        }
+    }
+    if let Some(mask) = thread.usual_mask.replace(None) {
+        thread.mask.set(mask);
+        deliver(frame);
+    }
+}
+
+/// The processor has refused an instruction of the program.
+pub(crate) fn fault(frame: Frame, signal: i32) {
+    /// A fault so near to the stack pointer is taken to be at the end of the stack.
+    const NEAR: usize = 256 << 10;
+    let info = frame.info();
+    match effect(signal) {
+        Effect::Handler(action) if threads::running().mask.get() & bit(signal) == 0 => {
+            return enter(frame, action, &info);
+        }
+        _ if signal != abi::SIGSEGV => {}
+        _ if frame.stack().abs_diff((info[5] as usize) << 32 | info[4] as u32 as usize) < NEAR => {
+            process::say(&[b"a thread has overflowed its stack"]);
+        }
+        _ => process::say(&[b"touched memory that is not its own"]),
+    }
+    die(signal)
+}
+
+fn enter(frame: Frame, action: Action, info: &Info) {
+    let (thread, signal) = (threads::running(), info[0]);
+    let stack = actions::signal_stack(thread, frame.stack());
+    let top = match stack {
+        [place, 0, size] if action.flags & Action::ON_STACK != 0 => place + size,
+        _ => frame.stack() - RED_ZONE,
+    };
+    frame.set_stepping(false);
+    // SAFETY: a program keeps the room below its stack pointer, and its stack for handlers, free for this. If there is none,
+    // the copy faults, and `trap` ends the process as Linux would.
+    let saved = unsafe { frame.copied_below(top) };
+    saved.set_info(*info);
+    saved.set_signals(thread.usual_mask.replace(None).unwrap_or(thread.mask.get()), stack);
+    frame.enter_handler(
+        saved,
+        signal,
+        action.handler,
+        (action.flags & Action::RESTORER != 0).then_some(action.restorer),
+    );
+    let own = if action.flags & Action::NO_DEFER == 0 { bit(signal) } else { 0 };
+    actions::set_mask(thread, thread.mask.get() | action.mask | own);
+    if action.flags & Action::ONCE != 0 {
+        actions::set(signal, Action::DEFAULT);
+    }
+}
+
+/// `rt_sigreturn`
+///
+/// # Safety
+/// The frame's stack is where a handler has returned from.
+pub(crate) unsafe fn leave_handler(frame: Frame) {
+    // SAFETY: the caller guarantees the stack.
+    actions::set_mask(threads::running(), unsafe { frame.leave_handler() }.mask());
+}

@@ -1,0 +1,214 @@
+//! Signals. Actions, masks and what is pending are kept here, and the kernel knows none of the program's: so nothing that a
+//! program does can keep the trap away.
+//!
+//! A signal for a process is pending in its [`Member`] until [`route`] gives it to a thread. The thread stops to wait, and
+//! enters the handler as its call returns.
+
+pub(crate) mod actions;
+pub(crate) mod delivery;
+pub(crate) mod files;
+mod waits;
+
+use self::actions::{Action, Effect, effect};
+pub(crate) use self::waits::with_mask;
+pub use self::waits::{pause, suspend, wait_for};
+#[expect(deprecated, reason = "released name")]
+pub use crate::former::take;
+use crate::{
+    abi::{self, errno},
+    family::ends,
+    life::{Member, life, news, own},
+    processor::Info,
+    raw::failed,
+    threads::{self, Thread},
+};
+
+/// The result of a call that is to be made again once a handler has run. No program sees it.
+pub(crate) const RESTART: isize = -512;
+
+/// What no thread can block.
+const UNBLOCKABLE: u64 = bit(abi::SIGKILL) | bit(abi::SIGSTOP);
+
+/// Those that stop a process.
+const STOPS: u64 = 0b1111 << (abi::SIGSTOP - 1);
+
+/// Where a signal comes from. As in a container, those from outside have no sender.
+#[repr(C)]
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Origin {
+    /// `si_code`
+    pub(crate) code: i32,
+    pub(crate) process: i32,
+    pub(crate) user: u32,
+    /// The status of a child, or the value of a timer.
+    pub(crate) value: usize,
+}
+
+impl Origin {
+    /// This process.
+    pub(crate) fn own(code: i32) -> Self {
+        Self { code, process: own().number.get(), user: own().users.get().user(), value: 0 }
+    }
+
+    pub(crate) fn info(self, signal: i32) -> Info {
+        let mut info = [0; 32];
+        let [low, high] = [self.value, self.value >> 32].map(|half| half as i32);
+        info[..8].copy_from_slice(&[signal, 0, self.code, 0, self.process, self.user as i32, low, high]);
+        info
+    }
+}
+
+pub(crate) const fn bit(signal: i32) -> u64 {
+    1 << (signal - 1)
+}
+
+fn each(set: u64) -> impl Iterator<Item = i32> {
+    let rests = core::iter::successors(Some(set), |rest| Some(rest & rest.wrapping_sub(1)));
+    rests.take_while(|rest| *rest != 0).map(|rest| rest.trailing_zeros() as i32 + 1)
+}
+
+/// The result of a call that a signal has interrupted.
+pub(crate) const fn interrupted(restarts: bool) -> isize {
+    if restarts { RESTART } else { failed(errno::EINTR) }
+}
+
+/// A process gets a signal at its next turn.
+pub(crate) fn post(member: &Member, signal: i32, origin: Origin) {
+    if matches!(signal, abi::SIGCONT | abi::SIGKILL) {
+        member.is_stopped.set(false);
+        member.pending.change(|pending| pending & !STOPS);
+    }
+    member.origins[signal as usize - 1].set(origin);
+    member.pending.change(|pending| pending | bit(signal));
+    member.tell(news::OTHER);
+}
+
+/// A process gets a signal from this one.
+pub(crate) fn send(member: &Member, signal: i32, origin: Origin) {
+    post(member, signal, origin);
+    if core::ptr::eq(member, own()) {
+        route();
+    }
+}
+
+/// A thread of this process gets a signal.
+pub(crate) fn direct(thread: &Thread, signal: i32) {
+    if thread.mask.get() & bit(signal) != 0 || act(thread, signal) {
+        thread.pending.change(|pending| pending | bit(signal));
+        thread.directed.change(|directed| directed | bit(signal));
+        threads::touch();
+        files::show();
+    }
+}
+
+/// The same, with another origin than `tgkill`.
+pub(crate) fn direct_from(thread: &Thread, signal: i32, origin: Origin) {
+    direct(thread, signal);
+    thread.directed.change(|directed| directed & !bit(signal));
+    own().origins[signal as usize - 1].set(origin);
+}
+
+/// Gives each signal of the process to a thread that does not block it: to the one that runs, else to the oldest.
+pub(crate) fn route() {
+    let member = own();
+    for signal in each(member.pending.get()) {
+        let open = threads::all().filter(|thread| thread.mask.get() & bit(signal) == 0);
+        let Some(thread) = open.min_by_key(|thread| (!thread.is_running(), thread.number.get())) else { continue };
+        member.pending.change(|pending| pending & !bit(signal));
+        if act(thread, signal) {
+            thread.pending.change(|pending| pending | bit(signal));
+        }
+    }
+    if member.pending.get() != 0 {
+        threads::touch();
+        files::show();
+    }
+}
+
+/// Does what a signal does at once to a thread that does not block it. Returns whether the thread has to take it.
+fn act(thread: &Thread, signal: i32) -> bool {
+    match effect(signal) {
+        Effect::Nothing => return false,
+        Effect::End => die(signal),
+        Effect::Stop | Effect::Handler(_) => thread.interrupt(),
+    }
+    true
+}
+
+/// The process dies of a signal.
+pub(crate) fn die(signal: i32) -> ! {
+    ends::end(signal)
+}
+
+/// What is pending for a thread, blocked or not.
+pub(crate) fn pending(thread: &Thread) -> u64 {
+    thread.pending.get() | own().pending.get()
+}
+
+/// What it has to take now.
+pub(crate) fn due(thread: &Thread) -> u64 {
+    pending(thread) & !thread.mask.get()
+}
+
+/// Whether a thread has to leave its call for a signal, and if so, whether the call goes on afterwards.
+pub(crate) fn interruption(thread: &Thread) -> Option<bool> {
+    each(due(thread)).find_map(|signal| match effect(signal) {
+        Effect::Nothing => None,
+        Effect::Handler(action) => Some(action.flags & Action::RESTARTS != 0),
+        Effect::End | Effect::Stop => Some(true),
+    })
+}
+
+/// Takes the lowest of these signals that is pending for the running thread.
+fn take_one(among: u64) -> Option<(i32, Origin)> {
+    const FOR_THREAD: i32 = -6;
+    let thread = threads::running();
+    let signal = each(pending(thread) & among).next()?;
+    let without = |set| set & !bit(signal);
+    if thread.pending.change(without) & bit(signal) == 0 {
+        own().pending.change(without);
+    }
+    files::show();
+    let is_directed = thread.directed.change(without) & bit(signal) != 0;
+    Some((signal, if is_directed { Origin::own(FOR_THREAD) } else { own().origins[signal as usize - 1].get() }))
+}
+
+/// `kill`
+pub(crate) fn kill(whom: i32, signal: i32) -> isize {
+    if !(0..=64).contains(&signal) {
+        return failed(errno::EINVAL);
+    }
+    let is_meant = |member: &&Member| match whom {
+        0 => member.group.get() == own().group.get(),
+        -1 => member.number.get() != 1 && member.number.get() != own().number.get(),
+        ..-1 => member.group.get() == whom.wrapping_neg(),
+        1.. => member.number.get() == whom,
+    };
+    let meant = life().all().filter(is_meant);
+    for member in meant.clone().filter(|member| member.is_alive() && signal != 0) {
+        post(member, signal, Origin::own(0));
+    }
+    route();
+    if meant.count() == 0 { failed(errno::ESRCH) } else { 0 }
+}
+
+/// `tgkill`; `tkill` names no process. The threads of other processes are not known here, but for the first.
+pub(crate) fn kill_thread(process: Option<i32>, thread: i32, signal: i32) -> isize {
+    let own_thread = threads::known_as(thread as u64).filter(|_| process.is_none_or(|it| it == own().number.get()));
+    match (own_thread, signal) {
+        (Some(_), 0) => {}
+        (Some(thread), 1..=64) => direct(threads::get(thread), signal),
+        (Some(_), _) => return failed(errno::EINVAL),
+        (None, _) if thread > 0 && process.is_none_or(|process| process == thread) => return kill(thread, signal),
+        (None, _) => return failed(errno::ESRCH),
+    }
+    0
+}
+
+/// Whoever writes to what nobody reads any more gets `SIGPIPE`.
+pub(crate) fn after_write(result: isize) -> isize {
+    if result == failed(errno::EPIPE) {
+        direct(threads::running(), abi::SIGPIPE);
+    }
+    result
+}

@@ -1,0 +1,281 @@
+//! The threads of a simulated process. The kernel knows one: here a thread is saved registers, a thread pointer and a stack
+//! in the library. One runs at a time, and gives its turn away only where it would wait.
+//!
+//! Who goes on next depends on the run's seed and on what each thread is and has done.
+
+pub(crate) mod births;
+pub(crate) mod turns;
+
+use core::sync::atomic::Ordering::Relaxed;
+
+pub use self::turns::{requeue, wait, wake, yields};
+#[expect(deprecated, reason = "released names")]
+pub use crate::former::{
+    arrives, begin, called, create, desk, end, interrupt, interrupts, is_called, let_keeper_work, process,
+    system_number, was_not_created,
+};
+use crate::{
+    abi::PollFd,
+    held::Held,
+    life::{self, life, news, own},
+    processor::{Frame, SignalStack},
+    shared_page::SharedPage,
+};
+
+/// Threads that a process can have at once.
+const THREADS_MAX: usize = 4_096;
+
+/// So often the clock is read before time passes by itself: somebody waits for it in a loop.
+const CLOCK_READS_MAX: u32 = 10_000;
+
+/// The longest pause of a thread that reads the clock again and again.
+const CLOCK_PAUSE_NS_MAX: u64 = 100_000;
+
+/// What a thread does, or waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum State {
+    /// There is no such thread.
+    Free,
+    /// It has the turn.
+    Runs,
+    /// It can go on.
+    Ready,
+    /// For a word of memory, with one of these bits.
+    Futex { word: usize, bits: u32, is_lock: bool, is_shared: bool },
+    /// For this array of file descriptors; without one, for anything that is written or arrives.
+    Files(*mut PollFd, usize),
+    /// For nothing but time.
+    Sleeps,
+    /// For that, whatever signals come.
+    Delayed,
+    /// For any other thread to have run.
+    Spins,
+}
+
+/// What has made a thread ready.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    Other,
+    Time,
+    /// Somebody has woken it through its word.
+    Word,
+}
+
+/// Why a thread goes on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Woken {
+    /// What it waited for may be there.
+    There,
+    /// Its time is up.
+    TimedOut,
+    /// It has to handle a signal, after which calls go on by themselves, or do not.
+    Interrupted {
+        /// Which of it.
+        restarts: bool,
+    },
+}
+
+/// What to wait for.
+#[derive(Debug)]
+pub enum Wait<'a> {
+    /// That somebody wakes those who wait for this word, with one of these bits; and whether it is a lock.
+    Futex(usize, u32, bool),
+    /// That one of these file descriptors is ready.
+    Files(&'a mut [PollFd]),
+    /// That anything is written or arrives.
+    Anything,
+    /// That this thread ends.
+    End(usize),
+    /// That time passes.
+    Time,
+}
+
+pub(crate) struct Thread {
+    state: Held<State>,
+    /// When it gives up; 0: never.
+    due_ns: Held<u64>,
+    cause: Held<Cause>,
+    pub(crate) number: Held<i32>,
+    /// How often it had its turn.
+    runs: Held<u64>,
+    /// How often it has given its turn away since it last waited.
+    yields: Held<u32>,
+    /// Its calls since then.
+    calls: Held<u32>,
+    /// Where `switch` has left it; 0 before its first turn.
+    saved: Held<usize>,
+    pointer: Held<usize>,
+    /// The word that is cleared at its end.
+    end_word: Held<usize>,
+    /// The top of its stack in the library.
+    pub(crate) library_stack: Held<usize>,
+    /// What it was doing when a real signal brought it to that stack.
+    pub(crate) frame: Held<Option<Frame>>,
+    /// That signal is a system call, which is being answered.
+    pub(crate) is_in_call: Held<bool>,
+    pub(crate) name: Held<[u8; 16]>,
+
+    /// The signals that it blocks.
+    pub(crate) mask: Held<u64>,
+    /// Those that it blocks again after a wait with another mask, once the handlers have run.
+    pub(crate) usual_mask: Held<Option<u64>>,
+    /// Those that it has to handle, and which of them were sent to it alone.
+    pub(crate) pending: Held<u64>,
+    pub(crate) directed: Held<u64>,
+    pub(crate) signal_stack: Held<SignalStack>,
+}
+
+impl Thread {
+    const fn new() -> Self {
+        Self {
+            state: Held::new(State::Free),
+            due_ns: Held::new(0),
+            cause: Held::new(Cause::Other),
+            number: Held::new(0),
+            runs: Held::new(0),
+            yields: Held::new(0),
+            calls: Held::new(0),
+            saved: Held::new(0),
+            pointer: Held::new(0),
+            end_word: Held::new(0),
+            library_stack: Held::new(0),
+            frame: Held::new(None),
+            is_in_call: Held::new(false),
+            name: Held::new([0; 16]),
+            mask: Held::new(0),
+            usual_mask: Held::new(None),
+            pending: Held::new(0),
+            directed: Held::new(0),
+            signal_stack: Held::new([0; 3]),
+        }
+    }
+
+    fn is(&self, state: State) -> bool {
+        self.state.get() == state
+    }
+
+    pub(crate) fn set_name(&self, name: &[u8]) {
+        self.name.set(core::array::from_fn(|n| name.get(n).filter(|_| n < 15).copied().unwrap_or(0)));
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        self.is(State::Runs)
+    }
+
+    fn ready(&self, cause: Cause) {
+        self.cause.set(cause);
+        self.due_ns.set(0);
+        self.state.set(State::Ready);
+    }
+
+    /// It stops to wait, since it has a signal.
+    pub(crate) fn interrupt(&self) {
+        if !matches!(self.state.get(), State::Free | State::Runs | State::Ready | State::Delayed) {
+            self.ready(Cause::Other);
+        }
+    }
+}
+
+static THREADS: [Thread; THREADS_MAX] = [const { Thread::new() }; THREADS_MAX];
+/// All threads are at lower places.
+static USED: Held<usize> = Held::new(0);
+static RUNNING: Held<usize> = Held::new(0);
+/// Something was written or closed, or has arrived: files may be ready.
+static TOUCHED: Held<bool> = Held::new(false);
+
+/// The shared page, if this process is simulated.
+pub fn shared_page() -> Option<&'static SharedPage> {
+    life::current().map(|life| &life.page)
+}
+
+/// Which thread this is; none if it is not simulated.
+pub fn me() -> Option<usize> {
+    life::current().map(|_| RUNNING.get())
+}
+
+pub(crate) fn running_place() -> usize {
+    RUNNING.get()
+}
+
+pub(crate) fn running() -> &'static Thread {
+    get(RUNNING.get())
+}
+
+pub(crate) fn get(thread: usize) -> &'static Thread {
+    &THREADS[thread]
+}
+
+pub(crate) fn all() -> impl Iterator<Item = &'static Thread> + Clone {
+    THREADS[..USED.get()].iter().filter(|thread| !thread.is(State::Free))
+}
+
+/// The number of this thread among all threads and processes that the life ever had, from 1.
+pub fn number(me: usize) -> u64 {
+    THREADS[me].number.get() as u64
+}
+
+/// The thread that programs know by this number.
+pub fn known_as(number: u64) -> Option<usize> {
+    THREADS[..USED.get()].iter().position(|thread| thread.number.get() as u64 == number && !thread.is(State::Free))
+}
+
+/// The process does something that the supervisor has to look at.
+pub fn is_active() {
+    if let Some(page) = shared_page() {
+        page.active.store(1, Relaxed);
+    }
+}
+
+/// Something was written or closed: other threads may go on.
+pub fn touch() {
+    TOUCHED.set(true);
+}
+
+/// The same for something that other processes may have open, too.
+pub(crate) fn touch_all() {
+    touch();
+    life().spread(news::FILES, Some(own()));
+}
+
+/// The run's time.
+pub fn now_ns() -> u64 {
+    life().page.now_ns.load(Relaxed)
+}
+
+/// The run's time, asked by a program: whoever asks in a loop until it is late enough will see it pass, the faster the
+/// longer it asks.
+pub fn clock_ns(me: usize) -> u64 {
+    static PAUSE_NS: Held<u64> = Held::new(1_000);
+    let reads = &life().page.clock_reads;
+    let count = reads.load(Relaxed);
+    reads.store(count + 1, Relaxed);
+    if count == 0 {
+        PAUSE_NS.set(1_000);
+    }
+    if count > CLOCK_READS_MAX {
+        let pause_ns = PAUSE_NS.get();
+        turns::delay(me, pause_ns);
+        PAUSE_NS.set((pause_ns + pause_ns / 64).min(CLOCK_PAUSE_NS_MAX));
+        // With a fixed count, time would always pass at the same place of a loop, and never between two others.
+        reads.store(CLOCK_READS_MAX - 90 - (mix(now_ns()) % 20) as u32, Relaxed);
+    }
+    now_ns()
+}
+
+/// Gives the turn to the supervisor, although threads may be able to go on.
+pub fn let_supervisor_work(me: usize) {
+    turns::delay(me, 0);
+}
+
+/// Mixes the bits of a number.
+pub const fn mix(number: u64) -> u64 {
+    let mut z = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
+    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    z ^ (z >> 31)
+}
+
+/// A number that depends on these alone.
+pub const fn draw(seed: u64, one: u64, other: u64) -> u64 {
+    mix(mix(mix(seed) ^ one) ^ other)
+}

@@ -1,0 +1,244 @@
+//! Waiting, waking, and who is next: another thread, else another process, else the supervisor.
+
+use core::sync::atomic::Ordering::Relaxed;
+
+use super::{Cause, RUNNING, State, THREADS, TOUCHED, Thread, USED, Wait, Woken, all, births, draw, now_ns, touch};
+use crate::{
+    life::{life, news, own},
+    processor, raw, signals, sockets, timers,
+};
+
+/// The longest pause of a thread that gives its turn away again and again.
+const YIELD_NS_MAX: u64 = 1_000_000;
+
+/// So often it does that before it pauses although others can run: they may all wait for one that sleeps.
+const YIELDS_MAX: u32 = 64;
+
+/// Gives the turn away until what is waited for may be there, or it is `due_ns`, or a signal has to be handled.
+pub fn wait(me: usize, what: Wait<'_>, due_ns: Option<u64>) -> Woken {
+    let state = match what {
+        Wait::Futex(word, bits, is_lock) => State::Futex { word, bits, is_lock, is_shared: false },
+        Wait::Files(fds) => State::Files(fds.as_mut_ptr(), fds.len()),
+        Wait::Anything | Wait::End(_) => State::Files(core::ptr::null_mut(), 0),
+        Wait::Time => State::Sleeps,
+    };
+    wait_in(me, state, due_ns)
+}
+
+/// The same for a word that other processes may wake.
+pub(crate) fn wait_shared(me: usize, word: usize, bits: u32, due_ns: Option<u64>) -> Woken {
+    wait_in(me, State::Futex { word, bits, is_lock: false, is_shared: true }, due_ns)
+}
+
+fn wait_in(me: usize, state: State, due_ns: Option<u64>) -> Woken {
+    let thread = &THREADS[me];
+    thread.yields.set(0);
+    thread.calls.set(0);
+    loop {
+        if let Some(restarts) = signals::interruption(thread) {
+            return Woken::Interrupted { restarts };
+        }
+        suspend(me, state, due_ns);
+        match thread.cause.get() {
+            Cause::Time => return Woken::TimedOut,
+            // A wake-up must not be lost. A signal is then handled as the call returns.
+            Cause::Word => return Woken::There,
+            Cause::Other if state != State::Sleeps && signals::interruption(thread).is_none() => return Woken::There,
+            Cause::Other => {}
+        }
+    }
+}
+
+/// So much time passes for a thread, whatever signals come.
+pub(crate) fn delay(me: usize, ns: u64) {
+    suspend(me, State::Delayed, Some(now_ns() + ns));
+}
+
+/// A thread has made a call. If it has made very many without a wait, it may be asking in a loop for what another is to do:
+/// it pauses, the longer the longer it goes on.
+pub(crate) fn has_called(me: usize) {
+    const CALLS: u32 = 10_000;
+    const PAUSE_NS_MAX: u64 = 20_000_000;
+    let calls = THREADS[me].calls.change(|calls| calls.wrapping_add(1)).wrapping_add(1);
+    if calls.is_multiple_of(CALLS) && has_company() {
+        delay(me, (10_000 << (calls / CALLS).min(16)).min(PAUSE_NS_MAX));
+    }
+}
+
+/// Whether anybody could end a loop of the running thread. Functions of a test do not count: each has a second thread, and
+/// their endless loops would pass for waits.
+pub(crate) fn has_company() -> bool {
+    !own().program.get().is_empty() && (all().count() > 1 || life().living().count() > 1)
+}
+
+/// A thread can get no further before another has run. Unless `is_new`, it has changed nothing since it last said so.
+pub(crate) fn spin(me: usize, is_new: bool) {
+    life().has_spun.set(true);
+    if is_new {
+        has_run();
+    }
+    THREADS[me].state.set(State::Spins);
+    take_turns(me);
+}
+
+fn suspend(me: usize, state: State, due_ns: Option<u64>) {
+    has_run();
+    THREADS[me].due_ns.set(due_ns.map_or(0, |due| due.max(1)));
+    THREADS[me].state.set(state);
+    take_turns(me);
+}
+
+/// The running thread may have changed what others spin on.
+pub(super) fn has_run() {
+    if life().has_spun.get() {
+        ready_all(|state| state == State::Spins);
+        life().spread(news::MEMORY, Some(own()));
+    }
+}
+
+fn ready_all(is_meant: impl Fn(State) -> bool) {
+    all().filter(|thread| is_meant(thread.state.get())).for_each(|thread| thread.ready(Cause::Other));
+}
+
+/// Lets others run first. If nobody can, a little time passes.
+pub fn yields(me: usize) {
+    let thread = &THREADS[me];
+    look_at_files();
+    let count = thread.yields.change(|count| count.saturating_add(1));
+    if count < YIELDS_MAX && all().any(|other| other.is(State::Ready)) {
+        return suspend(me, State::Ready, None);
+    }
+    let pauses = count.saturating_sub(YIELDS_MAX);
+    thread.yields.set(YIELDS_MAX + (pauses + 1).min(16));
+    delay(me, (1_000 << pauses).min(YIELD_NS_MAX));
+}
+
+/// Wakes up to `count` threads that wait for this word with one of these bits; how many that were.
+pub fn wake(word: usize, bits: u32, count: usize) -> usize {
+    let waits = |thread: &&Thread| matches!(thread.state.get(), State::Futex { word: its, bits: wanted, .. } if its == word && wanted & bits != 0);
+    let woken = all().filter(waits).take(count).map(|thread| thread.ready(Cause::Word));
+    woken.fold(0, |count, ()| count + 1)
+}
+
+/// Other processes have the word at addresses of their own, but at the same place within a page.
+const fn kind_of(word: usize) -> u64 {
+    1 << (word % 4_096 / 4 % 61)
+}
+
+/// Wakes the threads of other processes that may wait for this word; in how many processes. Programs expect to be woken
+/// for nothing now and then.
+pub(crate) fn wake_elsewhere(word: usize) -> usize {
+    let waiting = life().living().filter(|member| member.awaited_words.get() & kind_of(word) != 0);
+    let woken = waiting.inspect(|member| {
+        member.woken_words.change(|words| words | kind_of(word));
+        member.tell(news::OTHER);
+    });
+    woken.count()
+}
+
+/// Lets up to `count` threads that wait for one word wait for another.
+pub fn requeue(from: usize, to: usize, count: usize) -> usize {
+    let moved = |thread: &Thread| match thread.state.get() {
+        State::Futex { word, bits, is_lock, is_shared } if word == from => {
+            thread.state.set(State::Futex { word: to, bits, is_lock, is_shared });
+            Some(())
+        }
+        _ => None,
+    };
+    all().filter_map(moved).take(count).count()
+}
+
+/// Lets whoever is next run, until that is this thread.
+pub(super) fn take_turns(me: usize) {
+    let next = next();
+    let (old, new) = (&THREADS[me], &THREADS[next]);
+    new.state.set(State::Runs);
+    new.runs.change(|runs| runs + 1);
+    if next == me {
+        return;
+    }
+    RUNNING.set(next);
+    old.pointer.set(processor::thread_pointer());
+    let (stack, first) = match new.saved.get() {
+        0 => (new.frame.get().map_or(0, processor::Frame::below), Some(births::first_turn as extern "C" fn() -> !)),
+        saved => (saved, None),
+    };
+    // SAFETY: the new thread's code runs next, on the stack on which it was switched away, or on its own in the library.
+    // `Held` is laid out as its value, and nothing else uses `saved` of a thread that runs.
+    unsafe {
+        processor::set_thread_pointer(new.pointer.get());
+        processor::switch(core::ptr::from_ref(&old.saved).cast_mut().cast(), stack, first);
+    }
+}
+
+fn next() -> usize {
+    loop {
+        look_at_files();
+        let seed = life().page.seed.load(Relaxed);
+        let ready = THREADS[..USED.get()].iter().enumerate().filter(|(_, thread)| thread.is(State::Ready));
+        match ready.min_by_key(|(_, thread)| draw(seed, thread.number.get() as u64, thread.runs.get())) {
+            Some((next, _)) => return next,
+            None => rest(),
+        }
+    }
+}
+
+fn look_at_files() {
+    if !TOUCHED.replace(false) {
+        return;
+    }
+    ready_all(|state| {
+        let State::Files(first, count) = state else { return false };
+        // SAFETY: a thread is in this state only inside `wait`, which holds the exclusive borrow of the array. That thread
+        // does not use it, or return, before it gets the turn again.
+        first.is_null() || raw::poll(unsafe { core::slice::from_raw_parts_mut(first, count) }) != 0
+    });
+}
+
+/// No thread of this process runs until it has news.
+pub(crate) fn rest() {
+    let member = own();
+    let (mut wanted, mut locked, mut words, mut wake_ns) = (0, 0, 0, timers::due_ns().unwrap_or(u64::MAX));
+    for thread in all() {
+        let due_ns = thread.due_ns.get();
+        wake_ns = if due_ns == 0 { wake_ns } else { wake_ns.min(due_ns) };
+        match thread.state.get() {
+            State::Files(..) if sockets::has_any() => wanted |= news::FILES | news::NETWORK,
+            State::Files(..) => wanted |= news::FILES,
+            State::Futex { word, is_shared: true, .. } => words |= kind_of(word),
+            State::Futex { is_lock: true, .. } if due_ns == 0 => locked += 1,
+            State::Spins => wanted |= news::MEMORY,
+            _ => {}
+        }
+    }
+    member.wanted_news.set(wanted);
+    member.locked.set(locked);
+    member.awaited_words.set(words);
+    member.wake_ns.set(wake_ns);
+    if !life().pass_turn() {
+        life().wake_supervisor();
+    }
+    hear(member.await_turn());
+}
+
+/// The process has got the turn.
+pub(crate) fn hear(news: u32) {
+    own().awaited_words.set(0);
+    if news & (news::FILES | news::NETWORK | news::OTHER) != 0 {
+        touch();
+    }
+    if news & news::MEMORY != 0 {
+        ready_all(|state| state == State::Spins);
+    }
+    if let woken @ 1.. = own().woken_words.replace(0) {
+        ready_all(|state| matches!(state, State::Futex { word, is_shared: true, .. } if kind_of(word) & woken != 0));
+    }
+    if news & news::TIME != 0 {
+        let now = now_ns();
+        all()
+            .filter(|thread| (1..=now.max(1)).contains(&thread.due_ns.get()))
+            .for_each(|thread| thread.ready(Cause::Time));
+        timers::expire(now);
+    }
+    signals::route();
+}

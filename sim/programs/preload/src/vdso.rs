@@ -1,0 +1,110 @@
+//! The small library in which Linux offers its clock to programs. Ours reads the run's, without a trap; Go does that all the
+//! time.
+
+use core::mem::offset_of;
+
+use crate::{
+    abi::Timespec,
+    files::system,
+    image::{DYNAMIC, EXECUTABLE, Header, LOADED, READABLE, Segment},
+    processor::{self, CLOCK_SYMBOL},
+    threads, time,
+};
+
+/// Where the names of the library, the symbol and its version are in `names`.
+const NAMES_AT: [usize; 3] = [1, 24, 56];
+
+#[repr(C)]
+struct Library {
+    header: Header,
+    segments: [Segment; 2],
+    dynamic: [[usize; 2]; 10],
+    /// `Elf64_Sym`: name, kind and section in one word; value; size.
+    symbols: [[usize; 3]; 2],
+    /// `Elf64_Verdef` with its `Elf64_Verdaux`.
+    versions: [[u32; 7]; 2],
+    /// One bucket, two symbols.
+    hash: [u32; 5],
+    version_of_symbol: [u16; 2],
+    names: [u8; 80],
+}
+
+/// Makes it; where it is.
+pub(crate) fn make() -> Option<usize> {
+    /// A global function in section 1.
+    const FUNCTION: usize = 0x0001_0012 << 32;
+    let start = system::memory(size_of::<Library>())?.as_mut_ptr().cast::<()>().cast::<Library>();
+    let texts = [&b"linux-vdso.so.1"[..], CLOCK_SYMBOL[0], CLOCK_SYMBOL[1]];
+    let mut names = [0; 80];
+    NAMES_AT.into_iter().zip(texts).for_each(|(at, text)| names[at..][..text.len()].copy_from_slice(text));
+    let segment = |kind, rights, at, bytes| Segment {
+        kind,
+        rights,
+        offset: at,
+        address: at,
+        physical: at,
+        file_bytes: bytes,
+        bytes,
+        alignment: 8,
+    };
+    let version = |n: usize, flags: u32, index: u32, next| {
+        [1 | flags << 16, index | 1 << 16, hash(texts[n]), 20, next, NAMES_AT[n] as u32, 0]
+    };
+    let library = Library {
+        header: Header::of_library(2),
+        segments: [
+            segment(LOADED, READABLE | EXECUTABLE, 0, size_of::<Library>()),
+            segment(DYNAMIC, READABLE, offset_of!(Library, dynamic), 160),
+        ],
+        dynamic: [
+            [4, offset_of!(Library, hash)],
+            [5, offset_of!(Library, names)],
+            [6, offset_of!(Library, symbols)],
+            [10, names.len()],
+            [11, 24],
+            [14, NAMES_AT[0]],
+            [0x6fff_fff0, offset_of!(Library, version_of_symbol)],
+            [0x6fff_fffc, offset_of!(Library, versions)],
+            [0x6fff_fffd, 2],
+            [0, 0],
+        ],
+        // The function is not in it, but programs only add the two numbers.
+        symbols: [[0; 3], [FUNCTION | NAMES_AT[1], (clock as *const () as usize).wrapping_sub(start as usize), 1]],
+        versions: [version(0, 1, 1, 28), version(2, 0, 2, 0)],
+        hash: [1, 2, 1, 0, 0],
+        version_of_symbol: [0, 2],
+        names,
+    };
+    // SAFETY: the memory is new, as large as a `Library`, and aligned to a page.
+    unsafe { start.write(library) };
+    Some(start as usize)
+}
+
+/// The hash of a name, as ELF defines it.
+fn hash(name: &[u8]) -> u32 {
+    name.iter().fold(0, |hash: u32, byte| {
+        let sum = (hash << 4).wrapping_add(u32::from(*byte));
+        (sum ^ (sum >> 24 & 0xf0)) & 0x0fff_ffff
+    })
+}
+
+/// `clock_gettime`
+unsafe extern "C" fn clock(clock: i32, out: *mut Timespec) -> i32 {
+    extern "C" fn read(clock: usize) -> i64 {
+        time::read(threads::running_place(), clock as i32).ns()
+    }
+    // SAFETY: the caller's stack may be too small for a wait; the thread's own in the library is free while the program runs.
+    // The caller guarantees a writable `Timespec`.
+    unsafe {
+        out.write(Timespec::of_ns(processor::call_on(clock as usize, read, threads::running().library_stack.get())));
+    };
+    0
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn versions_have_the_hashes_that_runtimes_ask_for() {
+        assert_eq!([super::hash(b"LINUX_2.6"), super::hash(b"LINUX_2.6.39")], [0x03ae_75f6, 0x075f_cb89]);
+    }
+}

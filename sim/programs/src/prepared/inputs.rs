@@ -1,0 +1,87 @@
+//! What the result of a preparation depends on: the programs' specs, which are known before, and the real files that it
+//! looked at, which are known afterwards.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, Metadata},
+    io,
+    os::unix::fs::MetadataExt as _,
+    path::Path,
+};
+
+use dacapo_core::digest::digest_of;
+
+use crate::run_request::{CodeSpec, HostSpec, prepared_hosts};
+
+/// The file in the folder of a result that holds its inputs.
+const FILE: &str = "inputs.json";
+
+/// The real content of these folders is hidden from programs, and changes all the time.
+const TEMPORARY: [&str; 3] = ["/tmp", "/var/tmp", "/run"];
+
+/// What is in these is made up, or is no file.
+const SYSTEM: [&str; 3] = ["/proc", "/sys", "/dev"];
+
+/// The real paths that a preparation has looked at, each with its stamp at that time.
+#[derive(Debug, Default)]
+pub(crate) struct Inputs(BTreeMap<String, u64>);
+
+impl Inputs {
+    /// Notes a path as it is now, unless it is known.
+    pub(crate) fn note(&mut self, path: &str) {
+        let is_ignored = TEMPORARY.contains(&path) || SYSTEM.iter().any(|folder| Path::new(path).starts_with(folder));
+        if !is_ignored && !self.0.contains_key(path) {
+            self.0.insert(path.to_owned(), stamp(path.as_ref()));
+        }
+    }
+
+    /// Writes them into the folder of a result.
+    pub(crate) fn save(&self, result: &Path) -> io::Result<()> {
+        fs::write(result.join(FILE), serde_json::to_vec(&self.0)?)
+    }
+
+    /// Whether all inputs of the result in this folder are as they were.
+    pub(super) fn are_unchanged(result: &Path) -> bool {
+        let text = fs::read(result.join(FILE)).unwrap_or_default();
+        serde_json::from_slice::<BTreeMap<String, u64>>(&text)
+            .is_ok_and(|inputs| inputs.iter().all(|(path, then)| stamp(path.as_ref()) == *then))
+    }
+}
+
+/// A digest of all that decides the preparation of these hosts and is known before it runs.
+pub(super) fn key(hosts: &[HostSpec]) -> io::Result<u64> {
+    let involved = prepared_hosts(hosts);
+    // A step can look up the name of any host, and sees the current directory also below a temporary folder.
+    let names: Vec<_> = hosts.iter().map(|host| (host.name.as_str(), host.service.as_str())).collect();
+    let user = rustix::process::geteuid().as_raw();
+    let simulator = (env!("CARGO_PKG_VERSION"), dacapo_preload::LIBRARY);
+    let mut key = digest_of(0, &(serde_json::to_vec(involved)?, names, std::env::current_dir().ok(), user, simulator));
+    for host in involved {
+        for code in host.steps.iter().chain([&host.code]) {
+            let file = match code {
+                CodeSpec::Function(_) => std::env::current_exe()?,
+                CodeSpec::Program(path, _) => path.clone(),
+            };
+            key = digest_of(key, &(stamp(&file), file));
+        }
+        key = host.copies.iter().fold(key, |key, (_, source)| with_all_below(key, source));
+    }
+    Ok(key)
+}
+
+/// Adds the stamps of a file, or of a folder and all in it, to a digest.
+fn with_all_below(digest: u64, path: &Path) -> u64 {
+    let digest = digest_of(digest, &(path, stamp(path)));
+    if path.is_symlink() {
+        return digest;
+    }
+    let mut inside: Vec<_> = fs::read_dir(path).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
+    inside.sort();
+    inside.iter().fold(digest, |digest, path| with_all_below(digest, path))
+}
+
+/// A digest of the size, time and mode of a path and of what it leads to, or of their absence.
+fn stamp(path: &Path) -> u64 {
+    let facts = |it: io::Result<Metadata>| it.ok().map(|it| (it.len(), it.mtime(), it.mtime_nsec(), it.mode()));
+    digest_of(0, &(facts(path.symlink_metadata()), facts(path.metadata())))
+}

@@ -1,0 +1,155 @@
+//! The steps of preparation: they run one after the other and without faults, and the disks that they leave are saved.
+//!
+//! While a step runs, the programs that are named before its own are running, so that a migration reaches its database.
+
+use std::{collections::BTreeMap, io, ops::Range, path::Path};
+
+use dacapo_harness::engine::faults::Down;
+
+use super::{
+    LOOK_UP_EVERY, Run, SECOND_NS,
+    host::{self, END_WITHIN_NS},
+    process::End,
+};
+use crate::{
+    prepared::{self, Inputs},
+    run_request::{CodeSpec, Ending, HostSpec, prepared_hosts},
+};
+
+/// By so much the wall clock of a preparation is behind that of runs, so that they find nothing from their future.
+pub(super) const EARLIER_US: i64 = 3_600_000_000;
+
+/// The longest that a step may take.
+const STEP_MAX_MINUTES: u64 = 10;
+
+/// The longest wait for a program to listen. It need not listen at all.
+const LISTENS_WITHIN_NS: u64 = 10 * SECOND_NS;
+
+/// The wait after that: a database listens a moment before it takes clients.
+const WARMS_UP_NS: u64 = SECOND_NS;
+
+/// What is known during a preparation.
+#[derive(Debug, Default)]
+pub(super) struct Preparing {
+    pub(super) inputs: Inputs,
+    /// The hosts whose programs are to be running.
+    running: Range<usize>,
+    /// How the last life of each host has ended by itself.
+    ends: BTreeMap<usize, End>,
+}
+
+impl Run<'_> {
+    /// Runs all steps, and saves their result in this folder.
+    pub(super) fn prepare(&mut self, result: &Path) -> io::Result<Ending> {
+        let hosts = prepared_hosts(&self.request.hosts);
+        let mut started: Vec<Range<usize>> = Vec::new();
+        for instances in hosts.chunk_by(|one, other| one.service == other.service) {
+            let first = self.preparing.running.end;
+            let program = first..first + instances.len();
+            for n in program.clone().filter(|n| *n == first || hosts[*n].machine != hosts[first].machine) {
+                for step in &hosts[n].steps {
+                    if let Some(how) = self.run_step(n, step)? {
+                        return Ok(Ending::Unusable(self.failure(n, step, &how)));
+                    }
+                }
+            }
+            if program.end < hosts.len() {
+                self.start_program(program.clone())?;
+                started.push(program);
+            }
+        }
+        // A program may need those before it until it has ended.
+        started.into_iter().rev().try_for_each(|program| self.stop_program(program))?;
+        let saved = self.save(hosts, result);
+        let failed = |error| format!("cannot keep the preparation in {}: {error}", result.display());
+        Ok(saved.map_or_else(|error| Ending::Unusable(failed(error)), |()| Ending::Done))
+    }
+
+    /// A process of the preparation has ended. A program is started again, later each time.
+    pub(super) fn ended_in_preparation(&mut self, n: usize, end: &End) {
+        if self.preparing.running.contains(&n) {
+            self.hosts[n].starts_ns = self.now_ns + (SECOND_NS << self.hosts[n].life.min(10)) / 2;
+        }
+        self.preparing.ends.insert(n, end.clone());
+    }
+
+    /// Runs a step to its end. Returns how it has failed, if it has.
+    fn run_step(&mut self, n: usize, step: &CodeSpec) -> io::Result<Option<String>> {
+        self.begin_life(n, host::code(&HostSpec { code: step.clone(), ..self.request.hosts[n].clone() }))?;
+        self.set_trouble(n)?;
+        self.go_on(STEP_MAX_MINUTES * 60 * SECOND_NS, |run| run.hosts[n].process.is_none())?;
+        self.kill(n, false, "killed")?;
+        Ok(match self.preparing.ends.remove(&n) {
+            Some(End::Code(0)) => None,
+            Some(end) => Some(host::describe(&end)),
+            None => Some(format!("it did not end within {STEP_MAX_MINUTES} simulated minutes")),
+        })
+    }
+
+    fn start_program(&mut self, program: Range<usize>) -> io::Result<()> {
+        self.preparing.running.end = program.end;
+        let listens = |run: &Self, n: usize| {
+            let wanted = run.request.hosts[n].port.map(u32::from);
+            run.network.ports(n).any(|(port, is_open)| is_open && wanted.is_none_or(|wanted| wanted == port))
+        };
+        self.go_on(LISTENS_WITHIN_NS, |run| program.clone().all(|n| listens(run, n)))?;
+        self.go_on(WARMS_UP_NS, |_| false)
+    }
+
+    fn stop_program(&mut self, mut program: Range<usize>) -> io::Result<()> {
+        self.preparing.running.end = program.start;
+        for n in program.clone() {
+            if self.hosts[n].ends(Down::Leaving, self.now_ns) {
+                self.kill(n, false, "killed")?;
+            }
+        }
+        self.go_on(END_WITHIN_NS, |run| program.clone().all(|n| run.hosts[n].process.is_none()))?;
+        program.try_for_each(|n| self.kill(n, false, "killed"))
+    }
+
+    /// Lets processes run until something is so, or for so long.
+    fn go_on(&mut self, within_ns: u64, is_done: impl Fn(&Self) -> bool) -> io::Result<()> {
+        self.until_ns = self.now_ns + within_ns;
+        for moments in 1_u64.. {
+            if moments.is_multiple_of(LOOK_UP_EVERY) && self.is_abandoned() {
+                return Err(io::ErrorKind::BrokenPipe.into());
+            }
+            for n in self.preparing.running.clone() {
+                if self.hosts[n].process.is_none() && self.hosts[n].starts_ns <= self.now_ns {
+                    self.start(n)?;
+                }
+            }
+            self.deliver()?;
+            self.take_turns()?;
+            if is_done(self) || self.now_ns >= self.until_ns {
+                break;
+            }
+            self.now_ns = self.now_ns.max(self.next_ns());
+        }
+        Ok(())
+    }
+
+    fn save(&mut self, hosts: &[HostSpec], result: &Path) -> io::Result<()> {
+        for sharing in hosts.chunk_by(|one, other| one.machine == other.machine) {
+            let machine = &sharing[0].machine;
+            self.machines.disk(machine)?.save(&prepared::disk_in(result, machine))?;
+        }
+        self.preparing.inputs.save(result)
+    }
+
+    /// Tells of a step that has failed, and of the programs that it may have missed.
+    fn failure(&self, n: usize, step: &CodeSpec, how: &str) -> String {
+        let directory = self.request.hosts[n].directory.as_deref().unwrap_or("/".as_ref()).display();
+        let own = format!(
+            "the preparation of {} failed: {how}\n  Its command: {step}\n{}\n  It starts in {directory}, sees only the \
+             variables of its program, and reaches only the programs that are named before that.",
+            self.names[n],
+            self.hosts[n].output.shown(),
+        );
+        let others = self.preparing.ends.iter().map(|(other, end)| {
+            let (name, output) = (&self.names[*other], self.hosts[*other].output.shown());
+            format!("{name} did not keep running meanwhile: {}\n{output}", host::describe(end))
+        });
+        [own].into_iter().chain(others).collect::<Vec<_>>().join("\n")
+    }
+}
