@@ -16,7 +16,7 @@ bus:workload(function(_, _, seconds) return { { at = seconds - 0.1, service = "p
 bus:invariant("goes_on", function(seen) return seen.text ~= "is over" end)"#;
 
 /// Executes its arguments under a filter with which no other filter can be installed.
-const REFUSES_FILTERS: &str = r#"
+const REFUSES_FILTERS: &str = r"
 #include <errno.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
@@ -30,7 +30,7 @@ int main(int count, char **arguments) {
         BPF_STMT(BPF_RET, SECCOMP_RET_ERRNO | EINVAL), BPF_STMT(BPF_RET, SECCOMP_RET_ALLOW)};
     prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), prctl(PR_SET_SECCOMP, 2, &(struct sock_fprog){6, steps});
     return execv(arguments[1], arguments + 1);
-}"#;
+}";
 
 struct Trial {
     scratch: Scratch,

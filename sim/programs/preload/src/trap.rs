@@ -2,7 +2,7 @@
 //! question where a thread is.
 //!
 //! Each arrives on one stack, and moves at once to the library's stack of its thread, where it can wait. The thread goes on
-//! from the [`Frame`] there.
+//! from the `Frame` there.
 
 use core::{ops::Range, sync::atomic::Ordering::Relaxed};
 

@@ -1,7 +1,7 @@
 //! Signals. Actions, masks and what is pending are kept here, and the kernel knows none of the program's: so nothing that a
 //! program does can keep the trap away.
 //!
-//! A signal for a process is pending in its [`Member`] until [`route`] gives it to a thread. The thread stops to wait, and
+//! A signal for a process is pending in its `Member` until `route` gives it to a thread. The thread stops to wait, and
 //! enters the handler as its call returns.
 
 pub(crate) mod actions;
