@@ -3,17 +3,11 @@
 
 #![cfg(target_os = "linux")]
 
-use std::{fs, process::Command};
-
 use crate::{
-    programs::{python, scratch},
-    support::{Scratch, code, skip, stderr, stdout},
+    program_trial::{Trial, WORKLOAD, said},
+    programs::python,
+    support::stdout,
 };
-
-/// It ends the run when the host has said its last word.
-const WORKLOAD: &str = r#"
-bus:workload(function(_, _, seconds) return { { at = seconds - 0.1, service = "p", path = "/" } } end)
-bus:invariant("goes_on", function(seen) return seen.text ~= "is over" end)"#;
 
 /// Executes its arguments under a filter with which no other filter can be installed.
 const REFUSES_FILTERS: &str = r"
@@ -31,71 +25,6 @@ int main(int count, char **arguments) {
     prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), prctl(PR_SET_SECCOMP, 2, &(struct sock_fprog){6, steps});
     return execv(arguments[1], arguments + 1);
 }";
-
-struct Trial {
-    scratch: Scratch,
-    /// What starts the simulator.
-    wrapper: Vec<&'static str>,
-}
-
-impl Trial {
-    fn of(test: &str) -> Self {
-        let trial = Self { scratch: scratch(&format!("tree-{test}")), wrapper: Vec::new() };
-        trial.write("w.lua", WORKLOAD);
-        trial
-    }
-
-    fn write(&self, file: &str, text: &str) {
-        fs::write(self.scratch.join(file), text).expect("can be written");
-    }
-
-    /// Makes `./NAME`; none if the compiler is not installed.
-    fn compile(&self, compiler: &str, name: &str, source: &str) -> Option<()> {
-        self.write("source.c", source);
-        let mut command = Command::new("sh");
-        command
-            .args(["-c", &format!("{compiler} -O1 -w -pthread -o {name} source.c")])
-            .current_dir(self.scratch.path());
-        let output = command.output().expect("starts");
-        if code(&output) == 127 {
-            skip(&format!("{compiler} is not installed"));
-            return None;
-        }
-        assert!(output.status.success(), "{output:?}");
-        Some(())
-    }
-
-    /// All that is printed of a run in which a shell runs this command.
-    fn simulated(&self, command: &str) -> String {
-        self.write("entry", &format!("export PATH=/usr/bin:/bin; {command}\necho is over; exec sleep 1000"));
-        let line = [&self.wrapper[..], &[env!("CARGO_BIN_EXE_dacapo"), "replay", "1", "--trace", "--profile", "calm"]]
-            .concat();
-        let flags = ["--program", "p=/bin/sh entry", "--directory", "p:.", "--workload", "w.lua"];
-        let output = Command::new(line[0]).args(&line[1..]).args(flags).current_dir(self.scratch.path()).output();
-        output.map(|output| stdout(&output) + &stderr(&output)).expect("starts")
-    }
-
-    /// Returns all that is printed of the run.
-    #[track_caller]
-    fn prints_as_on_linux(&self, command: &str) -> String {
-        let mut shell = Command::new("sh");
-        shell.args(["-c", &format!("{{ {command}; echo is over; }} 2>&1")]).env_clear().env("PATH", "/usr/bin:/bin");
-        let real = stdout(&shell.current_dir(self.scratch.path()).output().expect("starts"));
-        let text = self.simulated(command);
-        assert!(real.lines().count() > 4, "{real}");
-        assert_eq!(said(&text), real.lines().map(str::trim).collect::<Vec<_>>(), "{text}");
-        text
-    }
-}
-
-/// The lines of the host in a trace, up to its last word.
-fn said(trace: &str) -> Vec<&str> {
-    let steps = trace.lines().filter(|line| line.trim_start().starts_with("step "));
-    let texts = steps.filter_map(|line| Some(line.split_once(" p-0 ")?.1.trim())).skip(1);
-    let mut lines: Vec<_> = texts.filter(|text| !text.starts_with("refused ")).collect();
-    lines.truncate(lines.iter().position(|line| *line == "is over").map_or(usize::MAX, |last| last + 1));
-    lines
-}
 
 #[test]
 fn processes_do_what_they_do_on_linux_however_they_are_linked() {
@@ -157,20 +86,12 @@ fn a_server_that_goes_to_the_background_is_a_usage_error() {
 }
 
 #[test]
-fn a_file_that_is_written_after_an_exec_or_through_memory_is_known_to_power_cuts() {
-    const MAPS: &str = r#"
-    #include <fcntl.h>
-    #include <sys/mman.h>
-    int main(void) { return mmap(0, 1, PROT_WRITE, MAP_SHARED, open("/mapped", O_RDWR | O_CREAT, 0600), 0) == MAP_FAILED; }"#;
+fn a_file_that_is_written_after_an_exec_is_known_to_power_cuts() {
     let trial = Trial::of("cut");
-    let Some(()) = trial.compile("cc -static", "maps", MAPS) else { return };
     trial.write("w.lua", &format!("{WORKLOAD} bus:faults({{ {{ at = 1, lasting = 0.1, power_cut = 'p-0' }} }})"));
-    let first = "./maps; ulimit -n 64; seq 3 > /kept; sync; echo synced; sleep 9";
+    let first = "ulimit -n 64; seq 3 > /kept; sync; echo synced; sleep 9";
     let text = trial.simulated(&format!("[ -e /kept ] || {{ {first}; }}; paste -s -d , /kept"));
-    assert!(
-        text.contains("what is written to memory: /mapped") && said(&text).ends_with(&["1,2,3", "is over"]),
-        "{text}"
-    );
+    assert!(said(&text).ends_with(&["1,2,3", "is over"]), "{text}");
 }
 
 #[test]

@@ -522,7 +522,8 @@ impl Harm {
             Self::ClockStep { host, wall_us, monotonic_us } => {
                 let sign = if *wall_us < 0 { "back" } else { "ahead" };
                 let (wall, monotonic) = (seconds(wall_us.unsigned_abs()), seconds(*monotonic_us));
-                format!("wall clock of {host} jumps {sign} by {wall}, its monotonic clock ahead by {monotonic}")
+                let also = (*monotonic_us > 0).then(|| format!(", its monotonic clock ahead by {monotonic}"));
+                format!("wall clock of {host} jumps {sign} by {wall}{}", also.unwrap_or_default())
             }
             Self::RollingRestart { hosts, each_us } => {
                 format!("{} are asked to end one after the other, {} each", list(hosts), seconds(*each_us))

@@ -5,8 +5,6 @@ use dacapo_core::{
     trace::{InProgram, What},
 };
 
-use crate::supervisor::POWER_LOST;
-
 /// How the refusals begin that programs have no usual way around, each with what to do. Libraries fall back from the
 /// others by themselves, such as from `io_uring` to `epoll`.
 const WITHOUT_FALLBACK: [(&str, &str); 11] = [
@@ -25,13 +23,9 @@ const WITHOUT_FALLBACK: [(&str, &str); 11] = [
 
 const OWN_SANDBOX: &str = "turn off the program's own sandbox";
 
-/// How the refusal begins that says that a file is written through memory. It matters once the power is cut.
-const MAPPED: &str = "a power cut's effect";
-
 /// What is known of a run's refusals so far.
 #[derive(Debug, Default)]
 pub(crate) struct Refusals {
-    mapped: Vec<(NodeName, String)>,
     /// The first that may be the cause of what follows, in a sentence.
     suspect: Option<String>,
 }
@@ -39,22 +33,8 @@ pub(crate) struct Refusals {
 impl Refusals {
     /// Takes the next record.
     pub(crate) fn see(&mut self, node: &NodeName, what: &What) {
-        let (call, remedy) = match what {
-            What::Program(InProgram::Refused { call }) if call.starts_with(MAPPED) => {
-                return self.mapped.push((node.clone(), call.clone()));
-            }
-            What::Program(InProgram::Refused { call }) => {
-                let Some((_, remedy)) = WITHOUT_FALLBACK.iter().find(|(begin, _)| call.starts_with(begin)) else {
-                    return;
-                };
-                (call, *remedy)
-            }
-            What::Stopped { reason } if reason == POWER_LOST => {
-                let Some((_, call)) = self.mapped.iter().find(|(host, _)| host == node) else { return };
-                (call, "let the program write its files with `write`, or use no power cuts")
-            }
-            _ => return,
-        };
+        let What::Program(InProgram::Refused { call }) = what else { return };
+        let Some((_, remedy)) = WITHOUT_FALLBACK.iter().find(|(begin, _)| call.starts_with(begin)) else { return };
         self.suspect.get_or_insert_with(|| format!("{node} was refused {call}; {remedy}"));
     }
 
@@ -71,11 +51,10 @@ mod tests {
     #[test]
     fn only_a_refusal_without_a_fallback_excuses_a_failure() {
         let (host, mut refusals) = (NodeName::of("db-0"), Refusals::default());
-        for call in ["io_uring_setup", "a power cut's effect on what is written to memory: /db"] {
-            refusals.see(&host, &What::Program(InProgram::Refused { call: call.to_owned() }));
-        }
+        let refused = |call: &str| What::Program(InProgram::Refused { call: call.to_owned() });
+        refusals.see(&host, &refused("io_uring_setup"));
         assert_eq!(refusals.excuse("it is gone"), None);
-        refusals.see(&host, &What::Stopped { reason: POWER_LOST.to_owned() });
-        assert!(refusals.excuse("it is gone").is_some_and(|why| why.contains("memory: /db") && why.ends_with("gone")));
+        refusals.see(&host, &refused("msgget"));
+        assert!(refusals.excuse("it is gone").is_some_and(|why| why.contains("msgget") && why.ends_with("gone")));
     }
 }

@@ -167,7 +167,8 @@ impl Drawing<'_> {
             Family::ClockStep => {
                 let size = self.ms(11, 288_000) as i64;
                 let wall_us = if self.stream.chance(500) { size } else { -size };
-                (at, 0, Harm::ClockStep { host: self.instance(), wall_us, monotonic_us: self.ms(0, 2_000) })
+                // Linux never steps the monotonic clock.
+                (at, 0, Harm::ClockStep { host: self.instance(), wall_us, monotonic_us: 0 })
             }
             Family::PacketLoss => {
                 let ((a, b), share_permille) = (self.pair(), self.stream.between(20, 300) as u32);

@@ -48,6 +48,10 @@ pub(crate) struct HeldText<const N: usize> {
 }
 
 impl<const N: usize> HeldText<N> {
+    pub(crate) const fn new() -> Self {
+        Self { length: Held::new(0), bytes: Held::new([0; N]) }
+    }
+
     /// The caller does not keep it while the text is set.
     pub(crate) fn get(&self) -> &[u8] {
         // SAFETY: the length is cut to that of the array, and nobody sets the text while it is borrowed.

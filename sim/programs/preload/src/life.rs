@@ -113,6 +113,8 @@ pub(crate) struct Counters {
     pub(crate) looked_up: Held<u64>,
     /// What the processor's counter has shown last.
     pub(crate) ticks: Held<u64>,
+    /// What the monotonic clock has shown last.
+    pub(crate) monotonic_ns: Held<i64>,
     /// Changes of the flags of open files.
     pub(crate) flag_changes: Held<u32>,
 }
@@ -140,6 +142,9 @@ pub struct Life {
     pub(crate) is_unfiltered: Held<bool>,
     /// Some thread has given way in a loop.
     pub(crate) has_spun: Held<bool>,
+    /// A file was mapped to be written to, and one has begun to be synced, since the supervisor last asked.
+    pub(crate) has_mapped: Held<bool>,
+    pub(crate) has_synced: Held<bool>,
     /// How far its clocks are ahead of those of other lives that begin in the same moment.
     pub(crate) skew_ns: Held<i64>,
     /// The folder in which the run was started; of a temporary one, the whole of what lies beside others' there.
@@ -211,6 +216,11 @@ impl Life {
     /// The kernel's number of a process that has ended. Nobody goes on before it is gone, and its files with it.
     pub fn take_leaving(&self) -> Option<u32> {
         Some(self.leaving.swap(0, Relaxed)).filter(|real| *real != 0)
+    }
+
+    /// Whether a file was mapped to be written to, and whether one has begun to be synced, since this was last asked.
+    pub fn take_news_of_disk(&self) -> (bool, bool) {
+        (self.has_mapped.replace(false), self.has_synced.replace(false))
     }
 
     /// The kernel's numbers of all processes; at any time.

@@ -97,6 +97,9 @@ pub struct SharedPage {
     pub fates: [AtomicU32; FDS_MAX],
 }
 
+/// In the place of the port of [`Tell::Close`]: the socket has a connection, which is to be reset.
+pub const ABORTS: u32 = u32::MAX;
+
 /// The connection of a socket came to be.
 pub const CONNECTED: u32 = u32::MAX;
 /// With an exit code.

@@ -14,7 +14,10 @@ use crate::{
 /// How far the host's clocks are ahead of the run's time.
 fn ahead_ns(page: &SharedPage, now_ns: u64) -> i64 {
     let since = now_ns.saturating_sub(page.clock_since_ns.load(Relaxed));
-    let drift = i128::from(since) * i128::from(page.clock_drift_ppb.load(Relaxed)) / 1_000_000_000;
+    let drift = match page.clock_drift_ppb.load(Relaxed) {
+        0 => 0,
+        ppb => i128::from(since) * i128::from(ppb) / 1_000_000_000,
+    };
     page.clock_ahead_ns.load(Relaxed) + life().skew_ns.get() + drift as i64
 }
 
@@ -33,13 +36,19 @@ pub fn shows(clock: i32, now_ns: u64) -> i64 {
 
 /// The run's time at which a clock of the host will show this.
 pub fn time_of(clock: i32, shown_ns: i64) -> u64 {
-    let now = threads::now_ns();
-    now + shown_ns.saturating_sub(shows(clock, now)).max(0) as u64
+    after(shown_ns.saturating_sub(shows(clock, threads::now_ns())))
 }
 
 /// What a clock shows, to a program that asks.
 pub fn read(me: usize, clock: i32) -> Timespec {
-    Timespec::of_ns(shows(clock, threads::clock_ns(me)))
+    let shown = shows(clock, threads::clock_ns(me));
+    if clock != abi::CLOCK_MONOTONIC {
+        return Timespec::of_ns(shown);
+    }
+    // When a drift changes, what it has added up to is rounded.
+    let shown = shown.max(life().counters.monotonic_ns.get());
+    life().counters.monotonic_ns.set(shown);
+    Timespec::of_ns(shown)
 }
 
 /// The processor's counter, at a tick a nanosecond. It never shows the same twice: programs measure it against itself.
@@ -49,9 +58,14 @@ pub(crate) fn counter(me: usize) -> u64 {
     ticks
 }
 
-/// The run's time after a while that a program names.
+/// The run's time after a while that a program names. By a clock that is slow, that takes longer.
 pub fn after(ns: i64) -> u64 {
-    threads::now_ns().saturating_add(ns.max(0) as u64)
+    let ns = ns.max(0) as u64;
+    let lag_ns = match threads::shared_page().map_or(0, |page| page.clock_drift_ppb.load(Relaxed)) {
+        ppb @ -999_999_999..0 => (u128::from(ns) * -ppb as u128).div_ceil((1_000_000_000 + ppb) as u128),
+        _ => 0,
+    };
+    threads::now_ns().saturating_add(ns).saturating_add(u64::try_from(lag_ns).unwrap_or(u64::MAX))
 }
 
 /// `nanosleep`, and `clock_nanosleep` without the flag for absolute times. What is left after a signal is written to

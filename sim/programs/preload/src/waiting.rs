@@ -275,6 +275,9 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
             }
         };
     }
+    if let Some(error) = socket.and_then(|socket| sockets::unconnected(fd, socket, events)) {
+        return if flags & abi::MSG_NOSIGNAL == 0 { signals::after_write(error) } else { error };
+    }
     if socket.is_some() && events == POLLOUT {
         // Whoever is connected names nobody.
         (message.name, message.name_len) = (core::ptr::null_mut(), 0);
@@ -321,6 +324,10 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
         // SAFETY: `count` is not 0, so the caller guarantees that many aligned `IoVec`s at `iov`.
         count => unsafe { core::slice::from_raw_parts(message.iov, count) },
     };
+    if events == POLLIN && flags & abi::MSG_PEEK != 0 {
+        let wanted = parts.iter().map(|part| part.len).sum::<usize>() as isize;
+        return peek_all(me, fd, first, wanted, || once(message));
+    }
     let (mut done, mut before) = (first as usize, 0);
     for part in parts {
         while done < before + part.len {
@@ -343,6 +350,20 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
         before += part.len;
     }
     done as isize
+}
+
+/// Looks at a stream, from its beginning each time, until so many bytes are there or no more will come.
+fn peek_all(me: usize, fd: i32, mut there: isize, wanted: isize, mut peek: impl FnMut() -> isize) -> isize {
+    const HAS_ENDED: i16 = 0x2000;
+    let due_ns = sockets::deadline(fd, POLLIN);
+    while (1..wanted).contains(&there)
+        && sockets::is_stream(fd)
+        && raw::poll(&mut [PollFd { fd, events: HAS_ENDED, revents: 0 }]) == 0
+        && threads::wait(me, Wait::Anything, due_ns) == Woken::There
+    {
+        there = peek();
+    }
+    there
 }
 
 /// `sendmmsg` and `recvmmsg`
@@ -463,20 +484,35 @@ pub unsafe fn ppoll(me: usize, [first, count, time, ..]: Arguments) -> isize {
 ///
 /// # Safety
 /// Each set is null or points to `count` writable bits, rounded up to whole 64-bit words, until this returns. `time` is
-/// null or points to two aligned `i64`s.
-pub unsafe fn select(me: usize, [count, read, write, except, time, _]: Arguments, unit_ns: i64) -> isize {
+/// null or points to two aligned, writable `i64`s, which get the time that is left.
+pub unsafe fn select(me: usize, arguments @ [.., time, _]: Arguments, unit_ns: i64) -> isize {
+    let time = time as *mut [i64; 2];
+    // SAFETY: the caller guarantees the sets and the time, which is written only if it has changed.
+    unsafe {
+        let asked_ns =
+            time.as_ref().map(|[s, rest]| s.saturating_mul(1_000_000_000).saturating_add(rest.saturating_mul(unit_ns)));
+        let began_ns = threads::now_ns();
+        let result = select_until(me, arguments, asked_ns.map(time::after));
+        if let Some(asked_ns) = asked_ns.filter(|asked_ns| *asked_ns > 0 && threads::now_ns() > began_ns) {
+            let left = Timespec::of_ns((asked_ns - (threads::now_ns() - began_ns) as i64).max(0));
+            *time = [left.seconds, left.nanoseconds / unit_ns];
+        }
+        result
+    }
+}
+
+/// # Safety
+/// As for [`select`].
+unsafe fn select_until(me: usize, [count, read, write, except, ..]: Arguments, due_ns: Option<u64>) -> isize {
     const BYTES: usize = 128;
     let sets = [read, write, except];
     let bytes = count.div_ceil(64) * 8;
     if bytes > BYTES {
         return raw::failed(abi::errno::EINVAL);
     }
-    // SAFETY: the caller guarantees `bytes` writable bytes for each set that is not null, and two `i64`s or null at
-    // `time`. `bytes` is at most `BYTES`, the size of each local copy, and the kernel's time-out is the local `now`.
+    // SAFETY: the caller guarantees `bytes` writable bytes for each set that is not null. `bytes` is at most `BYTES`, the
+    // size of each local copy, and the kernel's time-out is the local `now`.
     unsafe {
-        let due_ns = (time as *const [i64; 2])
-            .as_ref()
-            .map(|[s, rest]| time::after(s.saturating_mul(1_000_000_000).saturating_add(rest.saturating_mul(unit_ns))));
         let mut asked = [[0_u8; BYTES]; 3];
         for (kept, set) in asked.iter_mut().zip(sets).filter(|(_, set)| *set != 0) {
             core::ptr::copy_nonoverlapping(set as *const u8, kept.as_mut_ptr(), bytes);

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use dacapo_disk::Inode;
 use dacapo_preload::abi::{S_IFDIR, S_IFMT, S_IFREG};
 
-use super::tree::{IN_MEMORY, Node, ROOT, Tree};
+use super::{
+    names,
+    tree::{IN_MEMORY, Node, ROOT, Tree},
+};
 
 /// Files that are told of one cut.
 const FILES_MAX: usize = 20;
@@ -35,8 +38,8 @@ impl Before {
         losses.extend(
             after.into_keys().map(|path| (path, "is back: its folder was not synced after it was removed".to_owned())),
         );
-        losses.truncate(FILES_MAX);
-        losses
+        let shown = |path: String| String::from_utf8_lossy(&names::bytes(&path)).into_owned();
+        losses.into_iter().take(FILES_MAX).map(|(path, change)| (shown(path), change)).collect()
     }
 }
 

@@ -4,6 +4,8 @@
 //! the journal of all that they do to it.
 
 mod losses;
+mod names;
+mod real;
 mod tree;
 
 use std::{
@@ -23,17 +25,17 @@ use dacapo_disk::{Cut, Inode};
 use dacapo_preload::{
     abi::{S_IFDIR, S_IFLNK, S_IFMT, S_IFREG},
     files::{
-        journal::{DURABLE, Record, What},
+        journal::{DURABLE, EVERYTHING, MAPPED, Record, What},
         machine::{self, JOURNAL, STATE},
-        marks,
     },
+    life::Life,
     shared_page::SharedPage,
 };
-use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_OMIT, utimensat};
 
 pub(crate) use self::tree::IN_MEMORY;
 use self::{
     losses::Before,
+    real::{Mapped, mark},
     tree::{ROOT, Tree},
 };
 
@@ -90,6 +92,7 @@ pub(crate) struct Disk {
     state: File,
     /// The journal, and what it has told so far.
     journal: Option<(File, Tree)>,
+    mapped: Mapped,
     seed: u64,
     written_back_ns: u64,
 }
@@ -106,7 +109,7 @@ impl Disk {
         let state = beside(STATE)?;
         state.set_len(size_of::<machine::Disk>() as u64)?;
         let journal = can_lose_power.then(|| beside(JOURNAL)).transpose()?.map(|file| (file, Tree::default()));
-        let disk = Self { root, state, journal, seed, written_back_ns: 0 };
+        let disk = Self { root, state, journal, mapped: Mapped::default(), seed, written_back_ns: 0 };
         disk.set(offset_of!(machine::Disk, files), &ROOT.0.to_ne_bytes())?;
         disk.set(offset_of!(machine::Disk, is_journaled), &u32::from(can_lose_power).to_ne_bytes())?;
         mark(&disk.root, ROOT)?;
@@ -274,6 +277,12 @@ impl Disk {
         Ok(Inode(next))
     }
 
+    /// A process of the machine has had its turn. A file that it has begun to sync may have changed through memory.
+    pub(crate) fn follow(&mut self, life: &Life) -> io::Result<()> {
+        let (has_mapped, has_synced) = life.take_news_of_disk();
+        if has_mapped || (has_synced && !self.mapped.is_empty()) { self.catch_up() } else { Ok(()) }
+    }
+
     /// Keeps the journal short, and writes down what has waited for long. To be called now and then, while none of the
     /// machine's processes runs.
     pub(crate) fn tidy(&mut self, now_ns: u64) -> io::Result<()> {
@@ -283,6 +292,7 @@ impl Disk {
             self.catch_up()?;
         }
         if is_due && let Some((_, tree)) = &mut self.journal {
+            self.mapped.look_at_all(&self.root, tree)?;
             tree.write_back();
             self.written_back_ns = now_ns;
         }
@@ -296,10 +306,10 @@ impl Disk {
         let Some((_, tree)) = &mut self.journal else {
             return Err(io::Error::new(ErrorKind::Unsupported, "nobody has noted what was written to this disk"));
         };
+        std::mem::take(&mut self.mapped).look_at_all(&self.root, tree)?;
         let before = Before::of(tree);
         tree.cut(cut, self.seed);
-        empty(&self.root)?;
-        restore(tree, ROOT, &self.root)?;
+        real::restore(tree, &self.root)?;
         Ok(before.losses(tree))
     }
 
@@ -317,6 +327,15 @@ impl Disk {
             }
             bytes.resize(record.length as usize, 0);
             reader.read_exact(&mut bytes)?;
+            match What::of(record.what) {
+                None if record.what == MAPPED => {
+                    self.mapped.add(Inode(record.file));
+                    continue;
+                }
+                Some(What::SyncBegins) => self.mapped.look_at(Inode(record.file), &self.root, tree)?,
+                Some(What::Sync) if record.file == EVERYTHING => self.mapped.look_at_all(&self.root, tree)?,
+                _ => {}
+            }
             tree.apply(&record, &bytes, self.seed);
         }
         file.set_len(0)
@@ -326,46 +345,6 @@ impl Disk {
 /// An absolute path below a folder.
 fn below(root: &Path, path: &Path) -> PathBuf {
     root.join(path.strip_prefix("/").unwrap_or(path))
-}
-
-/// Gives a file the number by which programs and the journal know it.
-fn mark(path: &Path, file: Inode) -> io::Result<()> {
-    let number = marks::of_number(file.0);
-    let times = Timestamps {
-        last_access: Timespec { tv_sec: number.seconds, tv_nsec: number.nanoseconds },
-        last_modification: Timespec { tv_sec: 0, tv_nsec: UTIME_OMIT },
-    };
-    Ok(utimensat(CWD, path, &times, AtFlags::SYMLINK_NOFOLLOW)?)
-}
-
-fn empty(folder: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() { fs::remove_dir_all(entry.path())? } else { fs::remove_file(entry.path())? }
-    }
-    Ok(())
-}
-
-/// Writes what is in a folder of the tree to a real one.
-fn restore(tree: &Tree, folder: Inode, to: &Path) -> io::Result<()> {
-    for (name, inode, node) in tree.inside(folder) {
-        let path = to.join(name);
-        let permissions = fs::Permissions::from_mode(node.mode & 0o7777);
-        match node.mode & S_IFMT {
-            S_IFDIR => {
-                fs::create_dir(&path)?;
-                restore(tree, inode, &path)?;
-                fs::set_permissions(&path, permissions)?;
-            }
-            S_IFLNK => symlink(OsStr::from_bytes(node.content.view()), &path)?,
-            _ => {
-                fs::write(&path, node.content.view())?;
-                fs::set_permissions(&path, permissions)?;
-            }
-        }
-        mark(&path, inode)?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]

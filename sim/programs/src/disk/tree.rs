@@ -8,6 +8,11 @@ use dacapo_preload::{
     files::journal::{DURABLE, EVERYTHING, Record, TOGETHER, What},
 };
 
+use super::names;
+
+/// What the system writes down as one, of a file that is mapped.
+const PAGE: usize = 4_096;
+
 /// The top of the tree.
 pub(crate) const ROOT: Inode = Inode(1);
 
@@ -74,8 +79,24 @@ impl Tree {
                 node.syncs.remove(&record.at);
                 node.content.sync_failed(reached);
             }
-            Some(What::Name) => self.name(record, &String::from_utf8_lossy(bytes)),
+            Some(What::Name) => self.name(record, &names::text(bytes)),
             None => debug_assert!(false, "a journal of this build: {record:?}"),
+        }
+    }
+
+    /// Whether a file has a name, or may get one.
+    pub(super) fn has(&self, file: Inode) -> bool {
+        self.nodes.contains_key(&file)
+    }
+
+    /// A file is seen to hold these bytes: each page that differs was written through memory. That never changes a size.
+    pub(super) fn holds(&mut self, file: Inode, bytes: &[u8]) {
+        let Some(Node { content, .. }) = self.nodes.get_mut(&file) else { return };
+        let bytes = &bytes[..bytes.len().min(content.size())];
+        for (at, page) in (0..).step_by(PAGE).zip(bytes.chunks(PAGE)) {
+            if content.view()[at..][..page.len()] != *page {
+                content.write(at, page);
+            }
         }
     }
 

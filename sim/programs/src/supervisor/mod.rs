@@ -45,7 +45,7 @@ use dacapo_harness::{
         phases::simulator,
     },
 };
-use dacapo_preload::shared_page::Tell;
+use dacapo_preload::shared_page::{ABORTS, Tell};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use self::{
@@ -73,7 +73,7 @@ const TIDY_EVERY_NS: u64 = 5_000_000_000;
 const LOOK_UP_EVERY: u64 = 32;
 
 /// Why a process stopped whose machine lost its power.
-pub(crate) const POWER_LOST: &str = "its machine lost its power";
+const POWER_LOST: &str = "its machine lost its power";
 
 /// The begin of a line that says more than a program's text: a record of its own, or what the loaded library has to
 /// say.
@@ -491,6 +491,9 @@ impl<'a> Run<'a> {
             let has_mail = self.mail.remove(&n);
             let Some(turn) = self.hosts[n].run(self.now_ns, has_mail) else { continue };
             self.take_asides(n)?;
+            if let Some((spec, process)) = self.request.hosts.get(n).zip(self.hosts[n].process.as_ref()) {
+                self.machines.disk(&spec.machine)?.follow(process.page.life())?;
+            }
             let was_active = self.hosts[n].process.as_ref().is_some_and(process::Process::was_active);
             if was_active || matches!(turn, Turn::Ended(_)) {
                 self.carry(n)?;
@@ -513,7 +516,8 @@ impl<'a> Run<'a> {
             match (what, fd) {
                 (Tell::Socket, Some(fd)) => network.made(socket, fd),
                 (Tell::Listen, _) => network.listens(socket, told),
-                (Tell::Close, _) => network.closes(socket),
+                (Tell::Close, _) if told.port == ABORTS => network.aborts(socket),
+                (Tell::Close, _) => network.closes(*now_ns, socket, &link_faults),
                 (Tell::Datagrams, Some(fd)) => network.made_datagrams(socket, fd),
                 (Tell::Bind, _) => network.receives(socket, told),
                 (Tell::Connect, _) => {

@@ -112,6 +112,8 @@ struct Flow {
     is_full: bool,
     /// All has been read from the sender.
     ended: bool,
+    /// Its end is a reset.
+    is_aborted: bool,
     /// The end has arrived.
     over: bool,
     /// The receiver was told.
@@ -273,8 +275,18 @@ impl Network {
         self.sockets.get(&all.get(nth)?.socket)
     }
 
-    /// A listener is closed.
-    pub(crate) fn closes(&mut self, socket: Socket) {
+    /// A connected socket is about to be closed without lingering: its peer is to hear a reset.
+    pub(crate) fn aborts(&mut self, socket: Socket) {
+        for Connection { ends, flows, .. } in self.connections.values_mut() {
+            for (end, flow) in ends.iter().zip(flows) {
+                flow.is_aborted |= end.as_ref().is_some_and(|end| end.socket == socket);
+            }
+        }
+    }
+
+    /// A socket without a connection is closed. The datagrams that it has sent still travel.
+    pub(crate) fn closes(&mut self, now_ns: u64, socket: Socket, link_faults: &dyn LinkFaults) {
+        self.collect_datagrams(now_ns, socket.0, link_faults);
         self.listeners.retain(|_, listeners| {
             listeners.retain(|listener| listener.socket != socket);
             !listeners.is_empty()
@@ -332,7 +344,7 @@ impl Network {
                 // It will be ready for ever.
                 let _ = epoll::delete(&self.epoll, &end.fd);
                 flow.ended = true;
-                if other.is_err() { Part::Reset } else { Part::End }
+                if other.is_err() || flow.is_aborted { Part::Reset } else { Part::End }
             }
         };
         let (from, to) = (connection.hosts[way], connection.hosts[1 - way]);
@@ -461,7 +473,10 @@ impl Network {
         };
         set_fate(socket, fate, page);
         self.touched.insert(socket.0);
-        // The socket was filled so that it could not be written to.
+        // The socket was filled so that it could not be written to. If that is left unread, `poll` tells of an error.
+        if fate != CONNECTED {
+            return;
+        }
         let mut junk = [0; 8_192];
         while let Ok((1.., _)) = recv(&fd, &mut junk[..], RecvFlags::DONTWAIT) {}
         if let Some(id) = connection
@@ -566,8 +581,14 @@ impl Network {
 
     /// A connection is over for the one end that is still there.
     fn hears_reset<'a>(&mut self, id: u64, end: usize, page: &dyn Fn(Host) -> Option<&'a Shared>) {
-        let connection = self.connections.remove(&id);
-        self.tell_reset(connection.and_then(|connection| connection.ends.into_iter().nth(end).flatten()), page);
+        let Some(Connection { ends, flows, .. }) = self.connections.remove(&id) else { return };
+        let Some(end_that_hears) = ends.into_iter().nth(end).flatten() else { return };
+        // Who has heard the other side's end before goes on to read that end, and writes to a broken pipe.
+        if flows[1 - end].closed {
+            self.touched.insert(end_that_hears.socket.0);
+        } else {
+            self.tell_reset([end_that_hears], page);
+        }
     }
 
     fn tell_reset<'a>(&mut self, ends: impl IntoIterator<Item = End>, page: &dyn Fn(Host) -> Option<&'a Shared>) {

@@ -67,6 +67,7 @@ calls! {
         ACCESS 21, NONE;
         SELECT 23, NONE;
         SCHED_YIELD 24, 124;
+        MSYNC 26, 227;
         SHMGET 29, 194;
         SHMAT 30, 196;
         SHMCTL 31, 195;
@@ -254,7 +255,6 @@ calls! {
         BRK 12, 214;
         PIPE 22, NONE;
         MREMAP 25, 216;
-        MSYNC 26, 227;
         MINCORE 27, 232;
         MADVISE 28, 233;
         SOCKETPAIR 53, 199;

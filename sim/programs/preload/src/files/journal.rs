@@ -49,6 +49,9 @@ impl What {
     }
 }
 
+/// In the place of a [`What`]: `file` can be written through memory from now on, of which no record tells.
+pub const MAPPED: u32 = 0x100;
+
 /// In the place of a file that is synced: the whole disk.
 pub const EVERYTHING: u32 = u32::MAX;
 

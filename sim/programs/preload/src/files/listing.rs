@@ -1,7 +1,8 @@
 //! What is in a folder: the host's own files and those of the real machine that it sees, sorted by name.
 //!
 //! The listing is made anew for each call. How much of it a program has read is the open folder's position, which the
-//! system keeps.
+//! system keeps. A process that goes on where it has stopped does so after the last name that it got, so that it misses
+//! nothing if names come and go meanwhile.
 
 use core::ffi::CStr;
 
@@ -10,7 +11,11 @@ use super::{
     paths::{self, DELETED, Last, PATH_MAX, Place},
     system::{self, done},
 };
-use crate::{abi, abi::errno, raw};
+use crate::{
+    abi::{self, errno},
+    held::{Held, HeldText},
+    raw,
+};
 
 /// Room for the names of one folder; memory is taken only as far as it is used.
 const NAMES_BYTES: usize = 256 << 20;
@@ -24,6 +29,16 @@ const HEAD: usize = 11;
 const LINK: u8 = 10;
 /// Where a name begins in an entry.
 const NAME_AT: usize = 19;
+
+/// Where the reading of a folder has stopped.
+struct Bookmark {
+    /// The file descriptor and its position.
+    at: Held<(i32, usize)>,
+    name: HeldText<256>,
+}
+
+/// By the low bits of the file descriptor.
+static BOOKMARKS: [Bookmark; 1_024] = [const { Bookmark { at: Held::new((0, 0)), name: HeldText::new() } }; 1_024];
 
 /// `getdents64`
 pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
@@ -42,7 +57,11 @@ pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
     }
     let position = system::seek(fd, 0, 1).max(0) as usize;
     let (mut number, mut used, mut is_full) = (position, 0, false);
-    each(&mut place, position, |kind, name, file| {
+    let (bookmark, mut last) = (&BOOKMARKS[fd as usize % BOOKMARKS.len()], [0; 256]);
+    let goes_on = position > 0 && bookmark.at.get() == (fd, position);
+    let last = &mut last[..if goes_on { bookmark.name.get().len() } else { 0 }];
+    last.copy_from_slice(&bookmark.name.get()[..last.len()]);
+    each(&mut place, last, if goes_on { 0 } else { position }, |kind, name, file| {
         let length = (NAME_AT + name.len() + 1).next_multiple_of(8);
         let Some(entry) = out.get_mut(used..used + length) else {
             is_full = true;
@@ -56,6 +75,8 @@ pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
         entry[18] = kind;
         entry[NAME_AT..][..name.len()].copy_from_slice(name);
         used += length;
+        bookmark.at.set((fd, number));
+        bookmark.name.set(name);
         true
     })?;
     if used == 0 && is_full {
@@ -89,16 +110,21 @@ fn descriptors(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
 /// Whether a host sees nothing in a folder.
 pub fn is_empty(place: &mut Place) -> Result<bool, i32> {
     let mut is_empty = true;
-    each(place, 0, |_, name, _| {
+    each(place, b"", 0, |_, name, _| {
         is_empty = matches!(name, b"." | b"..");
         is_empty
     })?;
     Ok(is_empty)
 }
 
-/// Calls `work` with the type, the name and the file's number of each entry after the first `skipped`, in order, until
-/// it says that it is enough.
-fn each(place: &mut Place, mut skipped: usize, mut work: impl FnMut(u8, &[u8], u64) -> bool) -> Result<(), i32> {
+/// Calls `work` with the type, the name and the file's number of each entry behind the name `after` and `skipped` more, in
+/// order, until it says that it is enough.
+fn each(
+    place: &mut Place,
+    after: &[u8],
+    mut skipped: usize,
+    mut work: impl FnMut(u8, &[u8], u64) -> bool,
+) -> Result<(), i32> {
     let bytes = system::memory(NAMES_BYTES).ok_or(errno::ENOMEM)?;
     let Some(places) = system::memory(NAMES_MAX * size_of::<u32>()) else {
         system::give_back(bytes);
@@ -131,7 +157,7 @@ fn each(place: &mut Place, mut skipped: usize, mut work: impl FnMut(u8, &[u8], u
     let mut last: &[u8] = &[];
     for at in index.iter() {
         let (name, whose, kind) = entry(*at);
-        if name == last {
+        if name == last || name <= after {
             continue;
         }
         last = name;

@@ -4,7 +4,8 @@
 use core::ffi::CStr;
 
 use super::{
-    open::prepare,
+    marks,
+    open::{masked, named, prepare},
     paths::{self, Found, Last, Place},
     system::{self, done},
 };
@@ -85,7 +86,13 @@ pub unsafe fn with_address(
     let result = match name.split(|byte| *byte == 0).next().unwrap_or_default() {
         // A sender's name is told with its prefix, and may come back.
         [] => joined(&[&[0], &prefix(), name[1..].strip_prefix(&prefix()).unwrap_or(&name[1..])], work),
-        path => place(number, path).and_then(|place| at(&place, work)),
+        path => place(number, path).and_then(|place| {
+            let result = at(&place, work)?;
+            if number == nr::BIND && result == 0 {
+                named(&place, marks::mark(place.own()), abi::S_IFSOCK | masked(0o777), 0);
+            }
+            Ok(result)
+        }),
     };
     Some(result.unwrap_or_else(raw::failed))
 }

@@ -61,6 +61,22 @@ pub fn is_journaled() -> bool {
     disk().is_some_and(|disk| disk.is_journaled.load(Relaxed) != 0)
 }
 
+/// The disk, if its room is counted.
+fn filling() -> Option<&'static Disk> {
+    disk().filter(|disk| disk.room_bytes.load(Relaxed) != u64::MAX)
+}
+
+/// The room that an own file takes, while that is counted.
+pub(super) fn room_of(status: impl FnOnce() -> Result<system::Status, i32>) -> u64 {
+    let status = filling().and_then(|_| status().ok());
+    status.filter(|status| status.is(abi::S_IFREG)).map_or(0, |status| status.size as u64)
+}
+
+/// So many bytes are no longer needed.
+pub(super) fn frees(bytes: u64) {
+    filling().map(|disk| disk.room_bytes.fetch_add(bytes, Relaxed));
+}
+
 /// A life begins on the machine's disk.
 pub fn begin() {
     if paths::root().is_empty() {

@@ -5,6 +5,7 @@
 //! | [`paths`], [`known`] | where a path leads |
 //! | [`open`] | open files |
 //! | [`transfer`] | reading, writing, syncing, and what goes wrong with it |
+//! | `mapped` | writing through memory |
 //! | [`tree`] | folders, links, names |
 //! | [`listing`] | what is in a folder |
 //! | [`local`] | sockets with a path |
@@ -23,6 +24,7 @@ pub mod listing;
 pub mod local;
 pub mod machine;
 pub mod made_up;
+mod mapped;
 pub mod marks;
 pub mod open;
 pub mod paths;
@@ -173,7 +175,8 @@ unsafe fn of_paths(number: usize, [a, b, c, d, fifth, _]: Arguments) -> Option<R
 ///
 /// # Safety
 /// Every buffer among `arguments` is not null, and is as large as system call `number` or its length argument says. The
-/// offsets of `sendfile` and `copy_file_range` are null or point to aligned, writable `i64`s.
+/// offsets of `sendfile` and `copy_file_range` are null or point to aligned, writable `i64`s. What `mmap` replaces is the
+/// program's.
 unsafe fn of_open(me: usize, number: usize, arguments: Arguments) -> Option<Result<isize, i32>> {
     let [a, b, c, d, fifth, _] = arguments;
     let fd = a as i32;
@@ -197,10 +200,8 @@ unsafe fn of_open(me: usize, number: usize, arguments: Arguments) -> Option<Resu
             nr::FLOCK => Ok(transfer::lock(me, a, b)),
             nr::SENDFILE => Ok(transfer::copy(me, b as i32, c, fd, 0, d)),
             nr::COPY_FILE_RANGE => Ok(transfer::copy(me, fd, b, c as i32, d, fifth)),
-            nr::MMAP => {
-                transfer::maps(arguments);
-                return None;
-            }
+            nr::MMAP => mapped::map(arguments),
+            nr::MSYNC => mapped::sync(me, arguments),
             _ => return None,
         })
     }

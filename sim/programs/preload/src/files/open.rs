@@ -8,7 +8,7 @@ use core::{
 use super::{
     journal::{self, DURABLE, Record, What},
     known,
-    machine::{is_journaled, wall},
+    machine::{self, is_journaled, wall},
     made_up, marks,
     paths::{self, Found, Last, Place},
     real,
@@ -28,11 +28,14 @@ pub const OWN: u32 = 1;
 /// Random numbers.
 pub const RANDOM: u32 = 2;
 /// What is written goes to the end.
+#[deprecated = "`fcntl` changes that for all descriptors of an open file; ask the system"]
 pub const APPENDS: u32 = 4;
 /// It has changed since its time was set.
 pub const CHANGED: u32 = 8;
-/// The trace says that it is changed in a way that a power cut does not undo.
+/// The journal says that it is written through memory.
 pub const SAID: u32 = 16;
+/// What is written is on the disk when the call returns.
+pub(crate) const SYNCS: u32 = 32;
 
 /// An open file that is more to us than to the system.
 pub struct Open {
@@ -69,11 +72,15 @@ fn set(fd: i32, flags: u32, file: u32) {
 /// A file descriptor is about to be closed: what was written through it has its time.
 pub fn closes(fd: i32) {
     let Some(open) = get(fd) else { return };
-    if open.is(CHANGED) {
-        let time = marks::shifted(wall(open.changed_ns.load(Relaxed)));
-        system::set_times_of(fd, None, Some(time));
-    }
+    keep_time(fd, open);
     open.flags.store(0, Relaxed);
+}
+
+/// Gives a file the time at which it was last written to through this file descriptor.
+pub(super) fn keep_time(fd: i32, open: &Open) {
+    if open.flags.fetch_and(!CHANGED, Relaxed) & CHANGED != 0 {
+        system::set_times_of(fd, None, Some(marks::shifted(wall(open.changed_ns.load(Relaxed)))));
+    }
 }
 
 /// Another file descriptor for the same.
@@ -134,7 +141,7 @@ fn open_seen(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i
     if has(abi::O_TMPFILE) {
         own(&mut place)?;
         let fd = done(system::open(place.own(), flags | abi::O_NOATIME, mode))?;
-        set(fd as i32, OWN, marks::mark_open(fd as i32));
+        set(fd as i32, flags_of(flags), marks::mark_open(fd as i32));
         return Ok(fd);
     }
     match place.found {
@@ -164,7 +171,9 @@ fn open_seen(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i
 
 /// Opens an own file that is there. The kernel must not wait for the other end of a named pipe: its reader does when it reads.
 fn open_own(path: &CStr, flags: i32, mode: u32) -> Result<isize, i32> {
+    let freed = if flags & abi::O_TRUNC == 0 { 0 } else { machine::room_of(|| system::status(path, 0)) };
     let fd = done(system::open(path, flags | abi::O_NOATIME | abi::NONBLOCK, mode))?;
+    machine::frees(freed);
     raw::set_flags(fd as i32, flags | abi::O_NOATIME);
     opened(fd as i32, flags);
     Ok(fd)
@@ -205,7 +214,9 @@ fn opened(fd: i32, flags: i32) {
 }
 
 const fn flags_of(flags: i32) -> u32 {
-    OWN | if flags & abi::O_APPEND != 0 { APPENDS } else { 0 }
+    /// It is part of `O_SYNC`, too.
+    const O_DSYNC: i32 = 0o10_000;
+    OWN | if flags & O_DSYNC != 0 { SYNCS } else { 0 }
 }
 
 fn create(place: &mut Place, flags: i32, mode: u32) -> Result<isize, i32> {

@@ -48,6 +48,11 @@ impl Status {
         self.middle[if cfg!(target_arch = "x86_64") { 2 } else { 0 }]
     }
 
+    /// How many names it has.
+    pub(crate) const fn links(&self) -> u32 {
+        self.middle[if cfg!(target_arch = "x86_64") { 0 } else { 1 }]
+    }
+
     /// Its owner is the one that programs are told.
     pub(crate) fn tell_owner(&mut self) {
         let at = if cfg!(target_arch = "x86_64") { 3 } else { 2 };

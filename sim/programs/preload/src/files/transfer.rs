@@ -2,17 +2,19 @@
 
 use core::sync::atomic::Ordering::Relaxed;
 
+pub use super::mapped::maps;
 use super::{
     journal::{self, Record, What},
     machine::{self, Concern, Disk, disk, happens, is_journaled, takes},
     marks,
-    open::{self, APPENDS, OWN, Open, RANDOM, SAID, changes},
+    open::{self, OWN, Open, RANDOM, SYNCS, changes},
     paths::{self, PATH_MAX},
     random,
     system::{self, done},
 };
 use crate::{
     abi::{self, IoVec, errno, nr},
+    life::life,
     process,
     raw::{self, Arguments, failed},
     signals,
@@ -80,25 +82,24 @@ pub(crate) unsafe fn parts<'a>(base: usize, count: usize) -> &'a [IoVec] {
 /// For `write` and `pwrite64`, the second argument points to as many readable bytes as the third says. Otherwise it
 /// points to that many aligned `IoVec`s, each of which describes readable memory.
 unsafe fn write(me: usize, disk: &Disk, open: &Open, number: usize, arguments: Arguments) -> isize {
-    let [fd, base, length, offset, ..] = arguments;
+    /// Of `pwritev2`: `RWF_DSYNC` and `RWF_SYNC`; `RWF_APPEND`.
+    const THIS_SYNCS: usize = 2 | 4;
+    const THIS_APPENDS: usize = 0x10;
+    let [fd, base, length, offset, _, flags] = arguments;
+    let flags = if number == nr::PWRITEV2 { flags } else { 0 };
     let (fd, one) = (fd as i32, [IoVec { base: base as *mut u8, len: length }]);
     // SAFETY: the call takes a vector, so the caller guarantees `length` aligned `IoVec`s at `base`.
     let parts = if matches!(number, nr::WRITE | nr::PWRITE64) { &one } else { unsafe { parts(base, length) } };
-    let at = match number {
-        nr::WRITE | nr::WRITEV => None,
-        nr::PWRITEV2 if offset == usize::MAX => None,
-        _ => Some(offset as u64),
+    let (is_limited, is_journaled) = (disk.room_bytes.load(Relaxed) != u64::MAX, is_journaled());
+    let has_offset = !(matches!(number, nr::WRITE | nr::WRITEV) || number == nr::PWRITEV2 && offset == usize::MAX);
+    let at = match () {
+        () if !is_limited && !is_journaled => 0,
+        () if flags & THIS_APPENDS != 0 || raw::flags(fd) as i32 & abi::O_APPEND != 0 => size(fd),
+        () if has_offset => offset as u64,
+        () => system::seek(fd, 0, 1).max(0) as u64,
     };
-    let is_limited = disk.room_bytes.load(Relaxed) != u64::MAX;
-    if is_limited {
-        let length = parts.iter().map(|part| part.len as u64).sum::<u64>();
-        if let Err(error) = take_room(disk, open, fd, at, length) {
-            return failed(error);
-        }
-    }
-    let is_journaled = is_journaled();
-    let at = if is_journaled { at.or_else(|| Some(system::seek(fd, 0, 1).max(0) as u64)) } else { at };
-    if let Err(error) = fits(at.unwrap_or(0) + length as u64) {
+    let end = parts.iter().fold(at, |end, part| end.saturating_add(part.len as u64));
+    if let Err(error) = fits(end).and_then(|()| take_room(disk, fd, end)) {
         return failed(error);
     }
     // SAFETY: the kernel gets the write unchanged, and only reads the buffers that the caller guarantees.
@@ -107,12 +108,19 @@ unsafe fn write(me: usize, disk: &Disk, open: &Open, number: usize, arguments: A
         open.changed_ns.store(threads::now_ns(), Relaxed);
         open.flags.fetch_or(open::CHANGED, Relaxed);
         if is_journaled {
-            let at = at.filter(|_| !open.is(APPENDS)).unwrap_or_else(|| size(fd) - written as u64);
             // SAFETY: `parts` describes the buffers that the caller guarantees, from which the kernel has just read
             // `written` bytes. No other thread has had a turn since.
             unsafe { note(open.file.load(Relaxed), at, parts, written as usize) };
         }
+        // Another thread may close the file meanwhile.
+        let synced = (open.is(SYNCS) || flags & THIS_SYNCS != 0).then(|| open.file.load(Relaxed));
+        if synced.is_some() {
+            open::keep_time(fd, open);
+        }
         takes(me, disk.write_ns.load(Relaxed));
+        if let Some(Err(error)) = synced.map(|file| sync_file(me, file)) {
+            return failed(error);
+        }
     }
     written
 }
@@ -145,27 +153,28 @@ fn size(fd: i32) -> u64 {
     system::status_of(fd).map_or(0, |status| status.size as u64)
 }
 
-/// A file is about to grow, if there is room.
-fn take_room(disk: &Disk, open: &Open, fd: i32, at: Option<u64>, length: u64) -> Result<(), i32> {
-    let size = size(fd);
-    let at = match at {
-        _ if open.is(APPENDS) => size,
-        Some(at) => at,
-        None => system::seek(fd, 0, 1).max(0) as u64,
-    };
-    let growth = (at + length).saturating_sub(size);
+/// A file is about to reach as far as `end`, if there is room.
+fn take_room(disk: &Disk, fd: i32, end: u64) -> Result<(), i32> {
     let room = disk.room_bytes.load(Relaxed);
+    if room == u64::MAX {
+        return Ok(());
+    }
+    let growth = end.saturating_sub(size(fd));
     disk.room_bytes.store(room.checked_sub(growth).ok_or(errno::ENOSPC)?, Relaxed);
     Ok(())
 }
 
 /// `fsync` and its like. The real system need not write anything: what a power cut leaves is the supervisor's to say.
 pub fn sync(me: usize, fd: i32) -> Result<isize, i32> {
+    let Some(open) = open::get(fd).filter(|open| open.is(OWN)) else { return sync_file(me, synced_by_path(fd)?) };
+    open::keep_time(fd, open);
+    sync_file(me, open.file.load(Relaxed))
+}
+
+/// Syncs the file with this number; 0: a real one, which only takes the time.
+pub(super) fn sync_file(me: usize, file: u32) -> Result<isize, i32> {
     let Some(disk) = disk() else { return Err(errno::ENOSYS) };
-    let file = match open::get(fd).filter(|open| open.is(OWN)) {
-        Some(open) => open.file.load(Relaxed),
-        None => synced_by_path(fd)?,
-    };
+    life().has_synced.set(true);
     let call = machine::next_sync();
     if is_journaled() && file != 0 {
         journal::note(Record::of(What::SyncBegins, file, call), &[]);
@@ -200,7 +209,9 @@ fn synced_by_path(fd: i32) -> Result<u32, i32> {
 /// `ftruncate`
 pub fn resize(fd: i32, size: usize) -> Result<isize, i32> {
     fits(size as u64)?;
+    let before = machine::room_of(|| system::status_of(fd));
     done(system::resize(fd, size))?;
+    machine::frees(before.saturating_sub(size as u64));
     if let Some(open) = open::get(fd) {
         changes(fd, Record::of(What::Resize, open.file.load(Relaxed), size as u64), &[]);
     }
@@ -227,8 +238,8 @@ pub fn allocate(fd: i32, arguments: Arguments) -> Result<isize, i32> {
     }
     fits((offset + length) as u64)?;
     let before = size(fd);
-    if let Some((open, disk)) = own.filter(|(_, disk)| disk.room_bytes.load(Relaxed) != u64::MAX) {
-        take_room(disk, open, fd, Some(offset as u64), length as u64)?;
+    if let Some((_, disk)) = own {
+        take_room(disk, fd, (offset + length) as u64)?;
     }
     // Room is the simulation's to count: the real file stays sparse.
     if own.is_none() || mode & !KEEPS_SIZE != 0 || length as isize <= 0 {
@@ -310,28 +321,10 @@ pub(crate) fn await_lock(me: usize) -> Option<isize> {
 
 /// `sync` and `syncfs`
 pub(crate) fn sync_all(me: usize) -> isize {
+    life().has_synced.set(true);
     if is_journaled() {
         journal::note(Record::of(What::Sync, journal::EVERYTHING, 0), &[]);
     }
     takes(me, disk().map_or(0, |disk| disk.sync_ns.load(Relaxed)));
     0
-}
-
-/// A file is about to be mapped. What is then written to it is in no journal: only shared memory, the JVM's counters
-/// and `SQLite`'s index of its log, which mean nothing after a power cut, may do without.
-pub fn maps([_, _, protection, flags, fd, _]: Arguments) {
-    /// Only persistent memory allows it, so the call will fail.
-    const SYNCED: usize = 0x8_0000;
-    let is_written =
-        protection as i32 & abi::PROT_WRITE != 0 && flags as i32 & abi::MAP_SHARED != 0 && flags & SYNCED == 0;
-    let Some(open) = open::get(fd as i32).filter(|open| is_written && open.is(OWN)) else { return };
-    if !is_journaled() || open.flags.fetch_or(SAID, Relaxed) & SAID != 0 {
-        return;
-    }
-    let mut path = [0; PATH_MAX];
-    let length = paths::path_of(fd as i32, &mut path).max(0) as usize;
-    let length = paths::without_root(&mut path[..length]);
-    if !path[..length].ends_with(b"-shm") && !path.starts_with(b"/dev/shm/") && !path.starts_with(b"/tmp/hsperfdata_") {
-        process::say(&[b"refused a power cut's effect on what is written to memory: ", &path[..length]]);
-    }
 }

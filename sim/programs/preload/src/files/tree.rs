@@ -4,7 +4,7 @@ use core::ffi::CStr;
 
 use super::{
     journal::TOGETHER,
-    known, listing, marks,
+    known, listing, machine, marks,
     open::{link, masked, named, own, prepare},
     paths::{self, DELETED, Found, Last, Place},
     system::{self, done},
@@ -36,7 +36,8 @@ pub fn make_node(folder: i32, path: &[u8], mode: u32, device: usize) -> Result<i
     let arguments = [abi::AT_FDCWD as usize, place.own().as_ptr() as usize, mode as usize, device, 0, 0];
     // SAFETY: the only pointer of `mknodat` is the path, a C string inside `place`, which outlives the call.
     done(unsafe { raw::call(nr::MKNODAT, arguments) })?;
-    named(&place, marks::mark(place.own()), mode, 0);
+    let kind = if mode & abi::S_IFMT == 0 { abi::S_IFREG } else { mode & abi::S_IFMT };
+    named(&place, marks::mark(place.own()), kind | masked(mode), 0);
     Ok(0)
 }
 
@@ -83,7 +84,9 @@ pub fn remove(folder: i32, path: &[u8], flags: i32) -> Result<isize, i32> {
         if is_folder {
             remove_marks(&mut place);
         }
+        let freed = room_of_name(&place);
         done(system::remove(place.own(), flags & abi::AT_REMOVEDIR))?;
+        machine::frees(freed);
     }
     hide(&mut place, has_real, 0)?;
     Ok(0)
@@ -128,7 +131,9 @@ pub fn rename(folder: i32, old: &[u8], new_folder: i32, new: &[u8], flags: i32) 
             }
         }
     }
+    let freed = room_of_name(&to);
     done(system::name_also(nr::RENAMEAT2, from.own(), to.own(), flags))?;
+    machine::frees(freed);
     named(&to, file, 0, 0);
     hide(&mut from, has_real, TOGETHER)?;
     if is_folder {
@@ -143,6 +148,12 @@ fn exchange(from: &Place, to: &mut Place) -> Result<isize, i32> {
     named(from, number(from), 0, 0);
     named(to, number(to), 0, TOGETHER);
     Ok(0)
+}
+
+/// The room that is free without this name: that of its file, unless the file has another.
+fn room_of_name(place: &Place) -> u64 {
+    let only = |status: system::Status| if status.links() == 1 { Ok(status) } else { Err(errno::EEXIST) };
+    machine::room_of(|| system::status(place.own(), abi::AT_SYMLINK_NOFOLLOW).and_then(only))
 }
 
 fn number(place: &Place) -> u32 {

@@ -1,13 +1,20 @@
 //! TCP. Each socket is one end of a real pair, so that every way to wait for it works. The supervisor has the other
 //! end, and carries the bytes.
 
+mod options;
 mod table;
 
-use core::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use core::sync::atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed};
 
 pub(crate) use self::table::{Sockets, adopt, are_shared, has_any, mark, travels};
-pub use self::table::{closes, duplicated, socket};
-use self::table::{free_port, place, sockets};
+use self::{
+    options::{ONLY_LONG, Options, REUSES_ADDRESS, SHARES_PORT},
+    table::{free_port, place, sockets},
+};
+pub use self::{
+    options::{option, set_option},
+    table::{closes, duplicated, socket},
+};
 use crate::{
     abi::{self, POLLIN, POLLOUT, errno, nr},
     addresses::{LOOPBACK, Named, is_group, is_loopback, named, tell_name},
@@ -19,9 +26,6 @@ use crate::{
     threads::{Wait, Woken},
     time, waiting,
 };
-
-/// `SO_REUSEADDR`, `SO_BROADCAST`, `SO_KEEPALIVE`, `SO_OOBINLINE`, `SO_LINGER`.
-const REMEMBERED: [i32; 5] = [2, 6, 9, 10, 13];
 
 /// Room for what is sent and not yet taken, as on any system.
 const SEND_BYTES: i32 = 212_992;
@@ -40,11 +44,6 @@ pub enum State {
     Connected,
 }
 
-/// It is for addresses of IPv6 alone.
-const ONLY_LONG: u32 = 1;
-/// Others may have the same port.
-const SHARES_PORT: u32 = 2;
-
 /// A socket of the simulated network.
 pub struct Socket {
     /// File descriptors for it, in all processes and on their way to one.
@@ -57,17 +56,17 @@ pub struct Socket {
     domain: AtomicU32,
     /// `SOCK_STREAM` or `SOCK_DGRAM`.
     kind: AtomicU32,
-    options: AtomicU32,
-    /// Options of TCP that are on, a bit for each.
-    tcp_options: AtomicU64,
+    options: Held<Options>,
+    /// Why its call has failed, until the program has heard of it.
+    error: Held<i32>,
+    /// A call has failed, and the supervisor has closed its end of the pair.
+    is_spent: Held<bool>,
     /// The family of its peer's address.
     speaks: AtomicU32,
     /// Address and port.
     pub own: [AtomicU32; 2],
     /// The same of the other side.
     pub peer: [AtomicU32; 2],
-    receive_ns: AtomicU64,
-    send_ns: AtomicU64,
 }
 
 impl Socket {
@@ -78,12 +77,11 @@ impl Socket {
 
     /// It is new, and has one file descriptor.
     fn begin(&self, number: u32, domain: u32) {
-        let zeros =
-            [&self.state, &self.kind, &self.options, &self.speaks].into_iter().chain(&self.own).chain(&self.peer);
+        let zeros = [&self.state, &self.kind, &self.speaks].into_iter().chain(&self.own).chain(&self.peer);
         zeros.for_each(|zero| zero.store(0, Relaxed));
-        for zero in [&self.tcp_options, &self.receive_ns, &self.send_ns] {
-            zero.store(0, Relaxed);
-        }
+        self.options.set(Options::new());
+        self.error.set(0);
+        self.is_spent.set(false);
         self.number.store(number, Relaxed);
         self.domain.store(domain, Relaxed);
         self.holders.set(1);
@@ -106,7 +104,7 @@ impl Socket {
     }
 
     fn has(&self, option: u32) -> bool {
-        self.options.load(Relaxed) & option != 0
+        self.options.get().has(option)
     }
 
     /// The family of its peer's address.
@@ -235,7 +233,8 @@ pub unsafe fn bind(me: usize, arguments: Arguments) -> isize {
 /// Whether `other` has the place that `socket` wants.
 fn takes(other: &Socket, socket: &Socket, address: u32, port: u32) -> bool {
     let [other_address, other_port] = other.own.each_ref().map(|part| part.load(Relaxed));
-    let is_open = other.has_datagrams() || other.is(State::Listens);
+    let both_reuse = other.has(REUSES_ADDRESS) && socket.has(REUSES_ADDRESS);
+    let is_open = other.has_datagrams() || other.is(State::Listens) || (other.is(State::Fresh) && !both_reuse);
     other_port == port
         && is_open
         && other.has_datagrams() == socket.has_datagrams()
@@ -265,27 +264,66 @@ pub unsafe fn listen(me: usize, arguments: Arguments) -> isize {
     if socket.has_datagrams() {
         return failed(errno::EOPNOTSUPP);
     }
+    settle(fd, socket);
+    if socket.is(State::Calls) || socket.is(State::Connected) {
+        return failed(errno::EINVAL);
+    }
     socket.has_port();
+    let own @ [address, port] = socket.own.each_ref().map(|part| part.load(Relaxed));
+    if sockets()
+        .any(|other| !core::ptr::eq(other, socket) && other.is(State::Listens) && takes(other, socket, address, port))
+    {
+        return failed(errno::EADDRINUSE);
+    }
+    if let Err(error) = renew(me, fd, socket) {
+        return failed(error);
+    }
     socket.set(State::Listens);
-    let own = socket.own.each_ref().map(|part| part.load(Relaxed));
     tell_of(me, fd, Tell::Listen, own, [0; 2], socket.families());
     0
 }
 
-/// What became of a call that was under way, if anything did; the socket has room for what is sent from then on.
-fn settle(fd: i32, socket: &Socket) -> Option<i32> {
-    let fate = fate(socket)?.load(Relaxed);
-    if !socket.is(State::Calls) || fate == 0 {
-        return None;
+/// Takes note of what became of a call that was under way; the socket has room for what is sent from then on.
+fn settle(fd: i32, socket: &Socket) {
+    match fate(socket).filter(|_| socket.is(State::Calls)).map_or(0, |fate| fate.load(Relaxed)) {
+        0 => {}
+        // A reset may have come before the program has looked.
+        fate if fate == CONNECTED || fate == errno::ECONNRESET as u32 => {
+            socket.set(State::Connected);
+            raw::set_option(fd, abi::SO_SNDBUF, SEND_BYTES);
+        }
+        error => {
+            socket.set(State::Fresh);
+            socket.error.set(error as i32);
+            socket.is_spent.set(true);
+        }
     }
-    if fate == CONNECTED {
-        socket.set(State::Connected);
-        raw::set_option(fd, abi::SO_SNDBUF, SEND_BYTES);
-        Some(0)
-    } else {
-        socket.set(State::Fresh);
-        Some(fate as i32)
+}
+
+/// Why a call has failed, which is said once.
+fn take_error(fd: i32, socket: &Socket) -> Option<i32> {
+    settle(fd, socket);
+    // The real pair has an error of its own, by which `poll` tells of this one.
+    Some(socket.error.replace(0)).filter(|error| *error != 0).inspect(|_| _ = options::real(fd, abi::SO_ERROR))
+}
+
+/// Gives a socket whose call has failed a new pair, under the same file descriptor.
+fn renew(me: usize, fd: i32, socket: &Socket) -> Result<(), i32> {
+    if !socket.is_spent.get() {
+        return Ok(());
     }
+    let (new, inner) = raw::socketpair(abi::SOCK_STREAM | raw::flags(fd) as i32 & abi::NONBLOCK)?;
+    let closes_at_exec = raw::closes_at_exec(fd);
+    crate::files::system::move_to(new, fd);
+    if closes_at_exec {
+        raw::close_at_exec(fd);
+    }
+    socket.is_spent.set(false);
+    let told =
+        Told { what: Tell::Socket as u32, socket: socket.number.load(Relaxed), fd: fd as u32, ..Told::default() };
+    tell(me, told, Some(inner));
+    raw::close(inner);
+    Ok(())
 }
 
 /// `connect`
@@ -302,15 +340,13 @@ pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
         // SAFETY: the address and its length, which the caller guarantees, are passed on unchanged.
         return unsafe { datagrams::connect(me, fd, socket, arguments) };
     }
-    if socket.is(State::Calls) {
-        return match settle(fd, socket) {
+    if socket.is(State::Calls) || socket.error.get() != 0 {
+        return match outcome(fd, socket) {
             None if waiting::blocks(fd) => await_answer(me, fd, socket),
-            None => failed(errno::EALREADY),
-            Some(0) => 0,
-            Some(error) => failed(error),
+            result => result.unwrap_or(failed(errno::EALREADY)),
         };
     }
-    if socket.is(State::Connected) {
+    if !socket.is(State::Fresh) {
         return failed(errno::EISCONN);
     }
     // SAFETY: the caller guarantees that the second argument has as many readable bytes as the third says.
@@ -318,6 +354,9 @@ pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
         Ok(name) => name,
         Err(error) => return error,
     };
+    if let Err(error) = renew(me, fd, socket) {
+        return failed(error);
+    }
     socket.has_peer(peer);
     socket.set(State::Calls);
     if let Some(fate) = fate(socket) {
@@ -331,13 +370,21 @@ pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
     if waiting::blocks(fd) { await_answer(me, fd, socket) } else { failed(errno::EINPROGRESS) }
 }
 
+/// The result of a call, unless it is still under way.
+fn outcome(fd: i32, socket: &Socket) -> Option<isize> {
+    match take_error(fd, socket) {
+        Some(error) => Some(failed(error)),
+        // Another thread has taken the error.
+        None if socket.is(State::Fresh) => Some(failed(errno::ECONNREFUSED)),
+        None => socket.is(State::Connected).then_some(0),
+    }
+}
+
 fn await_answer(me: usize, fd: i32, socket: &Socket) -> isize {
     let due_ns = deadline(fd, POLLOUT);
     loop {
-        match settle(fd, socket) {
-            Some(0) => return 0,
-            Some(error) => return failed(error),
-            None => {}
+        if let Some(result) = outcome(fd, socket) {
+            return result;
         }
         if due_ns.is_some_and(|due| due <= threads::now_ns()) {
             return failed(errno::EINPROGRESS);
@@ -366,6 +413,9 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
         waiting::forget(new as i32);
         return new;
     };
+    if !listener.is(State::Listens) {
+        return failed(if listener.has_datagrams() { errno::EOPNOTSUPP } else { errno::EINVAL });
+    }
     loop {
         let mut caller = Caller::default();
         match raw::receive_with(fd, caller.as_bytes_mut(), flags & abi::CLOEXEC != 0) {
@@ -378,6 +428,7 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
                     raw::set_flags(new, abi::NONBLOCK);
                 }
                 socket.kind.store(abi::SOCK_STREAM as u32, Relaxed);
+                socket.options.set(listener.options.get());
                 socket.speaks.store(caller.families, Relaxed);
                 socket.set(State::Connected);
                 socket.own[0].store(caller.own, Relaxed);
@@ -431,119 +482,34 @@ pub unsafe fn name(number: usize, arguments: Arguments) -> isize {
     0
 }
 
-/// `setsockopt`
-///
-/// # Safety
-/// The fourth argument, the value, points to as many readable bytes as the fifth says.
-pub unsafe fn set_option(arguments: Arguments) -> isize {
-    let [fd, level, option, value, length, _] = arguments;
-    let Some(socket) = socket(fd as i32) else {
-        // SAFETY: the kernel gets the call unchanged, and reads the `length` bytes at `value` that the caller
-        // guarantees.
-        return unsafe { raw::call(nr::SETSOCKOPT, arguments) };
-    };
-    let is_set = |option| {
-        // SAFETY: the caller guarantees `length` bytes at `value`, and the four are read only if there are as many.
-        if length >= 4 && unsafe { (value as *const i32).read_unaligned() } != 0 {
-            socket.options.fetch_or(option, Relaxed);
-        } else {
-            socket.options.fetch_and(!option, Relaxed);
-        }
-        0
-    };
-    match (level as i32, option as i32) {
-        (abi::IPPROTO_IPV6, abi::IPV6_V6ONLY) => return is_set(ONLY_LONG),
-        (abi::SOL_SOCKET, abi::SO_REUSEPORT) => return is_set(SHARES_PORT),
-        // Several datagrams as one, and the like: libraries ask in this way whether there is such a thing.
-        (abi::IPPROTO_UDP, _) => return failed(errno::ENOPROTOOPT),
-        (abi::IPPROTO_TCP, 0..64) if length >= 4 => {
-            // SAFETY: the caller guarantees `length` bytes at `value`, and this arm's guard has found at least four.
-            let is_on = unsafe { (value as *const i32).read_unaligned() } != 0;
-            let others = socket.tcp_options.load(Relaxed) & !(1 << option);
-            socket.tcp_options.store(others | u64::from(is_on) << option, Relaxed);
-            return 0;
-        }
-        // They mean nothing to a local pair, which remembers them.
-        (abi::SOL_SOCKET, option) if REMEMBERED.contains(&option) => {
-            // SAFETY: the kernel reads at most the `length` bytes at `value` that the caller guarantees.
-            return unsafe { raw::call(nr::SETSOCKOPT, arguments) };
-        }
-        _ => {}
-    }
-    if level as i32 == abi::SOL_SOCKET && length >= 16 {
-        // SAFETY: the caller guarantees `length` bytes at `value`, and there are at least the 16 that are read.
-        let [seconds, micros] = unsafe { (value as *const [i64; 2]).read_unaligned() };
-        let ns = seconds.saturating_mul(1_000_000_000).saturating_add(micros.saturating_mul(1_000)) as u64;
-        match option as i32 {
-            abi::SO_RCVTIMEO => socket.receive_ns.store(ns, Relaxed),
-            abi::SO_SNDTIMEO => socket.send_ns.store(ns, Relaxed),
-            _ => {}
-        }
-    }
-    0
-}
-
-/// `getsockopt`
-///
-/// # Safety
-/// The fifth argument points to an aligned, writable `u32`, and the fourth to that many writable bytes.
-pub unsafe fn option(arguments: Arguments) -> isize {
-    let [fd, level, option, value, length, _] = arguments;
-    let fd = fd as i32;
-    let Some(socket) = socket(fd) else {
-        // SAFETY: the caller guarantees the same.
-        return unsafe { crate::files::local::option(arguments) };
-    };
-    if level as i32 == abi::SOL_SOCKET && REMEMBERED.contains(&(option as i32)) {
-        // SAFETY: these options are kept by the real socket. The kernel writes the `u32` at `length` and at most that
-        // many bytes at `value`; the caller guarantees both.
-        return unsafe { raw::call(nr::GETSOCKOPT, arguments) };
-    }
-    let answer = match (level as i32, option as i32) {
-        (abi::IPPROTO_TCP, option @ 0..64) => (socket.tcp_options.load(Relaxed) >> option & 1) as i32,
-        (abi::SOL_SOCKET, abi::SO_ERROR) => match settle(fd, socket) {
-            None if hears_reset(socket) => errno::ECONNRESET,
-            error => error.unwrap_or(0),
-        },
-        (abi::SOL_SOCKET, abi::SO_TYPE) => socket.kind.load(Relaxed) as i32,
-        (abi::SOL_SOCKET, abi::SO_DOMAIN) => socket.domain.load(Relaxed) as i32,
-        (abi::SOL_SOCKET, abi::SO_PROTOCOL) if socket.has_datagrams() => abi::IPPROTO_UDP,
-        (abi::SOL_SOCKET, abi::SO_PROTOCOL) => abi::IPPROTO_TCP,
-        (abi::SOL_SOCKET, abi::SO_REUSEPORT) => i32::from(socket.has(SHARES_PORT)),
-        (abi::IPPROTO_IPV6, abi::IPV6_V6ONLY) => i32::from(socket.has(ONLY_LONG)),
-        (abi::SOL_SOCKET, abi::SO_ACCEPTCONN) => i32::from(socket.is(State::Listens)),
-        (abi::SOL_SOCKET, abi::SO_SNDBUF | abi::SO_RCVBUF) => SEND_BYTES,
-        _ => 0,
-    };
-    // SAFETY: the caller guarantees a `u32` at `length` and that many writable bytes at `value`. `size` is no larger,
-    // and at most four bytes are copied from the `i32` `answer`.
-    unsafe {
-        let room = length as *mut u32;
-        let size = (*room).min(64) as usize;
-        core::ptr::write_bytes(value as *mut u8, 0, size);
-        core::ptr::copy_nonoverlapping((&raw const answer).cast::<u8>(), value as *mut u8, size.min(4));
-        if size < 8 {
-            *room = size.min(4) as u32;
-        }
-    }
-    0
-}
-
 /// Until when a call on this socket waits.
 pub fn deadline(fd: i32, events: i16) -> Option<u64> {
-    let socket = socket(fd)?;
-    let patience = if events == POLLIN { &socket.receive_ns } else { &socket.send_ns };
-    match patience.load(Relaxed) {
+    let options = socket(fd)?.options.get();
+    match if events == POLLIN { options.receive_ns } else { options.send_ns } {
         0 => None,
         ns => Some(time::after(ns as i64)),
     }
 }
 
+/// Whether a socket, of the network or a local one, carries a stream.
+pub(crate) fn is_stream(fd: i32) -> bool {
+    options::real(fd, abi::SO_TYPE) == abi::SOCK_STREAM
+}
+
+/// The result of reading or writing, if the socket neither has a connection nor waits for one.
+pub(crate) fn unconnected(fd: i32, socket: &Socket, events: i16) -> Option<isize> {
+    if socket.is(State::Connected) || socket.has_datagrams() {
+        return None;
+    }
+    let error = take_error(fd, socket).unwrap_or(if events == POLLIN { errno::ENOTCONN } else { errno::EPIPE });
+    (socket.is(State::Fresh) || socket.is(State::Listens)).then_some(failed(error))
+}
+
 /// The result of reading or writing, on a connection that may have been reset.
 pub fn ended(fd: i32, result: isize, events: i16) -> isize {
     let Some(socket) = socket(fd) else { return result };
-    if socket.is(State::Calls) {
-        settle(fd, socket);
+    if let Some(error) = unconnected(fd, socket, events) {
+        return error;
     }
     let is_over = if events == POLLIN { result == 0 } else { result == failed(errno::EPIPE) };
     if is_over && hears_reset(socket) { failed(errno::ECONNRESET) } else { result }

@@ -8,7 +8,7 @@ use crate::{
     files::system,
     held::Held,
     life::life,
-    shared_page::{FDS_MAX, Tell},
+    shared_page::{ABORTS, FDS_MAX, Tell},
     waiting,
 };
 
@@ -119,6 +119,8 @@ pub fn closes(me: usize, fd: i32) {
     // The supervisor sees by itself when a connection is closed.
     if socket.holders.get() == 1 && (socket.has_datagrams() || socket.is(State::Listens) || socket.is(State::Fresh)) {
         tell_of(me, fd, Tell::Close, [0; 2], [0; 2], 0);
+    } else if socket.holders.get() == 1 && socket.options.get().aborts() {
+        tell_of(me, fd, Tell::Close, [0, ABORTS], [0; 2], 0);
     }
     if socket.holders.change(|holders| holders.saturating_sub(1)) == 1 {
         socket.number.store(0, Relaxed);

@@ -4,8 +4,9 @@ use core::sync::atomic::Ordering::Relaxed;
 
 use super::{Cause, RUNNING, State, THREADS, TOUCHED, Thread, USED, Wait, Woken, all, births, draw, now_ns, touch};
 use crate::{
+    abi::CLOCK_MONOTONIC,
     life::{life, news, own},
-    processor, raw, signals, sockets, timers,
+    processor, raw, signals, sockets, time, timers,
 };
 
 /// The longest pause of a thread that gives its turn away again and again.
@@ -30,7 +31,12 @@ pub(crate) fn wait_shared(me: usize, word: usize, bits: u32, due_ns: Option<u64>
     wait_in(me, State::Futex { word, bits, is_lock: false, is_shared: true }, due_ns)
 }
 
-fn wait_in(me: usize, state: State, due_ns: Option<u64>) -> Woken {
+fn wait_in(me: usize, state: State, mut due_ns: Option<u64>) -> Woken {
+    let shows = |ns: u64| time::shows(CLOCK_MONOTONIC, ns.min(i64::MAX as u64 / 4));
+    // The host's clock may become slower during the wait. One that is fast makes no wait shorter, or longer.
+    let shown_due_ns = due_ns.map_or(0, |due| {
+        shows(due).min(shows(now_ns()) + due.saturating_sub(now_ns()).min(i64::MAX as u64 / 4) as i64)
+    });
     let thread = &THREADS[me];
     thread.yields.set(0);
     thread.calls.set(0);
@@ -40,6 +46,9 @@ fn wait_in(me: usize, state: State, due_ns: Option<u64>) -> Woken {
         }
         suspend(me, state, due_ns);
         match thread.cause.get() {
+            Cause::Time if shows(now_ns()) < shown_due_ns => {
+                due_ns = Some(time::time_of(CLOCK_MONOTONIC, shown_due_ns));
+            }
             Cause::Time => return Woken::TimedOut,
             // A wake-up must not be lost. A signal is then handled as the call returns.
             Cause::Word => return Woken::There,

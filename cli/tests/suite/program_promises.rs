@@ -1,0 +1,77 @@
+//! What Linux promises of disks, sockets and clocks holds for simulated programs.
+
+#![cfg(target_os = "linux")]
+
+use crate::{
+    program_trial::{Trial, WORKLOAD, said},
+    programs::python,
+};
+
+/// All that is printed of a run of this script under these faults; none if there is no Python.
+fn under_faults(test: &str, script: &str, faults: &str) -> Option<String> {
+    let (trial, python) = (Trial::of(test), python()?);
+    trial.write("script.py", script);
+    trial.write("w.lua", &format!("{WORKLOAD} bus:faults({{ {faults} }})"));
+    Some(trial.simulated(&format!("{python} -S -u script.py")))
+}
+
+#[test]
+fn calls_answer_as_on_linux() {
+    let (trial, Some(python)) = (Trial::of("answers"), python()) else { return };
+    trial.write("answers.py", include_str!("programs/answers.py"));
+    trial.prints_as_on_linux(&format!("{python} -S -u answers.py"));
+}
+
+#[test]
+fn a_power_cut_leaves_what_was_synced_as_it_was_and_takes_the_rest() {
+    let cut = "{ at = 2, lasting = 0.1, harm = { kind = 'power_cut', host = 'p-0', written_permille = 0, torn_permille = 0, \
+               entries_lost_permille = 1000 } }";
+    let Some(text) = under_faults("synced", include_str!("programs/synced.py"), cut) else { return };
+    let expected = [
+        "O_DSYNC b'new'",
+        "O_SYNC b'new'",
+        "RWF_DSYNC b'new'",
+        "unsynced b'old'",
+        "appended b'oldnew'",
+        "msync b'new'",
+        "mapped and fsync b'new'",
+        "mapped and renamed b'new'",
+        "mapped and sync b'new'",
+        "mapped after msync b'new'",
+        "mapped and unsynced b'old'",
+        "names, kinds, links and times are the same: True",
+        "is over",
+    ];
+    assert!(said(&text).ends_with(&expected), "{text}");
+    assert!(text.contains("/data/mapped and unsynced has 3 bytes that are not what was written"), "{text}");
+}
+
+#[test]
+fn whatever_makes_a_file_smaller_frees_room() {
+    const SCRIPT: &str = "
+import os, time
+def fill():
+    try:
+        with open('/big', 'ab', buffering=0) as file: return file.write(bytes(60_000))
+    except OSError as error: return error.strerror
+def link(): os.link('/big', '/also'); os.remove('/also')
+def replace(): open('/empty', 'w').close(); os.rename('/empty', '/big')
+time.sleep(2)
+for step in (list, list, link, lambda: os.remove('/big'), lambda: os.truncate('/big', 9), lambda: open('/big', 'w'), replace):
+    step(); print(fill())";
+    let full = "{ at = 1, lasting = 3, harm = { kind = 'disk_full', room_bytes = 100000 } }";
+    let Some(text) = under_faults("room", SCRIPT, full) else { return };
+    let (fits, refused) = ("60000", "No space left on device");
+    assert_eq!(said(&text), [fits, refused, refused, fits, fits, fits, fits, "is over"], "{text}");
+}
+
+#[test]
+fn no_wait_is_short_by_a_clock_that_is_or_becomes_slow() {
+    const SCRIPT: &str = "
+import select, time
+for wait in (time.sleep, time.sleep, lambda s: select.select([], [], [], s), lambda s: select.epoll().poll(s)):
+    begun = time.monotonic_ns(); wait(1); print(0 <= time.monotonic_ns() - begun - 10**9 < 10**6)";
+    let slow = "{ at = 0.5, lasting = 4.4, harm = { kind = 'clock_drift', host = 'p-0', ppm = -50000 } }";
+    let Some(text) = under_faults("slow", SCRIPT, slow) else { return };
+    assert_eq!(said(&text), ["True", "True", "True", "True", "is over"], "{text}");
+}

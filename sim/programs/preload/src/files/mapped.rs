@@ -1,0 +1,90 @@
+//! Files that are written through shared memory. No call tells of such writes: the journal names the file, and the supervisor
+//! looks for what has changed whenever the file is synced, and before a power cut.
+
+use core::sync::atomic::Ordering::Relaxed;
+
+use super::{
+    journal::{self, MAPPED, Record},
+    machine::is_journaled,
+    open::{self, OWN, SAID},
+    paths::{self, PATH_MAX},
+    system::done,
+    transfer,
+};
+use crate::{
+    abi::{self, nr},
+    held::Held,
+    life::life,
+    raw::{self, Arguments},
+};
+
+/// So many of the latest mappings are known by their addresses.
+const KNOWN_MAX: usize = 1_024;
+
+#[derive(Clone, Copy)]
+struct Mapping {
+    start: usize,
+    end: usize,
+    file: u32,
+}
+
+const NONE: Mapping = Mapping { start: 0, end: 0, file: 0 };
+
+static KNOWN: [Held<Mapping>; KNOWN_MAX] = [const { Held::new(NONE) }; KNOWN_MAX];
+static MADE: Held<usize> = Held::new(0);
+
+fn overlapping(start: usize, length: usize) -> impl Iterator<Item = &'static Held<Mapping>> {
+    let end = start.saturating_add(length);
+    KNOWN.iter().take(MADE.get()).filter(move |known| known.get().start < end && start < known.get().end)
+}
+
+/// `mmap`
+///
+/// # Safety
+/// What the call replaces is the program's.
+pub(super) unsafe fn map(arguments @ [_, length, _, flags, fd, _]: Arguments) -> Result<isize, i32> {
+    // SAFETY: the caller guarantees that.
+    let start = done(unsafe { raw::call(nr::MMAP, arguments) })? as usize;
+    if let Some(open) = open::get(fd as i32).filter(|open| open.is(OWN) && flags as i32 & abi::MAP_SHARED != 0) {
+        let new = Mapping { start, end: start + length, file: open.file.load(Relaxed) };
+        let is_replaced = |old: &&Held<Mapping>| new.start <= old.get().start && old.get().end <= new.end;
+        overlapping(start, length).filter(is_replaced).for_each(|old| old.set(NONE));
+        KNOWN[MADE.change(|made| made + 1) % KNOWN_MAX].set(new);
+        maps(arguments);
+    }
+    Ok(start as isize)
+}
+
+/// Tells the supervisor of a mapping through which an own file can be written. Shared memory, the JVM's counters and
+/// `SQLite`'s index of its log are left out: they mean nothing after a power cut.
+pub fn maps([_, _, protection, flags, fd, _]: Arguments) {
+    let is_written = protection as i32 & abi::PROT_WRITE != 0 && flags as i32 & abi::MAP_SHARED != 0;
+    let Some(open) = open::get(fd as i32).filter(|open| is_written && open.is(OWN)) else { return };
+    if !is_journaled() || open.flags.fetch_or(SAID, Relaxed) & SAID != 0 {
+        return;
+    }
+    let mut path = [0; PATH_MAX];
+    let length = paths::path_of(fd as i32, &mut path).max(0) as usize;
+    let length = paths::without_root(&mut path[..length]);
+    let path = &path[..length];
+    let is_of_jvm = path.split(|byte| *byte == b'/').any(|name| name.starts_with(b"hsperfdata_"));
+    if !path.ends_with(b"-shm") && !path.starts_with(b"/dev/shm/") && !is_of_jvm {
+        journal::note(Record { what: MAPPED, file: open.file.load(Relaxed), ..Record::default() }, &[]);
+        life().has_mapped.set(true);
+    }
+}
+
+/// `msync`: it syncs the whole of each file in its range.
+pub(super) fn sync(me: usize, [start, length, flags, ..]: Arguments) -> Result<isize, i32> {
+    const WAITS: usize = 4;
+    // SAFETY: the kernel only looks up the range.
+    done(unsafe { raw::call(nr::MSYNC, [start, length, flags, 0, 0, 0]) })?;
+    if flags & WAITS == 0 || MADE.get() == 0 {
+        return Ok(0);
+    }
+    // A mapping that was moved, or is long ago, may be that of any file.
+    if overlapping(start, length).next().is_none() {
+        return Ok(transfer::sync_all(me));
+    }
+    overlapping(start, length).try_fold(0, |_, known| transfer::sync_file(me, known.get().file))
+}

@@ -1,0 +1,49 @@
+//! Names of files are any bytes, and the tree keeps texts. A byte that is no UTF-8 is kept as one of the last 256 characters
+//! for private use; so are the bytes of those characters themselves.
+
+const FIRST: u32 = 0x10_ff00;
+
+fn byte_of(character: char) -> Option<u8> {
+    u8::try_from(u32::from(character).checked_sub(FIRST)?).ok()
+}
+
+pub(super) fn text(bytes: &[u8]) -> String {
+    let escaped = |byte: &u8| char::from_u32(FIRST + u32::from(*byte));
+    let mut text = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        for character in chunk.valid().chars() {
+            match byte_of(character) {
+                Some(_) => text.extend(character.encode_utf8(&mut [0; 4]).as_bytes().iter().filter_map(escaped)),
+                None => text.push(character),
+            }
+        }
+        text.extend(chunk.invalid().iter().filter_map(escaped));
+    }
+    text
+}
+
+pub(super) fn bytes(text: &str) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(text.len());
+    for character in text.chars() {
+        match byte_of(character) {
+            Some(byte) => bytes.push(byte),
+            None => bytes.extend(character.encode_utf8(&mut [0; 4]).bytes()),
+        }
+    }
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_name_comes_back() {
+        assert_eq!(text("/zoë".as_bytes()), "/zoë");
+        for [one, other] in (0..=u16::MAX).map(u16::to_be_bytes) {
+            for name in [vec![one, other], vec![0xf4, 0x8f, one, other, b'/']] {
+                assert_eq!(bytes(&text(&name)), name);
+            }
+        }
+    }
+}
