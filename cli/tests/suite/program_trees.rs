@@ -80,6 +80,7 @@ fn a_child_that_crashes_fails_the_run_and_one_that_is_killed_does_not() {
 #[test]
 fn a_server_that_goes_to_the_background_is_a_usage_error() {
     let (trial, Some(python)) = (Trial::of("daemon"), python()) else { return };
+    trial.write("w.lua", &format!("{WORKLOAD} bus:faults({{ {{ at = 0, lasting = 0.001, pause = 'p-0' }} }})"));
     let listens = "import os, socket, time; s = socket.create_server(('', 80)); time.sleep(0.01)";
     let text = trial.simulated(&format!("exec {python} -S -c \"{listens}; os.fork() or time.sleep(99)\""));
     assert!(text.contains("p-0 goes to the background") && !text.contains("VIOLATED"), "{text}");

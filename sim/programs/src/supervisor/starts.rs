@@ -173,12 +173,12 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Whether a server that has just ended has left its work to other processes, before anything else has happened.
+    /// Whether a server that has just ended has left its work to other processes, before any customer got an answer.
     fn is_daemon(&self, n: usize) -> bool {
         let start = &self.starts[n];
         self.hosts[n].output.tells_of_orphans()
             && (start.is_awaited || start.has_listened)
-            && !(start.has_borne_fruit || self.has_had_fault || self.request.hosts[n].may_exit)
+            && !(start.has_borne_fruit || self.request.hosts[n].may_exit)
     }
 
     /// Looks at all programs when they have had their turns: who is up now, and who cannot start.
