@@ -120,7 +120,7 @@ pub(crate) struct SimArguments {
     #[arg(long)]
     pub(super) keep_going: bool,
     /// End as inconclusive instead of warning: if a handler or a route is never called, a request has no route, no two
-    /// requests overlap, or a program is not ready in time
+    /// requests overlap, or a program is not ready in time. A folder that a program has not made does not appear
     #[arg(long)]
     pub(super) strict: bool,
     /// Print all counters: faults by kind, checks by property, coverage marks

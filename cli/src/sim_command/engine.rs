@@ -32,6 +32,9 @@ pub(crate) struct CampaignConfig {
     pub(crate) verify: bool,
     /// How much is found out about a failure.
     pub(crate) telling: Telling,
+    /// A folder that a program uses without making it does not appear.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) strict_folders: bool,
 }
 
 impl CampaignConfig {
@@ -55,6 +58,7 @@ impl CampaignConfig {
             bug,
             verify,
             telling: Telling::Attributed,
+            strict_folders: false,
         })
     }
 
@@ -77,7 +81,12 @@ impl CampaignConfig {
 
     /// The plan of a seed; the scenario is the one that was named.
     pub(crate) fn plan(&self, scenario: &dyn Scenario, seed: Seed) -> anyhow::Result<Plan> {
-        let plan = scenarios::draw(scenario, seed.0, &profile::named(&self.profile)?)?;
+        let mut plan = scenarios::draw(scenario, seed.0, &profile::named(&self.profile)?)?;
+        if self.strict_folders {
+            let mut details = plan.details();
+            details.strict_folders = true;
+            plan.set_details(&details);
+        }
         Ok(match self.bug {
             Some(bug) => plan.with_bug(bug),
             None => plan,

@@ -131,6 +131,7 @@ fn config_of(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<Ca
     let is_too_long = arguments.keep_going || (is_of_programs && !arguments.no_shrink && !arguments.verbose);
     CampaignConfig {
         telling: if is_too_long { Telling::Story } else { Telling::Attributed },
+        strict_folders: is_of_programs && arguments.strict,
         engines: if is_of_programs { Engines::Event } else { arguments.engine.engines() },
         ..CampaignConfig::new(&scenario, &arguments.run.profile(), arguments.bug.as_deref(), arguments.verify)?
     }

@@ -84,7 +84,8 @@ pub(super) fn begin(
         return Ok(None);
     };
     let whole = Whole {
-        config: config.clone(),
+        // Strict partitions and others can be merged.
+        config: CampaignConfig { strict_folders: false, ..config.clone() },
         first,
         seeds,
         keep_going: arguments.keep_going,

@@ -21,6 +21,7 @@ mod past;
 mod planted;
 mod postgres;
 mod program_guards;
+mod program_linux;
 mod program_preparation;
 mod program_promises;
 mod program_trees;

@@ -23,6 +23,13 @@ fn calls_answer_as_on_linux() {
 }
 
 #[test]
+fn a_thread_is_cancelled_where_it_waits_and_interfaces_are_listed() {
+    let trial = Trial::of("cancel");
+    let Some(()) = trial.compile("cc", "cancel", include_str!("programs/cancel.c")) else { return };
+    trial.prints_as_on_linux("./cancel");
+}
+
+#[test]
 fn a_power_cut_leaves_what_was_synced_as_it_was_and_takes_the_rest() {
     let cut = "{ at = 2, lasting = 0.1, harm = { kind = 'power_cut', host = 'p-0', written_permille = 0, torn_permille = 0, \
                entries_lost_permille = 1000 } }";
@@ -47,7 +54,7 @@ fn a_power_cut_leaves_what_was_synced_as_it_was_and_takes_the_rest() {
 }
 
 #[test]
-fn whatever_makes_a_file_smaller_frees_room() {
+fn a_filling_disk_takes_what_fits_and_whatever_makes_a_file_smaller_frees_room() {
     const SCRIPT: &str = "
 import os, time
 def fill():
@@ -62,7 +69,7 @@ for step in (list, list, link, lambda: os.remove('/big'), lambda: os.truncate('/
     let full = "{ at = 1, lasting = 3, harm = { kind = 'disk_full', room_bytes = 100000 } }";
     let Some(text) = under_faults("room", SCRIPT, full) else { return };
     let (fits, refused) = ("60000", "No space left on device");
-    assert_eq!(said(&text), [fits, refused, refused, fits, fits, fits, fits, "is over"], "{text}");
+    assert_eq!(said(&text), [fits, "40000", refused, fits, fits, fits, fits, "is over"], "{text}");
 }
 
 #[test]

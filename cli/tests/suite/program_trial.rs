@@ -18,11 +18,13 @@ pub(crate) struct Trial {
     pub(crate) scratch: Scratch,
     /// What starts the simulator.
     pub(crate) wrapper: Vec<&'static str>,
+    /// Further flags, such as other programs.
+    pub(crate) flags: Vec<String>,
 }
 
 impl Trial {
     pub(crate) fn of(test: &str) -> Self {
-        let trial = Self { scratch: scratch(&format!("tree-{test}")), wrapper: Vec::new() };
+        let trial = Self { scratch: scratch(&format!("tree-{test}")), wrapper: Vec::new(), flags: Vec::new() };
         trial.write("w.lua", WORKLOAD);
         trial
     }
@@ -53,7 +55,12 @@ impl Trial {
         let line = [&self.wrapper[..], &[env!("CARGO_BIN_EXE_dacapo"), "replay", "1", "--trace", "--profile", "calm"]]
             .concat();
         let flags = ["--program", "p=/bin/sh entry", "--directory", "p:.", "--workload", "w.lua"];
-        let output = Command::new(line[0]).args(&line[1..]).args(flags).current_dir(self.scratch.path()).output();
+        let output = Command::new(line[0])
+            .args(&line[1..])
+            .args(flags)
+            .args(&self.flags)
+            .current_dir(self.scratch.path())
+            .output();
         output.map(|output| stdout(&output) + &stderr(&output)).expect("starts")
     }
 

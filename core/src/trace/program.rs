@@ -44,6 +44,19 @@ pub enum InProgram {
         /// What became of it, as the rest of a sentence: `is gone`.
         change: String,
     },
+    /// The simulated system has done something that Linux may do and need not, such as a switch of threads. Only a shrunk
+    /// plan has these records.
+    Variation {
+        /// Its number in the plan. It is the same wherever a program comes to the same place again.
+        id: u32,
+        /// What happened, as a sentence.
+        text: String,
+    },
+    /// A folder has appeared, since a program has used it without making it.
+    Appeared {
+        /// Its path on the simulated machine.
+        folder: String,
+    },
 }
 
 impl fmt::Display for InProgram {
@@ -64,6 +77,8 @@ impl fmt::Display for InProgram {
             Self::Exited { code, said } if said.is_empty() => write!(f, "ends with code {code}"),
             Self::Exited { code, said } => write!(f, "ends with code {code}: {said}"),
             Self::Lost { file, change } => write!(f, "after the power cut, {file} {change}"),
+            Self::Variation { text, .. } => f.write_str(text),
+            Self::Appeared { folder } => write!(f, "uses the folder {folder}, which nobody has made"),
         }
     }
 }

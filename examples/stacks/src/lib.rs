@@ -14,9 +14,9 @@ pub mod nats;
 pub mod nginx;
 pub mod postgres;
 pub mod redis;
+pub mod setup;
 pub mod workload;
 
 mod connection;
-mod setup;
 
 pub use setup::SetupError;

@@ -26,7 +26,7 @@ pub enum SetupError {
 }
 
 /// Where a program is.
-pub(crate) fn installed(name: &str) -> Result<PathBuf, SetupError> {
+pub fn installed(name: &str) -> Result<PathBuf, SetupError> {
     let found = PATH.split(':').map(|folder| Path::new(folder).join(name)).find(|path| path.is_file());
     found.ok_or_else(|| SetupError::NotInstalled(name.to_owned()))
 }
@@ -56,14 +56,14 @@ pub(crate) fn source(file: &str) -> PathBuf {
 }
 
 /// A folder for what is built, beside this executable and so in cargo's target directory.
-pub(crate) fn build_folder(stack: &str) -> Result<PathBuf, SetupError> {
+pub fn build_folder(stack: &str) -> Result<PathBuf, SetupError> {
     let folder = std::env::current_exe()?.with_file_name("stacks-built").join(stack);
     fs::create_dir_all(&folder)?;
     Ok(folder)
 }
 
 /// Runs a command on the real machine.
-pub(crate) fn build(command: &mut Command) -> Result<(), SetupError> {
+pub fn build(command: &mut Command) -> Result<(), SetupError> {
     let output = command.output()?;
     if output.status.success() {
         return Ok(());

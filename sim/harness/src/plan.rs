@@ -5,6 +5,7 @@
 //! ([`stateless`](crate::draw::stateless)), so that removing an item changes no timing of others.
 
 mod details;
+mod linux;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,7 +16,7 @@ use dacapo_core::{Limits, NodeName, planted::Bug};
 use dacapo_properties::{Operation, Scenario};
 use serde::{Deserialize, Serialize};
 
-pub use self::details::PlanDetails;
+pub use self::{details::PlanDetails, linux::Linux};
 use crate::{
     cast::Cast,
     draw::Stream,

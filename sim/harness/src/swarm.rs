@@ -388,6 +388,12 @@ impl Drawing<'_> {
                 let trigger = Trigger::On { host: cast::bus(), point: point.to_owned(), identity: None, nth };
                 (trigger, self.ms(1, 500), power_cut(500))
             }
+            Family::SectorNoise => {
+                let host = self.instance();
+                let what =
+                    Harm::PowerCut { host, written_permille: 250, torn_permille: 500, entries_lost_permille: 500 };
+                (trigger, self.ms(1, 1_500), what)
+            }
             Family::Lookup => {
                 let (host, extra_us, fails) = (self.instance(), self.ms(50, 3_000), self.stream.chance(500));
                 (trigger, self.ms(200, 3_000), Harm::Lookup { host, extra_us, fails })

@@ -90,9 +90,9 @@ impl Tested {
         self.traffic.never_overlapped()
     }
 
-    /// The hosts that were not ready when the time of a plan began, in sentences.
-    pub(crate) fn not_ready(&self) -> impl Iterator<Item = String> {
-        self.traffic.not_ready()
+    /// The hosts that were not ready when the time of a plan began, and the folders that nobody had made, in sentences.
+    pub(crate) fn unprepared(&self) -> impl Iterator<Item = String> {
+        self.traffic.not_ready().chain(self.traffic.appeared())
     }
 
     /// Prints the answers by route and status, and how many requests overlapped.

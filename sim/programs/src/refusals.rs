@@ -7,7 +7,8 @@ use dacapo_core::{
 
 /// How the refusals begin that programs have no usual way around, each with what to do. Libraries fall back from the
 /// others by themselves, such as from `io_uring` to `epoll`.
-const WITHOUT_FALLBACK: [(&str, &str); 11] = [
+const WITHOUT_FALLBACK: [(&str, &str); 12] = [
+    ("the folder ", "make it in the program, or give it (--directory, --file, `.directory(…)`)"),
     ("more than 1,024 processes", "let the program start fewer, and wait for those that have ended"),
     ("a program without glibc's loader", "link it dynamically with glibc, or allow seccomp"),
     ("clone with the flags", "namespaces, and processes that share memory without being threads, are not simulated"),

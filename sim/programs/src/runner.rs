@@ -59,8 +59,11 @@ impl<S: Scenario> Runner for ProgramRunner<S> {
 /// Draws the plan of a seed for programs; none if they can meet no fault of this profile. The profile `swarm` is
 /// without disks that are full or fail, which most programs do not survive, and need not.
 pub fn draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Option<Plan> {
-    let mut profile = profile.clone();
-    if profile.name == Profile::swarm().name {
+    // Unlike a bus, a program always has a disk.
+    let mut profile = Profile { disk_permille: 1_000, ..profile.clone() };
+    // Behind its name stands what was changed of it, such as `:lasting=5000ms`.
+    let mut name = profile.name.split(':');
+    if name.next() == Some("swarm") && !name.any(|change| change.starts_with("faults=")) {
         profile.families.retain(|family, _| !ASKED_FOR.contains(family));
         profile.families.insert(Family::Lookup, Strength { count_min: 1, count_max: 2 });
     }
@@ -69,6 +72,6 @@ pub fn draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Option<Pla
         return None;
     }
     let mut plan = Plan::draw(scenario, seed, &profile);
-    swarm::redraw(&mut plan, &Cast::of(scenario, profile.customers));
+    swarm::redraw(&mut plan, &Cast::of(scenario, profile.customers), &profile);
     Some(plan)
 }

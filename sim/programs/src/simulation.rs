@@ -115,8 +115,10 @@ impl Simulation {
     }
 
     /// Makes a check inconclusive where it would pass with a warning: no two requests ever overlapped, a program was
-    /// not ready in time, or two runs of a seed differed in their system calls alone.
+    /// not ready in time, or two runs of a seed differed in their system calls alone. A folder that a program uses without
+    /// making it then does not appear.
     pub fn strict(mut self) -> Self {
+        self.details.strict_folders = true;
         self.definition.demands.strict();
         self
     }
@@ -147,6 +149,8 @@ impl Simulation {
     /// that is full or fails.
     pub fn faults(mut self, faults: Faults) -> Self {
         self.definition.set_faults(faults);
+        // Unlike a bus, a program always has a disk.
+        self.definition.profile.disk_permille = 1_000;
         self.definition.demands.faults.retain(|family| crate::can_meet(*family));
         self
     }
@@ -247,7 +251,7 @@ impl Simulation {
         let check = Check {
             change: &|plan: &mut Plan| {
                 plan.set_details(&self.details);
-                swarm::redraw(plan, &cast);
+                swarm::redraw(plan, &cast, &self.definition.profile);
                 planned::add(plan, &self.definition.planned);
             },
             jobs: std::thread::available_parallelism().map_or(1, usize::from),

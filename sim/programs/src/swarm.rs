@@ -2,13 +2,23 @@
 
 use dacapo_core::{NodeName, ServiceName};
 use dacapo_harness::{
-    Family, Fault, Harm, Plan, Settings, Trigger,
+    Family, Fault, Harm, Plan, Profile, Settings, Trigger,
     cast::{self, Cast},
     draw::Stream,
+    plan::Linux,
     simulation::planned,
 };
-
 const MS: u64 = 1_000;
+
+/// The names in plans of the calls for which a fault can wait: any, one that writes to a file, one that syncs, and one that
+/// changes names.
+pub(crate) const POINTS: [&str; 4] = ["call", "write", "sync", "rename"];
+
+/// What is added to the id of a fault for the one like it that is aimed at a call.
+const AIMED_ID: u32 = 50;
+
+/// In a run that lasts longer, outages do too.
+const SHORT_RUN_US: u64 = 12_000 * MS;
 
 /// The kinds of faults that programs can meet.
 pub(crate) const FAMILIES: &[Family] = &[
@@ -36,22 +46,28 @@ pub(crate) const FAMILIES: &[Family] = &[
     Family::FsyncFails,
     Family::ReadError,
     Family::Lookup,
+    Family::SectorNoise,
 ];
 
-/// Replaces the faults of a plan that was drawn for a bus. Its power cuts leave whole sectors.
-pub(crate) fn redraw(plan: &mut Plan, cast: &Cast) {
+/// Replaces the faults of a plan that was drawn for a bus, and draws how the system under its programs varies.
+pub(crate) fn redraw(plan: &mut Plan, cast: &Cast, profile: &Profile) {
     let mut details = plan.details();
     details.whole_sectors = true;
+    details.linux = Some(Linux::draw(plan.seed, !profile.families.is_empty()));
     plan.set_details(&details);
     plan.mask.retain(|family, _| FAMILIES.contains(family));
     plan.faults.retain(planned::is_planned);
     for (family, count) in &plan.mask {
         let stream = Stream::new(plan.seed, &format!("faults of programs {family}"));
         let mut drawing = Drawing { stream, cast, settings: &plan.settings };
+        let stream = Stream::new(plan.seed, &format!("harsher faults of programs {family}"));
+        let mut harsher = Drawing { stream, cast, settings: &plan.settings };
         for n in 0..*count {
             let (at_us, duration_us, what) = drawing.fault(*family);
-            let trigger = Trigger::At { us: at_us };
-            plan.faults.push(Fault { id: *family as u32 * 100 + n + 1, family: *family, trigger, duration_us, what });
+            let (id, trigger) = (*family as u32 * 100 + n + 1, Trigger::At { us: at_us });
+            let fault = Fault { id, family: *family, trigger, duration_us, what };
+            plan.faults.extend(harsher.aimed(&fault).filter(|_| *count < AIMED_ID));
+            plan.faults.push(harsher.grown(fault));
         }
     }
 }
@@ -105,6 +121,40 @@ impl Drawing<'_> {
             b.extend(a.pop());
         }
         (a, b)
+    }
+
+    /// Often one more kill or power cut like this one, which waits for a call. It is one more since that call may never come.
+    fn aimed(&mut self, fault: &Fault) -> Option<Fault> {
+        let (Harm::Crash { host, .. } | Harm::PowerCut { host, .. }) = &fault.what else { return None };
+        let [call, write, sync, rename] = POINTS;
+        let point = *self.stream.pick(&[write, write, sync, rename, call]);
+        // Nobody knows how many calls a run will have, so each order of magnitude is as likely.
+        let per_second = if point == call { 1_000 } else { 20 };
+        let bits = (self.settings.duration_us / (1_000 * MS) * per_second).max(16).ilog2();
+        let most = 1 << self.stream.between(2, bits.into());
+        let (point, nth) = (point.to_owned(), self.stream.between(1, most));
+        let trigger = Trigger::On { host: host.clone(), point, identity: None, nth };
+        self.stream.chance(700).then(|| Fault { id: fault.id + AIMED_ID, trigger, ..fault.clone() })
+    }
+
+    /// Some outages of a long run last for up to a quarter of it, so that default time-outs and fail-overs are reached.
+    fn grown(&mut self, mut fault: Fault) -> Fault {
+        let is_outage = matches!(
+            fault.what,
+            Harm::Partition { .. }
+                | Harm::PartitionOneWay { .. }
+                | Harm::Isolate { .. }
+                | Harm::Hold { .. }
+                | Harm::Refuse { .. }
+                | Harm::Crash { .. }
+                | Harm::CrashSeveral { .. }
+                | Harm::PowerCut { .. }
+                | Harm::Pause { .. }
+        );
+        if is_outage && self.settings.duration_us > SHORT_RUN_US && self.stream.chance(500) {
+            fault.duration_us = self.ms(fault.duration_us / MS, self.settings.duration_us / 4 / MS);
+        }
+        fault
     }
 
     fn fault(&mut self, family: Family) -> (u64, u64, Harm) {
@@ -174,7 +224,7 @@ impl Drawing<'_> {
                 let ((a, b), share_permille) = (self.pair(), self.stream.between(20, 300) as u32);
                 (at, self.ms(200, 3_000), Harm::PacketLoss { a, b, share_permille })
             }
-            Family::PowerCut => {
+            Family::PowerCut | Family::SectorNoise => {
                 let host = self.instance();
                 let what =
                     Harm::PowerCut { host, written_permille: 375, torn_permille: 250, entries_lost_permille: 500 };
@@ -201,5 +251,43 @@ impl Drawing<'_> {
             // Whatever else there is was taken out of the mask.
             _ => (at, self.ms(200, 2_000), Harm::Isolate { host: self.instance() }),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The longest of many partitions in a run that lasts so long, in seconds.
+    fn longest_outage(seconds: u64) -> u64 {
+        let cast = Cast { services: vec![(ServiceName::of("shop"), 2)], customers: 1 };
+        let settings = Settings { duration_us: seconds * 1_000 * MS, ..Settings::plain() };
+        let mut drawing = Drawing { stream: Stream::new(1, "test"), cast: &cast, settings: &settings };
+        let outages = (0..50).map(|id| {
+            let (us, duration_us, what) = drawing.fault(Family::Partition);
+            drawing
+                .grown(Fault { id, family: Family::Partition, trigger: Trigger::At { us }, duration_us, what })
+                .duration_us
+        });
+        outages.max().unwrap_or_default() / (1_000 * MS)
+    }
+
+    #[test]
+    fn a_swarm_of_another_size_has_no_disk_that_fails_and_only_a_run_without_faults_has_no_pieces() {
+        let plans = |name: &str, profile: Profile| {
+            let profile = Profile { name: name.to_owned(), ..profile };
+            (0..20).filter_map(|seed| crate::draw(&dacapo_bank::Bank, seed, &profile)).collect::<Vec<_>>()
+        };
+        let fails = |plan: &Plan| plan.mask.contains_key(&Family::ReadError);
+        assert!(!plans("swarm:lasting=5000ms", Profile::swarm()).iter().any(fails));
+        assert!(plans("swarm:faults=read-error", Profile::swarm()).iter().any(fails));
+        let has_pieces = |plan: &Plan| plan.details().linux.is_some_and(|linux| linux.pieces_permille > 0);
+        assert!(!plans("calm", Profile::calm()).iter().any(has_pieces));
+        assert!(plans("calm:faults=reset", Profile::swarm()).iter().any(has_pieces));
+    }
+
+    #[test]
+    fn outages_grow_with_the_run() {
+        assert!(matches!([5, 60, 300].map(longest_outage), [1..=2, 10..=15, 50..=75]));
     }
 }

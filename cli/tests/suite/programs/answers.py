@@ -98,6 +98,63 @@ a.settimeout(1)
 with socket.socket(type=socket.SOCK_DGRAM) as b:
     b.sendto(b"last words", a.getsockname())
 tell("datagram", lambda: a.recv(99))
+for option in 8, 12, 13:
+    a.setsockopt(socket.IPPROTO_IP, option, 1)
+for room in 999, 50, 0:
+    a.sendmsg([b"x"], [(socket.IPPROTO_IP, socket.IP_TTL, struct.pack("i", 7))], 0, a.getsockname())
+    print("beside", a.recvmsg(9, room)[1:3])
+print("both families", sorted(it[4][0] for it in socket.getaddrinfo(None, 1, 0, socket.SOCK_STREAM, 0, socket.AI_PASSIVE)))
+
+with tempfile.TemporaryFile(buffering=0) as file:
+    file.write(b"0123456789")
+    a, b = os.pipe()
+    steps = [lambda: os.splice(file.fileno(), b, 4, 2), lambda: os.splice(a, file.fileno(), 9, None, 7)]
+    tell("splice", *steps, lambda: os.pread(file.fileno(), 99, 0))
+    os.utime(file.fileno(), (1.5, 2.5))
+    print("times", os.stat(file.fileno()).st_atime, os.stat(file.fileno()).st_mtime)
+tell("nobody", lambda: os.sched_getscheduler(-1), lambda: os.sched_setaffinity(0, []), lambda: os.ttyname(999))
+
+a = bound()
+a.listen(2)
+callers = [socket.socket() for _ in range(8)]
+for b in callers:
+    b.setblocking(False)
+    b.connect_ex(a.getsockname())
+    time.sleep(0.002)
+tell("backlog", list, lambda: len(select.select([], callers, [], 0)[1]))
+
+a = bound()
+a.setsockopt(SOL_SOCKET, socket.SO_RCVBUF, 4096)
+a, b = connected(a)
+a.setsockopt(SOL_SOCKET, socket.SO_SNDBUF, 4096)
+a.settimeout(0.3)
+tell("buffers", lambda: a.getsockopt(SOL_SOCKET, socket.SO_SNDBUF), lambda: b.getsockopt(SOL_SOCKET, socket.SO_RCVBUF))
+try:
+    a.sendall(bytes(200_000))
+except TimeoutError:
+    print("small buffers are full")
+tell("no such time", lambda: a.setsockopt(IPPROTO_TCP, socket.TCP_KEEPIDLE, 0))
+
+for first, reuses in (0, 1), (1, 0), (1, 1):
+    listener = bound(reuses)
+    ends, place = connected(listener), listener.getsockname()
+    tell("time wait", listener.close, ends[first].close, ends[1 - first].close, lambda: bound(0, place).close())
+tell("reused", lambda: bound(1, place).close())
+
+with tempfile.TemporaryDirectory() as folder:
+    os.chdir(folder)
+    a, b, c = (socket.socket(socket.AF_UNIX) for _ in range(3))
+    a.bind("./server")
+    b.bind("client")
+    a.listen()
+    tell("names", a.getsockname, lambda: b.connect("server"), b.getpeername, lambda: a.accept()[1], c.getsockname)
+    a, b = (socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) for _ in range(2))
+    a.bind("named")
+    b.bind("")
+    b.sendto(b"?", "named")
+    sender = a.recvfrom(9)[1]
+    tell("senders", lambda: (len(sender), sender == b.getsockname()), lambda: a.sendto(b"!", sender), lambda: b.recvfrom(9))
+    os.chdir("/")
 
 left = (ctypes.c_long * 2)(0, 50_000)
 print("time left", ctypes.CDLL(None).select(0, None, None, None, left), list(left))

@@ -88,7 +88,7 @@ tell("ioctl", lambda: fcntl.ioctl(unix(), 0x8914, struct.pack("16s24s", b"lo", b
 tell("fcntl", lambda: fcntl.fcntl(real, fcntl.F_SETLEASE, fcntl.F_RDLCK))
 tell("prctl", lambda: checked(LIBC.prctl(26, 1, 0, 0, 0)))
 tell("interfaces", lambda: (address_of(b"lo"), address_of(b"eth0")))
-tell("proc", lambda: os.listdir("/proc"))
+tell("proc", lambda: sorted(os.listdir("/proc")))
 tell("hidden", lambda: [os.path.exists(path) for path in ("/proc/2", "/proc/net/dev", "/sys/class", "/dev/tty")])
 tell("withheld", lambda: text("/proc/net/dev"))
 tell("figures", lambda: (len(text("/proc/1/stat").split()), text("/proc/uptime"), text("/proc/stat")))

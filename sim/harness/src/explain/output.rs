@@ -1,5 +1,5 @@
-//! What programs add to the timeline of a violation: their exits, their last output, and the lines and messages that name
-//! what the violation names.
+//! What programs add to the timeline of a violation: their exits, their last output, the lines and messages that name what
+//! the violation names, and the variations that it needs.
 
 use std::collections::BTreeSet;
 
@@ -10,11 +10,14 @@ use dacapo_core::{
 use dacapo_picture::words::clipped;
 
 use super::{Past, steps, timeline::Line};
+use crate::simulation::INSPECTIONS_FROM;
 
 /// Lines of a program's last output.
 const LAST_LINES_MAX: usize = 8;
 /// Lines and messages that are listed because of what they name.
 const NAMING_MAX: usize = 6;
+/// Variations that are listed.
+const VARIATIONS_MAX: usize = 4;
 /// Of a line.
 const LINE_CHARS_MAX: usize = 160;
 
@@ -35,7 +38,23 @@ pub(super) fn lines(past: &Past<'_>, exits_max: usize) -> Vec<Line> {
         ("no_panic" | "everything_ends", _) => lines.extend(last_words(past)),
         _ => lines.extend(naming(past)),
     }
+    lines.extend(variations(past));
     lines
+}
+
+/// The last variations, each once. Records that say who ran meanwhile come first, and those of the last look at the
+/// programs last: that only comes by the same places.
+fn variations(past: &Past<'_>) -> Vec<Line> {
+    let all = past.records.iter().rev().filter_map(|record| match &record.what {
+        What::Program(InProgram::Variation { id, text }) => Some((*id, text, record)),
+        _ => None,
+    });
+    let (mut all, mut seen): (Vec<_>, _) = (all.collect(), BTreeSet::new());
+    let looks = |record: &&Record| matches!(record.what, What::OperationSent { operation: INSPECTIONS_FROM.., .. });
+    let last_look = past.records.iter().find(looks).map_or(u64::MAX, |record| record.step);
+    all.sort_by_key(|(_, text, record)| (record.step > last_look, !text.contains(" ran between ")));
+    let first = all.into_iter().filter(|(id, ..)| seen.insert(*id)).take(VARIATIONS_MAX);
+    first.map(|(_, text, record)| Line::of(record, &format!("on {}, as Linux may: {text}", record.node))).collect()
 }
 
 /// The last output of the host that the violation names, or else of the one that wrote last.

@@ -179,6 +179,8 @@ families! {
     AsynchronousReplica = "asynchronous-replica",
     /// A replica is promoted that lacks durable commits. The buses must notice.
     LossyFailover = "lossy-failover",
+    /// A power cut leaves noise in sectors that were being written, as some cheap disks do.
+    SectorNoise = "sector-noise",
 }
 
 impl Family {
@@ -218,7 +220,7 @@ impl Family {
 
     /// Whether only simulated programs can meet it.
     pub const fn is_of_programs(self) -> bool {
-        matches!(self, Self::Lookup)
+        matches!(self, Self::Lookup | Self::SectorNoise)
     }
 
     /// Whether it takes away what no store can do without: then it must be noticed, and nothing else is promised.

@@ -9,7 +9,7 @@ use dacapo_core::{
 use dacapo_properties::{Operation, Scenario};
 use serde::{Deserialize, Serialize};
 
-use super::{Plan, PlanError, Settings};
+use super::{Linux, Plan, PlanError, Settings};
 use crate::{
     fault::{Family, Fault},
     simulation::planned,
@@ -35,6 +35,13 @@ pub struct PlanDetails {
     /// After a power cut of a program's machine, each sector of a torn write is old or new. Otherwise it may be noise.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub whole_sectors: bool,
+    /// With it, what Linux always does holds for programs: buffers fill up, a peer without power is silent, closed ports
+    /// wait, folders are unsorted, and a reboot begins the monotonic clock anew. It says what varies besides.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub linux: Option<Linux>,
+    /// A folder that a program uses without making it does not appear by itself.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub strict_folders: bool,
 }
 
 impl Details for PlanDetails {}
@@ -66,7 +73,8 @@ impl Plan {
     }
 
     pub(super) fn check_details(&self, scenario: &dyn Scenario) -> Result<(), PlanError> {
-        let PlanDetails { ready_within_us, patience_us, .. } = self.details();
+        let PlanDetails { ready_within_us, patience_us, linux, .. } = self.details();
+        linux.as_ref().map(Linux::check).transpose()?;
         for (setting, value, least, range) in [
             ("ready_within_us", ready_within_us, 0, "at most a day"),
             ("patience_us", patience_us, 1_000, "a millisecond to a day"),

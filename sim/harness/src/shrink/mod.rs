@@ -16,6 +16,7 @@
 //! | `lower` | earlier, shorter, weaker, less |
 //! | `strike` | one fault that strikes one request at the right moment |
 //! | `settings` | plain settings, fewer customers |
+//! | `variations` | fewer switches of threads, slow calls and pieces of streams |
 //! | `watch` | the default budget, and progress |
 
 mod ddmin;
@@ -25,6 +26,7 @@ mod lower;
 mod settings;
 mod strike;
 mod trials;
+mod variations;
 mod watch;
 
 use std::{fmt, sync::Arc, time::Duration};
@@ -202,11 +204,13 @@ impl Shrinking<'_> {
         }
         self.cut_what_came_too_late(first)?;
         self.cut_groups()?;
+        self.take_kinds_of_variations_out()?;
         self.let_one_fault_strike()?;
         loop {
             let before = self.plan.clone();
             self.try_these(settings::plain(&self.plan).into_iter().chain(settings::without_spread(&self.plan)))?;
             self.take_items_out()?;
+            self.take_variations_out()?;
             self.lower()?;
             if self.plan == before
                 && self.is_minimal()?
@@ -228,11 +232,15 @@ impl Shrinking<'_> {
     fn try_these(&mut self, candidates: impl IntoIterator<Item = Plan>) -> Result<bool, OutOfTime> {
         // What is the same is not smaller.
         let whole = self.plan.clone();
-        let found = self.trials.first(&mut candidates.into_iter().filter(|candidate| *candidate != whole))?;
-        let Some((_, plan, step)) = found else { return Ok(false) };
+        Ok(self.take_first(candidates.into_iter().filter(|candidate| *candidate != whole))?.is_some())
+    }
+
+    /// The same, and says which that was.
+    fn take_first(&mut self, mut candidates: impl Iterator<Item = Plan>) -> Result<Option<usize>, OutOfTime> {
+        let Some((index, plan, step)) = self.trials.first(&mut candidates)? else { return Ok(None) };
         self.plan = plan;
         self.bound(step);
-        Ok(true)
+        Ok(Some(index))
     }
 
     /// Whatever begins after the failure has no part in it.
@@ -292,17 +300,33 @@ impl Shrinking<'_> {
         }
     }
 
+    fn take_kinds_of_variations_out(&mut self) -> Result<(), OutOfTime> {
+        while self.try_these(variations::without_kinds(&self.plan))? {}
+        Ok(())
+    }
+
+    /// Leaves only the variations that the failure needs, so that the report can name them.
+    fn take_variations_out(&mut self) -> Result<(), OutOfTime> {
+        self.take_kinds_of_variations_out()?;
+        let Some(recorded) = variations::recorded(&self.plan) else { return Ok(()) };
+        let (whole, records) = (self.plan.clone(), self.trials.records(&recorded));
+        let mut ids = variations::ids(&records);
+        // Their records count as steps.
+        self.bound(records.len() as u64);
+        let is_narrowed = whole.details().linux.is_some_and(|linux| linux.only.len() == ids.len());
+        if !is_narrowed && !self.try_these([variations::with_only(&whole, &ids)])? {
+            return Ok(());
+        }
+        ddmin::ddmin(&mut ids, &mut |candidates| {
+            self.take_first(candidates.map(|ids| variations::with_only(&whole, &ids)))
+        })
+    }
+
     /// Shrinks `items`, while `others` stay.
     fn ddmin(&mut self, mut items: Vec<Item>, others: &[Item]) -> Result<(), OutOfTime> {
         let whole = self.plan.clone();
         ddmin::ddmin(&mut items, &mut |candidates| {
-            let mut plans = candidates.map(|candidate| items::with_only(&whole, &[&candidate[..], others].concat()));
-            let found = self.trials.first(&mut plans)?;
-            Ok(found.map(|(index, plan, step)| {
-                self.plan = plan;
-                self.bound(step);
-                index
-            }))
+            self.take_first(candidates.map(|candidate| items::with_only(&whole, &[&candidate[..], others].concat())))
         })
     }
 

@@ -47,6 +47,9 @@ pub(super) struct Traffic {
     exits: Counts,
     /// Hosts that were not ready, with the time that was waited for them.
     not_ready: BTreeMap<String, u64>,
+    /// Folders that have appeared by themselves, each with a host that has used it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    appeared: BTreeMap<String, String>,
 }
 
 impl Traffic {
@@ -63,6 +66,23 @@ impl Traffic {
         add(&mut self.refused_calls, &other.refused_calls);
         add(&mut self.exits, &other.exits);
         self.not_ready.extend(other.not_ready.clone());
+        other.appeared.iter().for_each(|(folder, host)| self.has_appeared(folder, host));
+    }
+
+    fn has_appeared(&mut self, folder: &str, host: &str) {
+        if self.appeared.len() < ROWS_MAX && !self.appeared.contains_key(folder) {
+            self.appeared.insert(folder.to_owned(), host.to_owned());
+        }
+    }
+
+    pub(super) fn appeared(&self) -> impl Iterator<Item = String> {
+        self.appeared.iter().map(|(folder, host)| {
+            readable(&format!(
+                "{host} uses the folder {folder} without making it, and on Linux it would not appear by itself; make it in \
+                 the program, or give it (--directory, --file, `.directory(…)`)"
+            ))
+            .into()
+        })
     }
 
     pub(super) fn never_overlapped(&self) -> Option<String> {
@@ -206,6 +226,7 @@ impl Counter {
                     None => once(&mut self.traffic.exits, &words),
                 }
             }
+            What::Program(InProgram::Appeared { folder }) => self.traffic.has_appeared(folder, record.node.as_str()),
             What::Program(InProgram::Begun { after_us, not_ready }) => {
                 self.traffic.not_ready.extend(not_ready.iter().map(|host| (host.clone(), *after_us)));
             }

@@ -8,11 +8,11 @@ use crate::{
     family::{ends, exec, fork, groups, users},
     files, ipc,
     life::{life, own},
-    process, processor,
+    linux, netlink, process, processor,
     raw::{self, Arguments, failed},
     scheduling, signals, sockets,
     threads::{self, births},
-    time, timers, waiting,
+    time, timers, variations, waiting,
 };
 
 /// Answers a call that has come through [`exports`](crate::exports), on the program's stack. What needs the thread's
@@ -21,22 +21,48 @@ use crate::{
 /// # Safety
 /// As for [`answer`].
 pub(crate) unsafe fn of_export(number: usize, arguments: Arguments) -> isize {
-    // SAFETY: the trap answers the call as `answer` does, and the caller guarantees what that needs.
-    let trapped =
-        |number| unsafe { processor::call_through(processor::trapped_call as *const () as usize, number, arguments) };
     if matches!(number, nr::CLONE | nr::FORK | nr::VFORK) {
-        return trapped(number);
+        // SAFETY: the caller guarantees the same.
+        return unsafe { trapped(number, arguments) };
     }
     loop {
         // SAFETY: the caller guarantees the same.
         let result = unsafe { answer(number, arguments) };
-        if signals::due(threads::running()) != 0 || threads::running().usual_mask.get().is_some() {
-            trapped(nr::RESTART_SYSCALL);
-        }
+        run_handlers();
         if result != signals::RESTART {
             return result;
         }
     }
+}
+
+/// A function of the C library has taken a lock or given one back, on the program's stack. Where threads are switched, that
+/// counts as a call.
+pub(crate) fn has_locked(number: usize) {
+    if let Some(me) = threads::me().filter(|_| linux::rules().switch_every > 0) {
+        count(me, number);
+        threads::turns::has_called(me);
+        variations::after(me, number, [0; 6], 0);
+        run_handlers();
+    }
+}
+
+/// # Safety
+/// As for [`answer`].
+unsafe fn trapped(number: usize, arguments: Arguments) -> isize {
+    // SAFETY: the trap answers the call as `answer` does, and the caller guarantees what that needs.
+    unsafe { processor::call_through(processor::trapped_call as *const () as usize, number, arguments) }
+}
+
+fn run_handlers() {
+    if signals::due(threads::running()) != 0 || threads::running().usual_mask.get().is_some() {
+        // SAFETY: this call takes no arguments.
+        unsafe { trapped(nr::RESTART_SYSCALL, [0; 6]) };
+    }
+}
+
+fn count(me: usize, number: usize) {
+    life().calls.store(life().calls.load(Relaxed) + 1, Relaxed);
+    variations::before(me, number);
 }
 
 /// Answers a system call of a program: as the table in [`nr`] says.
@@ -49,7 +75,7 @@ pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
     // SAFETY: the kernel, `simulate` and `note` get the call unchanged, with the pointers that the caller guarantees.
     unsafe {
         let Some(me) = threads::me() else { return raw::call(number, arguments) };
-        life().calls.store(life().calls.load(Relaxed) + 1, Relaxed);
+        count(me, number);
         let result = match nr::call(number) {
             Some((_, Treatment::Simulated)) => simulate(me, number, arguments),
             Some((_, Treatment::Harmless)) if number == nr::MMAP => return files::answer(me, number, arguments),
@@ -61,6 +87,7 @@ pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
         };
         audit::note(me, number, arguments, result);
         threads::turns::has_called(me);
+        variations::after(me, number, arguments, result);
         result
     }
 }
@@ -77,6 +104,7 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
     // that their pointers are valid and aligned for that.
     unsafe {
         match number {
+            _ if netlink::answers(number, a as i32) => netlink::answer(me, number, arguments),
             nr::READ if signals::files::signals_of(a as i32).is_some() => signals::files::read(me, arguments),
             nr::READ | nr::WRITE | nr::READV | nr::WRITEV => match files::transfer::transfer(me, number, arguments) {
                 Some(result) => result,
@@ -150,7 +178,13 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
             nr::PRCTL => commands::of_process(arguments),
             nr::SETPRIORITY => scheduling::set_priority(arguments),
             nr::GETPRIORITY => scheduling::priority(arguments),
-            nr::SCHED_GETPARAM => scheduling::parameters(arguments),
+            nr::SCHED_GETPARAM
+            | nr::SCHED_SETPARAM
+            | nr::SCHED_GETSCHEDULER
+            | nr::SCHED_SETSCHEDULER
+            | nr::SCHED_GETAFFINITY
+            | nr::SCHED_SETAFFINITY
+            | nr::SCHED_RR_GET_INTERVAL => scheduling::answer(number, arguments),
             nr::PRLIMIT64 => scheduling::limit(arguments),
             nr::CAPGET => scheduling::capabilities(arguments),
             nr::CLONE => fork::clone(me, arguments),
@@ -208,7 +242,7 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
             nr::RESTART_SYSCALL | nr::RT_SIGRETURN => failed(errno::EINTR),
             nr::GETTID => threads::number(me) as isize,
             nr::UNAME => process::system(arguments),
-            nr::SCHED_GETAFFINITY => process::processors(arguments),
+            nr::SPLICE => files::transfer::splice(me, arguments),
             nr::SHUTDOWN => {
                 // Others may wait for this very socket.
                 threads::touch_all();

@@ -31,6 +31,7 @@ pub unsafe fn of_device(arguments: Arguments) -> isize {
         ASYNCHRONOUS => 0,
         // `FICLONE`, `FICLONERANGE`: as on ext4, programs copy instead.
         0x4004_9409 | 0x4020_940d => failed(errno::EOPNOTSUPP),
+        _ if raw::flags(arguments[0] as i32) < 0 => failed(errno::EBADF),
         // A host has no terminal.
         _ if (command >> 8) as u8 == b'T' => failed(errno::ENOTTY),
         // SAFETY: the caller guarantees the structure of the command.

@@ -9,7 +9,7 @@ use crate::{
     names,
     raw::{self, Arguments, WOULD_WAIT, failed},
     shared_page::{Stamp, Tell},
-    sockets::{self, Socket, State},
+    sockets::{self, Socket, State, ancillary},
     threads,
     threads::Woken,
     waiting,
@@ -74,7 +74,7 @@ const fn with_parts(parts: &mut [IoVec], count: usize) -> MsgHdr {
 ///
 /// # Safety
 /// `message.name` is null or points to `name_len` readable bytes. `message.iov` points to `iov_len` aligned `IoVec`s,
-/// each of which describes readable memory.
+/// each of which describes readable memory. The control data is null or readable.
 pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isize {
     let mut stamp = Stamp::default();
     if message.name.is_null() {
@@ -89,6 +89,10 @@ pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isi
             Ok(Named { place, families }) => ([stamp.address, stamp.port], stamp.families) = (place, families),
             Err(error) => return error,
         }
+    }
+    // SAFETY: the caller guarantees the control data.
+    if let Err(error) = unsafe { ancillary::stamp(&mut stamp, message) } {
+        return failed(error);
     }
     let is_known = addresses::is_loopback(stamp.address)
         || addresses::is_group(stamp.address)
@@ -124,7 +128,7 @@ pub unsafe fn send(me: usize, fd: i32, socket: &Socket, message: &MsgHdr) -> isi
 ///
 /// # Safety
 /// `message.name` is null or points to `name_len` writable bytes. `message.iov` points to `iov_len` aligned `IoVec`s,
-/// each of which describes writable memory.
+/// each of which describes writable memory. The control data is null or writable.
 pub unsafe fn receive(me: usize, fd: i32, socket: &Socket, message: &mut MsgHdr, flags: i32) -> isize {
     let waits = flags & abi::MSG_DONTWAIT == 0 && waiting::blocks(fd);
     let mut due_ns = None;
@@ -153,6 +157,9 @@ pub unsafe fn receive(me: usize, fd: i32, socket: &Socket, message: &mut MsgHdr,
         if stamp.error != 0 {
             return failed(stamp.error as i32);
         }
+        message.flags = inner.flags & abi::MSG_TRUNC;
+        // SAFETY: the caller guarantees the control data.
+        unsafe { ancillary::tell(socket, &mut stamp, message) };
         // SAFETY: `length` points to a field of the borrowed `message`. The caller guarantees that `name` is null or
         // has as many writable bytes as that field says.
         unsafe {
@@ -166,8 +173,6 @@ pub unsafe fn receive(me: usize, fd: i32, socket: &Socket, message: &mut MsgHdr,
                 if name == 0 { 0 } else { length },
             );
         }
-        message.flags = inner.flags & abi::MSG_TRUNC;
-        message.control_len = 0;
         return received - size_of::<Stamp>() as isize;
     }
 }

@@ -35,6 +35,7 @@ fn forget(fd: i32) {
     sockets::closes(threads::running_place(), fd);
     files::open::closes(fd);
     timers::closes(fd);
+    crate::netlink::closes(fd);
     signals::files::closes(fd);
 }
 
@@ -113,20 +114,12 @@ fn adopt(fd: i32) {
 /// # Safety
 /// The kernel has just taken or filled the message's control data.
 pub(crate) unsafe fn have_travelled(message: &MsgHdr, are_received: bool) {
-    const HEAD: usize = 16;
-    if message.control.is_null() {
-        return;
-    }
-    // SAFETY: the caller guarantees that many bytes.
-    let mut rest = unsafe { core::slice::from_raw_parts(message.control, message.control_len) };
-    while let Some(length) = rest.first_chunk().map(|bytes| usize::from_ne_bytes(*bytes))
-        && let Some((head, data)) = rest.get(..length).and_then(|one| one.split_at_checked(HEAD))
-    {
-        if head[8..] == *[abi::SOL_SOCKET, abi::SCM_RIGHTS].map(i32::to_ne_bytes).as_flattened() {
+    // SAFETY: the caller guarantees the control data.
+    for (level, kind, data) in unsafe { sockets::ancillary::each(message) } {
+        if (level, kind) == (abi::SOL_SOCKET, abi::SCM_RIGHTS) {
             let fds = data.as_chunks().0.iter().map(|bytes| i32::from_ne_bytes(*bytes));
             fds.for_each(if are_received { adopt } else { sockets::travels });
         }
-        rest = rest.get(length.next_multiple_of(8)..).unwrap_or_default();
     }
 }
 

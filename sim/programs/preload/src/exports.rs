@@ -23,6 +23,34 @@ unsafe fn answer(number: usize, arguments: Arguments) -> isize {
     unsafe { gate::core().map_or_else(|| raw::call(number, arguments), |core| (core.call)(number, arguments)) }
 }
 
+/// The same for a function of its own name. A thread can be cancelled in those that may wait.
+///
+/// # Safety
+/// As for [`answer`].
+unsafe fn answer_or_cancel(number: usize, arguments: Arguments) -> isize {
+    let may_wait = matches!(
+        number,
+        nr::READ
+            | nr::WRITE
+            | nr::READV
+            | nr::WRITEV
+            | nr::CONNECT
+            | nr::ACCEPT4
+            | nr::SENDTO
+            | nr::RECVFROM
+            | nr::SENDMSG
+            | nr::RECVMSG
+            | nr::POLL
+            | nr::EPOLL_WAIT
+            | nr::EPOLL_PWAIT
+            | nr::NANOSLEEP
+            | nr::CLOCK_NANOSLEEP
+    );
+    // SAFETY: the caller guarantees the same.
+    let call = || unsafe { answer(number, arguments) };
+    if may_wait { libc::cancellable(call) } else { call() }
+}
+
 macro_rules! calls {
     ($($name:ident($($argument:ident),*) = $number:ident;)*) => {
         $(
@@ -37,7 +65,7 @@ macro_rules! calls {
                 arguments.iter_mut().zip([$($argument),*]).for_each(|(to, from)| *to = from);
                 // SAFETY: the C function has the arguments of its system call, in the same order, and the caller
                 // guarantees their pointers. Those that it lacks are 0, which means "none" to the call.
-                libc::returned(unsafe { answer(nr::$number, arguments) })
+                libc::returned(unsafe { answer_or_cancel(nr::$number, arguments) })
             }
         )*
     };
@@ -153,7 +181,7 @@ pub unsafe extern "C" fn syscall(number: c_long, a: usize, b: usize, c: usize, d
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub unsafe extern "C" fn clock_nanosleep(clock: usize, flags: usize, time: usize, rest: usize) -> c_int {
     // SAFETY: the caller guarantees a `Timespec` at `time`, and a writable one or null at `rest`.
-    -(unsafe { answer(nr::CLOCK_NANOSLEEP, [clock, flags, time, rest, 0, 0]) } as c_int)
+    -(unsafe { answer_or_cancel(nr::CLOCK_NANOSLEEP, [clock, flags, time, rest, 0, 0]) } as c_int)
 }
 
 /// `usleep`

@@ -20,12 +20,14 @@ const GATE: usize = 0x3f_dac0_0000;
 /// What the exports need of the core.
 pub(crate) struct Core {
     pub(crate) call: unsafe fn(usize, Arguments) -> isize,
+    /// A thread has taken a lock, or has given one back.
+    pub(crate) has_locked: fn(usize),
     pub(crate) look_up: fn(&[u8], &mut [u32]) -> Result<usize, c_int>,
     /// The loader has done its work, and a part of glibc is at this address.
     pub(crate) is_loaded: unsafe fn(usize),
 }
 
-static OWN: Core = Core { call: calls::of_export, look_up: names::look_up, is_loaded };
+static OWN: Core = Core { call: calls::of_export, has_locked: calls::has_locked, look_up: names::look_up, is_loaded };
 static CORE: Held<Option<&'static Core>> = Held::new(None);
 
 /// The core, if this process is simulated.

@@ -33,38 +33,58 @@ struct List {
     requests: *mut Request,
 }
 
-struct Interface {
-    name: &'static [u8],
-    index: i32,
-    address: u32,
+pub(crate) struct Interface {
+    pub(crate) name: &'static [u8],
+    pub(crate) index: i32,
+    pub(crate) address: u32,
 }
 
 impl Interface {
-    fn all() -> [Self; 2] {
+    pub(crate) fn all() -> [Self; 2] {
         let address = threads::shared_page().map_or(0, |page| page.address.load(Relaxed));
         [Self { name: b"lo", index: 1, address: 0x7f00_0001 }, Self { name: b"eth0", index: 2, address }]
+    }
+
+    pub(crate) const fn is_loopback(&self) -> bool {
+        self.index == 1
+    }
+
+    /// Both are up and running; `eth0` also broadcasts and multicasts.
+    pub(crate) const fn flags(&self) -> u16 {
+        if self.is_loopback() { 0x49 } else { 0x1043 }
+    }
+
+    pub(crate) const fn mtu(&self) -> i32 {
+        if self.is_loopback() { 65_536 } else { 1_500 }
+    }
+
+    /// The kind of its hardware, and its address there.
+    pub(crate) const fn hardware(&self) -> (u16, [u8; 6]) {
+        let [a, b, c, d] = self.address.to_be_bytes();
+        if self.is_loopback() { (772, [0; 6]) } else { (1, [2, 0, a, b, c, d]) }
+    }
+
+    pub(crate) const fn broadcast(&self) -> u32 {
+        self.address | 0x00ff_ffff
     }
 
     fn answer(&self, command: u32) -> Request {
         let mut request = Request { name: [0; 16], value: [0; 24] };
         request.name[..self.name.len()].copy_from_slice(self.name);
         let mut put = |at: usize, bytes: &[u8]| request.value[at..][..bytes.len()].copy_from_slice(bytes);
-        let is_loopback = self.index == 1;
         match command {
-            // Up and running; the other one also broadcasts and multicasts.
-            FLAGS => put(0, &if is_loopback { 0x49_u16 } else { 0x1043 }.to_ne_bytes()),
-            MTU => put(0, &if is_loopback { 65_536_i32 } else { 1_500 }.to_ne_bytes()),
+            FLAGS => put(0, &self.flags().to_ne_bytes()),
+            MTU => put(0, &self.mtu().to_ne_bytes()),
             NAME | INDEX => put(0, &self.index.to_ne_bytes()),
-            HARDWARE if is_loopback => put(0, &772_u16.to_ne_bytes()),
             HARDWARE => {
-                put(0, &1_u16.to_ne_bytes());
-                put(2, &[2, 0]);
-                put(4, &self.address.to_be_bytes());
+                let (kind, address) = self.hardware();
+                put(0, &kind.to_ne_bytes());
+                put(2, &address);
             }
             _ => {
                 let address = match command {
                     MASK => 0xff00_0000,
-                    BROADCAST => self.address | 0x00ff_ffff,
+                    BROADCAST => self.broadcast(),
                     _ => self.address,
                 };
                 put(0, &(abi::AF_INET as u16).to_ne_bytes());

@@ -14,6 +14,7 @@
 //! |---|---|
 //! | [`shared_page`], [`life`] | what the processes of a host share with each other and with the supervisor |
 //! | [`threads`], `spin` | one thread at a time, and who is next |
+//! | [`linux`], `variations` | what Linux may do between two calls; where a fault waits for a call |
 //! | [`time`], [`timers`], `vdso` | clocks, sleeps, words of memory that are waited for |
 //! | [`signals`] | who gets a signal, and when |
 //! | [`waiting`], `descriptors` | reading, writing, polling; closing and handing on |
@@ -21,10 +22,10 @@
 //! | [`files`] | files and random numbers |
 //! | [`process`], `family`, `ipc` | what a process is told; `fork`, `exec`, `wait` and users; System V |
 //! | [`scheduling`] | priorities and limits |
-//! | [`commands`], [`interfaces`] | `ioctl`, `fcntl` and `prctl` |
+//! | [`commands`], [`interfaces`], `netlink` | `ioctl`, `fcntl` and `prctl`; the interfaces of a host |
 //! | [`calls`], `audit` | which of them answers a system call; a hash of all calls |
 //! | [`filter`], `gate`, `patch` | which calls the kernel gets, by the table in [`abi::nr`]; what is done without a filter |
-//! | [`exports`], [`trap`] | the two ways on which calls come here |
+//! | [`exports`], `locks`, [`trap`] | the two ways on which calls come here |
 //! | [`begin`], `loader`, `image` | where it all begins, and how a program is loaded |
 //! | [`raw`], [`libc`], [`abi`], `processor` | the system itself |
 
@@ -77,9 +78,15 @@ pub mod libc;
 #[cfg(target_os = "linux")]
 pub mod life;
 #[cfg(target_os = "linux")]
+pub mod linux;
+#[cfg(target_os = "linux")]
 mod loader;
 #[cfg(target_os = "linux")]
+mod locks;
+#[cfg(target_os = "linux")]
 pub mod names;
+#[cfg(target_os = "linux")]
+mod netlink;
 #[cfg(target_os = "linux")]
 mod patch;
 #[cfg(target_os = "linux")]
@@ -106,6 +113,8 @@ pub mod time;
 pub mod timers;
 #[cfg(target_os = "linux")]
 pub mod trap;
+#[cfg(target_os = "linux")]
+mod variations;
 #[cfg(target_os = "linux")]
 mod vdso;
 #[cfg(target_os = "linux")]

@@ -17,6 +17,20 @@ unsafe extern "C" {
     fn __errno_location() -> *mut c_int;
     fn malloc(size: usize) -> *mut c_void;
     fn free(memory: *mut c_void);
+    fn pthread_setcanceltype(kind: c_int, before: *mut c_int) -> c_int;
+}
+
+/// Makes a call at which the thread can be cancelled, as the C library's own are: only meanwhile does `pthread_cancel` send it
+/// a signal.
+pub(crate) fn cancellable(call: impl FnOnce() -> isize) -> isize {
+    const AT_ONCE: c_int = 1;
+    let mut before = 0;
+    // SAFETY: the pointer is to a local. If the thread ends in there or in `call`, no frame has anything to drop.
+    unsafe { pthread_setcanceltype(AT_ONCE, &raw mut before) };
+    let result = call();
+    // SAFETY: the pointer is to a local, and `before` is a kind that the C library has returned.
+    unsafe { pthread_setcanceltype(before, &raw mut before) };
+    result
 }
 
 /// What the kernel has told this program.
@@ -68,6 +82,10 @@ impl Original {
     /// The function of this name.
     pub const fn of(name: &'static CStr) -> Self {
         Self { name, found: AtomicPtr::new(null_mut()) }
+    }
+
+    pub(crate) fn is_found(&self) -> bool {
+        !self.found.load(Relaxed).is_null()
     }
 
     /// Its address.

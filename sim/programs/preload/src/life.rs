@@ -12,15 +12,17 @@ use crate::{
     abi,
     audit::Audit,
     family::{fork::LentStack, users::Users},
-    files::paths::PATH_MAX,
+    files::{local::Paths, marks::ReadTimes, paths::PATH_MAX},
     held::{Held, HeldText},
     ipc::{memory::Segments, semaphores::Semaphores},
+    linux::Linux,
     raw,
     shared_page::SharedPage,
     signals::{self, Origin},
     sockets::Sockets,
     threads,
     timers::Timer,
+    variations::Variations,
 };
 
 /// Processes that a host can have at once.
@@ -70,6 +72,8 @@ pub(crate) struct Member {
     pub(crate) awaited_words: Held<u64>,
     pub(crate) woken_words: Held<u64>,
     turns: Held<u64>,
+    /// Its priority from when it gets the turn until all its threads wait; the lowest number is first. 0: it has none.
+    pub(crate) rank: Held<u64>,
 
     /// Signals that no thread has taken yet.
     pub(crate) pending: Held<u64>,
@@ -117,6 +121,8 @@ pub(crate) struct Counters {
     pub(crate) monotonic_ns: Held<i64>,
     /// Changes of the flags of open files.
     pub(crate) flag_changes: Held<u32>,
+    /// Of threads that have got the lowest priority.
+    pub(crate) demotions: Held<u64>,
 }
 
 /// See the module. The supervisor uses its methods while it has the turn, but for those that say otherwise.
@@ -153,6 +159,10 @@ pub struct Life {
     pub(crate) directory: HeldText<PATH_MAX>,
     pub(crate) counters: Counters,
     pub(crate) audit: Audit,
+    pub(crate) linux: Linux,
+    pub(crate) variations: Variations,
+    pub(crate) socket_paths: Paths,
+    pub(crate) read_times: ReadTimes,
     pub(crate) segments: Segments,
     pub(crate) semaphores: Semaphores,
     pub(crate) sockets: Sockets,
@@ -196,21 +206,27 @@ impl Life {
 
     /// Gives the turn to a process that has news. If none has, the page says for what they all wait.
     pub fn pass_turn(&self) -> bool {
-        let seed = self.page.seed.load(Relaxed);
-        let all = self.members[..self.used.get()].iter().enumerate();
-        let ready = all.filter(|(_, member)| member.news.get() != 0 && member.is_alive() && !member.is_stopped.get());
-        let draw = |member: &Member| threads::draw(seed, member.number.get() as u64, member.turns.get());
-        let Some((place, member)) = ready.min_by_key(|(_, member)| draw(member)) else {
+        let Some((rank, place, member)) = self.next_member() else {
             let wakes = self.living().filter(|member| !member.is_stopped.get()).map(|member| member.wake_ns.get());
             self.page.wake_ns.store(wakes.min().unwrap_or(u64::MAX), Relaxed);
             self.page.locked.store(self.living().map(|member| member.locked.get()).sum(), Relaxed);
             return false;
         };
-        member.turns.change(|turns| turns + 1);
+        if member.rank.replace(rank) == 0 {
+            member.turns.change(|turns| turns + 1);
+        }
         self.running.store(place, Relaxed);
         member.go.store(1, SeqCst);
         raw::futex_wake(&member.go);
         true
+    }
+
+    /// Of the processes that have news, the one with the highest priority: that, its place, and itself.
+    pub(crate) fn next_member(&self) -> Option<(u64, usize, &Member)> {
+        let all = self.members[..self.used.get()].iter().enumerate();
+        let ready = all.filter(|(_, member)| member.news.get() != 0 && member.is_alive() && !member.is_stopped.get());
+        let rank = |member: &Member| threads::rank(&self.page, &member.rank, member.number.get(), member.turns.get());
+        ready.map(|(place, member)| (rank(member), place, member)).min_by_key(|(rank, ..)| *rank)
     }
 
     /// The kernel's number of a process that has ended. Nobody goes on before it is gone, and its files with it.

@@ -166,8 +166,11 @@ pub unsafe fn resolve(
         abi::SOCK_DGRAM => &[(abi::SOCK_DGRAM, 17)],
         _ => &[(abi::SOCK_STREAM, 6)],
     };
+    let long = wants_long.then_some(if is_long || name.is_none() { LONG } else { SHORT });
+    // Without a name and a family, the host is meant in both families.
+    let also = (name.is_none() && hints.is_none_or(|hints| hints.family == 0)).then_some((addresses[0], Some(LONG)));
     let mut place = out;
-    for address in &addresses[..count] {
+    for (address, long) in addresses[..count].iter().map(|address| (*address, long)).chain(also) {
         for (kind, protocol) in kinds {
             let found = libc::allocate::<Found>();
             // SAFETY: `place` is `out`, which the caller guarantees to be writable, or the `next` of the previous
@@ -176,7 +179,7 @@ pub unsafe fn resolve(
                 *place = found;
                 let Some(found) = found.as_mut() else { return EAI_MEMORY };
                 (found.kind, found.protocol) = (*kind, *protocol);
-                fill(found, *address, port, wants_long.then_some(if is_long { LONG } else { SHORT }));
+                fill(found, address, port, long);
                 place = &raw mut found.next;
             }
         }

@@ -1,5 +1,7 @@
 //! What a process is told about itself, how it ends, and what it may not do.
 
+use core::sync::atomic::Ordering::Relaxed;
+
 use crate::{
     abi::{self, errno, nr},
     family::ends,
@@ -85,7 +87,7 @@ pub(crate) unsafe fn times(me: usize, out: usize) -> isize {
     ticks(abi::CLOCK_MONOTONIC) as isize
 }
 
-/// `sched_getaffinity`: two processors, on every machine.
+/// `sched_getaffinity`: every machine has two processors.
 ///
 /// # Safety
 /// `mask` points to `length` writable bytes.
@@ -95,7 +97,7 @@ pub unsafe fn processors([_, length, mask, ..]: Arguments) -> isize {
     }
     // SAFETY: the caller guarantees `length` writable bytes at `mask`, and `length` is at least the eight that are
     // written.
-    unsafe { (mask as *mut u64).write_unaligned(0b11) };
+    unsafe { (mask as *mut u64).write_unaligned(crate::scheduling::AFFINITY.load(Relaxed).into()) };
     8
 }
 
@@ -149,7 +151,7 @@ pub unsafe fn system(arguments: Arguments) -> isize {
     // SAFETY: the kernel writes one `struct utsname`, for which the caller guarantees room.
     let result = unsafe { raw::call(nr::UNAME, arguments) };
     let Some(page) = threads::shared_page().filter(|_| result == 0) else { return result };
-    let address = page.address.load(core::sync::atomic::Ordering::Relaxed);
+    let address = page.address.load(Relaxed);
     let Some(name) = crate::names::of(page, address) else { return result };
     // SAFETY: the kernel has just filled the `struct utsname`, whose second field of 65 bytes is the host's name. Our
     // names have at most `NAME_BYTES_MAX`, 55, so the writes stay inside it.

@@ -1,15 +1,46 @@
 //! Priorities, limits and capabilities. Their calls name a process, and no number of the simulation may reach the kernel.
 
-use core::sync::atomic::{AtomicI32, Ordering::Relaxed};
+use core::sync::atomic::{AtomicI32, AtomicU8, Ordering::Relaxed};
 
 use crate::{
-    abi::{errno, nr},
+    abi::{Timespec, errno, nr},
     raw::{self, Arguments, failed},
     threads,
 };
 
 /// What the program has asked for. It has no effect: the seed says who runs.
 static NICE: AtomicI32 = AtomicI32::new(0);
+
+/// The processors that the process has asked for, a bit for each. That has no effect either.
+pub(crate) static AFFINITY: AtomicU8 = AtomicU8::new(BOTH);
+const BOTH: u8 = 0b11;
+
+/// The calls whose names begin with `sched_`, and that name a process.
+///
+/// # Safety
+/// Every pointer among the arguments is valid and aligned for system call `number`.
+pub(crate) unsafe fn answer(number: usize, arguments @ [id, second, third, ..]: Arguments) -> isize {
+    let is_of_affinity = matches!(number, nr::SCHED_GETAFFINITY | nr::SCHED_SETAFFINITY);
+    if (id as u32).cast_signed() < 0 {
+        return failed(if is_of_affinity { errno::ESRCH } else { errno::EINVAL });
+    }
+    // SAFETY: the caller guarantees the pointers, and each is used as its call says.
+    unsafe {
+        match number {
+            nr::SCHED_GETPARAM => return parameters(arguments),
+            nr::SCHED_GETAFFINITY => return crate::process::processors(arguments),
+            nr::SCHED_SETAFFINITY => match if second == 0 { 0 } else { *(third as *const u8) & BOTH } {
+                0 => return failed(errno::EINVAL),
+                // A thread that binds itself to one processor must not halve what the others count.
+                wanted if threads::all().count() == 1 && is_own(id) => AFFINITY.store(wanted, Relaxed),
+                _ => {}
+            },
+            nr::SCHED_RR_GET_INTERVAL => *(second as *mut Timespec) = Timespec::of_ns(4_000_000),
+            _ => {}
+        }
+    }
+    0
+}
 
 /// Whether a number means this process, or a thread of it.
 fn is_own(id: usize) -> bool {

@@ -100,6 +100,12 @@ pub struct SharedPage {
 /// In the place of the port of [`Tell::Close`]: the socket has a connection, which is to be reset.
 pub const ABORTS: u32 = u32::MAX;
 
+/// In the place of a [`Tell`]: the [`Tuning`](crate::sockets::Tuning) of the socket has changed.
+pub const TUNED: u32 = 0x100;
+
+/// In the place of a [`Tell`]: the socket wants `port`. Its fate is to say whether connections still have that.
+pub const WANTS_PORT: u32 = 0x101;
+
 /// The connection of a socket came to be.
 pub const CONNECTED: u32 = u32::MAX;
 /// With an exit code.

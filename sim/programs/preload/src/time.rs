@@ -30,7 +30,7 @@ pub fn shows(clock: i32, now_ns: u64) -> i64 {
         abi::CLOCK_REALTIME | abi::CLOCK_REALTIME_COARSE | abi::CLOCK_TAI => page.wall_origin_ns.load(Relaxed) + passed,
         // Work takes no simulated time.
         abi::CLOCK_PROCESS_CPUTIME_ID | abi::CLOCK_THREAD_CPUTIME_ID => passed / 100,
-        _ => ORIGIN_NS as i64 + passed,
+        _ => ORIGIN_NS as i64 + passed - crate::linux::rules().uptime_lost_ns,
     }
 }
 

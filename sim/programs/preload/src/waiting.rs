@@ -5,12 +5,15 @@ use core::sync::atomic::{AtomicU8, AtomicU32, Ordering::Relaxed};
 use crate::{
     abi::{self, IoVec, MMsgHdr, MsgHdr, POLLIN, POLLOUT, PollFd, Timespec, nr},
     datagrams, descriptors,
+    files::{self, transfer::parts},
     life::life,
+    linux,
     raw::{self, Arguments, WOULD_WAIT},
     shared_page::FDS_MAX,
     signals, sockets, threads,
     threads::{Wait, Woken},
     time,
+    variations::{self, Grouped},
 };
 
 /// What a file descriptor is, as far as waiting goes.
@@ -60,7 +63,7 @@ fn kind(fd: i32) -> Kind {
         Some(4) => return Kind::Pipe,
         _ => {}
     }
-    let Ok(status) = crate::files::system::status_of(fd) else { return Kind::File };
+    let Ok(status) = files::system::status_of(fd) else { return Kind::File };
     let kind = match status.mode() & abi::S_IFMT {
         abi::S_IFSOCK => Kind::Socket,
         abi::S_IFIFO => Kind::Pipe,
@@ -195,7 +198,7 @@ unsafe fn write_pipe(me: usize, number: usize, arguments @ [fd, base, length, ..
     let one = [IoVec { base: base as *mut u8, len: length }];
     // SAFETY: the caller guarantees the parts, and each piece lies within one of them.
     unsafe {
-        let parts = if number == nr::WRITE { &one } else { crate::files::transfer::parts(base, length) };
+        let parts = if number == nr::WRITE { &one } else { parts(base, length) };
         if parts.iter().map(|part| part.len).sum::<usize>() <= PAGE {
             return when_ready(me, POLLOUT, number, arguments);
         }
@@ -283,6 +286,15 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
         (message.name, message.name_len) = (core::ptr::null_mut(), 0);
     }
     let waits = flags & abi::MSG_DONTWAIT == 0;
+    let mut cut = IoVec { base: core::ptr::null_mut(), len: 0 };
+    let mut short = None;
+    if socket.is_some() && events == POLLOUT && linux::rules().short_permille > 0 && !(waits && blocks(fd)) {
+        // SAFETY: the caller guarantees the parts.
+        let parts = shortened(unsafe { parts(message.iov as usize, message.iov_len) }, &mut cut);
+        short = parts.map(|parts| MsgHdr { iov: parts.as_ptr().cast_mut(), iov_len: parts.len(), ..*message });
+    }
+    let fills = short.is_some() || socket.is_some_and(sockets::has_small_buffer);
+    let message = short.as_mut().unwrap_or(message);
     let once = |message: &mut MsgHdr| {
         let number = if events == POLLIN { nr::RECVMSG } else { nr::SENDMSG };
         let flags = (flags | abi::MSG_DONTWAIT) as usize;
@@ -294,7 +306,7 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
             // or the rest of one of its parts.
             let result = unsafe { raw::call(number, arguments) };
             if socket.is_some() && events == POLLOUT {
-                sockets::sent(result);
+                sockets::sent(if fills { WOULD_WAIT } else { result });
             }
             result
         });
@@ -309,21 +321,34 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
     };
     let name = if events == POLLOUT { message.name as usize } else { 0 };
     // SAFETY: the caller guarantees that the name is null or has its length.
-    let sent = unsafe { crate::files::local::with_address(nr::SENDMSG, name, message.name_len as usize, named) };
+    let sent = unsafe { files::local::with_address(nr::SENDMSG, name, message.name_len as usize, named) };
     if let Some(sent) = sent {
         return sent;
     }
-    let first = once(message);
+    let first = if socket.is_none() && events == POLLIN && !message.name.is_null() {
+        // SAFETY: the caller guarantees that the name has its length. The room for the kernel has that of `used`.
+        unsafe {
+            let (name, length) = (message.name, message.name_len);
+            let mut told = length;
+            let result = files::local::telling_name(name as usize, &raw mut told as usize, |room, used| {
+                (message.name, message.name_len) = (room as *mut u8, *(used as *const u32));
+                let result = once(message);
+                *(used as *mut u32) = message.name_len;
+                result
+            });
+            (message.name, message.name_len) = (name, told);
+            result
+        }
+    } else {
+        once(message)
+    };
     // Whoever waits does so until everything is sent.
     let wants_all = events == POLLOUT || flags & abi::MSG_WAITALL != 0;
     if first <= 0 || !waits || !wants_all || !blocks(fd) {
         return first;
     }
-    let parts = match message.iov_len {
-        0 => &[],
-        // SAFETY: `count` is not 0, so the caller guarantees that many aligned `IoVec`s at `iov`.
-        count => unsafe { core::slice::from_raw_parts(message.iov, count) },
-    };
+    // SAFETY: the caller guarantees the parts.
+    let parts = unsafe { parts(message.iov as usize, message.iov_len) };
     if events == POLLIN && flags & abi::MSG_PEEK != 0 {
         let wanted = parts.iter().map(|part| part.len).sum::<usize>() as isize;
         return peek_all(me, fd, first, wanted, || once(message));
@@ -350,6 +375,26 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
         before += part.len;
     }
     done as isize
+}
+
+/// As much as a send that does not wait takes of these parts, if it is to be short. Linux takes some packets at least.
+fn shortened<'a>(parts: &'a [IoVec], cut: &'a mut IoVec) -> Option<&'a [IoVec]> {
+    const SEGMENT: usize = 1_448;
+    const SEGMENTS_MIN: usize = 10;
+    let bytes = |parts: &[IoVec]| parts.iter().fold(0_usize, |sum, part| sum.saturating_add(part.len));
+    let (all, drawn) = (bytes(parts), variations::drawn(variations::Kind::ShortSend));
+    let more = (all.saturating_sub(1) / SEGMENT).checked_sub(SEGMENTS_MIN)?;
+    let id = variations::id(drawn);
+    if drawn as u32 % 1_000 >= linux::rules().short_permille || !linux::allows(id) {
+        return None;
+    }
+    let most = (SEGMENTS_MIN + id as usize % (more + 1)) * SEGMENT;
+    let short = files::transfer::beginning(parts, most, cut);
+    variations::say(
+        id,
+        format_args!("the send took {} of {} bytes", Grouped(bytes(short) as u64), Grouped(all as u64)),
+    );
+    Some(short)
 }
 
 /// Looks at a stream, from its beginning each time, until so many bytes are there or no more will come.

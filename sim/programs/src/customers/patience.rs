@@ -26,7 +26,9 @@ impl Patience {
         let (default_us, end_us) = (plan.settings.attempt_deadline_us, plan.settings.duration_us);
         let begins = |fault: &dacapo_harness::Fault| match fault.trigger {
             Trigger::At { us } if us <= end_us => Some(us..us.saturating_add(fault.duration_us).min(end_us) + 1),
-            _ => None,
+            Trigger::At { .. } => None,
+            // It may begin at any time.
+            Trigger::On { .. } => Some(0..end_us + 1),
         };
         match plan.details().patience_us {
             Some(short_us) => Self { short_us, troubled: vec![0..end_us], is_default: false },

@@ -117,10 +117,10 @@ impl Disk {
         Ok(disk)
     }
 
-    /// From now on, power cuts leave each sector of a torn write old or new, never noise.
-    pub(crate) fn keep_sectors_whole(&mut self) {
+    /// Whether power cuts leave each sector of a torn write old or new from now on. Otherwise it may be noise.
+    pub(crate) fn keep_sectors_whole(&mut self, are_whole: bool) {
         if let Some((_, tree)) = &mut self.journal {
-            tree.has_whole_sectors = true;
+            tree.has_whole_sectors = are_whole;
         }
     }
 

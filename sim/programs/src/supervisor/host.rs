@@ -4,9 +4,13 @@ use std::{ffi::CString, io, sync::atomic::Ordering::Relaxed};
 
 use dacapo_core::{NodeName, digest::digest_of};
 use dacapo_harness::engine::{EPOCH_US, faults::ClocksOff, faults::Down};
-use dacapo_preload::shared_page::{NAME_BYTES_MAX, SharedPage};
+use dacapo_preload::{
+    linux::Point,
+    shared_page::{NAME_BYTES_MAX, SharedPage},
+};
 
 use super::{
+    linux::Reboots,
     output::{LastOutput, Unheard},
     process::{Code, End, Process, Shared, Turn},
 };
@@ -46,6 +50,9 @@ pub(super) struct Host {
     /// What its latest life wrote last.
     pub(super) output: LastOutput,
     pub(super) unheard: Unheard,
+    pub(super) reboots: Reboots,
+    /// How often its lives have reached each point for which a fault waits.
+    pub(super) reached: [u64; Point::ALL.len()],
     /// The count and the hash of the system calls of its latest life, as far as the engine knows them.
     calls: (u64, u64),
     /// It was asked to end at this time.
@@ -66,6 +73,8 @@ impl Host {
             starts_ns: 0,
             output,
             unheard: Unheard::default(),
+            reboots: Reboots::default(),
+            reached: [0; Point::ALL.len()],
             calls: (0, 0),
             asked_ns: None,
             locked_ns: None,

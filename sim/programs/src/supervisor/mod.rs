@@ -9,11 +9,11 @@
 //! | `preparation` | the steps that run once, before all runs |
 //! | `output` | what processes write |
 //! | `machines` | the disks |
-//! | `network`, `datagrams`, `link_faults` | TCP and UDP between processes; what faults do to them |
+//! | `linux` | the rules of the system under a program; faults that wait for a call |
+//! | `network` | TCP and UDP between processes |
 
-mod datagrams;
 pub(crate) mod host;
-mod link_faults;
+mod linux;
 mod machines;
 mod network;
 mod output;
@@ -38,21 +38,22 @@ use dacapo_core::{
     trace::{InProgram, Record, What},
 };
 use dacapo_harness::{
-    Harm, cast,
+    Family, Harm, cast,
     engine::{
         chance::Chance,
         faults::{Down, FaultTable},
         phases::simulator,
     },
+    plan::PlanDetails,
 };
-use dacapo_preload::shared_page::{ABORTS, Tell};
+use dacapo_picture::words::grouped;
+use dacapo_preload::shared_page::Tell;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use self::{
     host::{Host, Role},
-    link_faults::ActiveLinkFaults,
     machines::Machines,
-    network::{Network, News},
+    network::{Network, News, World},
     phases::{Attempts, Phase},
     preparation::Preparing,
     process::{Code, End, Turn},
@@ -111,6 +112,7 @@ fn carry_out(mut socket: UnixStream) -> io::Result<()> {
 
 struct Run<'a> {
     request: &'a RunRequest,
+    details: PlanDetails,
     out: BufWriter<UnixStream>,
     chance: Chance,
     faults: FaultTable,
@@ -165,6 +167,7 @@ impl<'a> Run<'a> {
             machines: Machines::new(request.plan.seed, can_lose_power)?,
             tidied_ns: 0,
             request,
+            details: request.plan.details(),
             out: BufWriter::new(socket),
             faults: FaultTable::new(chance.clone(), &request.plan.faults),
             chance,
@@ -289,13 +292,17 @@ impl<'a> Run<'a> {
         for fault in self.faults.end_due(now_us) {
             self.record(&simulator(), What::FaultEnded { fault })?;
         }
-        for fault in self.faults.begin_due(now_us) {
-            self.has_had_fault = true;
-            self.record(&simulator(), What::FaultBegun { fault })?;
-            let harm = self.faults.fault(fault).map(|fault| fault.what.clone());
-            if let Some(Harm::Reset { a, b }) = harm {
-                self.reset(&a, &b);
-            }
+        self.faults.begin_due(now_us).into_iter().try_for_each(|fault| self.begin_fault(fault))
+    }
+
+    fn begin_fault(&mut self, fault: u32) -> io::Result<()> {
+        self.has_had_fault = true;
+        self.record(&simulator(), What::FaultBegun { fault })?;
+        if let Some(Harm::Reset { a, b }) = self.faults.fault(fault).map(|fault| &fault.what)
+            && let Some((a, b)) = self.index(a).zip(self.index(b))
+        {
+            let (network, world) = self.network();
+            network.reset(a, b, &world);
         }
         Ok(())
     }
@@ -304,10 +311,10 @@ impl<'a> Run<'a> {
         self.names.iter().position(|other| other == name)
     }
 
-    fn reset(&mut self, a: &NodeName, b: &NodeName) {
-        let (Some(a), Some(b)) = (self.index(a), self.index(b)) else { return };
-        let Self { network, hosts, .. } = self;
-        network.reset(a, b, &|host| hosts[host].process.as_ref().map(|process| &process.page));
+    fn network(&mut self) -> (&mut Network, World<'_>) {
+        let Self { network, hosts, faults, chance, silent, request, now_ns, details, .. } = self;
+        let (settings, linux) = (&request.plan.settings, details.linux.as_ref());
+        (network, World { now_ns: *now_ns, faults, settings, linux, chance, hosts, silent })
     }
 
     /// Lives begin and end as the faults want it.
@@ -320,6 +327,14 @@ impl<'a> Run<'a> {
                 self.kill(n, false, "killed")?;
             }
             match self.down(n, now_us) {
+                // Its process has ended before, and its machine had power until now.
+                Some(Down::Silent)
+                    if self.hosts[n].process.is_none() && !self.silent[n] && self.details.linux.is_some() =>
+                {
+                    self.silent[n] = true;
+                    self.network.died(n, true);
+                    self.cut_power(n)?;
+                }
                 Some(down) => {
                     let now_ns = self.now_ns;
                     if self.hosts[n].ends(down, now_ns) {
@@ -371,6 +386,11 @@ impl<'a> Run<'a> {
         self.hosts[n].wakes_ns = u64::MAX;
         self.silent[n] = silent;
         self.network.died(n, silent);
+        if self.details.linux.is_some() {
+            // Its peers hear at once that the system has closed its sockets.
+            let (network, world) = self.network();
+            network.collect(&world);
+        }
         self.starts[n].is_stopped();
         let name = self.names[n].clone();
         self.record(&name, What::Stopped { reason: why.to_owned() })?;
@@ -385,10 +405,11 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         let (name, cut) = (self.names[n].clone(), self.faults.disk(&self.names[n]).cut);
+        let is_noisy =
+            self.faults.active().any(|(it, _)| it.family == Family::SectorNoise && it.what.takes_down(&name));
+        self.reboot(machine);
         let disk = self.machines.disk(machine)?;
-        if self.request.plan.details().whole_sectors {
-            disk.keep_sectors_whole();
-        }
+        disk.keep_sectors_whole(self.details.whole_sectors && !is_noisy);
         let losses = disk.cut(cut)?;
         losses
             .into_iter()
@@ -402,8 +423,8 @@ impl<'a> Run<'a> {
         self.starts[n].begins(self.now_ns);
         self.set_trouble(n)?;
         if std::mem::take(&mut self.silent[n]) {
-            let Self { network, hosts, .. } = self;
-            network.is_back(n, &|host| hosts[host].process.as_ref().map(|process| &process.page));
+            let (network, world) = self.network();
+            network.is_back(n, &world);
         }
         let (name, life) = (self.names[n].clone(), self.hosts[n].life);
         self.record(&name, What::Started { incarnation: life })
@@ -421,11 +442,13 @@ impl<'a> Run<'a> {
         let names = self.names.iter().enumerate().map(|(n, name)| (name.as_str(), host::address(n)));
         let machine = spec.map_or("customers", |host| &host.machine);
         self.machines.disk(machine)?;
-        let machines = &self.machines;
+        let (machines, rules) = (&self.machines, self.rules(n));
+        let only = self.details.linux.as_ref().map_or(&[][..], |linux| &linux.only);
         self.hosts[n].start(code, self.now_ns, |page| {
             page.seed.store(seed, Relaxed);
             page.address.store(host::address(n), Relaxed);
             machines.prepare(machine, page);
+            page.life().follows(rules, only);
             if let Some(spec) = spec {
                 host::write_directory(page, spec);
             }
@@ -445,9 +468,8 @@ impl<'a> Run<'a> {
     }
 
     fn deliver(&mut self) -> io::Result<()> {
-        let Self { network, hosts, faults, chance, names, silent, request, now_ns, .. } = self;
-        let link_faults = ActiveLinkFaults { faults, settings: &request.plan.settings, chance, names, silent };
-        network.arrive(*now_ns, &link_faults, &|host| hosts[host].process.as_ref().map(|process| &process.page));
+        let (network, world) = self.network();
+        network.arrive(&world);
         self.mail.append(&mut self.network.touched);
         self.tell_news()
     }
@@ -460,6 +482,12 @@ impl<'a> Run<'a> {
                     self.starts.get_mut(from).into_iter().for_each(|start| start.has_spoken_http |= is_answer);
                     let (from, to) = (self.names[from].clone(), self.names[to].clone());
                     self.record(&from, What::Message { to, text: line })?;
+                }
+                News::Piece { id, from, to, bytes, of } => {
+                    let (bytes, of, to) = (grouped(bytes as u64), grouped(of as u64), self.names[to].clone());
+                    let text =
+                        format!("the read returned {bytes} of {of} bytes that {} had sent at once", self.names[from]);
+                    self.record(&to, What::Program(InProgram::Variation { id, text }))?;
                 }
                 News::Outside { from, address, port } => {
                     let [a, b, c, d] = address.to_be_bytes();
@@ -489,6 +517,7 @@ impl<'a> Run<'a> {
         ready.sort_unstable();
         for (_, n) in ready {
             let has_mail = self.mail.remove(&n);
+            self.aim(n);
             let Some(turn) = self.hosts[n].run(self.now_ns, has_mail) else { continue };
             self.take_asides(n)?;
             if let Some((spec, process)) = self.request.hosts.get(n).zip(self.hosts[n].process.as_ref()) {
@@ -502,42 +531,28 @@ impl<'a> Run<'a> {
             if let Turn::Ended(end) = turn {
                 self.ended(n, &end)?;
             }
+            self.strike(n)?;
         }
         Ok(())
     }
 
     /// Takes what a process has given to the network.
     fn carry(&mut self, n: usize) -> io::Result<()> {
-        let Self { network, hosts, faults, chance, names, silent, request, now_ns, .. } = self;
-        let link_faults = ActiveLinkFaults { faults, settings: &request.plan.settings, chance, names, silent };
-        let told = hosts[n].process.as_ref().map(process::Process::told).unwrap_or_default();
-        for (what, mut told, fd) in told {
-            let socket = (n, told.socket);
-            match (what, fd) {
-                (Tell::Socket, Some(fd)) => network.made(socket, fd),
-                (Tell::Listen, _) => network.listens(socket, told),
-                (Tell::Close, _) if told.port == ABORTS => network.aborts(socket),
-                (Tell::Close, _) => network.closes(*now_ns, socket, &link_faults),
-                (Tell::Datagrams, Some(fd)) => network.made_datagrams(socket, fd),
-                (Tell::Bind, _) => network.receives(socket, told),
-                (Tell::Connect, _) => {
-                    if told.port == 0 {
-                        // Customers take the port that the host's spec names, or the first.
-                        let to = (0..hosts.len()).find(|n| host::address(*n) == told.address);
-                        let port = to.and_then(|to| match &hosts[to].role {
-                            Role::Program(spec) => spec.port.map(u32::from).or_else(|| network.first_port(to)),
-                            Role::Customer => None,
-                        });
-                        told.port = port.unwrap_or(1);
-                    }
-                    network.calls(*now_ns, socket, told, &link_faults);
-                }
-                _ => {}
+        let (network, world) = self.network();
+        let hosts = world.hosts;
+        for (mut told, fd) in hosts[n].process.as_ref().map(process::Process::told).unwrap_or_default() {
+            if told.what == Tell::Connect as u32 && told.port == 0 {
+                // Customers take the port that the host's spec names, or the first.
+                let to = (0..hosts.len()).find(|n| host::address(*n) == told.address);
+                let port = to.and_then(|to| match &hosts[to].role {
+                    Role::Program(spec) => spec.port.map(u32::from).or_else(|| network.first_port(to)),
+                    Role::Customer => None,
+                });
+                told.port = port.unwrap_or(1);
             }
+            network.hear(n, told, fd, &world);
         }
-        network.collect(*now_ns, &link_faults);
-        network.collect_datagrams(*now_ns, n, &link_faults);
-        network.flush_to(n);
+        network.has_run(n, &world);
         // Whoever has sent a lot may wait for the room that there is now.
         if hosts[n].process.as_ref().is_some_and(|process| process.page.is_full.swap(0, Relaxed) != 0) {
             network.touched.insert(n);

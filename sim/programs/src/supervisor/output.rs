@@ -92,7 +92,9 @@ impl Unheard {
         let Some((at, aside)) = found else {
             // What the library says begins a line of its own, also behind words of a program that have no end yet.
             let is_ours = |(at, mark): &(usize, &str)| {
-                ["refused ", CRASH, ORPHANS].iter().any(|it| line[at + mark.len()..].starts_with(it))
+                ["refused ", "varies ", "appeared ", CRASH, ORPHANS]
+                    .iter()
+                    .any(|it| line[at + mark.len()..].starts_with(it))
             };
             if let Some((at, _)) = line.match_indices(MARK).find(is_ours) {
                 self.half_line.push_str(&line[..at]);
@@ -161,13 +163,13 @@ impl Run<'_> {
             self.hosts[n].output.push(self.now_ns, &line);
             return self.record(&name, What::Said { text: line });
         };
-        match (marked.split_at_checked(1).filter(|_| n == self.customers()), marked.strip_prefix("refused ")) {
+        match (marked.split_at_checked(1).filter(|_| n == self.customers()), of_library(marked)) {
             (Some(("@", record)), _) => self.take_record(trace::decode(record)?),
             (Some(("!", note)), _) => {
                 self.take_note(serde_json::from_str(note)?);
                 Ok(())
             }
-            (_, Some(call)) => self.record(&name, What::Program(InProgram::Refused { call: call.to_owned() })),
+            (_, Some(what)) => self.record(&name, What::Program(what)),
             _ => {
                 let is_judged = marked.starts_with(CRASH) && !self.hosts[n].was_asked();
                 if let Some(start) = self.starts.get_mut(n).filter(|_| is_judged) {
@@ -220,6 +222,19 @@ impl Run<'_> {
             }
         }
     }
+}
+
+/// The record for a line of the library, if it has one of its own.
+fn of_library(line: &str) -> Option<InProgram> {
+    Some(match line.split_once(' ')? {
+        ("refused", call) => InProgram::Refused { call: call.to_owned() },
+        ("appeared", folder) => InProgram::Appeared { folder: folder.to_owned() },
+        ("varies", rest) => {
+            let (id, text) = rest.split_once(' ')?;
+            InProgram::Variation { id: id.parse().ok()?, text: text.to_owned() }
+        }
+        _ => return None,
+    })
 }
 
 /// The text of a line without what tells a terminal how to show it.

@@ -17,7 +17,7 @@ use std::{
 use dacapo_preload::{
     life::{ASKS_FOR_PLACE, Life},
     process::{LIBRARY_FD, SAID_FD},
-    shared_page::{self, ABORTED, Caller, SharedPage, Tell, Told},
+    shared_page::{self, ABORTED, Caller, SharedPage, Told},
 };
 use rustix::{
     fs::{MemfdFlags, memfd_create},
@@ -240,7 +240,7 @@ impl Process {
     }
 
     /// What the process has told since its last turn, each with the other end of a socket where there is one.
-    pub(crate) fn told(&self) -> Vec<(Tell, Told, Option<OwnedFd>)> {
+    pub(crate) fn told(&self) -> Vec<(Told, Option<OwnedFd>)> {
         let mut all = Vec::new();
         loop {
             let mut told = Told::default();
@@ -256,9 +256,7 @@ impl Process {
                 RecvAncillaryMessage::ScmRights(mut fds) => fds.next(),
                 _ => None,
             });
-            if let Some(what) = Tell::of(told.what) {
-                all.push((what, told, fd));
-            }
+            all.push((told, fd));
         }
     }
 

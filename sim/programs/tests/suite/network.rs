@@ -129,6 +129,7 @@ fn answers_may_be_larger_than_every_buffer() {
 fn ask_and_close(question: &str) -> Vec<u8> {
     loop {
         let answer = TcpStream::connect("other:7").and_then(|mut stream| {
+            stream.set_read_timeout(Some(Duration::from_secs(1)))?;
             stream.write_all(question.as_bytes())?;
             stream.shutdown(Shutdown::Write)?;
             let mut answer = Vec::new();
@@ -145,7 +146,8 @@ fn ask_and_close(question: &str) -> Vec<u8> {
 fn echo_in_the_end() {
     for stream in TcpListener::bind("0.0.0.0:7").expect("the port is free").incoming() {
         let (mut stream, mut question) = (stream.expect("somebody calls"), Vec::new());
-        // The caller may be gone.
+        stream.set_read_timeout(Some(Duration::from_secs(1))).expect("it is not zero");
+        // The caller may be gone, and without power it does not say so.
         let _ = stream.read_to_end(&mut question).and_then(|_| stream.write_all(&question));
     }
 }

@@ -49,11 +49,22 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     // Its tests run the bank as it is deployed.
     (
         "sim/programs",
-        &["core", "sim/disk", "properties", "sim/harness", "service", "sim/programs/preload", "backends", "bank"],
+        &[
+            "core",
+            "sim/disk",
+            "properties",
+            "sim/harness",
+            "service",
+            "sim/programs/preload",
+            "backends",
+            "bank",
+            "reporting/picture",
+        ],
     ),
     // It is written as if Dacapo did not exist. Its tests are not.
     ("examples/shop", &["sim/programs"]),
     ("examples/stacks", &["sim/programs"]),
+    ("examples/mistakes", &["sim/programs", "examples/stacks"]),
     ("tools/testkit", &[]),
     ("tools/tidy", &[]),
     (
@@ -65,6 +76,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "service",
             "sim",
             "examples/orders",
+            "examples/mistakes",
             "examples/seats",
             "examples/shop",
             "examples/stacks",
@@ -187,6 +199,7 @@ fn there_is_one_binary_beside_the_examples_and_no_build_script() {
         "examples/shop/src/main.rs",
         "examples/shop/src/bin/payments.rs",
         "examples/stacks/src/main.rs",
+        "examples/mistakes/src/main.rs",
     ];
     assert_eq!(mains, BTreeSet::from(examples).into_iter().chain(["cli/src/main.rs"]).collect());
     for (package, _) in DEPENDENCIES {

@@ -184,6 +184,12 @@ calls! {
         TIME 201, NONE;
         FUTEX 202, 98;
         SCHED_GETAFFINITY 204, 123;
+        SCHED_SETAFFINITY 203, 122;
+        SCHED_SETPARAM 142, 118;
+        SCHED_SETSCHEDULER 144, 119;
+        SCHED_GETSCHEDULER 145, 120;
+        SCHED_RR_GET_INTERVAL 148, 127;
+        SPLICE 275, 76;
         GETDENTS64 217, 61;
         SET_TID_ADDRESS 218, 96;
         RESTART_SYSCALL 219, 128;
@@ -289,10 +295,6 @@ calls! {
     // The simulation schedules, and users are only numbers.
     Ignored => {
         CAPSET 126, 91;
-        SCHED_SETPARAM 142, 118;
-        SCHED_SETSCHEDULER 144, 119;
-        SCHED_GETSCHEDULER 145, 120;
-        SCHED_SETAFFINITY 203, 122;
         IOPRIO_SET 251, 30;
         IOPRIO_GET 252, 31;
         SET_ROBUST_LIST 273, 99;
@@ -300,7 +302,6 @@ calls! {
     }
     // Newer forms of simulated calls, and what describes the real machine's memory, scheduler and processes.
     Absent => {
-        SCHED_RR_GET_INTERVAL 148, 127;
         MBIND 237, 235;
         SET_MEMPOLICY 238, 237;
         GET_MEMPOLICY 239, 236;
@@ -363,7 +364,6 @@ calls! {
     }
     // Programs read and write instead.
     Refused(EINVAL) => {
-        SPLICE 275, 76;
         TEE 276, 77;
         VMSPLICE 278, 75;
     }

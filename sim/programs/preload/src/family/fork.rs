@@ -120,7 +120,7 @@ fn new_member() -> Option<&'static Member> {
     for zero in [&child.change, &child.bereavement] {
         zero.set(0);
     }
-    for zero in [&child.pending, &child.awaited_words, &child.woken_words] {
+    for zero in [&child.pending, &child.awaited_words, &child.woken_words, &child.rank] {
         zero.set(0);
     }
     child.is_stopped.set(false);

@@ -126,7 +126,7 @@ impl Extended {
         }
         marks::told(&mut status, set);
         let changed = status.changed;
-        (self.read, self.born, self.touched, self.changed) = (changed, changed, changed, changed);
+        (self.read, self.born, self.touched, self.changed) = (status.read, changed, changed, changed);
         (self.number, self.blocks, self.block) = (status.number, status.blocks as u64, status.block as u32);
         self.device = [(status.device >> 8) as u32, (status.device & 0xff) as u32];
         self.mount = 1;
@@ -228,14 +228,7 @@ pub fn room_now() -> [u64; 15] {
 
 /// `utimensat`, and its older forms; without a path, for an open file.
 pub fn set_times(folder: i32, path: Option<&[u8]>, changed: Option<Timespec>, flags: i32) -> Result<isize, i32> {
-    const NOW: i64 = (1 << 30) - 1;
-    const OMITTED: i64 = (1 << 30) - 2;
-    let now = || wall(threads::now_ns());
-    let changed = match changed {
-        Some(Timespec { nanoseconds: OMITTED, .. }) => return Ok(0),
-        None | Some(Timespec { nanoseconds: NOW, .. }) => now(),
-        Some(time) => time,
-    };
+    let Some(changed) = meant(changed) else { return Ok(0) };
     let changed = Some(marks::shifted(changed));
     let Some(path) = path else {
         if open::get(folder).is_none() {
@@ -250,6 +243,35 @@ pub fn set_times(folder: i32, path: Option<&[u8]>, changed: Option<Timespec>, fl
     }
     open::own(&mut place)?;
     done(system::set_times(place.own(), None, changed))
+}
+
+/// The same with the times of the last read and of the last change.
+pub(super) fn set_both_times(
+    folder: i32,
+    path: Option<&[u8]>,
+    times: Option<[Timespec; 2]>,
+    flags: i32,
+) -> Result<isize, i32> {
+    set_times(folder, path, times.map(|[_, changed]| changed), flags)?;
+    if let Some(read) = meant(times.map(|[read, _]| read)) {
+        let status = match path {
+            Some(path) => system::status(existing(folder, path, flags)?.seen(), abi::AT_SYMLINK_NOFOLLOW),
+            None => system::status_of(folder),
+        };
+        marks::was_read(&status?, read);
+    }
+    Ok(0)
+}
+
+/// The time that a program means; none if it is to stay as it is.
+fn meant(time: Option<Timespec>) -> Option<Timespec> {
+    const NOW: i64 = (1 << 30) - 1;
+    const OMITTED: i64 = (1 << 30) - 2;
+    match time {
+        Some(Timespec { nanoseconds: OMITTED, .. }) => None,
+        None | Some(Timespec { nanoseconds: NOW, .. }) => Some(wall(threads::now_ns())),
+        time => time,
+    }
 }
 
 /// `fchown`

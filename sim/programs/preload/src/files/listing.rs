@@ -1,4 +1,5 @@
-//! What is in a folder: the host's own files and those of the real machine that it sees, sorted by name.
+//! What is in a folder: the host's own files and those of the real machine that it sees. As in ext4, they are in the order
+//! of a hash of their names; under the rules of older plans, sorted by name.
 //!
 //! The listing is made anew for each call. How much of it a program has read is the open folder's position, which the
 //! system keeps. A process that goes on where it has stopped does so after the last name that it got, so that it misses
@@ -14,7 +15,7 @@ use super::{
 use crate::{
     abi::{self, errno},
     held::{Held, HeldText},
-    raw,
+    linux, raw, threads,
 };
 
 /// Room for the names of one folder; memory is taken only as far as it is used.
@@ -23,7 +24,7 @@ const NAMES_BYTES: usize = 256 << 20;
 const NAMES_MAX: usize = 4 << 20;
 
 /// What is kept of an entry before its name.
-const HEAD: usize = 11;
+const HEAD: usize = 15;
 
 /// The type of a symbolic link.
 const LINK: u8 = 10;
@@ -133,11 +134,12 @@ fn each(
     // SAFETY: any four bytes are a valid `u32`, and `align_to_mut` sees to the alignment.
     let (_, index, _) = unsafe { places.align_to_mut::<u32>() };
     let (mut used, mut count) = (0, 0);
-    // Of each entry: whose it is, its type, the length of its name, the file's number, the name, and a zero.
+    // Of each entry: whose it is, its type, the length of its name, the file's number, the hash, the name, and a zero.
     let mut add = |whose: u8, kind: u8, name: &[u8], file: u64| {
         if let (Some(room), Some(place)) = (bytes.get_mut(used..used + HEAD + name.len() + 1), index.get_mut(count)) {
             room[..3].copy_from_slice(&[whose, kind, name.len() as u8]);
-            room[3..HEAD].copy_from_slice(&file.to_le_bytes());
+            room[3..11].copy_from_slice(&file.to_le_bytes());
+            room[11..HEAD].copy_from_slice(&hash(name));
             room[HEAD..][..name.len()].copy_from_slice(name);
             *place = used as u32;
             used += room.len();
@@ -149,15 +151,15 @@ fn each(
     each_of(place.real(), |kind, name, file| add(1, kind, name, file));
     let entry = |at: u32| {
         let at = at as usize;
-        (&bytes[at + HEAD..][..usize::from(bytes[at + 2])], bytes[at], bytes[at + 1])
+        (&bytes[at + 11..at + HEAD], &bytes[at + HEAD..][..usize::from(bytes[at + 2])], bytes[at], bytes[at + 1])
     };
     let index = &mut index[..count];
     index.sort_unstable_by(|one, other| entry(*one).cmp(&entry(*other)));
     let own = system::open(place.own(), abi::O_PATH | abi::CLOEXEC, 0);
-    let mut last: &[u8] = &[];
+    let (mut last, after_hash) = (&[][..], if after.is_empty() { [0; 4] } else { hash(after) });
     for at in index.iter() {
-        let (name, whose, kind) = entry(*at);
-        if name == last || name <= after {
+        let (hash, name, whose, kind) = entry(*at);
+        if name == last || (hash, name) <= (&after_hash[..], after) {
             continue;
         }
         last = name;
@@ -185,6 +187,12 @@ fn each(
     system::give_back(places);
     system::give_back(bytes);
     Ok(())
+}
+
+fn hash(name: &[u8]) -> [u8; 4] {
+    let rules = linux::rules();
+    let hash = || name.iter().fold(rules.seed, |hash, byte| threads::mix(hash ^ u64::from(*byte))) as u32;
+    if rules.is_on { hash().to_be_bytes() } else { [0; 4] }
 }
 
 /// Whether this is the mark of a deleted file.

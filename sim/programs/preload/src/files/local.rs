@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     abi::{self, errno, nr},
+    held::{Held, HeldText},
     life::life,
     raw::{self, Arguments},
     threads,
@@ -21,6 +22,36 @@ const PATH_MAX: usize = 108;
 
 /// The bytes that say whose an abstract name is.
 const PREFIX: usize = 8;
+
+/// The bits that say which of [`Paths`] a socket has.
+const SLOT_BITS: usize = 8;
+
+/// The last paths that sockets were bound to, as programs wrote them. The kernel knows another path, and that has the number of
+/// the slot in it: `//` for a 0, and `/.` for a 1.
+#[repr(C)]
+pub(crate) struct Paths {
+    bound: Held<usize>,
+    slots: [HeldText<PATH_MAX>; 1 << SLOT_BITS],
+}
+
+impl Paths {
+    /// Keeps a path, and returns what stands for its slot.
+    fn keep(&self, path: &[u8]) -> [[u8; 2]; SLOT_BITS] {
+        let known = self.slots.iter().position(|slot| slot.get() == path);
+        let slot = known.unwrap_or_else(|| self.bound.change(|bound| bound + 1) % self.slots.len());
+        self.slots[slot].set(path);
+        core::array::from_fn(|bit| if slot >> bit & 1 == 0 { *b"//" } else { *b"/." })
+    }
+
+    /// The path for which the kernel has this one.
+    fn of(&self, kernels: &[u8]) -> Option<&[u8]> {
+        let rest = kernels.strip_prefix(b"/proc/self/fd/")?;
+        let (bits, name) = rest[rest.iter().position(|byte| *byte == b'/')?..].split_at_checked(2 * SLOT_BITS)?;
+        let slot = bits.chunks(2).rev().fold(0, |slot, bit| slot << 1 | usize::from(bit == b"/."));
+        // Another host of the machine has slots of its own.
+        Some(self.slots[slot].get()).filter(|path| path.ends_with(name.get(1..).unwrap_or_default()))
+    }
+}
 
 /// `bind` and `connect`, if the address is that of a Unix socket.
 ///
@@ -75,7 +106,8 @@ pub unsafe fn with_address(
     work: impl FnOnce(&[u8]) -> isize,
 ) -> Option<isize> {
     let length = length as u32 as usize;
-    if paths::root().is_empty() || address == 0 || !(3..=PATH_MAX + 2).contains(&length) {
+    let least = if number == nr::BIND { 2 } else { 3 };
+    if paths::root().is_empty() || address == 0 || !(least..=PATH_MAX + 2).contains(&length) {
         return None;
     }
     // SAFETY: the caller guarantees `length` readable bytes at `address`, and the slice ends with this function.
@@ -84,10 +116,16 @@ pub unsafe fn with_address(
         return None;
     }
     let result = match name.split(|byte| *byte == 0).next().unwrap_or_default() {
-        // A sender's name is told with its prefix, and may come back.
-        [] => joined(&[&[0], &prefix(), name[1..].strip_prefix(&prefix()).unwrap_or(&name[1..])], work),
+        // The system is to choose a name, which has five digits.
+        _ if name.is_empty() => {
+            let count = life().socket_paths.bound.change(|bound| bound + 1) as u64;
+            let drawn = threads::draw(life().page.seed.load(core::sync::atomic::Ordering::Relaxed), 4, count);
+            let digits: [u8; 5] = core::array::from_fn(|n| b"0123456789abcdef"[(drawn >> (4 * n)) as usize % 16]);
+            joined(&[&[0], &prefix(), &digits], work)
+        }
+        [] => joined(&[&[0], &prefix(), &name[1..]], work),
         path => place(number, path).and_then(|place| {
-            let result = at(&place, work)?;
+            let result = at(&place, (number == nr::BIND).then_some(path), work)?;
             if number == nr::BIND && result == 0 {
                 named(&place, marks::mark(place.own()), abi::S_IFSOCK | masked(0o777), 0);
             }
@@ -97,27 +135,39 @@ pub unsafe fn with_address(
     Some(result.unwrap_or_else(raw::failed))
 }
 
-/// `getsockname` and `getpeername`: an abstract name is told without its prefix.
+/// `getsockname` and `getpeername`
 ///
 /// # Safety
 /// `length` points to an aligned, writable `u32`, and `out` to that many writable bytes.
 pub unsafe fn own_or_peer(number: usize, [fd, out, length, ..]: Arguments) -> isize {
+    // SAFETY: the caller guarantees `out` and `length`, and the kernel writes to the room that it is given.
+    unsafe { telling_name(out, length, |room, used| raw::call(number, [fd, room, used, 0, 0, 0])) }
+}
+
+/// Makes a call that writes an address to some room and its length to a `u32`, and tells the address as programs know it.
+///
+/// # Safety
+/// `out` is null, or `length` points to an aligned, writable `u32`, and `out` to that many writable bytes.
+pub(crate) unsafe fn telling_name(out: usize, length: usize, call: impl FnOnce(usize, usize) -> isize) -> isize {
     let (mut address, mut used) = ([0_u8; 128], 128_u32);
-    // SAFETY: the kernel writes at most `used` bytes to the local `address`, and its length to the local `used`.
-    let result = unsafe { raw::call(number, [fd, &raw mut address as usize, &raw mut used as usize, 0, 0, 0]) };
-    if result < 0 {
+    let result = call(&raw mut address as usize, &raw mut used as usize);
+    if result < 0 || out == 0 {
         return result;
     }
     if address[2] == 0 && address[3..].starts_with(&prefix()) && !paths::root().is_empty() {
         address.copy_within(3 + PREFIX.., 3);
         used -= PREFIX as u32;
+    } else if let Some(path) = address[2..].split(|byte| *byte == 0).next().and_then(|it| life().socket_paths.of(it)) {
+        address[2..].fill(0);
+        address[2..][..path.len()].copy_from_slice(path);
+        used = 3 + path.len() as u32;
     }
     // SAFETY: the caller guarantees the `u32` at `length` and that many bytes at `out`; no more are copied.
     unsafe {
         let room = (length as *mut u32).replace(used);
         (out as *mut u8).copy_from(address.as_ptr(), (used.min(room) as usize).min(address.len()));
     }
-    0
+    result
 }
 
 /// No other machine of any run has the same folder.
@@ -148,15 +198,20 @@ fn place(number: usize, path: &[u8]) -> Result<Place, i32> {
     Ok(place)
 }
 
-/// The whole path may be too long for an address. That from an open folder is not.
-fn at(place: &Place, work: impl FnOnce(&[u8]) -> isize) -> Result<isize, i32> {
+/// The whole path may be too long for an address. That from an open folder is not. `bound` is the path as the
+/// program is to hear it again.
+fn at(place: &Place, bound: Option<&[u8]>, work: impl FnOnce(&[u8]) -> isize) -> Result<isize, i32> {
     let path = place.own().to_bytes();
     let (folder, name) = path.split_at(path.iter().rposition(|byte| *byte == b'/').unwrap_or(0));
     let mut text = [0; paths::PATH_MAX];
     text[..folder.len()].copy_from_slice(folder);
     let folder = CStr::from_bytes_until_nul(&text).unwrap_or_default();
     let folder = done(system::open(folder, abi::O_PATH | abi::CLOEXEC, 0))? as i32;
-    let result = joined(&[paths::link_of(folder).as_text().to_bytes(), name], work);
+    let link = paths::link_of(folder);
+    let link = link.as_text().to_bytes();
+    let has_room = link.len() + 2 * SLOT_BITS + name.len() <= PATH_MAX;
+    let slot = bound.filter(|_| has_room).map(|path| life().socket_paths.keep(path));
+    let result = joined(&[link, slot.as_ref().map_or(&[], |slot| slot.as_flattened()), name], work);
     raw::close(folder);
     result
 }

@@ -6,7 +6,7 @@ use super::{random, system};
 use crate::{
     abi::{self, Timespec, nr},
     life::own,
-    loader, names,
+    linux, loader, names,
     process::decimal,
     raw, threads, time,
 };
@@ -33,7 +33,7 @@ const FILES: &[(&str, Content)] = &[
     // For resolvers that are not the C library's.
     ("/etc/hosts", Content::Written(names::write)),
     (PRELOAD, Content::Text("/proc/self/fd/1003\n")),
-    ("/etc/machine-id", Content::Written(|fd| write(fd, &[without_dashes(machine_id(&mut [0; 128]))]))),
+    ("/etc/machine-id", Content::Written(|fd| write(fd, &[without_dashes(id(0, &mut [0; 128]))]))),
     ("/etc/resolv.conf", Content::Text("nameserver 127.0.0.1\noptions timeout:1 attempts:1\n")),
     ("/proc/cpuinfo", Content::Written(processors)),
     ("/proc/loadavg", Content::Text("0.00 0.00 0.00 1/100 1\n")),
@@ -59,7 +59,7 @@ const FILES: &[(&str, Content)] = &[
     ("/proc/sys/kernel/hostname", Content::Written(host_name)),
     ("/proc/sys/kernel/ngroups_max", Content::Text("65536\n")),
     ("/proc/sys/kernel/pid_max", Content::Text("4194304\n")),
-    ("/proc/sys/kernel/random/boot_id", Content::Written(|fd| write(fd, &[machine_id(&mut [0; 128])]))),
+    ("/proc/sys/kernel/random/boot_id", Content::Written(|fd| write(fd, &[id(linux::rules().reboots, &mut [0; 128])]))),
     (
         "/proc/sys/kernel/random/uuid",
         Content::Written(|fd| write(fd, &[uuid(random::number(), random::number(), &mut [0; 128])])),
@@ -104,9 +104,11 @@ fn host_name(fd: i32) {
     write(fd, &[name(&mut [0; 128])]);
 }
 
-fn machine_id(text: &mut [u8; 128]) -> &mut [u8] {
+/// Of the machine, after so many reboots.
+fn id(reboots: u64, text: &mut [u8; 128]) -> &mut [u8] {
     let address = threads::shared_page().map_or(0, |page| u64::from(page.address.load(Relaxed)));
-    uuid(threads::mix(address), threads::mix(!address), text)
+    let boot = reboots << 32 | address;
+    uuid(threads::mix(boot), threads::mix(!boot), text)
 }
 
 fn processors(fd: i32) {

@@ -1,7 +1,7 @@
 //! What programs are told about the host's own files: numbers and times that depend on the run alone.
 //!
-//! Both are kept where the system keeps times. The time of the last read, which nobody needs, holds the file's number,
-//! and lies so far ahead that reading does not change it. The time of the last change is the run's, moved ahead by
+//! Both are kept where the system keeps times. The time of the last read holds the file's number, and lies so far
+//! ahead that reading does not change it; one that a program sets is kept in memory. The time of the last change is the run's, moved ahead by
 //! `SHIFT`; one that is not was set by the system, because the file has changed since.
 
 use core::{ffi::CStr, sync::atomic::Ordering::Relaxed};
@@ -11,7 +11,7 @@ use super::{
     open,
     system::{self, Status},
 };
-use crate::{abi::Timespec, threads};
+use crate::{abi::Timespec, held::Held, life::life, threads};
 
 /// The seconds of a time that is a file's number. File systems can keep it.
 const NUMBER: i64 = 0x3_0000_0000;
@@ -20,6 +20,18 @@ const SHIFT: i64 = 0x1_0000_0000;
 
 /// Each machine has one disk.
 const DEVICE: u64 = 0x801;
+
+/// The times of last reads that programs have set, each with its file, by the low bits of that.
+pub(crate) type ReadTimes = [Held<(u32, Timespec)>; 1_024];
+
+fn read_time(file: u32) -> &'static Held<(u32, Timespec)> {
+    &life().read_times[file as usize % life().read_times.len()]
+}
+
+/// A program has set when this file was last read.
+pub(super) fn was_read(status: &Status, time: Timespec) {
+    number(status).inspect(|file| read_time(*file).set((*file, time)));
+}
 
 /// The file's number, if it is one of the host's own.
 pub fn number(status: &Status) -> Option<u32> {
@@ -69,7 +81,8 @@ pub fn told(status: &mut Status, set: impl FnOnce(Option<Timespec>, Timespec)) {
         set(known.is_none().then_some(of_number(number)), status.changed);
     }
     status.changed.seconds -= SHIFT;
-    (status.read, status.touched) = (status.changed, status.changed);
+    let (file, read) = read_time(number).get();
+    (status.read, status.touched) = (if file == number { read } else { status.changed }, status.changed);
     (status.device, status.number) = (DEVICE, u64::from(number));
     status.block = 4_096;
     status.blocks = (status.size + 4_095) / 4_096 * 8;

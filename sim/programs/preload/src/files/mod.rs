@@ -130,26 +130,20 @@ unsafe fn of_paths(number: usize, [a, b, c, d, fifth, _]: Arguments) -> Option<R
             }
             nr::FCHOWNAT => facts::change(nr::FCHOWNAT, a as i32, path(b), [c, d, fifth], fifth as i32),
             nr::UTIME => {
-                let changed =
-                    (b as *const [i64; 2]).as_ref().map(|[_, seconds]| Timespec { seconds: *seconds, nanoseconds: 0 });
-                facts::set_times(abi::AT_FDCWD, Some(path(a)), changed, 0)
+                let times = (b as *const [i64; 2])
+                    .as_ref()
+                    .map(|both| both.map(|seconds| Timespec { seconds, nanoseconds: 0 }));
+                facts::set_both_times(abi::AT_FDCWD, Some(path(a)), times, 0)
             }
             nr::UTIMES | nr::FUTIMESAT => {
                 let [folder, name, times] = if number == nr::UTIMES { [HERE, a, b] } else { [a, b, c] };
-                let exact = |[.., seconds, us]: &[i64; 4]| Timespec {
-                    seconds: *seconds,
-                    nanoseconds: us.saturating_mul(1_000),
-                };
-                facts::set_times(
-                    folder as i32,
-                    (name != 0).then(|| path(name)),
-                    (times as *const [i64; 4]).as_ref().map(exact),
-                    0,
-                )
+                let exact = |[seconds, us]: [i64; 2]| Timespec { seconds, nanoseconds: us.saturating_mul(1_000) };
+                let times = (times as *const [[i64; 2]; 2]).as_ref().map(|both| both.map(exact));
+                facts::set_both_times(folder as i32, (name != 0).then(|| path(name)), times, 0)
             }
             nr::UTIMENSAT => {
-                let changed = (c as *const [Timespec; 2]).as_ref().map(|[_, changed]| *changed);
-                facts::set_times(a as i32, (b != 0).then(|| path(b)), changed, d as i32)
+                let times = (c as *const [Timespec; 2]).as_ref().copied();
+                facts::set_both_times(a as i32, (b != 0).then(|| path(b)), times, d as i32)
             }
             nr::INOTIFY_ADD_WATCH => facts::watch(a, path(b), c),
             nr::TRUNCATE => transfer::resize_path(path(a), b),

@@ -11,6 +11,7 @@ use crate::{
     abi::{self, errno},
     held::Held,
     life::{life, own},
+    linux,
     process::{self, decimal},
     threads,
 };
@@ -267,6 +268,17 @@ pub enum Last {
 ///
 /// With `makes`, missing folders do not matter where a container's image would have them.
 pub fn find(folder: i32, path: &[u8], last: Last, makes: bool) -> Result<Place, i32> {
+    walk(folder, path, last, makes.then_some(true))
+}
+
+/// The same for a new folder. Nothing is said of those that are missing above it: libraries try the last one first, and make
+/// the others if that fails.
+pub(super) fn find_for_folder(folder: i32, path: &[u8]) -> Result<Place, i32> {
+    walk(folder, path, Last::Kept, Some(false))
+}
+
+/// `makes` says whether missing folders may appear, and whether the trace is to know.
+fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Place, i32> {
     if path.is_empty() {
         return Err(errno::ENOENT);
     }
@@ -337,7 +349,7 @@ pub fn find(folder: i32, path: &[u8], last: Last, makes: bool) -> Result<Place, 
             (may_be_own, is_known) = (true, false);
             rest.follow(length)?;
         } else if found == Found::Nothing && ahead == Ahead::Names {
-            if !(makes && is_of_image(place.real().to_bytes())) {
+            if !(makes.is_some_and(|is_said| may_appear(place.real().to_bytes(), is_said))) {
                 return Err(errno::ENOENT);
             }
             is_missing = true;
@@ -503,7 +515,16 @@ fn is_own_only(path: &[u8]) -> bool {
     OWN_ONLY.iter().any(is_below) && !leads_to_start(path) && !is_in(own().program.get(), path) && !IS_LOADING.get()
 }
 
-/// Whether a container's image would have a folder that the real machine does not have.
-fn is_of_image(path: &[u8]) -> bool {
-    !is_system(path) && !OWN_ONLY.iter().any(|folder| is_in(path, folder)) && !leads_to_start(path)
+/// Whether a folder appears that the real machine does not have: a container's image might have it.
+fn may_appear(path: &[u8], is_said: bool) -> bool {
+    if is_system(path) || OWN_ONLY.iter().any(|folder| is_in(path, folder)) || leads_to_start(path) {
+        return false;
+    }
+    let rules = linux::rules();
+    match (is_said && rules.is_on, rules.has_strict_folders) {
+        (true, true) => process::say(&[b"refused the folder ", path, b", which nobody has made"]),
+        (true, false) => process::say(&[b"appeared ", path]),
+        (false, _) => {}
+    }
+    !rules.has_strict_folders
 }

@@ -15,7 +15,7 @@ use super::{
 use crate::{
     abi::{self, IoVec, errno, nr},
     life::life,
-    process,
+    linux, process,
     raw::{self, Arguments, failed},
     signals,
     threads::{self, Wait, Woken},
@@ -78,6 +78,19 @@ pub(crate) unsafe fn parts<'a>(base: usize, count: usize) -> &'a [IoVec] {
     if count == 0 { &[] } else { unsafe { core::slice::from_raw_parts(base as *const IoVec, count) } }
 }
 
+/// The first of these parts, with at most `most` bytes and at least one. They have more. `cut` is room for a part that is cut.
+pub(crate) fn beginning<'a>(parts: &'a [IoVec], most: usize, cut: &'a mut IoVec) -> &'a [IoVec] {
+    let parts = &parts[parts.iter().take_while(|part| part.len == 0).count()..];
+    let mut left = most;
+    match parts.iter().take_while(|part| left.checked_sub(part.len).inspect(|rest| left = *rest).is_some()).count() {
+        0 => {
+            *cut = IoVec { len: most, ..parts[0] };
+            core::slice::from_ref(cut)
+        }
+        whole => &parts[..whole],
+    }
+}
+
 /// # Safety
 /// For `write` and `pwrite64`, the second argument points to as many readable bytes as the third says. Otherwise it
 /// points to that many aligned `IoVec`s, each of which describes readable memory.
@@ -98,11 +111,21 @@ unsafe fn write(me: usize, disk: &Disk, open: &Open, number: usize, arguments: A
         () if has_offset => offset as u64,
         () => system::seek(fd, 0, 1).max(0) as u64,
     };
-    let end = parts.iter().fold(at, |end, part| end.saturating_add(part.len as u64));
+    let mut end = parts.iter().fold(at, |end, part| end.saturating_add(part.len as u64));
+    // A disk that fills up takes what it has room for.
+    let (mut arguments, mut first) = (arguments, one[0]);
+    let limit = if is_limited { size(fd).saturating_add(disk.room_bytes.load(Relaxed)) } else { u64::MAX };
+    if (at + 1..end).contains(&limit) && linux::rules().is_on {
+        let short = beginning(parts, (limit - at) as usize, &mut first);
+        end = at + short.iter().map(|part| part.len as u64).sum::<u64>();
+        let is_single = matches!(number, nr::WRITE | nr::PWRITE64);
+        [arguments[1], arguments[2]] =
+            if is_single { [base, short[0].len] } else { [short.as_ptr() as usize, short.len()] };
+    }
     if let Err(error) = fits(end).and_then(|()| take_room(disk, fd, end)) {
         return failed(error);
     }
-    // SAFETY: the kernel gets the write unchanged, and only reads the buffers that the caller guarantees.
+    // SAFETY: the kernel gets the write or its beginning, and only reads the buffers that the caller guarantees.
     let written = unsafe { raw::call(number, arguments) };
     if written > 0 {
         open.changed_ns.store(threads::now_ns(), Relaxed);
@@ -292,6 +315,39 @@ pub unsafe fn copy(me: usize, from: i32, from_at: usize, to: i32, to_at: usize, 
         *place = at;
     }
     if copied > 0 { copied as isize } else { result }
+}
+
+/// `splice` between a file and a pipe, a page at a time. For all else programs read and write instead.
+///
+/// # Safety
+/// As for [`copy`].
+pub(crate) unsafe fn splice(me: usize, [from, from_at, to, to_at, count, flags]: Arguments) -> isize {
+    const WITHOUT_WAITING: usize = 2;
+    let mut page = [0_u8; 4_096];
+    let (count, bytes) = (count.min(page.len()), page.as_mut_ptr() as usize);
+    let kind = |fd: usize| system::status_of(fd as i32).map_or(0, |status| status.mode() & abi::S_IFMT);
+    // SAFETY: the caller guarantees the offsets. `bytes` is the local `page`, of which no more is written than was read.
+    unsafe {
+        match (kind(from), kind(to), flags & WITHOUT_WAITING) {
+            (abi::S_IFREG, abi::S_IFIFO, 0) => copy(me, from as i32, from_at, to as i32, 0, count),
+            (abi::S_IFIFO, abi::S_IFREG, 0) => {
+                let read = waiting::transfer(me, nr::READ, [from, bytes, count, 0, 0, 0]);
+                let at = (to_at as *mut i64).as_mut();
+                let number = if at.is_some() { nr::PWRITE64 } else { nr::WRITE };
+                let write = [to, bytes, read as usize, at.as_deref().map_or(0, |at| *at as usize), 0, 0];
+                let written = if read <= 0 {
+                    read
+                } else {
+                    transfer(me, number, write).unwrap_or_else(|| raw::call(number, write))
+                };
+                if let Some(at) = at {
+                    *at += written.max(0) as i64;
+                }
+                written
+            }
+            _ => process::refuses(b"splice", errno::EINVAL),
+        }
+    }
 }
 
 /// `flock`: who would wait asks again, while others have their turn.

@@ -13,7 +13,7 @@ use crate::{abi, abi::errno, abi::nr, raw};
 
 /// `mkdirat`
 pub fn make_folder(folder: i32, path: &[u8], mode: u32) -> Result<isize, i32> {
-    let mut place = new_name(folder, path)?;
+    let mut place = unused(paths::find_for_folder(folder, path)?)?;
     done(system::make_folder(place.own(), mode))?;
     known::forget();
     named(&place, marks::mark(place.own()), abi::S_IFDIR | masked(mode), 0);
@@ -173,7 +173,10 @@ fn existing(folder: i32, path: &[u8]) -> Result<Place, i32> {
 
 /// A place for something new.
 fn new_name(folder: i32, path: &[u8]) -> Result<Place, i32> {
-    let mut place = paths::find(folder, path, Last::Kept, true)?;
+    unused(paths::find(folder, path, Last::Kept, true)?)
+}
+
+fn unused(mut place: Place) -> Result<Place, i32> {
     if place.found != Found::Nothing {
         return Err(errno::EEXIST);
     }

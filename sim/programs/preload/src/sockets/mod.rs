@@ -1,6 +1,7 @@
 //! TCP. Each socket is one end of a real pair, so that every way to wait for it works. The supervisor has the other
 //! end, and carries the bytes.
 
+pub(crate) mod ancillary;
 mod options;
 mod table;
 
@@ -12,7 +13,7 @@ use self::{
     table::{free_port, place, sockets},
 };
 pub use self::{
-    options::{option, set_option},
+    options::{Tuning, option, set_option},
     table::{closes, duplicated, socket},
 };
 use crate::{
@@ -20,8 +21,9 @@ use crate::{
     addresses::{LOOPBACK, Named, is_group, is_loopback, named, tell_name},
     datagrams,
     held::Held,
+    linux, netlink,
     raw::{self, Arguments, WOULD_WAIT, failed},
-    shared_page::{CONNECTED, CONTROL_SOCKET_FD, Caller, FDS_MAX, LONG, SHORT, Tell, Told},
+    shared_page::{CONNECTED, CONTROL_SOCKET_FD, Caller, FDS_MAX, LONG, SHORT, TUNED, Tell, Told, WANTS_PORT},
     signals, threads,
     threads::{Wait, Woken},
     time, waiting,
@@ -29,6 +31,9 @@ use crate::{
 
 /// Room for what is sent and not yet taken, as on any system.
 const SEND_BYTES: i32 = 212_992;
+
+/// `somaxconn`
+const BACKLOG_MAX: u32 = 4_096;
 
 /// What a socket does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,6 +66,8 @@ pub struct Socket {
     error: Held<i32>,
     /// A call has failed, and the supervisor has closed its end of the pair.
     is_spent: Held<bool>,
+    /// The connections that were taken from it.
+    accepted: Held<u64>,
     /// The family of its peer's address.
     speaks: AtomicU32,
     /// Address and port.
@@ -82,6 +89,7 @@ impl Socket {
         self.options.set(Options::new());
         self.error.set(0);
         self.is_spent.set(false);
+        self.accepted.set(0);
         self.number.store(number, Relaxed);
         self.domain.store(domain, Relaxed);
         self.holders.set(1);
@@ -159,6 +167,20 @@ pub fn tell_of(me: usize, fd: i32, what: Tell, [address, port]: [u32; 2], local:
     tell(me, Told { what: what as u32, socket: number, fd: fd as u32, address, port, local, families }, None);
 }
 
+/// The options that the network obeys have changed.
+fn tell_tuning(me: usize, fd: i32, socket: &Socket) {
+    if socket.is(State::Connected) {
+        make_room(fd, socket);
+    }
+    tell(me, Told { what: TUNED, socket: socket.number.load(Relaxed), ..Told::default() }, None);
+}
+
+/// Gives the real socket its room for what is sent.
+fn make_room(fd: i32, socket: &Socket) {
+    let bytes = socket.options.get().send_bytes;
+    raw::set_option(fd, abi::SO_SNDBUF, if bytes == 0 { SEND_BYTES } else { bytes });
+}
+
 /// `socket`
 pub fn open(me: usize, arguments: Arguments) -> isize {
     let (domain, kind) = (arguments[0] as i32, arguments[1] as i32);
@@ -190,6 +212,7 @@ pub fn open(me: usize, arguments: Arguments) -> isize {
             raw::close(inner);
             fd as isize
         }
+        (netlink::AF_NETLINK, _) => netlink::open(kind, arguments[2]),
         _ => failed(errno::EAFNOSUPPORT),
     }
 }
@@ -219,7 +242,7 @@ pub unsafe fn bind(me: usize, arguments: Arguments) -> isize {
     if socket.own[1].load(Relaxed) != 0 {
         return failed(errno::EINVAL);
     }
-    if port != 0 && sockets().any(|other| takes(other, socket, address, port)) {
+    if port != 0 && (is_lingering(me, socket, port) || sockets().any(|other| takes(other, socket, address, port))) {
         return failed(errno::EADDRINUSE);
     }
     socket.own[0].store(address, Relaxed);
@@ -228,6 +251,16 @@ pub unsafe fn bind(me: usize, arguments: Arguments) -> isize {
         datagrams::receives(me, fd, socket);
     }
     0
+}
+
+/// Whether connections keep a socket from this port: open ones, and those in `TIME_WAIT`, also of former lives.
+fn is_lingering(me: usize, socket: &Socket, port: u32) -> bool {
+    let may_matter = linux::rules().is_on && !socket.has_datagrams() && !socket.has(REUSES_ADDRESS | SHARES_PORT);
+    fate(socket).filter(|_| may_matter).is_some_and(|fate| {
+        tell(me, Told { what: WANTS_PORT, socket: socket.number.load(Relaxed), port, ..Told::default() }, None);
+        threads::let_supervisor_work(me);
+        fate.swap(0, Relaxed) == errno::EADDRINUSE as u32
+    })
 }
 
 /// Whether `other` has the place that `socket` wants.
@@ -279,6 +312,10 @@ pub unsafe fn listen(me: usize, arguments: Arguments) -> isize {
         return failed(error);
     }
     socket.set(State::Listens);
+    let mut options = socket.options.get();
+    options.backlog = (arguments[1] as u32).min(BACKLOG_MAX);
+    socket.options.set(options);
+    tell_tuning(me, fd, socket);
     tell_of(me, fd, Tell::Listen, own, [0; 2], socket.families());
     0
 }
@@ -290,7 +327,7 @@ fn settle(fd: i32, socket: &Socket) {
         // A reset may have come before the program has looked.
         fate if fate == CONNECTED || fate == errno::ECONNRESET as u32 => {
             socket.set(State::Connected);
-            raw::set_option(fd, abi::SO_SNDBUF, SEND_BYTES);
+            make_room(fd, socket);
         }
         error => {
             socket.set(State::Fresh);
@@ -323,6 +360,7 @@ fn renew(me: usize, fd: i32, socket: &Socket) -> Result<(), i32> {
         Told { what: Tell::Socket as u32, socket: socket.number.load(Relaxed), fd: fd as u32, ..Told::default() };
     tell(me, told, Some(inner));
     raw::close(inner);
+    tell_tuning(me, fd, socket);
     Ok(())
 }
 
@@ -408,8 +446,11 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
         {
             return signals::interrupted(restarts);
         }
-        // SAFETY: the kernel writes the peer's address and its length, for which the caller guarantees room or null.
-        let new = unsafe { raw::call(nr::ACCEPT4, [arguments[0], arguments[1], arguments[2], flags as usize, 0, 0]) };
+        // SAFETY: the caller guarantees null or room for the peer's address, and the kernel writes to the room that it is given.
+        let new = unsafe {
+            let accept = |room, used| raw::call(nr::ACCEPT4, [arguments[0], room, used, flags as usize, 0, 0]);
+            crate::files::local::telling_name(arguments[1], arguments[2], accept)
+        };
         waiting::forget(new as i32);
         return new;
     };
@@ -420,6 +461,7 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
         let mut caller = Caller::default();
         match raw::receive_with(fd, caller.as_bytes_mut(), flags & abi::CLOEXEC != 0) {
             Ok((_, Some(new))) => {
+                listener.accepted.change(|accepted| accepted + 1);
                 let Some(socket) = place(new, caller.number, listener.domain()) else {
                     raw::close(new);
                     return failed(errno::EMFILE);
@@ -429,6 +471,9 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
                 }
                 socket.kind.store(abi::SOCK_STREAM as u32, Relaxed);
                 socket.options.set(listener.options.get());
+                if socket.options.get().send_bytes > 0 {
+                    make_room(new, socket);
+                }
                 socket.speaks.store(caller.families, Relaxed);
                 socket.set(State::Connected);
                 socket.own[0].store(caller.own, Relaxed);
@@ -505,23 +550,28 @@ pub(crate) fn unconnected(fd: i32, socket: &Socket, events: i16) -> Option<isize
     (socket.is(State::Fresh) || socket.is(State::Listens)).then_some(failed(error))
 }
 
-/// The result of reading or writing, on a connection that may have been reset.
+/// The result of reading or writing, on a connection that may be broken.
 pub fn ended(fd: i32, result: isize, events: i16) -> isize {
     let Some(socket) = socket(fd) else { return result };
     if let Some(error) = unconnected(fd, socket, events) {
         return error;
     }
     let is_over = if events == POLLIN { result == 0 } else { result == failed(errno::EPIPE) };
-    if is_over && hears_reset(socket) { failed(errno::ECONNRESET) } else { result }
+    is_over.then(|| broken(socket)).flatten().map_or(result, failed)
 }
 
-/// Whether a connection was reset, which is said once.
-fn hears_reset(socket: &Socket) -> bool {
-    let is_reset = |fate: &&AtomicU32| socket.is(State::Connected) && fate.load(Relaxed) == errno::ECONNRESET as u32;
-    fate(socket).filter(is_reset).is_some_and(|fate| {
-        fate.store(CONNECTED, Relaxed);
-        true
-    })
+/// Why a connection has broken, which is said once: it was reset, or has timed out.
+fn broken(socket: &Socket) -> Option<i32> {
+    let fate = fate(socket).filter(|_| socket.is(State::Connected))?;
+    let error =
+        Some(fate.load(Relaxed) as i32).filter(|error| matches!(*error, errno::ECONNRESET | errno::ETIMEDOUT))?;
+    fate.store(CONNECTED, Relaxed);
+    Some(error)
+}
+
+/// Whether so little as one send may fill the socket.
+pub(crate) fn has_small_buffer(socket: &Socket) -> bool {
+    (1..SEND_BYTES).contains(&socket.options.get().send_bytes)
 }
 
 /// What was sent since the supervisor last heard of it, with what the system needs for each part.

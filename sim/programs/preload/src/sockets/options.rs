@@ -1,11 +1,13 @@
 //! `setsockopt` and `getsockopt`.
 
-use core::sync::atomic::Ordering::Relaxed;
+use core::{ops::RangeInclusive, sync::atomic::Ordering::Relaxed};
 
-use super::{SEND_BYTES, Socket, State, hears_reset, socket, take_error};
+use super::{SEND_BYTES, Socket, State, broken, socket, take_error};
 use crate::{
     abi::{self, Timespec, errno, nr},
+    process,
     raw::{self, Arguments, failed},
+    threads,
 };
 
 /// It is for addresses of IPv6 alone.
@@ -21,9 +23,38 @@ const HAS_URGENT_INLINE: u32 = 32;
 const SO_LINGER: i32 = 13;
 const TCP_INFO: i32 = 11;
 
-/// The options of TCP that are numbers, with their defaults: `TCP_KEEPIDLE`, `TCP_KEEPINTVL`, `TCP_KEEPCNT` and
-/// `TCP_USER_TIMEOUT`.
-const NUMBERS: [(i32, i32); 4] = [(4, 7_200), (5, 75), (6, 9), (18, 0)];
+/// The options of TCP that are numbers, with their defaults and their ranges: `TCP_KEEPIDLE`, `TCP_KEEPINTVL`, `TCP_KEEPCNT`
+/// and `TCP_USER_TIMEOUT`.
+const NUMBERS: [(i32, i32, RangeInclusive<i32>); 4] =
+    [(4, 7_200, 1..=32_767), (5, 75, 1..=32_767), (6, 9, 1..=127), (18, 0, 0..=i32::MAX)];
+
+/// By level, the options that change nothing that a simulated program could rely on: how fast, in which packets and on
+/// which way something travels.
+const HARMLESS: [(i32, &[i32]); 4] = [
+    // Debugging, routes, priorities, marks, devices, polling.
+    (abi::SOL_SOCKET, &[1, 5, 11, 12, 25, 36, 46, 47, 49]),
+    // `TCP_NODELAY`, `MAXSEG`, `CORK`, `LINGER2`, `DEFER_ACCEPT`, `QUICKACK`, `CONGESTION`, `FASTOPEN`, `NOTSENT_LOWAT`.
+    (abi::IPPROTO_TCP, &[1, 2, 3, 8, 9, 12, 13, 23, 25, 30]),
+    // Classes, hops, sizes of packets, errors of routers, and multicast, which reaches all hosts.
+    (0, &[1, 2, 10, 11, 24, 32, 33, 34, 35, 36, 49]),
+    (abi::IPPROTO_IPV6, &[16, 17, 18, 19, 20, 21, 23, 24, 25, 67]),
+];
+
+/// The options of a socket that the network obeys.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Tuning {
+    /// With keepalive: the seconds before the first probe and between two, and how many are sent in vain.
+    pub keepalive: Option<[u32; 3]>,
+    /// For so many milliseconds something may stay unacknowledged; 0: the system's default.
+    pub timeout_ms: u32,
+    /// The buffer for sending, as the program has named it; 0: the system chooses.
+    pub send_bytes: u32,
+    /// The same for receiving.
+    pub receive_bytes: u32,
+    /// One more connection than this can wait to be accepted.
+    pub backlog: u32,
+}
 
 /// What a program has set. A connection begins with the options of its listener.
 #[derive(Clone, Copy)]
@@ -36,12 +67,37 @@ pub(super) struct Options {
     linger: [i32; 2],
     pub(super) receive_ns: u64,
     pub(super) send_ns: u64,
+    pub(super) send_bytes: i32,
+    receive_bytes: i32,
+    pub(super) backlog: u32,
 }
 
 impl Options {
     pub(super) fn new() -> Self {
-        let numbers = NUMBERS.map(|(_, default)| default);
-        Self { switches: 0, of_tcp: 0, numbers, linger: [0; 2], receive_ns: 0, send_ns: 0 }
+        let numbers = NUMBERS.map(|(_, default, _)| default);
+        let (receive_ns, send_ns, send_bytes, receive_bytes, backlog) = Default::default();
+        Self {
+            switches: 0,
+            of_tcp: 0,
+            numbers,
+            linger: [0; 2],
+            receive_ns,
+            send_ns,
+            send_bytes,
+            receive_bytes,
+            backlog,
+        }
+    }
+
+    pub(super) fn tuning(&self) -> Tuning {
+        let [idle, interval, probes, timeout_ms] = self.numbers.map(i32::cast_unsigned);
+        Tuning {
+            keepalive: self.has(KEEPS_ALIVE).then_some([idle, interval, probes]),
+            timeout_ms,
+            send_bytes: self.send_bytes as u32,
+            receive_bytes: self.receive_bytes as u32,
+            backlog: self.backlog,
+        }
     }
 
     pub(super) const fn has(&self, switch: u32) -> bool {
@@ -54,7 +110,7 @@ impl Options {
     }
 }
 
-const fn switch(level: i32, option: i32) -> Option<u32> {
+fn switch(level: i32, option: i32) -> Option<u32> {
     Some(match (level, option) {
         (abi::IPPROTO_IPV6, abi::IPV6_V6ONLY) => ONLY_LONG,
         (abi::SOL_SOCKET, abi::SO_REUSEPORT) => SHARES_PORT,
@@ -62,12 +118,12 @@ const fn switch(level: i32, option: i32) -> Option<u32> {
         (abi::SOL_SOCKET, 6) => BROADCASTS,
         (abi::SOL_SOCKET, 9) => KEEPS_ALIVE,
         (abi::SOL_SOCKET, 10) => HAS_URGENT_INLINE,
-        _ => return None,
+        _ => return super::ancillary::switch(level, option),
     })
 }
 
 fn number(level: i32, option: i32) -> Option<usize> {
-    NUMBERS.iter().position(|(known, _)| (level, option) == (abi::IPPROTO_TCP, *known))
+    NUMBERS.iter().position(|(known, ..)| (level, option) == (abi::IPPROTO_TCP, *known))
 }
 
 /// `setsockopt`
@@ -83,9 +139,14 @@ pub unsafe fn set_option(arguments @ [fd, level, option, value, length, _]: Argu
     // SAFETY: the caller guarantees `length` bytes at `value`, which is not null here.
     let value = if length == 0 { &[] } else { unsafe { core::slice::from_raw_parts(value as *const u8, length) } };
     let mut options = socket.options.get();
-    let result = set(&mut options, level as i32, option as i32, value);
-    socket.options.set(options);
-    result.map_or_else(failed, |()| 0)
+    if let Err(error) = set(&mut options, level as i32, option as i32, value) {
+        return failed(error);
+    }
+    let before = socket.options.replace(options);
+    if before.tuning() != options.tuning() && !socket.has_datagrams() {
+        super::tell_tuning(threads::running_place(), fd as i32, socket);
+    }
+    0
 }
 
 fn set(options: &mut Options, level: i32, option: i32, value: &[u8]) -> Result<(), i32> {
@@ -96,20 +157,42 @@ fn set(options: &mut Options, level: i32, option: i32, value: &[u8]) -> Result<(
     if let Some(switch) = switch(level, option) {
         options.switches = options.switches & !switch | if short(0)? == 0 { 0 } else { switch };
     } else if let Some(place) = number(level, option) {
-        options.numbers[place] = short(0)?;
+        options.numbers[place] = Some(short(0)?).filter(|it| NUMBERS[place].2.contains(it)).ok_or(errno::EINVAL)?;
     }
+    let bytes = |least: i32| short(0).map(|bytes| (bytes as u32).clamp(least as u32, SEND_BYTES as u32) as i32);
     match (level, option) {
         // Several datagrams as one, and the like: libraries ask in this way whether there is such a thing.
-        (abi::IPPROTO_UDP, _) => return Err(errno::ENOPROTOOPT),
-        (abi::IPPROTO_TCP, 0..64) if value.len() >= 4 => {
-            options.of_tcp = options.of_tcp & !(1 << option) | u64::from(short(0)? != 0) << option;
-        }
+        // So they do for `TCP_ULP` and `SO_ZEROCOPY`.
+        (abi::IPPROTO_UDP, _) | (abi::IPPROTO_TCP, 31) | (abi::SOL_SOCKET, 60) => return Err(errno::ENOPROTOOPT),
+        (abi::SOL_SOCKET, abi::SO_SNDBUF | 32) => options.send_bytes = bytes(2_304)?,
+        (abi::SOL_SOCKET, abi::SO_RCVBUF | 33) => options.receive_bytes = bytes(1_152)?,
         (abi::SOL_SOCKET, SO_LINGER) => options.linger = [i32::from(short(0)? != 0), short(1)?],
         (abi::SOL_SOCKET, abi::SO_RCVTIMEO) => options.receive_ns = ns()?,
         (abi::SOL_SOCKET, abi::SO_SNDTIMEO) => options.send_ns = ns()?,
-        _ => {}
+        _ if switch(level, option).is_some() || number(level, option).is_some() => {}
+        _ if HARMLESS.iter().any(|(its, harmless)| *its == level && harmless.contains(&option)) => {}
+        _ => name_as_not_simulated(level, option),
+    }
+    if level == abi::IPPROTO_TCP && (0..64).contains(&option) && value.len() >= 4 {
+        options.of_tcp = options.of_tcp & !(1 << option) | u64::from(short(0)? != 0) << option;
     }
     Ok(())
+}
+
+/// The call succeeds, since few programs go on otherwise. The summary says that it had no effect.
+fn name_as_not_simulated(level: i32, option: i32) {
+    let name: &[u8] = match (level, option) {
+        (abi::SOL_SOCKET, 18) => b"SO_RCVLOWAT",
+        (abi::SOL_SOCKET, 29) => b"SO_TIMESTAMP",
+        (abi::IPPROTO_TCP, 7) => b"TCP_SYNCNT",
+        (0, 15) => b"IP_FREEBIND",
+        _ => {
+            let [of, room] = &mut [[0; 20]; 2];
+            let (option, level) = (process::decimal(option as u64, room), process::decimal(level as u64, of));
+            return process::say(&[b"refused the effect of socket option ", option, b" of level ", level]);
+        }
+    };
+    process::say(&[b"refused the effect of socket option ", name]);
 }
 
 /// `getsockopt`
@@ -156,14 +239,15 @@ fn get(fd: i32, socket: &Socket, level: i32, option: i32, out: &mut [u8]) -> usi
         (abi::IPPROTO_TCP, 0..64) => {
             number(level, option).map_or((options.of_tcp >> option & 1) as i32, |place| options.numbers[place])
         }
-        (abi::SOL_SOCKET, abi::SO_ERROR) => {
-            take_error(fd, socket).or_else(|| hears_reset(socket).then_some(errno::ECONNRESET)).unwrap_or(0)
-        }
+        (abi::SOL_SOCKET, abi::SO_ERROR) => take_error(fd, socket).or_else(|| broken(socket)).unwrap_or(0),
         (abi::SOL_SOCKET, abi::SO_TYPE) => socket.kind.load(Relaxed) as i32,
         (abi::SOL_SOCKET, abi::SO_DOMAIN) => socket.domain() as i32,
         (abi::SOL_SOCKET, abi::SO_PROTOCOL) if socket.has_datagrams() => abi::IPPROTO_UDP,
         (abi::SOL_SOCKET, abi::SO_PROTOCOL) => abi::IPPROTO_TCP,
         (abi::SOL_SOCKET, abi::SO_ACCEPTCONN) => i32::from(socket.is(State::Listens)),
+        // Linux doubles what it is given.
+        (abi::SOL_SOCKET, abi::SO_SNDBUF) if options.send_bytes > 0 => 2 * options.send_bytes,
+        (abi::SOL_SOCKET, abi::SO_RCVBUF) if options.receive_bytes > 0 => 2 * options.receive_bytes,
         (abi::SOL_SOCKET, abi::SO_SNDBUF | abi::SO_RCVBUF) => SEND_BYTES,
         _ => i32::from(switch(level, option).is_some_and(|switch| options.has(switch))),
     };

@@ -3,11 +3,11 @@
 
 use core::sync::atomic::Ordering::Relaxed;
 
-use super::{Socket, State, tell_of};
+use super::{Socket, State, Tuning, tell_of};
 use crate::{
     files::system,
     held::Held,
-    life::life,
+    life::{Life, life},
     shared_page::{ABORTS, FDS_MAX, Tell},
     waiting,
 };
@@ -48,6 +48,22 @@ fn used() -> &'static [Socket] {
 /// Those of all processes.
 pub(super) fn sockets() -> impl Iterator<Item = &'static Socket> {
     used().iter().filter(|socket| socket.holders.get() > 0)
+}
+
+impl Life {
+    /// What the program has set of the socket with this number, unless that is closed.
+    pub fn tuning(&self, number: u32) -> Option<Tuning> {
+        self.socket(number).map(|socket| socket.options.get().tuning())
+    }
+
+    /// How many connections the program has taken from the listener with this number.
+    pub fn accepted(&self, number: u32) -> Option<u64> {
+        self.socket(number).map(|socket| socket.accepted.get())
+    }
+
+    fn socket(&self, number: u32) -> Option<&Socket> {
+        self.sockets.all.iter().take(self.sockets.used.get()).find(|socket| socket.number.load(Relaxed) == number)
+    }
 }
 
 /// The number of a socket that a process makes: odd, since those of accepted ones are even.
@@ -116,8 +132,9 @@ pub(crate) fn adopt(fd: i32, inode: u64) {
 pub fn closes(me: usize, fd: i32) {
     waiting::forget(fd);
     let Some(socket) = socket(fd) else { return };
+    super::settle(fd, socket);
     // The supervisor sees by itself when a connection is closed.
-    if socket.holders.get() == 1 && (socket.has_datagrams() || socket.is(State::Listens) || socket.is(State::Fresh)) {
+    if socket.holders.get() == 1 && (socket.has_datagrams() || !socket.is(State::Connected)) {
         tell_of(me, fd, Tell::Close, [0; 2], [0; 2], 0);
     } else if socket.holders.get() == 1 && socket.options.get().aborts() {
         tell_of(me, fd, Tell::Close, [0, ABORTS], [0; 2], 0);

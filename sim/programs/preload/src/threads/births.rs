@@ -23,7 +23,7 @@ fn born(number: i32, mask: u64) -> Option<&'static Thread> {
     USED.change(|used| used.max(place + 1));
     thread.number.set(number);
     thread.mask.set(mask);
-    for zero in [&thread.runs, &thread.pending, &thread.directed] {
+    for zero in [&thread.runs, &thread.rank, &thread.place, &thread.pending, &thread.directed] {
         zero.set(0);
     }
     for zero in [&thread.saved, &thread.end_word] {
@@ -33,6 +33,7 @@ fn born(number: i32, mask: u64) -> Option<&'static Thread> {
     thread.calls.set(0);
     thread.is_in_call.set(false);
     thread.usual_mask.set(None);
+    thread.overtaken.set(None);
     thread.signal_stack.set([0; 3]);
     thread.ready(Cause::Other);
     Some(thread)

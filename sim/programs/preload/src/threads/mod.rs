@@ -1,5 +1,5 @@
 //! The threads of a simulated process. The kernel knows one: here a thread is saved registers, a thread pointer and a stack
-//! in the library. One runs at a time, and gives its turn away only where it would wait.
+//! in the library. One runs at a time, and gives its turn away where it would wait, or as a run varies.
 //!
 //! Who goes on next depends on the run's seed and on what each thread is and has done.
 
@@ -98,6 +98,12 @@ pub(crate) struct Thread {
     pub(crate) number: Held<i32>,
     /// How often it had its turn.
     runs: Held<u64>,
+    /// Its priority from when it gets the turn until it waits; the lowest number is first. 0: it has none.
+    rank: Held<u64>,
+    /// Its last calls since it has waited, as one number.
+    pub(crate) place: Held<u64>,
+    /// The id of a variation, the call after which it came, and a thread that has run because of it.
+    pub(crate) overtaken: Held<Option<(u32, usize, u64)>>,
     /// How often it has given its turn away since it last waited.
     yields: Held<u32>,
     /// Its calls since then.
@@ -133,6 +139,9 @@ impl Thread {
             cause: Held::new(Cause::Other),
             number: Held::new(0),
             runs: Held::new(0),
+            rank: Held::new(0),
+            place: Held::new(0),
+            overtaken: Held::new(None),
             yields: Held::new(0),
             calls: Held::new(0),
             saved: Held::new(0),
@@ -166,6 +175,7 @@ impl Thread {
         self.cause.set(cause);
         self.due_ns.set(0);
         self.state.set(State::Ready);
+        MAY_BE_OUTRANKED.set(true);
     }
 
     /// It stops to wait, since it has a signal.
@@ -182,6 +192,19 @@ static USED: Held<usize> = Held::new(0);
 static RUNNING: Held<usize> = Held::new(0);
 /// Something was written or closed, or has arrived: files may be ready.
 static TOUCHED: Held<bool> = Held::new(false);
+/// A thread has become ready, or the running one has lost its priority.
+static MAY_BE_OUTRANKED: Held<bool> = Held::new(false);
+
+/// Drawn priorities are below this, and those of demoted threads above.
+const DEMOTED: u64 = 1 << 63;
+
+/// The priority of a thread or a process: the one that it has, or the one for its next turn.
+pub(crate) fn rank(page: &SharedPage, kept: &Held<u64>, number: i32, turns: u64) -> u64 {
+    match kept.get() {
+        0 => draw(page.seed.load(Relaxed), number as u64, turns) >> 1 | 1,
+        rank => rank,
+    }
+}
 
 /// The shared page, if this process is simulated.
 pub fn shared_page() -> Option<&'static SharedPage> {

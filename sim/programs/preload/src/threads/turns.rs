@@ -2,10 +2,13 @@
 
 use core::sync::atomic::Ordering::Relaxed;
 
-use super::{Cause, RUNNING, State, THREADS, TOUCHED, Thread, USED, Wait, Woken, all, births, draw, now_ns, touch};
+use super::{
+    Cause, DEMOTED, MAY_BE_OUTRANKED, RUNNING, State, THREADS, TOUCHED, Thread, USED, Wait, Woken, all, births, now_ns,
+    touch,
+};
 use crate::{
     abi::CLOCK_MONOTONIC,
-    life::{life, news, own},
+    life::{Member, life, news, own},
     processor, raw, signals, sockets, time, timers,
 };
 
@@ -40,6 +43,7 @@ fn wait_in(me: usize, state: State, mut due_ns: Option<u64>) -> Woken {
     let thread = &THREADS[me];
     thread.yields.set(0);
     thread.calls.set(0);
+    thread.place.set(0);
     loop {
         if let Some(restarts) = signals::interruption(thread) {
             return Woken::Interrupted { restarts };
@@ -61,6 +65,44 @@ fn wait_in(me: usize, state: State, mut due_ns: Option<u64>) -> Woken {
 /// So much time passes for a thread, whatever signals come.
 pub(crate) fn delay(me: usize, ns: u64) {
     suspend(me, State::Delayed, Some(now_ns() + ns));
+}
+
+/// The same, although the thread does not wait: a loop that reads the clock goes on as it would have.
+pub(crate) fn stall(me: usize, ns: u64) {
+    let reads = life().page.clock_reads.load(Relaxed);
+    delay(me, ns);
+    life().page.clock_reads.store(reads, Relaxed);
+}
+
+/// The running thread and its process get the lowest priority, until they wait.
+pub(crate) fn demote(me: usize) {
+    let rank = DEMOTED + life().counters.demotions.change(|count| count + 1);
+    THREADS[me].rank.set(rank);
+    own().rank.set(rank);
+    MAY_BE_OUTRANKED.set(true);
+}
+
+/// Whether a thread or a process with a higher priority than the running one can go on.
+pub(crate) fn is_outranked(me: usize) -> bool {
+    look_at_files();
+    let is_higher = |(rank, _): (u64, usize)| rank < rank_of(&THREADS[me]);
+    MAY_BE_OUTRANKED.replace(false) && first_ready().is_some_and(is_higher) || is_process_outranked()
+}
+
+fn is_process_outranked() -> bool {
+    let is_higher = |(rank, _, other): (u64, usize, &Member)| rank < own().rank.get() && !core::ptr::eq(other, own());
+    life().used.get() > 1 && life().next_member().is_some_and(is_higher)
+}
+
+/// Lets those run first. The running thread keeps its priority.
+pub(crate) fn give_way(me: usize) {
+    has_run();
+    if is_process_outranked() {
+        own().tell(news::OTHER);
+        leave_turn();
+    }
+    THREADS[me].state.set(State::Ready);
+    take_turns(me);
 }
 
 /// A thread has made a call. If it has made very many without a wait, it may be asking in a loop for what another is to do:
@@ -86,6 +128,7 @@ pub(crate) fn spin(me: usize, is_new: bool) {
     if is_new {
         has_run();
     }
+    THREADS[me].rank.set(0);
     THREADS[me].state.set(State::Spins);
     take_turns(me);
 }
@@ -93,6 +136,7 @@ pub(crate) fn spin(me: usize, is_new: bool) {
 fn suspend(me: usize, state: State, due_ns: Option<u64>) {
     has_run();
     THREADS[me].due_ns.set(due_ns.map_or(0, |due| due.max(1)));
+    THREADS[me].rank.set(0);
     THREADS[me].state.set(state);
     take_turns(me);
 }
@@ -159,10 +203,12 @@ pub fn requeue(from: usize, to: usize, count: usize) -> usize {
 
 /// Lets whoever is next run, until that is this thread.
 pub(super) fn take_turns(me: usize) {
-    let next = next();
+    let (rank, next) = next();
     let (old, new) = (&THREADS[me], &THREADS[next]);
     new.state.set(State::Runs);
-    new.runs.change(|runs| runs + 1);
+    if new.rank.replace(rank) == 0 {
+        new.runs.change(|runs| runs + 1);
+    }
     if next == me {
         return;
     }
@@ -180,16 +226,24 @@ pub(super) fn take_turns(me: usize) {
     }
 }
 
-fn next() -> usize {
+fn next() -> (u64, usize) {
     loop {
         look_at_files();
-        let seed = life().page.seed.load(Relaxed);
-        let ready = THREADS[..USED.get()].iter().enumerate().filter(|(_, thread)| thread.is(State::Ready));
-        match ready.min_by_key(|(_, thread)| draw(seed, thread.number.get() as u64, thread.runs.get())) {
-            Some((next, _)) => return next,
+        match first_ready() {
+            Some(next) => return next,
             None => rest(),
         }
     }
+}
+
+/// The ready thread with the highest priority: that, and its place.
+fn first_ready() -> Option<(u64, usize)> {
+    let ready = THREADS[..USED.get()].iter().enumerate().filter(|(_, thread)| thread.is(State::Ready));
+    ready.map(|(place, thread)| (rank_of(thread), place)).min()
+}
+
+fn rank_of(thread: &Thread) -> u64 {
+    super::rank(&life().page, &thread.rank, thread.number.get(), thread.runs.get())
 }
 
 fn look_at_files() {
@@ -206,6 +260,11 @@ fn look_at_files() {
 
 /// No thread of this process runs until it has news.
 pub(crate) fn rest() {
+    own().rank.set(0);
+    leave_turn();
+}
+
+fn leave_turn() {
     let member = own();
     let (mut wanted, mut locked, mut words, mut wake_ns) = (0, 0, 0, timers::due_ns().unwrap_or(u64::MAX));
     for thread in all() {

@@ -3,13 +3,14 @@
 
 use std::{collections::BTreeMap, os::fd::OwnedFd};
 
+use dacapo_harness::engine::faults::LinkState;
 use dacapo_preload::{
     abi::errno,
     shared_page::{SHORT, Stamp, Told},
 };
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 
-use super::network::{Host, LOOPBACK_NS, Link, LinkFaults, MS_NS, Socket, is_loopback};
+use super::{Host, MS_NS, Socket, World, address_of, is_loopback};
 
 /// A datagram under way.
 #[derive(Debug)]
@@ -69,7 +70,7 @@ impl Datagrams {
         &mut self,
         host: Host,
         hosts: &BTreeMap<u32, Host>,
-        link_faults: &dyn LinkFaults,
+        world: &World<'_>,
     ) -> Vec<(u64, Datagram)> {
         let mut all = Vec::new();
         let mut buffer = vec![0; 0];
@@ -94,17 +95,10 @@ impl Datagrams {
                 for to in to {
                     receiver.sent += 1;
                     let identity = u64::from(own[1]) << 32 | u64::from(stamp.port);
-                    let is_lost = from != to
-                        && (link_faults.link(from, to) == Link::Cut
-                            || link_faults.loses(from, to, identity, receiver.sent, 0));
-                    if is_lost {
+                    if world.link(from, to) == LinkState::Cut || world.loses(from, to, identity, receiver.sent, 0) {
                         continue;
                     }
-                    let takes_ns = if from == to {
-                        LOOPBACK_NS
-                    } else {
-                        link_faults.latency_ns(from, to, identity, receiver.sent)
-                    };
+                    let takes_ns = world.latency_ns(from, to, identity, receiver.sent);
                     let address = if is_loopback(stamp.address) { stamp.address } else { address_of(hosts, from) };
                     let sender = [address, own[1]];
                     all.push((
@@ -118,18 +112,13 @@ impl Datagrams {
     }
 
     /// A datagram is there: the hosts that have something to read, or the datagram and how long it waits.
-    pub(super) fn arrives(
-        &self,
-        datagram: Datagram,
-        link_faults: &dyn LinkFaults,
-    ) -> Result<Option<Host>, (u64, Datagram)> {
+    pub(super) fn arrives(&self, datagram: Datagram, world: &World<'_>) -> Result<Option<Host>, (u64, Datagram)> {
         let Datagram { from, to, stamp, sender, bytes } = &datagram;
         let (to, is_own) = (*to, from.0 == *to);
-        match link_faults.link(from.0, to) {
-            Link::Held if !is_own => return Err((5 * MS_NS, datagram)),
-            Link::Cut if !is_own => return Ok(None),
-            _ if link_faults.is_silent(to) => return Ok(None),
-            _ => {}
+        match world.link(from.0, to) {
+            LinkState::Held => return Err((5 * MS_NS, datagram)),
+            LinkState::Open if !world.silent[to] => {}
+            _ => return Ok(None),
         }
         let hears = |receiver: &&Receiver| {
             receiver.own.is_some_and(|([address, port], peer, families)| {
@@ -155,8 +144,4 @@ impl Datagrams {
             .and_then(|sender| send(&sender.fd, refused.as_bytes(), SendFlags::DONTWAIT | SendFlags::NOSIGNAL).ok());
         Ok(told.map(|_| from.0))
     }
-}
-
-fn address_of(hosts: &BTreeMap<u32, Host>, host: Host) -> u32 {
-    hosts.iter().find(|(_, of)| **of == host).map_or(0, |(address, _)| *address)
 }

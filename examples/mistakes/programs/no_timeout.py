@@ -1,0 +1,5 @@
+"""It waits for the store without a time-out. A machine that has lost its power never says so."""
+
+from serve import MISTAKE, forward, serve
+
+serve(lambda number: forward(number, timeout=None if MISTAKE else 1))

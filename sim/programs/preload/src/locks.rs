@@ -1,0 +1,65 @@
+//! The C library's functions for locks. A free lock is taken without a system call, so these tell the core, and a thread can
+//! be switched there, too.
+
+#![cfg_attr(not(preload), expect(dead_code, reason = "only the loaded library has these names"))]
+
+use core::{
+    ffi::{CStr, c_int, c_void},
+    mem::transmute,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+};
+
+use crate::{
+    gate,
+    libc::Original,
+    variations::{LOCK, UNLOCK},
+};
+
+/// # Safety
+/// The original is a function that takes a pointer and returns an `int`, and `lock` is valid for it.
+unsafe fn through(original: &Original, lock: *mut c_void, number: usize) -> c_int {
+    /// `dlsym` may allocate, and the program's allocator may lock. No other thread runs meanwhile.
+    static IS_LOOKING: AtomicBool = AtomicBool::new(false);
+    if !original.is_found() {
+        if IS_LOOKING.swap(true, Relaxed) {
+            return 0;
+        }
+        original.address();
+        IS_LOOKING.store(false, Relaxed);
+    }
+    // SAFETY: the caller guarantees the function's signature and its argument.
+    let result =
+        unsafe { transmute::<*mut c_void, unsafe extern "C" fn(*mut c_void) -> c_int>(original.address())(lock) };
+    if let Some(core) = gate::core() {
+        (core.has_locked)(number);
+    }
+    result
+}
+
+macro_rules! locks {
+    ($($name:ident = $number:ident;)*) => {
+        $(
+            /// # Safety
+            /// As for the C function of this name.
+            #[cfg_attr(preload, unsafe(no_mangle))]
+            unsafe extern "C" fn $name(lock: *mut c_void) -> c_int {
+                static ORIGINAL: Original = Original::of(match CStr::from_bytes_with_nul(concat!(stringify!($name), "\0").as_bytes()) {
+                    Ok(name) => name,
+                    Err(_) => panic!("a name has no zero in it"),
+                });
+                // SAFETY: each of these takes a pointer and returns an `int`, and the caller guarantees the pointer.
+                unsafe { through(&ORIGINAL, lock, $number) }
+            }
+        )*
+    };
+}
+
+locks! {
+    pthread_mutex_lock = LOCK;
+    pthread_mutex_unlock = UNLOCK;
+    pthread_rwlock_rdlock = LOCK;
+    pthread_rwlock_wrlock = LOCK;
+    pthread_rwlock_unlock = UNLOCK;
+    sem_trywait = LOCK;
+    sem_post = UNLOCK;
+}

@@ -1,0 +1,227 @@
+//! What may happen to a thread between two calls, although it does not wait: another thread runs, time passes, a fault
+//! begins.
+//!
+//! Threads have priorities, and the highest that is ready runs (PCT). At a *change point* the running one gets the lowest,
+//! and loses the processor for a while: work takes no time here, so nobody else would become ready otherwise. Whether a
+//! call is a change point depends on the seed and on the thread's last calls, its *place*.
+
+use core::fmt::{self, Write as _};
+
+use crate::{
+    abi::{self, nr},
+    files::open::{self, OWN},
+    held::Held,
+    life::life,
+    linux::{self, Point, Rules},
+    process::Line,
+    raw::Arguments,
+    threads::{self, turns},
+};
+
+/// In the place of a call's number: a thread has taken a lock, or has given one back.
+pub(crate) const LOCK: usize = 510;
+pub(crate) const UNLOCK: usize = 511;
+
+/// Delays add up to this at most, and then to half of the time. So a program is late, but never seems to hang.
+const DELAYS_MAX_NS: u64 = 100_000_000;
+
+/// Each delay counts at least so much, since it costs a turn of the supervisor.
+const DELAY_COST_NS: u64 = 200_000;
+
+/// Of a place, the bits that count small steps; each call before them has nine.
+const STEP_BITS: u32 = 10;
+
+/// What a life keeps for this.
+#[repr(C)]
+pub(crate) struct Variations {
+    /// When all delays so far are made up for.
+    owed_until_ns: Held<u64>,
+    /// The number of the thread that has begun a call last, while variations are said.
+    last_caller: Held<u64>,
+}
+
+/// Each kind draws for itself.
+#[derive(Clone, Copy)]
+pub(crate) enum Kind {
+    Switch = 10,
+    FileCall,
+    ShortSend,
+}
+
+/// What is drawn at the running thread's place. Its upper half is the variation's id.
+pub(crate) fn drawn(kind: Kind) -> u64 {
+    threads::draw(linux::rules().seed, kind as u64, threads::running().place.get())
+}
+
+pub(crate) const fn id(drawn: u64) -> u32 {
+    (drawn >> 32) as u32
+}
+
+/// Tells the trace of a variation, if it wants to know.
+pub(crate) fn say(id: u32, text: fmt::Arguments<'_>) {
+    if linux::rules().says_variations {
+        let mut line = Line::new();
+        // A line that is too long is cut.
+        let _ = write!(line, "varies {id} {text}");
+        threads::is_active();
+        line.say_quietly();
+    }
+}
+
+/// A thread is about to make a call.
+pub(crate) fn before(me: usize, number: usize) {
+    if !linux::rules().says_variations || is_clock(number) {
+        return;
+    }
+    let own = threads::number(me);
+    life().variations.last_caller.set(own);
+    if let Some((id, last, other)) = threads::get(me).overtaken.replace(None) {
+        let (last, next) = (Name(last), Name(number));
+        say(id, format_args!("thread {other} ran between this {last} and this {next} of thread {own}"));
+    }
+}
+
+/// A thread has made a call.
+pub(crate) fn after(me: usize, number: usize, arguments: Arguments, result: isize) {
+    let rules = linux::rules();
+    if !rules.is_on {
+        return;
+    }
+    let is_small = is_clock(number) || number >= LOCK;
+    let counted = |place: u64| (place >> STEP_BITS << STEP_BITS) | (place.wrapping_add(1) % (1 << STEP_BITS));
+    let shifted = |place: u64| (place >> STEP_BITS << 9 | number as u64) << STEP_BITS;
+    threads::get(me).place.change(|place| if is_small { counted(place) } else { shifted(place) });
+    if !is_small {
+        let point = on_disk(number, arguments, result);
+        let is_awaited = point.filter(|point| *point != Point::Call).is_some_and(linux::reaches);
+        if linux::reaches(Point::Call) || is_awaited {
+            threads::let_supervisor_work(me);
+        }
+        if rules.file_call_ns > 0 && point.is_some_and(|point| point != Point::Sync) {
+            takes_time(me, number, rules);
+        }
+    }
+    if rules.switch_every > 0 {
+        may_switch(me, number, rules);
+    }
+}
+
+const fn is_clock(number: usize) -> bool {
+    matches!(number, nr::CLOCK_GETTIME | nr::GETTIMEOFDAY | nr::TIME)
+}
+
+/// What a call has done to the host's own disk; [`Point::Call`] if it has only read.
+fn on_disk(number: usize, [fd, second, third, ..]: Arguments, result: isize) -> Option<Point> {
+    const MS_SYNC: usize = 4;
+    let is_own = |fd: i32| open::get(fd).is_some_and(|open| open.is(OWN));
+    let opened =
+        |flags: usize| if flags as i32 & (abi::O_CREAT | abi::O_TRUNC) == 0 { Point::Call } else { Point::Write };
+    let (point, is_own) = match number {
+        nr::READ | nr::READV | nr::PREAD64 | nr::PREADV | nr::PREADV2 => (Point::Call, is_own(fd as i32)),
+        nr::WRITE | nr::WRITEV | nr::PWRITE64 | nr::PWRITEV | nr::PWRITEV2 | nr::FTRUNCATE | nr::FALLOCATE => {
+            (Point::Write, is_own(fd as i32))
+        }
+        nr::SENDFILE => (Point::Write, is_own(fd as i32)),
+        nr::COPY_FILE_RANGE => (Point::Write, is_own(third as i32)),
+        nr::OPENAT => (opened(third), is_own(result as i32)),
+        nr::OPEN => (opened(second), is_own(result as i32)),
+        nr::CREAT | nr::TRUNCATE => (Point::Write, true),
+        nr::FSYNC | nr::FDATASYNC | nr::SYNC | nr::SYNCFS => (Point::Sync, true),
+        nr::MSYNC => (Point::Sync, third & MS_SYNC != 0),
+        nr::RENAME | nr::RENAMEAT | nr::RENAMEAT2 | nr::LINK | nr::LINKAT | nr::UNLINK | nr::UNLINKAT => {
+            (Point::Rename, true)
+        }
+        _ => return None,
+    };
+    (is_own && result >= 0).then_some(point)
+}
+
+fn takes_time(me: usize, number: usize, rules: Rules) {
+    let drawn = drawn(Kind::FileCall);
+    let ns = share(rules.file_call_ns, drawn);
+    if linux::allows(id(drawn)) && may_delay(ns) {
+        let (name, own) = (Name(number), threads::number(me));
+        say(id(drawn), format_args!("this {name} of thread {own} took {} µs", Grouped(ns / 1_000)));
+        set_aside(me, id(drawn), number, || turns::stall(me, ns));
+    }
+}
+
+fn may_switch(me: usize, number: usize, rules: Rules) {
+    let drawn = drawn(Kind::Switch);
+    let (id, is_change_point) = (id(drawn), (drawn as u32).is_multiple_of(rules.switch_every));
+    if !linux::allows(id) {
+        return;
+    }
+    let (name, own, ns) = (Name(number), threads::number(me), share(rules.switch_ns, drawn));
+    if is_change_point && may_delay(ns) {
+        say(id, format_args!("thread {own} lost the processor for {} µs after this {name}", Grouped(ns / 1_000)));
+        return set_aside(me, id, number, || turns::stall(me, ns));
+    }
+    if is_change_point {
+        say(id, format_args!("thread {own} got the lowest priority after this {name}"));
+        turns::demote(me);
+    }
+    if turns::is_outranked(me) {
+        say(id, format_args!("thread {own} gave way to another after this {name}"));
+        set_aside(me, id, number, || turns::give_way(me));
+    }
+}
+
+/// From a microsecond up to `most_ns`.
+const fn share(most_ns: u64, drawn: u64) -> u64 {
+    (threads::mix(drawn) % (most_ns / 1_000 + 1) + 1) * 1_000
+}
+
+fn may_delay(ns: u64) -> bool {
+    let (owed, now_ns) = (&life().variations.owed_until_ns, threads::now_ns());
+    let may = owed.get() <= now_ns + DELAYS_MAX_NS;
+    if may {
+        owed.change(|until_ns| until_ns.max(now_ns) + 2 * ns.max(DELAY_COST_NS));
+    }
+    may
+}
+
+/// Lets others run, and notes who did.
+fn set_aside(me: usize, id: u32, number: usize, wait: impl FnOnce()) {
+    let last_caller = &life().variations.last_caller;
+    last_caller.set(0);
+    wait();
+    if let other @ 1.. = last_caller.get() {
+        threads::get(me).overtaken.set(Some((id, number, other)));
+    }
+}
+
+/// A call, as programmers know it.
+struct Name(usize);
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = match self.0 {
+            LOCK => "lock",
+            UNLOCK => "unlock",
+            nr::OPENAT => "open",
+            nr::SENDTO => "send",
+            nr::RECVFROM => "recv",
+            nr::PREAD64 => "pread",
+            nr::PWRITE64 => "pwrite",
+            nr::NEWFSTATAT => "stat",
+            nr::RENAMEAT2 => "rename",
+            nr::UNLINKAT => "unlink",
+            nr::ACCEPT4 => "accept",
+            number => nr::call(number).map_or("call", |(name, _)| name),
+        };
+        name.chars().try_for_each(|letter| f.write_char(letter.to_ascii_lowercase()))
+    }
+}
+
+/// A number such as `20,000`.
+pub(crate) struct Grouped(pub(crate) u64);
+
+impl fmt::Display for Grouped {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            small @ ..1_000 => write!(f, "{small}"),
+            large => write!(f, "{},{:03}", Self(large / 1_000), large % 1_000),
+        }
+    }
+}

@@ -1,0 +1,94 @@
+//! What the library in a program is told of the system under it, and the faults that wait for its calls.
+
+use std::io;
+
+use dacapo_core::{
+    digest::digest_of,
+    hooks::{self, Identity},
+};
+use dacapo_harness::Trigger;
+use dacapo_preload::{
+    linux::{Point, Rules},
+    shared_page::ORIGIN_NS,
+};
+
+use super::{Run, SECOND_NS, US_NS};
+use crate::swarm::POINTS;
+
+/// What the monotonic clock shows when a machine that has lost its power starts its programs, at the least.
+const BOOT_NS: i64 = 5 * SECOND_NS as i64;
+
+/// The reboots of a host's machine.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Reboots {
+    count: u64,
+    uptime_lost_ns: i64,
+}
+
+impl Run<'_> {
+    /// The rules for a life of a host.
+    pub(super) fn rules(&self, n: usize) -> Rules {
+        let mut rules = Rules::default();
+        let (Some(linux), Some(spec)) = (&self.details.linux, self.request.hosts.get(n)) else { return rules };
+        rules.is_on = true;
+        rules.has_strict_folders = self.details.strict_folders;
+        rules.says_variations = linux.is_recorded();
+        rules.switch_every = linux.switch_every;
+        rules.switch_ns = u64::from(linux.switch_us) * US_NS;
+        rules.file_call_ns = u64::from(linux.file_call_us) * US_NS;
+        rules.short_permille = linux.pieces_permille;
+        rules.seed = digest_of(self.request.plan.seed, &("linux", &spec.machine));
+        Reboots { count: rules.reboots, uptime_lost_ns: rules.uptime_lost_ns } = self.hosts[n].reboots;
+        rules
+    }
+
+    /// The machine of a host has lost its power: its monotonic clock begins anew.
+    pub(super) fn reboot(&mut self, machine: &str) {
+        let now_us = self.plan_us();
+        for (host, _) in self.hosts.iter_mut().zip(&self.request.hosts).filter(|(_, spec)| spec.machine == machine) {
+            let ahead_ns = self.faults.clocks(&host.name, now_us).monotonic_us * US_NS as i64;
+            let shown_ns = (ORIGIN_NS + self.now_ns) as i64 + ahead_ns;
+            host.reboots = Reboots { count: host.reboots.count + 1, uptime_lost_ns: shown_ns - BOOT_NS };
+        }
+    }
+
+    /// Tells a host before its turn after which calls a fault waits for it.
+    pub(super) fn aim(&self, n: usize) {
+        let Some(process) = self.hosts[n].process.as_ref().filter(|_| self.is_aiming()) else { return };
+        for (point, reached) in Point::ALL.into_iter().zip(self.hosts[n].reached) {
+            let left = self.request.plan.faults.iter().filter_map(|fault| match &fault.trigger {
+                Trigger::On { host, point: name, nth, .. }
+                    if *host == self.names[n] && name == POINTS[point as usize] =>
+                {
+                    nth.checked_sub(reached).filter(|left| *left > 0)
+                }
+                _ => None,
+            });
+            process.page.life().stops_at(point, left.min().unwrap_or(0));
+        }
+    }
+
+    /// After its turn, the faults begin whose calls it has made.
+    pub(super) fn strike(&mut self, n: usize) -> io::Result<()> {
+        let Some(process) = self.hosts[n].process.as_ref().filter(|_| self.is_aiming()) else { return Ok(()) };
+        let (life, now_us, mut begun) = (process.page.life(), self.plan_us(), Vec::new());
+        let reached = Point::ALL.map(|point| {
+            life.stops_at(point, 0);
+            life.take_reached(point)
+        });
+        for ((name, times), sum) in POINTS.into_iter().zip(reached).zip(&mut self.hosts[n].reached) {
+            *sum += times;
+            let point = hooks::Point { name, identity: Identity::Sequence(*sum) };
+            begun.extend(self.faults.reach_times(&self.names[n], point, times, now_us));
+        }
+        if begun.is_empty() {
+            return Ok(());
+        }
+        begun.into_iter().try_for_each(|fault| self.begin_fault(fault))?;
+        self.move_hosts()
+    }
+
+    fn is_aiming(&self) -> bool {
+        self.origin_ns.is_some() && self.faults.waits_for_points()
+    }
+}

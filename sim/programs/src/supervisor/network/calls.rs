@@ -1,0 +1,219 @@
+//! Listeners, ports, and how connections come to be.
+
+use std::{io, os::fd::OwnedFd};
+
+use dacapo_harness::engine::faults::LinkState;
+use dacapo_preload::{
+    abi::errno,
+    shared_page::{CONNECTED, Caller, Told},
+    sockets::Tuning,
+};
+use rustix::net::{RecvFlags, recv};
+
+use super::{Connection, End, Event, Host, Network, News, SECOND_NS, Socket, World, address_of, is_loopback};
+use crate::supervisor::process::{hand_over, pair};
+
+/// For so long a call is repeated before the caller is told that nobody answers.
+const CALLING_MAX_NS: u64 = 127 * SECOND_NS;
+
+/// A host's address for itself.
+const LOOPBACK: u32 = 0x7f00_0001;
+
+/// The supervisor's side of a socket that has no connection.
+#[derive(Debug)]
+pub(super) struct Unconnected {
+    fd: OwnedFd,
+    pub(super) tuning: Tuning,
+    /// The connections that it was given as a listener.
+    handed: u64,
+}
+
+impl Unconnected {
+    pub(super) fn new(fd: OwnedFd) -> Self {
+        Self { fd, tuning: Tuning::default(), handed: 0 }
+    }
+}
+
+/// A socket that takes calls.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Listener {
+    pub(super) socket: Socket,
+    /// 0: all addresses of its host.
+    pub(super) address: u32,
+    pub(super) families: u32,
+}
+
+/// A `connect` on its way.
+#[derive(Debug)]
+pub(super) struct Call {
+    pub(super) socket: Socket,
+    /// The process of all customers calls as each of them.
+    from: Host,
+    to: Option<Host>,
+    told: Told,
+    identity: u64,
+    began_ns: u64,
+    tries: u32,
+}
+
+impl End {
+    const fn new(socket: Socket, fd: OwnedFd, tuning: Tuning) -> Self {
+        Self { socket, fd, tuning, probe: None, probes: 0 }
+    }
+}
+
+impl Network {
+    pub(super) fn listens(&mut self, socket: Socket, told: Told) {
+        let listeners = self.listeners.entry((socket.0, told.port)).or_default();
+        listeners.retain(|listener| listener.socket != socket);
+        listeners.push(Listener { socket, address: told.address, families: told.families });
+    }
+
+    /// A socket without `SO_REUSEADDR` cannot have a port that connections have, or had less than a minute ago.
+    pub(super) fn wants_port(&mut self, socket: Socket, port: u32, world: &World<'_>) {
+        // It may have closed them just now.
+        self.collect(world);
+        let has_port = |it: &Connection, way: usize| {
+            let is_own = it.ends[way].as_ref().is_some_and(|end| end.socket.0 == socket.0);
+            is_own && it.ports[way] == port && it.flows[way].keeps_port(world.now_ns)
+        };
+        if self.time_waits.get(&(socket.0, port)).is_some_and(|until_ns| *until_ns > world.now_ns)
+            || self.connections.values().any(|it| has_port(it, 0) || has_port(it, 1))
+        {
+            world.set_fate(socket, errno::EADDRINUSE as u32);
+        }
+    }
+
+    pub(super) fn calls(&mut self, socket: Socket, told: Told, world: &World<'_>) {
+        let to = if is_loopback(told.address) { Some(socket.0) } else { self.addresses.get(&told.address).copied() };
+        if to.is_none() {
+            self.news.push(News::Outside { from: socket.0, address: told.address, port: told.port });
+        }
+        let from = self.addresses.get(&told.local[0]).copied().unwrap_or(socket.0);
+        let count = self.calls.entry((from, to.unwrap_or(usize::MAX))).or_default();
+        *count += 1;
+        let call = Call { socket, from, to, told, identity: *count, began_ns: world.now_ns, tries: 0 };
+        self.at(world.now_ns + world.latency_ns(from, to.unwrap_or(from), call.identity, 0), Event::Call(call));
+    }
+
+    /// A call reaches the other host, or is lost.
+    pub(super) fn called(&mut self, call: Call, world: &World<'_>) {
+        let Call { socket, from, identity, .. } = call;
+        let fails = |error: i32| Event::Answer { socket, fate: error as u32, connection: None };
+        let Some(to) = call.to else { return self.at(world.now_ns, fails(errno::ENETUNREACH)) };
+        let refuses = world.refuses(from, to);
+        if world.link(from, to) != LinkState::Open
+            || refuses == Some(true)
+            || world.silent[to]
+            || world.loses(from, to, identity, 0, call.tries)
+        {
+            return self.calls_again(call, world);
+        }
+        // On one host both ends are connected at once.
+        let is_at_once = from == to && world.linux.is_some();
+        let back_ns = world.now_ns + if is_at_once { 0 } else { world.latency_ns(to, from, identity, 1) };
+        let Some(listener) = self.listener(to, &call).filter(|_| refuses.is_none()) else {
+            return self.at(back_ns, fails(errno::ECONNREFUSED));
+        };
+        match self.connect(listener, &call, back_ns, world) {
+            Ok(id) => self.at(back_ns, Event::Answer { socket, fate: CONNECTED, connection: Some(id) }),
+            // Linux drops a call for which the listener has no room.
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.calls_again(call, world),
+            Err(_) => self.at(back_ns, fails(errno::ECONNREFUSED)),
+        }
+    }
+
+    fn calls_again(&mut self, mut call: Call, world: &World<'_>) {
+        // Nobody repeats the call of a socket that is closed.
+        let Some(Unconnected { tuning, .. }) = self.sockets.get(&call.socket) else { return };
+        let ends_ns = call.began_ns + super::breaks::timeout_ns(*tuning).unwrap_or(CALLING_MAX_NS).min(CALLING_MAX_NS);
+        let again_ns = world.now_ns + (SECOND_NS << call.tries.min(4));
+        call.tries += 1;
+        if again_ns < ends_ns {
+            self.at(again_ns, Event::Call(call));
+        } else {
+            let answer = Event::Answer { socket: call.socket, fate: errno::ETIMEDOUT as u32, connection: None };
+            self.at(ends_ns.max(world.now_ns), answer);
+        }
+    }
+
+    /// Who takes a call, if anybody does. Several who have one port in common take turns.
+    fn listener(&self, host: Host, call: &Call) -> Option<Socket> {
+        let takes = |listener: &&Listener| {
+            let is_for = match listener.address {
+                0 => true,
+                address if is_loopback(address) => is_loopback(call.told.address),
+                address => address == call.told.address,
+            };
+            is_for && listener.families & call.told.families != 0
+        };
+        let all: Vec<&Listener> = self.listeners.get(&(host, call.told.port))?.iter().filter(takes).collect();
+        Some(all.get(call.identity as usize % all.len().max(1))?.socket)
+    }
+
+    /// Gives a listener its end of a new connection, of which the caller hears at `back_ns`.
+    fn connect(&mut self, socket: Socket, call: &Call, back_ns: u64, world: &World<'_>) -> io::Result<u64> {
+        let (to, Told { address, port, local: [_, own_port], families, .. }) = (socket.0, call.told);
+        let listener = self.sockets.get_mut(&socket).ok_or(io::ErrorKind::NotFound)?;
+        let accepted = world.linux.and_then(|_| world.life(to)?.accepted(socket.1));
+        if accepted.is_some_and(|accepted| listener.handed.saturating_sub(accepted) > listener.tuning.backlog.into()) {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        let id = self.next + 1;
+        // Numbers of sockets that processes make are odd.
+        let number = (id as u32) << 1;
+        let address = |host| if is_loopback(address) { LOOPBACK } else { address_of(&self.addresses, host) };
+        let (theirs, ours) = pair()?;
+        let caller = Caller { address: address(call.from), port: own_port, own: address(to), number, families };
+        hand_over(&listener.fd, &caller, &theirs)?;
+        listener.handed += 1;
+        let tuning = listener.tuning;
+        world.set_fate((to, number), CONNECTED);
+        self.touched.insert(to);
+        let mut connection = Connection {
+            ends: [None, Some(End::new((to, number), ours, tuning))],
+            hosts: [call.from, to],
+            ports: [own_port, port],
+            flows: Default::default(),
+            gone: [false; 2],
+            heard_ns: world.now_ns,
+            identity: call.identity,
+        };
+        // Nothing overtakes the answer.
+        connection.flows[1].last_ns = back_ns;
+        self.connections.insert(id, connection);
+        self.watch(id, 1);
+        self.tune(id, 1, tuning, world);
+        Ok(id)
+    }
+
+    /// The caller hears what became of its call.
+    pub(super) fn answered(&mut self, socket: Socket, fate: u32, connection: Option<u64>, world: &World<'_>) {
+        let Some(Unconnected { fd, tuning, .. }) = self.sockets.remove(&socket) else {
+            return connection.into_iter().for_each(|id| self.caller_has_left(id, world));
+        };
+        world.set_fate(socket, fate);
+        self.touched.insert(socket.0);
+        // The socket was filled so that it could not be written to. If that is left unread, `poll` tells of an error.
+        let Some(id) = connection else { return };
+        let mut junk = [0; 8_192];
+        while let Ok((1.., _)) = recv(&fd, &mut junk[..], RecvFlags::DONTWAIT) {}
+        let Some(connection) = self.connections.get_mut(&id) else {
+            return world.set_fate(socket, errno::ECONNRESET as u32);
+        };
+        connection.ends[0] = Some(End::new(socket, fd, tuning));
+        self.watch(id, 0);
+        self.tune(id, 0, tuning, world);
+    }
+
+    /// The caller has closed its socket, or has died, before it heard the answer.
+    fn caller_has_left(&mut self, id: u64, world: &World<'_>) {
+        let Some(connection) = self.connections.get_mut(&id) else { return };
+        if world.silent[connection.hosts[0]] {
+            connection.gone[0] = true;
+        } else {
+            self.touched.insert(connection.hosts[1]);
+            self.connections.remove(&id);
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! What the network needs to know of a run at the moment: the time, the active faults, and the hosts.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use dacapo_core::NodeName;
+use dacapo_harness::{
+    Settings,
+    engine::{
+        chance::Chance,
+        faults::{FaultTable, LinkState},
+    },
+    plan::Linux,
+};
+use dacapo_preload::{life::Life, shared_page::FDS_MAX};
+
+use super::{Host, Socket};
+use crate::supervisor::host;
+
+/// How long anything takes on one host.
+const LOOPBACK_NS: u64 = 10_000;
+
+/// See the module.
+pub(in crate::supervisor) struct World<'a> {
+    pub(in crate::supervisor) now_ns: u64,
+    pub(in crate::supervisor) faults: &'a FaultTable,
+    pub(in crate::supervisor) settings: &'a Settings,
+    /// None in a plan from before the network was as harsh as that of Linux.
+    pub(in crate::supervisor) linux: Option<&'a Linux>,
+    pub(in crate::supervisor) chance: &'a Chance,
+    pub(in crate::supervisor) hosts: &'a [host::Host],
+    /// Hosts whose machine is off.
+    pub(in crate::supervisor) silent: &'a [bool],
+}
+
+impl World<'_> {
+    fn name(&self, host: Host) -> &NodeName {
+        &self.hosts[host].name
+    }
+
+    /// How long the `nth` part of a `connection` takes.
+    pub(super) fn latency_ns(&self, from: Host, to: Host, connection: u64, nth: u64) -> u64 {
+        if from == to {
+            return LOOPBACK_NS;
+        }
+        let (one, other) = (self.name(from), self.name(to));
+        let identity = (one.as_str(), other.as_str(), connection, nth);
+        let drawn = self.chance.between("link latency", &identity, self.settings.latency_us);
+        (drawn + self.faults.extra_latency_us(one, other)) * 1_000
+    }
+
+    /// What happens to what is sent. Nothing is in the way of a host that talks to itself.
+    pub(super) fn link(&self, from: Host, to: Host) -> LinkState {
+        if from == to { LinkState::Open } else { self.faults.link_state(self.name(from), self.name(to)) }
+    }
+
+    /// Whether something that is sent now would be answered.
+    pub(super) fn is_answered(&self, from: Host, to: Host) -> bool {
+        !self.silent[to] && self.link(from, to) == LinkState::Open && self.link(to, from) == LinkState::Open
+    }
+
+    /// Whether new connections are refused, and whether they hang.
+    pub(super) fn refuses(&self, from: Host, to: Host) -> Option<bool> {
+        self.faults.refuses(self.name(to)).filter(|_| from != to)
+    }
+
+    /// Whether a part is lost at its `nth` try.
+    pub(super) fn loses(&self, from: Host, to: Host, connection: u64, part: u64, nth: u32) -> bool {
+        let (one, other) = (self.name(from), self.name(to));
+        let share = if from == to { 0 } else { self.faults.loss_permille(one, other) };
+        share > 0 && self.chance.happens("lost", &(one.as_str(), other.as_str(), connection, part, nth), share)
+    }
+
+    pub(super) fn life(&self, host: Host) -> Option<&Life> {
+        self.hosts[host].process.as_ref().map(|process| process.page.life())
+    }
+
+    /// Tells a program what has become of its socket.
+    pub(super) fn set_fate(&self, (host, number): Socket, fate: u32) {
+        if let Some(life) = self.life(host).filter(|_| number != super::ORPHAN) {
+            life.page.fates[number as usize % FDS_MAX].store(fate, Relaxed);
+        }
+    }
+}
