@@ -110,6 +110,10 @@ fn ask_itself(question: &str) -> Vec<u8> {
 fn a_host_reaches_itself_over_ipv6() {
     let front = || {
         thread::spawn(|| serve("[::1]:81", path));
+        // Linux may run the new thread late.
+        while TcpStream::connect("[::1]:81").is_err() {
+            thread::sleep(Duration::from_millis(1));
+        }
         serve("[::]:80", ask_itself);
     };
     holds(&asked(vec![program("front", 1, front)], path));
