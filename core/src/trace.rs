@@ -4,6 +4,8 @@
 //! fingerprints are, and the first record that differs can be found by bisection.
 
 mod cluster;
+#[doc(hidden)]
+pub mod history;
 mod program;
 
 use std::{hash::Hash, sync::Arc};
@@ -12,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     cluster::{InCluster, WriteKind},
-    program::InProgram,
+    program::{Assertion, Evaluation, InProgram},
 };
 use crate::{
     access::Rights,

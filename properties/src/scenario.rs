@@ -136,6 +136,16 @@ pub trait Scenario: Send + Sync {
     fn untested(&self) -> Vec<String> {
         Vec::new()
     }
+    /// Those of its programs that are clients: they bring the operations, and end when those are done.
+    #[doc(hidden)]
+    fn clients(&self) -> Vec<ServiceName> {
+        Vec::new()
+    }
+    /// Those of its programs that no drawn fault names.
+    #[doc(hidden)]
+    fn spared(&self) -> Vec<ServiceName> {
+        Vec::new()
+    }
     /// An event in the words of the domain, such as `ada paid ben 30.50`, for the story of a failure. `together` are the
     /// events that were decided with it.
     fn tell(&self, event: &Event, together: &[&Event]) -> Option<String> {

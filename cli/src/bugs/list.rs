@@ -48,9 +48,9 @@ impl<'a> BugLine<'a> {
             count: bug.count,
             first_seen: &bug.first_seen,
             last_seen: &bug.last_seen,
-            operations: bug.plan.operations.len(),
+            operations: bug.plan.operation_count() as usize,
             faults: bug.plan.faults.len(),
-            small_operations: small.map(|small| small.plan.operations.len()),
+            small_operations: small.map(|small| small.plan.operation_count() as usize),
             small_faults: small.map(|small| small.plan.faults.len()),
             minimality: small.map(|small| small.minimality),
             message: &bug.message,
@@ -73,7 +73,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase) -> anyhow::Result<Exit> {
         let plan = bug.smallest();
         terminal.line(faint(format_args!(
             "              {} and {}, seed {}, found {}, last {}",
-            count(plan.operations.len() as u64, "operation", "operations"),
+            plan.operation_words(),
             count(plan.faults.len() as u64, "fault", "faults"),
             bug.seed,
             count(bug.count, "time", "times"),

@@ -30,7 +30,7 @@ pub(crate) fn keep(
     for Added { bug, path, is_new } in kept.otherwise.iter().chain([&kept.added]) {
         let small = bug.small.as_ref().map(|small| {
             serde_json::json!({
-                "operations": small.plan.operations.len(),
+                "operations": small.plan.operation_count(),
                 "faults": small.plan.faults.len(),
                 "minimality": small.minimality,
             })

@@ -30,7 +30,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments
             format_args!(
                 "{}, of {} operations and {} faults; {}",
                 plan_text::size(plan),
-                bug.plan.operations.len(),
+                bug.plan.operation_count(),
                 bug.plan.faults.len(),
                 plan_text::minimality(small.minimality),
             ),

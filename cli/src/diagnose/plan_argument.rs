@@ -61,7 +61,7 @@ impl PlanArguments {
 
     fn drawn(&self, terminal: &Terminal, seed: Seed) -> anyhow::Result<NamedPlan> {
         let scenario = self.run.scenario(terminal, self.scenario.as_deref())?;
-        let config = CampaignConfig::new(&scenario, &self.run.profile(), None, false)?;
+        let config = CampaignConfig::new(&scenario, &self.run.profile_of(&scenario), None, false)?;
         Ok(NamedPlan { plan: config.plan(&*scenarios::named(&scenario)?, seed)?, known: None, found_on: None })
     }
 

@@ -9,8 +9,10 @@ use crate::terminal::count;
 /// The operations and faults of a plan, in the order of their times. Faults that begin at an event of the run, not at a
 /// time, come last.
 pub(crate) fn lines(plan: &Plan) -> Vec<String> {
-    let mut lines: Vec<(u64, String)> =
-        plan.operations.iter().map(|operation| (operation.at_us, operation_line(operation))).collect();
+    let client =
+        |(host, told)| (0, format!("client         {:>9}  {host} does {}", "", count(told, "operation", "operations")));
+    let mut lines: Vec<(u64, String)> = plan.details().clients.into_iter().map(client).collect();
+    lines.extend(plan.operations.iter().map(|operation| (operation.at_us, operation_line(operation))));
     lines.extend(plan.faults.iter().map(|fault| {
         let at_us = match fault.trigger {
             Trigger::At { us } => us,
@@ -45,8 +47,7 @@ pub(crate) fn fault_line(fault: &Fault) -> String {
 
 /// `7 operations and 1 fault`
 pub(crate) fn size(plan: &Plan) -> String {
-    let (operations, faults) = (plan.operations.len() as u64, plan.faults.len() as u64);
-    format!("{} and {}", count(operations, "operation", "operations"), count(faults, "fault", "faults"))
+    format!("{} and {}", plan.operation_words(), count(plan.faults.len() as u64, "fault", "faults"))
 }
 
 /// Whether it could be smaller.
@@ -63,7 +64,8 @@ pub(crate) fn taken_out(whole: &Plan, small: &Plan) -> Vec<String> {
         (before > after).then(|| format!("{} of {}", before - after, count(before as u64, one, many)))
     };
     let mut lines: Vec<String> = [
-        gone(whole.operations.len(), small.operations.len(), "operation", "operations"),
+        gone(whole.operation_count() as usize, small.operation_count() as usize, "operation", "operations"),
+        gone(whole.details().clients.len(), small.details().clients.len(), "client", "clients"),
         gone(whole.faults.len(), small.faults.len(), "fault", "faults"),
         gone(whole.settings.customers as usize, small.settings.customers as usize, "customer", "customers"),
     ]

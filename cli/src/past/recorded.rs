@@ -33,7 +33,7 @@ const DIRECTORY: &str = ".dacapo/excerpts";
 #[command(group = clap::ArgGroup::new("asking").args(["from", "workload"]).multiple(true))]
 pub(crate) struct FromArguments {
     /// Begin with the log of this store, and send the requests that it has on record
-    #[arg(long, value_name = "STORE", conflicts_with_all = ["program", "operations"])]
+    #[arg(long, value_name = "STORE", conflicts_with_all = ["hosts", "operations"])]
     from: Option<PathBuf>,
     /// Begin at this time, position or KEY@VERSION [default: just before the last requests]
     #[arg(long, value_name = "MOMENT", requires = "from")]

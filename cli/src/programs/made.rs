@@ -8,12 +8,14 @@ use std::{
 use dacapo_core::ServiceName;
 use dacapo_harness::{Plan, Profile, Runner};
 pub(crate) use dacapo_programs::can_meet;
-use dacapo_programs::{BUILT_IN_PROPERTIES, Program, ProgramRunner, lua::LuaScenario, try_executable};
+use dacapo_programs::{
+    BUILT_IN_PROPERTIES, Checker, Compose, Program, ProgramRunner, ProgramScenario, lua::LuaScenario, try_executable,
+};
 use dacapo_properties::Scenario;
 use dacapo_service::lua::Script;
 
-use super::{ProgramArguments, read, set_waiting};
-use crate::{arguments::duration, exit::Usage};
+use super::{Composed, ProgramArguments, read, set_waiting};
+use crate::{arguments::duration, exit::Usage, sim_command::ShapeArguments};
 
 /// What programs do by themselves when all is over has this long.
 const SETTLING: Duration = Duration::from_secs(5);
@@ -22,7 +24,7 @@ const SETTLING: Duration = Duration::from_secs(5);
 const INSTANCES_MAX: usize = 100;
 
 struct Made {
-    scenario: LuaScenario,
+    scenario: ProgramScenario,
     programs: Vec<Program>,
     settling: Duration,
 }
@@ -56,25 +58,59 @@ pub(crate) fn properties() -> &'static [(&'static str, &'static str)] {
     &BUILT_IN_PROPERTIES
 }
 
+/// What the compose files of a scenario say besides their programs. What is wrong with them is told when it is made.
+pub(crate) fn composed(name: &str) -> Composed {
+    let Some(compose) = read(name).ok().and_then(|(arguments, _)| Compose::read(&arguments.compose).ok()) else {
+        return Composed::default();
+    };
+    let shape = ShapeArguments {
+        customers: None,
+        operations: compose.operations().map(|operations| operations as u64),
+        lasting: compose.lasting(),
+        faults: compose.faults().iter().map(ToString::to_string).collect(),
+    };
+    Composed { shape, notes: compose.notes(), files: compose.files().to_vec() }
+}
+
 fn made(name: &str) -> anyhow::Result<Made> {
     let (arguments, workload) = read(name)?;
-    let programs = programs(&arguments).map_err(Usage::error)?;
-    let workload = Script::read(&workload).map_err(|error| Usage::error(error.to_string()))?;
-    let scenario = LuaScenario::of(name, &programs, &workload).map_err(|error| Usage::error(error.to_string()))?;
+    let compose = (!arguments.compose.is_empty()).then(|| Compose::read(&arguments.compose)).transpose();
+    let compose = compose.map_err(|error| Usage::error(error.to_string()))?;
+    let programs = programs(&arguments, compose.as_ref().map_or(&[], Compose::programs)).map_err(Usage::error)?;
+    let mut checkers: Vec<Checker> = compose.iter().flat_map(Compose::checkers).copied().collect();
+    for check in &arguments.check {
+        checkers.push(check.parse().map_err(|why| Usage::error(format!("--check: {why}")))?);
+    }
+    checkers.sort_unstable();
+    checkers.dedup();
+    let lua = |file: PathBuf| -> anyhow::Result<Box<dyn Scenario>> {
+        let workload = Script::read(&file).map_err(|error| Usage::error(error.to_string()))?;
+        Ok(Box::new(LuaScenario::of(name, &programs, &workload).map_err(|error| Usage::error(error.to_string()))?))
+    };
+    let has_workload = workload.is_some();
+    let scenario = ProgramScenario::of(name, &programs, &checkers, workload.map(lua).transpose()?);
+    if scenario.clients().is_empty() && !(has_workload && checkers.is_empty()) {
+        return Err(Usage::error(if checkers.is_empty() {
+            "nobody asks the programs for anything; add --client NAME=COMMAND or --workload FILE.lua"
+        } else {
+            "a check judges what clients print, and there is none; add --client NAME=COMMAND"
+        }));
+    }
     let settling = arguments.settling.as_deref().map(duration).transpose();
     let settling = settling.map_err(|error| Usage::error(format!("--settling: {error}")))?.unwrap_or(SETTLING);
     Ok(Made { scenario, programs, settling })
 }
 
-/// The programs, as all flags together say.
-fn programs(arguments: &ProgramArguments) -> Result<Vec<Program>, String> {
-    let mut programs: Vec<(String, Program)> = Vec::new();
-    for flag in &arguments.program {
-        let (name, program) = program(flag, arguments)?;
+/// The programs of compose files and of flags, as all flags together say.
+fn programs(arguments: &ProgramArguments, composed: &[Program]) -> Result<Vec<Program>, String> {
+    let mut programs: Vec<(String, Program)> = composed.iter().map(|it| (it.name().to_owned(), it.clone())).collect();
+    let servers = arguments.program.iter().map(|flag| ("--program", flag));
+    for (kind, flag) in servers.chain(arguments.client.iter().map(|flag| ("--client", flag))) {
+        let (name, program) = program(kind, flag, arguments)?;
         if programs.iter().any(|(other, _)| *other == name) {
-            return Err(format!("--program {flag}: there is a program {name} already; for two instances: {name}:2=…"));
+            return Err(format!("{kind} {flag}: there is a program {name} already; for two instances: {name}:2=…"));
         }
-        programs.push((name, program));
+        programs.push((name, if kind == "--client" { program.client() } else { program }));
     }
     let mut try_change = |flag: &str, name: &str, change: &dyn Fn(Program) -> Result<Program, String>| {
         let known: Vec<String> = programs.iter().map(|(name, _)| name.clone()).collect();
@@ -131,10 +167,13 @@ fn programs(arguments: &ProgramArguments) -> Result<Vec<Program>, String> {
         change("--file", name, &|program| program.copy(source, path))?;
     }
     for flag in &arguments.ready {
-        let Some((name, path)) = flag.split_once(':').filter(|(_, path)| path.starts_with('/')) else {
-            return Err(format!("--ready {flag}: use NAME:PATH, such as shop:/health"));
-        };
-        change("--ready", name, &|program| program.ready_when(path))?;
+        match flag.split_once(':') {
+            Some((name, "setup")) => change("--ready", name, &Program::ready_when_set_up)?,
+            Some((name, path)) if path.starts_with('/') => {
+                change("--ready", name, &|program| program.ready_when(path))?;
+            }
+            _ => return Err(format!("--ready {flag}: use NAME:PATH, such as shop:/health, or NAME:setup")),
+        }
     }
     for name in &arguments.may_exit {
         change("--may-exit", name, &Program::may_exit)?;
@@ -143,8 +182,8 @@ fn programs(arguments: &ProgramArguments) -> Result<Vec<Program>, String> {
 }
 
 /// `shop:2=./shop --port 80`
-fn program(flag: &str, others: &ProgramArguments) -> Result<(String, Program), String> {
-    let wrong = |why: &str| format!("--program {flag}: {why}; use NAME=COMMAND, such as shop=\"./shop --port 80\"");
+fn program(kind: &str, flag: &str, others: &ProgramArguments) -> Result<(String, Program), String> {
+    let wrong = |why: &str| format!("{kind} {flag}: {why}; use NAME=COMMAND, such as shop=\"./shop --port 80\"");
     let (name, text) = flag.split_once('=').ok_or_else(|| wrong("there is no ="))?;
     let (name, instances) = name.split_once(':').unwrap_or((name, "1"));
     ServiceName::new(name).map_err(|error| wrong(&error.to_string()))?;
@@ -155,7 +194,7 @@ fn program(flag: &str, others: &ProgramArguments) -> Result<(String, Program), S
     let instances = instances.parse().ok().filter(|instances| (1..=INSTANCES_MAX).contains(instances));
     let instances = instances.ok_or_else(|| wrong(&format!("there can be 1 to {INSTANCES_MAX} instances")))?;
     let (file, arguments) = command(text, others.directory_of(name)).map_err(wrong)?;
-    let program = try_executable(name, instances, file).map_err(|error| format!("--program {name}: {error}"))?;
+    let program = try_executable(name, instances, file).map_err(|error| format!("{kind} {name}: {error}"))?;
     Ok((name.to_owned(), arguments.into_iter().fold(program, Program::argument)))
 }
 
@@ -190,7 +229,7 @@ mod tests {
             port: list(port).into_iter().collect(),
             ..ProgramArguments::default()
         };
-        programs(&arguments).err().unwrap_or_default()
+        programs(&arguments, &[]).err().unwrap_or_default()
     }
 
     #[test]

@@ -14,6 +14,11 @@ pub(crate) fn scenario(_: &str) -> anyhow::Result<Box<dyn Scenario>> {
     refused()
 }
 
+/// What its compose files say besides their programs.
+pub(crate) fn composed(_: &str) -> super::Composed {
+    super::Composed::default()
+}
+
 /// Carries out its plans.
 pub(crate) fn runner(_: &str) -> anyhow::Result<Box<dyn Runner>> {
     refused()

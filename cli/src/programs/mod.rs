@@ -1,4 +1,4 @@
-//! Finished programs as the services of a simulation: `--program NAME=COMMAND`.
+//! Finished programs as the services of a simulation: `--program NAME=COMMAND`, and `--compose FILE`.
 //!
 //! The name of such a scenario is `programs`, followed by the flags that make it. So a saved plan knows its programs,
 //! and a printed command can be copied.
@@ -9,14 +9,22 @@ mod made;
 #[path = "missing.rs"]
 mod made;
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 
-use clap::{Args, Parser};
+use clap::{ArgGroup, Args, Parser};
 use dacapo_harness::Plan;
 
-pub(crate) use made::{can_meet, draw, properties, runner, scenario};
+pub(crate) use made::{can_meet, composed, draw, properties, runner, scenario};
 
-use crate::{arguments::duration, exit::Usage, sim_command::word};
+use crate::{
+    arguments::duration,
+    exit::Usage,
+    scenario_files::HOW,
+    sim_command::{ShapeArguments, word},
+};
 
 /// How the name of every such scenario begins.
 const PREFIX: &str = "programs ";
@@ -24,50 +32,61 @@ const PREFIX: &str = "programs ";
 /// The programs.
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "Simulating finished programs")]
+#[command(group = ArgGroup::new("hosts").args(["compose", "program"]).multiple(true))]
 pub(crate) struct ProgramArguments {
+    /// Simulate the services of this compose file as installed programs; a further file is laid over it
+    #[arg(long, value_name = "FILE")]
+    pub(crate) compose: Vec<String>,
     /// Simulate this Linux program: its name, and the command that starts it, such as shop="./shop --port 80".
     /// shop:2=./shop runs two instances; repeatable
-    #[arg(long, value_name = "NAME=COMMAND", requires = "workload", group = "own")]
+    #[arg(long, value_name = "NAME=COMMAND")]
     pub(crate) program: Vec<String>,
+    /// Run this program as a client, which does operations with its own driver and prints their history, such as
+    /// client:3="python3 client.py"; repeatable
+    #[arg(long, value_name = "NAME=COMMAND", requires = "hosts")]
+    pub(crate) client: Vec<String>,
+    /// Judge the history of the clients as a set, register, queue, queue-once, queue-ordered or bank; repeatable
+    #[arg(long, value_name = "CHECK", value_delimiter = ',', requires = "hosts")]
+    pub(crate) check: Vec<String>,
     /// Set an environment variable of a program, which sees no others: shop:DATABASE=/var/lib/shop.db; repeatable
-    #[arg(long, value_name = "NAME:VARIABLE=VALUE", requires = "program")]
+    #[arg(long, value_name = "NAME:VARIABLE=VALUE", requires = "hosts")]
     pub(crate) variable: Vec<String>,
     /// Send the requests for a program to this port [default: the lowest at which it listens]; repeatable
-    #[arg(long, value_name = "NAME:PORT", requires = "program")]
+    #[arg(long, value_name = "NAME:PORT", requires = "hosts")]
     pub(crate) port: Vec<String>,
     /// Let all instances of a program work on the same files, as on one machine; repeatable
-    #[arg(long, value_name = "NAME", requires = "program")]
+    #[arg(long, value_name = "NAME", requires = "hosts")]
     pub(crate) shared_files: Vec<String>,
     /// Start a program in this directory [default: /, or the current one if an argument names a folder there];
     /// repeatable
-    #[arg(long, value_name = "NAME:DIR", requires = "program")]
+    #[arg(long, value_name = "NAME:DIR", requires = "hosts")]
     pub(crate) directory: Vec<String>,
     /// Copy the file or folder SOURCE to PATH on the disk of a program before each run; repeatable
-    #[arg(long, value_name = "NAME:PATH=SOURCE", requires = "program")]
+    #[arg(long, value_name = "NAME:PATH=SOURCE", requires = "hosts")]
     pub(crate) file: Vec<String>,
     /// Run this command once on the host of a program, such as db:"initdb -D /data", and begin every run from the disk
     /// that it leaves; repeatable
-    #[arg(long, value_name = "NAME:COMMAND", requires = "program")]
+    #[arg(long, value_name = "NAME:COMMAND", requires = "hosts")]
     pub(crate) prepare: Vec<String>,
-    /// A program is ready when it answers a GET of this path, such as /health, with a 2xx [default: when it listens];
-    /// repeatable
-    #[arg(long, value_name = "NAME:PATH", requires = "program")]
+    /// A program is ready when it answers a GET of this path, such as /health, with a 2xx; with NAME:setup, when its SDK for
+    /// assertions says so [default: when it listens]; repeatable
+    #[arg(long, value_name = "NAME:PATH", requires = "hosts")]
     pub(crate) ready: Vec<String>,
     /// Faults and requests wait for at most this long until the programs are ready; with 0s faults hit the first start
     /// [default: 60s; 0s if the workload plans faults]
-    #[arg(long, value_name = "DURATION", requires = "program")]
+    #[arg(long, value_name = "DURATION", requires = "hosts")]
     pub(crate) ready_within: Option<String>,
     /// How long a customer waits for an answer before it asks again [default: 1.5s while a fault is on, else 60s]
-    #[arg(long, value_name = "DURATION", requires = "program")]
+    #[arg(long, value_name = "DURATION", requires = "hosts")]
     pub(crate) patience: Option<String>,
     /// This program is meant to end with an error now and then, also without a fault; repeatable
-    #[arg(long, value_name = "NAME", requires = "program")]
+    #[arg(long, value_name = "NAME", requires = "hosts")]
     pub(crate) may_exit: Vec<String>,
     /// Ask a program to end with this signal, such as db:INT [default: TERM]; repeatable
-    #[arg(long, value_name = "NAME:SIGNAL", requires = "program")]
+    #[arg(long, value_name = "NAME:SIGNAL", requires = "hosts")]
     pub(crate) stop_signal: Vec<String>,
     /// Continue each run for this long after the last answer, for what programs do by themselves [default: 5s]
-    #[arg(long, value_name = "DURATION", requires = "program")]
+    #[arg(long, value_name = "DURATION", requires = "hosts")]
     pub(crate) settling: Option<String>,
 }
 
@@ -77,16 +96,34 @@ pub(crate) struct ProgramArguments {
 struct Flags {
     #[command(flatten)]
     programs: ProgramArguments,
-    #[arg(long, requires = "program")]
-    workload: PathBuf,
+    #[arg(long)]
+    workload: Option<PathBuf>,
+}
+
+/// What compose files say besides their programs.
+#[derive(Debug, Default)]
+pub(crate) struct Composed {
+    /// The size of a run and its faults, where no flag says otherwise.
+    pub(crate) shape: ShapeArguments,
+    /// What differs from containers.
+    pub(crate) notes: Vec<String>,
+    files: Vec<PathBuf>,
 }
 
 impl ProgramArguments {
+    /// Whether any program is named.
+    pub(crate) fn are_given(&self) -> bool {
+        !(self.program.is_empty() && self.compose.is_empty())
+    }
+
     /// The name of the scenario.
-    pub(crate) fn name(&self, workload: &Path) -> String {
+    pub(crate) fn name(&self, workload: Option<&Path>) -> String {
         let mut name = PREFIX.trim_end().to_owned();
         let lists = [
+            ("compose", &self.compose),
             ("program", &self.program),
+            ("client", &self.client),
+            ("check", &self.check),
             ("variable", &self.variable),
             ("port", &self.port),
             ("shared-files", &self.shared_files),
@@ -100,8 +137,8 @@ impl ProgramArguments {
         let lists = lists.into_iter().flat_map(|(flag, values)| values.iter().map(move |value| (flag, value.as_str())));
         let times = [("ready-within", &self.ready_within), ("patience", &self.patience), ("settling", &self.settling)];
         let times = times.into_iter().filter_map(|(flag, value)| Some((flag, value.as_deref()?)));
-        let workload = workload.to_string_lossy();
-        for (flag, value) in lists.chain(times).chain([("workload", &*workload)]) {
+        let workload = workload.map(Path::to_string_lossy);
+        for (flag, value) in lists.chain(times).chain(workload.as_deref().map(|workload| ("workload", workload))) {
             name.extend([" --", flag, " ", word(value).as_str()]);
         }
         name
@@ -119,7 +156,10 @@ pub(crate) fn name_of(flags: &str, workload: &Path) -> Result<String, String> {
     let first_part =
         |error: clap::Error| error.to_string().split("\n\n").next().unwrap_or_default().replace("error: ", "");
     let Flags { programs, workload } = Flags::try_parse_from(words).map_err(first_part)?;
-    Ok(programs.name(&workload))
+    if !programs.are_given() {
+        return Err("they name no program; add --program NAME=COMMAND or --compose FILE".to_owned());
+    }
+    Ok(programs.name(workload.as_deref()))
 }
 
 /// Puts into a plan how long the flags of its scenario say to wait, for programs and for answers.
@@ -162,12 +202,15 @@ pub(crate) fn own_flags(scenario: &str) -> String {
     }
 }
 
-/// The workload of this scenario, the files that its commands name (programs, scripts, settings), and those of `--file`.
+/// The workload of this scenario, the files that its commands name (programs, scripts, settings), those of `--file`, and
+/// compose files with what they name.
 pub(crate) fn files(scenario: &str) -> Vec<PathBuf> {
     let Ok((arguments, workload)) = read(scenario) else { return Vec::new() };
-    let mut files = vec![workload];
+    let mut files = Vec::from_iter(workload);
     let steps = arguments.prepare.iter().filter_map(|flag| flag.split_once(':'));
-    for (name, command) in arguments.program.iter().filter_map(|flag| flag.split_once('=')).chain(steps) {
+    for (name, command) in
+        arguments.program.iter().chain(&arguments.client).filter_map(|flag| flag.split_once('=')).chain(steps)
+    {
         let directory = arguments.directory_of(name.split(':').next().unwrap_or(name)).unwrap_or(Path::new(""));
         let found = |word: String| [directory.join(&word), word.into()].into_iter().find(|path| path.is_file());
         files.extend(shlex::split(command).into_iter().flatten().filter_map(found));
@@ -175,6 +218,12 @@ pub(crate) fn files(scenario: &str) -> Vec<PathBuf> {
     for (_, _, source) in arguments.file.iter().filter_map(|flag| file_parts(flag)) {
         add_all(Path::new(source), &mut files);
     }
+    let here = std::env::current_dir().unwrap_or_default();
+    for path in composed(scenario).files {
+        add_all(&Path::new(".").join(path.strip_prefix(&here).unwrap_or(&path)), &mut files);
+    }
+    let mut seen = BTreeSet::new();
+    files.retain(|file| seen.insert(file.clone()));
     files
 }
 
@@ -182,18 +231,20 @@ pub(crate) fn files(scenario: &str) -> Vec<PathBuf> {
 fn add_all(path: &Path, files: &mut Vec<PathBuf>) {
     files.extend(path.is_file().then(|| path.to_owned()));
     for entry in std::fs::read_dir(path).into_iter().flatten().flatten() {
+        let is_no_input =
+            [".git", ".dacapo"].iter().any(|name| entry.file_name() == *name) || entry.path().join(HOW).exists();
         // A link may lead in a circle.
-        if entry.file_type().is_ok_and(|kind| !kind.is_symlink()) {
+        if entry.file_type().is_ok_and(|kind| !kind.is_symlink()) && !is_no_input {
             add_all(&entry.path(), files);
         }
     }
 }
 
 /// What a name says.
-fn read(scenario: &str) -> anyhow::Result<(ProgramArguments, PathBuf)> {
+fn read(scenario: &str) -> anyhow::Result<(ProgramArguments, Option<PathBuf>)> {
     match flags(scenario).and_then(shlex::split).and_then(|words| Flags::try_parse_from(words).ok()) {
-        Some(Flags { programs, workload }) => Ok((programs, workload)),
-        None => Err(Usage::error(format!(
+        Some(Flags { programs, workload }) if programs.are_given() => Ok((programs, workload)),
+        _ => Err(Usage::error(format!(
             "{scenario:?} does not name programs; use --program NAME=COMMAND --workload FILE.lua"
         ))),
     }
@@ -207,6 +258,9 @@ mod tests {
     fn a_name_holds_all_flags() {
         let programs = ProgramArguments {
             program: vec!["shop:2=./shop --port '8 0'".to_owned(), "db=./db".to_owned()],
+            compose: vec!["a b.yaml".to_owned(), "c.yaml".to_owned()],
+            client: vec!["client:3=./client".to_owned()],
+            check: vec!["set".to_owned(), "bank".to_owned()],
             variable: vec!["shop:NAME=ann's".to_owned()],
             port: vec!["db:81".to_owned()],
             shared_files: vec!["shop".to_owned()],
@@ -220,9 +274,9 @@ mod tests {
             stop_signal: vec!["db:INT".to_owned()],
             settling: Some("20s".to_owned()),
         };
-        let name = programs.name(Path::new("my orders.lua"));
+        let name = programs.name(Some(Path::new("my orders.lua")));
         let (read, workload) = read(&name).expect("it was made so");
-        assert_eq!((read.name(&workload), workload), (name.clone(), PathBuf::from("my orders.lua")));
+        assert_eq!((read.name(workload.as_deref()), workload), (name.clone(), Some(PathBuf::from("my orders.lua"))));
         assert_eq!(format!("{read:?}"), format!("{programs:?}"));
         assert_eq!(scenario_flag(&name), format!(" {}", flags(&name).expect("it is of programs")));
         assert_eq!(scenario_flag("my bank"), " --scenario 'my bank'");
@@ -236,7 +290,7 @@ mod tests {
 
     #[test]
     fn a_name_without_programs_says_what_to_use() {
-        for name in ["programs shop", "programs --workload a.lua", "programs --program a=b", "programs '"] {
+        for name in ["programs shop", "programs --workload a.lua", "programs --client a=b", "programs '"] {
             let error = read(name).expect_err("it names none").to_string();
             assert!(error.contains("--program NAME=COMMAND"), "{error}");
         }

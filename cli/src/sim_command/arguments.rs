@@ -2,7 +2,8 @@
 
 use std::{path::PathBuf, thread, time::Duration};
 
-use clap::Args;
+use clap::{ArgGroup, Args};
+use dacapo_core::readable::readable;
 use dacapo_sim::lua;
 
 use super::{ShapeArguments, partition::PartitionArguments, project};
@@ -12,7 +13,7 @@ use crate::{
     diagnose::arguments::PlanArguments,
     exit::Usage,
     past::recorded::FromArguments,
-    programs::ProgramArguments,
+    programs::{self, ProgramArguments},
     seed::Seed,
     terminal::Terminal,
 };
@@ -22,9 +23,10 @@ pub(crate) const EXAMPLE: &str = "bank";
 
 /// What a seed stands for: who is simulated, with which requests and faults.
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("own").args(["services", "compose", "program"]).multiple(true))]
 pub(crate) struct RunArguments {
     /// Simulate your own services: the Lua scripts in this directory
-    #[arg(long, value_name = "DIR", requires = "asking", group = "own")]
+    #[arg(long, value_name = "DIR", requires = "asking", conflicts_with = "hosts")]
     services: Option<PathBuf>,
     /// The requests to send to your services or programs and the invariants to check, in Lua
     #[arg(long, value_name = "FILE.lua", requires = "own")]
@@ -48,13 +50,24 @@ impl RunArguments {
         self.shape.name(&self.profile)
     }
 
-    /// The scenario of `--services` or `--program`, if one of them is given.
+    /// The same for a seed of this scenario. Its compose files say what no flag does, unless a profile is named.
+    pub(crate) fn profile_of(&self, scenario: &str) -> String {
+        if self.profile != "swarm" {
+            return self.profile();
+        }
+        let (flags, file) = (self.shape.clone(), programs::composed(scenario).shape);
+        let faults = if flags.faults.is_empty() { file.faults } else { flags.faults };
+        let (operations, lasting) = (flags.operations.or(file.operations), flags.lasting.or(file.lasting));
+        ShapeArguments { customers: flags.customers, operations, lasting, faults }.name(&self.profile)
+    }
+
+    /// The scenario of `--services`, `--program` or `--compose`, if one of them is given.
     pub(crate) fn own_scenario(&self) -> anyhow::Result<Option<String>> {
         match (&self.services, &self.workload) {
             (Some(services), workload) => lua::name_of(services, &workload.clone().unwrap_or_default())
                 .map(Some)
                 .map_err(|error| Usage::error(error.to_string())),
-            (None, workload) => Ok(workload.as_ref().map(|workload| self.programs.name(workload))),
+            (None, workload) => Ok(self.programs.are_given().then(|| self.programs.name(workload.as_deref()))),
         }
     }
 
@@ -68,6 +81,10 @@ impl RunArguments {
                 EXAMPLE.to_owned()
             }),
         };
+        programs::composed(&scenario)
+            .notes
+            .iter()
+            .for_each(|note| terminal.aside(format_args!("note: {}", readable(note))));
         self.with_recorded(terminal, scenario)
     }
 
@@ -112,7 +129,7 @@ pub(crate) struct SimArguments {
     #[arg(long, value_name = "SEEDS", num_args = 0..=1, default_missing_value = "50", value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) until_covered: Option<u64>,
     /// The simulation engine
-    #[arg(long, value_enum, default_value = "both", conflicts_with = "program")]
+    #[arg(long, value_enum, default_value = "both", conflicts_with = "hosts")]
     pub(super) engine: EngineName,
     #[command(flatten)]
     pub(super) jobs: Jobs,
@@ -146,7 +163,7 @@ pub(crate) struct SimArguments {
     #[arg(long, value_name = "DIR", default_value = bugs::DIRECTORY)]
     pub(super) bugs: PathBuf,
     /// Plant this bug and see it found; needs a build with `--features planted-bugs`
-    #[arg(long, value_name = "NAME", conflicts_with = "program")]
+    #[arg(long, value_name = "NAME", conflicts_with = "hosts")]
     pub(super) bug: Option<String>,
     /// Its share of a campaign on many machines
     #[command(flatten)]

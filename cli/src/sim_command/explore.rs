@@ -133,7 +133,12 @@ fn config_of(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<Ca
         telling: if is_too_long { Telling::Story } else { Telling::Attributed },
         strict_folders: is_of_programs && arguments.strict,
         engines: if is_of_programs { Engines::Event } else { arguments.engine.engines() },
-        ..CampaignConfig::new(&scenario, &arguments.run.profile(), arguments.bug.as_deref(), arguments.verify)?
+        ..CampaignConfig::new(
+            &scenario,
+            &arguments.run.profile_of(&scenario),
+            arguments.bug.as_deref(),
+            arguments.verify,
+        )?
     }
     .fitted()
 }

@@ -118,6 +118,9 @@ fn violation(
         report.facts.extend(blamed.as_ref().map(|blamed| ("decided", blamed.text.clone())));
         report.facts.push(("saved", format!("{} ({times}) in {}", strong(&bug.id), added.path.display())));
         report.facts.extend((!again.is_empty()).then(|| ("other seeds", some_of(again.iter().map(u64::to_string)))));
+        let history =
+            picture.as_ref().map(|(page, _)| page.with_extension("history.json")).filter(|file| file.is_file());
+        report.facts.extend(history.map(|file| ("history", file.display().to_string())));
         report.otherwise = otherwise.as_ref().map(|Added { bug, .. }| (bug.message.as_str(), strong(&bug.id)));
         report.picture = picture.as_ref().map(|(page, _)| Ok(page.as_path()));
         commands.push(match bug.small {

@@ -29,7 +29,7 @@ use dacapo_sim::narrate;
 pub(crate) use engine::{CampaignConfig, demand_planted_bugs, planted, run_seed};
 pub(crate) use failure::{engine_flag, program, tell, word};
 pub(crate) use pool::Pool;
-use profile::ShapeArguments;
+pub(crate) use profile::ShapeArguments;
 
 /// A trace record as a line for people.
 pub(crate) fn record_line(record: &Record) -> String {

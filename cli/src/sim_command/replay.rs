@@ -61,7 +61,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         plan.scenario,
         plan.profile_name(),
         scenarios::engine_words(&plan.scenario, engine),
-        plan.operations.len(),
+        plan.operation_count(),
         plan.faults.len(),
         bug.map(|bug| format!(", with the planted bug {bug}")).unwrap_or_default(),
     ));

@@ -77,7 +77,10 @@ pub(crate) fn write_verdict(terminal: &Terminal, tally: &Tally, seen: Option<&st
     let noun = if tally.failed.len() == 1 { "seed" } else { "seeds" };
     if info.verdict.conclusion == Conclusion::Inconclusive {
         let seeds = some_of(tally.failed.iter().map(|result| result.seed.to_string()));
-        terminal.sentence(format_args!("{}: {noun} {seeds} met a limit of the simulator", bad("inconclusive")));
+        terminal.sentence(format_args!(
+            "{}: {noun} {seeds} met a limit of the simulator or of a check",
+            bad("inconclusive")
+        ));
         return;
     }
     let named = |result: &SeedResult| format!("{} ({})", result.seed, result.failed().unwrap_or_default());
@@ -131,7 +134,10 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
     );
     // Authors look for their own properties first.
     let own = scenarios::named(info.scenario).map(|scenario| scenario.properties()).unwrap_or_default();
-    let own = own.iter().map(|property| property.name()).filter(|name| tally.checks.get(*name).is_some_and(|n| *n > 0));
+    let own: Vec<&str> = own.iter().map(|property| property.name()).collect();
+    // Programs name their assertions only while they run.
+    let asserted = tally.checks.keys().map(String::as_str).filter(|name| built_in > 0 && !own.contains(name));
+    let own = own.iter().copied().chain(asserted).filter(|name| tally.checks.get(*name).is_some_and(|n| *n > 0));
     listed(terminal, "among them", own.map(str::to_owned));
     tally.tested.print_answers(terminal);
     tally.tested.print_incidents(terminal);

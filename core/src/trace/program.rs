@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::history::Entry;
 use crate::time::Timestamp;
 
 /// Something that the supervisor of programs has seen.
@@ -57,6 +58,46 @@ pub enum InProgram {
         /// Its path on the simulated machine.
         folder: String,
     },
+    /// A client has printed a line of its history.
+    History(Entry),
+    /// A program has declared or evaluated an assertion.
+    Assertion(Assertion),
+}
+
+/// An assertion in a program.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Assertion {
+    /// Its name as a property.
+    pub name: String,
+    /// What it says.
+    pub message: String,
+    /// `always`, `sometimes`, `reachable` or `unreachable`.
+    pub kind: String,
+    /// Whether some run of a campaign must meet it.
+    pub is_due: bool,
+    /// What came of it this time.
+    pub evaluation: Evaluation,
+    /// Its file and line, if the program says so.
+    pub place: String,
+    /// What the program adds, as JSON; empty if it adds nothing.
+    pub details: String,
+}
+
+/// What came of an assertion.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Evaluation {
+    /// It is only said to exist.
+    #[default]
+    Declared,
+    /// It is true, or was reached as it should be.
+    Met,
+    /// It is false, and may be.
+    Unmet,
+    /// It is false or was reached, and must not be.
+    Violated,
 }
 
 impl fmt::Display for InProgram {
@@ -79,6 +120,16 @@ impl fmt::Display for InProgram {
             Self::Lost { file, change } => write!(f, "after the power cut, {file} {change}"),
             Self::Variation { text, .. } => f.write_str(text),
             Self::Appeared { folder } => write!(f, "uses the folder {folder}, which nobody has made"),
+            Self::History(entry) => entry.fmt(f),
+            Self::Assertion(Assertion { kind, message, evaluation, .. }) => {
+                let verb = match evaluation {
+                    Evaluation::Declared => "declares",
+                    Evaluation::Met => "meets",
+                    Evaluation::Unmet => "does not meet",
+                    Evaluation::Violated => "violates",
+                };
+                write!(f, "{verb} its assertion `{kind}`: {message}")
+            }
         }
     }
 }

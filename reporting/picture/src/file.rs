@@ -9,6 +9,7 @@ use dacapo_core::narrate;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::{
+    bars,
     declared::Declared,
     drawing::Drawing,
     frame::{SCRIPT, STYLE, brand, buttons, meta, notice},
@@ -45,6 +46,7 @@ pub fn page(run: &Run, declared: Option<&Declared>, causes: &[Markup]) -> String
     };
     // Where there is no bus, what leads to the violation is marked in the diagram, which says all of it.
     let has_story = run.manifest.violation.is_some() && run.has_bus();
+    let operations = bars::section(run);
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -57,6 +59,7 @@ pub fn page(run: &Run, declared: Option<&Declared>, causes: &[Markup]) -> String
                 header.top {
                     span.brand { (brand()) "dacapo" }
                     nav aria-label="Parts" {
+                        @if operations.is_some() { a href="#operations" { "Operations" } }
                         a href="#diagram" { (if run.has_bus() { "Messages and events" } else { "What happened" }) }
                         @if has_story { a href="#story" { "Violation" } }
                         @if !causes.is_empty() { a href="#causes" { "Causes" } }
@@ -67,6 +70,7 @@ pub fn page(run: &Run, declared: Option<&Declared>, causes: &[Markup]) -> String
                 }
                 main #main tabindex="-1" {
                     (sections::head(run, None))
+                    @if let Some(operations) = &operations { (operations) }
                     @if has_story { (story(run)) }
                     (diagram(run))
                     (sections::knowledge(run, declared, run.point(), None, &|_| None))

@@ -9,6 +9,7 @@
 //! | [`drawing`] | the picture of a run: one of the next two |
 //! | [`diagram`] | with a bus: messages and events, as a space-time diagram |
 //! | [`by_host`] | without a bus: hosts, and what they said |
+//! | [`bars`] | the operations of clients that lead to a violation |
 //! | [`file`](mod@file) | the page of a run as a single file |
 //! | [`sections`], [`frame`] | what pages consist of; what all pages have |
 //! | [`demands`] | records in words, with what each write demanded |
@@ -17,6 +18,7 @@
 
 #![doc(hidden)]
 
+pub mod bars;
 pub mod by_host;
 pub mod calendar;
 pub mod declared;

@@ -60,6 +60,7 @@ pub fn body(run: &Run, declared: Option<&Declared>, ask: &Ask, base: Option<&str
     let row_step = |index: usize| rows.rows.get(index).map(|row| row.step);
     Ok(html! {
         (head(run, base))
+        @if let Some(operations) = dacapo_picture::bars::section(run) { (operations) }
         section aria-labelledby="diagram" {
             h2 #diagram { (drawing.title()) }
             p.faint {

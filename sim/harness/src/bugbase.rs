@@ -368,7 +368,7 @@ impl BugBase {
 /// The smaller of two plans; of equally small ones, the one that is known to be minimal.
 fn smaller(one: Option<Small>, other: Option<Small>) -> Option<Small> {
     let size = |small: &Small| {
-        let items = small.plan.operations.len() + small.plan.faults.len();
+        let items = small.plan.operation_count().saturating_add(small.plan.faults.len() as u64);
         (items, small.minimality != Minimality::Minimal)
     };
     match (one, other) {

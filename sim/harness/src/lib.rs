@@ -52,6 +52,7 @@ pub mod engines;
 pub mod explain;
 pub mod fault;
 pub mod hangs;
+mod intern;
 pub mod liveness;
 pub mod logs;
 #[cfg(feature = "lua")]
@@ -83,6 +84,8 @@ pub use engine::{Branch, Carried, Engine};
 pub use engines::Engines;
 pub use explain::explain;
 pub use fault::{Family, Fault, Harm, Trigger};
+#[doc(hidden)]
+pub use intern::intern;
 pub use neighbours::neighbours;
 pub use plan::{Plan, PlanError, Settings};
 pub use profile::Profile;

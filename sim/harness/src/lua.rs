@@ -1,9 +1,6 @@
 //! Workloads in Lua: their requests as operations of a plan, and the answers as they see them.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeSet;
 
 use dacapo_core::{
     ServiceName,
@@ -13,6 +10,7 @@ use dacapo_properties::Operation;
 use dacapo_service::lua::Asked;
 use serde_json::{Value, json};
 
+pub use crate::intern;
 use crate::simulation::{Answer, Attempt, Exchange};
 
 /// The operations of these requests, numbered from `first_id`. The error says which request is wrong, and why.
@@ -96,16 +94,4 @@ pub fn exchange(exchange: &Exchange) -> Value {
     shown["ended"] = exchange.ended.as_secs_f64().into();
     shown["unanswered"] = exchange.unanswered.iter().map(attempt).collect();
     shown
-}
-
-/// A text that lives as long as the process, as names of scenarios and promises do. A process sees few of them.
-pub fn intern(text: &str) -> &'static str {
-    static TEXTS: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
-    let mut texts = TEXTS.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(known) = texts.get(text) {
-        return known;
-    }
-    let text: &'static str = Box::leak(text.to_owned().into_boxed_str());
-    texts.insert(text);
-    text
 }

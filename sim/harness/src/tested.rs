@@ -9,7 +9,11 @@ use std::{
 
 use dacapo_core::{
     EventType, NodeName, ServiceName,
-    trace::{Frame, Record, What},
+    readable::readable,
+    trace::{
+        Frame, InProgram, Record, What,
+        history::{Entry, EntryType},
+    },
     wire::{FromBus, ToBus},
 };
 use dacapo_properties::{Scenario, ServiceSpec};
@@ -88,6 +92,11 @@ impl Tested {
     /// Says so if no two requests were ever under way at once.
     pub(crate) fn never_overlapped(&self) -> Option<String> {
         self.traffic.never_overlapped()
+    }
+
+    /// The assertions of programs that some run had to meet and none did, in sentences.
+    pub(crate) fn unmet_assertions(&self) -> impl Iterator<Item = String> {
+        self.traffic.unmet_assertions()
     }
 
     /// The hosts that were not ready when the time of a plan began, and the folders that nobody had made, in sentences.
@@ -236,7 +245,26 @@ impl Watched {
                 }
                 None => {}
             },
+            What::Program(InProgram::History(entry)) => self.client_says(&record.node, entry),
             _ => {}
+        }
+    }
+
+    fn client_says(&mut self, client: &NodeName, entry: &Entry) {
+        let changes = entry.f != "read";
+        match entry.entry_type {
+            EntryType::Invoke => {}
+            EntryType::Ok => {
+                self.tested.succeeded = true;
+                self.tested.changed |= changes;
+            }
+            _ => {
+                let got = || readable(&format!("{client}, {entry}")).into_owned();
+                self.tested.refused.get_or_insert_with(got);
+                if changes {
+                    self.tested.change_refused.get_or_insert_with(got);
+                }
+            }
         }
     }
 

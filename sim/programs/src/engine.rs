@@ -21,6 +21,7 @@ use dacapo_harness::{
 use dacapo_properties::{Judge, Scenario, Violation};
 
 use crate::{
+    assertions::Assertions,
     fork_server::{ForkServer, ForkServerError},
     prepared::Prepared,
     refusals::Refusals,
@@ -144,7 +145,16 @@ impl<S: Scenario> Engine<S> {
                     run.count(&what, node.as_str());
                     run.refusals.see(&node, &what);
                     calls.checkpoint();
+                    let violation = match &what {
+                        What::Program(InProgram::Assertion(assertion)) if !request.prepares() => {
+                            run.assertions.see(&node, recorder.step() + 1, assertion)
+                        }
+                        _ => None,
+                    };
                     recorder.record(at, &node, what);
+                    if let Some(violation) = violation {
+                        recorder.accuse(violation);
+                    }
                 }
                 Line::Calls(hash) => calls.add(hash),
                 Line::Call(at_us, host, text) => calls.list(Timestamp(at_us), host, text),
@@ -199,6 +209,7 @@ struct Run {
     /// How often each host has ended with an error, and how it did so last.
     exits: BTreeMap<String, (u64, String)>,
     refusals: Refusals,
+    assertions: Assertions,
 }
 
 #[derive(Debug, Default)]
@@ -236,7 +247,7 @@ impl Run {
         }
     }
 
-    /// Why not everything has ended; `locks` says who waits for one.
+    /// Why not everything has ended; `locks` says which hosts wait for what.
     fn stuck(&self, request: &RunRequest, locks: &str) -> String {
         let often =
             self.exits.iter().filter(|(_, (times, _))| *times > EXITS_OFTEN).max_by_key(|(_, (times, _))| times);
@@ -313,6 +324,13 @@ impl<S: Scenario> Engine<S> {
             }
         }
         let mut recorded = recorder.into_parts();
+        // A checker lacks its last read because the client is stuck, and that is what to tell.
+        if let (Some(Ending::Stuck(locks)), Some(undecided)) = (&run.ending, recorded.violation.as_deref_mut())
+            && undecided.property == phases::BEYOND_LIMITS
+        {
+            *undecided = violation(EVERYTHING_ENDS, 0, run.stuck(&request, locks));
+        }
+        recorded.judged.extend(run.assertions.into_judged());
         if let Some(violation) = recorded.violation.as_deref_mut().filter(|it| it.property != phases::BEYOND_LIMITS)
             && let Some(excuse) = run.refusals.excuse(&format!("{}: {}", violation.property, violation.message))
         {

@@ -57,6 +57,11 @@ fn is_hidden(path: &Path, start: &Path) -> bool {
     TEMPORARY.into_iter().any(is_elsewhere) && !path.starts_with(start)
 }
 
+/// Whether a folder is one of those that each simulated machine has for itself.
+pub(crate) fn is_temporary(folder: &Path) -> bool {
+    TEMPORARY.iter().any(|temporary| folder == Path::new(temporary))
+}
+
 /// The absolute path of a file, or of a command.
 fn located(file: &Path) -> Result<PathBuf, FileError> {
     let name = file.to_string_lossy();

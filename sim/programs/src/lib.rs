@@ -32,11 +32,15 @@
 #![warn(clippy::undocumented_unsafe_blocks)]
 #![cfg_attr(any(not(target_os = "linux"), elsewhere), allow(dead_code, reason = "nothing is started"))]
 
+mod checkers;
+mod compose;
+mod deployment;
 mod error;
 mod program;
 mod promise;
 mod run_request;
 mod runner;
+mod scenario;
 mod signal;
 mod simulation;
 mod swarm;
@@ -45,6 +49,8 @@ mod swarm;
 pub mod lua;
 
 // What simulates, and what stands in for it on other systems. The name `elsewhere` lets a test compile that here.
+#[cfg(all(target_os = "linux", not(elsewhere)))]
+mod assertions;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 mod customers;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
@@ -83,10 +89,13 @@ pub use dacapo_harness::{
 pub use dacapo_properties::{self, Operation, scenario::Draw};
 
 pub use self::{
+    checkers::Checker,
+    compose::{Compose, ComposeError},
     error::{FileError, ForkServerError},
     program::{Program, executable, program, try_executable},
     promise::{Promise, Seen, promise},
     runner::{BUILT_IN_PROPERTIES, ProgramRunner, can_meet, draw},
+    scenario::ProgramScenario,
     simulation::Simulation,
 };
 

@@ -8,6 +8,7 @@ use std::{
 use dacapo_core::{NodeName, ServiceName};
 
 use crate::{
+    deployment::{Deployment, Restart},
     file::{self, FileError, Start},
     run_request::{CodeSpec, HostSpec},
     signal,
@@ -30,6 +31,7 @@ pub struct Program {
     probe: Option<String>,
     may_exit: bool,
     stop_signal: u32,
+    pub(crate) deployment: Deployment,
 }
 
 /// A program whose `main` this test can call: `program("shop", 2, shop::main)`. Each life of a host is a process of its
@@ -98,7 +100,42 @@ impl Program {
             probe,
             may_exit: false,
             stop_signal: signal::TERM,
+            deployment: Deployment::default(),
         }
+    }
+
+    /// Its name.
+    pub fn name(&self) -> &str {
+        self.name.as_str()
+    }
+
+    /// Makes it a client: it starts when the other programs are ready, does its operations with any driver, prints their
+    /// history for a [`Checker`](crate::Checker), and ends with 0. These variables tell it what to do:
+    ///
+    /// | variable | value |
+    /// |---|---|
+    /// | `DACAPO_CLIENT` | its number among all clients, from 0; a new one after each crash |
+    /// | `DACAPO_SEED` | a seed for its random numbers |
+    /// | `DACAPO_OPERATIONS` | how many operations to do |
+    /// | `DACAPO_SECONDS` | in how many seconds the faults are over |
+    #[must_use]
+    pub fn client(mut self) -> Self {
+        (self.deployment.is_client, self.deployment.restart) = (true, Restart::OnFailure);
+        self
+    }
+
+    /// No drawn fault names it, and its disk has no trouble.
+    #[must_use]
+    pub fn spared(mut self) -> Self {
+        self.deployment.is_spared = true;
+        self
+    }
+
+    /// It is ready when it says that its set-up is complete, as Antithesis's SDKs do. Faults and requests wait for that.
+    #[must_use]
+    pub fn ready_when_set_up(mut self) -> Self {
+        self.deployment.awaits_setup = true;
+        self
     }
 
     /// Sets an environment variable. The program sees no others.
@@ -233,7 +270,11 @@ impl Program {
             let whole = |path: &Path| directory.as_deref().unwrap_or(Path::new("/")).join(path);
             let name: NodeName = dacapo_harness::cast::instance(&self.name, n);
             HostSpec {
-                machine: if self.shares_files { self.name.to_string() } else { name.to_string() },
+                machine: match &self.deployment.machine {
+                    Some(machine) => machine.clone(),
+                    None if self.shares_files => self.name.to_string(),
+                    None => name.to_string(),
+                },
                 name,
                 service: self.name.clone(),
                 code: self.code.clone(),
@@ -246,6 +287,7 @@ impl Program {
                 may_exit: self.may_exit,
                 stop_signal: self.stop_signal,
                 port: self.port,
+                deployment: self.deployment.clone(),
             }
         })
     }
@@ -259,6 +301,11 @@ impl Program {
         let values = arguments.clone().filter_map(|argument| Some(argument.strip_prefix('-')?.split_once('=')?.1));
         arguments.map(String::as_str).chain(values).map(Path::new).any(|path| path.is_relative() && path.exists())
     }
+}
+
+/// The names of those of these programs that are so.
+pub(crate) fn names(programs: &[Program], is_so: impl Fn(&Deployment) -> bool) -> Vec<ServiceName> {
+    programs.iter().filter(|program| is_so(&program.deployment)).map(|program| program.name.clone()).collect()
 }
 
 fn absolute(path: &Path) -> PathBuf {

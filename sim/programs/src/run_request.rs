@@ -10,6 +10,8 @@ use dacapo_harness::{Plan, engine::Branch};
 use dacapo_properties::Operation;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
+use crate::deployment::Deployment;
+
 /// A run, as it is to be carried out.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct RunRequest {
@@ -91,6 +93,7 @@ pub(crate) struct HostSpec {
     pub(crate) machine: String,
     /// Where it takes requests of customers; none: at the lowest port at which it listens.
     pub(crate) port: Option<u16>,
+    pub(crate) deployment: Deployment,
 }
 
 /// What a host runs.

@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use dacapo_harness::{
-    Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner, cast::Cast, profile::Strength, verify::Calls,
-};
+use dacapo_harness::{Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner, profile::Strength, verify::Calls};
 use dacapo_properties::Scenario;
 
 use crate::{
@@ -72,6 +70,6 @@ pub fn draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Option<Pla
         return None;
     }
     let mut plan = Plan::draw(scenario, seed, &profile);
-    swarm::redraw(&mut plan, &Cast::of(scenario, profile.customers), &profile);
+    swarm::redraw(&mut plan, scenario, &profile);
     Some(plan)
 }

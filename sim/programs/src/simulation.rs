@@ -4,8 +4,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use dacapo_core::ServiceName;
 use dacapo_harness::{
-    Plan,
-    cast::Cast,
+    Plan, Profile,
     fault::Family,
     plan::PlanDetails,
     profile::Strength,
@@ -17,10 +16,11 @@ use dacapo_harness::{
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
 
 use crate::{
+    compose::Compose,
     engine::Engine,
     entry::{self, AnyError},
     fork_server::ForkServerError,
-    program::Program,
+    program::{self, Program},
     swarm,
 };
 
@@ -56,6 +56,27 @@ impl Simulation {
         let mut simulation = simulation.faults(Faults::swarm().without(ASKED_FOR));
         simulation.definition.profile.families.insert(Family::Lookup, Strength { count_min: 1, count_max: 2 });
         simulation.operations(40).lasting(Duration::from_secs(5))
+    }
+
+    /// Begins with the services of a compose file, and with the clients, checks, faults and sizes under its `x-dacapo`. What
+    /// the file has and the simulation ignores is printed.
+    pub fn of_compose(compose: &Compose) -> Self {
+        for note in compose.notes() {
+            #[expect(clippy::print_stderr, reason = "whoever reads the test's output has to know")]
+            {
+                eprintln!("note: {note}");
+            }
+        }
+        let mut simulation = Self::of_programs(compose.programs().iter().cloned());
+        simulation = compose.checkers().iter().fold(simulation, |simulation, checker| simulation.eventually(*checker));
+        if !compose.faults().is_empty() {
+            simulation = simulation.faults(Faults::only(compose.faults().iter().copied()));
+        }
+        // The same file gives the same runs as at the command line.
+        let usual = Profile::swarm();
+        simulation
+            .lasting(compose.lasting().unwrap_or(Duration::from_micros(usual.duration_us)))
+            .operations(compose.operations().unwrap_or(usual.operations))
     }
 
     /// The name in the files of saved plans. A plan runs only in a simulation of the same name.
@@ -102,7 +123,7 @@ impl Simulation {
         self
     }
 
-    /// A property that must hold at the end.
+    /// A property that must hold at the end: a [`promise`](crate::promise), or a [`Checker`](crate::Checker).
     pub fn eventually(mut self, promise: impl Into<Eventually>) -> Self {
         self.definition.demands.eventually(promise);
         self
@@ -167,7 +188,7 @@ impl Simulation {
         self
     }
 
-    /// The approximate number of operations in a run; the default is 40.
+    /// The approximate number of operations in a run; the default is 40. [Clients](Program::client) share them out.
     pub fn operations(mut self, operations: usize) -> Self {
         self.definition.profile.operations = operations;
         self
@@ -234,7 +255,11 @@ impl Simulation {
     pub fn try_check(&self, which: Which) -> Result<Checked, CheckError> {
         let environment = Environment::read()?;
         let cast: Vec<_> = self.programs.iter().map(|program| (&program.name, program.instances)).collect();
-        self.definition.validate(&cast, Vec::new())?;
+        let mut definition = self.definition.clone();
+        if self.programs.iter().any(|program| program.deployment.is_client) {
+            definition.workload.get_or_insert_with(|| Arc::new(|_, _| Vec::new()));
+        }
+        definition.validate(&cast, Vec::new())?;
         let hosts = self.programs.iter().flat_map(Program::hosts).collect();
         let engine = match Engine::start(Composed(self.clone()), hosts, self.settle.as_micros() as u64, self.client) {
             Ok(engine) => engine,
@@ -247,11 +272,10 @@ impl Simulation {
             }
             Err(error) => panic!("{error}"),
         };
-        let cast = Cast::of(&engine.scenario, self.definition.profile.customers);
         let check = Check {
             change: &|plan: &mut Plan| {
                 plan.set_details(&self.details);
-                swarm::redraw(plan, &cast, &self.definition.profile);
+                swarm::redraw(plan, &engine.scenario, &self.definition.profile);
                 planned::add(plan, &self.definition.planned);
             },
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
@@ -287,6 +311,14 @@ impl Scenario for Composed {
 
     fn inspections(&self, operations: &[Operation], _: u64) -> Vec<Operation> {
         self.0.definition.inspect(operations)
+    }
+
+    fn clients(&self) -> Vec<ServiceName> {
+        program::names(&self.0.programs, |it| it.is_client)
+    }
+
+    fn spared(&self) -> Vec<ServiceName> {
+        program::names(&self.0.programs, |it| it.is_spared)
     }
 
     fn untested(&self) -> Vec<String> {

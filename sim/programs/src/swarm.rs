@@ -8,7 +8,12 @@ use dacapo_harness::{
     plan::Linux,
     simulation::planned,
 };
+use dacapo_properties::Scenario;
+
 const MS: u64 = 1_000;
+
+/// How many of 1,000 crashes, pauses and wrong clocks are a client's. The servers are what is tested.
+const OF_CLIENT_PERMILLE: u32 = 100;
 
 /// The names in plans of the calls for which a fault can wait: any, one that writes to a file, one that syncs, and one that
 /// changes names.
@@ -49,13 +54,17 @@ pub(crate) const FAMILIES: &[Family] = &[
     Family::SectorNoise,
 ];
 
-/// Replaces the faults of a plan that was drawn for a bus, and draws how the system under its programs varies.
-pub(crate) fn redraw(plan: &mut Plan, cast: &Cast, profile: &Profile) {
-    let mut details = plan.details();
+/// Replaces the faults of a plan that was drawn for a bus, draws how the system under its programs varies, and shares the
+/// operations out among its clients.
+pub(crate) fn redraw(plan: &mut Plan, scenario: &dyn Scenario, profile: &Profile) {
+    let (mut details, cast) = (plan.details(), &Struck::of(plan, scenario, profile.customers));
+    let clients = cast_of(scenario, |name| scenario.clients().contains(name)).instances();
+    let each = profile.operations.div_ceil(clients.len().max(1)) as u64;
+    details.clients = clients.into_iter().map(|client| (client, each)).collect();
     details.whole_sectors = true;
     details.linux = Some(Linux::draw(plan.seed, !profile.families.is_empty()));
     plan.set_details(&details);
-    plan.mask.retain(|family, _| FAMILIES.contains(family));
+    plan.mask.retain(|family, _| FAMILIES.contains(family) && !cast.servers.services.is_empty());
     plan.faults.retain(planned::is_planned);
     for (family, count) in &plan.mask {
         let stream = Stream::new(plan.seed, &format!("faults of programs {family}"));
@@ -72,9 +81,32 @@ pub(crate) fn redraw(plan: &mut Plan, cast: &Cast, profile: &Profile) {
     }
 }
 
+fn cast_of(scenario: &dyn Scenario, is_in: impl Fn(&ServiceName) -> bool) -> Cast {
+    Cast { services: scenario.cast().into_iter().filter(|(name, _)| is_in(name)).collect(), customers: 0 }
+}
+
+/// The hosts that faults may name.
+struct Struck {
+    servers: Cast,
+    clients: Vec<NodeName>,
+    /// Those that ask the servers: customers and clients.
+    callers: Vec<NodeName>,
+}
+
+impl Struck {
+    fn of(plan: &Plan, scenario: &dyn Scenario, customers: u32) -> Self {
+        let (clients, spared) = (scenario.clients(), scenario.spared());
+        let servers = cast_of(scenario, |name| !clients.contains(name) && !spared.contains(name));
+        let clients = cast_of(scenario, |name| clients.contains(name) && !spared.contains(name)).instances();
+        let customers =
+            (0..customers).map(cast::customer).filter(|_| clients.is_empty() || !plan.operations.is_empty());
+        Self { servers, callers: customers.chain(clients.clone()).collect(), clients }
+    }
+}
+
 struct Drawing<'a> {
     stream: Stream,
-    cast: &'a Cast,
+    cast: &'a Struck,
     settings: &'a Settings,
 }
 
@@ -90,19 +122,26 @@ impl Drawing<'_> {
     }
 
     fn instance(&mut self) -> NodeName {
-        self.stream.pick(&self.cast.instances()).clone()
+        self.stream.pick(&self.cast.servers.instances()).clone()
+    }
+
+    fn instance_or_client(&mut self) -> NodeName {
+        if !self.cast.clients.is_empty() && self.stream.chance(OF_CLIENT_PERMILLE) {
+            return self.stream.pick(&self.cast.clients).clone();
+        }
+        self.instance()
     }
 
     fn service(&mut self) -> (ServiceName, usize) {
-        self.stream.pick(&self.cast.services).clone()
+        self.stream.pick(&self.cast.servers.services).clone()
     }
 
     /// Two hosts that may talk to each other: two programs, or a customer and a program.
     fn pair(&mut self) -> (NodeName, NodeName) {
         let b = self.instance();
-        let others: Vec<NodeName> = self.cast.instances().into_iter().filter(|other| *other != b).collect();
+        let others: Vec<NodeName> = self.cast.servers.instances().into_iter().filter(|other| *other != b).collect();
         let a = if others.is_empty() || self.stream.chance(400) {
-            self.stream.pick(&self.cast.customers()).clone()
+            self.stream.pick(&self.cast.callers).clone()
         } else {
             self.stream.pick(&others).clone()
         };
@@ -111,7 +150,7 @@ impl Drawing<'_> {
 
     fn sides(&mut self) -> (Vec<NodeName>, Vec<NodeName>) {
         let (mut a, mut b) = (Vec::new(), Vec::new());
-        for host in self.cast.instances().into_iter().chain(self.cast.customers()) {
+        for host in self.cast.servers.instances().into_iter().chain(self.cast.callers.clone()) {
             if self.stream.chance(500) { a.push(host) } else { b.push(host) }
         }
         if a.is_empty() {
@@ -186,7 +225,7 @@ impl Drawing<'_> {
                 (at, self.ms(200, 2_000), Harm::Refuse { host, hang })
             }
             Family::CrashInstance => {
-                let (host, silent) = (self.instance(), self.stream.chance(500));
+                let (host, silent) = (self.instance_or_client(), self.stream.chance(500));
                 (at, self.ms(1, 3_000), Harm::Crash { host, silent })
             }
             Family::CrashLoop => {
@@ -194,10 +233,10 @@ impl Drawing<'_> {
                 (at, self.ms(500, 2_500), Harm::CrashLoop { host, down_us, up_us })
             }
             Family::CrashSeveral => {
-                let hosts = self.cast.instances();
+                let hosts = self.cast.servers.instances();
                 (at, self.ms(1, 1_500), Harm::CrashSeveral { hosts, silent: self.stream.chance(500) })
             }
-            Family::Pause => (at, self.ms(100, 3_000), Harm::Pause { host: self.instance() }),
+            Family::Pause => (at, self.ms(100, 3_000), Harm::Pause { host: self.instance_or_client() }),
             Family::GracefulRestart => (at, self.ms(50, 800), Harm::Leave { host: self.instance() }),
             Family::RollingRestart => {
                 let ((service, instances), each_us) = (self.service(), self.ms(100, 800));
@@ -207,7 +246,7 @@ impl Drawing<'_> {
             Family::ClockOffset => {
                 let size = self.ms(11, 288_000) as i64;
                 let offset_us = if self.stream.chance(500) { size } else { -size };
-                (at, self.ms(200, 6_000), Harm::ClockOffset { host: self.instance(), offset_us })
+                (at, self.ms(200, 6_000), Harm::ClockOffset { host: self.instance_or_client(), offset_us })
             }
             Family::ClockDrift => {
                 let size = self.stream.between(100, 100_000) as i64;
@@ -218,7 +257,7 @@ impl Drawing<'_> {
                 let size = self.ms(11, 288_000) as i64;
                 let wall_us = if self.stream.chance(500) { size } else { -size };
                 // Linux never steps the monotonic clock.
-                (at, 0, Harm::ClockStep { host: self.instance(), wall_us, monotonic_us: 0 })
+                (at, 0, Harm::ClockStep { host: self.instance_or_client(), wall_us, monotonic_us: 0 })
             }
             Family::PacketLoss => {
                 let ((a, b), share_permille) = (self.pair(), self.stream.between(20, 300) as u32);
@@ -260,7 +299,8 @@ mod tests {
 
     /// The longest of many partitions in a run that lasts so long, in seconds.
     fn longest_outage(seconds: u64) -> u64 {
-        let cast = Cast { services: vec![(ServiceName::of("shop"), 2)], customers: 1 };
+        let servers = Cast { services: vec![(ServiceName::of("shop"), 2)], customers: 0 };
+        let cast = Struck { servers, clients: Vec::new(), callers: vec![cast::customer(0)] };
         let settings = Settings { duration_us: seconds * 1_000 * MS, ..Settings::plain() };
         let mut drawing = Drawing { stream: Stream::new(1, "test"), cast: &cast, settings: &settings };
         let outages = (0..50).map(|id| {

@@ -94,6 +94,8 @@ impl Scenario for Connected<'_> {
         name() -> &'static str;
         describe() -> &'static str;
         cast() -> Vec<(ServiceName, usize)>;
+        clients() -> Vec<ServiceName>;
+        spared() -> Vec<ServiceName>;
         calls() -> Vec<(ServiceName, ServiceName)>;
         stand_in(outside: &ServiceName) -> Option<StandIn>;
         workload(draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation>;

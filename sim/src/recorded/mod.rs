@@ -107,6 +107,8 @@ impl Scenario for Recorded {
     unchanged! {
         services() -> Vec<ServiceSpec>;
         cast() -> Vec<(ServiceName, usize)>;
+        clients() -> Vec<ServiceName>;
+        spared() -> Vec<ServiceName>;
         calls() -> Vec<(ServiceName, ServiceName)>;
         stand_in(outside: &ServiceName) -> Option<StandIn>;
         inspections(operations: &[Operation], first_id: u64) -> Vec<Operation>;

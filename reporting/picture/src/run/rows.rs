@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
     Key, NodeName, Position, Timestamp,
-    trace::{Frame, InProgram, Record, What},
+    trace::{Evaluation, Frame, InProgram, Record, What},
     wire::{FromBus, ToBus},
 };
 
@@ -133,7 +133,11 @@ impl Rows {
         // A receipt is as quiet as its sending; one that was lost never is.
         let mut fold: Vec<&Record> = Vec::new();
         let mut before = Timestamp::ZERO;
-        let is_detail = |record: &Record| !quiet && matches!(record.what, What::Program(InProgram::Headers { .. }));
+        let is_detail = |record: &Record| match &record.what {
+            What::Program(InProgram::Headers { .. }) => !quiet,
+            What::Program(InProgram::Assertion(assertion)) => assertion.evaluation == Evaluation::Declared,
+            _ => false,
+        };
         for record in run.records.iter().filter(|record| !told.contains_key(&record.step) && !is_detail(record)) {
             let is_loud = quiet || story.contains(&record.step) || lost.contains(&record.step) || loud(&record.what);
             if !is_loud {

@@ -181,7 +181,7 @@ impl SeedResult {
             simulated_us: u64::try_from(outcome.simulated.as_micros()).unwrap_or(u64::MAX),
             records: outcome.steps,
             events: outcome.events,
-            operations: plan.operations.len() as u64,
+            operations: plan.operation_count(),
             faults_planned: plan.faults.len() as u64,
             faults: families.iter().map(|(family, (begun, _))| (family.to_string(), *begun)).collect(),
             checks: outcome.judged.iter().map(|judged| (judged.name.to_owned(), judged.checks)).collect(),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use dacapo_core::{
     NodeName,
-    trace::{InProgram, Record, What},
+    trace::{Evaluation, InProgram, Record, What},
 };
 use dacapo_picture::words::clipped;
 
@@ -38,6 +38,12 @@ pub(super) fn lines(past: &Past<'_>, exits_max: usize) -> Vec<Line> {
         ("no_panic" | "everything_ends", _) => lines.extend(last_words(past)),
         _ => lines.extend(naming(past)),
     }
+    lines.extend(past.at(past.violation.step).and_then(|record| match &record.what {
+        What::Program(what @ InProgram::Assertion(it)) if it.evaluation == Evaluation::Violated => {
+            Some(Line::of(record, &format!("{} {what}", record.node)))
+        }
+        _ => None,
+    }));
     lines.extend(variations(past));
     lines
 }

@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
     Event, NodeName, Timestamp,
-    trace::{InProgram, Record, What},
+    trace::{
+        InProgram, Record, What,
+        history::{History, Operation},
+    },
 };
 use dacapo_picture::words::{clipped, count};
 use serde_json::Value;
@@ -19,6 +22,8 @@ const LINES_MAX: usize = 12;
 const FAULTS_MAX: usize = 4;
 /// Exits of programs that are listed, and files that a power cut has changed.
 const INCIDENTS_MAX: usize = 3;
+/// Operations of clients that are listed where the violation names none.
+const LAST_OPERATIONS_MAX: usize = 5;
 /// Of the body of a request or an answer.
 const BODY_CHARS_MAX: usize = 60;
 
@@ -62,10 +67,11 @@ impl Timeline {
                 if named.is_empty() { last.take(room).collect() } else { named.into_iter().take(room).collect() };
             requests.retain(|request| kept.contains(&request.operation));
         }
-        let left_out = (all.0 - requests.len(), all.1 - faults.len());
+        let (of_clients, unlisted) = operations_of_clients(past);
+        let left_out = (all.0 - requests.len() + unlisted, all.1 - faults.len());
         let has_several = past.scenario.cast().len() > 1;
         let mut lines: Vec<Line> = requests.iter().map(|request| request.line(past, has_several)).collect();
-        lines.extend(faults.into_iter().map(|(_, line)| line));
+        lines.extend(of_clients.into_iter().chain(faults.into_iter().map(|(_, line)| line)));
         lines.extend(output::lines(past, INCIDENTS_MAX));
         lines.sort_by_key(|line| line.steps[0]);
         Self { lines, left_out }
@@ -94,6 +100,21 @@ impl Timeline {
 /// The operations that touch what the violation names, the closest first.
 pub(super) fn named_operations(past: &Past<'_>) -> Vec<u64> {
     named(past, &requests(past))
+}
+
+/// The operations of clients that contradict each other, or else the last ones; and how many others there are.
+fn operations_of_clients(past: &Past<'_>) -> (Vec<Line>, usize) {
+    let history = History::of(past.records);
+    let mut listed: Vec<&Operation> = history.at(&past.violation.steps).collect();
+    if listed.is_empty() {
+        listed.extend(history.operations.iter().rev().take(LAST_OPERATIONS_MAX));
+    }
+    let line = |operation: &&Operation| {
+        let end = operation.ended.as_ref().map(|(_, moment)| format!(" at {}", moment.at)).unwrap_or_default();
+        let text = format!("At {} {}: {operation}{end}", operation.began.at, operation.client);
+        Line { steps: operation.steps().collect(), text, below: Vec::new() }
+    };
+    (listed.iter().map(line).collect(), history.operations.len() - listed.len())
 }
 
 /// A request with all its attempts.

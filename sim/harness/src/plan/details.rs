@@ -3,14 +3,17 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use dacapo_core::{
+    NodeName,
     details::{self, Details, Encoding},
     planted::Bug,
 };
+use dacapo_picture::words::count;
 use dacapo_properties::{Operation, Scenario};
 use serde::{Deserialize, Serialize};
 
 use super::{Linux, Plan, PlanError, Settings};
 use crate::{
+    cast::Cast,
     fault::{Family, Fault},
     simulation::planned,
 };
@@ -42,6 +45,9 @@ pub struct PlanDetails {
     /// A folder that a program uses without making it does not appear by itself.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict_folders: bool,
+    /// The clients that run, each with the number of operations that it is told to do.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub clients: BTreeMap<NodeName, u64>,
 }
 
 impl Details for PlanDetails {}
@@ -72,8 +78,35 @@ impl Plan {
         }
     }
 
+    /// The operations of its customers, and those that its clients are told to do.
+    #[doc(hidden)]
+    pub fn operation_count(&self) -> u64 {
+        self.details().clients.into_values().fold(self.operations.len() as u64, u64::saturating_add)
+    }
+
+    /// `7 operations`, or `7 operations of 2 clients`
+    #[doc(hidden)]
+    pub fn operation_words(&self) -> String {
+        let (customers, all) = (self.operations.len() as u64, self.operation_count());
+        let operations = |n| count(n, "operation", "operations");
+        let clients = match self.details().clients.len() {
+            0 => return operations(all),
+            clients => format!("{} of {}", operations(all - customers), count(clients as u64, "client", "clients")),
+        };
+        if customers == 0 { clients } else { format!("{} of customers, {clients}", operations(customers)) }
+    }
+
     pub(super) fn check_details(&self, scenario: &dyn Scenario) -> Result<(), PlanError> {
-        let PlanDetails { ready_within_us, patience_us, linux, .. } = self.details();
+        let PlanDetails { ready_within_us, patience_us, linux, clients, .. } = self.details();
+        if !clients.is_empty() {
+            let (mut cast, known) = (Cast::of(scenario, 0), scenario.clients());
+            cast.services.retain(|(service, _)| known.contains(service));
+            if let Some(client) = clients.keys().find(|client| !cast.instances().contains(client)) {
+                return Err(PlanError::Malformed(format!(
+                    "the plan has the client {client}, and the scenario has not"
+                )));
+            }
+        }
         linux.as_ref().map(Linux::check).transpose()?;
         for (setting, value, least, range) in [
             ("ready_within_us", ready_within_us, 0, "at most a day"),

@@ -155,6 +155,5 @@ impl<'a> FailureReport<'a> {
 
 /// `3 operations, 1 fault`
 pub(crate) fn size(plan: &Plan) -> String {
-    let (operations, faults) = (plan.operations.len() as u64, plan.faults.len() as u64);
-    format!("{}, {}", count(operations, "operation", "operations"), count(faults, "fault", "faults"))
+    format!("{}, {}", plan.operation_words(), count(plan.faults.len() as u64, "fault", "faults"))
 }

@@ -13,12 +13,14 @@
 //! | `trials` | trying candidates, each once, on several threads |
 //! | `ddmin` | taking chunks out of any list |
 //! | `items` | what can be taken out of a plan |
+//! | `clients` | fewer clients, with fewer operations |
 //! | `lower` | earlier, shorter, weaker, less |
 //! | `strike` | one fault that strikes one request at the right moment |
 //! | `settings` | plain settings, fewer customers |
 //! | `variations` | fewer switches of threads, slow calls and pieces of streams |
 //! | `watch` | the default budget, and progress |
 
+mod clients;
 mod ddmin;
 mod failure;
 mod items;
@@ -210,6 +212,7 @@ impl Shrinking<'_> {
             let before = self.plan.clone();
             self.try_these(settings::plain(&self.plan).into_iter().chain(settings::without_spread(&self.plan)))?;
             self.take_items_out()?;
+            while self.try_these(clients::smaller(&self.plan))? {}
             self.take_variations_out()?;
             self.lower()?;
             if self.plan == before

@@ -159,7 +159,7 @@ impl<'a> Trials<'a> {
     }
 }
 
-/// How many operations and faults a plan has.
+/// How many operations, clients and faults a plan has.
 pub(super) fn size(plan: &Plan) -> usize {
-    plan.operations.len() + plan.faults.len()
+    plan.operations.len() + plan.details().clients.len() + plan.faults.len()
 }

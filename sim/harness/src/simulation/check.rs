@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::{Timestamp, text_file};
+use dacapo_core::{Timestamp, text_file, trace::history::History};
 
 use super::{
     checked::Checked,
@@ -126,7 +126,7 @@ impl Check<'_> {
     pub(super) fn draw(&self, seed: u64) -> Result<Plan, SetupError> {
         let mut plan = Plan::draw(self.runner.scenario(), seed, self.profile);
         (self.change)(&mut plan);
-        if plan.operations.is_empty() {
+        if plan.operation_count() == 0 {
             return Err(SetupError::NoOperations(seed));
         }
         if plan.operations.iter().any(|operation| operation.id >= INSPECTIONS_FROM) {
@@ -421,6 +421,7 @@ impl Runs<'_> {
             test: test(),
             timeline,
         };
+        save::history(self.check.plans, &failure, History::of(&outcome.records).files(&violation.steps));
         let page = picture::draw(self.check.runner.scenario(), &failure, steps, outcome);
         failure.picture = save::picture(self.check.plans, &failure, &page);
         Ok(CheckError::Broken(Box::new(failure)))

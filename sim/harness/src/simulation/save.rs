@@ -67,6 +67,13 @@ pub(super) fn picture(folder: Option<&Path>, failure: &Failure, page: &str) -> R
     Ok(std::path::absolute(&file).unwrap_or(file))
 }
 
+/// Saves the history of a failure's clients beside its picture. If that fails, saving the picture will say why.
+pub(super) fn history(folder: Option<&Path>, failure: &Failure, files: Vec<(&str, String)>) {
+    for (ending, text) in files {
+        let _ = save(folder, &format!("{}.{ending}", name_of(&failure.plan, &failure.property)), &text);
+    }
+}
+
 /// The folder that a test names, or the usual one.
 pub(super) fn folder(named: Option<&Path>) -> PathBuf {
     named.map_or_else(|| target().join("dacapo"), Path::to_owned)

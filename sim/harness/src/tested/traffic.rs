@@ -3,9 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
-    ServiceName, Timestamp,
+    NodeName, ServiceName, Timestamp,
     readable::readable,
-    trace::{InProgram, Record, What},
+    trace::{
+        Evaluation, InProgram, Record, What,
+        history::{Entry, EntryType},
+    },
 };
 use dacapo_picture::words::{clipped, count, grouped};
 use serde::{Deserialize, Serialize};
@@ -50,6 +53,12 @@ pub(super) struct Traffic {
     /// Folders that have appeared by themselves, each with a host that has used it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     appeared: BTreeMap<String, String>,
+    /// Whether clients have made any of the requests.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_clients: bool,
+    /// The assertions of programs that some run must meet, by name: whether one has.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    assertions: BTreeMap<String, bool>,
 }
 
 impl Traffic {
@@ -67,6 +76,15 @@ impl Traffic {
         add(&mut self.exits, &other.exits);
         self.not_ready.extend(other.not_ready.clone());
         other.appeared.iter().for_each(|(folder, host)| self.has_appeared(folder, host));
+        self.has_clients |= other.has_clients;
+        for (name, is_met) in &other.assertions {
+            *self.assertions.entry(name.clone()).or_default() |= is_met;
+        }
+    }
+
+    pub(super) fn unmet_assertions(&self) -> impl Iterator<Item = String> {
+        let unmet = self.assertions.iter().filter(|(_, is_met)| !**is_met);
+        unmet.map(|(name, _)| format!("the assertion `{name}` was never met"))
     }
 
     fn has_appeared(&mut self, folder: &str, host: &str) {
@@ -86,10 +104,16 @@ impl Traffic {
     }
 
     pub(super) fn never_overlapped(&self) -> Option<String> {
+        let remedy = if self.has_clients {
+            "run several clients (`NAME:3=COMMAND`, `replicas: 3`)"
+        } else {
+            "a customer sends one request at a time, so name several (`customer = n % customers` in Lua, `.by(customer)` in \
+             Rust)"
+        };
         (self.had_several && self.overlapped == 0).then(|| {
-            "no two requests ever overlapped, so no race could show; a customer sends one request at a time, so name \
-             several (`customer = n % customers` in Lua, `.by(customer)` in Rust), and let them ask at the same time"
-                .to_owned()
+            format!(
+                "no two requests ever overlapped, so no race could show; {remedy}, and let them ask at the same time"
+            )
         })
     }
 
@@ -175,6 +199,8 @@ fn folded(answers: &BTreeMap<String, Counts>) -> BTreeMap<String, Counts> {
 pub(super) struct Counter {
     /// The row of each operation.
     routes: BTreeMap<u64, String>,
+    /// The operations of clients that are under way, by client and process. They are numbered from the top down.
+    of_clients: BTreeMap<(NodeName, String), u64>,
     under_way: BTreeSet<u64>,
     overlapped: BTreeSet<u64>,
     traffic: Traffic,
@@ -206,13 +232,25 @@ impl Counter {
             // What is looked at in the end races with nothing.
             What::OperationSent { operation, attempt, .. } if *operation < crate::simulation::INSPECTIONS_FROM => {
                 self.traffic.requests += u64::from(*attempt == 1);
-                self.under_way.insert(*operation);
-                if self.under_way.len() > 1 {
-                    self.overlapped.extend(&self.under_way);
+                self.begun(*operation);
+            }
+            What::OperationAnswered { operation, status, .. } => self.ended(*operation, status.to_string()),
+            What::OperationUnknown { operation, error, .. } => {
+                let status = asking::unsettled_status(error);
+                self.ended(*operation, status.map_or_else(|| NO_ANSWER.to_owned(), |status| status.to_string()));
+            }
+            What::Program(InProgram::History(entry)) => self.client_says(&record.node, entry),
+            What::Stopped { .. } => {
+                let all = std::mem::take(&mut self.of_clients).into_iter();
+                let (open, others): (BTreeMap<_, _>, _) = all.partition(|((client, _), _)| *client == record.node);
+                self.of_clients = others;
+                for operation in open.into_values() {
+                    self.ended(operation, "info".to_owned());
                 }
             }
-            What::OperationAnswered { operation, status, .. } => self.ended(*operation, Some(*status)),
-            What::OperationUnknown { operation, error, .. } => self.ended(*operation, asking::unsettled_status(error)),
+            What::Program(InProgram::Assertion(it)) if it.is_due => {
+                *self.traffic.assertions.entry(it.name.clone()).or_default() |= it.evaluation == Evaluation::Met;
+            }
             What::Program(InProgram::Refused { call }) => once(&mut self.traffic.refused_calls, call),
             What::Program(exit @ InProgram::Exited { .. }) => {
                 // Times and numbers of processes would make each exit one of its own.
@@ -234,10 +272,36 @@ impl Counter {
         }
     }
 
-    fn ended(&mut self, operation: u64, status: Option<u16>) {
+    fn client_says(&mut self, client: &NodeName, entry: &Entry) {
+        let process = (client.clone(), entry.process.clone());
+        let outcome = match entry.entry_type {
+            EntryType::Invoke => {
+                let operation = u64::MAX - self.traffic.requests;
+                let name = client.as_str().rsplit_once('-').map_or(client.as_str(), |(name, _)| name);
+                self.routes.insert(operation, format!("{name} {}", clipped(&entry.f, 60)));
+                self.of_clients.insert(process, operation);
+                (self.traffic.requests, self.traffic.has_clients) = (self.traffic.requests + 1, true);
+                return self.begun(operation);
+            }
+            EntryType::Ok => "ok",
+            EntryType::Fail => "fail",
+            _ => "info",
+        };
+        if let Some(operation) = self.of_clients.remove(&process) {
+            self.ended(operation, outcome.to_owned());
+        }
+    }
+
+    fn begun(&mut self, operation: u64) {
+        self.under_way.insert(operation);
+        if self.under_way.len() > 1 {
+            self.overlapped.extend(&self.under_way);
+        }
+    }
+
+    fn ended(&mut self, operation: u64, status: String) {
         self.under_way.remove(&operation);
         if let Some(route) = self.routes.get(&operation) {
-            let status = status.map_or_else(|| NO_ANSWER.to_owned(), |status| status.to_string());
             *self.traffic.answers.entry(route.clone()).or_default().entry(status).or_default() += 1;
         }
     }

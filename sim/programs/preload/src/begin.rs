@@ -91,7 +91,7 @@ fn begin_life(life: &Life) {
     life.wake_supervisor();
     let news = own().await_turn();
     life.real_users.set(Users::real());
-    own().users.set(Users::real());
+    own().users.set(crate::linux::rules().user.map_or_else(Users::real, Users::of));
     if !own().program.get().is_empty() {
         life.skew_ns.set((threads::draw(life.page.seed.load(Relaxed), 3, 0) % 1_000_000) as i64);
     }

@@ -4,7 +4,7 @@ use crate::{
     abi::{self, errno, nr},
     descriptors, files, interfaces,
     life::{life, own},
-    process,
+    output, process,
     raw::{self, Arguments, failed},
     threads, waiting,
 };
@@ -32,8 +32,8 @@ pub unsafe fn of_device(arguments: Arguments) -> isize {
         // `FICLONE`, `FICLONERANGE`: as on ext4, programs copy instead.
         0x4004_9409 | 0x4020_940d => failed(errno::EOPNOTSUPP),
         _ if raw::flags(arguments[0] as i32) < 0 => failed(errno::EBADF),
-        // A host has no terminal.
-        _ if (command >> 8) as u8 == b'T' => failed(errno::ENOTTY),
+        // SAFETY: the caller guarantees the structure of the command.
+        _ if (command >> 8) as u8 == b'T' => unsafe { output::of_terminal(arguments[0] as i32, command, arguments[2]) },
         // SAFETY: the caller guarantees the structure of the command.
         _ => unsafe { interfaces::ask(command, arguments[2]) }
             .unwrap_or_else(|| process::refuses_number(b"ioctl", command.into(), errno::ENOTTY)),

@@ -1,8 +1,6 @@
 //! File descriptors as they are closed, duplicated, and handed to other programs and processes: what the library knows of each
 //! goes with it.
 
-use core::ffi::CStr;
-
 use crate::{
     abi::{self, MsgHdr, errno, nr},
     files::{self, journal::JOURNAL_FD, system},
@@ -121,10 +119,4 @@ pub(crate) unsafe fn have_travelled(message: &MsgHdr, are_received: bool) {
             fds.for_each(if are_received { adopt } else { sockets::travels });
         }
     }
-}
-
-/// Whether a path leads to the file that takes what the host writes. Each opening of it has to append.
-pub(crate) fn is_output(path: &CStr) -> bool {
-    let identity = |status: system::Status| (status.device, status.number);
-    system::status(path, 0).map(identity) == system::status_of(crate::process::SAID_FD).map(identity)
 }

@@ -88,6 +88,8 @@ pub mod names;
 #[cfg(target_os = "linux")]
 mod netlink;
 #[cfg(target_os = "linux")]
+pub mod output;
+#[cfg(target_os = "linux")]
 mod patch;
 #[cfg(target_os = "linux")]
 pub mod process;

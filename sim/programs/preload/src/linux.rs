@@ -12,6 +12,7 @@ const ONLY_MAX: usize = 4_096;
 /// The rules of a life. With the default, nothing varies.
 #[derive(Debug, Clone, Copy, Default)]
 #[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "each is a rule of its own")]
 pub struct Rules {
     /// What Linux always does holds: closed ports wait, folders are unsorted, a write to a filling disk is short.
     pub is_on: bool,
@@ -34,6 +35,10 @@ pub struct Rules {
     pub reboots: u64,
     /// By how much the last reboot has set the monotonic clock back.
     pub uptime_lost_ns: i64,
+    /// What it writes seems to go to a terminal, so that libraries hold no line back.
+    pub has_terminal: bool,
+    /// The user and the group as which it starts; none: as whoever runs the test.
+    pub user: Option<[u32; 2]>,
 }
 
 /// A kind of call after which a fault can begin.

@@ -64,7 +64,8 @@ pub(crate) fn look_up(wanted: &[u8], found: &mut [u32]) -> Result<usize, c_int> 
         return Err(EAI_AGAIN);
     }
     let known = page.names.iter().take_while(|name| name.address.load(Relaxed) != 0);
-    let same = known.filter(|name| letters(name).eq(wanted.iter().map(u8::to_ascii_lowercase)));
+    let small = |letter: u8| letter.to_ascii_lowercase();
+    let same = known.filter(|name| letters(name).map(small).eq(wanted.iter().copied().map(small)));
     let mut count = 0;
     for (place, name) in found.iter_mut().zip(same) {
         *place = name.address.load(Relaxed);

@@ -9,6 +9,7 @@ mod real;
 mod tree;
 
 use std::{
+    collections::BTreeSet,
     ffi::OsStr,
     fs::{self, File},
     io::{self, BufReader, ErrorKind, Read as _, Seek as _, SeekFrom},
@@ -27,6 +28,7 @@ use dacapo_preload::{
     files::{
         journal::{DURABLE, EVERYTHING, MAPPED, Record, What},
         machine::{self, JOURNAL, STATE},
+        paths::DELETED,
     },
     life::Life,
     shared_page::SharedPage,
@@ -160,9 +162,25 @@ impl Disk {
         self.state.write_all_at(bytes, at as u64)
     }
 
-    /// Puts a file on the disk before the run, with all the folders that it needs.
+    /// Puts a file on the disk before the run, with all the folders that it needs. A script can be run.
     pub(crate) fn put(&mut self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        self.make(path, S_IFREG | 0o644, bytes)
+        self.make(path, S_IFREG | if bytes.starts_with(b"#!") { 0o755 } else { 0o644 }, bytes)
+    }
+
+    /// The same for a symbolic link. It replaces an empty folder.
+    pub(crate) fn put_link(&mut self, path: &Path, target: &Path) -> io::Result<()> {
+        let _ = fs::remove_dir(below(&self.root, path));
+        self.make(path, S_IFLNK | 0o777, target.as_os_str().as_bytes())
+    }
+
+    /// The same for a folder in which nothing shows of the real machine's, unless the disk has that folder already.
+    pub(crate) fn put_volume(&mut self, path: &Path) -> io::Result<()> {
+        let is_new = !below(&self.root, path).exists();
+        self.put_folder(path)?;
+        let shows_real = is_new && !crate::file::is_temporary(path);
+        let real = fs::read_dir(path).into_iter().flatten().flatten().filter(|_| shows_real);
+        let names: BTreeSet<_> = real.map(|entry| entry.file_name()).collect();
+        names.into_iter().try_for_each(|name| self.make(&path.join(name), S_IFLNK | 0o777, DELETED.to_bytes()))
     }
 
     /// The same for an empty folder.
@@ -170,8 +188,9 @@ impl Disk {
         self.make(path, S_IFDIR | 0o755, &[])
     }
 
-    /// The same for a file or a folder of the real machine, with its permissions. Links within a folder stay links.
-    pub(crate) fn copy(&mut self, source: &Path, path: &Path) -> io::Result<()> {
+    /// The same for a file or a folder of the real machine, with its permissions. Links within a folder stay links,
+    /// and what has one of the names `left_out` stays where it is.
+    pub(crate) fn copy(&mut self, source: &Path, path: &Path, left_out: &[String]) -> io::Result<()> {
         let (mut left, mut all, mut bytes) = (vec![(source.canonicalize()?, path.to_owned())], Vec::new(), 0);
         while let Some((source, path)) = left.pop() {
             let metadata = source.symlink_metadata()?;
@@ -182,6 +201,7 @@ impl Disk {
             if metadata.is_dir() {
                 let mut names =
                     fs::read_dir(&source)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
+                names.retain(|name| left_out.iter().all(|other| name != other.as_str()));
                 names.sort();
                 left.extend(names.iter().map(|name| (source.join(name), path.join(name))));
             }

@@ -163,7 +163,20 @@ pub(super) fn code(spec: &HostSpec) -> Code {
     }
 }
 
-/// Tells a process the names of all hosts, and of services, each of which is all its instances.
+/// Each name with its address: those of hosts, of services, each of which is all its instances, and their aliases. The first
+/// name of an address is what its host calls itself.
+pub(super) fn all_names<'a>(specs: &'a [HostSpec], hosts: &'a [NodeName]) -> impl Iterator<Item = (&'a str, u32)> {
+    let specs = specs.iter().enumerate();
+    let own = specs.clone().filter_map(|(n, spec)| Some((spec.deployment.hostname.as_deref()?, n)));
+    let services = specs.clone().filter(|(_, spec)| spec.deployment.hostname.as_deref() != Some(spec.service.as_str()));
+    let aliases = specs.flat_map(|(n, spec)| spec.deployment.aliases.iter().map(move |alias| (alias.as_str(), n)));
+    own.chain(hosts.iter().enumerate().map(|(n, host)| (host.as_str(), n)))
+        .chain(services.map(|(n, spec)| (spec.service.as_str(), n)))
+        .chain(aliases)
+        .map(|(name, n)| (name, address(n)))
+}
+
+/// Tells a process these names.
 pub(super) fn write_names<'a>(page: &SharedPage, names: impl Iterator<Item = (&'a str, u32)>) {
     for (place, (name, address)) in page.names.iter().zip(names) {
         let length = name.len().min(NAME_BYTES_MAX);

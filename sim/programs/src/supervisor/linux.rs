@@ -29,7 +29,9 @@ impl Run<'_> {
     /// The rules for a life of a host.
     pub(super) fn rules(&self, n: usize) -> Rules {
         let mut rules = Rules::default();
-        let (Some(linux), Some(spec)) = (&self.details.linux, self.request.hosts.get(n)) else { return rules };
+        let Some(spec) = self.request.hosts.get(n) else { return rules };
+        (rules.has_terminal, rules.user) = (spec.deployment.is_client, spec.deployment.user);
+        let Some(linux) = &self.details.linux else { return rules };
         rules.is_on = true;
         rules.has_strict_folders = self.details.strict_folders;
         rules.says_variations = linux.is_recorded();

@@ -55,9 +55,10 @@ impl Machines {
         let hosts = if request.prepares() { prepared } else { &request.hosts };
         for (n, host) in hosts.iter().enumerate() {
             // Instances that share their files begin with the same.
-            if self.disks.contains_key(&host.machine) {
+            if hosts[..n].iter().any(|other| other.machine == host.machine && other.service == host.service) {
                 continue;
             }
+            let is_first = !self.disks.contains_key(&host.machine);
             let disk = self.disk(&host.machine)?;
             let failed = |path: &Path, error| {
                 io::Error::other(format!("cannot give {} to {}: {error}", path.display(), host.name))
@@ -66,11 +67,14 @@ impl Machines {
                 Preparation::Made(result) if n < prepared.len() => Some(prepared::disk_in(result, &host.machine)),
                 _ => None,
             };
-            if let Some(saved) = &saved {
-                disk.copy(saved, Path::new("/")).map_err(|error| failed(saved, error))?;
+            if let Some(saved) = saved.as_ref().filter(|_| is_first) {
+                disk.copy(saved, Path::new("/"), &[]).map_err(|error| failed(saved, error))?;
             }
             // A saved disk has the program's files as the preparation left them, but for those in memory.
             let is_due = |path: &Path| saved.is_none() || path.starts_with(IN_MEMORY);
+            for folder in host.deployment.volumes.iter().filter(|folder| is_due(folder)) {
+                disk.put_volume(folder).map_err(|error| failed(folder, error))?;
+            }
             if let Some(directory) = &host.directory {
                 if directory.as_os_str().len() >= DIRECTORY_BYTES_MAX {
                     return Err(failed(directory, io::Error::other("the path is too long for a working directory")));
@@ -78,7 +82,10 @@ impl Machines {
                 disk.put_folder(directory).map_err(|error| failed(directory, error))?;
             }
             for (path, source) in host.copies.iter().filter(|(path, _)| is_due(path)) {
-                disk.copy(source, path).map_err(|error| failed(source, error))?;
+                disk.copy(source, path, &host.deployment.uncopied).map_err(|error| failed(source, error))?;
+            }
+            for (path, target) in host.deployment.links.iter().filter(|(path, _)| is_due(path)) {
+                disk.put_link(path, target).map_err(|error| failed(path, error))?;
             }
             for (path, content) in host.files.iter().filter(|(path, _)| is_due(path)) {
                 disk.put(path, content).map_err(|error| failed(path, error))?;

@@ -5,6 +5,8 @@
 //! | `process` | one life of a host |
 //! | `host` | a host through all its lives |
 //! | `starts` | when a program is ready, and what it means if it ends by itself |
+//! | `readiness` | what a first start waits for; health checks |
+//! | `clients` | what clients are told, and the histories that they print |
 //! | `phases` | from the start of the programs to the last look of the customers |
 //! | `preparation` | the steps that run once, before all runs |
 //! | `output` | what processes write |
@@ -12,6 +14,7 @@
 //! | `linux` | the rules of the system under a program; faults that wait for a call |
 //! | `network` | TCP and UDP between processes |
 
+mod clients;
 pub(crate) mod host;
 mod linux;
 mod machines;
@@ -24,6 +27,7 @@ mod preparation;
     reason = "it splits processes in two, and shares memory with them; each block says why it is right"
 )]
 pub(crate) mod process;
+mod readiness;
 mod starts;
 
 use std::{
@@ -41,6 +45,7 @@ use dacapo_harness::{
     Family, Harm, cast,
     engine::{
         chance::Chance,
+        disk_faults::DiskFaults,
         faults::{Down, FaultTable},
         phases::simulator,
     },
@@ -51,6 +56,7 @@ use dacapo_preload::shared_page::Tell;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use self::{
+    clients::Client,
     host::{Host, Role},
     machines::Machines,
     network::{Network, News, World},
@@ -60,6 +66,7 @@ use self::{
     starts::Start,
 };
 use crate::{
+    assertions,
     customers::Cookies,
     run_request::{Audit, Ending, Line, Preparation, RunRequest},
 };
@@ -133,6 +140,8 @@ struct Run<'a> {
     until_ns: u64,
     /// Of each program's host.
     starts: Vec<Start>,
+    /// By the places of their hosts.
+    clients: BTreeMap<usize, Client>,
     attempts: Attempts,
     /// Service and path of the operations that are under way, and what services have set.
     asked: BTreeMap<u64, (ServiceName, String)>,
@@ -163,6 +172,7 @@ impl<'a> Run<'a> {
             )
         };
         let can_lose_power = request.plan.faults.iter().any(|fault| takes_power(&fault.what));
+        let clients = request.hosts.iter().enumerate().filter(|(_, spec)| spec.deployment.is_client);
         Ok(Self {
             machines: Machines::new(request.plan.seed, can_lose_power)?,
             tidied_ns: 0,
@@ -181,6 +191,7 @@ impl<'a> Run<'a> {
             phase: Phase::Starting,
             until_ns: 0,
             starts: request.hosts.iter().map(|spec| Start::of(request, spec)).collect(),
+            clients: clients.map(|(n, _)| (n, Client::default())).collect(),
             attempts: Attempts::default(),
             asked: BTreeMap::new(),
             cookies: Cookies::default(),
@@ -259,7 +270,12 @@ impl<'a> Run<'a> {
         if self.mail.iter().any(|n| self.hosts[*n].process.is_some() && !is_paused(&self.hosts[*n])) {
             return self.now_ns + US_NS;
         }
+        let is_due = |n: usize| self.hosts[n].life == 0 && self.may_start(n) && self.down(n, now_us).is_none();
+        if !self.request.prepares() && (0..self.starts.len()).any(is_due) {
+            return self.now_ns;
+        }
         let mut next = self.until_ns.min(self.network.next_due_ns().unwrap_or(u64::MAX));
+        next = next.min(self.awaits_servers_ns().unwrap_or(u64::MAX));
         if let Some(change_us) = self.origin_ns.and(self.faults.next_change_us(now_us)) {
             next = next.min(origin_ns + change_us * US_NS);
         }
@@ -342,7 +358,8 @@ impl<'a> Run<'a> {
                         self.kill(n, silent, if silent { POWER_LOST } else { "killed" })?;
                     }
                 }
-                None if self.hosts[n].process.is_none() && self.hosts[n].starts_ns <= self.now_ns => self.start(n)?,
+                None if self.hosts[n].process.is_some() || self.hosts[n].starts_ns > self.now_ns => {}
+                None if self.may_start(n) => self.start(n)?,
                 None => {}
             }
             if has_changed && let Some(process) = &self.hosts[n].process {
@@ -375,7 +392,10 @@ impl<'a> Run<'a> {
         }
         let machine = &self.request.hosts[n].machine;
         let sync_us = self.chance.between("sync", machine.as_str(), self.request.plan.settings.commit_us);
-        let trouble = machines::trouble(&self.faults.disk(&self.names[n]), sync_us);
+        let deployment = &self.request.hosts[n].deployment;
+        let is_spared = deployment.is_spared || deployment.is_client;
+        let faults = if is_spared { DiskFaults::default() } else { self.faults.disk(&self.names[n]) };
+        let trouble = machines::trouble(&faults, sync_us);
         self.machines.disk(machine)?.set_trouble(&trouble)
     }
 
@@ -392,6 +412,7 @@ impl<'a> Run<'a> {
             network.collect(&world);
         }
         self.starts[n].is_stopped();
+        self.look_at_history(n);
         let name = self.names[n].clone();
         self.record(&name, What::Stopped { reason: why.to_owned() })?;
         if silent { self.cut_power(n) } else { Ok(()) }
@@ -417,9 +438,17 @@ impl<'a> Run<'a> {
     }
 
     fn start(&mut self, n: usize) -> io::Result<()> {
-        let Role::Program(spec) = &self.hosts[n].role else { return Ok(()) };
-        let code = host::code(spec);
-        self.begin_life(n, code)?;
+        let Some(mut spec) = self.request.hosts.get(n).cloned() else { return Ok(()) };
+        if self.starts[n].awaits_health && !self.request.prepares() {
+            spec.code = readiness::checking_health(&spec);
+        }
+        let mut told = self.instruct(n);
+        // Plans of former versions repeat their runs only with the variables that those had.
+        let has_assertions = self.details.linux.is_some();
+        told.extend(assertions::VARIABLES.iter().filter(|_| has_assertions).map(|it| (it.0.into(), it.1.into())));
+        spec.variables.retain(|(name, _)| told.iter().all(|(ours, _)| ours != name));
+        spec.variables.extend(told);
+        self.begin_life(n, host::code(&spec))?;
         self.starts[n].begins(self.now_ns);
         self.set_trouble(n)?;
         if std::mem::take(&mut self.silent[n]) {
@@ -438,8 +467,7 @@ impl<'a> Run<'a> {
         if self.request.prepares() {
             clocks.wall_us -= preparation::EARLIER_US;
         }
-        let services = self.request.hosts.iter().enumerate().map(|(n, host)| (host.service.as_str(), host::address(n)));
-        let names = self.names.iter().enumerate().map(|(n, name)| (name.as_str(), host::address(n)));
+        let names = host::all_names(&self.request.hosts, &self.names);
         let machine = spec.map_or("customers", |host| &host.machine);
         self.machines.disk(machine)?;
         let (machines, rules) = (&self.machines, self.rules(n));
@@ -453,7 +481,7 @@ impl<'a> Run<'a> {
                 host::write_directory(page, spec);
             }
             host::set_clocks(page, now_us * US_NS, clocks);
-            host::write_names(page, names.chain(services));
+            host::write_names(page, names);
         })?;
         // The customers' process is part of the simulator.
         if let Some(process) = self.hosts[n].process.as_ref().filter(|_| spec.is_some()) {
@@ -517,6 +545,7 @@ impl<'a> Run<'a> {
         ready.sort_unstable();
         for (_, n) in ready {
             let has_mail = self.mail.remove(&n);
+            self.clients.get_mut(&n).filter(|_| has_mail).into_iter().for_each(Client::receives);
             self.aim(n);
             let Some(turn) = self.hosts[n].run(self.now_ns, has_mail) else { continue };
             self.take_asides(n)?;
@@ -576,6 +605,7 @@ impl<'a> Run<'a> {
             self.ended_in_preparation(n, end);
             return Ok(());
         }
+        self.look_at_history(n);
         self.program_ended(n, end)?;
         let name = self.names[n].clone();
         self.record(&name, What::Stopped { reason: host::describe(end) })

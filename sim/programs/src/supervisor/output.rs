@@ -4,8 +4,9 @@ use std::{collections::VecDeque, io};
 
 use dacapo_core::trace::{self, InProgram, Record, What};
 
-use super::{MARK, Run, process::Process};
+use super::{MARK, Run, process::Process, readiness::HEALTHY};
 use crate::{
+    assertions,
     customers::{self, Note, Visit},
     run_request::{Audit, Ending, Line},
 };
@@ -92,7 +93,7 @@ impl Unheard {
         let Some((at, aside)) = found else {
             // What the library says begins a line of its own, also behind words of a program that have no end yet.
             let is_ours = |(at, mark): &(usize, &str)| {
-                ["refused ", "varies ", "appeared ", CRASH, ORPHANS]
+                ["refused ", "varies ", "appeared ", CRASH, ORPHANS, HEALTHY]
                     .iter()
                     .any(|it| line[at + mark.len()..].starts_with(it))
             };
@@ -154,7 +155,7 @@ impl Run<'_> {
         let name = self.names[n].clone();
         let Some(marked) = line.strip_prefix(MARK) else {
             let line = without_colours(line);
-            if line.trim().is_empty() {
+            if line.trim().is_empty() || self.take_assertion(n, &line)? || self.take_history(n, &line)? {
                 return Ok(());
             }
             if let Some(start) = self.starts.get_mut(n).filter(|_| is_panic(&line)) {
@@ -171,6 +172,7 @@ impl Run<'_> {
             }
             (_, Some(what)) => self.record(&name, What::Program(what)),
             _ => {
+                self.starts.get_mut(n).into_iter().for_each(|start| start.awaits_health &= marked != HEALTHY);
                 let is_judged = marked.starts_with(CRASH) && !self.hosts[n].was_asked();
                 if let Some(start) = self.starts.get_mut(n).filter(|_| is_judged) {
                     start.panic.get_or_insert_with(|| marked.to_owned());
@@ -179,6 +181,29 @@ impl Run<'_> {
                 self.record(&name, What::Said { text: marked.to_owned() })
             }
         }
+    }
+
+    /// Takes a line of an SDK for assertions, and says whether that is all there is to do with it. A program that was told
+    /// where to write them may have been told so in order that invariants see the lines.
+    fn take_assertion(&mut self, n: usize, line: &str) -> io::Result<bool> {
+        let Some(spec) = self.request.hosts.get(n).filter(|_| self.details.linux.is_some()) else { return Ok(false) };
+        match assertions::read(line) {
+            None => return Ok(false),
+            Some(assertions::Line::Assertion(it)) => {
+                self.record(&spec.name, What::Program(InProgram::Assertion(it)))?;
+            }
+            Some(assertions::Line::SetUp) => {
+                self.starts[n].awaits_setup = false;
+                self.record(&spec.name, What::Said { text: "its set-up is complete".to_owned() })?;
+            }
+            Some(assertions::Line::Other) => {}
+            Some(assertions::Line::Unreadable(why)) => self.end(Ending::Unusable(format!(
+                "an assertion of {} cannot be read: {why}\n  Its line: {}",
+                spec.name,
+                line.chars().take(TELLING_CHARS_MAX).collect::<String>()
+            ))),
+        }
+        Ok(spec.variables.iter().all(|(name, _)| name != assertions::VARIABLES[0].0))
     }
 
     fn take_record(&mut self, Record { node, what, .. }: Record) -> io::Result<()> {

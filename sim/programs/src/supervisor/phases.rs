@@ -6,7 +6,7 @@ use dacapo_core::trace::{InProgram, What};
 use dacapo_harness::{engine::phases::simulator, liveness};
 use dacapo_properties::Operation;
 
-use super::{Run, SECOND_NS, US_NS, process::Code, starts::Start};
+use super::{Run, SECOND_NS, US_NS, clients, process::Code, starts::Start};
 use crate::{
     customers::{self, Patience, Work},
     run_request::Ending,
@@ -22,7 +22,7 @@ pub(super) enum Phase {
     Starting,
     /// Faults are on.
     Faults,
-    /// All is healed, and the customers finish their operations.
+    /// All is healed, and customers and clients finish their operations.
     Healed,
     /// What programs do by themselves goes on.
     Settling,
@@ -77,7 +77,9 @@ impl Run<'_> {
 
     /// How long the customers may go on without any answer, once all is healed.
     fn bound_ns(&self) -> u64 {
-        liveness::bound_us(&self.request.plan.settings, self.request.plan.operations.len() as u64) * US_NS
+        let bound_ns =
+            liveness::bound_us(&self.request.plan.settings, self.request.plan.operations.len() as u64) * US_NS;
+        if self.clients.is_empty() { bound_ns } else { bound_ns.max(clients::BOUND_NS) }
     }
 
     /// Takes a record of a customer.
@@ -121,8 +123,14 @@ impl Run<'_> {
         let is_late = self.now_ns >= self.until_ns;
         // Whether such a program can start is decided first.
         let is_failing = self.starts.iter().any(Start::is_failing);
+        if let Some(why) = self.endless_client() {
+            self.end(Ending::Unusable(why));
+        }
         match self.phase {
-            Phase::Starting if is_late || !self.starts.iter().any(Start::is_awaited) => {
+            Phase::Starting
+                if is_late || !(self.starts.iter().any(Start::is_awaited) || self.awaits_servers_ns().is_some()) =>
+            {
+                self.never_started().filter(|_| is_late).into_iter().for_each(|ending| self.end(ending));
                 let late = self.starts.iter().zip(&self.names).filter(|(start, _)| start.is_awaited());
                 let not_ready = late.map(|(_, name)| name.to_string()).collect();
                 if self.now_ns > 0 {
@@ -147,10 +155,15 @@ impl Run<'_> {
                 let rest_us = last_us.unwrap_or_default().saturating_sub(self.plan_us());
                 self.enter(Phase::Healed, self.bound_ns() + rest_us * US_NS);
             }
-            Phase::Healed if are_done => self.enter(Phase::Settling, self.request.settle_us * US_NS),
+            Phase::Healed if are_done && self.are_clients_done() => {
+                self.enter(Phase::Settling, self.request.settle_us * US_NS);
+            }
             Phase::Inspecting if are_done => self.end(Ending::Done),
             _ if !is_late => {}
             _ if is_failing || self.may_be_slow() => self.until_ns = self.now_ns + SECOND_NS,
+            Phase::Healed if are_done && self.stuck_client().is_none() && self.never_started().is_none() => {
+                self.until_ns = self.now_ns + SECOND_NS;
+            }
             Phase::Settling if self.request.inspections.is_empty() => self.end(Ending::Done),
             Phase::Settling => {
                 self.start_customers(&self.request.inspections)?;
@@ -158,8 +171,13 @@ impl Run<'_> {
             }
             _ => {
                 let origin_ns = self.origin_ns.unwrap_or_default();
-                let locks: Vec<String> = self.hosts.iter().filter_map(|host| host.lock(origin_ns)).collect();
-                self.end(self.listens_elsewhere().map_or_else(|| Ending::Stuck(locks.join("; ")), Ending::Unusable));
+                (0..self.starts.len()).for_each(|n| self.look_at_history(n));
+                let dead = self.starts.iter().zip(&self.names).filter(|(start, _)| start.is_dead);
+                let dead = dead.map(|(_, name)| format!("{name} has ended with an error, and has `restart: no`"));
+                let locks = self.hosts.iter().filter_map(|host| host.lock(origin_ns));
+                let known: Vec<String> = self.stuck_client().into_iter().chain(dead).chain(locks).collect();
+                let unusable = self.listens_elsewhere().map(Ending::Unusable).or_else(|| self.never_started());
+                self.end(unusable.unwrap_or_else(|| Ending::Stuck(known.join("; "))));
             }
         }
         Ok(())

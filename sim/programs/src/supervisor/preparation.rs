@@ -2,7 +2,12 @@
 //!
 //! While a step runs, the programs that are named before its own are running, so that a migration reaches its database.
 
-use std::{collections::BTreeMap, io, ops::Range, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    ops::Range,
+    path::Path,
+};
 
 use dacapo_harness::engine::faults::Down;
 
@@ -130,8 +135,7 @@ impl Run<'_> {
     }
 
     fn save(&mut self, hosts: &[HostSpec], result: &Path) -> io::Result<()> {
-        for sharing in hosts.chunk_by(|one, other| one.machine == other.machine) {
-            let machine = &sharing[0].machine;
+        for machine in hosts.iter().map(|host| &host.machine).collect::<BTreeSet<_>>() {
             self.machines.disk(machine)?.save(&prepared::disk_in(result, machine))?;
         }
         self.preparing.inputs.save(result)

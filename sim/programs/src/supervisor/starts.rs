@@ -12,7 +12,10 @@ use super::{
     Run, SECOND_NS, host,
     process::{End, WAIT_MAX, WORK_MAX},
 };
-use crate::run_request::{Ending, Exit, HostSpec, Line, RunRequest};
+use crate::{
+    deployment::Restart,
+    run_request::{Ending, Exit, HostSpec, Line, RunRequest},
+};
 
 /// A process that ended by itself is started again after this.
 const RESTART_NS: u64 = SECOND_NS / 10;
@@ -41,8 +44,15 @@ pub(super) struct Start {
     /// It is asked over HTTP.
     must_listen: bool,
     pub(super) awaits_probe: bool,
+    /// Its health check has not succeeded yet, or it has not said that its set-up is complete.
+    pub(super) awaits_health: bool,
+    pub(super) awaits_setup: bool,
+    /// It has ended with 0 and is not started again, or it is a client that the plan leaves out.
+    pub(super) is_done: bool,
+    /// It has ended with an error and is not started again.
+    pub(super) is_dead: bool,
     /// When its latest life began.
-    began_ns: u64,
+    pub(super) began_ns: u64,
     is_up: bool,
     was_up: bool,
     has_listened: bool,
@@ -80,7 +90,11 @@ struct Failing {
 impl Start {
     pub(super) fn of(request: &RunRequest, spec: &HostSpec) -> Self {
         let is_asked = request.plan.operations.iter().chain(&request.inspections).any(|it| it.service == spec.service);
+        let deployment = &spec.deployment;
         Self {
+            awaits_health: deployment.health.is_some() && !deployment.is_client,
+            awaits_setup: deployment.awaits_setup && !deployment.is_client,
+            is_done: deployment.is_client && !request.plan.details().clients.contains_key(&spec.name),
             is_awaited: is_asked || spec.probe.is_some(),
             must_listen: (is_asked && request.client.is_none()) || spec.probe.is_some(),
             awaits_probe: spec.probe.is_some(),
@@ -111,7 +125,12 @@ impl Start {
 
     /// Whether the time of the plan still waits for it.
     pub(super) fn is_awaited(&self) -> bool {
-        self.is_awaited && !self.is_up
+        (self.is_awaited && !self.is_up) || (!self.is_done && (self.awaits_health || self.awaits_setup))
+    }
+
+    /// Whether it is as ready as it will get.
+    pub(super) fn is_settled(&self) -> bool {
+        self.is_up || self.is_done || self.is_dead
     }
 }
 
@@ -150,6 +169,15 @@ impl Run<'_> {
                 return Ok(());
             }
         };
+        let restart = spec.deployment.restart;
+        // A program that customers ask, and that ends before it listens, is tried again so that the error can say so.
+        start.is_done =
+            code == 0 && start.panic.is_none() && restart != Restart::Always && (was_up || !start.must_listen);
+        start.is_dead = code != 0 && restart == Restart::Never;
+        if start.is_done || start.is_dead {
+            (start.failing, self.hosts[n].starts_ns) = (None, u64::MAX);
+            return self.ended_for_good(n, code, was_up, said);
+        }
         if was_up {
             start.failing = None;
         } else if start.must_listen || (code != 0 && !spec.may_exit) {
@@ -164,9 +192,31 @@ impl Run<'_> {
             let wait_ns = RESTART_NS << start.fruitless.saturating_sub(QUICK_RESTARTS).min(8);
             self.hosts[n].starts_ns = self.now_ns + wait_ns.min(RETRY_MAX_NS);
         }
-        let is_judged = was_up && !spec.may_exit && start.panic.is_none();
+        self.exited(n, code, was_up, said)
+    }
+
+    /// A program has ended by itself, and is not started again.
+    fn ended_for_good(&mut self, n: usize, code: i32, was_up: bool, said: String) -> io::Result<()> {
+        if code == 0 {
+            self.progress();
+            return Ok(());
+        }
+        if !self.starts[n].was_up && !self.has_had_fault {
+            self.end(Ending::Unusable(format!(
+                "{} cannot start: it ended with code {code} before it was ready, and has `restart: no`\n  Its command: {}\n{}",
+                self.names[n],
+                self.request.hosts[n].code,
+                self.hosts[n].output.shown()
+            )));
+        }
+        self.exited(n, code, was_up, said)
+    }
+
+    /// A program has ended with an error. The engine judges that if it was up.
+    fn exited(&mut self, n: usize, code: i32, was_up: bool, said: String) -> io::Result<()> {
+        let (name, spec) = (self.names[n].clone(), &self.request.hosts[n]);
         self.record(&name, What::Program(InProgram::Exited { code, said: said.clone() }))?;
-        if is_judged {
+        if was_up && !spec.may_exit && self.starts[n].panic.is_none() {
             let exit = Exit { host: name, service: spec.service.clone(), code, said, after_fault: self.has_had_fault };
             self.tell(&Line::End(self.plan_us(), Ending::Exited(exit)))?;
         }
@@ -252,6 +302,7 @@ impl Run<'_> {
             let start = &self.starts[other];
             let since_ns = if start.has_listened { start.began_ns } else { 0 };
             other != n
+                && !self.clients.contains_key(&other)
                 && self.hosts[other].process.is_some()
                 && !self.listens(other)
                 && self.now_ns < since_ns + STARTING_NS

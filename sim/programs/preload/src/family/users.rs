@@ -47,6 +47,11 @@ impl Users {
         Self { of_user: [user; 3], of_group: [group; 3], more: (groups, count.max(0) as usize), is_first: true }
     }
 
+    /// This user in this group, and nobody else.
+    pub(crate) const fn of([user, group]: [u32; 2]) -> Self {
+        Self { of_user: [user; 3], of_group: [group; 3], more: ([0; GROUPS_MAX], 0), is_first: false }
+    }
+
     pub(crate) const fn user(self) -> u32 {
         self.of_user[1]
     }
@@ -59,12 +64,7 @@ impl Users {
 /// The process has become the program of this name.
 pub(crate) fn begin_program(name: &[u8]) {
     if own().users.get().user() == 0 && NOT_AS_ROOT.contains(&name) {
-        own().users.set(Users {
-            of_user: [NOBODY; 3],
-            of_group: [NOBODY; 3],
-            more: ([0; GROUPS_MAX], 0),
-            is_first: false,
-        });
+        own().users.set(Users::of([NOBODY; 2]));
     }
 }
 

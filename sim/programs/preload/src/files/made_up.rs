@@ -6,7 +6,7 @@ use super::{random, system};
 use crate::{
     abi::{self, Timespec, nr},
     life::own,
-    linux, loader, names,
+    linux, loader, names, output,
     process::decimal,
     raw, threads, time,
 };
@@ -87,6 +87,9 @@ pub fn is_random(path: &[u8]) -> bool {
 pub fn open(path: &[u8], flags: i32) -> Option<isize> {
     if is_random(path) {
         return Some(system::open(c"/dev/urandom", flags, 0));
+    }
+    if path == output::ASSERTIONS.as_bytes() {
+        return Some(output::open(flags));
     }
     Some(match FILES.iter().find(|(known, _)| known.as_bytes() == path)?.1 {
         Content::Text(text) => with(|fd| write(fd, &[text.as_bytes()])),

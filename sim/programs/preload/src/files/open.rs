@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     abi::{self, errno, nr},
-    descriptors, raw,
+    raw,
     shared_page::FDS_MAX,
     signals,
     threads::{self, Wait, Woken},
@@ -279,7 +279,7 @@ fn open_system(place: &Place, flags: i32, mode: u32, writes: bool) -> Result<isi
         return Err(errno::ENOENT);
     }
     let flags =
-        if writes && descriptors::is_output(place.real()) { flags & !abi::O_TRUNC | abi::O_APPEND } else { flags };
+        if writes && crate::output::is_at(place.real()) { flags & !abi::O_TRUNC | abi::O_APPEND } else { flags };
     let fd = done(system::open(place.real(), flags & !(abi::O_CREAT | abi::O_EXCL), mode))?;
     // It may be one of the host's own files, open a second time.
     let status = system::status_of(fd as i32).unwrap_or_default();

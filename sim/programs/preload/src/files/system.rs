@@ -48,6 +48,11 @@ impl Status {
         self.middle[if cfg!(target_arch = "x86_64") { 2 } else { 0 }]
     }
 
+    /// It is said to be of this type (`S_IF…`).
+    pub(crate) const fn set_kind(&mut self, kind: u32) {
+        self.middle[if cfg!(target_arch = "x86_64") { 2 } else { 0 }] = self.mode() & !abi::S_IFMT | kind;
+    }
+
     /// How many names it has.
     pub(crate) const fn links(&self) -> u32 {
         self.middle[if cfg!(target_arch = "x86_64") { 0 } else { 1 }]

@@ -231,6 +231,10 @@ fn synced_by_path(fd: i32) -> Result<u32, i32> {
 
 /// `ftruncate`
 pub fn resize(fd: i32, size: usize) -> Result<isize, i32> {
+    // What was written there is being read.
+    if open::get(fd).is_none() && crate::output::is_open_as(fd) {
+        return Ok(0);
+    }
     fits(size as u64)?;
     let before = machine::room_of(|| system::status_of(fd));
     done(system::resize(fd, size))?;

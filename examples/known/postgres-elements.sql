@@ -1,0 +1,1 @@
+create table elements (element text primary key);

@@ -1,0 +1,15 @@
+# A power cut tears a write that was not confirmed yet, and Redis refuses to start, although it syncs each write.
+# The control cuts the torn end off before each start.
+services:
+  redis:
+    image: redis:7.0
+    command: sh -c '${CONTROL:+echo y | redis-check-aof --fix appendonlydir/*.incr.aof;} exec redis-server --appendonly yes --appendfsync always'
+
+x-dacapo:
+  clients:
+    client:
+      command: python3 redis_set.py
+      replicas: 2
+      environment: { PADDING: 2000 }
+  checks: [set]
+  faults: [power-cut]

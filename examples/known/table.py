@@ -1,0 +1,73 @@
+"""Looks for the known behaviour of each system, runs its control, and prints a line of a table.
+
+usage: python3 table.py [--seeds N] [FILE…], with `dacapo` and the drivers of requirements.txt in PATH
+"""
+
+import argparse
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+HERE = Path(__file__).resolve().parent
+FAULTS_MAX = 6
+
+# Each file, with the property that it violates.
+ROWS = {
+    "redis-sentinel.yaml": "set",
+    "redis-everysec.yaml": "set",
+    "redis-torn-log.yaml": "starts_again",
+    "nats-jetstream.yaml": "set",
+    "beanstalkd.yaml": "queue",
+    "postgres-async.yaml": "set",
+    "web/compose.yaml": "bank",
+    "mariadb-repeatable-read.yaml": "bank",
+    "etcd-serializable.yaml": "register",
+}
+CONTROL = {"CONTROL": "1", "FAULT": "crash-loop"}
+
+
+def simulate(file: str, *flags: str, variables: dict[str, str] | None = None) -> tuple[dict[str, Any], float]:
+    """The last line of each kind that a campaign prints, and its processor seconds."""
+    before, command = os.times(), ["dacapo", "sim", "--json", "--compose", str(HERE / file), *flags]
+    done = subprocess.run(command, env=os.environ | (variables or {}), stdout=subprocess.PIPE, check=False)
+    lines = {line["kind"]: line for line in map(json.loads, done.stdout.splitlines())}
+    if "summary" not in lines:
+        raise RuntimeError(f"it ended with {done.returncode}")
+    return lines, sum(os.times()[2:4]) - sum(before[2:4])
+
+
+def row(file: str, seeds: int) -> str:
+    found, _ = simulate(file, "--seeds", "100")
+    failed = found["summary"]["failed"]
+    if [failure["property"] for failure in failed] != [ROWS[file]]:
+        raise RuntimeError(f"it should violate {ROWS[file]}, and has {failed}")
+    small = found["bug"]["small"]
+    if small["faults"] > FAULTS_MAX:
+        raise RuntimeError(f"its smallest plan has {small['faults']} faults")
+    _, seconds = simulate(file, "--seeds", str(failed[0]["seed"]), "--no-shrink", "--keep-going")
+    control, _ = simulate(file, "--seeds", str(seeds), "--no-shrink", "--keep-going", variables=CONTROL)
+    if not control["summary"]["passed"]:
+        raise RuntimeError(f"its control does not pass: {control['summary']['failed']}")
+    return f"| {file} | {failed[0]['seed']} | {seconds:.0f} | {small['operations']} | {small['faults']} |"
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seeds", type=int, default=100, help="of each control")
+    parser.add_argument("files", nargs="*", default=list(ROWS))
+    arguments, code = parser.parse_args(), 0
+    print("| file | seeds | processor seconds | operations | faults |\n|---|--:|--:|--:|--:|")
+    for file in arguments.files:
+        try:
+            print(row(file, arguments.seeds), flush=True)
+        except (RuntimeError, KeyError) as error:
+            print(f"{file}: {error!r}", file=sys.stderr)
+            code = 1
+    return code
+
+
+if __name__ == "__main__":
+    sys.exit(main())

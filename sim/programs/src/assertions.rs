@@ -1,0 +1,163 @@
+//! Assertions inside programs, in the JSON lines of Antithesis's SDKs. Each counts as a property.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::{
+    NodeName,
+    digest::digest_of,
+    trace::{Assertion, Evaluation},
+};
+use dacapo_harness::intern;
+use dacapo_picture::words::clipped;
+use dacapo_preload::output::ASSERTIONS;
+use dacapo_properties::{Judged, Violation};
+use serde_json::Value;
+
+/// The variables by which an SDK, and a program without one, find where to write.
+pub(crate) const VARIABLES: [(&str, &str); 2] =
+    [("ANTITHESIS_SDK_LOCAL_OUTPUT", ASSERTIONS), ("ANTITHESIS_OUTPUT_DIR", "/run")];
+
+/// Of the name of a property, which is part of the names of files.
+const NAME_CHARS_MAX: usize = 48;
+const DETAILS_CHARS_MAX: usize = 400;
+
+/// A line of an SDK.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Line {
+    Assertion(Assertion),
+    /// The program's set-up is complete.
+    SetUp,
+    /// Versions, and hints for a search.
+    Other,
+    /// An assertion that cannot be judged, and why.
+    Unreadable(String),
+}
+
+/// Reads a line; none if it is other output. Words without an end of line may stand before it.
+pub(crate) fn read(line: &str) -> Option<Line> {
+    let begin = line[..line.find("\"antithesis_")?].trim_end().strip_suffix('{')?.len();
+    let value: Value = serde_json::Deserializer::from_str(&line[begin..]).into_iter().next()?.ok()?;
+    let (kind, content) = value.as_object()?.iter().next()?;
+    match kind.as_str() {
+        "antithesis_assert" => Some(assertion(content).map_or_else(Line::Unreadable, Line::Assertion)),
+        "antithesis_setup" if content["status"] == "complete" => Some(Line::SetUp),
+        "antithesis_setup" | "antithesis_sdk" | "antithesis_guidance" => Some(Line::Other),
+        _ => None,
+    }
+}
+
+fn assertion(line: &Value) -> Result<Assertion, String> {
+    let text = |field: &str| line[field].as_str().filter(|text| !text.is_empty());
+    let flag = |field: &str| line[field].as_bool().ok_or_else(|| format!("its {field:?} is neither true nor false"));
+    let id = text("id").or(text("message")).ok_or("it has neither an \"id\" nor a \"message\"")?;
+    let (is_hit, is_due) = (flag("hit")?, flag("must_hit")?);
+    let met_or = |otherwise| Ok::<_, String>(if is_hit && flag("condition")? { Evaluation::Met } else { otherwise });
+    let (kind, evaluation) = match text("assert_type") {
+        Some("always") => ("always", met_or(Evaluation::Violated)?),
+        Some("sometimes") => ("sometimes", met_or(Evaluation::Unmet)?),
+        Some("reachability") if is_due => ("reachable", Evaluation::Met),
+        Some("reachability") => ("unreachable", Evaluation::Violated),
+        _ => return Err("its \"assert_type\" is not \"always\", \"sometimes\" or \"reachability\"".to_owned()),
+    };
+    let mut assertion = Assertion::default();
+    (assertion.name, assertion.message) = (name(id), text("message").unwrap_or(id).to_owned());
+    (assertion.kind, assertion.is_due) = (kind.to_owned(), is_due);
+    if is_hit {
+        assertion.evaluation = evaluation;
+    }
+    if let Some(file) = line["location"]["file"].as_str().filter(|file| !file.is_empty()) {
+        let number = line["location"]["begin_line"].as_u64().unwrap_or_default();
+        assertion.place = format!("{}:{number}", file.rsplit('/').next().unwrap_or(file));
+    }
+    if assertion.evaluation == Evaluation::Violated && line["details"].as_object().is_some_and(|it| !it.is_empty()) {
+        assertion.details = clipped(&line["details"].to_string(), DETAILS_CHARS_MAX);
+    }
+    Ok(assertion)
+}
+
+/// `balance_is_never_negative`. A name that has lost what may tell it from another ends with a hash.
+fn name(id: &str) -> String {
+    let words = id.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
+    let name = words.collect::<Vec<_>>().join("_").to_lowercase();
+    let is_plain = id.chars().all(|c| c.is_alphanumeric() || " _-.,:;'\"`/".contains(c));
+    if is_plain && (1..=NAME_CHARS_MAX).contains(&name.chars().count()) {
+        return name;
+    }
+    format!("{}_{:04x}", name.chars().take(NAME_CHARS_MAX).collect::<String>(), digest_of(0, id) >> 48)
+}
+
+/// The assertions of a run, by name.
+#[derive(Debug, Default)]
+pub(crate) struct Assertions(BTreeMap<&'static str, Judged>);
+
+impl Assertions {
+    /// Takes one that a host has declared or evaluated at a step.
+    pub(crate) fn see(&mut self, host: &NodeName, step: u64, assertion: &Assertion) -> Option<Violation> {
+        let Assertion { name, message, kind, evaluation, place, details, .. } = assertion;
+        let (name, sentence) = (intern(name), intern(message));
+        let new = || Judged { name, sentence, source: "the program", checks: 0, sometimes: Vec::new() };
+        // That an `unreachable` is declared is all that a good run hears of it.
+        let is_checked = matches!(evaluation, Evaluation::Met | Evaluation::Violated) || kind == "unreachable";
+        self.0.entry(name).or_insert_with(new).checks += u64::from(is_checked);
+        (*evaluation == Evaluation::Violated).then(|| {
+            let given =
+                |words: &str, text: &str| if text.is_empty() { String::new() } else { format!("{words}{text}") };
+            let how = if kind == "always" { "is false" } else { "was reached" };
+            let message = format!("{host}: the `{kind}`{} {how}{}", given(" at ", place), given(", with ", details));
+            Violation { property: name, sentence, step, message, steps: Vec::new() }
+        })
+    }
+
+    pub(crate) fn into_judged(self) -> impl Iterator<Item = Judged> {
+        self.0.into_values()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn each_kind_is_met_or_violated_as_the_protocol_says() {
+        use Evaluation::{Declared, Met, Unmet, Violated};
+        for (kind, must_hit, expected) in [
+            ("always", true, [Declared, Violated, Met]),
+            ("always", false, [Declared, Violated, Met]),
+            ("sometimes", true, [Declared, Unmet, Met]),
+            ("reachability", true, [Declared, Met, Met]),
+            ("reachability", false, [Declared, Violated, Violated]),
+        ] {
+            let found = [(false, false), (true, false), (true, true)].map(|(hit, condition)| {
+                let line =
+                    json!({ "id": "m", "assert_type": kind, "must_hit": must_hit, "hit": hit, "condition": condition });
+                let Some(Line::Assertion(it)) = read(&format!("loading… {{ \"antithesis_assert\": {line}}}")) else {
+                    panic!("{line}")
+                };
+                assert_eq!(it.is_due, must_hit);
+                it.evaluation
+            });
+            assert_eq!(found, expected, "{kind}");
+        }
+    }
+
+    #[test]
+    fn other_output_stays_output_and_a_broken_assertion_is_named() {
+        assert_eq!(
+            [r#"writes "antithesis_assert""#, r#"{"antithesis_x":1}"#, r#"{"antithesis_assert":"#].map(read),
+            [None, None, None]
+        );
+        assert_eq!(read(r#"{"antithesis_setup":{"status":"complete"}}"#), Some(Line::SetUp));
+        assert!(
+            matches!(read(r#"{"antithesis_assert":{"id":"m"}}"#), Some(Line::Unreadable(why)) if why.contains("hit"))
+        );
+    }
+
+    #[test]
+    fn assertions_that_differ_have_different_names() {
+        assert_eq!(name("Balance is never negative."), "balance_is_never_negative");
+        assert_ne!(name("x < 0"), name("x > 0"));
+        assert_ne!(name(&"long ".repeat(20)), name(&"long ".repeat(21)));
+    }
+}

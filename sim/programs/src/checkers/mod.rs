@@ -1,0 +1,256 @@
+//! Checkers: properties that judge the history of a run's clients when it is over.
+//!
+//! | module | content |
+//! |---|---|
+//! | `set`, `queue`, `bank` | what each demands |
+//! | `register` | the operations of each key, and the few of them that contradict each other |
+//! | `linearizable` | the search for an order of operations |
+
+mod bank;
+mod linearizable;
+mod queue;
+mod register;
+mod set;
+#[cfg(test)]
+mod tests;
+
+use std::{collections::BTreeMap, fmt, str::FromStr};
+
+use dacapo_core::trace::{
+    Record,
+    history::{History, Operation, told},
+};
+use dacapo_harness::{engine::phases::beyond_limits, simulation::Eventually};
+use dacapo_properties::{Property, Verdict, Violation};
+use serde_json::Value;
+
+/// A property of the history that [clients](crate::Program::client) print. Each key is judged by itself.
+///
+/// ```no_run
+/// use dacapo_programs::{Checker, prelude::*};
+///
+/// Simulation::of_programs([executable("store", 3, "./store"), executable("client", 4, "./client").client()])
+///     .eventually(Checker::Register)
+///     .check(seeds(100));
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum Checker {
+    /// `add` and `read`: the last read has what was added, and nothing that failed.
+    Set,
+    /// `read`, `write` and `cas` are linearizable. A register begins as null.
+    Register,
+    /// `enqueue`, `dequeue` and `drain`: what was enqueued comes out, and nothing else.
+    Queue,
+    /// Nothing comes out of a queue twice.
+    QueueOnce,
+    /// Nothing overtakes what was in a queue before it.
+    QueueOrdered,
+    /// `transfer` and `read`: all reads have the same total, and no negative balance.
+    Bank,
+}
+
+impl Checker {
+    const ALL: [Self; 6] = [Self::Set, Self::Register, Self::Queue, Self::QueueOnce, Self::QueueOrdered, Self::Bank];
+
+    /// Its name as a property, and its sentence.
+    fn words(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Set => ("set", "what was added is there in the end, and nothing that failed"),
+            Self::Register => {
+                ("register", "the operations on each key have an order that fits their times and results")
+            }
+            Self::Queue => ("queue", "what was enqueued comes out, and nothing else"),
+            Self::QueueOnce => ("queue_once", "nothing comes out twice"),
+            Self::QueueOrdered => ("queue_ordered", "nothing overtakes what was enqueued before it"),
+            Self::Bank => ("bank", "the total never changes, and no balance is negative"),
+        }
+    }
+
+    /// The functions that it knows.
+    fn functions(self) -> &'static [&'static str] {
+        match self {
+            Self::Set => &["add", "read"],
+            Self::Register => &["read", "write", "cas"],
+            Self::Queue | Self::QueueOnce | Self::QueueOrdered => &["enqueue", "dequeue", "drain"],
+            Self::Bank => &["transfer", "read"],
+        }
+    }
+
+    /// What must happen in some run, or it has checked nothing.
+    pub(crate) fn situation(self) -> &'static str {
+        match self {
+            Self::Set => "an add that succeeds before the last read of its set",
+            Self::Register => "a read or cas of a register that succeeds",
+            Self::Queue | Self::QueueOnce | Self::QueueOrdered => "an element that goes through a queue",
+            Self::Bank => "a second read of a bank with transfers",
+        }
+    }
+
+    pub(crate) fn property(self) -> Box<dyn Property> {
+        Box::new(Checking { checker: self, history: History::default(), checks: 0 })
+    }
+
+    /// Returns how often it was in a position to fail. A contradiction in one key counts for more than doubt about another.
+    fn judge(self, history: &History) -> Result<u64, Flaw> {
+        if !history.operations.iter().any(|operation| self.functions().iter().any(|f| operation.is(f))) {
+            return Err(Flaw::Undecided(format!(
+                "no client has printed an operation that it knows ({}); print one JSON object a line, such as \
+                 {{\"process\":0,\"type\":\"invoke\",\"f\":\"{}\",\"value\":3}}",
+                self.functions().join(", "),
+                self.functions()[0]
+            )));
+        }
+        let mut keys: BTreeMap<Option<&str>, Vec<&Operation>> = BTreeMap::new();
+        history.operations.iter().for_each(|it| keys.entry(it.invoked.key.as_deref()).or_default().push(it));
+        let (mut checks, mut doubt) = (0, None);
+        for (name, operations) in keys {
+            let of = name.map(|name| format!(" of {}", told(name))).unwrap_or_default();
+            let key = Key { of, operations, healed: history.healed.unwrap_or(u64::MAX) };
+            let judged = match self {
+                Self::Set => set::judge(&key),
+                Self::Register => register::judge(&key),
+                Self::Queue => queue::loses_nothing(&key),
+                Self::QueueOnce => queue::doubles_nothing(&key),
+                Self::QueueOrdered => queue::keeps_order(&key),
+                Self::Bank => bank::judge(&key),
+            };
+            match judged {
+                Ok(more) => checks += more,
+                Err(undecided @ Flaw::Undecided(_)) => doubt = doubt.or(Some(undecided)),
+                Err(violated) => return Err(violated),
+            }
+        }
+        doubt.map_or(Ok(checks), Err)
+    }
+}
+
+/// As `--check` takes it: `set`, `queue-once`.
+impl fmt::Display for Checker {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.words().0.replace('_', "-"))
+    }
+}
+
+impl FromStr for Checker {
+    type Err = String;
+
+    fn from_str(name: &str) -> Result<Self, String> {
+        Self::ALL.into_iter().find(|checker| checker.words().0 == name.trim().replace('-', "_")).ok_or_else(|| {
+            format!("there is no check {name:?}; use one of: {}", Self::ALL.map(|it| it.to_string()).join(", "))
+        })
+    }
+}
+
+impl From<Checker> for Eventually {
+    fn from(checker: Checker) -> Self {
+        Self::from(move || Checking { checker, history: History::default(), checks: 0 })
+    }
+}
+
+/// The operations on one key, in the order in which they began.
+struct Key<'a> {
+    /// ` of "a"` for messages; empty if the operations name no key.
+    of: String,
+    operations: Vec<&'a Operation>,
+    /// The step at which the faults were over.
+    healed: u64,
+}
+
+impl<'a> Key<'a> {
+    fn all(&self, f: &str) -> impl DoubleEndedIterator<Item = &'a Operation> {
+        self.operations.iter().copied().filter(move |operation| operation.is(f))
+    }
+
+    fn succeeded(&self, f: &str) -> impl DoubleEndedIterator<Item = &'a Operation> {
+        self.all(f).filter(|operation| operation.succeeded().is_some())
+    }
+
+    fn has(&self, f: &str) -> bool {
+        self.all(f).next().is_some()
+    }
+
+    /// The operations of a function, by the value that each was given.
+    fn by_argument(&self, f: &str) -> BTreeMap<&'a str, Vec<&'a Operation>> {
+        let mut all: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        self.all(f).for_each(|operation| all.entry(operation.argument()).or_default().push(operation));
+        all
+    }
+}
+
+/// Why a history does not pass.
+#[derive(Debug)]
+enum Flaw {
+    /// What is wrong, and the steps of the operations that contradict each other.
+    Violated(String, Vec<u64>),
+    /// Why it cannot be judged, and what to do.
+    Undecided(String),
+}
+
+impl Flaw {
+    fn violated<'a>(message: String, operations: impl IntoIterator<Item = &'a Operation>) -> Self {
+        let mut steps: Vec<u64> = operations.into_iter().flat_map(Operation::steps).collect();
+        steps.sort_unstable();
+        steps.dedup();
+        Self::Violated(message, steps)
+    }
+
+    fn malformed(operation: &Operation, wanted: &str) -> Self {
+        Self::Undecided(format!(
+            "the value of {}'s `{operation}` is not {wanted}; correct the client",
+            operation.client
+        ))
+    }
+}
+
+/// The items of the list that an operation has returned. Null is an empty list.
+fn items(operation: &Operation) -> Result<Vec<String>, Flaw> {
+    let list: Option<Vec<Value>> =
+        serde_json::from_str(operation.result()).map_err(|_| Flaw::malformed(operation, "a list"))?;
+    Ok(list.iter().flatten().map(Value::to_string).collect())
+}
+
+/// A checker in one run.
+struct Checking {
+    checker: Checker,
+    history: History,
+    checks: u64,
+}
+
+impl Property for Checking {
+    fn name(&self) -> &'static str {
+        self.checker.words().0
+    }
+
+    fn sentence(&self) -> &'static str {
+        self.checker.words().1
+    }
+
+    fn source(&self) -> &'static str {
+        "docs/CLIENTS.md"
+    }
+
+    fn observe(&mut self, record: &Record) -> Verdict {
+        self.history.observe(record);
+        Ok(())
+    }
+
+    fn finish(&mut self) -> Verdict {
+        let (property, sentence) = self.checker.words();
+        self.checks = self.checker.judge(&self.history).map_err(|flaw| match flaw {
+            Flaw::Violated(message, steps) => Violation { property, sentence, step: 0, message, steps },
+            Flaw::Undecided(why) => {
+                beyond_limits(0, format!("the check `{}` cannot judge this run: {why}", self.checker))
+            }
+        })?;
+        Ok(())
+    }
+
+    fn checks(&self) -> u64 {
+        self.checks
+    }
+
+    fn sometimes(&self) -> Vec<(&'static str, u64)> {
+        vec![(self.checker.situation(), self.checks)]
+    }
+}

@@ -1,0 +1,114 @@
+//! The operations on a register are linearizable. If they are not, a few of them contradict each other.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::trace::history::{EntryType, NULL, Operation, told};
+use serde_json::Value;
+
+use super::{
+    Flaw, Key,
+    linearizable::{Access, Effect, Need, Search, Stop},
+};
+
+/// The steps of the search for one key, and again of the search for what contradicts: a few seconds.
+pub(super) const STEPS_MAX: u64 = 100_000_000;
+
+pub(super) fn judge(key: &Key<'_>) -> Result<u64, Flaw> {
+    let is_of_other_check =
+        key.has("add") || key.has("transfer") || key.all("read").any(|it| it.result().starts_with(['[', '{']));
+    if is_of_other_check && !key.has("write") && !key.has("cas") {
+        return Ok(0);
+    }
+    let all = effects(key)?;
+    let possible = all.iter().filter(|(operation, _)| operation.outcome() != EntryType::Fail);
+    let (operations, accesses): (Vec<&Operation>, Vec<Access>) = possible
+        .map(|(operation, effect)| {
+            let need = operation.succeeded().map_or(Need::Open, Need::Done);
+            (*operation, Access { effect: *effect, began: operation.began.step, need })
+        })
+        .unzip();
+    let failing = match Search::within(STEPS_MAX).run(&accesses) {
+        Ok(()) => return Ok(key.succeeded("read").chain(key.succeeded("cas")).count() as u64),
+        Err(Stop::NoOrder(failing)) => failing,
+        Err(Stop::OutOfSteps) => {
+            return Err(Flaw::Undecided(format!(
+                "no order of the {} operations{} was found or ruled out in {STEPS_MAX} steps; use more keys, or fewer clients \
+                 for each",
+                accesses.len(),
+                key.of
+            )));
+        }
+    };
+    let (operation, of) = (operations[failing], &key.of);
+    let message = if operation.is("read") {
+        format!("a read{of} returned {}, which the register cannot have held then", told(operation.result()))
+    } else {
+        format!(
+            "the cas {}{of} succeeded, although the register cannot have held its first value then",
+            told(operation.argument())
+        )
+    };
+    // Where the value has come from belongs to the story, though nothing rests on it.
+    let needed = accesses[failing].effect.needs;
+    let source =
+        all.iter().rfind(|(it, effect)| effect.leaves == needed && Some(it.began.step) < operation.succeeded());
+    let contradicting = contradicting(accesses, failing).into_iter().map(|n| operations[n]);
+    Err(Flaw::violated(message, contradicting.chain(source.map(|(source, _)| *source))))
+}
+
+/// The operations that say something about the register, each with its effect. Values are numbered, null as 0.
+fn effects<'a>(key: &Key<'a>) -> Result<Vec<(&'a Operation, Effect)>, Flaw> {
+    let mut numbers = BTreeMap::from([(NULL.to_owned(), 0)]);
+    let mut number = |value: &str| {
+        let next = numbers.len() as u32;
+        Some(*numbers.entry(value.to_owned()).or_insert(next))
+    };
+    let mut all = Vec::new();
+    for operation in key.operations.iter().copied() {
+        let (needs, leaves) = match operation.invoked.f.as_str() {
+            "read" if operation.succeeded().is_some() => (number(operation.result()), None),
+            "write" => (None, number(operation.argument())),
+            "cas" => {
+                let pair = serde_json::from_str::<[Value; 2]>(operation.argument());
+                let [old, new] = pair.map_err(|_| Flaw::malformed(operation, "a pair [old, new]"))?;
+                (number(&old.to_string()), number(&new.to_string()))
+            }
+            _ => continue,
+        };
+        all.push((operation, Effect { needs, leaves }));
+    }
+    Ok(all)
+}
+
+/// The few accesses that leave no order for the failing one, even if none of the others has taken effect, or all have.
+///
+/// Leaving a write out could make a correct read wrong. So the others stay, and are only no longer demanded.
+fn contradicting(mut accesses: Vec<Access>, failing: usize) -> Vec<usize> {
+    let end = accesses[failing].need.end();
+    accesses.retain(|access| Some(access.began) < end);
+    for access in accesses.iter_mut().filter(|access| access.need.end() > end) {
+        access.need = access.need.optional();
+    }
+    let is_before = |n: &usize| *n != failing && accesses[*n].need.end().is_some_and(|own| Some(own) < end);
+    let mut kept: Vec<usize> = (0..accesses.len()).filter(is_before).collect();
+    let (mut search, mut size) = (Search::within(STEPS_MAX), kept.len());
+    while size > 0 {
+        let chunks: Vec<Vec<usize>> = kept.chunks(size).map(<[usize]>::to_vec).collect();
+        for chunk in chunks {
+            let mut weaker = accesses.clone();
+            for n in &chunk {
+                weaker[*n].need = weaker[*n].need.optional();
+            }
+            match search.run(&weaker) {
+                Err(Stop::NoOrder(found)) if found == failing => {
+                    accesses = weaker;
+                    kept.retain(|n| !chunk.contains(n));
+                }
+                Err(Stop::OutOfSteps) => return kept.into_iter().rev().take(8).chain([failing]).collect(),
+                _ => {}
+            }
+        }
+        size = if size == 1 { 0 } else { size.div_ceil(2) };
+    }
+    kept.into_iter().chain([failing]).collect()
+}

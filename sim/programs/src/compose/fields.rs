@@ -1,0 +1,151 @@
+//! The entries of a map, taken one by one. What nobody has taken in the end is refused, so nothing is ignored in silence.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    ComposeError,
+    yaml::{Node, Value},
+};
+
+/// The keys that are ignored, each with the services that have it.
+pub(super) type Ignored = BTreeMap<String, BTreeSet<String>>;
+
+/// A value, with its path for messages.
+#[derive(Debug, Clone)]
+pub(super) struct Field {
+    /// Such as `services.db.restart`.
+    path: String,
+    node: Node,
+}
+
+impl Field {
+    pub(super) fn top(node: Node) -> Self {
+        Self { path: String::new(), node }
+    }
+
+    /// `rest` goes on with a sentence about it.
+    pub(super) fn error(&self, rest: impl std::fmt::Display) -> ComposeError {
+        let subject = if self.path.is_empty() { "the file".to_owned() } else { format!("`{}`", self.path) };
+        self.node.place.error(format!("{subject} {rest}"))
+    }
+
+    pub(super) fn is_null(&self) -> bool {
+        matches!(self.node.value, Value::Null)
+    }
+
+    pub(super) fn is_text(&self) -> bool {
+        matches!(self.node.value, Value::Text(_))
+    }
+
+    pub(super) fn text(&self) -> Result<&str, ComposeError> {
+        match &self.node.value {
+            Value::Text(text) if text.contains('\0') => Err(self.error("has a zero byte; take it out")),
+            Value::Text(text) => Ok(text),
+            _ => Err(self.error("must be a text")),
+        }
+    }
+
+    pub(super) fn flag(&self) -> Result<bool, ComposeError> {
+        match self.text().map(str::to_ascii_lowercase).as_deref() {
+            Ok("true" | "yes" | "on") => Ok(true),
+            Ok("false" | "no" | "off") => Ok(false),
+            _ => Err(self.error("must be true or false")),
+        }
+    }
+
+    pub(super) fn number(&self, least: usize, most: usize) -> Result<usize, ComposeError> {
+        let number =
+            self.text().ok().and_then(|text| text.parse().ok()).filter(|number| (least..=most).contains(number));
+        number.ok_or_else(|| self.error(format!("must be a number from {least} to {most}")))
+    }
+
+    /// Its items. A text is a list of one.
+    pub(super) fn items(&self) -> Result<Vec<Self>, ComposeError> {
+        match &self.node.value {
+            Value::Null => Ok(Vec::new()),
+            Value::Text(_) => Ok(vec![self.clone()]),
+            Value::List(items) => {
+                Ok(items.iter().map(|node| Self { path: self.path.clone(), node: node.clone() }).collect())
+            }
+            Value::Map(_) => Err(self.error("must be a list")),
+        }
+    }
+
+    /// The words of a command: a list, or a text as a shell would divide it.
+    pub(super) fn words(&self) -> Result<Vec<String>, ComposeError> {
+        if self.is_text() {
+            return shlex::split(self.text()?).ok_or_else(|| self.error("has a quotation mark that is not closed"));
+        }
+        self.items()?.iter().map(|item| item.text().map(str::to_owned)).collect()
+    }
+
+    pub(super) fn fields(&self) -> Result<Fields, ComposeError> {
+        let entries = match &self.node.value {
+            Value::Map(entries) => entries.as_slice(),
+            Value::Null => &[],
+            _ => return Err(self.error("must be a map, with lines such as `key: value`")),
+        };
+        let path = |key: &str| if self.path.is_empty() { key.to_owned() } else { format!("{}.{key}", self.path) };
+        Ok(Fields(
+            entries.iter().map(|(key, node)| (key.clone(), Self { path: path(key), node: node.clone() })).collect(),
+        ))
+    }
+}
+
+/// The entries of a map that have not been taken yet.
+#[derive(Debug, Default)]
+pub(super) struct Fields(pub(super) Vec<(String, Field)>);
+
+impl Fields {
+    /// Takes an entry; one without a value counts as none.
+    pub(super) fn take(&mut self, key: &str) -> Option<Field> {
+        let place = self.0.iter().position(|(other, _)| other == key)?;
+        Some(self.0.remove(place).1).filter(|field| !field.is_null())
+    }
+
+    /// Takes an entry and reads it.
+    pub(super) fn read<T>(
+        &mut self,
+        key: &str,
+        read: impl FnOnce(&Field) -> Result<T, ComposeError>,
+    ) -> Result<Option<T>, ComposeError> {
+        self.take(key).as_ref().map(read).transpose()
+    }
+
+    pub(super) fn text(&mut self, key: &str) -> Result<Option<String>, ComposeError> {
+        self.read(key, |field| field.text().map(str::to_owned))
+    }
+
+    pub(super) fn items(&mut self, key: &str) -> Result<Vec<Field>, ComposeError> {
+        Ok(self.read(key, Field::items)?.unwrap_or_default())
+    }
+
+    pub(super) fn map(&mut self, key: &str) -> Result<Self, ComposeError> {
+        Ok(self.read(key, Field::fields)?.unwrap_or_default())
+    }
+
+    /// Takes these entries, which need no word.
+    pub(super) fn pass_over(&mut self, keys: &[&str]) {
+        self.0.retain(|(key, _)| !keys.contains(&key.as_str()));
+    }
+
+    /// Takes these entries, and notes that they have no effect.
+    pub(super) fn ignore(&mut self, keys: &[&str], of: &str, ignored: &mut Ignored) {
+        for key in keys.iter().filter(|key| self.take(key).is_some()) {
+            ignored.entry((*key).to_owned()).or_default().insert(of.to_owned());
+        }
+    }
+
+    /// Refuses what is left, but for extensions.
+    pub(super) fn finish(self) -> Result<(), ComposeError> {
+        let left = self.0.into_iter().find(|(key, _)| !key.starts_with("x-"));
+        left.map_or(Ok(()), |(_, field)| {
+            Err(field.error("is unknown, or cannot be honoured without containers; correct it, or take it out in a second file with `!reset`"))
+        })
+    }
+
+    /// Refuses what is left of a map of ours, which has these keys.
+    pub(super) fn finish_ours(self, keys: &str) -> Result<(), ComposeError> {
+        self.0.first().map_or(Ok(()), |(_, field)| Err(field.error(format!("is unknown; use one of: {keys}"))))
+    }
+}

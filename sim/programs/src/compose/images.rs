@@ -1,0 +1,155 @@
+//! The images for which an installed program stands in by itself.
+
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+/// Where the commands of an image lie on its host's disk.
+const COMMANDS: &str = "/usr/local/lib/dacapo";
+
+/// As the images call theirs, so that a command may name it.
+const ENTRYPOINT: &str = "docker-entrypoint.sh";
+
+/// What stands in for an image.
+#[derive(Debug, Clone)]
+pub(super) struct StandIn {
+    /// The installed server.
+    server: PathBuf,
+    pub(super) entrypoint: Vec<String>,
+    /// The command, if the service has none.
+    pub(super) command: Vec<String>,
+    /// Scripts on its disk, and the folders that come first in its `PATH`.
+    pub(super) scripts: Vec<(PathBuf, String)>,
+    pub(super) folders: Vec<PathBuf>,
+    pub(super) variables: &'static [(&'static str, &'static str)],
+    /// The folder of its data.
+    pub(super) volume: &'static str,
+    pub(super) stop_signal: &'static str,
+    is_postgres: bool,
+}
+
+/// The name of an image without its registry, and its tag.
+fn parts(image: &str) -> (&str, &str) {
+    let image = image.split('@').next().unwrap_or(image);
+    let (name, tag) = image.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).unwrap_or((image, ""));
+    let is_official = name.contains("library/") || name.ends_with("valkey/valkey") || !name.contains('/');
+    (if is_official { name.rsplit('/').next().unwrap_or(name) } else { name }, tag)
+}
+
+/// The version that a text begins with: `16.2` of `16.2-alpine`.
+fn version(text: &str) -> &str {
+    text.split(|c: char| !c.is_ascii_digit() && c != '.').next().unwrap_or_default()
+}
+
+/// The file of a command.
+pub(super) fn find(command: &str, folders: &[PathBuf]) -> Option<PathBuf> {
+    folders.iter().map(|folder| folder.join(command)).find(|file| file.is_file())
+}
+
+impl StandIn {
+    /// That of an image; none if it is not known. The error names what is not installed.
+    pub(super) fn of(image: &str, path: &[PathBuf]) -> Option<Result<Self, &'static str>> {
+        Some(match parts(image) {
+            ("postgres", tag) => Self::postgres(version(tag), path).ok_or("PostgreSQL"),
+            ("redis", _) => Self::redis("redis", ["redis", "valkey"], path).ok_or("redis-server"),
+            ("valkey", _) => Self::redis("valkey", ["valkey", "redis"], path).ok_or("valkey-server"),
+            _ => return None,
+        })
+    }
+
+    /// Debian has a folder for each version, outside `PATH`. That of the image is best, then one in `PATH`, then the newest.
+    fn postgres(wanted: &str, path: &[PathBuf]) -> Option<Self> {
+        let of_version = |major: &str| Path::new("/usr/lib/postgresql").join(major).join("bin");
+        let folders = [of_version(wanted.split('.').next()?)].into_iter().chain(path.iter().cloned());
+        let folders: Vec<PathBuf> = folders.chain((10..40).rev().map(|major| of_version(&major.to_string()))).collect();
+        let folder = find("initdb", &folders)?.canonicalize().ok()?.parent()?.to_owned();
+        Some(Self {
+            server: folder.join("postgres"),
+            entrypoint: vec![ENTRYPOINT.to_owned()],
+            command: vec!["postgres".to_owned()],
+            scripts: vec![(Path::new(COMMANDS).join(ENTRYPOINT), include_str!("postgres.sh").to_owned())],
+            folders: vec![COMMANDS.into(), folder],
+            variables: &[("PGDATA", "/var/lib/postgresql/data"), ("LANG", "C.UTF-8")],
+            volume: "/var/lib/postgresql/data",
+            stop_signal: "INT",
+            is_postgres: true,
+        })
+    }
+
+    /// `kinds` are the programs that will do, the best first.
+    fn redis(name: &str, kinds: [&str; 2], path: &[PathBuf]) -> Option<Self> {
+        let (kind, server) = kinds.into_iter().find_map(|kind| Some((kind, find(&format!("{kind}-server"), path)?)))?;
+        let quoted = |file: &Path| shlex::try_quote(&file.to_string_lossy()).ok().map(String::from);
+        let (own, cli) = (quoted(&server)?, quoted(&server.with_file_name(format!("{kind}-cli")))?);
+        // The images are built without protected mode.
+        let commands = [
+            ("server", format!("exec {own} \"$@\" --protected-mode no")),
+            ("sentinel", format!("exec {own} \"$@\" --sentinel --protected-mode no")),
+            ("cli", format!("exec {cli} \"$@\"")),
+        ];
+        let commands = kinds
+            .iter()
+            .flat_map(|kind| commands.iter().map(move |(role, text)| (format!("{kind}-{role}"), text.clone())));
+        let entrypoint = format!("case ${{1:-}} in -* | *.conf) set -- {name}-server \"$@\" ;; esac\nexec \"$@\"");
+        let scripts = commands.chain([(ENTRYPOINT.to_owned(), entrypoint)]);
+        Some(Self {
+            server,
+            entrypoint: vec![ENTRYPOINT.to_owned()],
+            command: vec![format!("{name}-server")],
+            scripts: scripts
+                .map(|(name, text)| (Path::new(COMMANDS).join(name), format!("#!/bin/sh\n{text}\n")))
+                .collect(),
+            folders: vec![COMMANDS.into()],
+            variables: &[],
+            volume: "/data",
+            stop_signal: "TERM",
+            is_postgres: false,
+        })
+    }
+
+    /// Where it starts.
+    pub(super) fn directory(&self) -> &'static str {
+        if self.is_postgres { "/" } else { self.volume }
+    }
+
+    /// The step of preparation for a whole command: what the image does at its first start is done once for all runs.
+    pub(super) fn step(&self, words: &[String]) -> Option<Vec<String>> {
+        let [entrypoint, first, ..] = words else { return None };
+        let starts_server =
+            self.is_postgres && entrypoint == ENTRYPOINT && (first == "postgres" || first.starts_with('-'));
+        starts_server.then(|| vec![ENTRYPOINT.to_owned(), "only-initialize".to_owned()])
+    }
+
+    /// Says so if the installed program is not what the image has.
+    pub(super) fn difference(&self, image: &str) -> Option<String> {
+        let said = String::from_utf8(Command::new(&self.server).arg("--version").output().ok()?.stdout).ok()?;
+        let installed = said.split([' ', '=']).map(version).find(|word| word.contains('.'))?;
+        let ((name, tag), program) = (parts(image), self.server.file_name()?.to_str()?);
+        let wanted = version(tag);
+        let is_same = program.starts_with(name)
+            && !wanted.is_empty()
+            && format!("{installed}.").starts_with(&format!("{wanted}."));
+        (!is_same).then(|| format!("the installed {program} {installed} stands in for the image {image}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_is_known_under_each_of_its_names_and_under_no_other() {
+        for image in [
+            "postgres:16.2-alpine",
+            "docker.io/library/postgres:16.2-alpine@sha256:0a",
+            "host:5000/library/postgres:16.2",
+        ] {
+            assert_eq!((parts(image).0, version(parts(image).1)), ("postgres", "16.2"));
+        }
+        assert_eq!(parts("valkey/valkey"), ("valkey", ""));
+        assert!(
+            ["bitnami/redis:7", "host:5000/shop/redis", "nats"].iter().all(|image| StandIn::of(image, &[]).is_none())
+        );
+    }
+}

@@ -1,0 +1,197 @@
+//! A service as a program that is installed on this machine. This is all that would differ for an unpacked image.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use super::{
+    ComposeError, Project,
+    images::{StandIn, find},
+    mounts::Source,
+    service::Service,
+};
+use crate::program::{Program, try_executable};
+
+/// It looks for a command in the `PATH` of the simulated host, whose disk may have more than the real one.
+const LAUNCHER: &str = "/usr/bin/env";
+
+/// The user of a name that only an image knows.
+const SOME_USER: u32 = 1_000;
+
+/// What a bind leaves out: both are large, and change between runs.
+const UNCOPIED: [&str; 2] = [".git", ".dacapo"];
+
+pub(super) fn program(service: &Service, project: &mut Project) -> Result<Program, ComposeError> {
+    let stand_in = stand_in(service, project)?;
+    let words = words(service, stand_in.as_ref())?;
+    let directory = directory(service, stand_in.as_ref(), project);
+    let own = service.variables.get("PATH").into_iter().flat_map(std::env::split_paths);
+    let folders: Vec<PathBuf> =
+        stand_in.iter().flat_map(|it| it.folders.clone()).chain(own).chain(project.search.clone()).collect();
+    let steps: Vec<Vec<String>> =
+        stand_in.iter().filter_map(|it| it.step(&words)).chain(service.ours.steps.clone()).collect();
+    for command in steps.iter().chain([&words]) {
+        check(command, service, stand_in.as_ref(), &folders)?;
+        project.files.extend(
+            command
+                .iter()
+                .map(|word| directory.join(word))
+                .filter(|file| file.is_file() && file.starts_with(&project.folder)),
+        );
+    }
+    let unusable = |error| service.field.error(format!("cannot be started: {error}"));
+    let mut program = try_executable(service.name.as_str(), service.replicas, LAUNCHER).map_err(unusable)?;
+    program = words.into_iter().fold(program, Program::argument).directory(directory);
+    program =
+        steps.into_iter().try_fold(program, |it, step| it.try_prepare(Path::new(LAUNCHER), step)).map_err(unusable)?;
+    program.deployment = service.deployment.clone();
+    program.deployment.user = service.user.as_deref().and_then(|name| user(name, service, stand_in.is_some(), project));
+    let mut variables = service.variables.clone();
+    variables.insert("PATH".to_owned(), folders.iter().map(|it| it.to_string_lossy()).collect::<Vec<_>>().join(":"));
+    if let Some(stand_in) = &stand_in {
+        program = stand_in.scripts.iter().fold(program, |it, (path, text)| it.file(path, text.as_str()));
+        program = program.stop_signal(stand_in.stop_signal);
+        program.deployment.volumes.push(stand_in.volume.into());
+        for (name, value) in stand_in.variables {
+            variables.entry((*name).to_owned()).or_insert((*value).to_owned());
+        }
+    }
+    // Interpreters find the packages of a user through it.
+    variables
+        .entry("HOME".to_owned())
+        .or_insert_with(|| project.variables.values.get("HOME").cloned().unwrap_or("/".to_owned()));
+    program = variables.into_iter().fold(program, |it, (name, value)| it.variable(&name, value));
+    if let Some(signal) = &service.stop_signal {
+        program =
+            program.try_stop_signal(signal.text()?).map_err(|why| signal.error(format!("cannot be used: {why}")))?;
+    }
+    program = service.ours.probe.iter().fold(program, Program::ready_when);
+    program = service.ours.port.into_iter().fold(program, Program::port);
+    Ok(mounted(if service.ours.may_exit { program.may_exit() } else { program }, service, project))
+}
+
+/// What stands in for its image, unless it names its own command.
+fn stand_in(service: &Service, project: &mut Project) -> Result<Option<StandIn>, ComposeError> {
+    let has_own = service.ours.command.is_some() || service.ours.entrypoint.is_some();
+    let image = service.image.as_deref().filter(|_| service.context.is_none() && !has_own);
+    match image.and_then(|image| Some((image, StandIn::of(image, &project.search)?))) {
+        Some((image, Ok(stand_in))) => {
+            project.stand_ins.insert(image.to_owned(), stand_in.clone());
+            Ok(Some(stand_in))
+        }
+        Some((image, Err(missing))) => Err(service.field.error(format!(
+            "has the image {image}. No container runs here, and {missing} is not installed; install it, or put it into PATH"
+        ))),
+        None if has_own || (service.image.is_none() && service.context.is_none()) => Ok(None),
+        None => Err(needs_command(service)),
+    }
+}
+
+fn needs_command(service: &Service) -> ComposeError {
+    let image = service.image.as_ref().filter(|_| service.context.is_none());
+    let what = image.map_or("is built as an image".to_owned(), |image| format!("has the image {image}"));
+    let own = [&service.entrypoint, &service.command].into_iter().flatten().flatten().map(String::as_str);
+    let line = match shlex::try_join(own).unwrap_or_default() {
+        own if own.is_empty() => "command: PROGRAM ARGUMENT…".to_owned(),
+        own if own.starts_with('-') => "entrypoint: PROGRAM".to_owned(),
+        own if own.contains(['\'', '"', '#', '\n']) || own.contains(": ") => {
+            format!("command: {}", serde_json::Value::from(own.replace('$', "$$")))
+        }
+        own => format!("command: {}", own.replace('$', "$$")),
+    };
+    service.field.error(format!(
+        "{what}, and no container runs here. Name the installed program that it runs, there or in a second file:\n\n  \
+         services:\n    {}:\n      x-dacapo:\n        {line}\n\nWith `skip: true` in that place, the service is left out.",
+        service.name
+    ))
+}
+
+/// The whole command. As in a container, another entrypoint does not get the image's command.
+fn words(service: &Service, stand_in: Option<&StandIn>) -> Result<Vec<String>, ComposeError> {
+    let Service { entrypoint, command, ours, .. } = service;
+    let parts = match (&ours.entrypoint, &ours.command, stand_in.filter(|_| entrypoint.is_none())) {
+        (entrypoint, Some(command), _) => [entrypoint.as_ref(), Some(command)],
+        (Some(entrypoint), None, _) => [Some(entrypoint), command.as_ref()],
+        (None, None, Some(image)) => {
+            [Some(&image.entrypoint), command.as_ref().filter(|it| !it.is_empty()).or(Some(&image.command))]
+        }
+        (None, None, None) => [entrypoint.as_ref(), command.as_ref()],
+    };
+    let words: Vec<String> =
+        parts.into_iter().flatten().flatten().skip_while(|word| word.is_empty()).cloned().collect();
+    if words.is_empty() {
+        Err(service.field.error("has no command; add `command: PROGRAM ARGUMENT…`"))
+    } else {
+        Ok(words)
+    }
+}
+
+/// Finds early what is not installed. A path may lie on the host's own disk.
+fn check(
+    command: &[String],
+    service: &Service,
+    stand_in: Option<&StandIn>,
+    folders: &[PathBuf],
+) -> Result<(), ComposeError> {
+    let first = command.iter().find(|word| !word.contains('=')).map_or("", String::as_str);
+    let is_ours = stand_in.iter().flat_map(|it| &it.scripts).any(|(path, _)| path.ends_with(first));
+    let is_mounted = folders.iter().any(|folder| service.has_mounted(&folder.join(first)));
+    if !first.is_empty() && (first.contains('/') || is_ours || is_mounted || find(first, folders).is_some()) {
+        return Ok(());
+    }
+    Err(service
+        .field
+        .error(format!("runs {first:?}, which is not in PATH; install it, or name its file, such as ./{first}")))
+}
+
+/// An image has the files of its context in its working directory, unless a volume brings them there.
+fn directory(service: &Service, stand_in: Option<&StandIn>, project: &Project) -> PathBuf {
+    match (&service.directory, service.context.as_ref().filter(|context| context.is_dir())) {
+        (Some(directory), context) if context.is_none() || service.has_mounted(directory) => directory.clone(),
+        (_, Some(context)) => context.clone(),
+        _ => stand_in.map_or_else(|| project.folder.clone(), |it| it.directory().into()),
+    }
+}
+
+/// The numbers of `user` or `user:group`; none where the default will do.
+fn user(name: &str, service: &Service, is_stand_in: bool, project: &mut Project) -> Option<[u32; 2]> {
+    let (user, group) = name.split_once(':').map_or((name, None), |(user, group)| (user, Some(group)));
+    // The fields of the line that has this name or this number.
+    let line = |file: &str, wanted: &str| -> Option<Vec<String>> {
+        let text = fs::read_to_string(file).ok()?;
+        let mut lines = text.lines().map(|line| line.split(':').map(str::to_owned).collect::<Vec<_>>());
+        lines.find(|fields| fields.len() > 3 && (fields[0] == wanted || fields[2] == wanted))
+    };
+    let known = line("/etc/passwd", user);
+    // PostgreSQL needs a user that has a name here.
+    if is_stand_in && known.is_none() {
+        return None;
+    }
+    let [number, own_group] = [2, 3].map(|place| known.as_ref().and_then(|fields| fields[place].parse().ok()));
+    let number = number.or(user.parse().ok()).unwrap_or_else(|| {
+        project.notes.push(format!("this machine has no user {user}, so {} runs as number {SOME_USER}", service.name));
+        SOME_USER
+    });
+    let group = group.and_then(|group| group.parse().ok().or_else(|| line("/etc/group", group)?[2].parse().ok()));
+    Some([number, group.or(own_group).unwrap_or(number)])
+}
+
+fn mounted(mut program: Program, service: &Service, project: &mut Project) -> Program {
+    program.deployment.uncopied = UNCOPIED.map(str::to_owned).into();
+    for mount in
+        service.mounts.iter().filter(|mount| service.deployment.links.iter().all(|(link, _)| *link != mount.target))
+    {
+        // As Docker does, a bind of what does not exist is an empty folder.
+        let source =
+            if let Source::Bind(source) = &mount.source { Some(source).filter(|it| it.exists()) } else { None };
+        if source.is_none_or(|source| source.is_dir()) {
+            program.deployment.volumes.push(mount.target.clone());
+        }
+        if let Some(source) = source {
+            program = program.copy(source, &mount.target);
+            project.files.push(source.clone());
+        }
+    }
+    program
+}

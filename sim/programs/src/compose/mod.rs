@@ -1,0 +1,335 @@
+//! Compose files as programs.
+//!
+//! | module | content |
+//! |---|---|
+//! | `yaml` | a file as a tree with lines |
+//! | `variables` | `${…}`, and files such as `.env` |
+//! | `merge` | several files as one |
+//! | `fields` | the entries of a map, each taken, ignored or refused |
+//! | `service`, `mounts` | what is said of a service, and of its volumes |
+//! | `installed` | a service as an installed program |
+//! | `images` | what stands in for `postgres`, `redis` and `valkey` |
+
+mod fields;
+mod images;
+mod installed;
+mod merge;
+mod mounts;
+mod service;
+#[cfg(test)]
+mod tests;
+mod variables;
+mod yaml;
+
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    io::{self, Read as _},
+    path::{Component, Path, PathBuf},
+    time::Duration,
+};
+
+use dacapo_core::{duration, text_file};
+use dacapo_harness::{Family, cast};
+
+use self::{
+    fields::{Field, Fields, Ignored},
+    images::StandIn,
+    service::Service,
+    variables::Variables,
+    yaml::{Node, Value},
+};
+use crate::{checkers::Checker, deployment::Condition, program::Program};
+
+/// Where commands are looked for after the user's `PATH`.
+const SEARCHED: [&str; 6] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
+
+const FILE_BYTES_MAX: u64 = 4 << 20;
+
+/// With their services and aliases, and a hundred customers, a process can know no more names.
+const HOSTS_MAX: usize = 64;
+
+/// Why a compose file cannot be simulated: its name and line, what is wrong there, and what to do.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct ComposeError(String);
+
+/// The services of a compose file as programs, and the test that its `x-dacapo` describes.
+///
+/// ```no_run
+/// use dacapo_programs::{Compose, prelude::*};
+///
+/// Simulation::of_compose(&Compose::read(["compose.yaml"])?).check(seeds(20));
+/// # Ok::<(), dacapo_programs::ComposeError>(())
+/// ```
+#[derive(Debug, Clone)]
+pub struct Compose {
+    programs: Vec<Program>,
+    checkers: Vec<Checker>,
+    faults: Vec<Family>,
+    lasting: Option<Duration>,
+    operations: Option<usize>,
+    notes: Vec<String>,
+    stand_ins: BTreeMap<String, StandIn>,
+    files: Vec<PathBuf>,
+}
+
+impl Compose {
+    /// Reads files, each of which is laid over those before it. Variables come from this process, and from `.env` beside
+    /// the first file.
+    pub fn read(files: impl IntoIterator<Item = impl AsRef<Path>>) -> Result<Self, ComposeError> {
+        Self::read_with(files, &[])
+    }
+
+    /// The same with further variables, which count before all others.
+    pub fn read_with(
+        files: impl IntoIterator<Item = impl AsRef<Path>>,
+        variables: &[(&str, &str)],
+    ) -> Result<Self, ComposeError> {
+        let files: Vec<PathBuf> = files.into_iter().map(|file| file.as_ref().to_owned()).collect();
+        let first = files.first().ok_or_else(|| ComposeError("there is no compose file; name one".to_owned()))?;
+        let mut project = Project::beside(first, variables)?;
+        let whole = Field::top(project.merged(&files)?);
+        let mut top = whole.fields()?;
+        let mut ours = top.map("x-dacapo")?;
+        let (services, clients) = (top.map("services")?, ours.map("clients")?);
+        if services.0.is_empty() {
+            return Err(whole.error("has no `services`; is it a compose file?"));
+        }
+        for (name, volume) in top.map("volumes")?.0 {
+            let mut volume = volume.fields()?;
+            volume.ignore(&["driver", "external", "labels", "name"], &name, &mut project.ignored);
+            volume.finish()?;
+        }
+        // The networks of services are told with those.
+        top.pass_over(&["version", "name", "networks"]);
+        top.finish()?;
+        let services = project.services(&services, &clients)?;
+        let programs = services.iter().map(|service| installed::program(service, &mut project));
+        let mut compose = Self::of(programs.collect::<Result<_, _>>()?, ours)?;
+        (compose.notes, compose.stand_ins, compose.files) = (project.all_notes(), project.stand_ins, project.files);
+        Ok(compose)
+    }
+
+    fn of(programs: Vec<Program>, mut ours: Fields) -> Result<Self, ComposeError> {
+        let checker =
+            |field: &Field| field.text()?.parse().map_err(|why| field.error(format!("cannot be used: {why}")));
+        let family = |field: &Field| {
+            let found = Family::ALL.iter().copied().find(|it| field.text() == Ok(it.name()) && crate::can_meet(*it));
+            found.ok_or_else(|| field.error("names a kind that programs do not meet; see `dacapo list faults`"))
+        };
+        let lasting = |field: &Field| {
+            let lasting = duration::parse(field.text()?).filter(|it| (1..=30 * 86_400).contains(&it.as_secs()));
+            lasting.ok_or_else(|| field.error("must be a duration from a second to 30 days, such as 30s"))
+        };
+        let mut checkers = ours.items("checks")?.iter().map(checker).collect::<Result<Vec<Checker>, _>>()?;
+        checkers.sort_unstable();
+        checkers.dedup();
+        let faults = ours.items("faults")?.iter().map(family).collect::<Result<_, _>>()?;
+        let (lasting, operations) =
+            (ours.read("lasting", lasting)?, ours.read("operations", |it| it.number(1, 999_999))?);
+        ours.finish_ours("clients, checks, faults, lasting, operations")?;
+        let (notes, stand_ins, files) = Default::default();
+        Ok(Self { programs, checkers, faults, lasting, operations, notes, stand_ins, files })
+    }
+
+    /// Its services, each after those that it depends on, and then its clients.
+    pub fn programs(&self) -> &[Program] {
+        &self.programs
+    }
+
+    /// What differs from containers, in sentences: keys that are ignored, variables without a value, and other versions.
+    pub fn notes(&self) -> Vec<String> {
+        let versions = self.stand_ins.iter().filter_map(|(image, stand_in)| stand_in.difference(image));
+        self.notes.iter().cloned().chain(versions).collect()
+    }
+
+    /// Its `checks`.
+    #[doc(hidden)]
+    pub fn checkers(&self) -> &[Checker] {
+        &self.checkers
+    }
+
+    /// Its `faults`; none stands for the default ones.
+    #[doc(hidden)]
+    pub fn faults(&self) -> &[Family] {
+        &self.faults
+    }
+
+    /// Its `lasting`.
+    #[doc(hidden)]
+    pub fn lasting(&self) -> Option<Duration> {
+        self.lasting
+    }
+
+    /// Its `operations`.
+    #[doc(hidden)]
+    pub fn operations(&self) -> Option<usize> {
+        self.operations
+    }
+
+    /// The files and folders that it was read from, or names.
+    #[doc(hidden)]
+    pub fn files(&self) -> &[PathBuf] {
+        &self.files
+    }
+}
+
+/// What all services of a file have in common, and what is found out while they are read.
+struct Project {
+    /// That of the first file; relative paths begin there.
+    folder: PathBuf,
+    variables: Variables,
+    /// Where commands are looked for.
+    search: Vec<PathBuf>,
+    ignored: Ignored,
+    notes: Vec<String>,
+    stand_ins: BTreeMap<String, StandIn>,
+    files: Vec<PathBuf>,
+}
+
+impl Project {
+    fn beside(file: &Path, given: &[(&str, &str)]) -> Result<Self, ComposeError> {
+        let own = std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        let values: BTreeMap<_, _> =
+            own.chain(given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))).collect();
+        let mut search: Vec<PathBuf> = values.get("PATH").into_iter().flat_map(std::env::split_paths).collect();
+        search.retain(|folder| folder.is_absolute());
+        search.extend(SEARCHED.map(PathBuf::from).into_iter().filter(|it| !search.contains(it)).collect::<Vec<_>>());
+        let folder =
+            std::path::absolute(file).ok().and_then(|file| file.parent()?.canonicalize().ok()).unwrap_or_default();
+        let (unset, ignored, notes, stand_ins, files) = Default::default();
+        let mut project =
+            Self { folder, variables: Variables { values, unset }, search, ignored, notes, stand_ins, files };
+        let defaults = project.path(".env");
+        if defaults.is_file() {
+            let mut values: BTreeMap<_, _> = project.read_variables(&defaults)?.into_iter().collect();
+            values.append(&mut project.variables.values);
+            project.variables.values = values;
+        }
+        Ok(project)
+    }
+
+    /// The whole path of one that a file names.
+    fn path(&self, path: &str) -> PathBuf {
+        let home = path.strip_prefix('~').zip(self.variables.values.get("HOME"));
+        let whole = home.map_or_else(|| self.folder.join(path), |(rest, home)| format!("{home}{rest}").into());
+        whole.components().fold(PathBuf::new(), |mut path, part| {
+            if part == Component::ParentDir {
+                path.pop();
+            } else {
+                path.push(part);
+            }
+            path
+        })
+    }
+
+    fn text(&mut self, file: &Path) -> Result<String, ComposeError> {
+        let read = || {
+            let mut bytes = Vec::new();
+            if File::open(file)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > FILE_BYTES_MAX {
+                return Err(io::Error::other("it has more than 4 MiB"));
+            }
+            Ok(text_file::decode(&bytes)?)
+        };
+        self.files.push(file.to_owned());
+        read().map_err(|error| ComposeError(format!("cannot read {}: {error}", file.display())))
+    }
+
+    fn read_variables(&mut self, file: &Path) -> Result<Vec<(String, String)>, ComposeError> {
+        let text = self.text(file)?;
+        self.variables.read(&file.strip_prefix(&self.folder).unwrap_or(file).to_string_lossy(), &text)
+    }
+
+    /// All files as one tree.
+    fn merged(&mut self, files: &[PathBuf]) -> Result<Node, ComposeError> {
+        let mut whole = None::<Node>;
+        for file in files {
+            for mut document in yaml::read(&file.to_string_lossy(), &self.text(file)?)? {
+                self.variables.fill(&mut document)?;
+                merge::lengthen(&mut document);
+                merge::merge(whole.get_or_insert_with(|| document.with(Value::Map(Vec::new()))), document, "");
+            }
+        }
+        whole.ok_or_else(|| ComposeError(format!("{} is empty; it needs `services`", files[0].display())))
+    }
+
+    /// The services that run, in the order in which they can start, and then the clients.
+    fn services(&mut self, services: &Fields, clients: &Fields) -> Result<Vec<Service>, ComposeError> {
+        let all = services.0.iter().map(|it| (it, false)).chain(clients.0.iter().map(|it| (it, true)));
+        let (mut left, mut hosts) = (Vec::new(), BTreeMap::new());
+        for ((name, field), is_client) in all.clone() {
+            let Some(service) = Service::read(name, field, is_client, self)? else { continue };
+            let instances = (0..service.replicas).map(|n| cast::instance(&service.name, n).to_string());
+            for host in instances.chain([name.clone()]) {
+                if let Some(other) = hosts.insert(host.to_ascii_lowercase(), name) {
+                    return Err(field.error(format!("and `{other}` both have a host {host}; rename one of them")));
+                }
+            }
+            if name == "customer" || name == "customers" {
+                return Err(field.error("has the name of the simulator's own customers; rename it"));
+            }
+            left.push(service);
+            if left.iter().map(|it| it.replicas).sum::<usize>() > HOSTS_MAX {
+                return Err(
+                    field.error(format!("makes more than {HOSTS_MAX} hosts; use fewer replicas, or skip services"))
+                );
+            }
+        }
+        for n in 0..left.len() {
+            for (name, condition, is_required, field) in left[n].needs.clone() {
+                let Some(other) =
+                    left.iter_mut().find(|other| other.name.as_str() == name && !other.deployment.is_client)
+                else {
+                    if is_required && services.0.iter().all(|(other, _)| *other != name) {
+                        return Err(field.error("is no service of this file"));
+                    }
+                    continue;
+                };
+                // It has ended before the faults begin.
+                other.deployment.is_spared |= condition == Condition::Completed;
+                if condition == Condition::Healthy && other.deployment.health.is_none() {
+                    return Err(
+                        field.error(format!("waits for a health check, and `{name}` has none; add its `healthcheck`"))
+                    );
+                }
+                let need = (other.name.clone(), condition);
+                left[n].deployment.needs.push(need);
+            }
+        }
+        let mut ordered = ordered(left)?;
+        mounts::share(&mut ordered)?;
+        Ok(ordered)
+    }
+
+    fn all_notes(&self) -> Vec<String> {
+        let list = |names: &mut dyn Iterator<Item = String>| names.collect::<Vec<_>>().join(", ");
+        let ignored =
+            list(&mut self.ignored.iter().map(|(key, of)| format!("{key} ({})", list(&mut of.iter().cloned()))));
+        let unset = list(&mut self.variables.unset.iter().cloned());
+        let notes = [("without effect in a simulation", ignored), ("variables without a value, taken as empty", unset)];
+        let notes =
+            notes.into_iter().filter(|(_, list)| !list.is_empty()).map(|(what, list)| format!("{what}: {list}"));
+        notes.chain(self.notes.iter().cloned()).collect()
+    }
+}
+
+/// Each after those that it depends on. Databases come early, since all programs before one that is prepared run meanwhile.
+fn ordered(mut left: Vec<Service>) -> Result<Vec<Service>, ComposeError> {
+    left.sort_by_key(|it| {
+        (it.deployment.is_client, !it.image.as_ref().is_some_and(|image| image.contains("postgres")))
+    });
+    let mut ordered = Vec::new();
+    while !left.is_empty() {
+        let is_free =
+            |it: &Service| it.deployment.needs.iter().all(|(name, _)| left.iter().all(|other| other.name != *name));
+        let Some(next) = left.iter().position(is_free) else {
+            let names: Vec<&str> = left.iter().map(|it| it.name.as_str()).collect();
+            return Err(left[0]
+                .field
+                .error(format!("waits for a circle of `depends_on` among {}; take one out", names.join(", "))));
+        };
+        ordered.push(left.remove(next));
+    }
+    Ok(ordered)
+}

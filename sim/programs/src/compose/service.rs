@@ -1,0 +1,264 @@
+//! What a compose file says of one service, or of a client. Nothing here knows how it will be started.
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
+
+use dacapo_core::ServiceName;
+
+use super::{
+    ComposeError, Project,
+    fields::{Field, Fields},
+    mounts::Mount,
+};
+use crate::deployment::{Condition, Deployment, Restart};
+
+/// Keys that say how a container is fenced in, published or watched. A simulated host has none of that.
+#[rustfmt::skip]
+const IGNORED: &[&str] = &[
+    "annotations", "attach", "cap_add", "cap_drop", "cpu_shares", "cpus", "develop", "expose", "init", "labels", "logging",
+    "mem_limit", "mem_reservation", "memswap_limit", "pids_limit", "platform", "ports", "pull_policy", "read_only",
+    "security_opt", "shm_size", "stdin_open", "stop_grace_period", "tty", "ulimits",
+];
+
+const OURS: &str = "command, entrypoint, prepare, ready, port, spared, may_exit, skip";
+
+/// As many as a run can name.
+const REPLICAS_MAX: usize = 100;
+const NAME_BYTES_MAX: usize = 48;
+
+/// A service.
+#[derive(Debug)]
+pub(super) struct Service {
+    pub(super) name: ServiceName,
+    /// Where it is defined.
+    pub(super) field: Field,
+    pub(super) image: Option<String>,
+    /// The folder that its image is built from.
+    pub(super) context: Option<PathBuf>,
+    /// What it says for its container.
+    pub(super) entrypoint: Option<Vec<String>>,
+    pub(super) command: Option<Vec<String>>,
+    pub(super) variables: BTreeMap<String, String>,
+    pub(super) directory: Option<PathBuf>,
+    pub(super) user: Option<String>,
+    pub(super) replicas: usize,
+    pub(super) stop_signal: Option<Field>,
+    pub(super) mounts: Vec<Mount>,
+    /// What it depends on, each with whether that has to exist.
+    pub(super) needs: Vec<(String, Condition, bool, Field)>,
+    pub(super) deployment: Deployment,
+    pub(super) ours: Ours,
+}
+
+/// What stands under its `x-dacapo`.
+#[derive(Debug, Default)]
+pub(super) struct Ours {
+    pub(super) entrypoint: Option<Vec<String>>,
+    pub(super) command: Option<Vec<String>>,
+    pub(super) steps: Vec<Vec<String>>,
+    pub(super) probe: Option<String>,
+    pub(super) port: Option<u16>,
+    pub(super) may_exit: bool,
+}
+
+impl Service {
+    /// Reads one; none if it is not to run.
+    pub(super) fn read(
+        name: &str,
+        field: &Field,
+        is_client: bool,
+        project: &mut Project,
+    ) -> Result<Option<Self>, ComposeError> {
+        let mut fields = field.fields()?;
+        // A client is ours anyway, so it needs no `x-dacapo` of its own.
+        let mut ours = fields.map("x-dacapo")?;
+        ours.0.extend(fields.take("spared").filter(|_| is_client).map(|spared| ("spared".to_owned(), spared)));
+        let mut deploy = fields.map("deploy")?;
+        let replicas =
+            deploy.take("replicas").or(fields.take("scale")).or_else(|| is_client.then(|| fields.take("replicas"))?);
+        let replicas = replicas.map_or(Ok(1), |replicas| replicas.number(0, REPLICAS_MAX))?;
+        if ours.read("skip", Field::flag)? == Some(true) || !is_chosen(&mut fields, project)? || replicas == 0 {
+            return Ok(None);
+        }
+        let restart = restart(fields.take("restart").or(deploy.map("restart_policy")?.take("condition")))?;
+        let ignored = ["resources", "labels", "placement", "mode", "endpoint_mode", "update_config", "rollback_config"];
+        deploy.ignore(&ignored, name, &mut project.ignored);
+        deploy.finish()?;
+        let mut deployment =
+            Deployment { is_client, restart, health: health(fields.map("healthcheck")?)?, ..Deployment::default() };
+        names(name, &mut fields, &mut deployment, project)?;
+        let context = |build: &Field| Ok(project.path(&build.fields()?.text("context")?.unwrap_or_default()));
+        let service = Self {
+            name: host_name(name, field).map(ServiceName::of)?,
+            field: field.clone(),
+            image: fields.text("image")?,
+            context: fields.read("build", context)?,
+            entrypoint: fields.read("entrypoint", Field::words)?,
+            command: fields.read("command", Field::words)?,
+            variables: variables(&mut fields, project)?,
+            directory: fields.text("working_dir")?.map(|folder| project.path(&folder)),
+            user: fields.text("user")?.filter(|user| !user.is_empty()),
+            replicas,
+            stop_signal: fields.take("stop_signal"),
+            mounts: Mount::read_all(&fields.items("volumes")?, project)?,
+            needs: needs(&mut fields)?,
+            ours: Ours::read(ours, &mut deployment)?,
+            deployment,
+        };
+        fields.ignore(IGNORED, name, &mut project.ignored);
+        fields.finish()?;
+        Ok(Some(service))
+    }
+
+    /// Whether something is mounted at a folder or above it.
+    pub(super) fn has_mounted(&self, folder: &Path) -> bool {
+        self.mounts.iter().any(|mount| folder.starts_with(&mount.target))
+    }
+}
+
+impl Ours {
+    fn read(mut fields: Fields, deployment: &mut Deployment) -> Result<Self, ComposeError> {
+        deployment.is_spared = fields.read("spared", Field::flag)?.unwrap_or_default();
+        let probe = fields.read("ready", |ready| match ready.text()? {
+            "setup" => Ok(None),
+            path if path.starts_with('/') => Ok(Some(path.to_owned())),
+            _ => Err(ready.error("must be a path such as /health, or `setup`")),
+        })?;
+        deployment.awaits_setup = probe == Some(None);
+        let ours = Self {
+            entrypoint: fields.read("entrypoint", Field::words)?,
+            command: fields.read("command", Field::words)?,
+            steps: fields.items("prepare")?.iter().map(Field::words).collect::<Result<_, _>>()?,
+            probe: probe.flatten(),
+            port: fields.read("port", |port| port.number(1, u16::MAX.into()))?.map(|port| port as u16),
+            may_exit: fields.read("may_exit", Field::flag)?.unwrap_or_default(),
+        };
+        fields.finish_ours(OURS)?;
+        Ok(ours)
+    }
+}
+
+/// Whether it has no profiles, or one that `COMPOSE_PROFILES` names.
+fn is_chosen(fields: &mut Fields, project: &Project) -> Result<bool, ComposeError> {
+    let chosen = project.variables.values.get("COMPOSE_PROFILES").map_or("", String::as_str);
+    let profiles = fields.items("profiles")?;
+    let is_named =
+        |profile: &Field| chosen.split(',').any(|it| it == "*" || profile.text().is_ok_and(|own| own == it.trim()));
+    Ok(profiles.is_empty() || profiles.iter().any(is_named))
+}
+
+fn host_name<'a>(name: &'a str, field: &Field) -> Result<&'a str, ComposeError> {
+    let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'));
+    if !is_plain || !name.starts_with(|c: char| c.is_ascii_alphanumeric()) || name.len() > NAME_BYTES_MAX {
+        return Err(
+            field.error(format!("is no name of a host; use up to {NAME_BYTES_MAX} letters, digits, -, _ and ."))
+        );
+    }
+    Ok(name)
+}
+
+/// All hosts are in one network, so only the names that a service has in its networks count.
+fn names(
+    name: &str,
+    fields: &mut Fields,
+    deployment: &mut Deployment,
+    project: &mut Project,
+) -> Result<(), ComposeError> {
+    let read = |field: &Field| host_name(field.text()?, field).map(str::to_owned);
+    deployment.hostname = fields.read("hostname", read)?;
+    let mut aliases: Vec<Field> = fields.take("container_name").into_iter().collect();
+    for (_, network) in fields.map("networks")?.0 {
+        let mut network = network.fields()?;
+        aliases.extend(network.items("aliases")?);
+        network.ignore(&["priority"], name, &mut project.ignored);
+        network.finish()?;
+        project.ignored.entry("networks".to_owned()).or_default().insert(name.to_owned());
+    }
+    for alias in aliases.iter().map(read) {
+        let alias = alias?;
+        if alias != name && deployment.hostname.as_ref() != Some(&alias) && !deployment.aliases.contains(&alias) {
+            deployment.aliases.push(alias);
+        }
+    }
+    Ok(())
+}
+
+/// Without a policy, Compose never starts a service again. But such a file says nothing of how the service is run in
+/// production, so only an end with 0 is final then.
+fn restart(field: Option<Field>) -> Result<Restart, ComposeError> {
+    let Some(field) = field else { return Ok(Restart::OnFailure) };
+    match field.text()?.split(':').next() {
+        Some("no" | "none" | "false") => Ok(Restart::Never),
+        Some("on-failure") => Ok(Restart::OnFailure),
+        Some("always" | "unless-stopped" | "any") => Ok(Restart::Always),
+        _ => Err(field.error("must be no, always, on-failure or unless-stopped")),
+    }
+}
+
+/// The check as a command for the shell. Its times and retries are those of a real machine, and do not count.
+fn health(mut fields: Fields) -> Result<Option<String>, ComposeError> {
+    let (test, is_disabled) = (fields.take("test"), fields.read("disable", Field::flag)? == Some(true));
+    fields.pass_over(&["interval", "timeout", "retries", "start_period", "start_interval"]);
+    fields.finish()?;
+    let Some(test) = test.filter(|_| !is_disabled) else { return Ok(None) };
+    if test.is_text() {
+        return Ok(Some(test.text()?.to_owned()));
+    }
+    match test.words()?.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["NONE", ..] => Ok(None),
+        ["CMD-SHELL", ref script @ ..] => Ok(Some(script.join(" "))),
+        ["CMD", ref words @ ..] => Ok(shlex::try_join(words.iter().copied()).ok()),
+        _ => Err(test.error("must begin with CMD, CMD-SHELL or NONE")),
+    }
+}
+
+fn variables(fields: &mut Fields, project: &mut Project) -> Result<BTreeMap<String, String>, ComposeError> {
+    let mut variables = BTreeMap::new();
+    for file in fields.items("env_file")? {
+        let mut long = if file.is_text() { Fields(vec![("path".to_owned(), file.clone())]) } else { file.fields()? };
+        let path = project.path(&long.text("path")?.ok_or_else(|| file.error("needs a `path`"))?);
+        let is_required = long.read("required", Field::flag)?.unwrap_or(true);
+        long.finish()?;
+        if path.exists() {
+            variables.extend(project.read_variables(&path)?);
+        } else if is_required {
+            return Err(file
+                .error(format!("names {}, which does not exist; make it, or say `required: false`", path.display())));
+        }
+    }
+    for (name, value) in fields.map("environment")?.0 {
+        let own =
+            if value.is_null() { project.variables.values.get(&name).cloned() } else { Some(value.text()?.to_owned()) };
+        variables.extend(own.map(|value| (name, value)));
+    }
+    Ok(variables)
+}
+
+fn needs(fields: &mut Fields) -> Result<Vec<(String, Condition, bool, Field)>, ComposeError> {
+    let mut needs = Vec::new();
+    for link in fields.items("links")? {
+        if link.text()?.contains(':') {
+            return Err(
+                link.error("gives a service another name; put that under `networks: default: aliases` of that service")
+            );
+        }
+        needs.push((link.text()?.to_owned(), Condition::Started, true, link));
+    }
+    for (name, field) in fields.map("depends_on")?.0 {
+        let mut long = field.fields()?;
+        let condition = long.read("condition", |condition| match condition.text()? {
+            "service_started" => Ok(Condition::Started),
+            "service_healthy" => Ok(Condition::Healthy),
+            "service_completed_successfully" => Ok(Condition::Completed),
+            _ => Err(condition.error("must be service_started, service_healthy or service_completed_successfully")),
+        })?;
+        let is_required = long.read("required", Field::flag)?.unwrap_or(true);
+        // It concerns only restarts by Compose's own commands.
+        long.take("restart");
+        long.finish()?;
+        needs.push((name, condition.unwrap_or(Condition::Started), is_required, field));
+    }
+    Ok(needs)
+}

@@ -1,0 +1,193 @@
+//! Variables: `${…}` in values, and the files that define them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    ComposeError,
+    yaml::{Node, Place, Value},
+};
+
+/// Of `${A:-${B:-…}}`.
+const DEPTH_MAX: usize = 32;
+
+/// Values that are built of others could double with each line.
+const VALUE_BYTES_MAX: usize = 1 << 20;
+
+/// The variables that values may name.
+#[derive(Debug, Default)]
+pub(super) struct Variables {
+    pub(super) values: BTreeMap<String, String>,
+    /// Those that were named without a default, and have no value.
+    pub(super) unset: BTreeSet<String>,
+}
+
+impl Variables {
+    /// Fills in all values of a tree. Keys stay as they are.
+    pub(super) fn fill(&mut self, node: &mut Node) -> Result<(), ComposeError> {
+        match &mut node.value {
+            Value::Null => Ok(()),
+            Value::Text(text) => {
+                *text = self.filled(text, &[], 0).map_err(|why| node.place.error(why))?;
+                Ok(())
+            }
+            Value::List(items) => items.iter_mut().try_for_each(|item| self.fill(item)),
+            Value::Map(entries) => entries.iter_mut().try_for_each(|(_, node)| self.fill(node)),
+        }
+    }
+
+    /// `earlier` are the lines above in a file of variables.
+    fn filled(&mut self, text: &str, earlier: &[(String, String)], depth: usize) -> Result<String, String> {
+        let (mut filled, mut rest) = (String::new(), text);
+        while let Some((before, after)) = rest.split_once('$') {
+            filled.push_str(before);
+            let (expression, length) = match after.strip_prefix('{') {
+                Some(inner) => {
+                    closed(inner).map(|it| (it, it.len() + 2)).ok_or("a `${` is not closed; write `$$` for a `$`")?
+                }
+                None => (name_in(after), name_in(after).len()),
+            };
+            if length == 0 {
+                filled.push('$');
+                rest = after.strip_prefix('$').unwrap_or(after);
+                continue;
+            }
+            filled.push_str(&self.value(expression, earlier, depth)?);
+            rest = &after[length..];
+            if filled.len() > VALUE_BYTES_MAX || depth > DEPTH_MAX {
+                return Err("its variables make a value of more than 1 MiB, or are nested too deeply".to_owned());
+            }
+        }
+        Ok(filled + rest)
+    }
+
+    /// The value of what stands between `${` and `}`.
+    fn value(&mut self, expression: &str, earlier: &[(String, String)], depth: usize) -> Result<String, String> {
+        let (name, rest) = expression.split_at(name_in(expression).len());
+        let own = || earlier.iter().rev().find(|(other, _)| other == name).map(|(_, value)| value);
+        let value =
+            self.values.get(name).or_else(own).filter(|value| !(rest.starts_with(':') && value.is_empty())).cloned();
+        let mut letters = rest.strip_prefix(':').unwrap_or(rest).chars();
+        match (letters.next().filter(|_| !name.is_empty() && depth <= DEPTH_MAX), value) {
+            (None, value) if rest.is_empty() && !name.is_empty() => Ok(value.unwrap_or_else(|| {
+                self.unset.insert(name.to_owned());
+                String::new()
+            })),
+            (Some('-' | '?'), Some(value)) => Ok(value),
+            (Some('-'), None) | (Some('+'), Some(_)) => self.filled(letters.as_str(), earlier, depth + 1),
+            (Some('+'), None) => Ok(String::new()),
+            (Some('?'), None) => {
+                Err(format!("the variable {name} is needed ({}); set it, or put it into .env", letters.as_str()))
+            }
+            _ => Err(format!(
+                "`${{{expression}}}` is no variable; use `${{NAME}}` or `${{NAME:-default}}`, and `$$` for a `$`"
+            )),
+        }
+    }
+
+    /// The variables in a file such as `.env`, in order.
+    pub(super) fn read(&mut self, file: &str, text: &str) -> Result<Vec<(String, String)>, ComposeError> {
+        let (text, mut all) = (text.replace("\r\n", "\n").replace('\r', "\n"), Vec::new());
+        let mut lines = text.lines().enumerate();
+        while let Some((index, line)) = lines.next() {
+            let (place, line) = (Place { file: file.into(), line: index + 1 }, line.trim_start());
+            if line.is_empty() || line.starts_with('#') {
+                continue;
+            }
+            let line = line.strip_prefix("export ").unwrap_or(line);
+            let (name, value) =
+                line.split_once(['=', ':']).map_or((line.trim(), None), |(name, value)| (name.trim(), Some(value)));
+            if name.is_empty() || name.contains(char::is_whitespace) {
+                return Err(place.error("this line names no variable; write NAME=value"));
+            }
+            let value = match value.map(|value| (value, value.trim_start())) {
+                None => self.values.get(name).cloned().map(Ok),
+                Some((_, quoted)) if quoted.starts_with(['"', '\'']) => Some(
+                    unquoted(quoted, lines.by_ref().map(|(_, line)| line)).and_then(|it| self.filled(&it, &all, 0)),
+                ),
+                Some((plain, _)) => Some(self.filled(plain.split(" #").next().unwrap_or_default().trim(), &all, 0)),
+            };
+            all.extend(value.transpose().map_err(|why| place.error(why))?.map(|value| (name.to_owned(), value)));
+        }
+        Ok(all)
+    }
+}
+
+/// The name with which a text begins; it may be empty.
+fn name_in(text: &str) -> &str {
+    let end = text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(text.len());
+    if text.starts_with(|c: char| c.is_ascii_digit()) { "" } else { &text[..end] }
+}
+
+/// What stands before the brace that closes an open one.
+fn closed(text: &str) -> Option<&str> {
+    let mut depth = 1;
+    let end = text.find(|c| {
+        depth += i32::from(c == '{') - i32::from(c == '}');
+        depth == 0
+    });
+    end.map(|end| &text[..end])
+}
+
+/// The text within quotation marks, which may go on in further lines. A `$` that stands for itself is doubled.
+fn unquoted<'a>(first: &'a str, further: impl Iterator<Item = &'a str>) -> Result<String, String> {
+    let (quote, mut text) = (if first.starts_with('"') { '"' } else { '\'' }, String::new());
+    for line in [&first[1..]].into_iter().chain(further) {
+        let mut letters = line.chars().peekable();
+        while let Some(letter) = letters.next() {
+            let is_escaped =
+                |next: &char| letter == '\\' && (*next == quote || (quote == '"' && "nrt\\$".contains(*next)));
+            match (letter, letters.next_if(is_escaped)) {
+                (_, Some('n')) => text.push('\n'),
+                (_, Some('r')) => text.push('\r'),
+                (_, Some('t')) => text.push('\t'),
+                (_, Some('$')) => text.push_str("$$"),
+                (_, Some(escaped)) => text.push(escaped),
+                ('$', _) if quote == '\'' => text.push_str("$$"),
+                _ if letter == quote => return Ok(text),
+                _ => text.push(letter),
+            }
+        }
+        text.push('\n');
+    }
+    Err("a quotation mark is not closed".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn variables() -> Variables {
+        let values = [("A", "a"), ("EMPTY", "")].map(|(name, value)| (name.to_owned(), value.to_owned()));
+        Variables { values: values.into(), unset: BTreeSet::new() }
+    }
+
+    #[test]
+    fn each_form_of_a_variable_has_its_value() {
+        for (text, expected) in [
+            ("$A/${A}x $$A $ $1 $NONE.", "a/ax $A $ $1 ."),
+            ("${EMPTY-x},${EMPTY:-x},${NONE-x},${NONE:-${NONE:-$A}}", ",x,x,a"),
+            ("${EMPTY+x},${EMPTY:+x},${NONE+x},${A:?why}${EMPTY?why}", "x,,,a"),
+            ("${NONE:-{\"a\":1}}", "{\"a\":1}"),
+        ] {
+            assert_eq!(variables().filled(text, &[], 0).as_deref(), Ok(expected));
+        }
+        for (text, expected) in [
+            ("${EMPTY:?why}", "is needed (why)"),
+            ("${A", "not closed"),
+            ("${A/x}", "is no variable"),
+            ("${}", "is no variable"),
+        ] {
+            assert!(variables().filled(text, &[], 0).is_err_and(|why| why.contains(expected)), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_file_of_variables_has_quotes_comments_and_several_lines() {
+        let text = "# c\r\nexport B = x#y $A # c\r\nC=\"1\\n\\$B $B\r\n2\" # c\r\n\r\nD='$B\\n\\''\r\nA\r\nNONE\r\nE=";
+        let read: Vec<String> =
+            variables().read(".env", text).unwrap().iter().map(|(name, value)| format!("{name}={value}")).collect();
+        assert_eq!(read, ["B=x#y a", "C=1\n$B x#y a\n2", "D=$B\\n'", "A=a", "E="]);
+        let error = variables().read(".env", "A=1\nB='x").unwrap_err();
+        assert_eq!(error.to_string(), ".env:2: a quotation mark is not closed");
+    }
+}

@@ -1,0 +1,168 @@
+//! A YAML file as a tree whose nodes know their lines. Aliases and merge keys are resolved; every scalar is a text.
+
+use std::{collections::BTreeMap, fmt, sync::Arc};
+
+use saphyr_parser::{Event, Parser, ScalarStyle, Tag};
+
+use super::ComposeError;
+
+/// Limits far above any real file. Aliases of aliases would fill the memory.
+const NODES_MAX: usize = 200_000;
+const DEPTH_MAX: usize = 64;
+
+/// A line of a file.
+#[derive(Debug, Clone)]
+pub(super) struct Place {
+    pub(super) file: Arc<str>,
+    pub(super) line: usize,
+}
+
+impl Place {
+    pub(super) fn error(&self, message: impl fmt::Display) -> ComposeError {
+        ComposeError(format!("{}:{}: {message}", self.file, self.line))
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Value {
+    Null,
+    Text(String),
+    List(Vec<Node>),
+    /// In the order of the file.
+    Map(Vec<(String, Node)>),
+}
+
+/// How a node of a later file meets that of an earlier one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Merging {
+    Usual,
+    /// `!override`
+    Replaces,
+    /// `!reset`
+    Removes,
+}
+
+/// A value. That of a map's entry has the place of its key.
+#[derive(Debug, Clone)]
+pub(super) struct Node {
+    pub(super) value: Value,
+    pub(super) place: Place,
+    pub(super) merging: Merging,
+}
+
+impl Node {
+    /// Another value at the same place.
+    pub(super) fn with(&self, value: Value) -> Self {
+        Self { value, place: self.place.clone(), merging: self.merging }
+    }
+
+    /// Its entries; none unless it is a map.
+    pub(super) fn entries_mut(&mut self) -> impl Iterator<Item = &mut (String, Self)> {
+        match &mut self.value {
+            Value::Map(entries) => entries.iter_mut(),
+            _ => [].iter_mut(),
+        }
+    }
+
+    pub(super) fn get_mut(&mut self, key: &str) -> Option<&mut Self> {
+        self.entries_mut().find(|(name, _)| name == key).map(|(_, node)| node)
+    }
+
+    /// How many nodes it has, a long text counting as several, and how deep they lie.
+    fn extent(&self) -> (usize, usize) {
+        let add = |(count, depth): (usize, usize), node: &Self| {
+            let (more, below) = node.extent();
+            (count + more, depth.max(below + 1))
+        };
+        match &self.value {
+            Value::Null => (1, 1),
+            Value::Text(text) => (1 + text.len() / 256, 1),
+            Value::List(items) => items.iter().fold((1, 1), add),
+            Value::Map(entries) => entries.iter().map(|(_, node)| node).fold((1, 1), add),
+        }
+    }
+}
+
+/// The documents of a file.
+pub(super) fn read(file: &str, text: &str) -> Result<Vec<Node>, ComposeError> {
+    let file: Arc<str> = file.into();
+    let (mut anchors, mut count) = (BTreeMap::<usize, Node>::new(), 0);
+    // The lists and maps that have begun: each with its anchor and its nodes so far.
+    let (mut open, mut documents) = (Vec::<(Node, usize, Vec<Node>)>::new(), Vec::new());
+    for event in Parser::new_from_str(text) {
+        let (event, span) = event.map_err(|error| {
+            let place = Place { file: file.clone(), line: error.marker().line() };
+            place.error(format!("this is no YAML: {}", error.info()))
+        })?;
+        let place = Place { file: file.clone(), line: span.start.line() };
+        let new = |value, tag: Option<&Tag>| Node { value, place: place.clone(), merging: merging(tag) };
+        let (node, anchor) = match event {
+            Event::Scalar(text, style, anchor, tag) => {
+                let is_null = style == ScalarStyle::Plain && matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
+                (new(if is_null { Value::Null } else { Value::Text(text.into_owned()) }, tag.as_deref()), anchor)
+            }
+            Event::Alias(anchor) => {
+                (anchors.get(&anchor).ok_or_else(|| place.error("an alias lies within its anchor"))?.clone(), 0)
+            }
+            Event::SequenceStart(anchor, tag) if open.len() < DEPTH_MAX => {
+                open.push((new(Value::List(Vec::new()), tag.as_deref()), anchor, Vec::new()));
+                continue;
+            }
+            Event::MappingStart(anchor, tag) if open.len() < DEPTH_MAX => {
+                open.push((new(Value::Map(Vec::new()), tag.as_deref()), anchor, Vec::new()));
+                continue;
+            }
+            Event::SequenceStart(..) | Event::MappingStart(..) => return Err(too_large(&place)),
+            Event::SequenceEnd | Event::MappingEnd => {
+                let (node, anchor, nodes) = open.pop().expect("the parser ends only what has begun");
+                let is_list = matches!(node.value, Value::List(_));
+                (node.with(if is_list { Value::List(nodes) } else { Value::Map(entries(nodes)?) }), anchor)
+            }
+            _ => continue,
+        };
+        let (nodes, depth) = node.extent();
+        count += nodes;
+        if count > NODES_MAX || depth + open.len() > DEPTH_MAX + 1 {
+            return Err(too_large(&place));
+        }
+        if anchor > 0 {
+            anchors.insert(anchor, node.clone());
+        }
+        open.last_mut().map_or(&mut documents, |(.., nodes)| nodes).push(node);
+    }
+    Ok(documents)
+}
+
+fn too_large(place: &Place) -> ComposeError {
+    place.error(format!("the file is too large, or nested more than {DEPTH_MAX} times; look for aliases of aliases"))
+}
+
+fn merging(tag: Option<&Tag>) -> Merging {
+    match tag.map(|tag| tag.suffix.as_str()) {
+        Some("override") => Merging::Replaces,
+        Some("reset") => Merging::Removes,
+        _ => Merging::Usual,
+    }
+}
+
+/// The entries of a map from its keys and values in turns. Those that `<<` brings count where it has none of its own.
+fn entries(nodes: Vec<Node>) -> Result<Vec<(String, Node)>, ComposeError> {
+    let (mut own, mut merged, mut nodes) = (Vec::new(), Vec::new(), nodes.into_iter());
+    let mut lines = BTreeMap::new();
+    while let Some((key, value)) = nodes.next().zip(nodes.next()) {
+        let Value::Text(name) = key.value else { return Err(key.place.error("a key must be a text")) };
+        if name == "<<" {
+            let maps = if let Value::List(maps) = value.value { maps } else { vec![value] };
+            for map in maps {
+                let Value::Map(entries) = map.value else { return Err(key.place.error("`<<` takes only maps")) };
+                merged.extend(entries);
+            }
+        } else if let Some(line) = lines.insert(name.clone(), key.place.line) {
+            return Err(key.place.error(format!("`{name}` is in line {line} already; keep one of them")));
+        } else {
+            own.push((name, Node { place: key.place, ..value }));
+        }
+    }
+    own.extend(merged.into_iter().filter(|(name, _)| lines.insert(name.clone(), 0).is_none()));
+    Ok(own)
+}

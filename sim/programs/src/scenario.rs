@@ -1,0 +1,84 @@
+//! The scenario of programs that are named at the command line: with clients, a workload, or both.
+
+use dacapo_core::ServiceName;
+use dacapo_harness::intern;
+use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
+use serde_json::Value;
+
+use crate::{
+    checkers::Checker,
+    program::{self, Program},
+};
+
+/// See the module. Tests use [`Simulation`](crate::Simulation).
+#[doc(hidden)]
+pub struct ProgramScenario {
+    name: &'static str,
+    programs: Vec<Program>,
+    checkers: Vec<Checker>,
+    workload: Option<Box<dyn Scenario>>,
+}
+
+impl ProgramScenario {
+    /// `workload` has the requests of customers, and properties of its own.
+    pub fn of(name: &str, programs: &[Program], checkers: &[Checker], workload: Option<Box<dyn Scenario>>) -> Self {
+        Self { name: intern(name), programs: programs.to_vec(), checkers: checkers.to_vec(), workload }
+    }
+
+    fn of_workload<T>(&self, part: impl FnOnce(&dyn Scenario) -> Vec<T>) -> Vec<T> {
+        self.workload.as_deref().map(part).unwrap_or_default()
+    }
+}
+
+impl Scenario for ProgramScenario {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn describe(&self) -> &'static str {
+        self.workload.as_ref().map_or("programs with clients", |workload| workload.describe())
+    }
+
+    fn services(&self) -> Vec<ServiceSpec> {
+        Vec::new()
+    }
+
+    fn cast(&self) -> Vec<(ServiceName, usize)> {
+        self.programs.iter().map(|program| (program.name.clone(), program.instances)).collect()
+    }
+
+    fn clients(&self) -> Vec<ServiceName> {
+        program::names(&self.programs, |it| it.is_client)
+    }
+
+    fn spared(&self) -> Vec<ServiceName> {
+        program::names(&self.programs, |it| it.is_spared)
+    }
+
+    fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
+        self.of_workload(|it| it.workload(draw, customers, operations, duration_us))
+    }
+
+    fn inspections(&self, operations: &[Operation], seed: u64) -> Vec<Operation> {
+        self.of_workload(|it| it.inspections(operations, seed))
+    }
+
+    fn properties(&self) -> Vec<Box<dyn Property>> {
+        let mut properties = self.of_workload(|it| it.properties());
+        properties.extend(self.checkers.iter().map(|checker| checker.property()));
+        properties
+    }
+
+    fn untested(&self) -> Vec<String> {
+        self.of_workload(|it| it.untested())
+    }
+
+    fn planned(&self) -> Vec<Value> {
+        self.of_workload(|it| it.planned())
+    }
+
+    fn situations(&self) -> Vec<&'static str> {
+        let checked = self.checkers.iter().map(|checker| checker.situation());
+        checked.chain(self.of_workload(|it| it.situations())).collect()
+    }
+}

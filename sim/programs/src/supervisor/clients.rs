@@ -1,0 +1,234 @@
+//! Clients: what each is told, the history that it prints, and when it is done.
+
+use std::{collections::BTreeMap, io};
+
+use dacapo_core::{
+    digest::digest_of,
+    trace::{
+        InProgram, What,
+        history::{Entry, EntryType, told},
+    },
+};
+use serde_json::Value;
+
+use super::{Run, SECOND_NS};
+use crate::run_request::Ending;
+
+/// For so long no operation of a client need succeed when the faults are over. Fail-overs take their time.
+pub(super) const BOUND_NS: u64 = 60 * SECOND_NS;
+
+/// A client that still runs so many minutes after the faults is taken to run for ever.
+const MINUTES_MAX: u64 = 10;
+
+/// Their results may have come before they began, so they say nothing about buffers.
+const MAY_BE_PREFETCHED: [&str; 2] = ["dequeue", "drain"];
+
+/// What is known of a client.
+#[derive(Debug, Default)]
+pub(super) struct Client {
+    /// Operations that have begun, in all its lives.
+    invoked: u64,
+    life: Life,
+}
+
+#[derive(Debug, Default)]
+struct Life {
+    /// Its turns before which something has arrived.
+    arrivals: u64,
+    /// The operations that are under way, by process, each with the count of arrivals at its begin.
+    open: BTreeMap<String, (Entry, u64)>,
+    /// Its last operation that has ended, unless that has succeeded.
+    unsuccessful: Option<Entry>,
+    /// Operations that have succeeded, and those of them during which nothing has arrived.
+    succeeded: u64,
+    instant: u64,
+}
+
+impl Client {
+    /// Something has arrived for it.
+    pub(super) fn receives(&mut self) {
+        self.life.arrivals += 1;
+    }
+
+    /// Takes an entry. The error says why it does not follow from those before.
+    fn take(&mut self, entry: &Entry) -> Result<(), String> {
+        let (life, process) = (&mut self.life, &entry.process);
+        match (entry.entry_type, life.open.remove(process)) {
+            (EntryType::Invoke, None) => {
+                self.invoked += 1;
+                life.open.insert(process.clone(), (entry.clone(), life.arrivals));
+            }
+            (EntryType::Invoke, Some((open, _))) => {
+                return Err(format!(
+                    "process {process} has not ended its {}; print `ok`, `fail` or `info` first, and give each thread a \
+                     process of its own",
+                    open.f
+                ));
+            }
+            (_, None) => return Err(format!("process {process} has begun no operation; print `invoke` before each")),
+            (_, Some((open, _))) if open.f != entry.f || (entry.key.is_some() && open.key != entry.key) => {
+                return Err(format!("process {process} is doing something else ({open}); end that first"));
+            }
+            (EntryType::Ok, Some((_, arrivals))) => {
+                life.unsuccessful = None;
+                if !MAY_BE_PREFETCHED.contains(&entry.f.as_str()) {
+                    life.succeeded += 1;
+                    life.instant += u64::from(arrivals == life.arrivals);
+                }
+            }
+            (_, Some(_)) => life.unsuccessful = Some(entry.clone()),
+        }
+        Ok(())
+    }
+}
+
+impl Run<'_> {
+    /// The variables for the next life of a client. Like a process of Jepsen, it has a new number after a crash, so values
+    /// that it makes of its number stay unique.
+    pub(super) fn instruct(&mut self, n: usize) -> Vec<(String, String)> {
+        let (count, place) = (self.clients.len() as u64, self.clients.range(..n).count() as u64);
+        let left_us = self.request.plan.settings.duration_us.saturating_sub(self.plan_us());
+        let Some(client) = self.clients.get_mut(&n) else { return Vec::new() };
+        client.life = Life::default();
+        let number = place + count * self.hosts[n].life;
+        let planned = self.details.clients.get(&self.names[n]).copied().unwrap_or_default();
+        [
+            ("DACAPO_CLIENT", number.to_string()),
+            ("DACAPO_SEED", (digest_of(self.request.plan.seed, &("client", number)) >> 33).to_string()),
+            ("DACAPO_OPERATIONS", planned.saturating_sub(client.invoked).to_string()),
+            ("DACAPO_SECONDS", left_us.div_ceil(1_000_000).to_string()),
+        ]
+        .map(|(name, value)| (name.to_owned(), value))
+        .into()
+    }
+
+    /// Takes a line of a host if it belongs to a history, and says whether it does.
+    pub(super) fn take_history(&mut self, n: usize, line: &str) -> io::Result<bool> {
+        let Some(entries) = self.clients.contains_key(&n).then(|| entries(line)).flatten() else { return Ok(false) };
+        let name = self.names[n].clone();
+        for entry in entries {
+            let client = self.clients.entry(n).or_default();
+            match entry.and_then(|entry| client.take(&entry).map(|()| entry)) {
+                Ok(entry) => {
+                    if entry.entry_type == EntryType::Ok {
+                        self.progress();
+                    }
+                    self.record(&name, What::Program(InProgram::History(entry)))?;
+                }
+                Err(why) => {
+                    let line: String = line.chars().take(200).collect();
+                    self.end(Ending::Unusable(format!(
+                        "the history of {name} cannot be read: {why}\n  Its line: {line}"
+                    )));
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// A life of a host is over. An answer cannot come while nothing arrives, so a client most of whose operations seem to
+    /// succeed like that has printed them late, and their order would accuse the servers.
+    pub(super) fn look_at_history(&mut self, n: usize) {
+        let Some(Client { life, .. }) = self.clients.get(&n) else { return };
+        if life.arrivals > 0 && life.instant * 4 > life.succeeded * 3 {
+            self.end(Ending::Unusable(format!(
+                "the history of {} was held back: {} of its {} successful operations began and ended while nothing \
+                 arrived; print `invoke` before an operation begins, and flush each line, also through a pipe",
+                self.names[n], life.instant, life.succeeded
+            )));
+        }
+    }
+
+    fn running_clients(&self) -> impl Iterator<Item = (usize, &Client)> {
+        let running = self.clients.iter().filter(|(n, _)| !self.starts[**n].is_done);
+        running.map(|(n, client)| (*n, client))
+    }
+
+    pub(super) fn are_clients_done(&self) -> bool {
+        self.running_clients().next().is_none()
+    }
+
+    /// What a client waits for in vain, if one does. Others may be waiting on purpose.
+    pub(super) fn stuck_client(&self) -> Option<String> {
+        self.running_clients().find_map(|(n, Client { life, .. })| {
+            let how = match (life.open.values().next(), &life.unsuccessful) {
+                (_, Some(Entry { f, error, .. })) => {
+                    format!("its {f} does not succeed ({:?})", told(error.as_deref().unwrap_or("it does not say why")))
+                }
+                (Some((Entry { f, .. }, _)), None) => format!("its {f} gets no answer"),
+                (None, None) => return None,
+            };
+            Some(format!("{} cannot finish, since {how}", self.names[n]))
+        })
+    }
+
+    /// Why the run cannot go on, if a client runs for too long.
+    pub(super) fn endless_client(&self) -> Option<String> {
+        let is_late = self.plan_us() > self.request.plan.settings.duration_us + MINUTES_MAX * 60_000_000;
+        let (n, _) = self.running_clients().next().filter(|_| is_late)?;
+        Some(format!(
+            "the client {} still runs {MINUTES_MAX} simulated minutes after the faults; let it end with 0 when it has done \
+             its DACAPO_OPERATIONS\n{}",
+            self.names[n],
+            self.hosts[n].output.shown()
+        ))
+    }
+}
+
+/// The entries in a line, or what is wrong with each; none if it is other output, such as a log in JSON. Threads that print
+/// at once may put several on one line.
+fn entries(line: &str) -> Option<Vec<Result<Entry, String>>> {
+    let line = line.trim_start_matches(['\u{feff}', ' ', '\t']);
+    let has = |field: &str| ['"', '\''].iter().any(|quote| line.contains(&format!("{quote}{field}{quote}")));
+    let is_entry = has("type") && (has("f") || (has("process") && has("invoke")));
+    let read = |value: serde_json::Result<Value>| entry(&value.map_err(|error| format!("it is no JSON ({error})"))?);
+    (line.starts_with('{') && is_entry)
+        .then(|| serde_json::Deserializer::from_str(line).into_iter().map(read).collect())
+}
+
+fn entry(value: &Value) -> Result<Entry, String> {
+    let entry_type = serde_json::from_value(value["type"].clone())
+        .map_err(|_| format!("its type is {}; use \"invoke\", \"ok\", \"fail\" or \"info\"", value["type"]))?;
+    let f = value["f"].as_str().ok_or("its \"f\" is no text; name what is done, such as \"read\"")?;
+    let given = |field: &str| Some(&value[field]).filter(|value| !value.is_null());
+    let process = given("process").map_or_else(|| "0".to_owned(), Value::to_string);
+    let mut entry = Entry::new(process, entry_type, f.to_owned(), value["value"].to_string());
+    entry.key = given("key").map(Value::to_string);
+    entry.error = given("error").map(|error| error.as_str().map_or_else(|| error.to_string(), str::to_owned));
+    Ok(entry)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// What becomes of the last of these lines.
+    fn taken(lines: &[&str]) -> String {
+        let (mut client, mut last) = (Client::default(), String::new());
+        for entry in lines.iter().filter_map(|line| entries(line)).flatten() {
+            last = entry.and_then(|entry| client.take(&entry).map(|()| entry.to_string())).unwrap_or_else(|why| why);
+        }
+        last
+    }
+
+    #[test]
+    fn a_line_is_an_entry_other_output_or_an_error_that_says_what_to_print() {
+        const INVOKE: &str = r#" { "process": 1, "type": "invoke", "f": "cas", "key": "a", "value": [0, 3] }"#;
+        assert_eq!(taken(&[INVOKE]), r#"begins: cas [0,3] of "a""#);
+        assert_eq!(
+            taken(&[&format!(r#"{INVOKE}{{"process":1,"type":"info","f":"cas","error":7}}"#)]),
+            "unknown: cas (7)"
+        );
+        assert_eq!(taken(&[r#"{"type":"info","message":"connected"}"#, "type f"]), "");
+        for (line, expected) in [
+            (INVOKE, "process 1 has not ended its cas"),
+            (r#"{"type":"ok","f":"cas"}"#, "process 0 has begun no operation"),
+            (r#"{"process":1,"type":"ok","f":"cas","key":"b"}"#, "is doing something else"),
+            (r#"{"process":1,"type":"okay","f":"cas"}"#, "its type is \"okay\""),
+            (r#"{"process":2,"type":"invoke"}"#, "its \"f\" is no text"),
+            ("{'process': 1, 'type': 'ok', 'f': 'cas'}", "it is no JSON"),
+        ] {
+            assert!(taken(&[INVOKE, line]).contains(expected), "{}", taken(&[INVOKE, line]));
+        }
+    }
+}
