@@ -19,16 +19,16 @@ def enqueue(body: str) -> None:
 def drain() -> list[str]:
     bodies = []
     with connect() as tube:
-        try:
-            while True:
+        while True:
+            try:
                 job = tube.reserve(timeout=0)
-                bodies.append(job.body)
-                tube.delete(job)
-        except greenstalk.TimedOutError:
-            return bodies
-        except AssertionError:
-            # The driver cannot read a job that a power cut has torn.
-            return [*bodies, "a garbled job"]
+            except greenstalk.TimedOutError:
+                return bodies
+            except AssertionError:
+                # The driver cannot read a job of which only the head was written. It stays reserved.
+                continue
+            bodies.append(job.body)
+            tube.delete(job)
 
 
 for body in turns():

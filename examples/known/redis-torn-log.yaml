@@ -4,12 +4,13 @@ services:
   redis:
     image: redis:7.0
     command: sh -c '${CONTROL:+echo y | redis-check-aof --fix appendonlydir/*.incr.aof;} exec redis-server --appendonly yes --appendfsync always'
+    healthcheck: { test: redis-cli ping | grep -q PONG }
 
 x-dacapo:
   clients:
     client:
       command: python3 redis_set.py
       replicas: 2
-      environment: { PADDING: 2000 }
+      environment: { MORE_WRITES: 40 } # so that a write has several sectors
   checks: [set]
   faults: [power-cut]

@@ -2,36 +2,37 @@
 
 import os
 from functools import partial
+from typing import Any
 
 from history import do, in_the_end, turns
 from redis import Redis, Sentinel
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-PADDING = " " * int(os.environ.get("PADDING", "0"))
-SETTINGS = {"socket_timeout": 1, "decode_responses": True, "retry": Retry(NoBackoff(), 0)}
+SETTINGS: dict[str, Any] = {"socket_timeout": 1, "decode_responses": True, "retry": Retry(NoBackoff(), 0)}
 
 
 def connect() -> Redis:
     if "SENTINELS" not in os.environ:
-        return Redis("redis", socket_timeout=1, decode_responses=True, retry=Retry(NoBackoff(), 0))
-    sentinels = Sentinel([(host, 26379) for host in os.environ["SENTINELS"].split()], **SETTINGS)  # type: ignore[no-untyped-call]
-    primary: Redis = sentinels.master_for("main")  # type: ignore[no-untyped-call]
+        return Redis("redis", **SETTINGS)
+    sentinels = Sentinel([(host, 26379) for host in os.environ["SENTINELS"].split()], **SETTINGS)
+    primary: Redis = sentinels.master_for("main")
     return primary
 
 
 def add(redis: Redis, element: str) -> None:
-    # Only a replica's answer on the same connection says that it has the element.
     commands = redis.pipeline(transaction=False)
-    commands.sadd("set", element + PADDING)
+    commands.sadd("set", element)
+    for _ in range(int(os.environ.get("MORE_WRITES", "0"))):
+        commands.incr("counter")
     if os.environ.get("WAIT"):
-        commands.execute_command("WAIT", 1, 500)
+        commands.wait(1, 500)
     if commands.execute()[1:] == [0]:
         raise TimeoutError("no replica has it yet")
 
 
 def read() -> list[str]:
-    return sorted(str(element).strip() for element in connect().sscan_iter("set", count=1000))
+    return sorted(str(element) for element in connect().sscan_iter("set", count=1000))
 
 
 redis = connect()

@@ -25,8 +25,11 @@ ROWS = {
     "web/compose.yaml": "bank",
     "mariadb-repeatable-read.yaml": "bank",
     "etcd-serializable.yaml": "register",
+    "sqlite-wal-reset.yaml": "set",
 }
-CONTROL = {"CONTROL": "1", "FAULT": "crash-loop"}
+CONTROL = {"CONTROL": "1", "FAULT": "crash-loop", "SQLITE": "3.53.0"}
+# The others are found within 100.
+SEEDS = {"sqlite-wal-reset.yaml": 2000}
 
 
 def simulate(file: str, *flags: str, variables: dict[str, str] | None = None) -> tuple[dict[str, Any], float]:
@@ -40,7 +43,7 @@ def simulate(file: str, *flags: str, variables: dict[str, str] | None = None) ->
 
 
 def row(file: str, seeds: int) -> str:
-    found, _ = simulate(file, "--seeds", "100")
+    found, _ = simulate(file, "--seeds", str(SEEDS.get(file, 100)))
     failed = found["summary"]["failed"]
     if [failure["property"] for failure in failed] != [ROWS[file]]:
         raise RuntimeError(f"it should violate {ROWS[file]}, and has {failed}")
@@ -48,6 +51,7 @@ def row(file: str, seeds: int) -> str:
     if small["faults"] > FAULTS_MAX:
         raise RuntimeError(f"its smallest plan has {small['faults']} faults")
     _, seconds = simulate(file, "--seeds", str(failed[0]["seed"]), "--no-shrink", "--keep-going")
+    seeds = max(seeds, failed[0]["seed"])
     control, _ = simulate(file, "--seeds", str(seeds), "--no-shrink", "--keep-going", variables=CONTROL)
     if not control["summary"]["passed"]:
         raise RuntimeError(f"its control does not pass: {control['summary']['failed']}")
@@ -57,7 +61,8 @@ def row(file: str, seeds: int) -> str:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seeds", type=int, default=100, help="of each control")
-    parser.add_argument("files", nargs="*", default=list(ROWS))
+    usual = [file for file in ROWS if file not in SEEDS or "LIBRARIES" in os.environ]
+    parser.add_argument("files", nargs="*", default=usual)
     arguments, code = parser.parse_args(), 0
     print("| file | seeds | processor seconds | operations | faults |\n|---|--:|--:|--:|--:|")
     for file in arguments.files:

@@ -165,3 +165,29 @@ int main(void) {
     };
     assert_eq!(["power-cut", "sector-noise"].map(has_noise), [false, true]);
 }
+
+#[test]
+fn time_passes_while_two_threads_take_turns_to_ask_for_what_a_third_is_to_do() {
+    const SOURCE: &str = r#"
+#include <pthread.h>
+#include <semaphore.h>
+#include <stdio.h>
+#include <unistd.h>
+sem_t turns[2];
+volatile int is_done;
+void *ask(void *own) {
+    while (!is_done) { sem_post(&turns[!own]); sem_wait(&turns[!!own]); }
+    sem_post(&turns[!own]);
+    return 0;
+}
+int main() {
+    pthread_t one, other;
+    pthread_create(&one, 0, ask, 0); pthread_create(&other, 0, ask, &one);
+    usleep(5000); is_done = 1;
+    pthread_join(one, 0); pthread_join(other, 0); puts("both have ended");
+}"#;
+    let trial = Trial::of("ping-pong");
+    let Some(()) = trial.compile("cc", "turns", SOURCE) else { return };
+    let text = trial.simulated("./turns");
+    assert_eq!(said(&text), ["both have ended", "is over"], "{text}");
+}

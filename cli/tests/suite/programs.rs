@@ -44,6 +44,18 @@ pub(crate) fn python() -> Option<String> {
     path
 }
 
+/// The Python that `DACAPO_PYTHON` names, or else that of `PATH`; none unless it has these modules.
+pub(crate) fn python_with(modules: &[&str]) -> Option<String> {
+    let python = std::env::var("DACAPO_PYTHON").unwrap_or_else(|_| "python3".to_owned());
+    let script = format!("import sys, {}; print(sys.executable)", modules.join(", "));
+    let asked = Command::new(&python).args(["-c", &script]).output();
+    let path = asked.ok().filter(|output| output.status.success()).map(|output| stdout(&output).trim().to_owned());
+    if path.is_none() {
+        dacapo_testkit::skip(&format!("{python} lacks one of {modules:?}; install them, and name it in DACAPO_PYTHON"));
+    }
+    path
+}
+
 /// A campaign, with its last line.
 fn sim(directory: &Path, arguments: &[&str]) -> (Output, Value) {
     let output = dacapo(directory).args(["sim", "--json"]).args(arguments).output().expect("starts");

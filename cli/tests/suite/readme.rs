@@ -4,6 +4,8 @@
 
 #[expect(dead_code, clippy::print_stdout, reason = "that it compiles is what is tested")]
 mod client;
+#[cfg(target_os = "linux")]
+mod compose;
 mod greeter;
 mod greeting;
 mod pages;
@@ -127,6 +129,7 @@ fn the_sources_that_are_shown_are_those_that_are_tested() {
         ("docs/RUST.md", "program", "cli/tests/suite/readme/program.rs"),
         ("docs/RUST.md", "client", "cli/tests/suite/readme/client.rs"),
         ("docs/TESTING.md", "test", "cli/tests/suite/readme/greeting.rs"),
+        ("README.md", "compose file", "examples/known/web/compose.yaml"),
         ("README.md", "server", "examples/tickets/tickets.py"),
         ("README.md", "workload", "examples/tickets/workload.lua"),
         ("docs/PROGRAMS.md", "test", "examples/shop/tests/suite/simulated/mod.rs"),
@@ -211,7 +214,7 @@ enum Tried {
     Installing,
     /// It is what runs these tests.
     Testing,
-    /// By the module `tickets`, since it needs Python.
+    /// By the modules `compose` and `tickets`, since it needs Python.
     WithPython,
 }
 
@@ -220,6 +223,7 @@ fn every_command_of_the_readme_works() {
     const ANY: &str = "127.0.0.1:0";
     let with_the_bug = if dacapo_core::planted::BUILT_IN { 1 } else { 2 };
     let tried = [
+        ("dacapo sim --compose compose.yaml", Tried::WithPython),
         ("cargo run --release -- sim", Tried::ToItsEnd(&["--seeds", "3"], 0)),
         ("tools/test", Tried::Testing),
         ("cargo install --locked --path cli --features planted-bugs", Tried::Installing),

@@ -316,6 +316,42 @@ fn a_page_that_stands_alone_needs_nobody() {
     });
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn operations_that_contradict_each_other_are_bars_in_their_order() {
+    in_browser("viewer-bars", async |_, browser| {
+        let trial = crate::program_trial::Trial::of("bars");
+        let entries =
+            [(0, "invoke", "write", 1), (0, "ok", "write", 1), (0, "invoke", "write", 2), (1, "invoke", "write", 3)];
+        let entries =
+            entries.into_iter().chain([(0, "ok", "write", 2), (0, "invoke", "read", 0), (0, "ok", "read", 1)]);
+        let line = |(process, kind, f, n): (u8, &str, &str, u8)| {
+            let value = Some(format!("<b>{n}")).filter(|_| n > 0);
+            serde_json::json!({ "process": process, "type": kind, "f": f, "value": value }).to_string() + "\n"
+        };
+        trial.write("history", &entries.map(line).collect::<String>());
+        let flags = ["--program", "p=/bin/sleep 99", "--client", "c=/bin/cat history", "--check", "register"];
+        let output = run(trial.scratch.path(), &[&["sim", "--profile", "calm", "--no-shrink"], &flags[..]].concat());
+        let printed = stdout(&output);
+        let page = printed.lines().find_map(|line| line.strip_prefix("picture")).expect("it names the picture").trim();
+        for (width, dark) in [(1_440, false), (390, true)] {
+            browser.look(width, 900, dark).await;
+            browser.go(&format!("file://{}", trial.scratch.join(page).display())).await;
+            browser.shows(".bars", r#"read → "<b>1""#).await;
+            browser.fits(".bars").await;
+            assert_eq!(
+                (number(browser, ".bars .named").await, number(browser, ".bars .other .open-ended").await),
+                (3, 1)
+            );
+            let boxes = "[...document.querySelectorAll('.bars .named rect')].map(it => it.getBoundingClientRect())";
+            browser
+                .until(&format!("{boxes}.every((it, n, all) => it.width > 9 && (!n || all[n - 1].right < it.left))"))
+                .await;
+            browser.keep(&format!("bars-{width}")).await;
+        }
+    });
+}
+
 #[test]
 fn a_failing_seed_leaves_a_picture_whose_command_fails_again() {
     if !dacapo_core::planted::BUILT_IN {

@@ -1,6 +1,6 @@
 //! What the page of a run consists of: what was violated, the states of nodes, the faults, the plan.
 
-use dacapo_core::Key;
+use dacapo_core::{Key, trace::history::History};
 use maud::{Markup, html};
 
 use crate::{
@@ -47,7 +47,7 @@ pub fn head(run: &Run, base: Option<&str>) -> Markup {
         dl.figures {
             (figure("Simulated", &span(manifest.simulated_us)))
             (figure("Records", &grouped(run.records.len() as u64)))
-            (figure("Operations", &grouped(manifest.operations.len() as u64)))
+            (figure("Operations", &grouped((manifest.operations.len() + History::of(&run.records).operations.len()) as u64)))
             (figure("Faults", &grouped(manifest.faults.len() as u64)))
             @if run.has_bus() { (figure("Engine", &manifest.engine)) }
             (figure("Fingerprint", &manifest.fingerprint))

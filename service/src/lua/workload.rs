@@ -111,7 +111,13 @@ impl LuaWorkload {
 
     /// Loads the workload of programs, for which there is no bus.
     pub fn for_programs(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
-        let workload = Self::read(script, settings)?.with_requests()?;
+        Self::beside_clients(script, settings)?.with_requests()
+    }
+
+    /// The same where clients bring the operations, so that it may have only faults and invariants.
+    #[doc(hidden)]
+    pub fn beside_clients(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
+        let workload = Self::read(script, settings)?;
         let registered = &workload.vm.registered;
         let of_events = [(workload.has_failing(), "bus:failing"), (!registered.publishers.is_empty(), "bus:publisher")];
         match registered.of_a_service().or_else(|| of_events.into_iter().find_map(|(is, call)| is.then_some(call))) {

@@ -1,5 +1,5 @@
 //! The C library's functions for locks. A free lock is taken without a system call, so these tell the core, and a thread can
-//! be switched there, too.
+//! be switched there, too. So does `munmap`, which goes to the kernel untrapped and is slow there.
 
 #![cfg_attr(not(preload), expect(dead_code, reason = "only the loaded library has these names"))]
 
@@ -10,8 +10,10 @@ use core::{
 };
 
 use crate::{
+    abi::nr,
     gate,
-    libc::Original,
+    libc::{self, Original},
+    raw,
     variations::{LOCK, UNLOCK},
 };
 
@@ -34,6 +36,18 @@ unsafe fn through(original: &Original, lock: *mut c_void, number: usize) -> c_in
         (core.has_locked)(number);
     }
     result
+}
+
+/// # Safety
+/// As for the C function of this name.
+#[cfg_attr(preload, unsafe(no_mangle))]
+unsafe extern "C" fn munmap(address: *mut c_void, length: usize) -> c_int {
+    // SAFETY: the caller gives up the mapping, and the kernel reads no memory.
+    let result = unsafe { raw::call(nr::MUNMAP, [address as usize, length, 0, 0, 0, 0]) };
+    if let Some(core) = gate::core() {
+        (core.has_locked)(nr::MUNMAP);
+    }
+    libc::returned(result) as c_int
 }
 
 macro_rules! locks {

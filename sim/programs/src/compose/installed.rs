@@ -182,6 +182,10 @@ fn mounted(mut program: Program, service: &Service, project: &mut Project) -> Pr
     for mount in
         service.mounts.iter().filter(|mount| service.deployment.links.iter().all(|(link, _)| *link != mount.target))
     {
+        if let Source::Text(text) = &mount.source {
+            program = program.file(&mount.target, text.as_str());
+            continue;
+        }
         // As Docker does, a bind of what does not exist is an empty folder.
         let source =
             if let Source::Bind(source) = &mount.source { Some(source).filter(|it| it.exists()) } else { None };

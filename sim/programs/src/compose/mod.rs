@@ -91,6 +91,7 @@ impl Compose {
         let mut project = Project::beside(first, variables)?;
         let whole = Field::top(project.merged(&files)?);
         let mut top = whole.fields()?;
+        project.defined = mounts::defined(&mut top)?;
         let mut ours = top.map("x-dacapo")?;
         let (services, clients) = (top.map("services")?, ours.map("clients")?);
         if services.0.is_empty() {
@@ -182,6 +183,7 @@ struct Project {
     variables: Variables,
     /// Where commands are looked for.
     search: Vec<PathBuf>,
+    defined: mounts::Defined,
     ignored: Ignored,
     notes: Vec<String>,
     stand_ins: BTreeMap<String, StandIn>,
@@ -198,9 +200,9 @@ impl Project {
         search.extend(SEARCHED.map(PathBuf::from).into_iter().filter(|it| !search.contains(it)).collect::<Vec<_>>());
         let folder =
             std::path::absolute(file).ok().and_then(|file| file.parent()?.canonicalize().ok()).unwrap_or_default();
-        let (unset, ignored, notes, stand_ins, files) = Default::default();
+        let (unset, defined, ignored, notes, stand_ins, files) = Default::default();
         let mut project =
-            Self { folder, variables: Variables { values, unset }, search, ignored, notes, stand_ins, files };
+            Self { folder, variables: Variables { values, unset }, search, defined, ignored, notes, stand_ins, files };
         let defaults = project.path(".env");
         if defaults.is_file() {
             let mut values: BTreeMap<_, _> = project.read_variables(&defaults)?.into_iter().collect();

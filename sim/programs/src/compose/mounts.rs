@@ -1,8 +1,12 @@
-//! Volumes. A bind is the first content of a folder; services that name the same volume are on one machine.
+//! Volumes, secrets and configs. A bind is the first content of a folder; services that name the same volume are on one machine.
 
 use std::{collections::BTreeMap, path::PathBuf};
 
-use super::{ComposeError, Project, fields::Field, service::Service};
+use super::{
+    ComposeError, Project,
+    fields::{Field, Fields},
+    service::Service,
+};
 
 /// Something that is mounted.
 #[derive(Debug, Clone)]
@@ -18,17 +22,59 @@ pub(super) enum Source {
     Bind(PathBuf),
     Named(String),
     Anonymous,
+    /// A file with this content.
+    Text(String),
+}
+
+/// The keys that define files for services, each with the folder in which those get them.
+const FILES: [(&str, &str); 2] = [("secrets", "/run/secrets"), ("configs", "/")];
+
+/// Secrets and configs, by their key and their name. Each is read only if a service has it.
+pub(super) type Defined = BTreeMap<(&'static str, String), Field>;
+
+/// Takes them from the top of a file.
+pub(super) fn defined(top: &mut Fields) -> Result<Defined, ComposeError> {
+    let mut all = Defined::new();
+    for (key, _) in FILES {
+        all.extend(top.map(key)?.0.into_iter().map(|(name, field)| ((key, name), field)));
+    }
+    Ok(all)
+}
+
+fn source_of(definition: &Field, project: &Project) -> Result<Source, ComposeError> {
+    let mut fields = definition.fields()?;
+    let source = match (fields.text("file")?, fields.text("content")?, fields.text("environment")?) {
+        (Some(file), ..) => Some(project.path(&file)).filter(|file| file.is_file()).map(Source::Bind),
+        (_, Some(content), _) => Some(Source::Text(content)),
+        (.., variable) => variable.and_then(|name| project.variables.values.get(&name).cloned()).map(Source::Text),
+    };
+    fields.pass_over(&["name", "labels"]);
+    fields.finish()?;
+    source.ok_or_else(|| definition.error("needs a `file` that exists, a variable that is set, or a `content`"))
 }
 
 impl Mount {
     /// Reads those of a service, the outer ones first. Of two at one target, the later counts.
-    pub(super) fn read_all(fields: &[Field], project: &Project) -> Result<Vec<Self>, ComposeError> {
-        let mut mounts = BTreeMap::new();
-        for field in fields {
-            let mount = Self::read(field, project)?;
-            mounts.insert(mount.target.clone(), mount);
+    pub(super) fn read_all(service: &mut Fields, project: &Project) -> Result<Vec<Self>, ComposeError> {
+        let mut all: Vec<_> = service.items("volumes")?.iter().map(|field| Self::read(field, project)).collect();
+        for (key, folder) in FILES {
+            all.extend(service.items(key)?.iter().map(|field| Self::of_file(field, key, folder, project)));
         }
-        Ok(mounts.into_values().collect())
+        let by_target = all.into_iter().map(|mount| mount.map(|mount| (mount.target.clone(), mount)));
+        Ok(by_target.collect::<Result<BTreeMap<_, _>, _>>()?.into_values().collect())
+    }
+
+    /// A secret or a config.
+    fn of_file(field: &Field, key: &'static str, folder: &str, project: &Project) -> Result<Self, ComposeError> {
+        let mut long =
+            if field.is_text() { Fields(vec![("source".to_owned(), field.clone())]) } else { field.fields()? };
+        let name = long.text("source")?.unwrap_or_default();
+        let target = PathBuf::from(folder).join(long.text("target")?.unwrap_or_else(|| name.clone()));
+        long.pass_over(&["uid", "gid", "mode"]);
+        long.finish()?;
+        let unknown = || field.error(format!("names {name:?}, which the file's `{key}` do not define"));
+        let definition = project.defined.get(&(key, name.clone())).ok_or_else(unknown)?;
+        Ok(Self { target, source: source_of(definition, project)?, field: field.clone() })
     }
 
     fn read(field: &Field, project: &Project) -> Result<Self, ComposeError> {

@@ -102,7 +102,7 @@ impl Service {
             user: fields.text("user")?.filter(|user| !user.is_empty()),
             replicas,
             stop_signal: fields.take("stop_signal"),
-            mounts: Mount::read_all(&fields.items("volumes")?, project)?,
+            mounts: Mount::read_all(&mut fields, project)?,
             needs: needs(&mut fields)?,
             ours: Ours::read(ours, &mut deployment)?,
             deployment,

@@ -124,6 +124,17 @@ fn services_that_name_one_volume_share_a_machine() {
 }
 
 #[test]
+fn secrets_and_configs_are_files() {
+    let text = "
+services: { a: { command: sh, secrets: [one, { source: two, target: other }], configs: [three] } }
+secrets: { one: { file: 0.yaml }, two: { environment: GIVEN }, unused: { external: true } }
+configs: { three: { content: is $GIVEN } }";
+    let host = Folder::of("secrets").hosts(&[text]).remove(0);
+    assert_eq!(host.files, [("/run/secrets/other".into(), b"given".into()), ("/three".into(), b"is given".into())]);
+    assert_eq!(host.copies[0].0, PathBuf::from("/run/secrets/one"));
+}
+
+#[test]
 fn what_is_ignored_is_said_once() {
     let text = "services: { a: &a { command: sh $NONE, ports: [80], networks: [n] }, b: *a }";
     let notes = Folder::of("ignored").read(&[text.as_bytes()]).unwrap().notes();
@@ -157,6 +168,7 @@ fn what_cannot_be_honoured_is_refused_by_name_and_line() {
         ("volumes: [{ type: tmpfs, target: /a }]", "`services.a.volumes.type` cannot be honoured"),
         ("env_file: none.env", "none.env, which does not exist"),
         ("stop_signal: LATER", "`services.a.stop_signal` cannot be used"),
+        ("secrets: [s]", "names \"s\", which the file's `secrets` do not define"),
         ("scale: 65", "more than 64 hosts"),
         ("\tuser: me", "this is no YAML"),
         ("\n  a-0: { command: sh }", "`services.a-0` and `a` both have a host a-0"),

@@ -47,7 +47,9 @@ impl LuaScenario {
     /// The scenario of these programs and this workload, under a name.
     pub fn of(name: &str, programs: &[Program], workload: &Script) -> Result<Self, LuaError> {
         let cast = programs.iter().map(|program| (program.name.clone(), program.instances)).collect();
-        let workload = LuaWorkload::for_programs(workload, &LuaSettings::default())?;
+        let has_clients = programs.iter().any(|program| program.deployment.is_client);
+        let read = if has_clients { LuaWorkload::beside_clients } else { LuaWorkload::for_programs };
+        let workload = read(workload, &LuaSettings::default())?;
         let scenario = Self { name: intern(name), cast, workload };
         // What is wrong with the workload is told before a campaign begins.
         planned::check(&scenario.planned()).map_err(LuaError::Workload)?;

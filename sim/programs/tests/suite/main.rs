@@ -1,6 +1,7 @@
 //! Programs under simulation.
 
 mod bank;
+mod clients;
 mod ends;
 mod network;
 mod others;

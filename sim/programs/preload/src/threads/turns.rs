@@ -8,8 +8,9 @@ use super::{
 };
 use crate::{
     abi::CLOCK_MONOTONIC,
+    held::Held,
     life::{Member, life, news, own},
-    processor, raw, signals, sockets, time, timers,
+    linux, processor, raw, signals, sockets, time, timers,
 };
 
 /// The longest pause of a thread that gives its turn away again and again.
@@ -106,13 +107,21 @@ pub(crate) fn give_way(me: usize) {
 }
 
 /// A thread has made a call. If it has made very many without a wait, it may be asking in a loop for what another is to do:
-/// it pauses, the longer the longer it goes on.
+/// it pauses, the longer the longer it goes on. Threads that ask in turns, under one lock, wait for each other all the time.
+/// So one of them also pauses when their process has made very many calls at one instant.
 pub(crate) fn has_called(me: usize) {
     const CALLS: u32 = 10_000;
     const PAUSE_NS_MAX: u64 = 20_000_000;
+    static AT_INSTANT: Held<(u64, u32)> = Held::new((0, 0));
     let calls = THREADS[me].calls.change(|calls| calls.wrapping_add(1)).wrapping_add(1);
     if calls.is_multiple_of(CALLS) && has_company() {
         delay(me, (10_000 << (calls / CALLS).min(16)).min(PAUSE_NS_MAX));
+    }
+    let (instant_ns, before) = AT_INSTANT.get();
+    let together = if instant_ns == now_ns() { before.wrapping_add(1) } else { 1 };
+    AT_INSTANT.set((now_ns(), together));
+    if together.is_multiple_of(10 * CALLS) && linux::rules().is_on && has_company() {
+        delay(me, PAUSE_NS_MAX);
     }
 }
 
