@@ -18,7 +18,7 @@ FAULTS_MAX = 6
 ROWS = {
     "redis-sentinel.yaml": "set",
     "redis-everysec.yaml": "set",
-    "redis-torn-log.yaml": "starts_again",
+    "redis-torn-log.yaml": "everything_ends",
     "nats-jetstream.yaml": "set",
     "beanstalkd.yaml": "queue",
     "postgres-async.yaml": "set",
@@ -27,7 +27,7 @@ ROWS = {
     "etcd-serializable.yaml": "register",
     "sqlite-wal-reset.yaml": "set",
 }
-CONTROL = {"CONTROL": "1", "FAULT": "crash-loop", "SQLITE": "3.53.0"}
+CONTROL = {"CONTROL": "1", "FAULT": "crash-loop", "MISHAP": "pause", "SQLITE": "3.53.0"}
 # The others are found within 100.
 SEEDS = {"sqlite-wal-reset.yaml": 2000}
 

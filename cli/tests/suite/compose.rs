@@ -35,7 +35,7 @@ pub(crate) fn with_drivers(folder: &Path, words: &[&str], variables: &[(&str, &s
 
 #[test]
 fn services_start_when_what_they_depend_on_has_started_is_healthy_or_has_ended() {
-    const SERVICES: &str = r#"
+    const SERVICES: &str = r"
   app:
     command: sh -c 'echo app begins; exec sleep 999'
     depends_on: { migration: { condition: service_completed_successfully } }
@@ -48,7 +48,7 @@ fn services_start_when_what_they_depend_on_has_started_is_healthy_or_has_ended()
   odd:
     command: printenv odd.name
     environment: [odd.name=is kept]
-    healthcheck: { test: 'false' }"#;
+    healthcheck: { test: 'false' }";
     let trace = traced(&Trial::of("compose-order"), SERVICES);
     assert_prints(&trace, 0, &["odd-0 is kept"]);
     let places =
