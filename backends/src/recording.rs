@@ -7,7 +7,8 @@ use dacapo_core::{
     hooks::World,
     names::{Position, Term},
     store::{
-        Cleaning, Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, Recovered, Store, StoreError,
+        Cleaning, Commit, Completion, Found, LaneChange, LookUp, Page, Query, QueryPage, Read, Reader, Recovered,
+        Store, StoreError,
     },
     trace::What,
 };
@@ -24,6 +25,37 @@ impl<S> RecordingStore<S> {
     pub fn new(inner: S, world: World) -> Self {
         Self { inner, world }
     }
+}
+
+/// What to look up for [`is_in`], if the recovered state alone does not tell.
+#[doc(hidden)]
+pub fn proof_of(commit: &Commit) -> Option<LookUp> {
+    let first = commit.completions.first().filter(|_| commit.events.is_empty())?;
+    Some(LookUp { completions: vec![(first.service.clone(), first.position)], ..LookUp::default() })
+}
+
+/// Whether the last commit that a store was given, whose outcome is unknown, is in the store as it was recovered.
+#[doc(hidden)]
+pub fn is_in(commit: &Commit, recovered: &Recovered, proof: Option<Found>) -> bool {
+    if let Some(last) = commit.events.last() {
+        return last.position <= recovered.position;
+    }
+    if let Some((first, found)) = commit.completions.first().zip(proof) {
+        return found.completions.contains_key(&(first.service.clone(), first.position));
+    }
+    let service = |name| recovered.services.iter().find(|service| service.name == name);
+    let services = commit.services.iter().all(|record| service(record.name.clone()) == Some(record));
+    let frontiers = commit
+        .frontiers
+        .iter()
+        .all(|(name, frontier)| service(name.clone()).is_some_and(|service| service.frontier >= *frontier));
+    let lanes = commit.lanes.iter().all(|change| match change {
+        LaneChange::Put(lane) => recovered.lanes.contains(lane),
+        LaneChange::Remove { service, key } => {
+            !recovered.lanes.iter().any(|lane| lane.service == *service && lane.key == *key)
+        }
+    });
+    services && frontiers && lanes
 }
 
 impl<S: Store> Reader for RecordingStore<S> {

@@ -70,6 +70,8 @@ pub(crate) enum Verb {
     Serviced(ServicedArguments),
     /// Create a service or a program from a template, ready to simulate
     New(NewArguments),
+    /// Publish one event, or the JSON Lines of a file
+    Publish(crate::publish::PublishArguments),
     /// Measure the throughput and latency of a bus
     Bench(BenchArguments),
     /// Query the events of a store or of a running bus
@@ -311,6 +313,9 @@ pub(crate) struct NewArguments {
     /// Its name, and the name of the new directory
     #[arg(value_name = "NAME")]
     pub(crate) name: String,
+    /// The language of a service [default: lua]
+    #[arg(long, value_enum)]
+    pub(crate) language: Option<crate::new::Language>,
 }
 
 /// `events`

@@ -14,6 +14,7 @@ const GROUPS: &[(&str, &[&str])] = &[
             "serve",
             "service",
             "serviced",
+            "publish",
             "types",
             "retry",
             "skip",

@@ -36,6 +36,7 @@ mod past;
 mod production;
 mod programs;
 mod provenance;
+mod publish;
 mod restore;
 mod rolling_update;
 mod scenario_files;
@@ -96,6 +97,7 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Service(arguments) => service::run(terminal, &arguments),
         Verb::Serviced(arguments) => service::serviced::run(terminal, arguments),
         Verb::New(arguments) => new::run(terminal, &arguments),
+        Verb::Publish(arguments) => publish::run(terminal, &arguments),
         Verb::Bench(arguments) => bench::run(terminal, &arguments),
         Verb::Events(arguments) => events::run(terminal, &arguments),
         Verb::Backup(arguments) => backup::run(terminal, &arguments),

@@ -1,7 +1,7 @@
 //! What a driver takes from outside, so that production and the simulator run the same start-up code: a clock, entropy,
 //! and hooks where a simulator can observe and inject faults. In production the hooks are [`NoHooks`].
 
-use std::{sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
@@ -84,6 +84,12 @@ pub trait Hooks: Send + Sync + 'static {
     /// Takes a record of this node.
     fn record(&self, node: &NodeName, now: Now, what: What) {
         let _ = (node, now, what);
+    }
+
+    /// Is told where a connection of a bus comes from, before its first record, if the server knows that.
+    #[doc(hidden)]
+    fn connects(&self, connection: u64, peer: SocketAddr) {
+        let _ = (connection, peer);
     }
 }
 

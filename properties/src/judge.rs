@@ -11,6 +11,7 @@ use crate::{
     kinds::Kinds,
     known::Known,
     observer::{Observer, bus_observers},
+    of_programs,
     property::{Property, Verdict, Violation},
     renewal::Renewal,
 };
@@ -70,6 +71,12 @@ impl Judge {
     /// The same for several buses on a replicated database, with the [promises of a cluster](cluster).
     pub fn of_cluster(limits: &Limits, scenario: Vec<Box<dyn Property>>) -> Self {
         Self::of(bus_observers(limits).into_iter().chain(cluster::observers()).collect(), scenario)
+    }
+
+    /// For programs on a bus: [the promises that can be seen](of_programs::PROMISES) without looking into them.
+    #[doc(hidden)]
+    pub fn of_programs(limits: &Limits, scenario: Vec<Box<dyn Property>>) -> Self {
+        Self::of(of_programs::observers(limits), scenario)
     }
 
     /// The scenario's own properties alone: for a run without a bus.

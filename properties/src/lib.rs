@@ -28,6 +28,8 @@ mod members;
 #[cfg(feature = "testing")]
 pub mod model;
 pub mod observer;
+#[doc(hidden)]
+pub mod of_programs;
 mod operation;
 pub mod property;
 pub mod releases;

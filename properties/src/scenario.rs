@@ -146,6 +146,11 @@ pub trait Scenario: Send + Sync {
     fn spared(&self) -> Vec<ServiceName> {
         Vec::new()
     }
+    /// Whether its hosts are programs, with a real bus among them.
+    #[doc(hidden)]
+    fn has_programs_on_bus(&self) -> bool {
+        false
+    }
     /// An event in the words of the domain, such as `ada paid ben 30.50`, for the story of a failure. `together` are the
     /// events that were decided with it.
     fn tell(&self, event: &Event, together: &[&Event]) -> Option<String> {

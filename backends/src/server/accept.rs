@@ -3,13 +3,7 @@
 //! Axum's own accept loop has neither a limit nor a deadline for headers. Here a connection beyond the limit is
 //! answered with 503, and one that sends nothing, or reads nothing, is closed.
 
-use std::{
-    collections::VecDeque,
-    convert::Infallible,
-    io,
-    net::{IpAddr, SocketAddr},
-    sync::Arc,
-};
+use std::{collections::VecDeque, convert::Infallible, io, net::SocketAddr, sync::Arc};
 
 use axum::{
     Router,
@@ -73,14 +67,14 @@ pub(super) async fn run<L: Listener>(
     listener: L,
     router: Router,
     shared: Arc<Shared>,
-    ip_of: fn(L::Addr) -> Option<IpAddr>,
+    peer_of: fn(L::Addr) -> Option<SocketAddr>,
 ) {
     let Room { connections: connections_max, refusals: refusals_max, .. } = room(&shared);
     let permits = Arc::new(Semaphore::new(connections_max.min(Semaphore::MAX_PERMITS)));
     let mut refused: VecDeque<AbortHandle> = VecDeque::new();
     let spawn = |io, peer, connections: &mut JoinSet<()>| {
         if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
-            let permit = Permit::new(permit, ip_of(peer));
+            let permit = Permit::new(permit, peer_of(peer));
             let service = Admitted { router: TowerToHyperService::new(router.clone()), permit };
             connections.spawn(serve(io, service, Arc::clone(&shared)));
         } else {

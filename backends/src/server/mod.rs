@@ -52,10 +52,7 @@ mod stop_cause;
 mod transport;
 mod waiting;
 
-use std::{
-    net::{IpAddr, SocketAddr},
-    sync::Arc,
-};
+use std::{net::SocketAddr, sync::Arc};
 
 use axum::serve::Listener;
 use dacapo_core::{
@@ -138,17 +135,23 @@ pub async fn serve_with_old_clients<L: Listener<Addr = SocketAddr>>(
     parts: Parts<L>,
     old_clients: OldClients,
 ) -> Result<(), ServeError> {
-    run(parts, Some(old_clients), |peer| Some(peer.ip())).await
+    run(parts, Some(old_clients), Some).await
+}
+
+/// The same as [`serve`]; the hooks are told where each connection comes from.
+#[doc(hidden)]
+pub async fn serve_naming_peers<L: Listener<Addr = SocketAddr>>(parts: Parts<L>) -> Result<(), ServeError> {
+    run(parts, None, Some).await
 }
 
 async fn run<L: Listener>(
     parts: Parts<L>,
     old_clients: Option<OldClients>,
-    ip_of: fn(L::Addr) -> Option<IpAddr>,
+    peer_of: fn(L::Addr) -> Option<SocketAddr>,
 ) -> Result<(), ServeError> {
     let Parts { listener, port, world, config, shutdown } = parts;
     let accept =
-        move |router, shared| -> BoxFuture<'static, ()> { Box::pin(accept::run(listener, router, shared, ip_of)) };
+        move |router, shared| -> BoxFuture<'static, ()> { Box::pin(accept::run(listener, router, shared, peer_of)) };
     boxed(Parts { listener: Box::new(accept), port, world, config, shutdown }, old_clients).await
 }
 

@@ -1,6 +1,6 @@
 //! What the accept loop hands out with each connection.
 
-use std::{net::IpAddr, sync::Arc};
+use std::{net::SocketAddr, sync::Arc};
 
 use dacapo_core::access::Speaker;
 use tokio::sync::OwnedSemaphorePermit;
@@ -14,13 +14,13 @@ pub(super) struct Permit {
     pub(super) speaker: Speaker,
     /// Its share of what the token may have open.
     pub(super) of_token: Option<Arc<TokenShare>>,
-    /// Where it comes from, if rights may depend on that.
-    pub(super) peer: Option<IpAddr>,
+    /// Where it comes from, if rights may depend on that, or the hooks want to know.
+    pub(super) peer: Option<SocketAddr>,
 }
 
 impl Permit {
     /// Of one that has not shown a token yet.
-    pub(super) fn new(share: OwnedSemaphorePermit, peer: Option<IpAddr>) -> Self {
+    pub(super) fn new(share: OwnedSemaphorePermit, peer: Option<SocketAddr>) -> Self {
         Self { _share: Arc::new(share), speaker: Speaker::Nobody, of_token: None, peer }
     }
 }

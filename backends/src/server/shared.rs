@@ -144,6 +144,13 @@ impl Shared {
         }
     }
 
+    /// Numbers a connection, and tells the hooks whose it is.
+    pub(super) fn conn_of(&self, permit: &Permit) -> ConnId {
+        let conn = self.next_conn();
+        permit.peer.into_iter().for_each(|peer| self.world.hooks.connects(conn.0, peer));
+        conn
+    }
+
     /// A number that no connection of this server had before, over all lives of its bus.
     pub(super) fn next_conn(&self) -> ConnId {
         ConnId(self.conns.fetch_add(1, Ordering::Relaxed))
@@ -243,7 +250,7 @@ impl Shared {
         let shared = Arc::clone(self);
         let (answer, answered) = oneshot::channel();
         tokio::spawn(async move {
-            let conn = shared.next_conn();
+            let conn = shared.conn_of(&permit);
             let outbox = Arc::new(Outbox::new(shared.config.limits.send_queue_bytes_max));
             let exchange = async {
                 shared

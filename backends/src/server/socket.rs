@@ -43,7 +43,7 @@ pub(super) async fn run(socket: WebSocket, shared: Arc<Shared>, permit: Permit) 
 }
 
 async fn converse(socket: WebSocket, shared: &Arc<Shared>, permit: &Permit) {
-    let conn = shared.next_conn();
+    let conn = shared.conn_of(permit);
     let outbox = Arc::new(Outbox::new(shared.config.limits.send_queue_bytes_max));
     let speaker = permit.speaker.clone();
     if shared.hand_in(Arrival::Connected { conn, outbox: Arc::clone(&outbox), speaker }).await.is_err() {

@@ -3,6 +3,7 @@
 use std::{fs, path::Path};
 
 use anyhow::Context as _;
+use clap::ValueEnum;
 use dacapo_core::ServiceName;
 
 use crate::{
@@ -17,6 +18,30 @@ const SERVICE: &[(&str, &str)] = &[
     ("workload.lua", include_str!("service/workload.lua")),
     ("README.md", include_str!("service/README.md")),
 ];
+
+const PYTHON_SERVICE: &[(&str, &str)] = &[
+    ("service.py", include_str!("python/service.py")),
+    ("test_service.py", include_str!("python/test_service.py")),
+    ("workload.lua", concat!(include_str!("python/flags.lua"), include_str!("on_bus/workload.lua"))),
+    ("README.md", concat!(include_str!("python/README.md"), include_str!("on_bus/README.md"))),
+];
+
+const TYPESCRIPT_SERVICE: &[(&str, &str)] = &[
+    ("service.ts", include_str!("typescript/service.ts")),
+    ("service.test.ts", include_str!("typescript/service.test.ts")),
+    ("package.json", include_str!("typescript/package.json")),
+    ("tsconfig.json", include_str!("typescript/tsconfig.json")),
+    ("workload.lua", concat!(include_str!("typescript/flags.lua"), include_str!("on_bus/workload.lua"))),
+    ("README.md", concat!(include_str!("typescript/README.md"), include_str!("on_bus/README.md"))),
+];
+
+/// What a service is written in.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Language {
+    Lua,
+    Python,
+    Typescript,
+}
 
 /// The files of a program; `PYTHON` in them is its interpreter.
 const PROGRAM: &[(&str, &str)] = &[
@@ -44,9 +69,18 @@ pub(crate) fn run(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Resu
         return Err(Usage::error(format!("{name} exists already; choose another name, or remove it")));
     }
     let python = if Path::new(SYSTEM_PYTHON).exists() { SYSTEM_PYTHON } else { "python3" };
-    let files = match arguments.what {
-        NewWhat::Service => SERVICE,
-        NewWhat::Program => PROGRAM,
+    let (simulate, read) = ("dacapo sim --strict", "and follow README.md, which begins with installing the client");
+    let (files, next) = match (arguments.what, arguments.language) {
+        (NewWhat::Service, None | Some(Language::Lua)) => (SERVICE, simulate),
+        (NewWhat::Service, Some(Language::Python | Language::Typescript)) if name == "bus" => {
+            return Err(Usage::error("`bus` is the name of the simulated bus; choose another name"));
+        }
+        (NewWhat::Service, Some(Language::Python)) => (PYTHON_SERVICE, read),
+        (NewWhat::Service, Some(Language::Typescript)) => (TYPESCRIPT_SERVICE, read),
+        (NewWhat::Program, None | Some(Language::Python)) => (PROGRAM, simulate),
+        (NewWhat::Program, Some(_)) => {
+            return Err(Usage::error("the template of a program is in Python; leave out --language"));
+        }
     };
     for (file, text) in files {
         let path = folder.join(file.replace("NAME", name));
@@ -58,6 +92,6 @@ pub(crate) fn run(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Resu
         terminal.object("written", &serde_json::json!({ "file": path.display().to_string() }));
         terminal.line(format_args!("{} {}", strong("wrote"), path.display()));
     }
-    terminal.line(format_args!("\nnext:  cd {name}\n       dacapo sim --strict"));
+    terminal.line(format_args!("\nnext:  cd {name}\n       {next}"));
     Ok(Exit::Passed)
 }

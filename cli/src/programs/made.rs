@@ -14,7 +14,7 @@ use dacapo_programs::{
 use dacapo_properties::Scenario;
 use dacapo_service::lua::Script;
 
-use super::{Composed, ProgramArguments, read, set_waiting};
+use super::{Composed, ProgramArguments, hosted::OnBus, read, set_waiting};
 use crate::{arguments::duration, exit::Usage, sim_command::ShapeArguments};
 
 /// What programs do by themselves when all is over has this long.
@@ -76,19 +76,25 @@ fn made(name: &str) -> anyhow::Result<Made> {
     let (arguments, workload) = read(name)?;
     let compose = (!arguments.compose.is_empty()).then(|| Compose::read(&arguments.compose)).transpose();
     let compose = compose.map_err(|error| Usage::error(error.to_string()))?;
-    let programs = programs(&arguments, compose.as_ref().map_or(&[], Compose::programs)).map_err(Usage::error)?;
+    let mut programs = programs(&arguments, compose.as_ref().map_or(&[], Compose::programs)).map_err(Usage::error)?;
     let mut checkers: Vec<Checker> = compose.iter().flat_map(Compose::checkers).copied().collect();
     for check in &arguments.check {
         checkers.push(check.parse().map_err(|why| Usage::error(format!("--check: {why}")))?);
     }
     checkers.sort_unstable();
     checkers.dedup();
+    let on_bus = arguments.with_bus.as_ref().map(|_| OnBus::join(name, &mut programs)).transpose()?;
     let lua = |file: PathBuf| -> anyhow::Result<Box<dyn Scenario>> {
         let workload = Script::read(&file).map_err(|error| Usage::error(error.to_string()))?;
         Ok(Box::new(LuaScenario::of(name, &programs, &workload).map_err(|error| Usage::error(error.to_string()))?))
     };
-    let has_workload = workload.is_some();
-    let scenario = ProgramScenario::of(name, &programs, &checkers, workload.map(lua).transpose()?);
+    let has_workload = workload.is_some() || arguments.with_bus.as_ref().is_some_and(|it| !it.is_empty());
+    let scenario = match on_bus {
+        Some(OnBus { workload, services }) => {
+            ProgramScenario::of(name, &programs, &checkers, Some(workload)).hosting(services)
+        }
+        None => ProgramScenario::of(name, &programs, &checkers, workload.map(lua).transpose()?),
+    };
     if scenario.clients().is_empty() && !(has_workload && checkers.is_empty()) {
         return Err(Usage::error(if checkers.is_empty() {
             "nobody asks the programs for anything; add --client NAME=COMMAND or --workload FILE.lua"

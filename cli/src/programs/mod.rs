@@ -4,6 +4,8 @@
 //! and a printed command can be copied.
 
 #[cfg(target_os = "linux")]
+mod hosted;
+#[cfg(target_os = "linux")]
 mod made;
 #[cfg(not(target_os = "linux"))]
 #[path = "missing.rs"]
@@ -41,6 +43,13 @@ pub(crate) struct ProgramArguments {
     /// shop:2=./shop runs two instances; repeatable
     #[arg(long, value_name = "NAME=COMMAND")]
     pub(crate) program: Vec<String>,
+    /// Add the real bus on a simulated disk, and judge its promises; programs find it in `DACAPO_BUS`, and --services run
+    /// beside them. With =bank, programs take the places of the bank's services of their names
+    #[arg(long, value_name = "bank", num_args = 0..=1, require_equals = true, default_missing_value = "", requires = "hosts")]
+    pub(crate) with_bus: Option<String>,
+    /// The folder of `--services`, which is a flag without programs too.
+    #[arg(skip)]
+    pub(crate) services: Option<PathBuf>,
     /// Run this program as a client, which does operations with its own driver and prints their history, such as
     /// client:3="python3 client.py"; repeatable
     #[arg(long, value_name = "NAME=COMMAND", requires = "hosts")]
@@ -98,6 +107,14 @@ struct Flags {
     programs: ProgramArguments,
     #[arg(long)]
     workload: Option<PathBuf>,
+    #[arg(long, requires = "with_bus")]
+    services: Option<PathBuf>,
+}
+
+impl Flags {
+    fn into_parts(self) -> (ProgramArguments, Option<PathBuf>) {
+        (ProgramArguments { services: self.services, ..self.programs }, self.workload)
+    }
 }
 
 /// What compose files say besides their programs.
@@ -119,6 +136,14 @@ impl ProgramArguments {
     /// The name of the scenario.
     pub(crate) fn name(&self, workload: Option<&Path>) -> String {
         let mut name = PREFIX.trim_end().to_owned();
+        match self.with_bus.as_deref() {
+            None => {}
+            Some("") => name.push_str(" --with-bus"),
+            Some(scenario) => name.extend([" --with-bus=", word(scenario).as_str()]),
+        }
+        if let Some(services) = &self.services {
+            name.extend([" --services ", word(services.to_string_lossy()).as_str()]);
+        }
         let lists = [
             ("compose", &self.compose),
             ("program", &self.program),
@@ -155,7 +180,7 @@ pub(crate) fn name_of(flags: &str, workload: &Path) -> Result<String, String> {
     let words = words.into_iter().chain(["--workload".to_owned(), workload.display().to_string()]);
     let first_part =
         |error: clap::Error| error.to_string().split("\n\n").next().unwrap_or_default().replace("error: ", "");
-    let Flags { programs, workload } = Flags::try_parse_from(words).map_err(first_part)?;
+    let (programs, workload) = Flags::try_parse_from(words).map_err(first_part)?.into_parts();
     if !programs.are_given() {
         return Err("they name no program; add --program NAME=COMMAND or --compose FILE".to_owned());
     }
@@ -189,6 +214,11 @@ pub(crate) fn flags(scenario: &str) -> Option<&str> {
     scenario.strip_prefix(PREFIX)
 }
 
+/// Whether this is a scenario of programs with a bus among them.
+pub(crate) fn have_bus(scenario: &str) -> bool {
+    read(scenario).is_ok_and(|(arguments, _)| arguments.with_bus.is_some())
+}
+
 /// ` --scenario NAME` for a printed command, or the flags that say the same.
 pub(crate) fn scenario_flag(scenario: &str) -> String {
     flags(scenario).map_or_else(|| format!(" --scenario {}", word(scenario)), |flags| format!(" {flags}"))
@@ -218,6 +248,7 @@ pub(crate) fn files(scenario: &str) -> Vec<PathBuf> {
     for (_, _, source) in arguments.file.iter().filter_map(|flag| file_parts(flag)) {
         add_all(Path::new(source), &mut files);
     }
+    arguments.services.iter().for_each(|folder| add_all(folder, &mut files));
     let here = std::env::current_dir().unwrap_or_default();
     for path in composed(scenario).files {
         add_all(&Path::new(".").join(path.strip_prefix(&here).unwrap_or(&path)), &mut files);
@@ -243,7 +274,7 @@ fn add_all(path: &Path, files: &mut Vec<PathBuf>) {
 /// What a name says.
 fn read(scenario: &str) -> anyhow::Result<(ProgramArguments, Option<PathBuf>)> {
     match flags(scenario).and_then(shlex::split).and_then(|words| Flags::try_parse_from(words).ok()) {
-        Some(Flags { programs, workload }) if programs.are_given() => Ok((programs, workload)),
+        Some(flags) if flags.programs.are_given() => Ok(flags.into_parts()),
         _ => Err(Usage::error(format!(
             "{scenario:?} does not name programs; use --program NAME=COMMAND --workload FILE.lua"
         ))),
@@ -259,6 +290,8 @@ mod tests {
         let programs = ProgramArguments {
             program: vec!["shop:2=./shop --port '8 0'".to_owned(), "db=./db".to_owned()],
             compose: vec!["a b.yaml".to_owned(), "c.yaml".to_owned()],
+            with_bus: Some("bank".to_owned()),
+            services: Some("my services".into()),
             client: vec!["client:3=./client".to_owned()],
             check: vec!["set".to_owned(), "bank".to_owned()],
             variable: vec!["shop:NAME=ann's".to_owned()],

@@ -26,7 +26,7 @@ pub(crate) const EXAMPLE: &str = "bank";
 #[command(group = ArgGroup::new("own").args(["services", "compose", "program"]).multiple(true))]
 pub(crate) struct RunArguments {
     /// Simulate your own services: the Lua scripts in this directory
-    #[arg(long, value_name = "DIR", requires = "asking", conflicts_with = "hosts")]
+    #[arg(long, value_name = "DIR", requires = "asking")]
     services: Option<PathBuf>,
     /// The requests to send to your services or programs and the invariants to check, in Lua
     #[arg(long, value_name = "FILE.lua", requires = "own")]
@@ -64,6 +64,13 @@ impl RunArguments {
     /// The scenario of `--services`, `--program` or `--compose`, if one of them is given.
     pub(crate) fn own_scenario(&self) -> anyhow::Result<Option<String>> {
         match (&self.services, &self.workload) {
+            (Some(services), workload) if self.programs.with_bus.is_some() => {
+                let programs = ProgramArguments { services: Some(services.clone()), ..self.programs.clone() };
+                Ok(Some(programs.name(workload.as_deref())))
+            }
+            (Some(_), _) if self.programs.are_given() => {
+                Err(Usage::error("--services cannot be used with programs that have no bus; add --with-bus"))
+            }
             (Some(services), workload) => lua::name_of(services, &workload.clone().unwrap_or_default())
                 .map(Some)
                 .map_err(|error| Usage::error(error.to_string())),
@@ -163,7 +170,7 @@ pub(crate) struct SimArguments {
     #[arg(long, value_name = "DIR", default_value = bugs::DIRECTORY)]
     pub(super) bugs: PathBuf,
     /// Plant this bug and see it found; needs a build with `--features planted-bugs`
-    #[arg(long, value_name = "NAME", conflicts_with = "hosts")]
+    #[arg(long, value_name = "NAME")]
     pub(super) bug: Option<String>,
     /// Its share of a campaign on many machines
     #[command(flatten)]

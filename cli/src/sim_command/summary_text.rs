@@ -4,6 +4,7 @@ use dacapo_harness::{
     campaign::{end::CampaignEnd, result::SeedResult, tally::Tally, verdict::Conclusion},
     report::warn,
 };
+use dacapo_properties::{Promise, of_programs};
 
 use super::summary::CampaignInfo;
 use crate::{
@@ -42,8 +43,8 @@ pub(crate) fn write_counts(terminal: &Terminal, tally: &Tally, info: &CampaignIn
 
 fn simulated(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
     let simulated_s = tally.simulated_us as f64 / 1e6;
-    // Programs have no log.
-    let events = Some(count(tally.events, "event", "events")).filter(|_| programs::flags(info.scenario).is_none());
+    let has_log = programs::flags(info.scenario).is_none() || programs::have_bus(info.scenario);
+    let events = has_log.then(|| count(tally.events, "event", "events"));
     terminal.status(
         "simulated",
         format_args!(
@@ -135,10 +136,19 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
     // Authors look for their own properties first.
     let own = scenarios::named(info.scenario).map(|scenario| scenario.properties()).unwrap_or_default();
     let own: Vec<&str> = own.iter().map(|property| property.name()).collect();
+    let has_bus = programs::have_bus(info.scenario);
+    let names = |all: &[&Promise]| all.iter().filter(|_| has_bus).map(|it| it.name).collect::<Vec<_>>();
+    let of_bus = names(of_programs::PROMISES);
     // Programs name their assertions only while they run.
-    let asserted = tally.checks.keys().map(String::as_str).filter(|name| built_in > 0 && !own.contains(name));
-    let own = own.iter().copied().chain(asserted).filter(|name| tally.checks.get(*name).is_some_and(|n| *n > 0));
-    listed(terminal, "among them", own.map(str::to_owned));
+    let is_asserted = |name: &&str| built_in > 0 && !own.contains(name) && !of_bus.contains(name);
+    let asserted = tally.checks.keys().map(String::as_str).filter(is_asserted);
+    let was_checked = |name: &&str| tally.checks.get(*name).is_some_and(|checks| *checks > 0);
+    listed(terminal, "among them", own.iter().copied().chain(asserted).filter(was_checked).map(str::to_owned));
+    listed(terminal, "of the bus", of_bus.iter().copied().filter(was_checked).map(str::to_owned));
+    if has_bus {
+        let unseen = names(of_programs::UNSEEN).join(" and ");
+        terminal.status("not judged", format_args!("{unseen}, which are about the states inside of programs"));
+    }
     tally.tested.print_answers(terminal);
     tally.tested.print_incidents(terminal);
     if info.verbose {

@@ -78,7 +78,7 @@ impl Observer for EverythingIsDone {
 }
 
 /// What the service takes and has not ended, and is in no parked lane.
-fn undone<'a>(log: &'a Log, service: &'a ServiceLog) -> impl Iterator<Item = &'a Entry> {
+pub(crate) fn undone<'a>(log: &'a Log, service: &'a ServiceLog) -> impl Iterator<Item = &'a Entry> {
     log.entries().iter().filter(|entry| {
         let event = &entry.event;
         let parked = || service.behind(&event.key).is_some_and(|behind| behind.record.parked.is_some());

@@ -53,6 +53,7 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
         dl.facts {
             dt { "Position" } dd.mono { (event.position) }
             dt { (parts::time_heading()) } dd.mono { (parts::time(event.time)) }
+            @if let Some(own) = event.attributes.get("time") { dt { "Happened" } dd.mono { (own) } }
             dt { "Key" } dd { (parts::key(context, &event.key)) " version " span.mono { (event.version) } }
             dt { "Source" } dd { (parts::service(context, event.source.as_str())) }
             dt { "Correlation" } dd { a.mono href=(correlation) { (event.correlation) } }

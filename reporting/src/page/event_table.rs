@@ -36,7 +36,10 @@ pub fn row(context: &PageContext<'_>, event: &Event, outcomes: &Outcomes, since:
         tr data-p=(event.position) {
             td.what { (happened(context, event)) }
             td.number.mono { (event.position) }
-            td.mono.nowrap { (time(event.time)) }
+            td.mono.nowrap {
+                (time(event.time))
+                @if let Some(own) = event.attributes.get("time") { br; span.faint { "happened " (own) } }
+            }
             @if let Some(since) = since {
                 td.number.mono.nowrap { (span(event.time.0.saturating_sub(since.0))) }
             }

@@ -5,7 +5,7 @@
 //! order of the log, `bus:at_the_end(name, function)` once with all of them, and `bus:sometimes(name, function)` until it
 //! returns true.
 //!
-//! Programs are simulated without a bus. Their workloads have no events: an invariant is called with what customers and
+//! The workloads of programs without a bus have no events: an invariant is called with what customers and
 //! programs see ([`judge`](LuaWorkload::judge)), and `bus:inspect(function)` returns what customers ask in the end.
 
 use std::fmt;
@@ -83,15 +83,29 @@ pub struct LuaWorkload {
 impl LuaWorkload {
     /// Loads the workload of services.
     pub fn load(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
-        Self::read(script, settings)?.with_requests()?.of_services()
+        Self::read(script, settings)?.with_requests()?.without_service()?.of_services()
     }
 
     /// The same where the requests come from elsewhere, so that it need not have any.
     pub fn without_requests(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
-        Self::read(script, settings)?.of_services()
+        Self::read(script, settings)?.without_service()?.of_services()
     }
 
-    fn of_services(self) -> Result<Self, ScriptError> {
+    /// Loads the workload of programs on a bus. Clients may bring the operations.
+    #[doc(hidden)]
+    pub fn on_bus(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
+        let workload = Self::read(script, settings)?.without_service()?;
+        let unfit = [(workload.has_failing(), "bus:failing"), (!workload.outsides().is_empty(), "bus:outside")];
+        match unfit.into_iter().find_map(|(is, call)| is.then_some(call)) {
+            None => Ok(workload),
+            Some(call) => Err(ScriptError::Broken(format!(
+                "{} calls {call}, which does not reach into programs; take it out, or let a program do that",
+                script.file()
+            ))),
+        }
+    }
+
+    fn without_service(self) -> Result<Self, ScriptError> {
         let script = &self.script;
         if self.vm.registered.of_a_service().is_some() {
             return Err(ScriptError::Broken(format!(
@@ -99,6 +113,10 @@ impl LuaWorkload {
                 script.file()
             )));
         }
+        Ok(self)
+    }
+
+    fn of_services(self) -> Result<Self, ScriptError> {
         if let Some(inspect) = &self.vm.registered.inspect {
             return Err(ScriptError::Broken(format!(
                 "{}: bus:inspect is for programs; an invariant of services sees every event, so nothing has to be \
@@ -124,7 +142,7 @@ impl LuaWorkload {
             None => Ok(workload),
             Some(call) => Err(ScriptError::Broken(format!(
                 "{} calls {call}, but programs are simulated without a bus, so there are no events and no services in \
-                 Lua; judge what programs answer with bus:invariant",
+                 Lua; add --with-bus, or judge what programs answer with bus:invariant",
                 script.file()
             ))),
         }

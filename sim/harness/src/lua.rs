@@ -59,6 +59,30 @@ pub fn operations(
     (1..).zip(asked).map(operation).collect()
 }
 
+/// What customers ask in the end, after these operations: the list that the function of `bus:inspect` returns.
+#[doc(hidden)]
+pub fn inspections(
+    workload: &dacapo_service::lua::LuaWorkload,
+    asked: &[Operation],
+    services: &[&ServiceName],
+) -> Result<Vec<Operation>, String> {
+    /// A smaller plan may have fewer customers than a request names; it is then another's.
+    const CUSTOMERS_MAX: u32 = 100;
+    let request = |operation: &Operation| {
+        json!({
+            "customer": operation.customer,
+            "at": operation.at_us as f64 / 1e6,
+            "service": operation.service,
+            "method": operation.method,
+            "path": operation.target(),
+            "headers": operation.details().headers,
+            "body": value_of(&operation.body),
+        })
+    };
+    let looks = workload.inspect(&asked.iter().map(request).collect())?;
+    operations(looks, crate::simulation::INSPECTIONS_FROM, services, CUSTOMERS_MAX)
+}
+
 /// What is JSON as its value, and what is not as a text.
 pub fn value_of(body: &str) -> Value {
     if body.is_empty() { Value::Null } else { serde_json::from_str(body).unwrap_or_else(|_| body.into()) }

@@ -469,7 +469,7 @@ impl Plan {
         }
         self.check_settings()?;
         let cast = Cast::of(scenario, self.settings.customers);
-        self.check_operations(&cast)?;
+        self.check_operations(&cast, scenario.has_programs_on_bus())?;
         self.check_details(scenario)?;
         crate::engine::releases::check(self, scenario)?;
         self.check_faults(&cast)
@@ -513,7 +513,7 @@ impl Plan {
         Ok(())
     }
 
-    fn check_operations(&self, cast: &Cast) -> Result<(), PlanError> {
+    fn check_operations(&self, cast: &Cast, may_ask_bus: bool) -> Result<(), PlanError> {
         let mut waits: BTreeMap<u64, BTreeSet<u64>> = BTreeMap::new();
         for operation in &self.operations {
             let stranger = |name: String| PlanError::Stranger { operation: operation.id, name };
@@ -523,7 +523,8 @@ impl Plan {
             if operation.customer >= cast.customers {
                 return Err(stranger(format!("customer {}", operation.customer)));
             }
-            if !cast.services.iter().any(|(service, _)| *service == operation.service) {
+            let asks_bus = may_ask_bus && operation.service.as_str() == crate::cast::bus().as_str();
+            if !asks_bus && !cast.services.iter().any(|(service, _)| *service == operation.service) {
                 return Err(stranger(format!("the service {}", operation.service)));
             }
         }

@@ -24,7 +24,7 @@ use dacapo_service::{
 use serde::{Deserialize, Serialize};
 
 use self::traffic::{Counter, Traffic};
-use crate::{report::Printer, run::RunOptions, simulation::INSPECTIONS_FROM};
+use crate::{cast::Cast, report::Printer, run::RunOptions, simulation::INSPECTIONS_FROM};
 
 /// The routes of each service of a scenario. Those of programs are not known.
 pub(crate) fn routes(scenario: &dyn Scenario) -> BTreeMap<ServiceName, Vec<Route>> {
@@ -51,6 +51,9 @@ pub struct Tested {
     change_refused: Option<String>,
     #[serde(default)]
     traffic: Traffic,
+    /// Where programs have a bus: whether one of them has sent it anything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    uses_bus: Option<bool>,
     /// The first two runs of a plan that had equal traces and different system calls, in words.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) calls_differ: Option<String>,
@@ -68,12 +71,15 @@ impl Tested {
         self.changed |= other.changed;
         self.change_refused = self.change_refused.take().or_else(|| other.change_refused.clone());
         self.traffic.add(&other.traffic);
+        self.uses_bus = self.uses_bus.max(other.uses_bus);
         self.calls_differ = self.calls_differ.take().or_else(|| other.calls_differ.clone());
     }
 
     /// What is wrong with the requests, in sentences. More seeds do not help against it.
     pub fn in_vain(&self) -> Vec<String> {
-        self.nowhere.iter().cloned().chain(self.no_success()).collect()
+        let unused = "no program has sent the bus anything; its address is in the variable DACAPO_BUS";
+        let unused = (self.uses_bus == Some(false)).then(|| unused.to_owned());
+        self.nowhere.iter().cloned().chain(self.no_success()).chain(unused).collect()
     }
 
     /// The first request for which there is no route, if that is all that is wrong with the requests.
@@ -138,6 +144,8 @@ struct Watched {
     routes: BTreeMap<ServiceName, Vec<Route>>,
     /// See [`Scenario::untested`].
     exempt: Vec<String>,
+    /// The hosts that run programs on a bus.
+    programs: BTreeSet<NodeName>,
     services: BTreeMap<NodeName, ServiceName>,
     /// The types that each service takes: whether one was delivered.
     types: BTreeMap<ServiceName, BTreeMap<EventType, bool>>,
@@ -153,7 +161,10 @@ struct Watched {
 impl Tester {
     /// For runs of this scenario.
     pub fn of(scenario: &dyn Scenario) -> Self {
-        let watched = Watched { routes: routes(scenario), exempt: scenario.untested(), ..Watched::default() };
+        let (routes, mut cast) = (routes(scenario), Cast::of(scenario, 0));
+        cast.services.retain(|(name, _)| scenario.has_programs_on_bus() && !routes.contains_key(name));
+        let programs = cast.instances().into_iter().collect();
+        let watched = Watched { routes, exempt: scenario.untested(), programs, ..Watched::default() };
         Self(Arc::new(Mutex::new(watched)))
     }
 
@@ -167,7 +178,8 @@ impl Tester {
     /// What was tested since it was last asked.
     pub fn take(&self) -> Tested {
         let mut watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Watched { routes, exempt, types, asked, mut tested, counter, .. } = std::mem::take(&mut *watched);
+        let Watched { routes, exempt, programs, types, asked, mut tested, counter, .. } = std::mem::take(&mut *watched);
+        tested.uses_bus = tested.uses_bus.or((!programs.is_empty()).then_some(false));
         tested.traffic = counter.into_traffic();
         for (service, types) in types {
             let types =
@@ -183,7 +195,7 @@ impl Tester {
                 tested.called.insert(format!("the route {method} {} of {service}", route.path), called);
             }
         }
-        *watched = Watched { routes, exempt, ..Watched::default() };
+        *watched = Watched { routes, exempt, programs, ..Watched::default() };
         tested
     }
 }
@@ -201,10 +213,14 @@ impl Watched {
         self.counter.observe(record);
         match &record.what {
             What::FrameSent { frame: Frame::ToBus(frame), .. } => {
+                let is_program = self.programs.contains(&record.node);
+                self.tested.uses_bus = self.tested.uses_bus.or(is_program.then_some(true));
                 // A hostile client names services, too.
+                let is_own = |service: &ServiceName| {
+                    self.routes.contains_key(service) && record.node.as_str().starts_with(service.as_str())
+                };
                 if let ToBus::Hello(hello) = &**frame
-                    && self.routes.contains_key(&hello.service)
-                    && record.node.as_str().starts_with(hello.service.as_str())
+                    && (is_program || is_own(&hello.service))
                 {
                     self.services.insert(record.node.clone(), hello.service.clone());
                     let types = self.types.entry(hello.service.clone()).or_default();

@@ -5,9 +5,19 @@ use std::path::PathBuf;
 use dacapo_core::ServiceName;
 use serde::{Deserialize, Serialize};
 
+/// Where programs find the bus.
+pub(crate) const BUS_ADDRESS: (&str, &str) = ("DACAPO_BUS", "http://bus:7171");
+
+/// The variables by which a life of the bus is told of a planted bug, and of the last commit if its outcome is unknown.
+pub(crate) const BUG_VARIABLE: &str = "DACAPO_BUG";
+pub(crate) const DOUBT_VARIABLE: &str = "DACAPO_DOUBTFUL_COMMIT";
+
 /// See the module. The default is a server that starts at once, and again whenever it ends.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct Deployment {
+    /// It is the bus, whose records are part of the trace.
+    pub(crate) is_bus: bool,
     /// It starts when the time of the plan begins, prints a history, and ends.
     pub(crate) is_client: bool,
     /// No drawn fault names it, and its disk has no trouble.

@@ -8,7 +8,7 @@ use std::{
 };
 
 use dacapo_core::{
-    Timestamp,
+    Limits, Timestamp,
     trace::{InProgram, Record, What},
 };
 use dacapo_harness::{
@@ -206,6 +206,7 @@ struct Run {
     succeeded: u64,
     refused: u64,
     skipped: u64,
+    events: u64,
     /// How often each host has ended with an error, and how it did so last.
     exits: BTreeMap<String, (u64, String)>,
     refusals: Refusals,
@@ -239,6 +240,7 @@ impl Run {
                 self.ended.insert(*operation);
                 self.skipped += 1;
             }
+            What::CommitDurable { commit } => self.events += commit.events.len() as u64,
             What::Program(exit @ InProgram::Exited { .. }) => {
                 let (times, how) = self.exits.entry(node.to_owned()).or_default();
                 (*times, *how) = (*times + 1, exit.to_string());
@@ -285,7 +287,15 @@ impl<S: Scenario> Engine<S> {
         plan.check(&self.scenario)?;
         self.prepare()?;
         let request = RunRequest { audit, ..self.request(plan.clone(), options) };
-        let judge = Judge::without_bus(self.scenario.properties());
+        let judge = match (self.scenario.has_programs_on_bus(), plan.bug) {
+            (true, _) => Judge::of_programs(&Limits::default(), self.scenario.properties()),
+            (false, None) => Judge::without_bus(self.scenario.properties()),
+            (false, Some(bug)) => {
+                return Err(PlanError::Malformed(format!(
+                    "{bug} is a bug of the bus, and there is none; add --with-bus"
+                )));
+            }
+        };
         let mut recorder =
             Recorder::new(judge, options.keep, options.until, options.tamper.clone()).tapped_by(options.tap.clone());
         let run = self.carry_out(&request, &mut recorder, calls);
@@ -339,7 +349,7 @@ impl<S: Scenario> Engine<S> {
         let carried = Carried {
             recorded,
             simulated_us: run.now_us,
-            events: 0,
+            events: run.events,
             operations: (run.succeeded, run.refused, run.skipped),
             panicked,
             stuck,

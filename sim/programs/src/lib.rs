@@ -32,6 +32,8 @@
 #![warn(clippy::undocumented_unsafe_blocks)]
 #![cfg_attr(any(not(target_os = "linux"), elsewhere), allow(dead_code, reason = "nothing is started"))]
 
+#[cfg(feature = "bus")]
+mod bus;
 mod checkers;
 mod compose;
 mod deployment;

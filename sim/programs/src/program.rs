@@ -6,6 +6,7 @@ use std::{
 };
 
 use dacapo_core::{NodeName, ServiceName};
+use dacapo_harness::cast;
 
 use crate::{
     deployment::{Deployment, Restart},
@@ -268,7 +269,7 @@ impl Program {
             self.directory.clone().or_else(|| self.names_something_here().then(|| absolute(Path::new("."))));
         (0..self.instances).map(move |n| {
             let whole = |path: &Path| directory.as_deref().unwrap_or(Path::new("/")).join(path);
-            let name: NodeName = dacapo_harness::cast::instance(&self.name, n);
+            let name: NodeName = if self.deployment.is_bus { cast::bus() } else { cast::instance(&self.name, n) };
             HostSpec {
                 machine: match &self.deployment.machine {
                     Some(machine) => machine.clone(),
@@ -301,6 +302,15 @@ impl Program {
         let values = arguments.clone().filter_map(|argument| Some(argument.strip_prefix('-')?.split_once('=')?.1));
         arguments.map(String::as_str).chain(values).map(Path::new).any(|path| path.is_relative() && path.exists())
     }
+}
+
+/// The programs with their numbers of instances. The bus is in every cast by itself.
+pub(crate) fn cast_of(programs: &[Program]) -> Vec<(ServiceName, usize)> {
+    programs.iter().filter(|it| !it.deployment.is_bus).map(|it| (it.name.clone(), it.instances)).collect()
+}
+
+pub(crate) fn has_bus(programs: &[Program]) -> bool {
+    programs.iter().any(|program| program.deployment.is_bus)
 }
 
 /// The names of those of these programs that are so.

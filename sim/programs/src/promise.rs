@@ -1,6 +1,6 @@
 //! Properties made from closures, over what programs answer and say.
 
-use dacapo_core::NodeName;
+use dacapo_core::{Event, NodeName};
 use dacapo_harness::simulation::{self, Always, Answer, Eventually, Exchange, Observation};
 
 /// An observation for the closures of a test, in the order in which things happen.
@@ -46,6 +46,15 @@ impl Promise {
         self.0.all_sights(start, move |state, observation| {
             Seen::of(observation).map_or(Ok(()), |seen| judge(state, seen))
         })
+    }
+
+    /// Checks every prefix of the log, in a simulation with a bus: `judge` sees the events in order.
+    pub fn events<S: Clone + Send + Sync + 'static>(
+        self,
+        start: S,
+        judge: impl Fn(&mut S, &Event) -> Result<(), String> + Send + Sync + 'static,
+    ) -> Always {
+        self.0.events(start, judge)
     }
 
     /// Checks each answer with its times, its headers and the attempts before it, in the order in which answers come.

@@ -1,6 +1,6 @@
 //! What a supervisor is told of a run, and what it tells back.
 
-use std::{fmt, path::PathBuf};
+use std::{fmt, net::SocketAddr, path::PathBuf};
 
 use dacapo_core::{
     NodeName, ServiceName,
@@ -162,6 +162,50 @@ fn write_plan<S: Serializer>(plan: &Plan, serializer: S) -> Result<S::Ok, S::Err
 
 fn read_plan<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Plan, D::Error> {
     Plan::from_json(&String::deserialize(deserializer)?).map_err(D::Error::custom)
+}
+
+/// The begin of a line that says more than a program's text: a record of its own, or what the loaded library has to
+/// say.
+pub(crate) const MARK: char = '\u{1e}';
+
+/// What the bus tells its supervisor, as a line behind the [`MARK`].
+#[derive(Debug)]
+pub(crate) enum BusLine {
+    /// A record. Its step, time and node do not count.
+    Record(Record),
+    /// The store is given the commit of this record. It may become durable at any moment from now on.
+    Committing(Record),
+    /// That commit is durable.
+    Durable,
+    /// The connection of this number comes from there.
+    Peer(u64, SocketAddr),
+}
+
+impl BusLine {
+    /// The line, with its mark and its end.
+    #[cfg(feature = "bus")]
+    pub(crate) fn encode(&self) -> String {
+        match self {
+            Self::Record(record) => format!("{MARK}@{}\n", trace::encode(record)),
+            Self::Committing(record) => format!("{MARK}?{}\n", trace::encode(record)),
+            Self::Durable => format!("{MARK}!\n"),
+            Self::Peer(connection, peer) => format!("{MARK}>{connection} {peer}\n"),
+        }
+    }
+
+    /// Reads what stands behind the mark; none if it is no such line.
+    pub(crate) fn decode(marked: &str) -> Option<serde_json::Result<Self>> {
+        Some(match marked.split_at_checked(1)? {
+            ("@", record) => trace::decode(record).map(Self::Record),
+            ("?", record) => trace::decode(record).map(Self::Committing),
+            ("!", "") => Ok(Self::Durable),
+            (">", rest) => {
+                let (connection, peer) = rest.split_once(' ')?;
+                Ok(Self::Peer(connection.parse().ok()?, peer.parse().ok()?))
+            }
+            _ => return None,
+        })
+    }
 }
 
 /// How a run ended.

@@ -65,7 +65,7 @@ pub fn draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Option<Pla
         profile.families.retain(|family, _| !ASKED_FOR.contains(family));
         profile.families.insert(Family::Lookup, Strength { count_min: 1, count_max: 2 });
     }
-    let meets_none = !profile.families.is_empty() && !profile.families.keys().any(|family| can_meet(*family));
+    let meets_none = !profile.families.is_empty() && !profile.families.keys().any(|it| swarm::is_met(*it, scenario));
     if meets_none || profile.is_of_cluster() {
         return None;
     }

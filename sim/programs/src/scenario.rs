@@ -1,6 +1,6 @@
 //! The scenario of programs that are named at the command line: with clients, a workload, or both.
 
-use dacapo_core::ServiceName;
+use dacapo_core::{Event, Key, ServiceName};
 use dacapo_harness::intern;
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
 use serde_json::Value;
@@ -17,12 +17,26 @@ pub struct ProgramScenario {
     programs: Vec<Program>,
     checkers: Vec<Checker>,
     workload: Option<Box<dyn Scenario>>,
+    hosted: Vec<ServiceSpec>,
 }
 
 impl ProgramScenario {
-    /// `workload` has the requests of customers, and properties of its own.
+    /// `workload` has the requests of customers, and properties of its own. Those of its services that are hosted here are
+    /// among the programs.
     pub fn of(name: &str, programs: &[Program], checkers: &[Checker], workload: Option<Box<dyn Scenario>>) -> Self {
-        Self { name: intern(name), programs: programs.to_vec(), checkers: checkers.to_vec(), workload }
+        Self {
+            name: intern(name),
+            programs: programs.to_vec(),
+            checkers: checkers.to_vec(),
+            workload,
+            hosted: Vec::new(),
+        }
+    }
+
+    /// Says which of the programs run services of ours, whose routes are known.
+    #[must_use]
+    pub fn hosting(self, hosted: Vec<ServiceSpec>) -> Self {
+        Self { hosted, ..self }
     }
 
     fn of_workload<T>(&self, part: impl FnOnce(&dyn Scenario) -> Vec<T>) -> Vec<T> {
@@ -40,11 +54,23 @@ impl Scenario for ProgramScenario {
     }
 
     fn services(&self) -> Vec<ServiceSpec> {
-        Vec::new()
+        self.hosted.clone()
     }
 
     fn cast(&self) -> Vec<(ServiceName, usize)> {
-        self.programs.iter().map(|program| (program.name.clone(), program.instances)).collect()
+        program::cast_of(&self.programs)
+    }
+
+    fn has_programs_on_bus(&self) -> bool {
+        program::has_bus(&self.programs)
+    }
+
+    fn tell(&self, event: &Event, together: &[&Event]) -> Option<String> {
+        self.workload.as_ref()?.tell(event, together)
+    }
+
+    fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
+        self.workload.as_ref()?.tell_state(key, events)
     }
 
     fn clients(&self) -> Vec<ServiceName> {

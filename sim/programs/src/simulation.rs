@@ -13,7 +13,7 @@ use dacapo_harness::{
         Which, planned,
     },
 };
-use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
+use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, of_programs, scenario::Draw};
 
 use crate::{
     compose::Compose,
@@ -77,6 +77,17 @@ impl Simulation {
         simulation
             .lasting(compose.lasting().unwrap_or(Duration::from_micros(usual.duration_us)))
             .operations(compose.operations().unwrap_or(usual.operations))
+    }
+
+    /// Adds the real bus as the host `bus`, on SQLite and a simulated disk. Programs find its address in the variable
+    /// `DACAPO_BUS`, and customers can ask it as the service `bus`. Its promises are judged as far as its log and its frames
+    /// show them, and a [`promise`](crate::promise) sees its [events](crate::Promise::events).
+    #[cfg(feature = "bus")]
+    pub fn with_bus(mut self) -> Self {
+        if !program::has_bus(&self.programs) {
+            self.programs.push(Program::bus());
+        }
+        self
     }
 
     /// The name in the files of saved plans. A plan runs only in a simulation of the same name.
@@ -259,7 +270,8 @@ impl Simulation {
         if self.programs.iter().any(|program| program.deployment.is_client) {
             definition.workload.get_or_insert_with(|| Arc::new(|_, _| Vec::new()));
         }
-        definition.validate(&cast, Vec::new())?;
+        let of_bus = of_programs::PROMISES.iter().filter(|_| program::has_bus(&self.programs));
+        definition.validate(&cast, of_bus.map(|promise| promise.name).collect())?;
         let hosts = self.programs.iter().flat_map(Program::hosts).collect();
         let engine = match Engine::start(Composed(self.clone()), hosts, self.settle.as_micros() as u64, self.client) {
             Ok(engine) => engine,
@@ -302,7 +314,11 @@ impl Scenario for Composed {
     }
 
     fn cast(&self) -> Vec<(ServiceName, usize)> {
-        self.0.programs.iter().map(|program| (program.name.clone(), program.instances)).collect()
+        program::cast_of(&self.0.programs)
+    }
+
+    fn has_programs_on_bus(&self) -> bool {
+        program::has_bus(&self.0.programs)
     }
 
     fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {

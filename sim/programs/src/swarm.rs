@@ -54,6 +54,11 @@ pub(crate) const FAMILIES: &[Family] = &[
     Family::SectorNoise,
 ];
 
+/// Whether the programs of a scenario can meet faults of this kind.
+pub(crate) fn is_met(family: Family, scenario: &dyn Scenario) -> bool {
+    FAMILIES.contains(&family) || (family == Family::CrashBus && scenario.has_programs_on_bus())
+}
+
 /// Replaces the faults of a plan that was drawn for a bus, draws how the system under its programs varies, and shares the
 /// operations out among its clients.
 pub(crate) fn redraw(plan: &mut Plan, scenario: &dyn Scenario, profile: &Profile) {
@@ -64,7 +69,8 @@ pub(crate) fn redraw(plan: &mut Plan, scenario: &dyn Scenario, profile: &Profile
     details.whole_sectors = true;
     details.linux = Some(Linux::draw(plan.seed, !profile.families.is_empty()));
     plan.set_details(&details);
-    plan.mask.retain(|family, _| FAMILIES.contains(family) && !cast.servers.services.is_empty());
+    plan.mask.retain(|family, _| is_met(*family, scenario) && !cast.servers().is_empty());
+    plan.mask.retain(|family, _| *family != Family::RollingRestart || !cast.programs.services.is_empty());
     plan.faults.retain(planned::is_planned);
     for (family, count) in &plan.mask {
         let stream = Stream::new(plan.seed, &format!("faults of programs {family}"));
@@ -87,7 +93,8 @@ fn cast_of(scenario: &dyn Scenario, is_in: impl Fn(&ServiceName) -> bool) -> Cas
 
 /// The hosts that faults may name.
 struct Struck {
-    servers: Cast,
+    programs: Cast,
+    has_bus: bool,
     clients: Vec<NodeName>,
     /// Those that ask the servers: customers and clients.
     callers: Vec<NodeName>,
@@ -96,11 +103,16 @@ struct Struck {
 impl Struck {
     fn of(plan: &Plan, scenario: &dyn Scenario, customers: u32) -> Self {
         let (clients, spared) = (scenario.clients(), scenario.spared());
-        let servers = cast_of(scenario, |name| !clients.contains(name) && !spared.contains(name));
+        let programs = cast_of(scenario, |name| !clients.contains(name) && !spared.contains(name));
         let clients = cast_of(scenario, |name| clients.contains(name) && !spared.contains(name)).instances();
         let customers =
             (0..customers).map(cast::customer).filter(|_| clients.is_empty() || !plan.operations.is_empty());
-        Self { servers, callers: customers.chain(clients.clone()).collect(), clients }
+        let has_bus = scenario.has_programs_on_bus();
+        Self { programs, has_bus, callers: customers.chain(clients.clone()).collect(), clients }
+    }
+
+    fn servers(&self) -> Vec<NodeName> {
+        self.programs.instances().into_iter().chain(self.has_bus.then(cast::bus)).collect()
     }
 }
 
@@ -122,7 +134,7 @@ impl Drawing<'_> {
     }
 
     fn instance(&mut self) -> NodeName {
-        self.stream.pick(&self.cast.servers.instances()).clone()
+        self.stream.pick(&self.cast.servers()).clone()
     }
 
     fn instance_or_client(&mut self) -> NodeName {
@@ -133,13 +145,13 @@ impl Drawing<'_> {
     }
 
     fn service(&mut self) -> (ServiceName, usize) {
-        self.stream.pick(&self.cast.servers.services).clone()
+        self.stream.pick(&self.cast.programs.services).clone()
     }
 
     /// Two hosts that may talk to each other: two programs, or a customer and a program.
     fn pair(&mut self) -> (NodeName, NodeName) {
         let b = self.instance();
-        let others: Vec<NodeName> = self.cast.servers.instances().into_iter().filter(|other| *other != b).collect();
+        let others: Vec<NodeName> = self.cast.servers().into_iter().filter(|other| *other != b).collect();
         let a = if others.is_empty() || self.stream.chance(400) {
             self.stream.pick(&self.cast.callers).clone()
         } else {
@@ -150,7 +162,7 @@ impl Drawing<'_> {
 
     fn sides(&mut self) -> (Vec<NodeName>, Vec<NodeName>) {
         let (mut a, mut b) = (Vec::new(), Vec::new());
-        for host in self.cast.servers.instances().into_iter().chain(self.cast.callers.clone()) {
+        for host in self.cast.servers().into_iter().chain(self.cast.callers.clone()) {
             if self.stream.chance(500) { a.push(host) } else { b.push(host) }
         }
         if a.is_empty() {
@@ -228,12 +240,15 @@ impl Drawing<'_> {
                 let (host, silent) = (self.instance_or_client(), self.stream.chance(500));
                 (at, self.ms(1, 3_000), Harm::Crash { host, silent })
             }
+            Family::CrashBus => {
+                (at, self.ms(1, 3_000), Harm::Crash { host: cast::bus(), silent: self.stream.chance(500) })
+            }
             Family::CrashLoop => {
                 let (host, down_us, up_us) = (self.instance(), self.ms(20, 400), self.ms(20, 600));
                 (at, self.ms(500, 2_500), Harm::CrashLoop { host, down_us, up_us })
             }
             Family::CrashSeveral => {
-                let hosts = self.cast.servers.instances();
+                let hosts = self.cast.servers();
                 (at, self.ms(1, 1_500), Harm::CrashSeveral { hosts, silent: self.stream.chance(500) })
             }
             Family::Pause => (at, self.ms(100, 3_000), Harm::Pause { host: self.instance_or_client() }),
@@ -299,8 +314,8 @@ mod tests {
 
     /// The longest of many partitions in a run that lasts so long, in seconds.
     fn longest_outage(seconds: u64) -> u64 {
-        let servers = Cast { services: vec![(ServiceName::of("shop"), 2)], customers: 0 };
-        let cast = Struck { servers, clients: Vec::new(), callers: vec![cast::customer(0)] };
+        let programs = Cast { services: vec![(ServiceName::of("shop"), 2)], customers: 0 };
+        let cast = Struck { programs, has_bus: false, clients: Vec::new(), callers: vec![cast::customer(0)] };
         let settings = Settings { duration_us: seconds * 1_000 * MS, ..Settings::plain() };
         let mut drawing = Drawing { stream: Stream::new(1, "test"), cast: &cast, settings: &settings };
         let outages = (0..50).map(|id| {

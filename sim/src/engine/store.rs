@@ -12,12 +12,12 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_backends::{MemoryStore, SqliteStore, sqlite::Options};
+use dacapo_backends::{MemoryStore, SqliteStore, recording, sqlite::Options};
 use dacapo_core::{
     Term,
     digest::digest_of,
     planted::{Bug, Planted},
-    store::{BackedUp, Commit, LaneChange, LookUp, Reader, Recovered, Store, StoreError},
+    store::{BackedUp, Commit, Reader, Recovered, Store, StoreError},
     trace::What,
 };
 
@@ -583,25 +583,6 @@ fn in_memory(kind: StoreKind) -> Result<Box<dyn Store>, StoreError> {
 /// Whether a commit of unknown outcome is in the store that has just recovered. Where the store would look the same
 /// either way, it does not matter.
 fn is_in(commit: &Commit, recovered: &Recovered, store: &mut dyn Store) -> Result<bool, StoreError> {
-    if let Some(last) = commit.events.last() {
-        return Ok(last.position <= recovered.position);
-    }
-    if let Some(first) = commit.completions.first() {
-        let asked = (first.service.clone(), first.position);
-        let look_up = LookUp { completions: vec![asked.clone()], ..LookUp::default() };
-        return Ok(store.look_up(&look_up)?.completions.contains_key(&asked));
-    }
-    let service = |name| recovered.services.iter().find(|service| service.name == name);
-    let services = commit.services.iter().all(|record| service(record.name.clone()) == Some(record));
-    let frontiers = commit
-        .frontiers
-        .iter()
-        .all(|(name, frontier)| service(name.clone()).is_some_and(|service| service.frontier >= *frontier));
-    let lanes = commit.lanes.iter().all(|change| match change {
-        LaneChange::Put(lane) => recovered.lanes.contains(lane),
-        LaneChange::Remove { service, key } => {
-            !recovered.lanes.iter().any(|lane| lane.service == *service && lane.key == *key)
-        }
-    });
-    Ok(services && frontiers && lanes)
+    let proof = recording::proof_of(commit).map(|look_up| store.look_up(&look_up)).transpose()?;
+    Ok(recording::is_in(commit, recovered, proof))
 }

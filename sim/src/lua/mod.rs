@@ -21,7 +21,7 @@ use dacapo_harness::{
     simulation::planned,
 };
 use dacapo_properties::{
-    Operation, Property, Scenario, ServiceSpec,
+    Operation, Property, Scenario, ServiceSpec, handlers,
     scenario::{Draw, StandIn},
 };
 use dacapo_service::{
@@ -89,6 +89,8 @@ pub struct LuaScenario {
     /// What a comment in the workload says.
     meaning: Option<Meaning>,
     settings: LuaSettings,
+    /// What customers can ask besides the scripts.
+    programs: Vec<ServiceName>,
 }
 
 #[derive(Debug, Clone)]
@@ -126,8 +128,23 @@ impl LuaScenario {
     pub fn without_requests(services: &Path, workload: Option<&Path>) -> Result<Self, LuaScenarioError> {
         let script = workload.map_or_else(|| Ok(Script::of("the workload", "")), Script::read)?;
         Self::read_with(services, workload.unwrap_or(Path::new("")), |name, scripts| {
-            Self::loading(name, scripts, &script, LuaWorkload::without_requests)
+            Self::loading(name, scripts, &script, LuaWorkload::without_requests, Vec::new())
         })
+    }
+
+    /// A workload for these programs on a bus, and for the scripts of a folder beside them.
+    #[doc(hidden)]
+    pub fn beside(
+        programs: Vec<ServiceName>,
+        services: Option<&Path>,
+        workload: Option<&Path>,
+    ) -> Result<Self, LuaScenarioError> {
+        let script = workload.map_or_else(|| Ok(Script::of("the workload", "")), Script::read)?;
+        let scripts = services.map(|folder| scripts_in(folder, workload.unwrap_or(Path::new("")))).transpose()?;
+        if let Some((folder, _)) = services.zip(scripts.as_ref()).filter(|(_, scripts)| scripts.is_empty()) {
+            return Err(LuaScenarioError::NoServices(folder.to_owned()));
+        }
+        Self::loading("programs on a bus", scripts.unwrap_or_default(), &script, LuaWorkload::on_bus, programs)
     }
 
     fn read_with(
@@ -176,7 +193,7 @@ impl LuaScenario {
 
     /// The scenario of these scripts, under a name.
     pub fn of(name: &str, scripts: Vec<Script>, workload: &Script) -> Result<Self, LuaScenarioError> {
-        Self::loading(name, scripts, workload, LuaWorkload::load)
+        Self::loading(name, scripts, workload, LuaWorkload::load, Vec::new())
     }
 
     fn loading(
@@ -184,6 +201,7 @@ impl LuaScenario {
         scripts: Vec<Script>,
         workload: &Script,
         load: fn(&Script, &LuaSettings) -> Result<LuaWorkload, ScriptError>,
+        programs: Vec<ServiceName>,
     ) -> Result<Self, LuaScenarioError> {
         let settings = LuaSettings { limits: LuaLimits::default(), compares: true, sent_from: SentFrom::default() };
         let mut files: BTreeMap<String, String> = BTreeMap::new();
@@ -208,11 +226,13 @@ impl LuaScenario {
             former: BTreeMap::new(),
             meaning,
             settings,
+            programs,
         };
         scenario.calls = outside::calls(&scenario.services());
         // What is wrong with the workload is told before a campaign begins.
         planned::check(&scenario.planned()).map_err(LuaScenarioError::Workload)?;
-        scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaScenarioError::Workload)?;
+        let asked = scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaScenarioError::Workload)?;
+        lua::inspections(&scenario.workload, &asked, &scenario.names()).map_err(LuaScenarioError::Workload)?;
         Ok(scenario)
     }
 
@@ -224,8 +244,11 @@ impl LuaScenario {
         lasting: Duration,
     ) -> Result<Vec<Operation>, String> {
         let asked = self.workload.draw(seed, customers, operations, lasting.as_secs_f64())?;
-        let names: Vec<&ServiceName> = self.scripts.iter().map(|(_, spec)| &spec.name).collect();
-        lua::operations(asked, 1, &names, customers)
+        lua::operations(asked, 1, &self.names(), customers)
+    }
+
+    fn names(&self) -> Vec<&ServiceName> {
+        self.scripts.iter().map(|(_, spec)| &spec.name).chain(&self.programs).collect()
     }
 }
 
@@ -292,16 +315,26 @@ impl Scenario for LuaScenario {
         }
     }
 
-    fn inspections(&self, _: &[Operation], _: u64) -> Vec<Operation> {
-        Vec::new()
+    fn inspections(&self, operations: &[Operation], _: u64) -> Vec<Operation> {
+        // Only the workload of programs has any.
+        if self.programs.is_empty() {
+            return Vec::new();
+        }
+        match lua::inspections(&self.workload, operations, &self.names()) {
+            Ok(operations) => operations,
+            Err(sentence) => panic!("bus:inspect fails for this seed: {sentence}"),
+        }
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
         let watches = self.scripts.iter().map(|(script, spec)| (script, &spec.watch));
         // Another run has sent what it has sent.
         self.settings.sent_from.clear();
-        let of_scripts = properties::of(&self.workload, &self.settings.sent_from, watches);
-        of_scripts.into_iter().chain(outside::property(&self.calls)).collect()
+        // The calls of handlers are not recorded where services run as programs.
+        let of_handlers = if self.programs.is_empty() { handlers::properties() } else { Vec::new() };
+        let of_scripts =
+            of_handlers.into_iter().chain(properties::of(&self.workload, &self.settings.sent_from, watches));
+        of_scripts.chain(outside::property(&self.calls)).collect()
     }
 
     fn planned(&self) -> Vec<Value> {

@@ -1,12 +1,11 @@
-//! What must hold of services in Lua, besides the promises of the bus: what their scripts and their workload promise,
-//! and that handlers are transactions without errors of their own.
+//! What must hold of services in Lua, besides the promises of the bus: what their scripts and their workload promise.
 
 use dacapo_core::{Position, WallTime};
 use dacapo_harness::{
     lua::{self, intern},
     simulation::{Exchange, Eye, Observation},
 };
-use dacapo_properties::{Property, handlers};
+use dacapo_properties::Property;
 use dacapo_service::lua::{LuaWatch, LuaWorkload, Script, SentFrom};
 use serde_json::Value;
 
@@ -42,7 +41,7 @@ pub(super) fn of<'a>(
     sent_from: &SentFrom,
     watches: impl Iterator<Item = (&'a Script, &'a LuaWatch)>,
 ) -> Vec<Box<dyn Property>> {
-    let mut all = handlers::properties();
+    let mut all = Vec::new();
     for name in workload.names() {
         let sentence = intern(&format!("the workload's invariant {name}, asked of every event"));
         let sent_from = sent_from.clone();

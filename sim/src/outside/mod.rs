@@ -96,6 +96,7 @@ impl Scenario for Connected<'_> {
         cast() -> Vec<(ServiceName, usize)>;
         clients() -> Vec<ServiceName>;
         spared() -> Vec<ServiceName>;
+        has_programs_on_bus() -> bool;
         calls() -> Vec<(ServiceName, ServiceName)>;
         stand_in(outside: &ServiceName) -> Option<StandIn>;
         workload(draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation>;

@@ -69,6 +69,10 @@ impl Scenario for Recorded {
         "recorded requests, on the log that they came to"
     }
 
+    fn has_programs_on_bus(&self) -> bool {
+        false
+    }
+
     fn past(&self) -> Option<Arc<Commit>> {
         Some(Arc::clone(&self.excerpt.past))
     }

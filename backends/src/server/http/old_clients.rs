@@ -78,7 +78,7 @@ async fn open(State(entrance): State<Arc<Entrance>>, mut request: Request) -> Re
         shared.metrics.denied.add(1);
         // Old clients do not show the body of a refusal.
         tracing::warn!(
-            peer = permit.peer.map(tracing::field::display),
+            peer = permit.peer.map(|peer| tracing::field::display(peer.ip())),
             reason = error.message(),
             "an old client is refused"
         );
@@ -112,7 +112,7 @@ impl Entrance {
         if shown.is_some() {
             return Ok(access.speaker(shown.as_ref(), world.clock.now().wall)?);
         }
-        let Some(name) = permit.peer.and_then(|peer| self.config.token_of(peer)) else {
+        let Some(name) = permit.peer.and_then(|peer| self.config.token_of(peer.ip())) else {
             let error = "this bus requires a token, and neither the URL has one (/?token=…) nor the address (--old-client-address)";
             let error = HttpError::new(StatusCode::UNAUTHORIZED, error, "see docs/OLD-CLIENTS.md");
             return Err(error.with(header::WWW_AUTHENTICATE, "Bearer"));

@@ -97,7 +97,7 @@ impl Session {
     pub(super) async fn complain(&self, sentence: &str) {
         let sentence: String = sentence.chars().take(SENTENCE_CHARS_MAX).collect();
         if self.complaints.fetch_add(1, Ordering::Relaxed) < u64::from(self.shared.config.malformed_messages_max) {
-            let peer = self.permit.peer.map(tracing::field::display);
+            let peer = self.permit.peer.map(|peer| tracing::field::display(peer.ip()));
             tracing::warn!(peer, reason = sentence, "a message of an old client is refused");
         }
         self.answer(Answer::Text(messages::error(&sentence))).await;
@@ -171,7 +171,7 @@ async fn converse(socket: Socket, session: &Session, requests: Queue<Request>, a
     session.membership.leave();
     let Some(Ending(code, sentence)) = ending else { return };
     if code != CloseCode::Away {
-        let peer = session.permit.peer.map(tracing::field::display);
+        let peer = session.permit.peer.map(|peer| tracing::field::display(peer.ip()));
         tracing::warn!(peer, reason = sentence, "an old client is disconnected");
     }
     let close_deadline = session.shared.config.close_deadline;

@@ -25,17 +25,20 @@ use dacapo_core::{
     trace::{Record, What},
 };
 use dacapo_picture::run::has_bus;
-use dacapo_properties::{PROMISES, Scenario, Violation, cluster};
+use dacapo_properties::{PROMISES, Scenario, Violation, cluster, of_programs};
 
 pub use self::{
     key::{Decision, Race},
     steps::steps,
 };
 use self::{timeline::Timeline, writes::Writes};
-use crate::plan::Plan;
+use crate::{engine::phases::BEYOND_LIMITS, plan::Plan};
 
 /// With more faults than this, few of them have to do with it.
 const FAULTS_MAX: usize = 4;
+
+/// What is judged of every program.
+const OF_PROCESSES: [&str; 5] = ["no_panic", "keeps_running", "starts_again", "everything_ends", BEYOND_LIMITS];
 
 /// A run up to its violation.
 struct Past<'a> {
@@ -43,12 +46,19 @@ struct Past<'a> {
     records: &'a [Record],
     violation: &'a Violation,
     writes: Writes<'a>,
+    has_bus: bool,
 }
 
 impl<'a> Past<'a> {
     fn of(scenario: &'a dyn Scenario, records: &'a [Record], violation: &'a Violation) -> Self {
         let end = records.partition_point(|record| violation.step == 0 || record.step <= violation.step);
-        Self { scenario, records: &records[..end], violation, writes: Writes::of(&records[..end]) }
+        let writes = Writes::of(&records[..end], scenario.has_programs_on_bus());
+        Self { scenario, records: &records[..end], violation, writes, has_bus: has_bus(records) }
+    }
+
+    /// Whether the story is one of events. That of a program which crashes or does not answer is not, also on a bus.
+    fn is_about_events(&self) -> bool {
+        self.has_bus && !(self.scenario.has_programs_on_bus() && OF_PROCESSES.contains(&self.violation.property))
     }
 
     fn at(&self, step: u64) -> Option<&'a Record> {
@@ -68,10 +78,11 @@ impl<'a> Past<'a> {
 /// Tells what led to the violation of a run with these records, which are all of it.
 pub fn explain(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation: &Violation) -> Vec<String> {
     let past = Past::of(scenario, records, violation);
-    if !has_bus(records) {
+    if !past.is_about_events() {
         return in_plain_text(&Timeline::of(&past, plan).text());
     }
-    let is_of_bus = PROMISES.iter().chain(cluster::PROMISES).any(|promise| promise.name == violation.property);
+    let mut promises = PROMISES.iter().chain(cluster::PROMISES).chain(of_programs::PROMISES);
+    let is_of_bus = promises.any(|promise| promise.name == violation.property);
     let is_of_handler =
         past.at(violation.step).is_some_and(|record| matches!(record.what, What::HandlerChecked { .. }));
     let is_of_service = !is_of_bus && !is_of_handler;
@@ -93,10 +104,8 @@ fn in_plain_text(sentences: &[String]) -> Vec<String> {
 
 /// The requests with their answers, and the faults, a line each; nothing where [`explain`] tells just that.
 pub(crate) fn timeline(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation: &Violation) -> Vec<String> {
-    if !has_bus(records) {
-        return Vec::new();
-    }
-    in_plain_text(&Timeline::of(&Past::of(scenario, records, violation), plan).text())
+    let past = Past::of(scenario, records, violation);
+    if past.is_about_events() { in_plain_text(&Timeline::of(&past, plan).text()) } else { Vec::new() }
 }
 
 /// The steps behind what [`explain`] tells of a run without a bus, and the violation's own.

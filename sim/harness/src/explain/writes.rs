@@ -50,6 +50,18 @@ pub(super) fn batch(frame: &ToBus) -> (&[NewEvent], &[Guard]) {
     }
 }
 
+/// The versions of keys that a frame shows.
+fn shown_by(frame: &FromBus) -> Vec<(&Key, Version)> {
+    match frame {
+        FromBus::Deliver(deliver) => vec![(&deliver.event.key, deliver.event.version)],
+        FromBus::Events(page) => {
+            let heads = page.heads.iter().map(|head| (&head.key, head.version));
+            page.events.iter().map(|event| (&event.key, event.version)).chain(heads).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
 /// The version of a key that a batch demands. Its later events on the key rest on the first.
 pub(super) fn demanded(events: &[NewEvent], guards: &[Guard], key: &Key) -> Option<Version> {
     let expected = events.iter().filter(|event| event.key == *key).find_map(|event| match event.expectation {
@@ -66,7 +78,8 @@ pub(super) fn as_event(event: &NewEvent) -> Event {
 }
 
 impl<'a> Writes<'a> {
-    pub(super) fn of(records: &'a [Record]) -> Self {
+    /// Programs do not record what they apply, so they are taken to know what the bus has shown them.
+    pub(super) fn of(records: &'a [Record], are_programs: bool) -> Self {
         let mut writes = Self::default();
         let mut known: BTreeMap<&NodeName, BTreeMap<&Key, Version>> = BTreeMap::new();
         // A completion may be sent long after its handler has looked.
@@ -79,6 +92,12 @@ impl<'a> Writes<'a> {
                 What::Applied { key, version, .. } => drop(known.entry(node).or_default().insert(key, *version)),
                 What::Forgotten { key: Some(key), .. } => drop(known.entry(node).or_default().remove(key)),
                 What::Forgotten { key: None, .. } | What::Started { .. } => drop(known.remove(node)),
+                What::FrameReceived { frame: Frame::FromBus(frame), .. } if are_programs => {
+                    for (key, version) in shown_by(frame) {
+                        let known = known.entry(node).or_default().entry(key).or_default();
+                        *known = version.max(*known);
+                    }
+                }
                 What::HandlerBegun { position, .. } => {
                     handled.insert((node, *position), (*at, known.get(node).cloned().unwrap_or_default()));
                 }

@@ -117,8 +117,8 @@ impl Plan {
             }
         }
         let mut detailed = self.operations.iter().filter(|it| it.target().len() < it.path.len()).peekable();
-        let has_bus = detailed.peek().is_some() && !scenario.services().is_empty();
-        detailed.try_for_each(|operation| check_request(operation, has_bus))
+        let services = if detailed.peek().is_some() { scenario.services() } else { Vec::new() };
+        detailed.try_for_each(|it| check_request(it, services.iter().any(|service| service.name == it.service)))
     }
 }
 

@@ -11,18 +11,15 @@ use std::time::Duration;
 
 use dacapo_core::ServiceName;
 use dacapo_harness::{
-    lua::{intern, operations, value_of},
-    simulation::{INSPECTIONS_FROM, planned},
+    lua::{inspections, intern, operations},
+    simulation::planned,
 };
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
 use dacapo_service::lua::{LuaSettings, LuaWorkload, Script, ScriptError};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use self::invariant::Invariant;
 use crate::program::Program;
-
-/// The most customers of a run. A smaller plan may have fewer than a request at the end names; it is then another's.
-const CUSTOMERS_MAX: u32 = 100;
 
 /// Why there is no scenario in a workload.
 #[derive(Debug, thiserror::Error)]
@@ -68,19 +65,7 @@ impl LuaScenario {
     }
 
     fn asked_at_the_end(&self, operations: &[Operation]) -> Result<Vec<Operation>, String> {
-        let request = |operation: &Operation| {
-            json!({
-                "customer": operation.customer,
-                "at": operation.at_us as f64 / 1e6,
-                "service": operation.service,
-                "method": operation.method,
-                "path": operation.target(),
-                "headers": operation.details().headers,
-                "body": value_of(&operation.body),
-            })
-        };
-        let asked = self.workload.inspect(&operations.iter().map(request).collect())?;
-        self::operations(asked, INSPECTIONS_FROM, &self.names(), CUSTOMERS_MAX)
+        inspections(&self.workload, operations, &self.names())
     }
 }
 

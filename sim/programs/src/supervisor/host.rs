@@ -169,6 +169,7 @@ pub(super) fn all_names<'a>(specs: &'a [HostSpec], hosts: &'a [NodeName]) -> imp
     let specs = specs.iter().enumerate();
     let own = specs.clone().filter_map(|(n, spec)| Some((spec.deployment.hostname.as_deref()?, n)));
     let services = specs.clone().filter(|(_, spec)| spec.deployment.hostname.as_deref() != Some(spec.service.as_str()));
+    let services = services.filter(|(_, spec)| !spec.deployment.is_bus);
     let aliases = specs.flat_map(|(n, spec)| spec.deployment.aliases.iter().map(move |alias| (alias.as_str(), n)));
     own.chain(hosts.iter().enumerate().map(|(n, host)| (host.as_str(), n)))
         .chain(services.map(|(n, spec)| (spec.service.as_str(), n)))

@@ -7,6 +7,7 @@
 //! | `starts` | when a program is ready, and what it means if it ends by itself |
 //! | `readiness` | what a first start waits for; health checks |
 //! | `clients` | what clients are told, and the histories that they print |
+//! | `bus` | the records of the bus, and the programs at the other ends of its connections |
 //! | `phases` | from the start of the programs to the last look of the customers |
 //! | `preparation` | the steps that run once, before all runs |
 //! | `output` | what processes write |
@@ -14,6 +15,7 @@
 //! | `linux` | the rules of the system under a program; faults that wait for a call |
 //! | `network` | TCP and UDP between processes |
 
+mod bus;
 mod clients;
 pub(crate) mod host;
 mod linux;
@@ -56,6 +58,7 @@ use dacapo_preload::shared_page::Tell;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use self::{
+    bus::Bus,
     clients::Client,
     host::{Host, Role},
     machines::Machines,
@@ -65,6 +68,7 @@ use self::{
     process::{Code, End, Turn},
     starts::Start,
 };
+pub(crate) use crate::run_request::MARK;
 use crate::{
     assertions,
     customers::Cookies,
@@ -82,10 +86,6 @@ const LOOK_UP_EVERY: u64 = 32;
 
 /// Why a process stopped whose machine lost its power.
 const POWER_LOST: &str = "its machine lost its power";
-
-/// The begin of a line that says more than a program's text: a record of its own, or what the loaded library has to
-/// say.
-pub(crate) const MARK: char = '\u{1e}';
 
 /// Carries out the run that is requested over this socket.
 pub(crate) fn supervise(socket: UnixStream) {
@@ -142,6 +142,7 @@ struct Run<'a> {
     starts: Vec<Start>,
     /// By the places of their hosts.
     clients: BTreeMap<usize, Client>,
+    bus: Option<Bus>,
     attempts: Attempts,
     /// Service and path of the operations that are under way, and what services have set.
     asked: BTreeMap<u64, (ServiceName, String)>,
@@ -192,6 +193,7 @@ impl<'a> Run<'a> {
             until_ns: 0,
             starts: request.hosts.iter().map(|spec| Start::of(request, spec)).collect(),
             clients: clients.map(|(n, _)| (n, Client::default())).collect(),
+            bus: Bus::of(request),
             attempts: Attempts::default(),
             asked: BTreeMap::new(),
             cookies: Cookies::default(),
@@ -448,6 +450,7 @@ impl<'a> Run<'a> {
         told.extend(assertions::VARIABLES.iter().filter(|_| has_assertions).map(|it| (it.0.into(), it.1.into())));
         spec.variables.retain(|(name, _)| told.iter().all(|(ours, _)| ours != name));
         spec.variables.extend(told);
+        self.tell_of_bus(&mut spec);
         self.begin_life(n, host::code(&spec))?;
         self.starts[n].begins(self.now_ns);
         self.set_trouble(n)?;
@@ -499,6 +502,7 @@ impl<'a> Run<'a> {
         let (network, world) = self.network();
         network.arrive(&world);
         self.mail.append(&mut self.network.touched);
+        self.record_arrived_frames()?;
         self.tell_news()
     }
 
@@ -556,6 +560,7 @@ impl<'a> Run<'a> {
             if was_active || matches!(turn, Turn::Ended(_)) {
                 self.carry(n)?;
                 self.hear(n)?;
+                self.note_sent_frames(n);
             }
             if let Turn::Ended(end) = turn {
                 self.ended(n, &end)?;

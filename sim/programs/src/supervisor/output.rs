@@ -164,6 +164,9 @@ impl Run<'_> {
             self.hosts[n].output.push(self.now_ns, &line);
             return self.record(&name, What::Said { text: line });
         };
+        if self.take_from_bus(n, marked)? {
+            return Ok(());
+        }
         match (marked.split_at_checked(1).filter(|_| n == self.customers()), of_library(marked)) {
             (Some(("@", record)), _) => self.take_record(trace::decode(record)?),
             (Some(("!", note)), _) => {

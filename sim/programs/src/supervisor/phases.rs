@@ -15,6 +15,9 @@ use crate::{
 /// An attempt that takes so long is slow, and the run waits for it beyond its bound.
 const SLOW_NS: u64 = SECOND_NS;
 
+/// How often a run that could end looks whether services have handled everything.
+const LOOK_AT_BUS_NS: u64 = SECOND_NS / 100;
+
 /// Where a run is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
@@ -126,6 +129,12 @@ impl Run<'_> {
         if let Some(why) = self.endless_client() {
             self.end(Ending::Unusable(why));
         }
+        let could_go_on = match self.phase {
+            Phase::Healed | Phase::Inspecting => are_done && self.are_clients_done(),
+            Phase::Settling => is_late,
+            _ => false,
+        };
+        let awaits_services = could_go_on && self.has_work_on_bus();
         match self.phase {
             Phase::Starting
                 if is_late || !(self.starts.iter().any(Start::is_awaited) || self.awaits_servers_ns().is_some()) =>
@@ -155,6 +164,8 @@ impl Run<'_> {
                 let rest_us = last_us.unwrap_or_default().saturating_sub(self.plan_us());
                 self.enter(Phase::Healed, self.bound_ns() + rest_us * US_NS);
             }
+            Phase::Settling if awaits_services => self.until_ns = self.now_ns + LOOK_AT_BUS_NS,
+            _ if awaits_services => self.until_ns = self.until_ns.max(self.now_ns + SECOND_NS),
             Phase::Healed if are_done && self.are_clients_done() => {
                 self.enter(Phase::Settling, self.request.settle_us * US_NS);
             }

@@ -31,7 +31,7 @@ pub(super) fn checking_health(spec: &HostSpec) -> CodeSpec {
 impl Run<'_> {
     /// Whether a host has started before, or nothing holds its first start back.
     pub(super) fn may_start(&self, n: usize) -> bool {
-        let is_early = self.clients.contains_key(&n) && self.origin_ns.is_none();
+        let is_early = (self.clients.contains_key(&n) || self.awaits_bus(n)) && self.origin_ns.is_none();
         self.hosts[n].life > 0 || !(is_early || self.starts[n].is_done || self.waits_for(n).is_some())
     }
 

@@ -91,6 +91,7 @@ impl Start {
     pub(super) fn of(request: &RunRequest, spec: &HostSpec) -> Self {
         let is_asked = request.plan.operations.iter().chain(&request.inspections).any(|it| it.service == spec.service);
         let deployment = &spec.deployment;
+        let is_asked = is_asked || deployment.is_bus;
         Self {
             awaits_health: deployment.health.is_some() && !deployment.is_client,
             awaits_setup: deployment.awaits_setup && !deployment.is_client,

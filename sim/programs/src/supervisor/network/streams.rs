@@ -53,6 +53,9 @@ struct Travelling {
 pub(super) struct Flow {
     travelling: VecDeque<Travelling>,
     travelling_bytes: usize,
+    /// All bytes that were taken from the sender, and those of them that have arrived.
+    taken_bytes: usize,
+    arrived_bytes: usize,
     /// Parts sent.
     sent: u64,
     /// How long the last one takes, and when it arrives.
@@ -129,6 +132,17 @@ impl Connection {
 }
 
 impl Network {
+    /// The latest connection from this host and port to that host.
+    pub(in crate::supervisor) fn connection_from(&self, caller: Host, port: u16, listener: Host) -> Option<u64> {
+        let is_it = |it: &Connection| it.hosts == [caller, listener] && it.ports[0] == u32::from(port);
+        self.connections.iter().rev().find(|(_, it)| is_it(it)).map(|(id, _)| *id)
+    }
+
+    /// How many bytes the listener's end of a connection has sent, and how many of them have arrived.
+    pub(in crate::supervisor) fn answered_bytes(&self, id: u64) -> Option<(usize, usize)> {
+        self.connections.get(&id).map(|it| (it.flows[1].taken_bytes, it.flows[1].arrived_bytes))
+    }
+
     /// What the program writes to this end is taken from now on.
     pub(super) fn watch(&self, id: u64, way: usize) {
         if let Some(end) = self.connections.get(&id).and_then(|connection| connection.ends[way].as_ref()) {
@@ -192,6 +206,7 @@ impl Network {
                 piece = is_recorded.then_some(News::Piece { id, from, to, bytes: first, of });
             }
             connection.flows[way].travelling_bytes += of;
+            connection.flows[way].taken_bytes += of;
         }
         let flow = &mut connection.flows[way];
         flow.sent += 1;
@@ -238,6 +253,7 @@ impl Network {
             match part {
                 Part::Bytes(bytes) => {
                     flow.travelling_bytes -= bytes.len();
+                    flow.arrived_bytes += bytes.len();
                     flow.unread.extend(bytes);
                 }
                 Part::End => flow.over = true,

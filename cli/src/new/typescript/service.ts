@@ -1,0 +1,34 @@
+/** The service NAME keeps a stock: items are added to shelves and ordered from them. A count is never below zero. */
+
+import { Service } from "dacapo";
+
+const MISTAKE = false;
+
+/** The data of each type of event. */
+export interface Events {
+  Added: { count: number };
+  Taken: { count: number };
+  Ordered: { shelf: string; count: number };
+  Confirmed: null;
+  Declined: { left: number };
+}
+
+// The state of a shelf is its count, which begins as 0.
+const service = new Service<number, Events>("NAME", () => 0);
+
+service.fold("Added", (count, event) => count + event.data.count);
+service.fold("Taken", (count, event) => count - event.data.count);
+
+service.on("Ordered", async (order, step) => {
+  const { shelf, count: wanted } = order.data;
+  // What the step reads is guarded: if the shelf changes meanwhile, this function runs again. The service's read is not.
+  const count = await (MISTAKE ? service.state(shelf) : step.state(shelf));
+  if (count < wanted) {
+    step.emit("Declined", order.key, { left: count });
+  } else {
+    step.emit("Taken", shelf, { count: wanted });
+    step.emit("Confirmed", order.key, null);
+  }
+});
+
+await service.run();

@@ -1,0 +1,105 @@
+//! The lines of a text of any length, as editors save it: with a byte-order mark, in UTF-16, with any line end.
+
+use std::io::{self, BufRead as _, BufReader, Read};
+
+use dacapo_core::text_file::{self, NotText};
+use encoding_rs_io::{DecodeReaderBytes, DecodeReaderBytesBuilder};
+
+/// It is above what a bus takes as one event.
+const LINE_BYTES_MAX: usize = 16 << 20;
+
+/// Each line that is not empty, trimmed, with its number.
+pub(super) struct Lines<R> {
+    input: BufReader<DecodeReaderBytes<R, Vec<u8>>>,
+    number: u64,
+    is_after_return: bool,
+}
+
+impl<R: Read> Lines<R> {
+    pub(super) fn of(input: R) -> Self {
+        let decoded = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(input);
+        Self { input: BufReader::new(decoded), number: 0, is_after_return: false }
+    }
+
+    fn bytes(&mut self) -> io::Result<Option<Vec<u8>>> {
+        let mut line = Vec::new();
+        loop {
+            let chunk = self.input.fill_buf()?;
+            if chunk.is_empty() {
+                return Ok(Some(line).filter(|line| !line.is_empty()));
+            }
+            if std::mem::take(&mut self.is_after_return) && chunk[0] == b'\n' {
+                self.input.consume(1);
+                continue;
+            }
+            let end = chunk.iter().position(|byte| matches!(byte, b'\n' | b'\r'));
+            line.extend_from_slice(&chunk[..end.unwrap_or(chunk.len())]);
+            self.is_after_return = end.is_some_and(|end| chunk[end] == b'\r');
+            let used = end.map_or(chunk.len(), |end| end + 1);
+            self.input.consume(used);
+            if line.len() > LINE_BYTES_MAX {
+                return Err(io::Error::other("it is longer than 16 MiB; give one event in each line"));
+            }
+            if end.is_some() {
+                return Ok(Some(line));
+            }
+        }
+    }
+}
+
+impl<R: Read> Iterator for Lines<R> {
+    type Item = (u64, Result<String, String>);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            self.number += 1;
+            let text = self.bytes().transpose()?.map_err(|error| error.to_string()).and_then(|bytes| text(&bytes));
+            if text.as_deref() != Ok("") {
+                return Some((self.number, text));
+            }
+        }
+    }
+}
+
+/// Files that were joined have a mark before a line, too.
+fn text(bytes: &[u8]) -> Result<String, String> {
+    match text_file::decode(bytes) {
+        Ok(text) => Ok(text.trim().to_owned()),
+        Err(NotText::Encoding { byte, .. }) => {
+            Err(format!("the byte 0x{byte:02X} is not UTF-8; save the file as UTF-8"))
+        }
+        Err(_) => Err("it is no text; give JSON Lines that are not compressed, saved as UTF-8".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines(bytes: &[u8]) -> Vec<(u64, Result<String, String>)> {
+        Lines::of(bytes).collect()
+    }
+
+    #[test]
+    fn files_as_people_save_them_give_the_same_lines() {
+        let expected = [(1, Ok("zoë".to_owned())), (3, Ok("b 😀".to_owned()))];
+        for end in ["\n", "\r\n", "\r"] {
+            for text in [format!("zoë{end}{end}b 😀"), format!("\u{feff}zoë {end}\t{end}\u{feff}b 😀{end}{end}")]
+            {
+                assert_eq!(lines(text.as_bytes()), expected, "{text:?}");
+                let marked = format!("\u{feff}{}", text.trim_start_matches('\u{feff}'));
+                for order in [u16::to_le_bytes, u16::to_be_bytes] {
+                    assert_eq!(lines(&marked.encode_utf16().flat_map(order).collect::<Vec<_>>()), expected, "{text:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn what_is_no_text_is_named_with_its_line() {
+        assert_eq!(lines(b"a\nzo\xEB")[1], (2, Err("the byte 0xEB is not UTF-8; save the file as UTF-8".to_owned())));
+        assert!(lines(b"{\0}\0")[0].1.as_ref().is_err_and(|why| why.starts_with("it is no text")));
+        let endless = Lines::of(io::repeat(b'a')).next().expect("is refused");
+        assert!(endless.1.is_err_and(|why| why.contains("longer than 16 MiB")));
+    }
+}

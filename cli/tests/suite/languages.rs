@@ -1,0 +1,83 @@
+//! The clients for Python and TypeScript: their scenarios against a real bus, and their templates.
+
+#![cfg(target_os = "linux")]
+
+use std::{fs, path::Path, process::Command};
+
+use crate::{
+    clients::assert_prints,
+    programs::python_with,
+    support::{code, run, scratch_for_programs, skip, stderr, stdout},
+};
+
+const DACAPO: &str = env!("CARGO_BIN_EXE_dacapo");
+const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../service");
+
+/// What `service/build-clients` has built.
+fn built() -> Option<String> {
+    let folder = std::env::var("DACAPO_CLIENTS").ok();
+    if folder.is_none() {
+        skip("run `service/build-clients FOLDER`, and name the folder in DACAPO_CLIENTS");
+    }
+    folder
+}
+
+fn printed(command: &mut Command) -> (i32, String) {
+    let output = command.output().expect("starts");
+    (code(&output), stdout(&output) + &stderr(&output))
+}
+
+fn scenarios(python: &str, puppet: &[&str]) {
+    assert_prints(
+        &printed(Command::new(python).arg(format!("{SOURCE}/scenarios.py")).arg(DACAPO).args(puppet)),
+        0,
+        &["OK"],
+    );
+}
+
+#[test]
+fn the_client_for_python_meets_all_scenarios() {
+    let Some(python) = python_with(&["websockets"]) else { return };
+    scenarios(&python, &[&python, "-B", &format!("{SOURCE}/python/puppet.py")]);
+}
+
+#[test]
+fn the_client_for_typescript_meets_all_scenarios() {
+    let (Some(python), Some(built)) = (python_with(&["json"]), built()) else { return };
+    scenarios(&python, &["node", &format!("{built}/typescript/dist/puppet.js")]);
+}
+
+/// Runs the commands of the README with fewer seeds, and again with the mistake.
+fn follow_readme(language: &str, file: &str, mistake: [&str; 2]) {
+    let Some(built) = built() else { return };
+    let scratch = scratch_for_programs(&format!("template-{language}"));
+    assert_eq!(code(&run(scratch.path(), &["new", "service", "stock", "--language", language])), 0);
+    let folder = scratch.join("stock");
+    let readme = fs::read_to_string(folder.join("README.md")).expect("is there");
+    let follow = |heading: &str, seeds: &str| {
+        let section = readme.split("\n## ").find(|section| section.starts_with(heading)).expect("is there");
+        let commands = section.lines().filter_map(|line| line.strip_prefix("    ")).collect::<Vec<_>>().join("\n");
+        let binaries = Path::new(DACAPO).parent().expect("is in a folder").display();
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", &commands.replace("--seeds 20", seeds)]).current_dir(&folder);
+        shell.env("PATH", format!("{binaries}:{}", std::env::var("PATH").unwrap_or_default()));
+        printed(shell.env("PACKAGES", format!("{built}/packages")))
+    };
+    assert_prints(&follow("Install", ""), 0, &[]);
+    assert_prints(&follow("Simulate", "--seeds 2"), 0, &["no_shelf_is_below_zero", "lane_order"]);
+
+    let careful = fs::read_to_string(folder.join(file)).expect("is there");
+    assert!(readme.contains(mistake[1]));
+    fs::write(folder.join(file), careful.replace(mistake[0], mistake[1])).expect("can be written");
+    assert_prints(&follow("Simulate", "--seeds 20 --no-shrink"), 1, &["VIOLATED no_shelf_is_below_zero", "Taken"]);
+}
+
+#[test]
+fn the_template_for_python_leads_to_its_mistake() {
+    follow_readme("python", "service.py", ["MISTAKE = False", "MISTAKE = True"]);
+}
+
+#[test]
+fn the_template_for_typescript_leads_to_its_mistake() {
+    follow_readme("typescript", "service.ts", ["MISTAKE = false", "MISTAKE = true"]);
+}

@@ -1,0 +1,63 @@
+//! `dacapo publish`, against a real bus.
+
+use std::fs;
+
+use serde_json::Value;
+
+use crate::support::{
+    Scratch, code,
+    process::{Bus, bus},
+    run, stderr, stdout,
+};
+
+fn publish(scratch: &Scratch, bus: &Bus, words: &[&str]) -> (i32, String) {
+    let output = run(scratch.path(), &[&["publish", "--bus", &bus.url], words].concat());
+    (code(&output), (stdout(&output) + &stderr(&output)).split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+fn publish_lines(scratch: &Scratch, bus: &Bus, lines: &str) -> (i32, String) {
+    fs::write(scratch.join("events.jsonl"), lines).expect("can be written");
+    publish(scratch, bus, &["events.jsonl"])
+}
+
+#[track_caller]
+fn assert_says((code, text): &(i32, String), expected: i32, parts: &[&str]) {
+    assert!(*code == expected && parts.iter().all(|part| text.contains(part)), "{code}, {parts:?}: {text}");
+}
+
+#[test]
+fn a_file_that_is_mended_and_published_again_doubles_nothing() {
+    let scratch = Scratch::new("publish-again");
+    let bus = bus(scratch.path());
+    let same = r#"{"type":"Ticked","key":"clock"}"#;
+    let lines = |count: usize, end: &str| format!("{same}{end}").repeat(count);
+    let broken = publish_lines(&scratch, &bus, &format!("{}{{\"type\":\n{same}", lines(733, "\n")));
+    assert_says(&broken, 2, &["733 new events", "line 734:"]);
+    let mended = publish_lines(&scratch, &bus, &format!("\u{feff}\r\n{}", lines(900, "\r\n")));
+    assert_says(&mended, 0, &["167 new events, 733 in the log already"]);
+}
+
+#[test]
+fn the_line_whose_expectation_fails_is_named_and_those_before_it_are_published() {
+    let scratch = Scratch::new("publish-expects");
+    let bus = bus(scratch.path());
+    let lines = [0, 1, 1, 3].map(|head| format!(r#"{{"type":"T","key":"k","expectation":{head}}}"#)).join("\n");
+    let refusal = "line 3: the expectation does not hold: k is at version 2";
+    assert_says(&publish_lines(&scratch, &bus, &lines), 2, &["2 new events", refusal]);
+    assert_eq!(bus.events("k").len(), 2);
+}
+
+#[test]
+fn an_event_from_flags_keeps_its_own_time_also_in_a_second_log() {
+    let (scratch, second) = (Scratch::new("publish-flags"), Scratch::new("publish-second"));
+    let (first, other) = (bus(scratch.path()), bus(second.path()));
+    let event = ["--type", "Born", "--key", "zoë", "--data", "-1.5", "--time", "1961-08-04T19:24:00-10:00"];
+    assert_says(&publish(&scratch, &first, &event), 0, &["1 new event"]);
+    assert_says(&publish(&scratch, &first, &event), 0, &["1 new event"]);
+    assert_says(&publish(&scratch, &first, &[&event[..], &["--expect", "0"]].concat()), 2, &["zoë is at version 2"]);
+
+    let events = |bus: &Bus| stdout(&run(scratch.path(), &["events", "--json", "--bus", &bus.url, "type=Born"]));
+    assert_says(&publish_lines(&second, &other, &events(&first)), 0, &["2 new events"]);
+    let copied: Value = serde_json::from_str(events(&other).lines().next().expect("is there")).expect("is JSON");
+    assert_eq!((&copied["data"], &copied["attributes"]["time"]), (&(-1.5).into(), &event[7].into()));
+}

@@ -1,0 +1,81 @@
+//! Programs on the simulated bus.
+
+#![cfg(target_os = "linux")]
+
+use std::time::Duration;
+
+use dacapo_programs::{Operation, Simulation, executable, promise, seeds};
+use serde_json::json;
+
+use crate::{
+    clients::{assert_prints, printed},
+    program_trial::Trial,
+    programs::python_with,
+};
+
+const WORKLOAD: &str = r#"
+bus:workload(function(_, operations, seconds)
+  local list = {}
+  for n = 1, operations do
+    local event = { id = "e" .. n, type = "Asked", key = "k" .. n % 3, source = "test", data = n }
+    list[n] = { at = math.random() * seconds, service = "bus", method = "POST", path = "/v1/events", body = { events = { event } } }
+  end
+  return list
+end)
+bus:invariant("nothing_is_echoed", function(event) return event.type ~= "Echoed" end)"#;
+
+const SERVICE: &str = r#"
+import asyncio, os, dacapo
+service = dacapo.Service("answers", lambda: 0)
+@service.on("Asked")
+def answer(event, step):
+    step.emit("Answered", "of-" + event.key, 1 / int(os.environ.get("DIVISOR", "1")))
+asyncio.run(service.run())"#;
+
+fn simulated(trial: &Trial, flags: &[&str]) -> Option<(i32, String)> {
+    trial.write("w.lua", WORKLOAD);
+    trial.write("answers.py", SERVICE);
+    let program = format!("answers={} -B answers.py", python_with(&["websockets"])?);
+    let client = concat!("answers:PYTHONPATH=", env!("CARGO_MANIFEST_DIR"), "/../service/python");
+    let own = ["sim", "--with-bus", "--program", &program, "--directory", "answers:.", "--variable", client];
+    let plan = ["--workload", "w.lua", "--operations", "6", "--lasting", "3s", "--no-shrink"];
+    Some(printed(trial, &[&own[..], &plan, flags].concat()))
+}
+
+#[test]
+fn a_program_on_the_bus_passes_twice_alike_and_the_summary_says_what_is_judged() {
+    let Some(passed) = simulated(&Trial::of("bus-passes"), &["--seeds", "3", "--verify"]) else { return };
+    assert_prints(&passed, 0, &["of the bus", "completes_once", "not judged no_duplicate_processing"]);
+}
+
+#[test]
+fn a_script_runs_beside_a_program_and_the_story_speaks_of_their_events() {
+    let trial = Trial::of("bus-script");
+    std::fs::create_dir(trial.scratch.join("services")).expect("can be made");
+    let echo = r#"bus:register("echo")
+bus:add_event_listener("Answered", function(_, key, correlation) bus:send("Echoed", "echo", true, correlation, {}) end)"#;
+    trial.write("services/echo.lua", echo);
+    let Some(found) = simulated(&trial, &["--services", "services", "--profile", "calm"]) else { return };
+    assert_prints(&found, 1, &["VIOLATED nothing_is_echoed", "Echoed", "dacapo view"]);
+}
+
+#[test]
+fn a_handler_that_always_fails_is_a_violation() {
+    let flags = ["--variable", "answers:DIVISOR=0", "--profile", "calm"];
+    let Some(found) = simulated(&Trial::of("bus-fails"), &flags) else { return };
+    assert_prints(&found, 1, &["VIOLATED handlers_succeed", "ZeroDivisionError"]);
+}
+
+#[test]
+fn a_promise_in_rust_sees_the_events_of_the_bus() {
+    let event = json!({ "events": [{ "id": "e", "type": "Asked", "key": "k", "source": "test" }] });
+    let checked = Simulation::of_programs([executable("idle", 1, "/bin/sleep").argument("999")])
+        .with_bus()
+        .workload(move |_, _| vec![Operation::post("bus", "/v1/events").body(&event)])
+        .always(promise("nobody_asks", "nobody asks").events((), |(), event| {
+            if event.event_type.as_str() == "Asked" { Err(format!("{} is asked", event.key)) } else { Ok(()) }
+        }))
+        .lasting(Duration::from_secs(1))
+        .try_check(seeds(1));
+    assert!(checked.as_ref().is_err_and(|error| error.to_string().contains("k is asked")), "{checked:?}");
+}

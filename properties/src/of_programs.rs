@@ -1,0 +1,119 @@
+//! What is judged where services are programs: the bus's log and its frames are seen, and nothing inside of an instance.
+
+use std::{collections::BTreeMap, hash::Hash as _};
+
+use dacapo_core::{
+    Limits, Position, ServiceName, Timestamp,
+    digest::StableHasher,
+    trace::{Frame, Record, What},
+    wire::ToBus,
+};
+
+use crate::{
+    always,
+    eventually::everything_is_done::{self, undone},
+    kinds::Kinds,
+    known::Known,
+    log::Log,
+    observer::{Observer, bus_observers},
+    property::{Moment, Promise, Verdict},
+};
+
+/// The promises that are judged.
+pub const PROMISES: &[&Promise] = &[
+    &always::shown_is_durable::PROMISE,
+    &always::versions_are_gap_free::PROMISE,
+    &always::expectations_hold::PROMISE,
+    &always::publishing_is_idempotent::PROMISE,
+    &always::lane_order::PROMISE,
+    &always::one_owner_per_lane::PROMISE,
+    &always::completes_once::PROMISE,
+    &always::cause_precedes_effect::PROMISE,
+    &always::bounded::PROMISE,
+    &always::lanes_are_independent::PROMISE,
+    &always::deadlines_are_kept::PROMISE,
+    &always::full_disk_is_answered::PROMISE,
+    &always::ending_is_orderly::PROMISE,
+    &always::releases_work_side_by_side::PROMISE,
+    &everything_is_done::PROMISE,
+    &HANDLERS_SUCCEED,
+];
+
+/// The promises about the states inside of instances, which are not seen.
+pub const UNSEEN: &[&Promise] = &[&always::no_duplicate_processing::PROMISE, &always::rebuild_equals_live::PROMISE];
+
+const HANDLERS_SUCCEED: Promise = Promise {
+    name: "handlers_succeed",
+    sentence: "once the faults have stopped, no handler fails at the same event again and again",
+    source: "docs/PYTHON-AND-TYPESCRIPT.md",
+};
+
+/// A handler may fail for so long after the faults, since what it calls may have to recover; and so often after that.
+const RECOVERS_US: u64 = 20_000_000;
+const FAILURES_MAX: usize = 2;
+
+pub(crate) fn observers(limits: &Limits) -> Vec<Box<dyn Observer>> {
+    let mut observers = bus_observers(limits);
+    observers.retain(|observer| PROMISES.contains(&observer.promise()));
+    observers.push(Box::<HandlersSucceed>::default());
+    observers
+}
+
+/// Since when the oldest work waits: an event that a service takes and has not ended, or a parked lane.
+pub fn oldest_work(log: &Log) -> Option<Timestamp> {
+    let of_service = log.services().flat_map(|(_, service)| {
+        let parked = service.lanes_behind().filter(|lane| lane.parked.is_some());
+        let parked = parked.filter_map(|lane| Some(service.behind(&lane.key)?.durable.at));
+        undone(log, service).take(1).map(|entry| entry.durable.at).chain(parked)
+    });
+    of_service.min()
+}
+
+#[derive(Debug, Clone, Default)]
+struct HandlersSucceed {
+    healed: Option<Timestamp>,
+    failures: BTreeMap<(ServiceName, Position), Vec<Moment>>,
+    checks: u64,
+}
+
+impl Observer for HandlersSucceed {
+    fn promise(&self) -> &'static Promise {
+        &HANDLERS_SUCCEED
+    }
+
+    fn looks_at(&self) -> Kinds {
+        Kinds::HEALED.and(Kinds::NACK).and(Kinds::COMPLETE)
+    }
+
+    fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
+        if let What::Healed { .. } = record.what {
+            self.healed = Some(record.at);
+        }
+        let What::FrameReceived { connection, frame: Frame::ToBus(frame) } = &record.what else { return Ok(()) };
+        self.checks += 1;
+        let is_late = self.healed.is_some_and(|healed| record.at.0 >= healed.0 + RECOVERS_US);
+        let (ToBus::Nack(nack), Some(who), true) =
+            (&**frame, known.connections().introduced(&record.node, *connection), is_late)
+        else {
+            return Ok(());
+        };
+        let failures = self.failures.entry((who.service.clone(), nack.position)).or_default();
+        failures.push(record.into());
+        let Some(entry) = known.log().at(nack.position).filter(|_| failures.len() > FAILURES_MAX) else {
+            return Ok(());
+        };
+        let (service, event) = (&who.service, &entry.event);
+        let message =
+            format!("{service} cannot handle {} on {}@{}: {}", event.event_type, event.key, event.version, nack.reason);
+        HANDLERS_SUCCEED.broken(record, message, &[entry.durable])
+    }
+
+    fn memory(&self, _: &Known, _: Timestamp, to: &mut StableHasher) {
+        self.healed.is_some().hash(to);
+        self.failures.iter().for_each(|(event, failures)| (event, failures.len()).hash(to));
+    }
+
+    fn checks(&self) -> u64 {
+        self.checks
+    }
+}

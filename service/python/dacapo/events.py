@@ -1,0 +1,72 @@
+"""Events before and after they enter the log."""
+
+import secrets
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Self
+
+Frame = dict[str, Any]
+
+
+def new_id() -> str:
+    """A unique id. It begins with the time, which makes it cheaper to store than a random one."""
+    return f"{time.time_ns() // 1000:014x}-{secrets.token_hex(8)}"
+
+
+@dataclass(frozen=True, slots=True)
+class NewEvent:
+    """An event to publish. It enters the log once, however often it is published."""
+
+    type: str
+    key: str
+    data: Any = None
+    id: str = field(default_factory=new_id)
+    expectation: int | None = None
+    """The version that its key must have now; 0 if the key must have no event."""
+    correlation: str | None = None
+    causation: str | None = None
+    attributes: Mapping[str, str] | None = None
+
+    def to_frame(self, source: str | None) -> Frame:
+        given = {name: getattr(self, name) for name in ("id", "type", "key", "data", "expectation", "correlation", "causation")}
+        given |= {"source": source, "attributes": dict(self.attributes) if self.attributes else None}
+        return {name: value for name, value in given.items() if value is not None}
+
+
+@dataclass(frozen=True, slots=True)
+class Event:
+    """An event in the log. `time` is in microseconds since 1970."""
+
+    position: int
+    id: str
+    type: str
+    key: str
+    version: int
+    correlation: str
+    time: int
+    source: str
+    data: Any = None
+    causation: str | None = None
+    attributes: Mapping[str, str] = field(default_factory=dict)
+
+    @classmethod
+    def of_frame(cls, frame: Frame) -> Self:
+        return cls(**{name: frame[name] for name in cls.__dataclass_fields__ if name in frame})
+
+
+@dataclass(frozen=True, slots=True)
+class Receipt:
+    """Where an event is in the log, durably, and whether it was there before."""
+
+    position: int
+    version: int
+    is_duplicate: bool
+
+
+@dataclass(frozen=True, slots=True)
+class History:
+    """Events of a key, oldest first, and the key's version: what to expect when writing to it."""
+
+    events: list[Event]
+    version: int

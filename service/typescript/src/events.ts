@@ -1,0 +1,58 @@
+/** Events before and after they enter the log. */
+
+import { randomBytes } from "node:crypto";
+
+/** The data of each type of event, if you do not declare them. */
+export type AnyEvents = Record<string, unknown>;
+
+/** An event to publish. It enters the log once, however often it is published. */
+export interface NewEvent<Type extends string = string, Data = unknown> {
+  type: Type;
+  key: string;
+  data?: Data;
+  /** If you leave it out, `publish` sets it, so that the same object can be published again. */
+  id?: string;
+  /** The version that its key must have now; 0 if the key must have no event. */
+  expectation?: number;
+  correlation?: string;
+  causation?: string;
+  attributes?: Record<string, string>;
+}
+
+/** An event in the log. */
+export interface Event<Type extends string = string, Data = unknown> {
+  readonly position: number;
+  readonly id: string;
+  readonly type: Type;
+  readonly key: string;
+  readonly version: number;
+  readonly correlation: string;
+  readonly causation?: string;
+  /** In microseconds since 1970. */
+  readonly time: number;
+  readonly source: string;
+  readonly data: Data;
+  readonly attributes?: Readonly<Record<string, string>>;
+}
+
+/** One of these types, with the data that `Events` declares for it. Nothing checks that at run time. */
+export type EventOf<Events, Types extends keyof Events = keyof Events> = { [T in Types]: Event<T & string, Events[T]> }[Types];
+export type NewEventOf<Events> = { [T in keyof Events]: NewEvent<T & string, Events[T]> }[keyof Events];
+
+/** Where an event is in the log, durably, and whether it was there before. */
+export interface Receipt {
+  readonly position: number;
+  readonly version: number;
+  readonly isDuplicate: boolean;
+}
+
+/** Events of a key, oldest first, and the key's version: what to expect when writing to it. */
+export interface History<E = Event> {
+  readonly events: E[];
+  readonly version: number;
+}
+
+/** A unique id. It begins with the time, which makes it cheaper to store than a random one. */
+export function newId(): string {
+  return `${(Date.now() * 1000).toString(16).padStart(14, "0")}-${randomBytes(8).toString("hex")}`;
+}

@@ -1,0 +1,128 @@
+//! The bus as a program: the server and the store of `dacapo serve`, in a process that prints its records.
+
+mod port;
+
+use std::{error::Error, io, process::ExitCode, sync::Arc, time::Duration};
+
+use dacapo_backends::{
+    SqliteStore,
+    server::{self, Parts, ServerConfig, Trigger},
+    threaded::ThreadedStore,
+};
+use dacapo_core::{
+    Key, NodeName, ServiceName,
+    hooks::{Hooks, World},
+    planted::Planted,
+    system,
+    time::Now,
+    trace::{self, Record, What},
+};
+use dacapo_harness::cast;
+use dacapo_service::{Client, Method};
+use serde_json::Value;
+use tokio::{
+    net::TcpListener,
+    signal::unix::{SignalKind, signal},
+    sync::mpsc,
+};
+
+use self::port::Witnessed;
+use crate::{
+    Program,
+    deployment::{BUG_VARIABLE, DOUBT_VARIABLE},
+    program,
+    run_request::BusLine,
+};
+
+const FOLDER: &str = "/var/lib/dacapo";
+const PORT: u16 = 7171;
+
+/// A lane stays parked for so long. A handler may have failed only since a fault had taken away what it needs.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+impl Program {
+    /// The bus. It is the last of the programs, so that it is part of no preparation.
+    #[doc(hidden)]
+    pub fn bus() -> Self {
+        let mut bus = program(cast::bus().as_str(), 1, main).port(PORT);
+        bus.deployment.is_bus = true;
+        bus.deployment.volumes.push(FOLDER.into());
+        bus
+    }
+}
+
+fn main() -> ExitCode {
+    match serve() {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            print(&format!("error: {error}\n"));
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn serve() -> Result<(), Box<dyn Error>> {
+    let bug = std::env::var(BUG_VARIABLE).ok().map(|name| name.parse()).transpose()?;
+    let doubtful = match std::env::var(DOUBT_VARIABLE).ok().map(|record| trace::decode(&record)).transpose()? {
+        Some(Record { what: What::CommitDurable { commit }, .. }) => Some(commit),
+        _ => None,
+    };
+    let store = ThreadedStore::start(SqliteStore::open(format!("{FOLDER}/bus.db"))?, 1)?;
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+        let ((trigger, shutdown), mut terminated) = (Trigger::new(), signal(SignalKind::terminate())?);
+        tokio::spawn(async move {
+            terminated.recv().await;
+            trigger.pull();
+        });
+        let (parks, parked) = mpsc::unbounded_channel();
+        tokio::spawn(administer(Client::builder(&format!("http://127.0.0.1:{PORT}")).build()?, parked));
+        let parts = Parts {
+            listener: server::tcp(TcpListener::bind(("0.0.0.0", PORT)).await?),
+            port: Arc::new(Witnessed::new(store, doubtful, parks)),
+            world: World { hooks: Arc::new(Printing), ..system::world(cast::bus()) },
+            config: ServerConfig { planted: bug.map_or(Planted::NONE, Planted::bug), ..ServerConfig::default() },
+            shutdown,
+        };
+        Ok(server::serve_naming_peers(parts).await?)
+    })
+}
+
+/// Retries parked lanes, as an administrator would.
+async fn administer(bus: Client, mut parked: mpsc::UnboundedReceiver<(ServiceName, Key)>) {
+    while let Some((service, key)) = parked.recv().await {
+        let bus = bus.clone();
+        tokio::spawn(async move {
+            tokio::time::sleep(RETRY_AFTER).await;
+            let path = ["v1", "services", service.as_str(), "lanes", key.as_str(), "retry"];
+            // If that fails, the bus recovers, and finds the lane parked again.
+            let _: Result<Value, _> = bus.call(Method::Post, &path, &Value::Null).await;
+        });
+    }
+}
+
+struct Printing;
+
+impl Hooks for Printing {
+    fn recording(&self) -> bool {
+        true
+    }
+
+    fn record(&self, _: &NodeName, _: Now, what: What) {
+        print(&BusLine::Record(record(what)).encode());
+    }
+
+    fn connects(&self, connection: u64, peer: std::net::SocketAddr) {
+        print(&BusLine::Peer(connection, peer).encode());
+    }
+}
+
+/// The supervisor gives it its step and its time.
+fn record(what: What) -> Record {
+    Record { step: 0, at: dacapo_core::Timestamp(0), node: cast::bus(), what }
+}
+
+/// Prints with one system call, so that no kill and no other thread comes in the middle of a line.
+fn print(line: &str) {
+    // The other end is memory.
+    let _ = rustix::io::write(io::stdout(), line.as_bytes());
+}

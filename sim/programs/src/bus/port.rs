@@ -1,0 +1,151 @@
+//! The store of the bus, with a witness: the supervisor hears of each commit before the store does, and again when it is
+//! durable. So the trace has exactly the commits that are in the log, wherever the process is killed.
+
+use std::sync::{
+    Arc, Mutex, PoisonError,
+    atomic::{AtomicU64, Ordering::Relaxed},
+};
+
+use dacapo_backends::{
+    port::{Pending, StorePort},
+    recording::{is_in, proof_of},
+    threaded::ThreadedStore,
+};
+use dacapo_core::{
+    Key, Position, ServiceName, Term,
+    store::{
+        Cleaning, Commit, Completion, Found, LaneChange, LaneRecord, LookUp, Page, Query, QueryPage, Read, Recovered,
+        StoreError,
+    },
+    trace::What,
+};
+use tokio::sync::{mpsc, watch};
+
+use super::{print, record};
+use crate::run_request::BusLine;
+
+/// See the module.
+pub(super) struct Witnessed(Arc<Witness>);
+
+struct Witness {
+    store: ThreadedStore,
+    /// The last commit, if its outcome is unknown.
+    doubtful: Mutex<Option<Arc<Commit>>>,
+    /// How many commits were given to the store, and of how many the outcome was told.
+    begun: AtomicU64,
+    told: watch::Sender<u64>,
+    parks: mpsc::UnboundedSender<(ServiceName, Key)>,
+}
+
+impl Witnessed {
+    /// `parks` is told of each lane that is parked.
+    pub(super) fn new(
+        store: ThreadedStore,
+        doubtful: Option<Arc<Commit>>,
+        parks: mpsc::UnboundedSender<(ServiceName, Key)>,
+    ) -> Self {
+        let (doubtful, begun, told) = (Mutex::new(doubtful), AtomicU64::new(0), watch::Sender::new(0));
+        Self(Arc::new(Witness { store, doubtful, begun, told, parks }))
+    }
+
+    /// A reader can see a durable commit before the writer's thread has said so. Its answer waits for that.
+    fn after_commits<T: Send + 'static>(&self, answer: Pending<T>) -> Pending<T> {
+        let witness = Arc::clone(&self.0);
+        Box::pin(async move {
+            let (answer, begun) = (answer.await, witness.begun.load(Relaxed));
+            // The sender lives as long as `witness`.
+            let _ = witness.told.subscribe().wait_for(|told| *told >= begun).await;
+            answer
+        })
+    }
+}
+
+impl Witness {
+    fn doubtful(&self) -> std::sync::MutexGuard<'_, Option<Arc<Commit>>> {
+        self.doubtful.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn look_at(&self, lane: &LaneRecord) {
+        if lane.parked.is_some() {
+            // Nobody listens when the process ends.
+            let _ = self.parks.send((lane.service.clone(), lane.key.clone()));
+        }
+    }
+
+    fn ended(&self, commit: &Commit, result: &Result<(), StoreError>) {
+        if let Err(error) = result {
+            let failed = What::CommitFailed { sequence: commit.sequence, error: error.to_string() };
+            print(&BusLine::Record(record(failed)).encode());
+        } else {
+            *self.doubtful() = None;
+            print(&BusLine::Durable.encode());
+            for change in &commit.lanes {
+                if let LaneChange::Put(lane) = change {
+                    self.look_at(lane);
+                }
+            }
+        }
+        self.told.send_modify(|told| *told += 1);
+    }
+}
+
+impl StorePort for Witnessed {
+    fn recover(&self) -> Pending<Recovered> {
+        let (witness, recovered) = (Arc::clone(&self.0), self.after_commits(self.0.store.recover()));
+        Box::pin(async move {
+            let recovered = recovered.await?;
+            let doubtful = witness.doubtful().clone();
+            if let Some(commit) = doubtful {
+                let proof = match proof_of(&commit) {
+                    Some(look_up) => Some(witness.store.look_up(Arc::new(look_up)).await?),
+                    None => None,
+                };
+                if is_in(&commit, &recovered, proof) {
+                    print(&BusLine::Durable.encode());
+                }
+                *witness.doubtful() = None;
+            }
+            recovered.lanes.iter().for_each(|lane| witness.look_at(lane));
+            Ok(recovered)
+        })
+    }
+
+    fn commit(&self, commit: Arc<Commit>) -> Pending<()> {
+        let witness = Arc::clone(&self.0);
+        print(&BusLine::Committing(record(What::CommitDurable { commit: Arc::clone(&commit) })).encode());
+        *witness.doubtful() = Some(Arc::clone(&commit));
+        witness.begun.fetch_add(1, Relaxed);
+        let committed = witness.store.commit(Arc::clone(&commit));
+        // A task of its own, since a bus that stops drops what it waits for.
+        let told = tokio::spawn(async move {
+            let result = committed.await;
+            witness.ended(&commit, &result);
+            result
+        });
+        Box::pin(async move { told.await.unwrap_or_else(|error| Err(StoreError::Io(error.to_string()))) })
+    }
+
+    fn look_up(&self, look_up: Arc<LookUp>) -> Pending<Found> {
+        self.after_commits(self.0.store.look_up(look_up))
+    }
+
+    fn read(&self, read: Arc<Read>) -> Pending<Page> {
+        self.after_commits(self.0.store.read(read))
+    }
+
+    fn query(&self, query: Query) -> Pending<QueryPage> {
+        self.0.store.query(query)
+    }
+
+    fn completions(&self, positions: Vec<Position>) -> Pending<Vec<Completion>> {
+        self.0.store.completions(positions)
+    }
+
+    fn current_term(&self) -> Pending<Term> {
+        self.0.store.current_term()
+    }
+
+    fn clean(&self) -> Pending<Cleaning> {
+        self.0.store.clean()
+    }
+}

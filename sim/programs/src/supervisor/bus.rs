@@ -1,0 +1,175 @@
+//! The bus among the programs: its records become the run's.
+//!
+//! Programs record no frames. So a frame that the bus receives is recorded as sent by its peer at that moment, and one that
+//! the bus sends is recorded as received when the network has carried its bytes there.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    io,
+    net::SocketAddr,
+};
+
+use dacapo_core::{
+    Timestamp,
+    trace::{self, Frame, Record, What},
+};
+use dacapo_properties::{Known, of_programs::oldest_work};
+
+use super::{Run, US_NS, host};
+use crate::{
+    deployment::{BUG_VARIABLE, BUS_ADDRESS, DOUBT_VARIABLE},
+    run_request::{BusLine, Ending, HostSpec, RunRequest},
+};
+
+/// An event has so long to be handled once the faults are over: three deadlines of a delivery.
+const HANDLED_WITHIN_US: u64 = 90_000_000;
+
+/// What is known of the bus.
+#[derive(Debug, Default)]
+pub(super) struct Bus {
+    /// Its place among the hosts.
+    host: usize,
+    /// The last commit, until it is known whether it is durable. If the bus dies meanwhile, its next life looks.
+    doubtful: Option<Record>,
+    /// By the numbers that the bus has given its connections.
+    peers: BTreeMap<u64, Peer>,
+    known: Known,
+    /// Since when the run waits without a break for services to handle everything.
+    busy_since_us: Option<u64>,
+}
+
+/// The other end of a connection.
+#[derive(Debug)]
+struct Peer {
+    host: usize,
+    life: u64,
+    /// The network's number of the connection.
+    stream: u64,
+    /// How many bytes the bus had sent when frames were last noted.
+    sent_bytes: usize,
+    /// Frames of the bus that have not arrived, each with the count of bytes by which it has, once it is written.
+    under_way: VecDeque<(Option<usize>, Frame)>,
+}
+
+impl Bus {
+    /// None if the run has no bus. A preparation has none, since nobody would judge what it puts into the log.
+    pub(super) fn of(request: &RunRequest) -> Option<Self> {
+        let host = request.hosts.iter().position(|spec| spec.deployment.is_bus).filter(|_| !request.prepares())?;
+        Some(Self { host, ..Self::default() })
+    }
+}
+
+impl Run<'_> {
+    /// Whether the first start of a host waits for the bus to listen.
+    pub(super) fn awaits_bus(&self, n: usize) -> bool {
+        self.bus.as_ref().is_some_and(|bus| bus.host != n && !self.starts[bus.host].is_settled())
+    }
+
+    /// Gives a life that begins the variables that have to do with the bus.
+    pub(super) fn tell_of_bus(&mut self, spec: &mut HostSpec) {
+        let Some(bus) = &mut self.bus else { return };
+        if spec.deployment.is_bus {
+            bus.peers.clear();
+            spec.variables.extend(self.request.plan.bug.map(|bug| (BUG_VARIABLE.into(), bug.name().into())));
+            spec.variables.extend(bus.doubtful.as_ref().map(|it| (DOUBT_VARIABLE.into(), trace::encode(it))));
+        } else if spec.variables.iter().all(|(name, _)| name != BUS_ADDRESS.0) {
+            spec.variables.push((BUS_ADDRESS.0.into(), BUS_ADDRESS.1.into()));
+        }
+    }
+
+    /// Takes a marked line of a host, and says whether it was one of the bus.
+    pub(super) fn take_from_bus(&mut self, n: usize, marked: &str) -> io::Result<bool> {
+        let Some(bus) = self.bus.as_mut().filter(|bus| bus.host == n) else { return Ok(false) };
+        match BusLine::decode(marked).transpose()? {
+            None => return Ok(false),
+            Some(BusLine::Peer(connection, address)) => self.note_peer(connection, address),
+            Some(BusLine::Committing(record)) => bus.doubtful = Some(record),
+            Some(BusLine::Durable) => {
+                let record = bus.doubtful.take().ok_or_else(|| io::Error::other("the bus has no commit under way"))?;
+                self.record_of_bus(record.what)?;
+            }
+            Some(BusLine::Record(record)) => self.record_of_bus(record.what)?,
+        }
+        Ok(true)
+    }
+
+    fn note_peer(&mut self, connection: u64, address: SocketAddr) {
+        let (Some(bus), SocketAddr::V4(address)) = (&mut self.bus, address) else { return };
+        let Some(host) = (0..self.hosts.len()).find(|n| host::address(*n) == address.ip().to_bits()) else { return };
+        let Some(stream) = self.network.connection_from(host, address.port(), bus.host) else { return };
+        let peer = Peer { host, life: self.hosts[host].life, stream, sent_bytes: 0, under_way: VecDeque::new() };
+        bus.peers.insert(connection, peer);
+    }
+
+    fn record_of_bus(&mut self, what: What) -> io::Result<()> {
+        let at = Timestamp(self.plan_us());
+        let Some(bus) = &mut self.bus else { return Ok(()) };
+        let node = self.names[bus.host].clone();
+        match &what {
+            // Lives are recorded as those of all programs.
+            What::Started { .. } | What::Stopped { .. } => return Ok(()),
+            What::Recovered { .. } => bus.doubtful = None,
+            What::CommitDurable { .. } => {
+                bus.known.observe(&Record { step: self.step + 1, at, node: node.clone(), what: what.clone() });
+            }
+            What::FrameSent { connection, frame } => {
+                bus.peers.get_mut(connection).into_iter().for_each(|it| it.under_way.push_back((None, frame.clone())));
+            }
+            What::FrameReceived { connection, frame } => {
+                if let Some(sender) = bus.peers.get(connection).map(|peer| self.names[peer.host].clone()) {
+                    self.record(&sender, What::FrameSent { connection: *connection, frame: frame.clone() })?;
+                }
+            }
+            _ => {}
+        }
+        self.record(&node, what)
+    }
+
+    /// A host has had its turn. If it is the bus, it has written its frames with the bytes that it has sent.
+    pub(super) fn note_sent_frames(&mut self, n: usize) {
+        for peer in self.bus.iter_mut().filter(|bus| bus.host == n).flat_map(|bus| bus.peers.values_mut()) {
+            let Some((sent, _)) = self.network.answered_bytes(peer.stream) else { continue };
+            if std::mem::replace(&mut peer.sent_bytes, sent) < sent {
+                peer.under_way.iter_mut().for_each(|(bytes, _)| _ = bytes.get_or_insert(sent));
+            }
+        }
+    }
+
+    pub(super) fn record_arrived_frames(&mut self) -> io::Result<()> {
+        let Some(bus) = &mut self.bus else { return Ok(()) };
+        let mut records = Vec::new();
+        bus.peers.retain(|connection, peer| {
+            let host = &self.hosts[peer.host];
+            let lives = host.life == peer.life && (host.process.is_some() || peer.host >= self.starts.len());
+            let Some((_, arrived)) = self.network.answered_bytes(peer.stream) else { return false };
+            let have_come =
+                peer.under_way.iter().take_while(|(bytes, _)| lives && bytes.is_some_and(|it| it <= arrived));
+            let have_come = have_come.count();
+            for (_, frame) in peer.under_way.drain(..have_come) {
+                records.push((host.name.clone(), What::FrameReceived { connection: *connection, frame }));
+            }
+            true
+        });
+        records.into_iter().try_for_each(|(node, what)| self.record(&node, what))
+    }
+
+    /// Whether services have events to handle that are not overdue. The run ends only at a moment when they have none.
+    pub(super) fn has_work_on_bus(&mut self) -> bool {
+        let (now_us, healed_us) = (self.plan_us(), self.request.plan.settings.duration_us);
+        let Some(bus) = &mut self.bus else { return false };
+        // What is doubtful may hold more work.
+        let oldest = oldest_work(bus.known.log()).or(bus.doubtful.as_ref().map(|_| Timestamp(now_us)));
+        let Some(oldest) = oldest.filter(|oldest| now_us < oldest.0.max(healed_us) + HANDLED_WITHIN_US) else {
+            bus.busy_since_us = None;
+            return false;
+        };
+        if now_us > *bus.busy_since_us.get_or_insert(now_us) + 2 * HANDLED_WITHIN_US {
+            let (seconds, oldest) = (2 * HANDLED_WITHIN_US / (US_NS * US_NS), oldest);
+            self.end(Ending::BeyondLimits(format!(
+                "services have had events to handle for {seconds} s without a break, the oldest from {oldest}; a run ends \
+                 only when they have none, so let their timers and their chains of events pause"
+            )));
+        }
+        true
+    }
+}
