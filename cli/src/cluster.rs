@@ -7,7 +7,11 @@ use dacapo_backends::{
     cluster::{self, Config, Database as _, Loss, Member},
     postgres::{Address, Postgres},
 };
-use dacapo_core::{hooks::World, store::StoreError};
+use dacapo_core::{
+    hooks::World,
+    planted::{self, Planted},
+    store::StoreError,
+};
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
@@ -22,7 +26,7 @@ use crate::{
 /// How long the database may take to open a log, or to accept a loss.
 const DEADLINE: Duration = Duration::from_secs(10);
 /// How often a bus that starts before its database tries again.
-const RETRY: Duration = Duration::from_millis(500);
+pub(crate) const RETRY: Duration = Duration::from_millis(500);
 
 /// `accept-loss`
 #[derive(Debug, Args)]
@@ -63,6 +67,10 @@ pub(crate) async fn join(
     }
     let mut config = Config::with_lease(settings.advertised(listening), settings.lease);
     config.allow_asynchronous = settings.allow_asynchronous;
+    // Only the build of the tests has bugs to plant.
+    if let Some(bug) = std::env::var("DACAPO_PLANTED_BUG").ok().filter(|name| planted::BUILT_IN && !name.is_empty()) {
+        config.planted = Planted::bug(bug.parse::<planted::Bug>().map_err(Usage::error)?);
+    }
     Ok(Member::new(Arc::new(database), world, config))
 }
 

@@ -79,6 +79,20 @@ fn check_tokens(store: &mut impl Reader, db: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Checks the tokens in a database, which may just be failing over.
+async fn await_tokens(db: &Path) -> anyhow::Result<()> {
+    let check = || check_tokens(&mut StoreReader::open(db)?, db);
+    loop {
+        match check() {
+            Err(error) if matches!(error.downcast_ref(), Some(dacapo_core::store::StoreError::Io(_))) => {
+                tracing::warn!(%error, "the bus waits for its database");
+                tokio::time::sleep(cluster::RETRY).await;
+            }
+            checked => return checked,
+        }
+    }
+}
+
 /// Binds the port.
 pub(crate) async fn listen(address: SocketAddr) -> anyhow::Result<TcpListener> {
     TcpListener::bind(address)
@@ -104,16 +118,19 @@ pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
         Store::File(store) => Arc::new(store),
         Store::Postgres(db, settings) => {
             let address = Address::parse(&db.to_string_lossy()).map_err(crate::store::told)?;
-            let member = tokio::select! {
+            let joining = async {
+                let member = cluster::join(&address, &settings, listening, world.clone()).await?;
+                if config.tokens == Tokens::Demanded {
+                    await_tokens(&db).await?;
+                }
+                anyhow::Ok(member)
+            };
+            tokio::select! {
                 biased;
                 () = shutdown.requested() => return Ok(()),
-                member = Box::pin(cluster::join(&address, &settings, listening, world.clone())) => member?,
+                member = Box::pin(joining) => Arc::new(member?),
                 never = server::while_waiting(&mut listener) => match never {},
-            };
-            if config.tokens == Tokens::Demanded {
-                check_tokens(&mut StoreReader::open(&db)?, &db)?;
             }
-            Arc::new(member)
         }
     };
     let parts = Parts { listener, port, world, config, shutdown };

@@ -17,7 +17,7 @@ def enqueue(body: str) -> None:
 
 
 def drain() -> list[str]:
-    bodies = []
+    bodies: list[str] = []
     with connect() as tube:
         while True:
             try:

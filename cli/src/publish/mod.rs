@@ -34,7 +34,7 @@ const LINGER: Duration = Duration::from_millis(20);
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 
 const HELP: &str = r#"A line looks like this; only type and key are needed:
-  {"type":"Added","key":"shelf-a","data":{"count":3},"time":"2021-03-01T12:00:00Z"}
+  {"type":"Added","key":"shelf-a","data":{"count":3},"time":"2021-03-01"}
 It may also have id, expectation, correlation, causation, source and attributes.
 A line without an id gets one from its content and its number, so the same file
 can be published again after an interruption, and nothing is doubled."#;

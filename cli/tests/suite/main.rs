@@ -18,6 +18,7 @@ mod lua_bank;
 mod lua_table;
 mod machine;
 mod operate;
+mod own_cluster;
 mod packages;
 mod page;
 mod past;

@@ -56,7 +56,7 @@ fn an_event_from_flags_keeps_its_own_time_also_in_a_second_log() {
     assert_says(&publish(&scratch, &first, &event), 0, &["1 new event"]);
     assert_says(&publish(&scratch, &first, &[&event[..], &["--expect", "0"]].concat()), 2, &["zoë is at version 2"]);
 
-    let events = |bus: &Bus| stdout(&run(scratch.path(), &["events", "--json", "--bus", &bus.url, "type=Born"]));
+    let events = |bus: &Bus| stdout(&run(scratch.path(), &["events", "--json", "--bus", &bus.url, "type:Born"]));
     assert_says(&publish_lines(&second, &other, &events(&first)), 0, &["2 new events"]);
     let copied: Value = serde_json::from_str(events(&other).lines().next().expect("is there")).expect("is JSON");
     assert_eq!((&copied["data"], &copied["attributes"]["time"]), (&(-1.5).into(), &event[7].into()));

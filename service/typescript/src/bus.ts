@@ -71,7 +71,7 @@ export class Bus<Events = AnyEvents> {
 
   /** Publishes all events or none. `guards` are keys that were only read, with the versions that they must still have. */
   async publish(events: NewEventOf<Events> | NewEventOf<Events>[], guards: Readonly<Record<string, number>> = {}): Promise<Receipt[]> {
-    return this.publishAll([events].flat() as NewEvent[], Object.entries(guards).map(([key, version]) => ({ key, version })));
+    return this.publishAll([events].flat(), Object.entries(guards).map(([key, version]) => ({ key, version })));
   }
 
   /** The events of a key after a version, of these types or of all. */

@@ -134,7 +134,9 @@ impl Check<'_> {
         }
         let cast = Cast::of(self.runner.scenario(), self.profile.customers);
         for operation in &plan.operations {
-            if !cast.services.iter().any(|(service, _)| *service == operation.service) {
+            let asks_bus = self.runner.scenario().has_programs_on_bus()
+                && operation.service.as_str() == crate::cast::bus().as_str();
+            if !asks_bus && !cast.services.iter().any(|(service, _)| *service == operation.service) {
                 let known: Vec<&str> = cast.services.iter().map(|(service, _)| service.as_str()).collect();
                 return Err(SetupError::NoSuchService {
                     operation: operation.id,

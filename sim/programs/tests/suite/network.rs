@@ -94,7 +94,8 @@ fn datagrams_travel_between_hosts_and_may_be_lost() {
 fn ask_itself(question: &str) -> Vec<u8> {
     let mut stream = TcpStream::connect("[::1]:81").expect("somebody listens");
     assert_eq!(stream.peer_addr().expect("it is connected").ip(), IpAddr::V6(Ipv6Addr::LOCALHOST));
-    write!(stream, "GET {question} HTTP/1.0\r\n\r\n").expect("it can be sent");
+    // The server reads once, and `write!` would send three pieces.
+    stream.write_all(format!("GET {question} HTTP/1.0\r\n\r\n").as_bytes()).expect("it can be sent");
     let mut answer = String::new();
     stream.read_to_string(&mut answer).expect("there is an answer");
     let socket = UdpSocket::bind("[::1]:0").expect("a port is free");
