@@ -76,14 +76,15 @@ def speed(bank: Bank, service: list[str], transfers: int) -> str:
 def kills(bank: Bank, service: list[str], count: int) -> str:
     draw, orders = random.Random(1), 0
     bank.open_accounts(4)
-    bank.serve("service", "bank:users")
-    transactions = bank.serve("service", "bank:transactions")["http"]
+    bank.serve("service", "bank:users", "--instance", "own")
+    transactions = bank.serve("service", "bank:transactions", "--instance", "own")["http"]
     instances = [bank.start(*service), bank.start(*service)]
     for kill in range(count):
         end = time.monotonic() + draw.uniform(0.2, 1)
         while time.monotonic() < end:
             body = json.dumps(order(draw, 4, 900) | {"id": f"t{(orders := orders + 1)}"}).encode()
-            urllib.request.urlopen(urllib.request.Request(f"{transactions}/transactions", body, {"Content-Type": "application/json"})).close()
+            headers = {"Content-Type": "application/json", "Idempotency-Key": f"t{orders}"}
+            urllib.request.urlopen(urllib.request.Request(f"{transactions}/transactions", body, headers)).close()
             time.sleep(0.01)
         instances[kill % 2].kill()
         instances[kill % 2] = bank.start(*service)
@@ -92,7 +93,7 @@ def kills(bank: Bank, service: list[str], count: int) -> str:
         instance.kill()
     audit = f"demo --bus {bank.address} --customers 0 --time 1s --page 127.0.0.1:0 --service-port 0"
     said = subprocess.run([bank.dacapo, *audit.split()], cwd=bank.folder, check=True, stdout=subprocess.PIPE, text=True).stdout
-    return f"{count} kills during {orders} orders; {said[said.index('audit'):].strip()}"
+    return f"{count} kills during {orders} orders; {said[said.index('audit'):].splitlines()[0]}"
 
 
 def main() -> None:
