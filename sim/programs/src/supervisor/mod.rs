@@ -360,6 +360,8 @@ impl<'a> Run<'a> {
                         self.kill(n, silent, if silent { POWER_LOST } else { "killed" })?;
                     }
                 }
+                // Its program has ended for good, and its machine refuses connections again.
+                None if self.hosts[n].starts_ns == u64::MAX && self.details.linux.is_some() => self.has_power_again(n),
                 None if self.hosts[n].process.is_some() || self.hosts[n].starts_ns > self.now_ns => {}
                 None if self.may_start(n) => self.start(n)?,
                 None => {}
@@ -454,12 +456,16 @@ impl<'a> Run<'a> {
         self.begin_life(n, host::code(&spec))?;
         self.starts[n].begins(self.now_ns);
         self.set_trouble(n)?;
+        self.has_power_again(n);
+        let (name, life) = (self.names[n].clone(), self.hosts[n].life);
+        self.record(&name, What::Started { incarnation: life })
+    }
+
+    fn has_power_again(&mut self, n: usize) {
         if std::mem::take(&mut self.silent[n]) {
             let (network, world) = self.network();
             network.is_back(n, &world);
         }
-        let (name, life) = (self.names[n].clone(), self.hosts[n].life);
-        self.record(&name, What::Started { incarnation: life })
     }
 
     fn begin_life(&mut self, n: usize, code: Code) -> io::Result<()> {

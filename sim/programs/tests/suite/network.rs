@@ -120,6 +120,23 @@ fn a_host_reaches_itself_over_ipv6() {
     holds(&asked(vec![program("front", 1, front)], path));
 }
 
+#[test]
+fn a_host_whose_program_has_ended_refuses_connections_after_a_power_cut() {
+    let front = || {
+        serve("0.0.0.0:80", |asked| {
+            thread::sleep(Duration::from_secs(3));
+            let error = TcpStream::connect("other:7").expect_err("nobody listens");
+            if error.kind() == ErrorKind::ConnectionRefused { path(asked) } else { error.to_string().into() }
+        });
+    };
+    asked(vec![program("front", 1, front), program("other", 1, || ()).may_exit()], path)
+        .faults(Faults::calm())
+        .planned([at(Duration::from_secs(1)).lasting(Duration::from_secs(1)).power_cut("other-0")])
+        .patience(Duration::from_secs(10))
+        .operations(2)
+        .check(seed(1));
+}
+
 /// More than all buffers on the way hold.
 fn large(path: &str) -> Vec<u8> {
     path.as_bytes().repeat(1_500_000 / path.len())
