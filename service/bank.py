@@ -108,7 +108,7 @@ def main() -> None:
         "Python": [sys.executable, str(HERE / "python/examples/accounts.py")],
         "TypeScript": ["node", f"{arguments.clients}/typescript/dist/examples/accounts.js"],
     }
-    rust = [arguments.dacapo, "service", "bank:accounts", "--state", "memory"]
+    rust = [arguments.dacapo, "service", "bank:accounts"]
     for trial, count, tried in ((speed, arguments.transfers, {"Rust": rust} | services), (kills, arguments.kills, services)):
         for language, service in tried.items() if count else ():
             with contextlib.ExitStack() as stack:
