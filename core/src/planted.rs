@@ -69,6 +69,7 @@ bugs! {
     AsynchronousAccepted = "asynchronous-accepted": "a bus leads on a database that does not wait for its replica";
     LeaseByDatabaseClock = "lease-by-database-clock": "the lease runs by the database's clock, which a failover changes";
     BeatApart = "beat-apart": "beats go on beside a commit that hangs, so that nobody takes over";
+    EarlyDeliveryOvertakes = "early-delivery-overtakes": "an early delivery does not wait for a commit that its own lane rests on";
 }
 
 impl std::fmt::Display for Bug {

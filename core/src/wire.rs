@@ -3,6 +3,7 @@
 //! A frame is one JSON object with a `kind`; a text message carries one frame, or an array of them. The two enums
 //! also stand in the trace (there as `{"deliver": {…}}`), so that a run shows what was said, decoded.
 
+mod hello;
 mod refused;
 
 use std::sync::Arc;
@@ -12,9 +13,10 @@ use serde::{Deserialize, Serialize};
 use crate::{
     event::{Event, Guard, NewEvent, Receipt},
     limits,
-    names::{EventType, InstanceName, Key, Position, ServiceName, Term, Version},
+    names::{EventType, Key, Position, Term, Version},
 };
 
+pub use hello::Hello;
 pub use refused::{Asked, Refused};
 
 /// The path of the WebSocket.
@@ -48,27 +50,6 @@ pub enum Start {
     Beginning,
     /// With the first event after its registration.
     Now,
-}
-
-/// Introduces an instance. The first frame of its connection; a connection that only publishes sends none.
-#[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
-pub struct Hello {
-    /// The service that it is an instance of.
-    pub service: ServiceName,
-    /// Its name, unique within the service.
-    pub instance: InstanceName,
-    /// One life of it: drawn anew at each start, kept over reconnects.
-    pub incarnation: u64,
-    /// The types that this instance takes. Those that are new to its service are added, from now on.
-    pub types: Vec<EventType>,
-    /// Counts only when the service is registered by this hello.
-    #[serde(default)]
-    pub start: Start,
-    /// How many deliveries may be open at once.
-    pub credit: u32,
-    /// A bearer token, where the bus demands one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub bearer: Option<crate::access::Secret>,
 }
 
 /// The instance is ready for deliveries.

@@ -4,7 +4,7 @@
 //! follows), lose it, or stop the process. While the hooks pause the process, the loop takes no input and sees no
 //! time-out.
 
-use std::{future::ready, sync::Arc, time::Duration};
+use std::{future::ready, pin::Pin, sync::Arc, time::Duration};
 
 use dacapo_core::{
     bus::{Admin, Bus, ConnId, Input, Output},
@@ -12,16 +12,20 @@ use dacapo_core::{
     names::{Position, Term},
     store::{Commit, StoreError},
     trace::What,
-    wire::{Closing, FromBus},
+    wire::{Closing, FromBus, ToBus},
 };
 use futures_util::{
     future::{BoxFuture, FutureExt},
     stream::{FuturesUnordered, StreamExt},
 };
-use tokio::{pin, sync::mpsc, time::sleep};
+use tokio::{
+    pin,
+    sync::mpsc,
+    time::{Instant, Sleep, sleep},
+};
 
 use super::{
-    admission::{Connections, Ending, Mode},
+    admission::{Connections, Ending, Mode, RESUME_EVERY},
     outbox::Outbox,
     points,
     shared::{Arrival, Phase, Shared},
@@ -30,6 +34,11 @@ use super::{
     stop_cause::StopCause,
     transport::Outboxes,
 };
+
+/// Frames of one message that are taken in a row.
+const FRAMES_AT_ONCE: usize = 32;
+/// The runtime's timers are no finer.
+const ALARM_STEP: Duration = Duration::from_micros(500);
 
 /// How one life of a bus ended.
 #[derive(Debug)]
@@ -53,6 +62,11 @@ pub(super) struct Driver<'a> {
     /// Answers of the store that are still to come.
     answers: FuturesUnordered<BoxFuture<'static, Answered>>,
     stop_cause: StopCause,
+    /// What is left of the last message.
+    message: (ConnId, std::vec::IntoIter<ToBus>),
+    /// Wakes the loop for the next time-out. It is set anew only for an earlier one.
+    alarm: Pin<Box<Sleep>>,
+    is_alarm_set: bool,
 }
 
 /// An answer of the store.
@@ -80,6 +94,9 @@ impl<'a> Driver<'a> {
             outboxes: Outboxes::new(shared, Watch::new(shared.config.spans.clone())),
             answers: FuturesUnordered::new(),
             stop_cause: StopCause::new(term),
+            message: (ConnId(0), Vec::new().into_iter()),
+            alarm: Box::pin(sleep(Duration::ZERO)),
+            is_alarm_set: false,
         }
     }
 
@@ -157,6 +174,13 @@ impl<'a> Driver<'a> {
             if let Some(input) = self.connections.poll_caused() {
                 return Some(input);
             }
+            // Within a long message, the store and the clock are looked at now and then.
+            if !self.message.1.len().is_multiple_of(FRAMES_AT_ONCE) {
+                match self.next_frame() {
+                    Some(input) => return Some(input),
+                    None => continue,
+                }
+            }
             let due = self.bus.poll_timeout().map(|due| due.since(self.shared.world.clock.now().monotonic));
             if due == Some(Duration::ZERO) {
                 // Before the inbox, or a busy one would put off every deadline.
@@ -165,19 +189,37 @@ impl<'a> Driver<'a> {
                 }
                 return Some(Input::Timeout);
             }
-            let arrival = tokio::select! {
+            let due = due.into_iter().chain(self.connections.holds_reads().then_some(RESUME_EVERY)).min();
+            if let Some(at) = due.and_then(|due| Instant::now().checked_add(due))
+                && (!self.is_alarm_set || at + ALARM_STEP < self.alarm.deadline())
+            {
+                self.alarm.as_mut().reset(at);
+                self.is_alarm_set = true;
+            }
+            let input = tokio::select! {
                 biased;
                 () = shutdown.requested() => return None,
                 Some(answered) = self.answers.next() => return Some(self.hear(answered)),
-                // `Shared` holds a sender, so the inbox never ends before the server does.
-                Some(arrival) = inbox.recv() => arrival,
                 // The clock may drift against the runtime's: the loop looks again.
-                () = sleep(due.unwrap_or_default()), if due.is_some() => continue,
+                () = &mut self.alarm, if self.is_alarm_set => {
+                    self.is_alarm_set = false;
+                    self.connections.resume_reads(&mut self.outboxes);
+                    None
+                }
+                () = ready(()), if self.message.1.len() > 0 => self.next_frame(),
+                // `Shared` holds a sender, so the inbox never ends before the server does.
+                Some(arrival) = inbox.recv() => self.arrive(arrival),
             };
-            if let Some(input) = self.arrive(arrival) {
-                return Some(input);
+            if input.is_some() {
+                return input;
             }
         }
+    }
+
+    /// What the next frame of the last message means to the bus.
+    fn next_frame(&mut self) -> Option<Input> {
+        let (conn, frames) = &mut self.message;
+        self.connections.receive(&mut self.outboxes, &self.bus, *conn, frames.next()?)
     }
 
     /// What an arrival means to the bus; nothing if its connection is not of this life.
@@ -188,6 +230,11 @@ impl<'a> Driver<'a> {
             Arrival::Frame { conn, frame, room } => {
                 drop(room);
                 connections.receive(outboxes, bus, conn, frame)
+            }
+            Arrival::Frames { conn, frames, room } => {
+                drop(room);
+                self.message = (conn, frames.into_iter());
+                self.next_frame()
             }
             Arrival::Admin { conn, admin, by } => connections.admin(outboxes, bus, conn, admin, by),
             Arrival::Disconnected { conn } => connections.disconnect(outboxes, conn),

@@ -61,6 +61,12 @@ impl<'a> FullDisk<'a> {
                 drop(room);
                 connections.receive_while_full(outboxes, conn, frame);
             }
+            Arrival::Frames { conn, frames, room } => {
+                drop(room);
+                for frame in frames {
+                    connections.receive_while_full(outboxes, conn, frame);
+                }
+            }
             Arrival::Admin { conn, .. } => connections.admin_while_full(outboxes, conn),
             Arrival::Disconnected { conn } => _ = connections.disconnect(outboxes, conn),
         }

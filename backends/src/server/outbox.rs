@@ -75,8 +75,16 @@ impl Outbox {
         state.bytes += bytes;
         state.items.push_back((item, bytes));
         drop(state);
-        self.changed.notify_one();
+        // The connection waits only when it has found nothing.
+        if queued.is_none() {
+            self.changed.notify_one();
+        }
         fits
+    }
+
+    /// How much waits.
+    pub(super) fn bytes(&self) -> usize {
+        self.state().bytes
     }
 
     /// Ends the connection after what waits.
@@ -98,7 +106,7 @@ impl Outbox {
         loop {
             {
                 let mut state = self.state();
-                let mut batch = Vec::new();
+                let mut batch = Vec::with_capacity(state.items.len().min(bytes_max / FRAME));
                 let mut bytes = 0;
                 while let Some((item, counted)) = state.items.front() {
                     let (next, counted) = (weight(item), *counted);
@@ -133,7 +141,8 @@ impl Outbox {
     }
 }
 
-fn weight(item: &Item) -> usize {
+/// About how many bytes it has as JSON.
+pub(super) fn weight(item: &Item) -> usize {
     match item {
         Item::Frame(frame) => weight_of(frame),
         Item::Refused(_) | Item::Answer(_) => FRAME,

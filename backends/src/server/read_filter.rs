@@ -14,7 +14,7 @@ use dacapo_core::{
     limits::{PAGE_BYTES_MAX, TYPES_PER_SERVICE_MAX},
     personal,
     store::{Query, QueryPage, StoreError},
-    streams::{Instead, Retirement, has_version},
+    streams::{Retirement, has_version},
     wire::{Error, ErrorCode, Events, Hello, Read, ReadWhat, ToBus},
 };
 
@@ -189,11 +189,12 @@ impl FrameReader {
     }
 
     fn hello(&mut self, filter: &ReadFilter<'_>, bus: &Bus, hello: &Hello) -> Judgement {
-        if let Err(denied) = filter.may_name(hello.types.iter().filter(|it| Instead::from_entry(it).is_none())) {
+        if let Err(denied) = filter.may_name(hello.event_types()) {
             return Judgement::End(denied.to_frame(None));
         }
         self.service.get_or_insert_with(|| hello.service.clone());
-        subscription_refused(filter.access, bus, &hello.service, &hello.types).map_or(Judgement::Pass, Judgement::End)
+        subscription_refused(filter.access, bus, &hello.service, &hello.event_types().cloned().collect::<Vec<_>>())
+            .map_or(Judgement::Pass, Judgement::End)
     }
 
     /// Leaves in a page what may be seen. If that is nothing of a key that has more, the reader could not say where to

@@ -62,6 +62,12 @@ pub(super) enum Arrival {
         /// Room in the inbox, given back when the driver takes the frame.
         room: Option<OwnedSemaphorePermit>,
     },
+    /// The frames of one message.
+    Frames {
+        conn: ConnId,
+        frames: Vec<ToBus>,
+        room: OwnedSemaphorePermit,
+    },
     Admin {
         conn: ConnId,
         admin: Admin,

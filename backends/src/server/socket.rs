@@ -21,7 +21,7 @@ use tokio::time::{sleep, timeout};
 use tokio_tungstenite::tungstenite;
 
 use super::{
-    outbox::{CloseReason, Item, Outbox},
+    outbox::{CloseReason, Item, Outbox, weight},
     permit::Permit,
     rate::{RateLimits, TokenShare},
     shared::{Arrival, DriverGone, Shared},
@@ -110,7 +110,7 @@ async fn write(sink: &mut (impl Sink<Message> + Unpin), outbox: &Outbox) -> Resu
 fn encode(items: &[Item]) -> String {
     let frames = items.iter().filter(|item| !matches!(item, Item::Answer(_)));
     let is_array = frames.clone().nth(1).is_some();
-    let mut text = Vec::with_capacity(256);
+    let mut text = Vec::with_capacity(items.iter().map(weight).sum());
     for (index, frame) in frames.enumerate() {
         if is_array {
             text.push(if index == 0 { b'[' } else { b',' });
@@ -230,14 +230,7 @@ pub(super) async fn wait_for_rate(
 }
 
 async fn hand_in(shared: &Shared, conn: ConnId, frames: Vec<ToBus>, bytes: usize) -> Result<(), DriverGone> {
-    let mut room = Some(shared.room(bytes).await?);
-    let last = frames.len().saturating_sub(1);
-    for (index, frame) in frames.into_iter().enumerate() {
-        // The message's room is free again when its last frame has been taken.
-        let room = if index == last { room.take() } else { None };
-        shared.hand_in(Arrival::Frame { conn, frame, room }).await?;
-    }
-    Ok(())
+    shared.hand_in(Arrival::Frames { conn, frames, room: shared.room(bytes).await? }).await
 }
 
 /// Sends an error of the connection itself, which the bus does not see.

@@ -60,6 +60,10 @@ impl Transport for Outboxes<'_> {
         })
     }
 
+    fn queued(&self, outbox: &Arc<Outbox>) -> usize {
+        outbox.bytes()
+    }
+
     fn answer(&mut self, _: ConnId, to: &Arc<Outbox>, answer: AdminAnswer) -> Result<(), Full> {
         to.push(Item::Answer(answer))
     }

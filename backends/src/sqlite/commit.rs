@@ -4,20 +4,13 @@ use std::collections::{BTreeMap, btree_map::Entry};
 
 use dacapo_core::{
     Event, EventId, Position, ServiceName, digest,
-    store::{Commit, Completion, Ended, LaneChange, ServiceRecord, StoreError},
+    store::{Commit, LaneChange, ServiceRecord, StoreError},
 };
-use rusqlite::{Connection, ErrorCode, OptionalExtension, ToSql};
+use rusqlite::{Connection, ErrorCode, ToSql};
 
 use super::{
-    Db, Snapshot, chain, error,
-    reads::completions::encode_produced,
-    rows::{
-        correlation,
-        head::Heads,
-        row,
-        seal::{self, CompletionSeal},
-        seen::Seen,
-    },
+    Db, Snapshot, chain, complete, error,
+    rows::{correlation, head::Heads, row, seal, seen::Seen},
     transaction::Transaction,
 };
 
@@ -55,9 +48,7 @@ impl Db {
         let mut writer = Writer { connection: &self.connection, seen: &mut self.seen, heads: &mut self.heads };
         writer.check_term(commit)?;
         writer.append(commit)?;
-        for completion in &commit.completions {
-            writer.complete(completion)?;
-        }
+        complete::all(writer.connection, writer.seen, &commit.completions)?;
         for service in &commit.services {
             writer.put_service(service)?;
         }
@@ -161,62 +152,6 @@ impl Writer<'_> {
                 _ => error::map(error),
             })?;
         head.advance(*position, next, event_type);
-        Ok(())
-    }
-
-    fn complete(&mut self, completion: &Completion) -> Result<(), StoreError> {
-        let Completion { service, position, key, version, ended, instance, epoch, attempt, time, produced } =
-            completion;
-        let event: Option<(String, i64)> = self
-            .connection
-            .prepare_cached(
-                "SELECT keys.key, events.version FROM events JOIN keys ON keys.id = events.key WHERE position = ?1",
-            )
-            .and_then(|mut statement| {
-                statement.query_row([position.0 as i64], |row| Ok((row.get(0)?, row.get(1)?))).optional()
-            })
-            .map_err(error::map)?;
-        let stands = event.is_some_and(|event| event.0 == key.as_str() && event.1 == version.0 as i64);
-        if !stands {
-            return violation(format!("{service} completes {key}@{version} at {position}, where it does not stand"));
-        }
-        let number = self.seen.intern(self.connection, service.as_str())?;
-        let instance = match instance {
-            Some(instance) => Some(self.seen.intern(self.connection, instance.as_str())?),
-            None => None,
-        };
-        let produced = encode_produced(produced);
-        let row = CompletionSeal {
-            position: position.0 as i64,
-            service: number,
-            skipped: *ended == Ended::Skipped,
-            instance,
-            epoch: *epoch as i64,
-            attempt: *attempt,
-            time: time.0 as i64,
-            produced: &produced,
-        };
-        self.connection
-            .prepare_cached("INSERT INTO completions VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)")
-            .and_then(|mut statement| {
-                statement.execute((
-                    row.position,
-                    row.service,
-                    row.skipped,
-                    row.instance,
-                    row.epoch,
-                    row.attempt,
-                    row.time,
-                    row.produced,
-                    row.seal().close(),
-                ))
-            })
-            .map_err(|error| match error.sqlite_error_code() {
-                Some(ErrorCode::ConstraintViolation) => {
-                    StoreError::Violation(format!("{service} has completed the event at {position} already"))
-                }
-                _ => error::map(error),
-            })?;
         Ok(())
     }
 

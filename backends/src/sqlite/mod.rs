@@ -34,6 +34,7 @@
 mod backup;
 mod chain;
 mod commit;
+mod complete;
 pub(crate) mod copying;
 mod ending;
 mod error;

@@ -227,6 +227,30 @@ async fn a_reader_that_does_not_read_is_cut_and_the_others_do_not_notice() {
     server.shut_down().await;
 }
 
+#[tokio::test]
+async fn a_reader_that_asks_for_more_than_its_queue_holds_gets_all_of_it() {
+    let limits = Limits { send_queue_bytes_max: 512 << 10, ..Limits::default() };
+    let server = Server::with(ServerConfig { limits, ..ServerConfig::default() }).await;
+    let event = json!({"id": "e", "type": "T", "key": "k", "source": "s", "data": "x".repeat(200 << 10)});
+    assert_eq!(server.post("/v1/events", &event.to_string()).await.0, 200);
+    let mut late = server.socket().await;
+    for request in 0..100 {
+        late.text(json!({"kind": "read", "request": request, "what": {"key": {"key": "k", "after": 0}}}).to_string())
+            .await;
+    }
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    let mut answered = Vec::new();
+    for _ in 0..100 {
+        match late.next().await {
+            Some(FromBus::Events(page)) if page.events.len() == 1 => answered.push(page.request),
+            other => panic!("after {} pages: {other:?}", answered.len()),
+        }
+    }
+    answered.sort_unstable();
+    assert_eq!(answered, Vec::from_iter(0..100));
+    server.shut_down().await;
+}
+
 /// 2,000 connections, or as many as this process may have: each takes two of its file descriptors.
 fn connections() -> usize {
     let limits = std::fs::read_to_string("/proc/self/limits").unwrap_or_default();

@@ -77,13 +77,16 @@ async fn a_name_that_a_stranger_had_point_here_is_refused_where_no_token_is_dema
 #[tokio::test]
 async fn hosts_and_origins_are_known_however_a_person_wrote_them() {
     let hosts = Some(vec!["https://Bus.Example./".to_owned()]);
-    let cors_origins = vec!["https://Console.Example:443/".to_owned(), "http://localhost:3000/app".to_owned()];
+    let cors_origins =
+        ["https://Console.Example:443/", "http://localhost:3000/app", "https://Zoë.example"].map(String::from).into();
     let server = Server::with(ServerConfig { hosts, cors_origins, ..ServerConfig::default() }).await;
     for (host, origin, expected) in [
         ("bus.example", "https://console.example", 200),
         ("BUS.example.:7171", "http://localhost:3000", 200),
         ("[::1]:7171", "http://[::1]:7171", 200),
         ("bus.example:443", "https://bus.example", 200),
+        ("bus.example", "https://xn--zo-ija.example", 200),
+        ("bus.example", "https://zoe.example", 403),
         ("bus.example", "http://console.example", 403),
         ("bus.example", "https://console.example:8443", 403),
         ("console.example", "https://console.example", 421),

@@ -31,7 +31,7 @@ pub(super) async fn start(
     number: u32,
 ) -> anyhow::Result<impl Future<Output = anyhow::Result<()>> + use<>> {
     let mut connection = Connection::open(bus, arguments.client.secret()?.as_ref()).await?;
-    connection.put(Hello {
+    let hello = Hello {
         service: ServiceName::of(format!("bench-{}-{service}", std::process::id())),
         instance: InstanceName::of(format!("bench-{service}-{number}")),
         incarnation: u64::from(std::process::id()),
@@ -39,7 +39,8 @@ pub(super) async fn start(
         start: Start::Now,
         credit: arguments.credit,
         bearer: None,
-    });
+    };
+    connection.put(hello.with_early_deliveries(true));
     connection.put(Ready {});
     connection.send().await?;
     let welcome = connection.receive().await?;

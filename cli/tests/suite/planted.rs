@@ -29,6 +29,7 @@ const FOUND: &[(Bug, u32)] = &[
     (Bug::WalUnsynced, 50),
     (Bug::DirectoryUnsynced, 50),
     (Bug::ForeignLogBelieved, 100),
+    (Bug::EarlyDeliveryOvertakes, 100),
 ];
 
 /// The bugs that the bank cannot show, each with a scenario that can, and the property that it breaks there.
@@ -265,7 +266,7 @@ fn failures_are_shrunk_to_a_handful_of_items_and_kept_once() {
 fn blame_names_a_step_before_the_one_at_which_a_promise_was_seen_broken() {
     let Some(scratch) = scratch("planted-blamed") else { return };
     let found = ["sim", "-n", "100", "--engine", "event", "--bug", "id-window", "--no-shrink", "--json"];
-    let output = run(scratch.path(), &found);
+    let output = run(scratch.path(), &[&found[..], &["--operations", "40", "--lasting", "4s"]].concat());
     let bug = lines(&stdout(&output), "bug").pop().expect("it is kept");
     let id = bug["id"].as_str().expect("has an id");
     let output = run(scratch.path(), &["blame", id, "--samples", "12", "--time", "300s", "--json"]);

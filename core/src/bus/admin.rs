@@ -145,7 +145,7 @@ fn service_status(service: &Service) -> ServiceStatus {
         pending: service.pending,
         open: service.instances.values().map(|instance| instance.open as usize).sum(),
         lanes_behind: service.lanes_behind(),
-        lanes_parked: service.lanes.values().filter(|lane| lane.parked.is_some()).count(),
+        lanes_parked: service.count_lanes(|lane| lane.parked.is_some()),
         system_events_skipped: service.system_events_skipped,
         instances: instances(service),
     }
@@ -155,7 +155,8 @@ fn service_status(service: &Service) -> ServiceStatus {
 pub(super) fn instances(service: &Service) -> Vec<InstanceStatus> {
     // One walk over the lanes, however many instances there are.
     let mut lanes: BTreeMap<&InstanceName, usize> = BTreeMap::new();
-    let owners = service.lanes.values().filter_map(|lane| lane.owner.as_ref()).chain(service.idle.owners());
+    let owners =
+        service.lanes.sorted().into_values().filter_map(|lane| lane.owner.as_ref()).chain(service.idle.owners());
     for owner in owners {
         *lanes.entry(owner).or_default() += 1;
     }
@@ -172,11 +173,9 @@ pub(super) fn instances(service: &Service) -> Vec<InstanceStatus> {
 }
 
 fn lanes(service: &Service, parked: bool, after: Option<&Key>, limit: usize) -> Vec<LaneStatus> {
-    let from = after.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
     let limit = if limit == 0 { PAGE_EVENTS_MAX } else { limit.min(PAGE_EVENTS_MAX) };
-    let lanes = service.lanes.range::<Key, _>((from, std::ops::Bound::Unbounded));
-    let wanted = lanes.filter(|(_, lane)| !parked || lane.parked.is_some());
-    wanted.take(limit).map(|(key, lane)| lane_status(service, key, lane)).collect()
+    let wanted = service.lanes.sorted_where(|key, lane| Some(key) > after && (!parked || lane.parked.is_some()));
+    wanted.into_iter().take(limit).map(|(key, lane)| lane_status(service, key, lane)).collect()
 }
 
 fn lane_status(service: &Service, key: &Key, lane: &Lane) -> LaneStatus {

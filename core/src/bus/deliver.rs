@@ -48,7 +48,7 @@ impl Bus {
     /// A lane that must be there.
     #[track_caller]
     pub(super) fn lane_mut(&mut self, name: &ServiceName, key: &Key) -> Option<&mut Lane> {
-        self.services.existing_mut(name)?.lanes.existing_mut(key)
+        self.services.existing_mut(name)?.lanes.existing_mut(key).map(Box::as_mut)
     }
 
     /// Lets a lane that could deliver stand in line: with its owner, or among the unowned.
@@ -104,20 +104,26 @@ impl Bus {
             && self
                 .services
                 .existing(name)
-                .is_some_and(|service| service.lanes.values().any(|lane| lane.backoff.is_some()))
+                .is_some_and(|service| service.count_lanes(|lane| lane.backoff.is_some()) > 0)
         {
             return;
         }
-        let instances: Vec<InstanceName> = match self.services.existing(name) {
-            Some(service) if service.has_lines() => service.instances.keys().cloned().collect(),
-            _ => return,
-        };
+        if !self.services.existing(name).is_some_and(Service::has_lines) {
+            return;
+        }
         self.try_suspects(name, Turn::BeforeOthers);
         self.find_takers(name);
-        for instance in instances {
+        let mut served = None;
+        while let Some(instance) =
+            self.services.existing(name).and_then(|service| service.next_with_work(served.as_ref()))
+        {
             self.deliver_to(name, &instance);
+            served = Some(instance);
         }
         while let Some(service) = self.services.existing_mut(name) {
+            if service.unowned.is_empty() {
+                break;
+            }
             let Some(instance) = service.next_instance(|_| true) else { break };
             let Some(key) = service.unowned.pop_front() else { break };
             // An administrator may have skipped its last event since it stood in line.
@@ -165,7 +171,7 @@ impl Bus {
         let window = Window::from(&self.config.limits);
         let deadline = self.now.monotonic + self.config.limits.delivery_deadline;
         let (term, since) = (self.term, self.now.monotonic);
-        let held_by = self.gather.barrier();
+        let held_by = self.barrier_of(name, key);
         loop {
             let Some(Service { lanes, instances, widened_at, .. }) = self.services.existing_mut(name) else { return };
             let Some(lane) = lanes.existing_mut(key) else { return };
@@ -198,7 +204,12 @@ impl Bus {
             if again {
                 self.mark(marks::REDELIVERED);
             }
-            self.send(conn, frame);
+            let output = Output::Send { conn, frame: self.presentable(frame.into()) };
+            if held_by.is_some() {
+                self.outbox.push(held_by, output);
+            } else {
+                self.outbox.push_now(output);
+            }
         }
     }
 

@@ -92,7 +92,10 @@ impl Bus {
         let tight = knowledge_digest(knowledge, &base, to);
         inbox_digest(inbox, tight, &base, to);
         for (id, conn) in conns {
-            let Conn { instance, heard, reads } = conn;
+            let Conn { instance, heard, reads, is_early, told_by } = conn;
+            if *is_early {
+                told_by.unwrap_or(0).saturating_sub(knowledge.durable_sequence).hash(to);
+            }
             (id, instance, reads, base.now.since(*heard)).hash(to);
         }
         for ((conn, request), stream) in streams {
@@ -144,7 +147,7 @@ fn commit_digest(commit: &Commit, base: &Base<'_>, to: &mut StableHasher) {
 }
 
 fn gather_digest(gather: &GroupCommit, base: &Base<'_>, to: &mut StableHasher) {
-    let GroupCommit { commit, before, under_way } = gather;
+    let GroupCommit { commit, before, under_way, concerns: _ } = gather;
     commit_digest(commit, base, to);
     before.hash(to);
     under_way.is_some().hash(to);
@@ -222,7 +225,7 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
     (name, types, head, frontier, loaded, outstanding, pending, turn, unowned, suspects, epoch).hash(to);
     (last_change, widened_at, wanted).hash(to);
     reading.as_ref().map(|(read, arriving)| (base.rank(*read), arriving)).hash(to);
-    for (key, lane) in lanes {
+    for (key, lane) in lanes.sorted() {
         key.hash(to);
         lane_digest(lane, base, to);
     }

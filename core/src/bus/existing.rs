@@ -6,7 +6,9 @@
 //!
 //! Look-ups that may fail use `get`, with the reason beside them.
 
-use std::{collections::BTreeMap, fmt::Debug};
+use std::{collections::BTreeMap, fmt::Debug, hash::Hash};
+
+use crate::unordered::Unordered;
 
 /// Look-ups that find something, or a mistake of ours.
 pub(super) trait Existing<K, V> {
@@ -15,28 +17,35 @@ pub(super) trait Existing<K, V> {
     fn remove_existing(&mut self, key: &K) -> Option<V>;
 }
 
-impl<K: Ord + Debug, V> Existing<K, V> for BTreeMap<K, V> {
-    #[track_caller]
-    fn existing(&self, key: &K) -> Option<&V> {
-        let found = self.get(key);
-        debug_assert!(found.is_some(), "{}", missing::<V>(key));
-        found
-    }
+macro_rules! existing_in {
+    ($map:ident) => {
+        impl<K: Ord + Hash + Debug, V> Existing<K, V> for $map<K, V> {
+            #[track_caller]
+            fn existing(&self, key: &K) -> Option<&V> {
+                let found = self.get(key);
+                debug_assert!(found.is_some(), "{}", missing::<V>(key));
+                found
+            }
 
-    #[track_caller]
-    fn existing_mut(&mut self, key: &K) -> Option<&mut V> {
-        let found = self.get_mut(key);
-        debug_assert!(found.is_some(), "{}", missing::<V>(key));
-        found
-    }
+            #[track_caller]
+            fn existing_mut(&mut self, key: &K) -> Option<&mut V> {
+                let found = self.get_mut(key);
+                debug_assert!(found.is_some(), "{}", missing::<V>(key));
+                found
+            }
 
-    #[track_caller]
-    fn remove_existing(&mut self, key: &K) -> Option<V> {
-        let found = self.remove(key);
-        debug_assert!(found.is_some(), "{}", missing::<V>(key));
-        found
-    }
+            #[track_caller]
+            fn remove_existing(&mut self, key: &K) -> Option<V> {
+                let found = self.remove(key);
+                debug_assert!(found.is_some(), "{}", missing::<V>(key));
+                found
+            }
+        }
+    };
 }
+
+existing_in!(BTreeMap);
+existing_in!(Unordered);
 
 /// The same for a value that is in no map.
 #[track_caller]
@@ -47,7 +56,7 @@ pub(super) fn existing<T>(value: Option<T>, what: &str) -> Option<T> {
 
 fn missing<V>(key: &impl Debug) -> String {
     let path = std::any::type_name::<V>();
-    let kind = path.rsplit("::").next().unwrap_or(path);
+    let kind = path.rsplit("::").next().unwrap_or(path).trim_end_matches('>');
     format!("the {kind} {key:?} is missing")
 }
 

@@ -107,7 +107,7 @@ impl Bus {
                 lane.owner = Some(owner);
                 lane.epoch = epoch;
             }
-            service.lanes.insert(key.clone(), lane);
+            service.lanes.insert(key.clone(), Box::new(lane));
         }
         let Some(lane) = service.lanes.existing_mut(&key) else { return };
         if !lane.spilled && event.version <= lane.loaded_version() {

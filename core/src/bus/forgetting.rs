@@ -145,7 +145,7 @@ impl Bus {
         self.knowledge.ids.change_each(|_, event| _ = hide(book, event));
         let (mut lanes, mut fenced) = (Vec::new(), Vec::new());
         for (name, service) in &mut self.services {
-            for (key, lane) in &mut service.lanes {
+            for (key, lane) in service.lanes.sorted_mut() {
                 lane.parked.iter_mut().for_each(hide_reason);
                 let mut showed = false;
                 for (index, pending) in lane.pending.iter_mut().enumerate() {

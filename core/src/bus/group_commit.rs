@@ -6,7 +6,7 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use super::Output;
+use super::{Output, early::Concerns};
 use crate::{
     names::{EventType, Position, Term, Version},
     store::Commit,
@@ -23,12 +23,14 @@ pub(super) struct GroupCommit {
     /// For each event in it, what its key had before.
     pub(super) before: Vec<ByType>,
     pub(super) under_way: Option<(Arc<Commit>, Vec<ByType>)>,
+    /// Of the commit that gathers, and of the one under way.
+    pub(super) concerns: [Concerns; 2],
 }
 
 impl GroupCommit {
     pub(super) fn new(term: Term) -> Self {
         let commit = Commit { sequence: 1, term, ..Commit::default() };
-        Self { commit, before: Vec::new(), under_way: None }
+        Self { commit, before: Vec::new(), under_way: None, concerns: Default::default() }
     }
 
     /// The commit that everything decided so far rests upon; none if all of it is durable.
@@ -40,6 +42,11 @@ impl GroupCommit {
         }
     }
 
+    /// The commits that are not durable.
+    pub(super) fn undurable(&mut self) -> impl Iterator<Item = (&Commit, &mut Concerns)> {
+        [&self.commit].into_iter().chain(self.under_way.as_ref().map(|(commit, _)| &**commit)).zip(&mut self.concerns)
+    }
+
     /// What was gathered, if it is its turn: nothing is under way, and there is something.
     pub(super) fn submit(&mut self) -> Option<Arc<Commit>> {
         if self.under_way.is_some() || self.commit.is_empty() {
@@ -48,6 +55,7 @@ impl GroupCommit {
         let next = Commit { sequence: self.commit.sequence + 1, term: self.commit.term, ..Commit::default() };
         let commit = Arc::new(std::mem::replace(&mut self.commit, next));
         self.under_way = Some((Arc::clone(&commit), std::mem::take(&mut self.before)));
+        self.concerns[1] = std::mem::take(&mut self.concerns[0]);
         Some(commit)
     }
 

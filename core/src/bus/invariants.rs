@@ -15,8 +15,7 @@ impl Bus {
         for service in self.services.values() {
             self.check_service(service);
         }
-        let open: usize =
-            self.services.values().flat_map(|service| service.lanes.values()).map(|lane| lane.open.len()).sum();
+        let open: usize = self.services.values().map(|service| service.lanes.sum(|lane| lane.open.len())).sum();
         assert_eq!(self.open_keys.len(), open, "each open delivery has an entry, and nothing else has");
     }
 
@@ -28,7 +27,7 @@ impl Bus {
         let mut pending = 0;
         let mut open: BTreeMap<&str, u32> = BTreeMap::new();
         let mut outstanding: BTreeMap<_, &Key> = BTreeMap::new();
-        for (key, lane) in &service.lanes {
+        for (key, lane) in service.lanes.sorted_where(|_, _| true) {
             pending += lane.pending.len();
             assert!(lane.open.len() <= lane.pending.len(), "{name}/{key}: what is open is pending");
             assert!(lane.open.len() <= limits.lane_open_max, "{name}/{key}: too many open deliveries");
@@ -69,7 +68,7 @@ impl Bus {
         }
         assert_eq!(
             service.wanted.values().map(Wanted::len).sum::<usize>(),
-            service.lanes.values().filter(|lane| lane.wants.is_some()).count(),
+            service.count_lanes(|lane| lane.wants.is_some()),
             "{name}: each lane that waits for a type stands in line once"
         );
         assert_eq!(service.pending, pending, "{name}: the count of pending events is right");

@@ -12,7 +12,8 @@
 //!
 //! An event passes through these modules: `judge` queues it, `batch` decides whether it enters the log, `group_commit`
 //! makes it durable together with others, `feed` brings it to the lanes of the services that take its type, `deliver`
-//! sends it to an instance, and `answers` checks the completion. Beside them, `suspects` finds events that crash their
+//! sends it to an instance, at once where `early` allows that, and
+//! `answers` checks the completion. Beside them, `suspects` finds events that crash their
 //! instances, `reads` reads and replays the log, `sessions` keeps connections and instances, `admin` answers
 //! administrators, `types` changes what a service takes, `takers` moves lanes between releases, `moves` lets it
 //! take one type instead of another, and `knowledge` caches a bounded part of what the store knows.
@@ -23,6 +24,7 @@ mod audit;
 mod batch;
 mod deliver;
 mod digest;
+mod early;
 mod existing;
 mod feed;
 mod forgetting;
@@ -172,7 +174,7 @@ impl Bus {
         }
         for record in recovered.lanes {
             let Some(service) = bus.services.get_mut(&record.service) else { continue };
-            service.lanes.insert(record.key.clone(), Lane::from_record(&record));
+            service.lanes.insert(record.key.clone(), Box::new(Lane::from_record(&record)));
             bus.enqueue(&record.service, &record.key);
         }
         bus.read_last_changes();
@@ -301,13 +303,13 @@ impl Bus {
         loop {
             let judged = self.judge();
             self.match_on();
-            for name in std::mem::take(&mut self.dirty) {
+            while let Some(name) = self.dirty.pop_first() {
                 self.deliver_ready(&name);
                 self.read_on(&name);
                 self.pass_slow_lanes(&name);
             }
             let submitted = self.submit();
-            if !judged && !submitted && self.dirty.is_empty() {
+            if !judged && !submitted {
                 break;
             }
         }
@@ -412,6 +414,11 @@ impl Bus {
     /// Says a frame once everything decided so far is durable.
     fn send(&mut self, conn: ConnId, frame: impl Into<FromBus>) {
         let frame = self.presentable(frame.into());
+        if !early::may_be_passed(&frame)
+            && let Some(state) = self.conns.get_mut(&conn)
+        {
+            state.told_by = self.gather.barrier();
+        }
         self.outbox.push(self.gather.barrier(), Output::Send { conn, frame });
     }
 

@@ -7,6 +7,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     hash::{Hash, Hasher},
+    ops::Bound,
     sync::Arc,
 };
 
@@ -18,6 +19,7 @@ use crate::{
     sizes::SizesTold,
     store::{EVERY_TYPE, KeyHead, LaneRecord, ServiceRecord, Taken},
     time::Timestamp,
+    unordered::Unordered,
     wire::{Head, Token},
 };
 
@@ -42,7 +44,7 @@ pub(super) struct Service {
     /// What is loaded, not done, and in no listed lane: the first of it holds the frontier back.
     pub(super) outstanding: BTreeMap<Position, Key>,
     /// Lanes with something to do.
-    pub(super) lanes: BTreeMap<Key, Lane>,
+    pub(super) lanes: Unordered<Key, Box<Lane>>,
     /// Lanes without work whose owner is remembered.
     pub(super) idle: Idle,
     /// Events in the lanes' memory.
@@ -73,7 +75,7 @@ impl Service {
             loaded: record.frontier,
             reading: None,
             outstanding: BTreeMap::new(),
-            lanes: BTreeMap::new(),
+            lanes: Unordered::default(),
             idle: Idle::default(),
             pending: 0,
             instances: BTreeMap::new(),
@@ -118,10 +120,18 @@ impl Service {
             instance.takes_work() && instance.open < instance.credit && fits(instance)
         };
         let after = self.turn.as_ref().and_then(|turn| {
-            let bounds = (std::ops::Bound::Excluded(turn), std::ops::Bound::Unbounded);
+            let bounds = (Bound::Excluded(turn), Bound::Unbounded);
             self.instances.range::<InstanceName, _>(bounds).find(free)
         });
         after.or_else(|| self.instances.iter().find(free)).map(|(name, _)| name.clone())
+    }
+
+    /// The first instance after this one that has credit, and lanes in its line.
+    pub(super) fn next_with_work(&self, after: Option<&InstanceName>) -> Option<InstanceName> {
+        let mut later = self
+            .instances
+            .range::<InstanceName, _>((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded));
+        later.find(|(_, it)| it.open < it.credit && !it.queue.is_empty()).map(|(name, _)| name.clone())
     }
 
     /// With so many events in memory it takes no more, and falls behind.
@@ -135,16 +145,14 @@ impl Service {
     pub(super) fn fall_behind(&mut self, limits: &Limits) {
         let mut beyond = self.outstanding.keys().skip(self.window(limits) - 1);
         let (Some(last), Some(_)) = (beyond.next(), beyond.next()) else { return };
-        let remembered = self.lanes.values().filter(|lane| !lane.listed).filter_map(|lane| {
+        let remembered = self.lanes.sorted_where(|_, lane| !lane.listed).into_iter().filter_map(|(_, lane)| {
             let tried = lane.pending.iter().rfind(|pending| pending.attempts > 0);
             tried.or(lane.pending.front().filter(|_| lane.wants.is_some()))
         });
         self.loaded = remembered.map(|pending| pending.event.position).fold(*last, Position::max);
         self.reading = None;
         // What has arrived for them would arrive a second time.
-        for reading in self.lanes.values_mut().filter_map(|lane| lane.reading.as_mut()) {
-            reading.overflown = true;
-        }
+        self.lanes.change_each(|_, lane| lane.reading.iter_mut().for_each(|reading| reading.overflown = true));
         for key in self.outstanding.split_off(&self.loaded.next()).values() {
             let Some(lane) = self.lanes.existing_mut(key) else { continue };
             lane.pending.pop_back();
@@ -169,7 +177,11 @@ impl Service {
     }
 
     pub(super) fn lanes_behind(&self) -> usize {
-        self.lanes.values().filter(|lane| lane.listed).count()
+        self.count_lanes(|lane| lane.listed)
+    }
+
+    pub(super) fn count_lanes(&self, is: impl Fn(&Lane) -> bool) -> usize {
+        self.lanes.sum(|lane| is(lane).into())
     }
 }
 
@@ -340,8 +352,8 @@ impl Lane {
 /// Lanes without work, with the owner that they stick to: a bounded cache, the longest idle forgotten first.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Idle {
-    lanes: BTreeMap<Key, (InstanceName, u64, u64)>,
-    by_age: BTreeSet<(u64, Key)>,
+    lanes: Unordered<Key, (InstanceName, u64, u64)>,
+    by_age: BTreeMap<u64, Key>,
     age: u64,
 }
 
@@ -350,9 +362,9 @@ impl Idle {
     pub(super) fn insert(&mut self, key: Key, owner: InstanceName, epoch: u64, lanes_max: usize) {
         self.age += 1;
         if let Some((_, _, age)) = self.lanes.insert(key.clone(), (owner, epoch, self.age)) {
-            self.by_age.remove(&(age, key.clone()));
+            self.by_age.remove(&age);
         }
-        self.by_age.insert((self.age, key));
+        self.by_age.insert(self.age, key);
         while self.lanes.len() > lanes_max {
             if let Some((_, key)) = self.by_age.pop_first() {
                 self.lanes.remove(&key);
@@ -363,20 +375,14 @@ impl Idle {
     /// Takes a lane out: it has work again.
     pub(super) fn take(&mut self, key: &Key) -> Option<(InstanceName, u64)> {
         let (owner, epoch, age) = self.lanes.remove(key)?;
-        self.by_age.remove(&(age, key.clone()));
+        self.by_age.remove(&age);
         Some((owner, epoch))
     }
 
     /// The lanes of an instance that left have no owner.
     pub(super) fn forget_owner(&mut self, owner: &InstanceName) {
-        let by_age = &mut self.by_age;
-        self.lanes.retain(|key, (of, _, age)| {
-            let stays = of != owner;
-            if !stays {
-                by_age.remove(&(*age, key.clone()));
-            }
-            stays
-        });
+        self.lanes.retain(|_, (of, ..)| of != owner);
+        self.by_age.retain(|_, key| self.lanes.contains_key(key));
     }
 
     pub(super) fn clear(&mut self) {
@@ -395,11 +401,11 @@ impl Idle {
     ) -> usize {
         let share = self.lanes.len() / instances.max(1);
         let mut count: BTreeMap<InstanceName, usize> = BTreeMap::new();
-        for (owner, _, _) in self.lanes.values() {
+        for owner in self.owners() {
             *count.entry(owner.clone()).or_default() += 1;
         }
         let mut moved = 0;
-        for (owner, its_epoch, _) in self.lanes.values_mut() {
+        for (owner, its_epoch, _) in self.lanes.sorted_mut().into_values() {
             let has = count.get(owner).copied().unwrap_or_default();
             if moved + count.get(newcomer).copied().unwrap_or_default() >= share || moved >= moved_max {
                 break;
@@ -421,11 +427,11 @@ impl Idle {
     /// Hashes who sticks to whom; what would be forgotten first counts once half of the room is taken.
     pub(super) fn digest(&self, lanes_max: usize, to: &mut impl Hasher) {
         let Self { lanes, by_age, age: _ } = self;
-        for (key, (owner, epoch, _)) in lanes {
+        for (key, (owner, epoch, _)) in lanes.sorted() {
             (key, owner, epoch).hash(to);
         }
         if lanes.len() * 2 > lanes_max {
-            for (_, key) in by_age {
+            for key in by_age.values() {
                 key.hash(to);
             }
         }
@@ -438,7 +444,7 @@ impl Idle {
 
     /// The owner of each of them.
     pub(super) fn owners(&self) -> impl Iterator<Item = &InstanceName> {
-        self.lanes.values().map(|(owner, _, _)| owner)
+        self.by_age.values().filter_map(|key| self.lanes.get(key)).map(|(owner, _, _)| owner)
     }
 }
 

@@ -26,6 +26,10 @@ pub(super) struct Conn {
     pub(super) heard: Timestamp,
     /// Reads that are open.
     pub(super) reads: usize,
+    /// Its instance has asked for [early](super::early) deliveries.
+    pub(super) is_early: bool,
+    /// The commit behind which a frame waits that no delivery may pass.
+    pub(super) told_by: Option<u64>,
 }
 
 impl Bus {
@@ -102,13 +106,16 @@ impl Bus {
         self.close(conn, "silent");
     }
 
-    pub(super) fn hello(&mut self, conn: ConnId, mut hello: Hello) {
-        let Some(state) = self.conns.existing(&conn) else { return };
+    pub(super) fn hello(&mut self, conn: ConnId, hello: Hello) {
+        let Some(state) = self.conns.existing_mut(&conn) else { return };
         if state.instance.is_some() {
             let help = "open a connection for each instance";
             self.error(conn, ErrorCode::OutOfTurn, "this connection has already sent `hello`", help, None);
             return;
         }
+        // A `hello` that has waited for a move comes here again, without the entry.
+        state.is_early |= hello.has_early_deliveries();
+        let mut hello = hello.with_early_deliveries(false);
         match self.settle_types(conn, &mut hello) {
             Ok(true) => {}
             Ok(false) => return,
@@ -304,8 +311,8 @@ impl Bus {
     /// The lanes with work that stick to an instance.
     fn lanes_of(&self, service: &ServiceName, instance: &InstanceName) -> Vec<Key> {
         let Some(service) = self.services.existing(service) else { return Vec::new() };
-        let owned = service.lanes.iter().filter(|(_, lane)| lane.owner.as_ref() == Some(instance));
-        owned.map(|(key, _)| key.clone()).collect()
+        let owned = service.lanes.sorted_where(|_, lane| lane.owner.as_ref() == Some(instance));
+        owned.into_iter().map(|(key, _)| key.clone()).collect()
     }
 
     /// An instance is gone for good: its lanes go on with others, in order, under a higher epoch.

@@ -194,7 +194,7 @@ impl Bus {
         }
         // Only now: a disconnect may be the end of a lane.
         let Some(service) = self.services.existing(name) else { return };
-        let keys: Vec<Key> = service.lanes.keys().cloned().collect();
+        let keys: Vec<Key> = service.lanes.sorted().into_keys().cloned().collect();
         for key in &keys {
             self.withdraw(name, key, Lost::Failed);
             self.cancel_backoff(name, key);
@@ -203,7 +203,7 @@ impl Bus {
         service.types = types;
         service.lanes.retain(|_, lane| lane.listed);
         let mut records = Vec::new();
-        for (key, lane) in &mut service.lanes {
+        for (key, lane) in service.lanes.sorted_mut() {
             let parked = lane.parked.take();
             let next_version = match (rewinds, lane.pending.front()) {
                 (true, _) => Version::ZERO,
@@ -212,7 +212,7 @@ impl Bus {
             };
             // Another event may be the first now, and it has not failed.
             let failures = if parked.is_some() { lane.failures } else { 0 };
-            *lane = Lane { next_version, failures, parked, listed: true, spilled: true, ..Lane::default() };
+            **lane = Lane { next_version, failures, parked, listed: true, spilled: true, ..Lane::default() };
             records.push(lane.record(name, key));
         }
         for record in records {
@@ -235,7 +235,7 @@ impl Bus {
         }
         service.loaded = service.frontier;
         self.gather.commit.services.push(service.record());
-        let lanes: Vec<Key> = service.lanes.keys().cloned().collect();
+        let lanes: Vec<Key> = service.lanes.sorted().into_keys().cloned().collect();
         for key in lanes {
             self.enqueue(name, &key);
         }

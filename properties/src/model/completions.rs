@@ -190,6 +190,14 @@ impl Model {
         Ok(())
     }
 
+    /// Whether a delivery surely counts against its instance's credit and its lane's window. For an instance with early
+    /// deliveries that ends when its completion arrives, and for others when that is committed.
+    pub(super) fn takes_room(&self, index: usize) -> bool {
+        let super::Delivery { conn, position, token, .. } = self.deliveries[index];
+        self.surely_open(index)
+            && (!self.connections[&conn].is_early || self.waiting(conn, position, Some(token)).is_empty())
+    }
+
     /// All completions under the same token.
     fn same(&self, complete: &Completing) -> impl Iterator<Item = &Completing> {
         let (position, token) = (complete.position, complete.token);

@@ -29,6 +29,8 @@ pub struct Connection {
     /// The most that it was while a delivery that is not sent yet may have been decided.
     pub(super) credit_high: u32,
     pub(super) credit_said: bool,
+    /// It has asked for deliveries that may pass the answers to its completions.
+    pub(super) is_early: bool,
     /// It said `bye`, or a newer connection took over or took its place: its deliveries may move.
     pub(super) leaving: bool,
     /// A newer connection of the same instance was welcomed.
@@ -117,7 +119,8 @@ impl Model {
         for (other, connection) in &mut self.connections {
             let same = connection.hello.as_ref().is_some_and(|own| own.incarnation == hello.incarnation);
             if *other == conn && connection.hello.is_none() {
-                connection.hello = Some(hello.clone());
+                connection.hello = Some(hello.clone().with_early_deliveries(false));
+                connection.is_early = hello.has_early_deliveries();
                 connection.since = since;
             } else if *other != conn && connection.is_of(hello) && (same || connection.gone) {
                 connection.leaving = true;

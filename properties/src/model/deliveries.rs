@@ -246,7 +246,7 @@ impl Model {
                 shown(service, event),
                 deliver.token
             );
-            open += 1;
+            open += usize::from(self.takes_room(index));
         }
         must!(
             open <= self.limits.lane_open_max,
@@ -333,7 +333,7 @@ impl Model {
 
     fn credit_suffices(&self, conn: ConnId, deliver: &Deliver) -> Judged {
         let open = (0..self.deliveries.len())
-            .filter(|index| self.deliveries[*index].conn == conn && self.surely_open(*index))
+            .filter(|index| self.deliveries[*index].conn == conn && self.takes_room(*index))
             .count();
         let credit = self.connections[&conn].credit_high;
         must!(open < credit as usize, "bounded", "{conn:?} has {open} open of {credit} and gets {deliver:?}");

@@ -229,7 +229,7 @@ class Service(Bus, Generic[S]):
 
     async def _greet(self) -> None:
         self._welcomes = asyncio.Queue()
-        self._link.send(self._hello | {"types": sorted({*self._handlers, *self._states.folds}), "credit": self._credit})
+        self._link.send(self._hello | {"types": sorted({*self._handlers, *self._states.folds}), "credit": self._credit, "early": True})
         welcome = await self._welcomes.get()
         self._link.silence_max = welcome["heartbeat_deadline_ms"] / 1000
         await super()._greet()

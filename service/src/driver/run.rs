@@ -245,6 +245,7 @@ enum Happened<C: Connect> {
 impl<C: Connect> Driver<'_, C> {
     async fn run(&mut self, shutdown: &mut watch::Receiver<bool>) -> Result<(), DriverError> {
         self.world.record(What::Started { incarnation: self.machine.incarnation() });
+        self.machine.allow_early_deliveries();
         self.tell(Input::Started).await?;
         let mut told = false;
         while !self.exit {

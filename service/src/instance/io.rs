@@ -86,6 +86,9 @@ pub trait Machine: Send {
     fn logs_replaced(&self) -> u64 {
         0
     }
+    /// Lets it ask the bus for [early deliveries](dacapo_core::wire::Hello::with_early_deliveries), if it can take them.
+    /// Drivers call this before [`Input::Started`].
+    fn allow_early_deliveries(&mut self) {}
     /// Panics if the machine has broken one of its own rules.
     fn check_invariants(&self);
     /// A digest of the state, without absolute time.

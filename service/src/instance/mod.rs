@@ -451,6 +451,10 @@ impl<S: Service> Machine for Instance<S> {
         self.config.incarnation
     }
 
+    fn allow_early_deliveries(&mut self) {
+        self.connection.is_early = true;
+    }
+
     fn logs_replaced(&self) -> u64 {
         self.identity.replaced
     }

@@ -78,6 +78,8 @@ impl Session {
 /// The link, and how often in a row it could not be made.
 #[derive(Debug, Clone)]
 pub(super) struct Connection {
+    /// Its `hello` asks for early deliveries.
+    pub(super) is_early: bool,
     pub(super) link: Link,
     pub(super) attempts: u32,
     nonce: u64,
@@ -85,7 +87,7 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) fn new() -> Self {
-        Self { link: Link::Idle, attempts: 0, nonce: 0 }
+        Self { is_early: false, link: Link::Idle, attempts: 0, nonce: 0 }
     }
 
     pub(super) fn session(&self) -> Option<&Session> {
@@ -135,7 +137,7 @@ impl<S: Service> Instance<S> {
             return;
         }
         self.connection.link = Link::Greeting { until: self.now.monotonic + WELCOME_DEADLINE };
-        self.send(Hello {
+        let hello = Hello {
             service: self.name.clone(),
             instance: self.config.name.clone(),
             incarnation: self.config.incarnation,
@@ -143,7 +145,8 @@ impl<S: Service> Instance<S> {
             start: self.service.start(),
             credit: self.config.credit,
             bearer: self.config.bearer.clone(),
-        });
+        };
+        self.send(hello.with_early_deliveries(self.connection.is_early));
     }
 
     pub(super) fn disconnected(&mut self) {

@@ -69,6 +69,10 @@ impl Machine for LuaMachine {
         self.instance.incarnation()
     }
 
+    fn allow_early_deliveries(&mut self) {
+        self.instance.allow_early_deliveries();
+    }
+
     fn logs_replaced(&self) -> u64 {
         self.instance.logs_replaced()
     }

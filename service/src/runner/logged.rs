@@ -145,6 +145,10 @@ impl Machine for Logged {
         self.machine.incarnation()
     }
 
+    fn allow_early_deliveries(&mut self) {
+        self.machine.allow_early_deliveries();
+    }
+
     fn logs_replaced(&self) -> u64 {
         self.machine.logs_replaced()
     }

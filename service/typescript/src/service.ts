@@ -181,7 +181,7 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
     const { instance = `${hostname().slice(0, 48)}-${process.pid}`, start = "beginning", credit = 64 } = this.options;
     const types = [...new Set([...this.handlers.keys(), ...this.states.folds.keys()])];
     this.welcomes = new Queue();
-    this.link.send({ kind: "hello", service: this.source, instance, incarnation: this.incarnation, types, start, credit });
+    this.link.send({ kind: "hello", service: this.source, instance, incarnation: this.incarnation, types, start, credit, early: true });
     const welcome = await this.welcomes.take();
     this.link.silenceMaxMs = welcome.heartbeat_deadline_ms;
     clearInterval(this.extending);

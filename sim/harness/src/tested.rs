@@ -224,8 +224,7 @@ impl Watched {
                 {
                     self.services.insert(record.node.clone(), hello.service.clone());
                     let types = self.types.entry(hello.service.clone()).or_default();
-                    for taken in hello.types.iter().filter(|it| dacapo_core::streams::Instead::from_entry(it).is_none())
-                    {
+                    for taken in hello.event_types() {
                         types.entry(taken.clone()).or_default();
                     }
                 }

@@ -43,6 +43,7 @@ pub fn reach(bug: Bug) -> Reach {
         Bug::OverdraftUnguarded | Bug::DebitTwice => {
             return Reach::Beyond("it is in the bank's accounts, which a search does not run");
         }
+        Bug::EarlyDeliveryOvertakes => return Reach::Beyond("the instances of a search ask for no early deliveries"),
         Bug::OldReleaseGetsNewType | Bug::MoveForgetsLateEvents => {
             return Reach::Beyond("it needs two releases, and a search runs one");
         }

@@ -3,6 +3,7 @@
 //! This module does no IO and reads no clock. The server runs it on WebSockets and the simulator's event engine on its
 //! model of a network, each through a [`Transport`], so that simulated runs test the decisions that are deployed.
 
+mod held_reads;
 mod queue;
 mod refusals;
 #[cfg(test)]
@@ -11,6 +12,7 @@ mod tests;
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
+    time::Duration,
 };
 
 use dacapo_core::{
@@ -19,9 +21,10 @@ use dacapo_core::{
     bus::{Admin, AdminAnswer, Bus, ConnId, Input},
     hashed::Hashed,
     trace::{Frame, What},
-    wire::{Closing, Error, FromBus, Hello, Refused, ToBus},
+    wire::{Closing, Error, Events, FromBus, Hello, Refused, ToBus},
 };
 
+use self::held_reads::{Draining, HeldReads};
 pub(super) use self::queue::FRAME;
 pub use self::{
     queue::{Full, charge, queued_weight, waiting_weight, weight_of},
@@ -29,6 +32,9 @@ pub use self::{
 };
 pub use super::access::Access;
 use super::read_filter::{FrameReader, ReadFilter, change_refused};
+
+/// How often a driver calls [`Connections::resume_reads`] while reads are held.
+pub const RESUME_EVERY: Duration = Duration::from_millis(5);
 
 /// What [`Connections`] needs of the process around it.
 pub trait Transport {
@@ -49,6 +55,11 @@ pub trait Transport {
 
     /// Records a frame and queues it as [`charge`] says. The frame that passes the limit is queued too.
     fn send(&mut self, conn: ConnId, to: &Self::Socket, frame: FromBus, about: Option<Position>) -> Result<(), Full>;
+
+    /// The bytes that wait in a connection's queue. A transport that tells them calls [`Connections::resume_reads`].
+    fn queued(&self, _socket: &Self::Socket) -> usize {
+        0
+    }
 
     /// Queues the answer to an administrator.
     fn answer(&mut self, conn: ConnId, to: &Self::Socket, answer: AdminAnswer) -> Result<(), Full>;
@@ -112,6 +123,9 @@ pub struct Connections<S> {
     access: Arc<Access>,
     mode: Mode,
     queue_bytes_max: usize,
+    reads_max: usize,
+    /// Those whose reads wait for an empty queue.
+    full: BTreeMap<ConnId, Draining>,
     peers: BTreeMap<ConnId, Peer<S>>,
     caused: VecDeque<Input>,
 }
@@ -121,13 +135,22 @@ struct Peer<S> {
     socket: S,
     speaker: Speaker,
     reader: FrameReader,
+    reads: HeldReads,
 }
 
 impl<S> Connections<S> {
     /// No connections yet.
     pub fn new(access: &Arc<Access>, limits: &Limits, mode: Mode) -> Self {
         let (access, queue_bytes_max) = (Arc::clone(access), limits.send_queue_bytes_max);
-        Self { access, mode, queue_bytes_max, peers: BTreeMap::new(), caused: VecDeque::new() }
+        Self {
+            access,
+            mode,
+            queue_bytes_max,
+            reads_max: limits.reads_per_connection_max,
+            full: BTreeMap::new(),
+            peers: BTreeMap::new(),
+            caused: VecDeque::new(),
+        }
     }
 
     /// All that are open, in the order in which they came.
@@ -146,13 +169,14 @@ impl<S> Connections<S> {
         if self.mode != Mode::DiskFull {
             record_speaker(io, conn, &speaker);
         }
-        self.peers.insert(conn, Peer { socket, speaker, reader: FrameReader::default() });
+        self.peers.insert(conn, Peer { socket, speaker, reader: FrameReader::default(), reads: HeldReads::default() });
         Input::Connected { conn }
     }
 
     /// Forgets a connection that its client has ended.
     pub fn disconnect(&mut self, io: &mut impl Transport<Socket = S>, conn: ConnId) -> Option<Input> {
         self.peers.remove(&conn)?;
+        self.full.remove(&conn);
         io.left(conn);
         io.record(What::Disconnected { connection: conn.0 });
         Some(Input::Disconnected { conn })
@@ -171,6 +195,9 @@ impl<S> Connections<S> {
         let judgement = peer.judge(io, &self.access, bus, received.frame());
         if matches!(received.frame(), ToBus::Hello(_)) {
             record_speaker(io, conn, &peer.speaker);
+        }
+        if let ToBus::Read(read) = received.frame() {
+            peer.reads.asked(read);
         }
         let received = record_received(io, conn, received);
         if let Mode::Standby(shown) = self.mode
@@ -232,11 +259,23 @@ impl<S> Connections<S> {
         mut frame: FromBus,
         about: Option<Position>,
     ) {
-        let Some(Peer { socket, speaker, reader }) = self.peers.get(&conn) else { return };
+        let Some(Peer { socket, speaker, reader, reads }) = self.peers.get_mut(&conn) else { return };
+        if let FromBus::Events(Events { request, .. }) | FromBus::Error(Error { request: Some(request), .. }) = frame
+            && let Some(read) = reads.answered(request)
+        {
+            // Half of the queue stays free for what cannot wait.
+            let queued = if matches!(frame, FromBus::Events(_)) { io.queued(socket) } else { 0 };
+            if queued > 0 && queued + weight_of(&frame) > self.queue_bytes_max / 2 && reads.hold(read, self.reads_max) {
+                self.full.entry(conn).or_insert_with(|| Draining::new(queued, io.now()));
+                return;
+            }
+            self.caused.extend(reads.next().map(|read| Input::Frame { conn, frame: read.into() }));
+        }
         if let FromBus::Events(page) = &mut frame
             && !page.events.is_empty()
             && let Some(read) = reader.show(&ReadFilter::new(&self.access, speaker, io.now()), page)
         {
+            reads.asked(&read);
             return self.cause(Input::Frame { conn, frame: read.into() });
         }
         if io.send(conn, socket, frame, about).is_err() {
@@ -245,6 +284,24 @@ impl<S> Connections<S> {
                 Mode::Leading | Mode::Standby(_) => Ending::SlowReader(queue::slow_reader(self.queue_bytes_max)),
             };
             self.close(io, conn, ending);
+        }
+    }
+
+    /// Whether reads wait for room in the queue of their connection.
+    pub fn holds_reads(&self) -> bool {
+        !self.full.is_empty()
+    }
+
+    /// Goes on with the reads of connections whose queues have become empty. Each answer then brings the next read.
+    /// A connection that has stopped to read is closed.
+    pub fn resume_reads(&mut self, io: &mut impl Transport<Socket = S>) {
+        for (conn, mut draining) in std::mem::take(&mut self.full) {
+            let Some(peer) = self.peers.get_mut(&conn) else { continue };
+            match io.queued(&peer.socket) {
+                0 => self.caused.extend(peer.reads.next().map(|read| Input::Frame { conn, frame: read.into() })),
+                queued if draining.goes_on(queued, io.now()) => _ = self.full.insert(conn, draining),
+                _ => self.close(io, conn, Ending::SlowReader(queue::slow_reader(self.queue_bytes_max))),
+            }
         }
     }
 

@@ -152,7 +152,12 @@ impl Snapshot<'_> {
         let numbers = self.taken(types)?;
         let mut events = Vec::new();
         for event in self.fill(&mut room, positions)? {
-            events.push(UnhandledEvent { previous: self.previous(event.position, &numbers)?, event });
+            let follows_taken = self.seen.follow(&event).is_some_and(|before| Taken::find(types, &before).is_some());
+            let previous = match event.version.0.saturating_sub(1) {
+                before if before == 0 || follows_taken => Version(before),
+                _ => self.previous(event.position, &numbers)?,
+            };
+            events.push(UnhandledEvent { event, previous });
         }
         let last = events.last().map(|undone| undone.event.position).filter(|_| room.is_full());
         Ok(Page::Undone { through: last.unwrap_or(end), events, more: room.is_full() })

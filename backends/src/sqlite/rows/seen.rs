@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dacapo_core::{Event, Position, store::StoreError, unordered::Unordered};
+use dacapo_core::{Event, EventType, Key, Position, Version, store::StoreError, unordered::Unordered};
 use rusqlite::{Connection, OptionalExtension};
 
 use super::seal;
@@ -17,6 +17,9 @@ const EVENT_BYTES_MAX: usize = 2 << 10;
 /// Names remembered per connection; beyond it they are read again.
 const NAMES_MAX: usize = 4_096;
 
+/// Keys whose last event in a backlog is remembered: 3 MB.
+const KEYS_MAX: usize = 28_000;
+
 /// What one connection remembers.
 #[derive(Debug, Default)]
 pub(in crate::sqlite) struct Seen {
@@ -24,6 +27,8 @@ pub(in crate::sqlite) struct Seen {
     by_name: Unordered<Arc<str>, i64>,
     /// By the remainder of their position.
     events: Unordered<u64, Arc<Event>>,
+    /// The event of each key that was last read for a service.
+    last: Unordered<Key, (Version, EventType)>,
 }
 
 impl Seen {
@@ -36,6 +41,7 @@ impl Seen {
 
     pub(in crate::sqlite) fn clear_events(&mut self) {
         self.events.clear();
+        self.last.clear();
     }
 
     /// The event at a position, if it is remembered.
@@ -48,6 +54,15 @@ impl Seen {
         if size_of_event(event) <= EVENT_BYTES_MAX {
             self.events.insert(event.position.0 % EVENTS_MAX, Arc::clone(event));
         }
+    }
+
+    /// Remembers an event of a backlog. Returns the type of the one before it on its key, if that was the last one.
+    pub(in crate::sqlite) fn follow(&mut self, event: &Event) -> Option<EventType> {
+        if self.last.len() >= KEYS_MAX {
+            self.last.clear();
+        }
+        let (version, event_type) = self.last.insert(event.key.clone(), (event.version, event.event_type.clone()))?;
+        (version.next() == event.version).then_some(event_type)
     }
 
     /// The name of a number.

@@ -165,7 +165,8 @@ impl World {
         if now {
             hello.start = Start::Now;
         }
-        self.frame(conn, hello)
+        // Each service has instances of both kinds.
+        self.frame(conn, hello.with_early_deliveries(slot % 3 != 1))
     }
 
     fn release(&mut self, slot: u8, types: u8, credit: u8) -> Judged {

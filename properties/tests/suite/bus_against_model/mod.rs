@@ -164,11 +164,12 @@ fn every_situation_is_reached() {
 }
 
 /// The bugs that can be planted in the machine itself.
-const IN_THE_MACHINE: [Bug; 14] = [
+const IN_THE_MACHINE: [Bug; 15] = [
     Bug::OldReleaseGetsNewType,
     Bug::ReceiptBeforeCommit,
     Bug::CompletionApart,
     Bug::RedeliveryUnordered,
+    Bug::EarlyDeliveryOvertakes,
     Bug::NoDeadline,
     Bug::OldEpochAccepted,
     Bug::IdWindow,

@@ -4,6 +4,7 @@
 //! back. The suite beside this one (`bus_against_model`) draws its stories by chance.
 
 mod again;
+mod early;
 mod edges;
 mod lanes;
 mod limits;

@@ -27,6 +27,8 @@ pub(crate) struct World {
     pub(crate) hold_reads: bool,
     /// While set, reads fail this way.
     pub(crate) reads_fail: Option<StoreError>,
+    /// While set, instances ask for early deliveries.
+    pub(crate) asks_early: bool,
     /// How many reads the bus asked for.
     pub(crate) reads: usize,
     /// Why the bus stopped; who does not look is told by a panic.
@@ -66,6 +68,7 @@ impl World {
             hold_look_ups: false,
             hold_reads: false,
             reads_fail: None,
+            asks_early: false,
             reads: 0,
             stopped: None,
             commits: Vec::new(),
@@ -216,7 +219,7 @@ impl World {
             credit,
             bearer: None,
         };
-        self.say(conn, hello);
+        self.say(conn, hello.with_early_deliveries(self.asks_early));
     }
 
     /// An instance that is ready for deliveries.

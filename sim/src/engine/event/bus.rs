@@ -13,7 +13,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use dacapo_backends::server::{
     ServerConfig, StopCause,
-    admission::{Access, Connections, Ending, Mode, status_of},
+    admission::{Access, Connections, Ending, Mode, RESUME_EVERY, status_of},
     points,
 };
 use dacapo_core::{
@@ -392,6 +392,7 @@ impl BusProcess {
     }
 
     fn next_input(&mut self, run_state: &mut RunState) -> Option<Input> {
+        self.connections.resume_reads(&mut self.clients.on(run_state));
         if let Some(input) = self.connections.poll_caused() {
             return Some(input);
         }
@@ -414,6 +415,9 @@ impl BusProcess {
     fn wake_when_due(&mut self, run_state: &mut RunState) {
         if let Some(due) = self.bus.as_ref().and_then(Bus::poll_timeout) {
             run_state.wake_at_local(self.host, due);
+        }
+        if self.connections.holds_reads() {
+            run_state.wake_at(self.host, run_state.now_us + RESUME_EVERY.as_micros() as u64);
         }
         if let Some(until_us) = self.clients.due_us() {
             run_state.wake_at(self.host, until_us);

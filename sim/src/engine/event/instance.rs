@@ -82,7 +82,11 @@ impl InstanceProcess {
         let life = run_state.incarnations[host].number;
         let config =
             setup::instance_config(&run_state.plan, &run_state.chance, (&run_state.names[host], life), rebuild, faults);
-        let machine = run_state.releases.make(service, config, run_state.now_us);
+        let mut machine = run_state.releases.make(service, config, run_state.now_us);
+        // The others stand for clients of older releases.
+        if run_state.chance.happens("early deliveries", &run_state.names[host], 750) {
+            machine.allow_early_deliveries();
+        }
         run_state.record(host, What::Started { incarnation: machine.incarnation() });
         Self {
             host,

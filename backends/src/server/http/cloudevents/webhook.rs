@@ -50,9 +50,9 @@ pub(in crate::server::http) async fn consent(
 fn is_from(asks: &str, named: &str) -> bool {
     let host = |origin: &str| {
         let host = origin.split_once("://").map_or(origin, |(_, host)| host);
-        host.trim().trim_end_matches('/').trim_end_matches('.').to_ascii_lowercase()
+        dacapo_http::names::origin(&format!("https://{}", host.trim())).ok()
     };
-    !host(asks).is_empty() && host(asks) == host(named)
+    host(asks).is_some() && host(asks) == host(named)
 }
 
 #[cfg(test)]
@@ -61,6 +61,7 @@ mod tests {
 
     #[test]
     fn a_sender_is_known_by_its_host() {
+        assert!(is_from("xn--zo-ija.example", "https://zoë.example"));
         for named in ["https://eventgrid.azure.net", "eventgrid.azure.net", "https://EventGrid.azure.net/"] {
             assert!(is_from("eventgrid.azure.net", named), "{named}");
             assert!(!is_from("eventgrid.azure.net.evil.example", named) && !is_from("", named), "{named}");

@@ -108,7 +108,7 @@ impl Client for Clients {
             Source::Effects => ("effects", "Effect"),
         };
         let hello = json!({ "kind": "hello", "service": service, "instance": unique(), "incarnation": 1,
-            "types": [kind], "start": "beginning", "credit": window });
+            "types": [kind], "start": "beginning", "credit": window, "early": true });
         connection.send(&hello.to_string())?;
         connection.wait_for(|frame| (frame.kind == "welcome").then_some(()))?;
         // Only now, for a delivery must not come with the welcome.

@@ -148,6 +148,7 @@ impl Transport for Sockets<'_> {
     fn send(&mut self, conn: ConnId, to: &ConnectionId, frame: FromBus, _: Option<Position>) -> Result<(), Full> {
         let frame = Hashed::new(frame);
         self.record(What::FrameSent { connection: conn.0, frame: Frame::FromBus(frame.clone()) });
+        let queued = self.queued(to);
         let Self { clients, run_state } = self;
         if clients.questions.contains_key(&conn) {
             match &*frame {
@@ -157,13 +158,16 @@ impl Transport for Sockets<'_> {
             }
             return Ok(());
         }
-        // The queue begins behind what the buffers of the two systems hold.
-        let queued = run_state.network.unread(*to, clients.host).saturating_sub(WINDOW_BYTES);
         let weight = admission::waiting_weight(&frame);
         let (bytes, fits) = admission::charge((queued > 0).then_some(queued), weight, clients.queue_bytes_max);
         let frame = run_state.through_wire_from_bus(frame);
         run_state.send_from_bus(*to, frame, bytes);
         fits
+    }
+
+    /// The queue begins behind what the buffers of the two systems hold.
+    fn queued(&self, connection: &ConnectionId) -> usize {
+        self.run_state.network.unread(*connection, self.clients.host).saturating_sub(WINDOW_BYTES)
     }
 
     fn answer(&mut self, conn: ConnId, _: &ConnectionId, answer: AdminAnswer) -> Result<(), Full> {

@@ -1,0 +1,103 @@
+//! The first frame of an instance.
+
+use serde::{Deserialize, Serialize};
+
+use super::Start;
+use crate::{
+    access::Secret,
+    names::{EventType, InstanceName, ServiceName},
+};
+
+/// Stands among the types for `"early": true`, since a released struct cannot get a field. It is never written.
+const EARLY: &str = "$early";
+
+/// Introduces an instance. The first frame of its connection; a connection that only publishes sends none.
+#[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
+#[serde(from = "Written", into = "Written")]
+pub struct Hello {
+    /// The service that it is an instance of.
+    pub service: ServiceName,
+    /// Its name, unique within the service.
+    pub instance: InstanceName,
+    /// One life of it: drawn anew at each start, kept over reconnects.
+    pub incarnation: u64,
+    /// The types that this instance takes. Those that are new to its service are added, from now on.
+    /// [`Hello::with_early_deliveries`] adds an entry that is no type.
+    pub types: Vec<EventType>,
+    /// Counts only when the service is registered by this hello.
+    pub start: Start,
+    /// How many deliveries may be open at once.
+    pub credit: u32,
+    /// A bearer token, where the bus demands one.
+    pub bearer: Option<Secret>,
+}
+
+impl Hello {
+    /// The same, asking for deliveries that do not wait for commits which do not concern them. A `deliver` may then
+    /// arrive before the `completed` that gave its credit back.
+    #[must_use]
+    pub fn with_early_deliveries(self, early: bool) -> Self {
+        let mut types = self.types;
+        types.retain(|entry| entry.as_str() != EARLY);
+        types.extend(early.then(|| EventType::of(EARLY)));
+        Self { types, ..self }
+    }
+
+    /// Whether it asks for [early deliveries](Self::with_early_deliveries).
+    pub fn has_early_deliveries(&self) -> bool {
+        self.types.iter().any(|entry| entry.as_str() == EARLY)
+    }
+
+    /// Those entries of `types` that are types.
+    pub fn event_types(&self) -> impl Iterator<Item = &EventType> {
+        self.types
+            .iter()
+            .filter(|entry| entry.as_str() != EARLY && crate::streams::Instead::from_entry(entry).is_none())
+    }
+}
+
+/// A `hello` as it is on the wire.
+#[derive(Serialize, Deserialize)]
+#[serde(rename = "Hello")]
+struct Written {
+    service: ServiceName,
+    instance: InstanceName,
+    incarnation: u64,
+    types: Vec<EventType>,
+    #[serde(default)]
+    start: Start,
+    credit: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    bearer: Option<Secret>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    early: bool,
+}
+
+impl From<Written> for Hello {
+    fn from(Written { service, instance, incarnation, types, start, credit, bearer, early }: Written) -> Self {
+        Self { service, instance, incarnation, types, start, credit, bearer }.with_early_deliveries(early)
+    }
+}
+
+impl From<Hello> for Written {
+    fn from(hello: Hello) -> Self {
+        let early = hello.has_early_deliveries();
+        let Hello { service, instance, incarnation, types, start, credit, bearer } = hello.with_early_deliveries(false);
+        Self { service, instance, incarnation, types, start, credit, bearer, early }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn early_deliveries_are_a_field_that_an_older_bus_ignores() {
+        let plain = r#"{"service":"s","instance":"i","incarnation":1,"types":["A"],"start":"now","credit":2}"#;
+        for (text, is_early) in [(plain.to_owned(), false), (plain.replace('}', r#","early":true}"#), true)] {
+            let hello: Hello = serde_json::from_str(&text).expect("is one");
+            assert_eq!((hello.has_early_deliveries(), hello.event_types().count()), (is_early, 1));
+            assert_eq!(serde_json::to_string(&hello).expect("is plain data"), text);
+        }
+    }
+}
