@@ -29,6 +29,29 @@ fn a_thread_is_cancelled_where_it_waits_and_interfaces_are_listed() {
     trial.prints_as_on_linux("./cancel");
 }
 
+#[cfg(target_arch = "x86_64")]
+#[test]
+fn calls_that_come_without_a_trap_keep_their_registers_and_get_their_signals() {
+    let trial = Trial::of("hot-calls");
+    let Some(()) = trial.compile("cc -no-pie", "hot", include_str!("programs/hot_calls.c")) else { return };
+    trial.prints_as_on_linux("./hot");
+    assert!(trial.simulated("./hot code").contains("the call begins with e9"), "it has become a jump");
+}
+
+#[test]
+fn a_host_that_only_sleeps_misses_no_fault_and_says_nothing_early() {
+    const SCRIPT: &str = "
+import time
+begun, last = 1000, time.monotonic() # what the clock shows when a run begins
+while (now := time.monotonic()) < begun + 3:
+    if now > last + 0.01: print(f'paused from {last - begun:.1f} to {now - begun:.1f}')
+    last = now; time.sleep(0.001)";
+    let pause = "{ at = 1, lasting = 0.5, harm = { kind = 'pause', host = 'p-0' } }";
+    let Some(text) = under_faults("sleeper", SCRIPT, pause) else { return };
+    assert_eq!(said(&text), ["paused from 1.0 to 1.5", "is over"], "{text}");
+    assert!(text.lines().any(|line| line.ends_with("is over") && line.contains(" 3.0")), "{text}");
+}
+
 #[test]
 fn a_power_cut_leaves_what_was_synced_as_it_was_and_takes_the_rest() {
     let cut = "{ at = 2, lasting = 0.1, harm = { kind = 'power_cut', host = 'p-0', written_permille = 0, torn_permille = 0, \

@@ -88,6 +88,36 @@ fn ctrl_c_ends_a_campaign_with_its_summary_and_leaves_no_worker_behind() {
     }
 }
 
+#[cfg(target_os = "linux")]
+#[test]
+fn runs_of_programs_are_spread_over_the_processors() {
+    let trial = crate::program_trial::Trial::of("processors");
+    let mut command = support::dacapo(trial.scratch.path());
+    command.args(["sim", "--program", "p=/bin/sleep 999", "--workload", "w.lua", "--jobs", "4", "--seeds", "100000"]);
+    command.args(["--keep-going", "--no-shrink"]).stdout(Stdio::null()).stderr(Stdio::null());
+    let mut campaign = command.spawn().expect("starts");
+    let wanted = thread::available_parallelism().map_or(1, |count| count.get().min(2));
+    let mut used = std::collections::BTreeSet::new();
+    for _ in 0..LOOKS {
+        let mut left = vec![campaign.id()];
+        while let Some(pid) = left.pop() {
+            let tasks = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+            let children: String = tasks.flat_map(|task| fs::read_to_string(task.path().join("children"))).collect();
+            left.extend(children.split_whitespace().flat_map(str::parse::<u32>));
+            let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+            let allowed = status.lines().find_map(|line| line.strip_prefix("Cpus_allowed_list:"));
+            used.extend(allowed.and_then(|list| list.trim().parse::<u32>().ok()));
+        }
+        if used.len() >= wanted {
+            break;
+        }
+        thread::sleep(LOOK_EVERY);
+    }
+    signal("-INT", campaign.id());
+    campaign.wait().expect("ends");
+    assert!(used.len() >= wanted, "runs were held to {used:?}");
+}
+
 #[test]
 fn a_worker_that_dies_is_told_with_its_seed() {
     let scratch = Scratch::new("dead-worker");

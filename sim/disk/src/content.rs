@@ -156,8 +156,17 @@ impl Content {
                 bytes.truncate(size - page * PAGE);
             }
         }
-        self.view.resize(size, 0);
+        self.set_size(size);
         self.operations.push(Operation { kind: Kind::Resize, start: size, end: size, size_before, replaced_at });
+    }
+
+    /// Databases reserve large files and fill a small part. Zeros that come from the allocator take no memory until then.
+    fn set_size(&mut self, size: usize) {
+        if size < 2 * self.view.len() + (1 << 20) {
+            return self.view.resize(size, 0);
+        }
+        let before = std::mem::replace(&mut self.view, vec![0; size]);
+        self.view[..before.len()].copy_from_slice(&before);
     }
 
     /// Everything so far is on the platter, except what the system believes to be there already.
@@ -250,7 +259,7 @@ impl Content {
 
     fn redo(&mut self, operation: &Operation, new: &[u8]) {
         if self.view.len() < operation.end {
-            self.view.resize(operation.end, 0);
+            self.set_size(operation.end);
         }
         match operation.kind {
             Kind::Write => self.view[operation.start..operation.end].copy_from_slice(new),

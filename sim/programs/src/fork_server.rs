@@ -8,7 +8,11 @@ use std::{
     mem::{MaybeUninit, transmute},
     os::{
         fd::{AsFd, AsRawFd, FromRawFd, OwnedFd, RawFd},
-        unix::{net::UnixStream, process::CommandExt},
+        linux::net::SocketAddrExt as _,
+        unix::{
+            net::{SocketAddr, UnixDatagram, UnixStream},
+            process::CommandExt,
+        },
     },
     process::{Child, Command, Stdio},
 };
@@ -20,6 +24,7 @@ use rustix::{
         AddressFamily, RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
         SendFlags, SocketFlags, SocketType, recvmsg, sendmsg, socketpair,
     },
+    thread::{CpuSet, sched_getaffinity, sched_getcpu, sched_setaffinity},
 };
 
 pub(crate) use crate::error::ForkServerError;
@@ -118,7 +123,7 @@ extern "C" fn serve() -> libc::c_int {
         match unsafe { libc::fork() } {
             0 => {
                 drop(requests);
-                stay_on_one_processor();
+                let _claim = stay_on_one_processor();
                 // SAFETY: `SIG_IGN` is no handler. When the caller has seen enough and closes the socket, the supervisor
                 // gets an error, and still removes the disks of its run.
                 unsafe { libc::signal(libc::SIGPIPE, libc::SIG_IGN) };
@@ -151,14 +156,20 @@ fn next(requests: &OwnedFd) -> Option<OwnedFd> {
 }
 
 /// One of all processes of a run works at a time: the turn goes around faster where no other processor has to wake up.
-fn stay_on_one_processor() {
-    // SAFETY: `cpu_set_t` is an array of integers, so zeros are valid, and `CPU_SET` checks its index. The kernel reads
-    // the local set with its true size.
-    unsafe {
-        let mut processors: libc::cpu_set_t = std::mem::zeroed();
-        if let Ok(this) = usize::try_from(libc::sched_getcpu()) {
-            libc::CPU_SET(this, &mut processors);
-            libc::sched_setaffinity(0, size_of_val(&processors), &raw const processors);
-        }
-    }
+///
+/// It takes one that the fewest other runs have, of any campaign. Its claim is a socket's name, which ends with it.
+fn stay_on_one_processor() -> Option<UnixDatagram> {
+    const RUNS_EACH_MAX: usize = 8;
+    // Not the C library's `sched_getcpu`: the loaded library answers that with 0.
+    let (allowed, this) = (sched_getaffinity(None).ok()?, sched_getcpu().min(CpuSet::MAX_CPU - 1));
+    let processors = (this..CpuSet::MAX_CPU).chain(0..this).filter(|processor| allowed.is_set(*processor));
+    let claim = |(processor, nth)| {
+        let name = SocketAddr::from_abstract_name(format!("dacapo/processor/{processor}/{nth}")).ok()?;
+        Some((processor, UnixDatagram::bind_addr(&name).ok()?))
+    };
+    let mut places = (0..RUNS_EACH_MAX).flat_map(|nth| processors.clone().map(move |processor| (processor, nth)));
+    let (processor, claim) = places.find_map(claim).unzip();
+    let mut one = CpuSet::new();
+    one.set(processor.unwrap_or(this));
+    sched_setaffinity(None, &one).ok().and(claim)
 }

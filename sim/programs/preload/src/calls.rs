@@ -53,8 +53,12 @@ unsafe fn trapped(number: usize, arguments: Arguments) -> isize {
     unsafe { processor::call_through(processor::trapped_call as *const () as usize, number, arguments) }
 }
 
+pub(crate) fn has_handlers_to_run() -> bool {
+    signals::due(threads::running()) != 0 || threads::running().usual_mask.get().is_some()
+}
+
 fn run_handlers() {
-    if signals::due(threads::running()) != 0 || threads::running().usual_mask.get().is_some() {
+    if has_handlers_to_run() {
         // SAFETY: this call takes no arguments.
         unsafe { trapped(nr::RESTART_SYSCALL, [0; 6]) };
     }

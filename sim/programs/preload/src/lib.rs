@@ -13,7 +13,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`shared_page`], [`life`] | what the processes of a host share with each other and with the supervisor |
-//! | [`threads`], `spin` | one thread at a time, and who is next |
+//! | [`threads`], `spin`, `ahead` | one thread at a time, and who is next; time that passes without a turn |
 //! | [`linux`], `variations` | what Linux may do between two calls; where a fault waits for a call |
 //! | [`time`], [`timers`], `vdso` | clocks, sleeps, words of memory that are waited for |
 //! | [`signals`] | who gets a signal, and when |
@@ -41,6 +41,8 @@
 pub mod abi;
 #[cfg(target_os = "linux")]
 pub mod addresses;
+#[cfg(target_os = "linux")]
+mod ahead;
 #[cfg(target_os = "linux")]
 mod audit;
 #[cfg(target_os = "linux")]

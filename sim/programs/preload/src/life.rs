@@ -10,6 +10,7 @@ use core::sync::atomic::{
 
 use crate::{
     abi,
+    ahead::Ahead,
     audit::Audit,
     family::{fork::LentStack, users::Users},
     files::{local::Paths, marks::ReadTimes, paths::PATH_MAX},
@@ -99,10 +100,19 @@ impl Member {
 
     /// Waits until it has the turn; why it has.
     pub(crate) fn await_turn(&self) -> u32 {
+        self.sleep();
+        self.news.replace(0)
+    }
+
+    pub(crate) fn sleep(&self) {
         while self.go.swap(0, SeqCst) == 0 {
             raw::futex_wait(&self.go, 0, None);
         }
-        self.news.replace(0)
+    }
+
+    pub(crate) fn wake(&self) {
+        self.go.store(1, SeqCst);
+        raw::futex_wake(&self.go);
     }
 }
 
@@ -158,6 +168,7 @@ pub struct Life {
     /// The directory in which the first process starts; empty: the root.
     pub(crate) directory: HeldText<PATH_MAX>,
     pub(crate) counters: Counters,
+    pub(crate) ahead: Ahead,
     pub(crate) audit: Audit,
     pub(crate) linux: Linux,
     pub(crate) variations: Variations,
@@ -206,19 +217,22 @@ impl Life {
 
     /// Gives the turn to a process that has news. If none has, the page says for what they all wait.
     pub fn pass_turn(&self) -> bool {
+        self.choose_runner().map(Member::wake).is_some()
+    }
+
+    /// The same, but that process is not woken yet.
+    pub(crate) fn choose_runner(&self) -> Option<&Member> {
         let Some((rank, place, member)) = self.next_member() else {
             let wakes = self.living().filter(|member| !member.is_stopped.get()).map(|member| member.wake_ns.get());
             self.page.wake_ns.store(wakes.min().unwrap_or(u64::MAX), Relaxed);
             self.page.locked.store(self.living().map(|member| member.locked.get()).sum(), Relaxed);
-            return false;
+            return None;
         };
         if member.rank.replace(rank) == 0 {
             member.turns.change(|turns| turns + 1);
         }
         self.running.store(place, Relaxed);
-        member.go.store(1, SeqCst);
-        raw::futex_wake(&member.go);
-        true
+        Some(member)
     }
 
     /// Of the processes that have news, the one with the highest priority: that, its place, and itself.

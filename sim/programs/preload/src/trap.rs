@@ -104,7 +104,13 @@ extern "C" fn handle(signal: usize) -> i64 {
         frame.set_stepping(false);
     }
     match signal as i32 {
-        abi::SIGSYS => answer(me, frame),
+        abi::SIGSYS => {
+            #[cfg(target_arch = "x86_64")]
+            processor::shortcut::was_trapped(frame);
+            answer(me, frame);
+        }
+        #[cfg(target_arch = "x86_64")]
+        abi::SIGILL if processor::shortcut::returns(frame) => {}
         // SAFETY: the processor has fetched an instruction there, and none that it refuses is shorter.
         abi::SIGILL if unsafe { *(frame.place() as *const [u8; REFUSED_CALL.len()]) } == REFUSED_CALL => {
             frame.skip(REFUSED_CALL.len());

@@ -7,6 +7,7 @@ use dacapo_preload::abi::{S_IFDIR, S_IFMT, S_IFREG};
 
 use super::{
     names,
+    sparse::Copied,
     tree::{IN_MEMORY, Node, ROOT, Tree},
 };
 
@@ -14,11 +15,11 @@ use super::{
 const FILES_MAX: usize = 20;
 
 /// The files of a disk as programs saw them; the content only of those that were not synced.
-pub(super) struct Before(BTreeMap<String, (Inode, Option<Vec<u8>>)>);
+pub(super) struct Before(BTreeMap<String, (Inode, Option<Copied>)>);
 
 impl Before {
     pub(super) fn of(tree: &Tree) -> Self {
-        let unsynced = |node: &Node| (!node.content.is_synced()).then(|| node.content.view().to_vec());
+        let unsynced = |node: &Node| (!node.content.is_synced()).then(|| Copied::of(node.content.view()));
         Self(files(tree).into_iter().map(|(path, (inode, node))| (path, (inode, unsynced(node)))).collect())
     }
 
@@ -43,9 +44,9 @@ impl Before {
     }
 }
 
-fn change(before: &[u8], after: &[u8]) -> Option<String> {
-    let (was, is) = (before.len(), after.len());
-    let differing = before.iter().zip(after).filter(|(one, other)| one != other).count();
+fn change(before: &Copied, after: &[u8]) -> Option<String> {
+    let (was, is) = (before.size, after.len());
+    let differing = before.differing(after);
     let size = match is {
         _ if is == was => None,
         0 => Some(format!("lost all its {was} bytes")),
@@ -81,9 +82,9 @@ mod tests {
 
     #[test]
     fn what_a_file_has_lost_is_counted() {
-        assert_eq!(change(b"abc", b"abc"), None);
-        assert_eq!(change(b"abc", b"").unwrap(), "lost all its 3 bytes: it was not synced");
+        assert_eq!(change(&Copied::of(b"abc"), b"abc"), None);
+        assert_eq!(change(&Copied::of(b"abc"), b"").unwrap(), "lost all its 3 bytes: it was not synced");
         let torn = "lost the last 2 of its 5 bytes, and has 2 bytes that are not what was written: it was not synced";
-        assert_eq!(change(b"abcde", b"a\0\0").unwrap(), torn);
+        assert_eq!(change(&Copied::of(b"abcde"), b"a\0\0").unwrap(), torn);
     }
 }

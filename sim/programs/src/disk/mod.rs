@@ -6,6 +6,7 @@
 mod losses;
 mod names;
 mod real;
+mod sparse;
 mod tree;
 
 use std::{
@@ -270,7 +271,7 @@ impl Disk {
             match mode & S_IFMT {
                 S_IFDIR => fs::create_dir(&real)?,
                 S_IFLNK => symlink(OsStr::from_bytes(bytes), &real)?,
-                _ => fs::write(&real, bytes)?,
+                _ => sparse::write(&real, bytes)?,
             }
             if mode & S_IFMT != S_IFLNK {
                 fs::set_permissions(&real, fs::Permissions::from_mode(mode & 0o7777))?;

@@ -20,7 +20,7 @@ use dacapo_preload::{
 use rustix::fs::{AtFlags, CWD, FileType, Mode, Timespec, Timestamps, UTIME_OMIT, mknodat, utimensat};
 
 use super::{
-    names,
+    names, sparse,
     tree::{ROOT, Tree},
 };
 
@@ -120,7 +120,7 @@ impl Restoring<'_> {
                 }
                 FileType::Symlink => symlink(OsStr::from_bytes(node.content.view()), &path)?,
                 kind @ (FileType::Fifo | FileType::Socket) => mknodat(CWD, &path, kind, Mode::RWXU, 0)?,
-                _ => fs::write(&path, node.content.view())?,
+                _ => sparse::write(&path, node.content.view())?,
             }
             if node.mode & S_IFMT != S_IFLNK {
                 fs::set_permissions(&path, fs::Permissions::from_mode(node.mode & 0o7777))?;

@@ -79,7 +79,7 @@ impl Machine {
                 let Some((process, wakes)) = place.as_mut().filter(|(_, wakes)| *wakes <= self.now_ns) else {
                     continue;
                 };
-                let turn = process.run(self.now_ns);
+                let turn = process.run(self.now_ns, 0);
                 for line in process.said() {
                     text.push_str(&line);
                     text.push('\n');

@@ -45,6 +45,8 @@ pub(super) struct Host {
     pub(super) process: Option<Process>,
     /// When the process goes on by itself.
     pub(super) wakes_ns: u64,
+    /// When it last had a turn.
+    pub(super) turn_ns: u64,
     /// It is not started before this time.
     pub(super) starts_ns: u64,
     /// What its latest life wrote last.
@@ -70,6 +72,7 @@ impl Host {
             life: 0,
             process: None,
             wakes_ns: u64::MAX,
+            turn_ns: 0,
             starts_ns: 0,
             output,
             unheard: Unheard::default(),
@@ -92,12 +95,13 @@ impl Host {
     }
 
     /// Lets the process run, and says how it came back.
-    pub(super) fn run(&mut self, now_ns: u64, has_mail: bool) -> Option<Turn> {
-        let process = self.process.as_ref()?;
+    pub(super) fn run(&mut self, now_ns: u64, horizon_ns: u64, has_mail: bool) -> Option<Turn> {
+        let process = self.process.as_mut()?;
         if has_mail {
             process.page.delivered.store(1, Relaxed);
         }
-        let turn = process.run(now_ns);
+        self.turn_ns = now_ns;
+        let turn = process.run(now_ns, horizon_ns);
         let is_locked = process.page.locked.load(Relaxed) > 0;
         self.locked_ns = is_locked.then(|| self.locked_ns.unwrap_or(now_ns));
         self.wakes_ns = match turn {

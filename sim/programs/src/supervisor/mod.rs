@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `process` | one life of a host |
 //! | `host` | a host through all its lives |
+//! | `horizon` | how far a host may be ahead of the run |
 //! | `starts` | when a program is ready, and what it means if it ends by itself |
 //! | `readiness` | what a first start waits for; health checks |
 //! | `clients` | what clients are told, and the histories that they print |
@@ -17,6 +18,7 @@
 
 mod bus;
 mod clients;
+mod horizon;
 pub(crate) mod host;
 mod linux;
 mod machines;
@@ -557,7 +559,8 @@ impl<'a> Run<'a> {
             let has_mail = self.mail.remove(&n);
             self.clients.get_mut(&n).filter(|_| has_mail).into_iter().for_each(Client::receives);
             self.aim(n);
-            let Some(turn) = self.hosts[n].run(self.now_ns, has_mail) else { continue };
+            let horizon_ns = self.horizon_ns(n);
+            let Some(turn) = self.hosts[n].run(self.now_ns, horizon_ns, has_mail) else { continue };
             self.take_asides(n)?;
             if let Some((spec, process)) = self.request.hosts.get(n).zip(self.hosts[n].process.as_ref()) {
                 self.machines.disk(&spec.machine)?.follow(process.page.life())?;

@@ -118,8 +118,8 @@ pub(crate) struct Process {
     heard: u64,
     /// The begin of a line whose end is not written yet.
     half_line: Vec<u8>,
-    /// It ended before its first turn.
-    stillborn: Option<End>,
+    /// It ended before its first turn, or while it was ahead of the run.
+    untold_end: Option<End>,
 }
 
 impl Process {
@@ -148,23 +148,24 @@ impl Process {
             pid => pid,
         };
         page.life().has_begun(pid as u32);
-        let mut process = Self { page, control_socket, said, heard: 0, half_line: Vec::new(), stillborn: None };
+        let mut process = Self { page, control_socket, said, heard: 0, half_line: Vec::new(), untold_end: None };
         // Until it is ready it has copies of what the supervisor has open.
-        process.stillborn = process.wait(&mut Effort::default());
+        process.untold_end = process.wait(&mut Effort::default());
         Ok(process)
     }
 
-    /// Lets the processes run until all their threads wait.
-    pub(crate) fn run(&self, now_ns: u64) -> Turn {
-        if let Some(end) = &self.stillborn {
+    /// Lets the processes run until all their threads wait. Nothing reaches them before `horizon_ns`.
+    pub(crate) fn run(&mut self, now_ns: u64, horizon_ns: u64) -> Turn {
+        if let Some(end) = &self.untold_end {
             return Turn::Ended(end.clone());
         }
         let (life, mut effort) = (self.page.life(), Effort::default());
-        self.page.now_ns.store(now_ns, Relaxed);
-        life.hear_supervisor();
-        while life.pass_turn() {
+        let mut runs = life.begin_turn(now_ns, horizon_ns);
+        while runs {
             if let Some(end) = self.wait(&mut effort) {
-                return Turn::Ended(end);
+                let until_ns = self.page.now_ns.load(Relaxed);
+                self.untold_end = Some(end.clone());
+                return if until_ns > now_ns { Turn::Rests { until_ns } } else { Turn::Ended(end) };
             }
             let Some(leaving) = life.take_leaving() else { break };
             reap(leaving, WaitOptions::empty());
@@ -173,6 +174,7 @@ impl Process {
                 let number = (how & 0xff) as i32;
                 return Turn::Ended(if how & ABORTED == 0 { End::Code(number) } else { End::Signal(number) });
             }
+            runs = life.pass_turn();
         }
         Turn::Rests { until_ns: self.page.wake_ns.load(Relaxed) }
     }
@@ -198,6 +200,10 @@ impl Process {
         if let Some(end) = reap(runner, WaitOptions::NOHANG) {
             // It may have ended in good order since it was named.
             return life.is_gone(runner).then_some(end);
+        }
+        let now_ns = self.page.now_ns.load(Relaxed);
+        if effort.instant_ns != now_ns {
+            *effort = Effort { instant_ns: now_ns, ..Effort::default() };
         }
         effort.add(runner, calls);
         if effort.quiet_looks >= QUIET_LOOKS && effort.quiet_looks.is_power_of_two() {
@@ -282,9 +288,10 @@ impl Process {
     }
 }
 
-/// What one turn of a life has taken so far.
+/// What one turn of a life has taken so far, since its clock last moved.
 #[derive(Default)]
 struct Effort {
+    instant_ns: u64,
     waited: Duration,
     worked: Duration,
     /// At the last look: who had the turn, its processor time, and the count of calls.

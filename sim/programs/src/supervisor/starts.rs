@@ -290,9 +290,17 @@ impl Run<'_> {
     }
 
     fn has_lived_long_enough(&self, n: usize) -> bool {
+        self.long_enough_ns(n).is_some_and(|enough_ns| self.now_ns >= enough_ns)
+    }
+
+    fn long_enough_ns(&self, n: usize) -> Option<u64> {
         let start = &self.starts[n];
-        !start.must_listen
-            && self.origin_ns.is_some_and(|origin_ns| self.now_ns >= start.began_ns.max(origin_ns) + SECOND_NS)
+        self.origin_ns.filter(|_| !start.must_listen).map(|origin_ns| start.began_ns.max(origin_ns) + SECOND_NS)
+    }
+
+    /// When a program that is not up yet will count as such, only because it has lived for so long.
+    pub(super) fn counts_as_up_ns(&self, n: usize) -> Option<u64> {
+        self.long_enough_ns(n).filter(|_| self.hosts[n].process.is_some() && !self.starts[n].is_up)
     }
 
     fn count_failure(&mut self, n: usize, is_fault_on: bool) {

@@ -25,6 +25,7 @@ const ONLY_LOOKS: usize = 0x0100_0000;
 
 /// This process ends, with a status as `wait` tells it: a signal, or a code in the second byte. The life ends with its first.
 pub(crate) fn end(status: i32) -> ! {
+    life().await_run();
     let (life, member) = (life(), own());
     if member.number.get() == 1 {
         if status == 0 && life.living().count() > 1 {

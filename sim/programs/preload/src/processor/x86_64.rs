@@ -35,7 +35,7 @@ const RSI: isize = 9;
 const RBX: isize = 11;
 const RDX: isize = 12;
 const RAX: isize = 13;
-const RCX: isize = 14;
+pub(super) const RCX: isize = 14;
 const FLAGS: isize = 17;
 /// Not a register: it points to the vector registers.
 const VECTORS: isize = 23;
@@ -218,6 +218,11 @@ const fn without_chance(leaf: u32, part: u32, [eax, ebx, ecx, edx]: [u32; 4]) ->
 }
 
 impl Frame {
+    /// The parts and the size of its vector registers, if `xsave` has written them.
+    pub(super) fn extended_vectors(self) -> Option<(u32, usize)> {
+        Some(self.vector_bytes()).filter(|bytes| *bytes > 512).map(|bytes| (Self(self.get(VECTORS)).read(472), bytes))
+    }
+
     fn vector_bytes(self) -> usize {
         const IS_EXTENDED: u32 = 0x4650_5853;
         match Self(self.get(VECTORS)) {

@@ -244,8 +244,9 @@ pub fn known_as(number: u64) -> Option<usize> {
 
 /// The process does something that the supervisor has to look at.
 pub fn is_active() {
-    if let Some(page) = shared_page() {
-        page.active.store(1, Relaxed);
+    if let Some(life) = life::current() {
+        life.await_run();
+        life.page.active.store(1, Relaxed);
     }
 }
 

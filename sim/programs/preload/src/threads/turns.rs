@@ -222,6 +222,8 @@ pub(super) fn take_turns(me: usize) {
         return;
     }
     RUNNING.set(next);
+    #[cfg(target_arch = "x86_64")]
+    processor::shortcut::use_stack(new.library_stack.get());
     old.pointer.set(processor::thread_pointer());
     let (stack, first) = match new.saved.get() {
         0 => (new.frame.get().map_or(0, processor::Frame::below), Some(births::first_turn as extern "C" fn() -> !)),
@@ -292,8 +294,10 @@ fn leave_turn() {
     member.locked.set(locked);
     member.awaited_words.set(words);
     member.wake_ns.set(wake_ns);
-    if !life().pass_turn() {
-        life().wake_supervisor();
+    match life().choose_runner().or_else(|| life().runs_ahead().then(|| life().choose_runner())?) {
+        Some(next) if core::ptr::eq(next, member) => return hear(member.news.replace(0)),
+        Some(next) => next.wake(),
+        None => life().wake_supervisor(),
     }
     hear(member.await_turn());
 }

@@ -156,6 +156,23 @@ impl Network {
         self.agenda.keys().next().map(|(due, _)| *due)
     }
 
+    /// The earliest time before `latest_ns` at which what is under way can change something for a host: by itself, or by
+    /// what another host then does, which takes `reach_ns` to get there.
+    pub(super) fn horizon_ns(&self, host: Host, reach_ns: u64, latest_ns: u64) -> u64 {
+        // Who waits for room hears at once that the other side has read.
+        if self.connections.values().any(|it| it.flows.iter().any(Flow::is_full)) {
+            return 0;
+        }
+        let latest_ns = latest_ns.min(self.next_due_ns().map_or(u64::MAX, |ns| ns + reach_ns));
+        let concerns = |event: &Event| match event {
+            Event::Arrival { connection, .. } | Event::Reset { connection, .. } | Event::Probe { connection, .. } => {
+                self.connections.get(connection).is_some_and(|it| it.hosts.contains(&host))
+            }
+            Event::Call(_) | Event::Answer { .. } | Event::Datagram(_) => true,
+        };
+        self.agenda.range(..(latest_ns, 0)).find(|(_, event)| concerns(event)).map_or(latest_ns, |(due, _)| due.0)
+    }
+
     /// The lowest port at which a host listens for others.
     pub(super) fn first_port(&self, host: Host) -> Option<u32> {
         self.ports(host).find(|(_, is_open)| *is_open).map(|(port, _)| port)

@@ -83,6 +83,10 @@ impl Flow {
         !self.travelling.is_empty()
     }
 
+    pub(super) const fn is_full(&self) -> bool {
+        self.is_full
+    }
+
     /// Whether the sender's port is in use because of it.
     pub(super) fn keeps_port(&self, now_ns: u64) -> bool {
         !self.ended || self.ended_first_ns.is_some_and(|ended_ns| now_ns < ended_ns + TIME_WAIT_NS)

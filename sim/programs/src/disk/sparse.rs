@@ -1,0 +1,63 @@
+//! Files that end in many zeros, as those do that a database has reserved. The zeros are neither copied nor written.
+
+use std::{
+    fs::File,
+    io::{self, Write as _},
+    path::Path,
+};
+
+const PAGE: usize = 4_096;
+
+/// Without the pages at the end that have only zeros.
+fn filled(bytes: &[u8]) -> &[u8] {
+    static ZEROS: [u8; PAGE] = [0; PAGE];
+    let pages = bytes.chunks(PAGE).rposition(|page| *page != ZEROS[..page.len()]).map_or(0, |last| last + 1);
+    &bytes[..bytes.len().min(pages * PAGE)]
+}
+
+/// Makes a real file.
+pub(super) fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let (mut file, filled) = (File::create(path)?, filled(bytes));
+    file.write_all(filled)?;
+    if filled.len() < bytes.len() { file.set_len(bytes.len() as u64) } else { Ok(()) }
+}
+
+/// A copy of a file's bytes.
+pub(super) struct Copied {
+    filled: Vec<u8>,
+    pub(super) size: usize,
+}
+
+impl Copied {
+    pub(super) fn of(bytes: &[u8]) -> Self {
+        Self { filled: filled(bytes).to_vec(), size: bytes.len() }
+    }
+
+    /// How many of the bytes that both have differ.
+    pub(super) fn differing(&self, other: &[u8]) -> usize {
+        let other = &other[..other.len().min(self.size)];
+        let beyond = filled(other.get(self.filled.len()..).unwrap_or_default());
+        self.filled.iter().zip(other).filter(|(one, other)| one != other).count()
+            + beyond.iter().filter(|byte| **byte != 0).count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn zeros_that_are_left_out_still_count() {
+        let scratch = dacapo_testkit::Scratch::new("sparse");
+        let sizes = [0, 1, PAGE - 1, PAGE, PAGE + 1, 3 * PAGE];
+        let files: Vec<Vec<u8>> =
+            sizes.iter().flat_map(|ones| sizes.map(|zeros| [vec![1; *ones], vec![0; zeros]].concat())).collect();
+        for one in &files {
+            write(&scratch.join("file"), one).expect("can be written");
+            assert!(std::fs::read(scratch.join("file")).expect("is there") == *one);
+            for other in &files {
+                assert_eq!(Copied::of(one).differing(other), one.iter().zip(other).filter(|(a, b)| a != b).count());
+            }
+        }
+    }
+}

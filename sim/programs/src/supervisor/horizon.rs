@@ -1,0 +1,49 @@
+//! How far a host that only sleeps and wakes may move its clock by itself. Another host reaches it only through the
+//! network, which takes its time, and all else that concerns it is planned.
+
+use super::{Run, TIDY_EVERY_NS, US_NS, starts::Start};
+
+impl Run<'_> {
+    /// Nothing reaches this host before that time, and the supervisor has nothing to decide.
+    pub(super) fn horizon_ns(&self, n: usize) -> u64 {
+        if !self.may_run_ahead(n) {
+            return 0;
+        }
+        let settings = &self.request.plan.settings;
+        let change_ns = self.faults.next_change_us(self.plan_us()).map_or(u64::MAX, |us| us.saturating_mul(US_NS));
+        let mut reach_ns = settings.latency_us.0 * US_NS;
+        let mut horizon_ns = self.until_ns.min(self.tidied_ns + TIDY_EVERY_NS);
+        match self.origin_ns {
+            Some(origin_ns) => horizon_ns = horizon_ns.min(origin_ns.saturating_add(change_ns)),
+            // With whatever a host does, the plan may begin.
+            None => reach_ns = reach_ns.min(change_ns).min(settings.duration_us * US_NS),
+        }
+        let others = (0..self.hosts.len()).filter(|other| *other != n).map(|other| self.acts_ns(other));
+        let deadlines = (0..self.starts.len()).filter_map(|any| self.counts_as_up_ns(any));
+        let deadlines = deadlines.chain(self.awaits_servers_ns()).chain(self.hosts[n].patience_ends_ns());
+        let horizon_ns = others.map(|ns| ns.saturating_add(reach_ns)).chain(deadlines).fold(horizon_ns, u64::min);
+        self.network.horizon_ns(n, reach_ns, horizon_ns)
+    }
+
+    fn may_run_ahead(&self, n: usize) -> bool {
+        let specs = &self.request.hosts;
+        let has_own_disk = |machine| specs.iter().filter(|other| other.machine == machine).count() == 1;
+        specs.get(n).is_some_and(|spec| has_own_disk(spec.machine.as_str()))
+            && !self.request.prepares()
+            && !self.faults.waits_for_points()
+            && !self.starts.iter().any(Start::is_failing)
+    }
+
+    /// The earliest time at which a host may do something, or cause a change of the phase.
+    fn acts_ns(&self, n: usize) -> u64 {
+        let host = &self.hosts[n];
+        match host.process {
+            // What it has done at this instant may not have had its consequences yet.
+            _ if host.turn_ns == self.now_ns => self.now_ns,
+            Some(_) if self.mail.contains(&n) => self.now_ns,
+            Some(_) => host.wakes_ns.min(host.patience_ends_ns().unwrap_or(u64::MAX)).max(self.now_ns),
+            None if host.starts_ns > self.now_ns => host.starts_ns,
+            None => u64::MAX,
+        }
+    }
+}
