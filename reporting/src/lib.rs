@@ -15,7 +15,7 @@
 //! | [`forms`], [`code`] | the sets of fields of a type; what is asked of the code of services |
 //! | [`layout`] | the positions of nodes in a drawing |
 //! | [`survey`] | totals and durations over the newest events |
-//! | [`declared`], [`money`] | which events move money; tracing it |
+//! | [`declared`], [`money`], `forgery` | which events move money; tracing it; payments without a request |
 //! | [`symbols`], [`words`], [`calendar`] | how services, numbers and times are shown |
 //! | [`draw`] | SVG drawings |
 //! | [`run`](mod@run) | recorded runs: manifest, trace, store; the state of each node, the messages |
@@ -30,6 +30,7 @@ pub mod code;
 pub mod draw;
 pub mod export;
 pub mod filter;
+mod forgery;
 pub mod forms;
 pub mod graph;
 pub mod layout;

@@ -5,19 +5,22 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    path::Path,
+    path::{Path, PathBuf},
     sync::Arc,
 };
 
 use dacapo_backends::{Standing, StoreReader};
 use dacapo_core::{
-    CorrelationId, Event, EventId, Key, Position, Version, WallTime,
+    CorrelationId, Event, EventId, EventType, Key, Position, Version, WallTime,
+    bookkeeping::REQUEST_ANSWERED,
     limits::PAGE_EVENTS_MAX,
     store::{Completion, LaneRecord, LookUp, Query, QueryPage, Reader as _, StoreError, Taken},
 };
 
 use crate::{
     filter::{Filter, NoFilter},
+    forgery::Scan,
+    graph::wrote,
     outcomes::{Handling, Outcomes},
     run::{Run, conflicts},
 };
@@ -85,6 +88,8 @@ pub struct Correlation {
 #[derive(Debug)]
 pub struct Log {
     reader: StoreReader,
+    path: PathBuf,
+    scan: Scan,
     first: Option<WallTime>,
     /// What met a conflict, by position; none without a trace.
     conflicts: Option<BTreeMap<Position, u64>>,
@@ -94,7 +99,22 @@ impl Log {
     /// Opens a store without ever writing to it, whether a bus runs on it or not. The path may be a `postgres://`
     /// address.
     pub fn open(path: &Path) -> Result<Self, StoreError> {
-        Ok(Self { reader: StoreReader::open(path)?, first: None, conflicts: None })
+        let reader = StoreReader::open(path)?;
+        Ok(Self { reader, path: path.to_owned(), scan: Scan::default(), first: None, conflicts: None })
+    }
+
+    /// The same, with the search of another reader of this store.
+    pub(crate) fn sharing(self, scan: Scan) -> Self {
+        Self { scan, ..self }
+    }
+
+    /// Its search for forged payments.
+    pub(crate) fn scan(&self) -> Scan {
+        self.scan.clone()
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
     }
 
     /// Opens the log of a recorded run, which knows of conflicts besides.
@@ -242,6 +262,39 @@ impl Log {
     pub fn effects(&mut self, id: &EventId, limit: usize) -> Result<(Vec<Arc<Event>>, bool), StoreError> {
         let answer = self.reader.query(&Query { causation: Some(id.clone()), limit, ..Query::default() })?;
         Ok((answer.events, answer.next.is_some()))
+    }
+
+    /// The record of the request that wrote an event.
+    pub(crate) fn request_of(&mut self, event: &Event) -> Result<Option<Arc<Event>>, StoreError> {
+        let query = Query {
+            cursor: Some(event.position),
+            correlation: Some(event.correlation.clone()),
+            types: vec![EventType::of(REQUEST_ANSWERED)],
+            limit: 1,
+            ..Query::default()
+        };
+        Ok(self.reader.query(&query)?.events.pop().filter(|answer| wrote(answer)(event)))
+    }
+
+    /// The cause of an event, or else the request that wrote it.
+    pub(crate) fn parent(&mut self, event: &Event) -> Result<Option<Arc<Event>>, StoreError> {
+        match &event.causation {
+            Some(cause) => self.event(cause),
+            None => self.request_of(event),
+        }
+    }
+
+    /// The effects of an event, or what it wrote if it is the record of a request; and whether there are more.
+    pub(crate) fn children(&mut self, event: &Event, limit: usize) -> Result<(Vec<Arc<Event>>, bool), StoreError> {
+        let (effects, more) = self.effects(&event.id, limit)?;
+        if event.event_type.as_str() != REQUEST_ANSWERED {
+            return Ok((effects, more));
+        }
+        let before = Query { cursor: Some(event.position), newest_first: true, limit: limit + 1, ..Query::default() };
+        let is_its = wrote(event);
+        let before = self.reader.query(&before)?.events.into_iter().rev();
+        let all: Vec<_> = before.filter(|one| is_its(one)).chain(effects).collect();
+        Ok((all.iter().take(limit).cloned().collect(), more || all.len() > limit))
     }
 
     /// A correlation's events, in order.

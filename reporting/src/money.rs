@@ -10,7 +10,7 @@ use std::{
 };
 
 use dacapo_core::{
-    Event, Position, json,
+    Event, Position,
     store::{Query, StoreError},
 };
 
@@ -24,11 +24,7 @@ pub const EVENTS_MAX: usize = 3_000;
 /// Events of one account that are looked at.
 const PER_ACCOUNT: usize = 500;
 /// Effects of one cause among which the transfer is looked for.
-const SIBLINGS_MAX: usize = 64;
-/// Causes of a move among which a request is looked for.
-const CAUSES_MAX: usize = 8;
-/// Events at each end of the log that tell whether its events name requests at all.
-const SAMPLE: usize = 200;
+pub(crate) const SIBLINGS_MAX: usize = 64;
 
 /// Which way.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,25 +68,58 @@ pub struct Trail {
 
 /// Follows it.
 pub fn follow(log: &mut Log, declared: &Declared, start: &Start, way: Way) -> Result<Trail, StoreError> {
-    let mut search = Search {
-        log,
-        declared,
-        way,
-        open: BTreeMap::new(),
-        reached: BTreeSet::new(),
-        traced: BTreeMap::new(),
-        looked_at: 0,
-        trail: Trail::default(),
-    };
+    let mut search = Search::new(log, declared, way);
     search.reach(&start.account, start.at)?;
     search.traced.insert(start.account.clone(), start.amount.unwrap_or(u64::MAX));
-    while let Some(((_, account), event)) = search.open.pop_first() {
-        search.visit(&account, &event)?;
+    search.finish()
+}
+
+/// Follows the money of these payments forwards. They are part of the trail.
+pub(crate) fn follow_payments(
+    log: &mut Log,
+    declared: &Declared,
+    payments: &[Arc<Event>],
+) -> Result<Trail, StoreError> {
+    let mut search = Search::new(log, declared, Way::Forwards);
+    search.starts = payments.iter().map(|event| event.position).collect();
+    search.open = payments.iter().map(|event| (event.position.0, Arc::clone(event))).collect();
+    search.finish()
+}
+
+/// The money that an event moves or books, and the event that says between whom: this one, its cause, or one that came
+/// with it. Where none says so, one end of the flow is missing.
+pub(crate) fn movement(
+    log: &mut Log,
+    declared: &Declared,
+    event: &Arc<Event>,
+) -> Result<Option<(Arc<Event>, Flow)>, StoreError> {
+    if let Some(flow) = declared.flow(event) {
+        return Ok(Some((Arc::clone(event), flow)));
     }
-    let mut trail = search.trail;
-    trail.moves.sort_by_key(|one| one.event.position);
-    trail.moves.dedup_by_key(|one| one.event.position);
-    Ok(trail)
+    let (Some(change), Some(account)) = (declared.change(event), declared.account(&event.key)) else { return Ok(None) };
+    let (amount, account) = (change.unsigned_abs() as u64, Some(account.to_owned()));
+    let mut near = if let Some(cause) = &event.causation {
+        log.effects(cause, SIBLINGS_MAX)?.0.into_iter().chain(log.event(cause)?).collect()
+    } else {
+        let cursor = Some(Position(event.position.0.saturating_sub(SIBLINGS_MAX as u64)));
+        let correlation = Some(event.correlation.clone());
+        log.ask(&Query { cursor, correlation, limit: 2 * SIBLINGS_MAX, ..Query::default() })?.events
+    };
+    near.sort_by_key(|other| other.position);
+    // Of several equal bookings, the first belongs to the first such transfer, and so on.
+    let is_alike = |other: &&Arc<Event>| {
+        other.key == event.key && declared.change(other) == Some(change) && declared.flow(other).is_none()
+    };
+    let rank = near.iter().filter(|other| other.position < event.position).filter(is_alike).count();
+    let transfers = near.iter().filter_map(|other| Some((Arc::clone(other), declared.flow(other)?)));
+    let mut fitting = transfers.filter(|(_, flow)| {
+        let (own, other) = if change < 0 { (&flow.from, &flow.to) } else { (&flow.to, &flow.from) };
+        flow.amount == amount && *own == account && other.is_some()
+    });
+    Ok(Some(fitting.nth(rank).unwrap_or_else(|| {
+        let (from, to) = if change < 0 { (account.clone(), None) } else { (None, account.clone()) };
+        (Arc::clone(event), Flow { from, to, amount })
+    })))
 }
 
 /// Where traced money is in the end.
@@ -106,9 +135,10 @@ pub(crate) struct Whereabouts {
 
 impl Whereabouts {
     /// Of a trail that was followed forwards. Money that comes back and leaves again counts once.
-    pub(crate) fn of(declared: &Declared, start: &Start, trail: &Trail) -> Self {
+    pub(crate) fn of(declared: &Declared, start: Option<&Start>, trail: &Trail) -> Self {
         let mut whereabouts = Self::default();
-        let mut held = BTreeMap::from([(&start.account, i128::from(start.amount.unwrap_or(0)))]);
+        let mut held: BTreeMap<_, _> =
+            start.iter().map(|start| (&start.account, i128::from(start.amount.unwrap_or(0)))).collect();
         for one in &trail.moves {
             let traced = i128::from(one.traced.unwrap_or(0));
             if let Some(rest) = one.flow.from.as_ref().and_then(|from| held.get_mut(from)) {
@@ -128,46 +158,14 @@ impl Whereabouts {
     }
 }
 
-/// The payments that no request stands behind: neither their event nor one of its causes has the field `request`. None
-/// in a log whose events do not name requests.
-pub(crate) fn unordered(log: &mut Log, trail: &Trail) -> Result<BTreeSet<Position>, StoreError> {
-    let (mut unordered, mut has_requests) = (BTreeSet::new(), false);
-    for one in trail.moves.iter().filter(|one| one.flow.from.is_some()) {
-        if is_ordered(log, Arc::clone(&one.event))? {
-            has_requests = true;
-        } else {
-            unordered.insert(one.event.position);
-        }
-    }
-    if !has_requests {
-        let oldest = log.ask(&Query { limit: SAMPLE, ..Query::default() })?.events;
-        has_requests = oldest.iter().chain(&log.newest(SAMPLE)?).any(|event| names_request(event));
-    }
-    Ok(if has_requests { unordered } else { BTreeSet::new() })
-}
-
-fn is_ordered(log: &mut Log, mut event: Arc<Event>) -> Result<bool, StoreError> {
-    for _ in 0..CAUSES_MAX {
-        if names_request(&event) {
-            return Ok(true);
-        }
-        let Some(cause) = event.causation.as_ref().map(|id| log.event(id)).transpose()?.flatten() else { break };
-        event = cause;
-    }
-    Ok(false)
-}
-
-fn names_request(event: &Event) -> bool {
-    json::Value::of(event.data.as_str())
-        .is_some_and(|payload| matches!(payload.get("request"), Some(json::Value::Text(_))))
-}
-
 struct Search<'a> {
     log: &'a mut Log,
     declared: &'a Declared,
     way: Way,
     /// What is still to be looked at, in the order of the way.
-    open: BTreeMap<(u64, String), Arc<Event>>,
+    open: BTreeMap<u64, Arc<Event>>,
+    /// Payments of which all is the money in question.
+    starts: BTreeSet<Position>,
     reached: BTreeSet<String>,
     /// How much of the money in question an account holds.
     traced: BTreeMap<String, u64>,
@@ -175,7 +173,21 @@ struct Search<'a> {
     trail: Trail,
 }
 
-impl Search<'_> {
+impl<'a> Search<'a> {
+    fn new(log: &'a mut Log, declared: &'a Declared, way: Way) -> Self {
+        let (open, starts, reached, traced, trail) = Default::default();
+        Self { log, declared, way, open, starts, reached, traced, looked_at: 0, trail }
+    }
+
+    fn finish(mut self) -> Result<Trail, StoreError> {
+        while let Some((_, event)) = self.open.pop_first() {
+            self.visit(&event)?;
+        }
+        self.trail.moves.sort_by_key(|one| one.event.position);
+        self.trail.moves.dedup_by_key(|one| one.event.position);
+        Ok(self.trail)
+    }
+
     /// Begins with an account's events on from a position.
     fn reach(&mut self, account: &str, at: Position) -> Result<(), StoreError> {
         if !self.reached.insert(account.to_owned()) {
@@ -188,28 +200,26 @@ impl Search<'_> {
         self.trail.gave_up |= more || self.looked_at > EVENTS_MAX;
         for event in events {
             let order = if backwards { u64::MAX - event.position.0 } else { event.position.0 };
-            self.open.insert((order, account.to_owned()), event);
+            self.open.insert(order, event);
         }
         Ok(())
     }
 
-    fn visit(&mut self, account: &str, event: &Arc<Event>) -> Result<(), StoreError> {
-        let Some(change) = self.declared.change(event) else { return Ok(()) };
-        let leaves = change < 0;
-        if leaves != (self.way == Way::Forwards) {
+    fn visit(&mut self, event: &Arc<Event>) -> Result<(), StoreError> {
+        let (leaves, is_start) = (self.way == Way::Forwards, self.starts.contains(&event.position));
+        if !is_start && self.declared.change(event).is_none_or(|change| (change < 0) != leaves) {
             return Ok(());
         }
-        // Money that has left is gone, also if the log does not say where to.
-        let gone = || {
-            let flow = Flow { from: Some(account.to_owned()), to: None, amount: change.unsigned_abs() as u64 };
-            leaves.then(|| (Arc::clone(event), flow))
+        let movement = movement(self.log, self.declared, event)?;
+        let Some((moved, flow)) = movement.filter(|(moved, _)| is_start || !self.starts.contains(&moved.position))
+        else {
+            return Ok(());
         };
-        let Some((moved, flow)) = self.moved(account, event)?.or_else(gone) else { return Ok(()) };
-        let traced = (self.way == Way::Forwards).then(|| {
-            let held = self.traced.entry(account.to_owned()).or_default();
+        let traced = leaves.then(|| {
+            let held = self.traced.entry(flow.from.clone().unwrap_or_default()).or_default();
             let taken = flow.amount.min(*held);
             *held -= taken;
-            taken
+            if is_start { flow.amount } else { taken }
         });
         if traced == Some(0) {
             return Ok(());
@@ -217,7 +227,8 @@ impl Search<'_> {
         let next = if leaves { flow.to.clone() } else { flow.from.clone() };
         if let Some(next) = next {
             if let Some(traced) = traced {
-                *self.traced.entry(next.clone()).or_default() += traced;
+                let held = self.traced.entry(next.clone()).or_default();
+                *held = held.saturating_add(traced);
             }
             if self.looked_at < EVENTS_MAX {
                 self.reach(&next, event.position)?;
@@ -227,20 +238,5 @@ impl Search<'_> {
         }
         self.trail.moves.push(Move { event: moved, flow, traced });
         Ok(())
-    }
-
-    /// The event that moved what changed an account: this one, or one that came of the same cause.
-    fn moved(&mut self, account: &str, event: &Arc<Event>) -> Result<Option<(Arc<Event>, Flow)>, StoreError> {
-        if let Some(flow) = self.declared.flow(event) {
-            return Ok(Some((Arc::clone(event), flow)));
-        }
-        let Some(cause) = &event.causation else { return Ok(None) };
-        let (siblings, _) = self.log.effects(cause, SIBLINGS_MAX)?;
-        let amount = self.declared.change(event).map(i128::unsigned_abs);
-        Ok(siblings.into_iter().find_map(|sibling| {
-            let flow = self.declared.flow(&sibling)?;
-            let is_party = [&flow.from, &flow.to].into_iter().flatten().any(|party| party == account);
-            (is_party && Some(u128::from(flow.amount)) == amount).then_some((sibling, flow))
-        }))
     }
 }

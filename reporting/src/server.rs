@@ -33,6 +33,7 @@ use tokio::{
 use crate::{
     ask::Ask,
     code::Services,
+    forgery::Scan,
     site::{Live, Reply, Shown, Site},
 };
 
@@ -81,8 +82,9 @@ pub fn router_with(shown: Shown, services: &Services, hosts: Vec<String>) -> Res
     let shown = Arc::new(shown);
     let (jobs, queue) = mpsc::channel::<Job>();
     let queue = Arc::new(Mutex::new(queue));
+    let scan = Scan::default();
     for number in 0..THREADS {
-        let mut site = Site::open(Arc::clone(&shown))?.with_services(services.clone());
+        let mut site = Site::open(Arc::clone(&shown))?.with_services(services.clone()).sharing(&scan);
         let queue = Arc::clone(&queue);
         thread::Builder::new().name(format!("viewer-{number}")).spawn(move || work(&mut site, &queue))?;
     }

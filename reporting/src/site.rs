@@ -18,6 +18,7 @@ use crate::{
     declared::Declared,
     export,
     filter::Filter,
+    forgery::Scan,
     log::{Log, LogError},
     page::{
         self, PageContext, PageError, event_table,
@@ -151,6 +152,14 @@ impl Site {
     #[must_use]
     pub fn with_services(self, services: Services) -> Self {
         Self { services, ..self }
+    }
+
+    /// The same, sharing the search for forged payments with other sites. It begins now.
+    pub(crate) fn sharing(mut self, scan: &Scan) -> Self {
+        self.log = self.log.map(|log| log.sharing(scan.clone()));
+        // What fails here fails again for the first page, which tells it.
+        drop(self.context());
+        self
     }
 
     /// Answers a request for a page.
@@ -310,6 +319,10 @@ fn of_log(context: &mut PageContext<'_>, services: &Services, path: &[&str], ask
         ["rehearsal", name] => page::past::rehearsal(context, services, name)?,
         ["service", name] => page::service::with_code(context, services, name)?,
         ["map"] => page::map::show(context)?,
+        ["forged"] => page::forged::card(context),
+        ["trace-money"] if ask.get("as") == Some("html") => {
+            return Ok(Reply::of(Kind::File, page::money::file(context, ask)?));
+        }
         ["trace-money"] => page::money::show(context, ask)?,
         _ => return Err(PageError::Missing("there is no such page".to_owned())),
     };

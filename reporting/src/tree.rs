@@ -45,6 +45,7 @@ pub fn lines(graph: &Graph) -> Vec<String> {
         if let Some(since) = node.since_cause_us {
             line.extend(["  ", &signed(since)]);
         }
+        line.extend(graph.mark(node).map(|mark| format!("  !! {mark}")));
         for problem in &node.problems {
             line.extend(["  !! ", &problem.to_string()]);
         }

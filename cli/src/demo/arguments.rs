@@ -34,6 +34,9 @@ pub(crate) struct DemoArguments {
     /// How many simulated customers send payments
     #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u32).range(0..=10_000))]
     pub(crate) customers: u32,
+    /// Stage a theft among the payments, to be found in the viewer
+    #[arg(long)]
+    pub(crate) fraud: bool,
     /// Inject faults: kill instances, delete their state, delay deliveries, cut connections
     #[arg(long)]
     pub(crate) chaos: bool,

@@ -2,12 +2,14 @@
 //!
 //! A request whose outcome is unknown is repeated with the same idempotency key, so that it takes effect once.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
 use dacapo_bank::{accounts, transactions, users};
-use dacapo_core::hooks::World;
-use dacapo_service::{ServiceClient, client::Call};
-use serde_json::json;
+use dacapo_service::{Response, ServiceClient, client::Call};
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::instances::Instances;
@@ -17,109 +19,155 @@ use crate::production;
 const PAUSE_MS: u64 = 600;
 /// The pause after a request of unknown outcome.
 const RETRY: Duration = Duration::from_millis(500);
+/// The pause while a customer waits for the bank.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
 const FIRST_DEPOSIT_PENCE: u64 = 50_000;
 const TRANSFER_PENCE_MAX: u64 = 12_000;
 /// Some payments are so large that the balance decides, and two of them at once would overdraw it.
 const LARGE_PENCE_MAX: u64 = 2 * FIRST_DEPOSIT_PENCE;
 
-/// The clients of the services.
-#[derive(Debug, Clone)]
-pub(super) struct ServiceClients {
+/// Ids and names. An id becomes part of keys, which cannot be forgotten, so it says nothing of the name.
+const PEOPLE: [(&str, &str); 12] = [
+    ("heron", "Ada Okafor"),
+    ("otter", "Ben Lindqvist"),
+    ("lynx", "Carmen Ruiz"),
+    ("badger", "Dev Malhotra"),
+    ("finch", "Eleni Pappas"),
+    ("ibex", "Farid Haddad"),
+    ("crane", "Grace Whitlock"),
+    ("seal", "Hiro Tanabe"),
+    ("dove", "Inès Moreau"),
+    ("newt", "Jonas Keller"),
+    ("tern", "Kasia Nowak"),
+    ("yak", "Liam Byrne"),
+];
+const ACCOUNTS: [&str; 2] = ["everyday", "savings"];
+const REFERENCES: [&str; 8] = ["rent", "dinner", "tickets", "groceries", "bicycle", "holiday", "lessons", "repairs"];
+
+/// The bank as customers see it.
+#[derive(Debug)]
+pub(super) struct Bank {
     users: ServiceClient,
     accounts: ServiceClient,
     transactions: ServiceClient,
+    /// The accounts that can be paid.
+    open: Mutex<Vec<String>>,
 }
 
-impl ServiceClients {
-    /// Those of the demo's processes.
+impl Bank {
+    /// That of the demo's processes.
     pub(super) fn of(instances: &Instances) -> anyhow::Result<Arc<Self>> {
         let client = |service| anyhow::Ok(ServiceClient::new(&instances.address(service)?)?);
         Ok(Arc::new(Self {
             users: client(users::NAME)?,
             accounts: client(accounts::NAME)?,
             transactions: client(transactions::NAME)?,
+            open: Mutex::default(),
         }))
     }
+
+    fn open(&self) -> MutexGuard<'_, Vec<String>> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
-struct Customer {
-    name: String,
-    services: Arc<ServiceClients>,
-    world: World,
-    asked: u64,
-}
-
-/// Sends requests until it is dropped.
-pub(super) async fn work(number: u32, services: Arc<ServiceClients>) {
+/// Sends requests until it is dropped. The next demo on the same log has the same customers.
+pub(super) async fn work(number: u32, bank: Arc<Bank>) {
     let world = production::world("customer");
-    // Unlike those of any other demo on the same file.
-    let run = world.entropy.next_u64() & 0xffff;
-    let mut customer = Customer { name: format!("customer-{number}-{run:04x}"), services, world, asked: 0 };
-    customer.open().await;
+    let below = |n: u64| world.entropy.next_u64() % n;
+    let (round, (id, name)) = (number as usize / PEOPLE.len(), PEOPLE[number as usize % PEOPLE.len()]);
+    let id = if round == 0 { id.to_owned() } else { format!("{id}{}", round + 1) };
+    let customer = Customer::sign_up(&bank, &id, name).await;
+    let own =
+        [customer.open(ACCOUNTS[0], FIRST_DEPOSIT_PENCE).await, customer.open(ACCOUNTS[1], FIRST_DEPOSIT_PENCE).await];
+    bank.open().extend(own.clone());
     loop {
-        let pause = customer.below(2 * PAUSE_MS);
-        sleep(Duration::from_millis(pause)).await;
-        customer.act().await;
+        sleep(Duration::from_millis(below(2 * PAUSE_MS))).await;
+        let (from, pence) = (&own[below(2) as usize], 1 + below(TRANSFER_PENCE_MAX));
+        let key = format!("{:010x}", below(1 << 40));
+        match below(5) {
+            0 => drop(customer.ask(&bank.accounts, Call::get(format!("/accounts/{from}"))).await),
+            1 => customer.book(&key, from, "deposit", pence).await,
+            _ => {
+                let pence = if below(3) == 0 { 1 + below(LARGE_PENCE_MAX) } else { pence };
+                let first = below(bank.open().len() as u64) as usize;
+                let to = bank
+                    .open()
+                    .iter()
+                    .cycle()
+                    .skip(first)
+                    .take(2)
+                    .find(|to| *to != from)
+                    .cloned()
+                    .expect("it has two accounts");
+                let reference =
+                    if own.contains(&to) { "" } else { REFERENCES[below(REFERENCES.len() as u64) as usize] };
+                customer.pay(&key, from, &to, pence, reference).await;
+            }
+        }
     }
 }
 
-impl Customer {
-    fn below(&self, n: u64) -> u64 {
-        self.world.entropy.next_u64() % n.max(1)
+/// Somebody who has signed up.
+pub(super) struct Customer<'a> {
+    bank: &'a Bank,
+    id: &'a str,
+}
+
+impl<'a> Customer<'a> {
+    /// The name is sent only once, so that it does not come back into a log that has forgotten it.
+    pub(super) async fn sign_up(bank: &'a Bank, id: &'a str, name: &str) -> Self {
+        let customer = Self { bank, id };
+        if customer.ask(&bank.users, Call::get(format!("/users/{id}"))).await.status == 404 {
+            let call = Call::post("/users", &json!({ "id": id, "name": name }));
+            customer.ask(&bank.users, call.idempotency_key("sign-up")).await;
+        }
+        customer
     }
 
-    fn account(&self, number: u64) -> String {
-        format!("{}-{number}", self.name)
+    /// Opens an account with a first deposit, and returns its id.
+    pub(super) async fn open(&self, name: &str, pence: u64) -> String {
+        let account = format!("{}-{name}", self.id);
+        let call = Call::post(format!("/users/{}/accounts", self.id), &json!({ "account": account, "name": name }));
+        self.ask(&self.bank.users, call.idempotency_key(format!("open-{name}"))).await;
+        // The account opens when its request has gone through the log; until then a deposit is refused.
+        while self.ask(&self.bank.accounts, Call::get(format!("/accounts/{account}"))).await.status == 404 {
+            sleep(LOOK_EVERY).await;
+        }
+        self.book(&format!("first-{name}"), &account, "deposit", pence).await;
+        account
     }
 
-    async fn open(&mut self) {
-        let (users, accounts) = (self.services.users.clone(), self.services.accounts.clone());
-        let name = self.name.clone();
-        self.ask(&users, Call::post("/users", &json!({ "id": name, "name": name }))).await;
-        for number in 1..=2 {
-            let account = self.account(number);
-            let opening = json!({ "account": account, "name": "everyday" });
-            self.ask(&users, Call::post(format!("/users/{name}/accounts"), &opening)).await;
-            // The account opens when its request has gone through the log; until then a deposit is refused.
-            while self.ask(&accounts, Call::get(format!("/accounts/{account}"))).await == 404 {
-                sleep(RETRY).await;
+    /// Does a `deposit` or a `withdraw`.
+    pub(super) async fn book(&self, key: &str, account: &str, verb: &str, pence: u64) {
+        let call = Call::post(format!("/accounts/{account}/{verb}"), &json!({ "pence": pence }));
+        self.ask(&self.bank.accounts, call.idempotency_key(key)).await;
+    }
+
+    /// Orders a transfer.
+    pub(super) async fn pay(&self, id: &str, from: &str, to: &str, pence: u64, reference: &str) {
+        let order = json!({ "id": id, "from": from, "to": to, "pence": pence, "reference": reference });
+        self.ask(&self.bank.transactions, Call::post("/transactions", &order).idempotency_key(id)).await;
+    }
+
+    /// Waits until a transfer is accepted or rejected.
+    pub(super) async fn await_decision(&self, id: &str) {
+        loop {
+            let answer = self.ask(&self.bank.transactions, Call::get(format!("/transactions/{id}"))).await;
+            let transfer: Value = serde_json::from_str(&answer.body).unwrap_or_default();
+            if answer.status == 200 && transfer["status"] != "pending" {
+                return;
             }
-            let deposit = json!({ "pence": FIRST_DEPOSIT_PENCE });
-            self.ask(&accounts, Call::post(format!("/accounts/{account}/deposit"), &deposit)).await;
+            sleep(LOOK_EVERY).await;
         }
     }
 
-    async fn act(&mut self) {
-        let (accounts, transactions) = (self.services.accounts.clone(), self.services.transactions.clone());
-        let from = 1 + self.below(2);
-        let pence = 1 + self.below(TRANSFER_PENCE_MAX);
-        match self.below(5) {
-            0 => {
-                self.ask(&accounts, Call::get(format!("/accounts/{}", self.account(from)))).await;
-            }
-            1 => {
-                let path = format!("/accounts/{}/deposit", self.account(from));
-                self.ask(&accounts, Call::post(path, &json!({ "pence": pence }))).await;
-            }
-            _ => {
-                let pence = if self.below(3) == 0 { 1 + self.below(LARGE_PENCE_MAX) } else { pence };
-                let id = format!("{}-t{}", self.name, self.asked);
-                let order = json!({
-                    "id": id, "from": self.account(from), "to": self.account(3 - from), "pence": pence,
-                    "reference": "back and forth",
-                });
-                self.ask(&transactions, Call::post("/transactions", &order)).await;
-            }
-        }
-    }
-
-    /// Repeats a request with the same idempotency key until it is answered; returns the status.
-    async fn ask(&mut self, service: &ServiceClient, call: Call) -> u16 {
-        self.asked += 1;
-        let call = call.idempotency_key(format!("ask-{}", self.asked)).caller(&self.name);
+    /// Repeats a request until it is answered.
+    async fn ask(&self, service: &ServiceClient, call: Call) -> Response {
+        let call = call.caller(self.id);
         loop {
             match service.send(&call).await {
-                Ok(reply) if reply.status < 500 => return reply.status,
+                Ok(reply) if reply.status < 500 => return reply,
                 Ok(reply) => tracing::debug!(status = reply.status, ?service, "repeating a request"),
                 Err(error) => tracing::debug!(%error, "repeating a request"),
             }

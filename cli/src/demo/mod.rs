@@ -14,6 +14,7 @@ mod instances;
 mod page;
 mod process;
 mod relay;
+mod theft;
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -90,8 +91,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Res
         );
 
         let mut at_work = JoinSet::new();
+        let bank = customers::Bank::of(&instances)?;
         for number in 0..arguments.customers {
-            at_work.spawn(customers::work(number, customers::ServiceClients::of(&instances)?));
+            at_work.spawn(customers::work(number, Arc::clone(&bank)));
         }
         let time = async {
             match arguments.time {
@@ -104,10 +106,12 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Res
             terminal.note(faint(format_args!("chaos: seed {seed}; --chaos-seed {seed} injects the same faults again")));
         }
         let mut chaos = Chaos::new(terminal, &mut instances, Arc::clone(&page.site), control, bus.urls.clone(), seed);
+        let urls = bus.urls.clone();
         tokio::select! {
             biased;
             stopped = bus.stopped() => stopped?,
             () = interrupt.wait() => {}
+            Err(error) = Box::pin(theft::stage(bank, &urls)), if arguments.fraud => return Err(error.context("cannot stage the theft")),
             () = time => {}
             failed = chaos.run(), if arguments.chaos => failed?,
         }
@@ -167,6 +171,9 @@ fn tell(terminal: &Terminal, arguments: &DemoArguments, links: &Links) {
         count(u64::from(arguments.customers), "simulated customer is", "simulated customers are"),
         links.bus
     )));
+    if arguments.fraud {
+        terminal.line("in the first seconds, money is stolen; the viewer's overview leads to it");
+    }
     terminal.object("listening", links);
 }
 

@@ -150,8 +150,8 @@ pub(crate) struct SimArguments {
     /// Print all counters: faults by kind, checks by property, coverage marks
     #[arg(short, long = "stats", alias = "verbose")]
     pub(super) verbose: bool,
-    /// Write all counters into this directory, and of each failure its plans, its recording, its picture and all files
-    /// that are needed to run it elsewhere
+    /// Write the campaign as a page (index.html) into this directory, with all counters, and of each failure its plans, its
+    /// recording, its picture and all files that are needed to run it elsewhere
     #[arg(long, value_name = "DIR")]
     pub(super) report: Option<PathBuf>,
     /// Write the result as XML that CI servers show: a test case for each property, with the report as its failure

@@ -18,6 +18,7 @@ mod project;
 pub(crate) mod replay;
 mod report;
 mod report_files;
+mod report_index;
 mod summary;
 mod summary_text;
 pub(crate) mod worker;

@@ -15,7 +15,7 @@ use dacapo_harness::{
 use super::{
     failure::{self, SavedFailure},
     junit::Junit,
-    picture, report_files,
+    picture, report_files, report_index,
     summary::{self, CampaignInfo},
     summary_text,
 };
@@ -65,6 +65,9 @@ pub(super) fn report(
         [(result, saved)] => saved.as_ref().and_then(|saved| saved.small.as_ref()).or(result.violated()),
         _ => None,
     };
+    if let Some(directory) = directory {
+        terminal.status("report", directory.join(report_index::FILE).display());
+    }
     summary_text::write_verdict(terminal, tally, seen.map(|violated| violated.message.as_str()), info);
     if let Some(directory) = directory {
         report_files::write(directory, tally, &found, info)

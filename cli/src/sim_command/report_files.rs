@@ -5,10 +5,10 @@ use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
 use dacapo_harness::campaign::tally::Tally;
 use dacapo_sim::{Engines, Plan};
 
-use super::{engine_flag, picture, report::Found, summary::CampaignInfo};
+use super::{engine_flag, picture, report::Found, report_index, summary::CampaignInfo};
 use crate::scenario_files;
 
-/// All counters; of each failure its plan, its recording and its picture; and of each bug what repeats it elsewhere.
+/// The index; all counters; of each failure its plan, its recording and its picture; and of each bug what repeats it elsewhere.
 pub(super) fn write(
     directory: &Path,
     tally: &Tally,
@@ -28,6 +28,13 @@ pub(super) fn write(
     if found.iter().any(|(_, saved)| saved.is_some()) {
         repeatable(&directory.join("repeat"), found, info)?;
     }
+    for saved in found.iter().filter_map(|(_, saved)| saved.as_ref()) {
+        if let Some((page, _)) = &saved.picture {
+            // Read first, since the report may be in the folder of the runs.
+            fs::write(directory.join(format!("{}.html", saved.added.bug.id)), fs::read(page)?)?;
+        }
+    }
+    fs::write(directory.join(report_index::FILE), report_index::page(tally, found, info)?)?;
     let sums = serde_json::json!({
         "seeds": tally.seeds, "fingerprint": tally.fingerprint, "events": tally.events, "records": tally.records,
         "operations": tally.operations, "faults": tally.faults, "checks": tally.checks, "marks": tally.marks,

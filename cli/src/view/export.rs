@@ -117,7 +117,7 @@ fn of_run(run: &Run, arguments: &ExportArguments, format: Format) -> anyhow::Res
             if events.is_empty() {
                 events = log.newest(PAGE)?;
             }
-            dot::graph(&graph(&mut log, &events)?)
+            dot::graph(&Graph::in_log(&mut log, Some(&declared(arguments.money.as_deref())?), &events)?)
         }
     })
 }
@@ -146,7 +146,7 @@ fn of_log(terminal: &Terminal, mut log: Log, arguments: &ExportArguments, format
     if format == Format::JsonLines {
         return Ok(lines::events(&events));
     }
-    let graph = graph(&mut log, &events)?;
+    let graph = Graph::in_log(&mut log, Some(&declared(arguments.money.as_deref())?), &events)?;
     let standing = log.standing()?;
     let outcomes = log.outcomes(&events, &standing)?;
     let symbols = svg::symbols_of(&events);
@@ -163,10 +163,4 @@ fn theme(arguments: &ExportArguments) -> Theme {
         Some(ThemeName::Light) => Theme::Light,
         Some(ThemeName::Dark) => Theme::Dark,
     }
-}
-
-fn graph(log: &mut Log, events: &[Arc<Event>]) -> anyhow::Result<Graph> {
-    let causes = events.iter().filter_map(|event| event.causation.clone());
-    let elsewhere = log.known(causes)?;
-    Ok(Graph::of(events, &elsewhere))
 }

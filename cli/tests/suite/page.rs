@@ -5,6 +5,7 @@ mod demo;
 mod parked;
 mod person;
 mod questions;
+mod theft;
 
 use std::time::Duration;
 

@@ -304,11 +304,15 @@ fn a_page_that_stands_alone_needs_nobody() {
         browser.look(1_440, 900, false).await;
         browser.go(&url).await;
         sound(browser, &url).await;
+        browser.click("#records > summary").await;
+        browser.until("document.querySelector('#records .space').scrollTop > 0").await;
+        browser.until("[...document.querySelectorAll('.space')].every(it => it.scrollWidth <= it.clientWidth)").await;
         let packed = number(browser, ".chunk.packed").await;
         assert!(packed > 3, "most of it is packed");
-        browser.eval("document.querySelector('.space').scrollTop = 0").await;
+        browser.eval("document.querySelector('#records .space').scrollTop /= 2").await;
         // It is drawn when one gets there, from the first step on.
         browser.until(&format!("document.querySelectorAll('.chunk.packed').length < {packed}")).await;
+        browser.eval("document.querySelector('#records .space').scrollTop = 0").await;
         browser.until("document.querySelector('[data-step=\"1\"]')").await;
         assert_eq!(browser.requests().len(), 1, "nothing but the file: {:?}", browser.requests());
         assert_eq!(browser.errors(), Vec::<String>::new());
@@ -379,19 +383,54 @@ fn a_failing_seed_leaves_a_picture_whose_command_fails_again() {
         assert_eq!(browser.requests().len(), 1, "nothing but the file: {:?}", browser.requests());
         browser.look(1_440, 1_200, true).await;
         browser.keep("failing-dark").await;
+        pictures_of_the_manual_are_what_their_command_makes(scratch);
     });
 }
 
-/// The command that makes the README's pictures, but for its file and its theme.
-const PICTURE: [&str; 4] = ["export", "overdraft", "--rows", "34"];
-
 #[test]
-fn the_pictures_of_the_readme_are_what_their_command_makes() {
+fn the_page_of_a_campaign_leads_to_the_short_story_of_its_failure() {
     if !dacapo_core::planted::BUILT_IN {
         return dacapo_testkit::skip("this build has no planted bugs");
     }
-    let scratch = Scratch::new("viewer-pictures");
-    assert_eq!(code(&run(scratch.path(), &["sim", "--bug", "overdraft-unguarded"])), 1);
+    in_browser("viewer-campaign", async |scratch, browser| {
+        assert_eq!(
+            code(&run(scratch.path(), &["sim", "--bug", "debit-twice", "--seeds", "1", "--report", "report"])),
+            1
+        );
+        for width in WIDTHS {
+            browser.look(width, 900, false).await;
+            browser.go(&format!("file://{}", scratch.join("report/index.html").display())).await;
+            browser.shows("#properties + div tbody tr", "violated").await;
+            browser.shows(".failure", "The smallest plan has 3 operations").await;
+            browser.fits(".failure").await;
+            browser.keep(&format!("campaign-{width}")).await;
+            follow(browser, ".failure .button").await;
+            opens_on_its_story(browser).await;
+            browser.keep(&format!("story-{width}")).await;
+        }
+        let rows = ".space.hosts .row:not([hidden])";
+        let all = number(browser, rows).await;
+        browser.fill("[data-filters] input", "usercreated").await;
+        browser.press("Enter").await;
+        assert!((1..all / 2).contains(&number(browser, rows).await), "the file filters its rows itself");
+    });
+}
+
+async fn opens_on_its_story(browser: &mut Browser) {
+    let rows = number(browser, ".space.hosts .row").await;
+    assert!((8..=25).contains(&rows), "{rows} rows");
+    browser.fits(".space.hosts").await;
+    let story = "document.querySelector('.space.hosts')";
+    browser.until(&format!("{story}.getBoundingClientRect().top < innerHeight")).await;
+    browser.until(&format!("{story}.scrollWidth <= {story}.clientWidth")).await;
+    browser.until("!document.body.innerText.includes('holds recent events')").await;
+}
+
+/// The command that makes the manual's pictures, but for its file and its theme.
+const PICTURE: [&str; 4] = ["export", "overdraft", "--rows", "34"];
+
+/// Takes the folder of a campaign that has found the overdraft.
+fn pictures_of_the_manual_are_what_their_command_makes(scratch: &Scratch) {
     let runs = std::fs::read_dir(scratch.path().join(".dacapo/runs")).expect("is recorded");
     let small = runs
         .filter_map(|entry| entry.expect("can be read").file_name().into_string().ok())
@@ -410,7 +449,7 @@ fn the_pictures_of_the_readme_are_what_their_command_makes() {
             std::fs::create_dir_all(path.parent().expect("has one")).expect("can be made");
             std::fs::write(&path, &made).expect("can be written");
         }
-        let shown = std::fs::read_to_string(&path).expect("the README shows it");
+        let shown = std::fs::read_to_string(&path).expect("the manual shows it");
         // Which run fails first changes with the code; what the picture says of it does not.
         for (what, class) in [("the promise", "<g class=\"violation\""), ("the bus", "<text class=\"lanename\"")] {
             let last = |picture: &str| {

@@ -292,6 +292,19 @@ function live(sign) {
 }
 all("[data-live]").forEach(live);
 
+// The search for forged payments goes on in the viewer, and its card follows it.
+async function refresh(card, before) {
+  await new Promise((resolve) => setTimeout(resolve, 1500));
+  const fresh = document.hidden ? null : (await fetched(card.dataset.refresh))?.getElementById(card.id);
+  const markup = fresh?.innerHTML ?? before;
+  if (markup !== before) {
+    card.replaceChildren(...fresh.childNodes);
+    if (isLocal) zoned();
+  }
+  if (!fresh || fresh.dataset.refresh) refresh(card, markup);
+}
+for (const card of all("[data-refresh]")) refresh(card, card.innerHTML);
+
 function rowsChanged() {
   const { length } = one("#rows").rows;
   one("#searched .found")?.replaceChildren(`${length} ${length === 1 ? "event" : "events"}`);
@@ -330,27 +343,20 @@ if (q && terms) {
   });
 }
 
-// Windows of a diagram that were packed: templates, and the numbers that go into their holes.
-const packed = one("#packed") && JSON.parse(one("#packed").textContent);
-function unpack(chunk) {
-  if (!chunk?.classList.contains("packed")) return;
-  const parts = packed.pieces[Number(chunk.dataset.piece)];
-  let markup = "";
-  for (let at = 0; at < parts.length;) {
-    const filled = [];
-    markup += packed.templates[parts[at++]].replace(/\u0001|\u0002(.)/g, (hole, place) => {
-      if (place !== undefined) return filled[place];
-      const part = parts[at++];
-      filled.push(part[0] === "~" ? packed.names[part.slice(1)] : part);
-      return filled.at(-1);
-    });
-  }
+// Windows of a diagram that were compressed.
+function markupOf(chunk) {
+  const bytes = Uint8Array.from(atob(chunk.dataset.packed), (letter) => letter.charCodeAt(0));
+  return new Response(new Response(bytes).body.pipeThrough(new DecompressionStream("deflate"))).text();
+}
+async function unpack(chunk) {
+  const markup = await markupOf(chunk);
+  if (!chunk.matches(".packed")) return;
   chunk.innerHTML = markup;
   chunk.classList.remove("packed");
   chunk.style.height = "";
+  if (chunk.parentNode.matches(".filtered")) sieve(chunk);
 }
-if (packed) {
-  const space = one(".space");
+for (const space of all(".file .space")) {
   const seen = new IntersectionObserver((entries) => {
     for (const { isIntersecting, target } of entries) {
       if (!isIntersecting) continue;
@@ -362,6 +368,26 @@ if (packed) {
   for (const chunk of all(".chunk.packed", space)) seen.observe(chunk);
 }
 
+// A file filters its rows itself. Windows without a match stay packed.
+const filters = one("[data-filters]");
+async function sieve(chunk) {
+  const markup = chunk.matches(".filtered > .packed") && await markupOf(chunk);
+  const [host, text] = [filters.elements.host.value, filters.elements.text.value.trim().toLowerCase()];
+  const content = markup && chunk.matches(".packed") ? made("template", { innerHTML: markup }).content : chunk;
+  for (const row of all(".row", content)) {
+    const own = one(".host", row).textContent;
+    const isIts = !host || !own || [own, own.replace(/-[^-]*$/, "")].includes(host);
+    row.hidden = !isIts || !`${own} ${one(".what", row).textContent}`.toLowerCase().includes(text);
+  }
+  chunk.hidden = content !== chunk && !one(".row:not([hidden])", content);
+}
+for (const kind of ["submit", "change"]) filters?.addEventListener(kind, (event) => {
+  event.preventDefault();
+  const space = one(".space.hosts");
+  space.classList.toggle("filtered", Boolean(filters.elements.host.value || filters.elements.text.value));
+  all(".chunk", space).forEach(sieve);
+});
+
 // Steps that are pages of their own: of a diagram's next window, or of two runs side by side.
 function follow(by) {
   const link = one(`[data-step-link="${by}"]`);
@@ -370,8 +396,8 @@ function follow(by) {
 if (one("[data-step-link]")) stepping = follow;
 
 // Stepping through a run: the next row, and what was known at it.
-const space = one(".space");
-if (space) {
+function stepThrough(space) {
+  const packed = space.matches(".file .space");
   const go = (row, jump = false) => {
     for (const old of all(".row.on, .row.here", space)) old.classList.remove("on", "here");
     row.classList.add("on");
@@ -391,34 +417,38 @@ if (space) {
     }
     say(`Step ${step}`);
   };
-  const start = one(".row.here", space);
-  if (start) space.scrollTop += start.getBoundingClientRect().top - space.getBoundingClientRect().top - space.clientHeight * .6;
-  // Behind many lanes, the words would begin off the screen.
-  const words = start && one("text.words", start)?.getBoundingClientRect();
-  if (words) {
-    const frame = space.getBoundingClientRect();
-    space.scrollLeft += Math.min(words.left - frame.left - 8, words.left + Math.min(words.width, 520) - frame.right);
-  }
-  stepping = (by) => {
-    const list = all(".row[data-step]", space);
+  const enter = () => {
+    stepping = step;
+    const start = one(".row.here", space);
+    if (start) space.scrollTop += start.getBoundingClientRect().top - space.getBoundingClientRect().top - space.clientHeight * .6;
+    // Behind many lanes, the words would begin off the screen.
+    const words = start && one("text.words", start)?.getBoundingClientRect();
+    if (words) {
+      const frame = space.getBoundingClientRect();
+      space.scrollLeft += Math.min(words.left - frame.left - 8, words.left + Math.min(words.width, 520) - frame.right);
+    }
+  };
+  const step = (by) => {
+    const list = all(".row[data-step]:not([hidden])", space);
     const now = one(".row.on, .row.here", space);
     const next = list[(now ? list.indexOf(now) : -1) + by];
     const chunk = now?.closest(".chunk");
     const beyond = chunk && (by > 0 ? chunk.nextElementSibling : chunk.previousElementSibling);
     if (packed && now && (!next || next.closest(".chunk") !== chunk) && beyond?.matches(".chunk.packed")) {
-      unpack(beyond);
-      return stepping(by);
+      return unpack(beyond).then(() => step(by));
     }
     if (next) return go(next);
     if (!packed) follow(by);
   };
-  const goTo = (step) => {
+  const goTo = async (step) => {
     const chunk = all(".chunk.packed", space).find(({ dataset }) => Number(dataset.first) <= step && step <= Number(dataset.last));
-    if (chunk) unpack(chunk);
+    if (chunk) await unpack(chunk);
     const row = all(".row[data-step]", space).findLast((row) => Number(row.dataset.step) <= step);
     if (row) go(row, true);
   };
-  for (const link of all("[data-goto]")) {
+  const details = space.closest("details");
+  if (details) details.addEventListener("toggle", () => details.open && enter()); else enter();
+  for (const link of details ? all("[data-goto]", details) : []) {
     link.addEventListener("click", (event) => {
       event.preventDefault();
       goTo(Number(link.dataset.goto));
@@ -427,9 +457,12 @@ if (space) {
   }
   space.addEventListener("click", (event) => {
     const row = event.target.closest(".row[data-step]");
+    stepping = step;
     if (row) go(row);
   });
   // A deep link to a step of a page that stands alone.
   const wanted = /^#s(\d+)$/.exec(location.hash);
+  if (wanted && details) details.open = true;
   if (wanted) goTo(Number(wanted[1]));
 }
+all(".space").forEach(stepThrough);

@@ -1,4 +1,4 @@
-//! A run of programs, without a bus: a lane for each host, and beside it what happened there, who sent what to whom, and
+//! The story of a run: a lane for each host, and beside it what happened there, who sent what to whom, and
 //! what programs wrote.
 //!
 //! Each row is HTML, so that long lines wrap and open on demand. Lanes are drawn in shares of their column's width, which
@@ -14,7 +14,8 @@ use maud::{Markup, html};
 
 use crate::{
     diagram::mark,
-    run::{Fault, Message, Row, RowKind, Rows, Run, Violation},
+    lanes::Lanes,
+    run::{Fault, Message, Row, RowKind, Rows, Run, Violation, service_of},
     said::{self, whole},
     words::span,
 };
@@ -28,7 +29,8 @@ const MIDDLE: i32 = 13;
 pub struct ByHost<'a> {
     run: &'a Run,
     rows: &'a Rows,
-    lanes: Vec<NodeName>,
+    lanes: Lanes,
+    has_bus: bool,
     faults: BTreeMap<u32, &'a Fault>,
     /// Those that begin and end; customers are there all the time.
     mortal: BTreeSet<&'a NodeName>,
@@ -40,7 +42,8 @@ impl<'a> ByHost<'a> {
         Self {
             run,
             rows,
-            lanes: lanes(&run.records),
+            lanes: Lanes::of(run, rows),
+            has_bus: run.has_bus(),
             faults: run.manifest.faults.iter().map(|fault| (fault.id, fault)).collect(),
             mortal: rows.lives.iter().map(|life| &life.node).collect(),
         }
@@ -51,7 +54,7 @@ impl<'a> ByHost<'a> {
         html! {
             div.hosthead {
                 div .names .upright[self.lanes.len() > LEVEL_NAMES_MAX] .some[self.lanes.len() > LEVEL_NAMES_MAX / 2] {
-                    @for node in &self.lanes { span { (node) } }
+                    @for name in self.lanes.names() { span { (name) } }
                 }
                 span.at { "time" }
                 span.host { "host" }
@@ -64,6 +67,7 @@ impl<'a> ByHost<'a> {
     pub fn window(&self, from: usize, to: usize, anchor: Option<u64>) -> Markup {
         let (point, anchor) = (self.index(self.run.point()), anchor.and_then(|anchor| self.index(anchor)));
         html! {
+            @if let Some(violation) = self.run.manifest.violation.as_ref().filter(|_| point.is_none() && from == 0) { (violated(violation)) }
             @for (index, row) in (from..to).zip(&self.rows.rows[from..to]) {
                 (self.row(row, anchor == Some(index)))
                 @if let Some(violation) = self.run.manifest.violation.as_ref().filter(|_| point == Some(index)) {
@@ -87,8 +91,8 @@ impl<'a> ByHost<'a> {
                 span.at title={ "step " (row.step) } { (row.at) }
                 @match record {
                     Some(record) => {
-                        span.host { @if self.column(&record.node).is_some() { (record.node) } }
-                        div.what { (self.what(record, self.message(row))) }
+                        span.host { @if self.column(&row.node).is_some() { (row.node) } }
+                        div.what { (self.what(row, record)) }
                     }
                     None => { span.host {} div.what.faint { (row.text) } }
                 }
@@ -103,7 +107,7 @@ impl<'a> ByHost<'a> {
     }
 
     fn column(&self, node: &NodeName) -> Option<usize> {
-        self.lanes.iter().position(|lane| lane == node)
+        self.lanes.column(node)
     }
 
     /// The middle of a lane.
@@ -129,7 +133,9 @@ impl<'a> ByHost<'a> {
             html! { rect .(class) x=(share(20 * column + 10 - width, lanes)) width=(share(2 * width, lanes)) y=(y) height=(height) {} }
         };
         let ends = |message: &Message| Some((self.column(&message.from)?, self.column(message.to.as_ref()?)?));
-        let ends = self.message(row).and_then(ends);
+        // Events go from their writer to the bus, whose record it is.
+        let written = || Some((self.column(&row.node)?, self.column(&self.run.at(row.step)?.node)?));
+        let ends = self.message(row).and_then(ends).or_else(written);
         html! {
             svg width="100%" height="100%" aria-hidden="true" {
                 @for (fault, from, to) in &self.rows.faults {
@@ -137,9 +143,9 @@ impl<'a> ByHost<'a> {
                         @for column in self.struck(*fault) { (bar("struck", column, 8, &part)) }
                     }
                 }
-                @for (column, node) in self.lanes.iter().enumerate() {
+                @for (column, hosts) in self.lanes.hosts.iter().enumerate() {
                     @let x = self.x(column);
-                    line .(if self.mortal.contains(node) { "dead" } else { "alive" }) x1=(x) x2=(x) y1="0" y2="100%" {}
+                    line .(if self.mortal.contains(&hosts[0]) { "dead" } else { "alive" }) x1=(x) x2=(x) y1="0" y2="100%" {}
                 }
                 @for life in &self.rows.lives {
                     @if let (Some(column), Some((y, height))) = (self.column(&life.node), part(life.from, life.to)) {
@@ -172,28 +178,31 @@ impl<'a> ByHost<'a> {
     fn struck(&self, fault: u32) -> Vec<usize> {
         let hosts = self.faults.get(&fault).map(|fault| fault.hosts.as_slice()).unwrap_or_default();
         let named = |lane: &NodeName| hosts.is_empty() || hosts.iter().any(|host| host == lane.as_str());
-        (0..).zip(&self.lanes).filter(|(_, lane)| named(lane)).map(|(column, _)| column).collect()
+        (0..).zip(&self.lanes.hosts).filter(|(_, lane)| lane.iter().any(named)).map(|(column, _)| column).collect()
     }
 
     /// A record in words, with the message that carried it.
-    fn what(&self, record: &Record, message: Option<&Message>) -> Markup {
+    fn what(&self, row: &Row, record: &Record) -> Markup {
+        let message = self.message(row);
         let fault = |id: &u32| self.faults.get(id).map_or_else(|| format!("fault {id}"), |fault| fault.text.clone());
         match &record.what {
+            What::Said { .. } if self.has_bus => html! { code { (said::line(&row.text, record.at)) } },
             What::Said { text } => html! { code { (said::line(text, record.at)) } },
             What::Message { to, text } => html! { "→ " b { (to) } " " code { (whole(text)) } },
-            What::Started { incarnation: 0 | 1 } => html! { "starts" },
-            What::Started { .. } => html! { "starts again" },
+            What::Started { incarnation: 0 | 1 } if !self.has_bus => html! { "starts" },
+            What::Started { .. } if !self.has_bus => html! { "starts again" },
             What::OperationSent { attempt, service, method, path, body, .. } => html! {
                 "asks " b { @match message.and_then(|message| message.to.as_ref()) { Some(host) => (host), None => (service) } } @if *attempt > 1 { ", attempt " (attempt) } ": "
                 code { (whole(format!("{method} {path} {body}").trim_end())) }
             },
-            What::OperationAnswered { status, body, .. } => html! {
-                "is answered" @if let Some(message) = message { " by " b { (message.from) } } ": " b { (status) } " " code { (whole(body)) }
+            What::OperationAnswered { attempt, status, body, .. } => html! {
+                "is answered" @if self.has_bus && *attempt > 1 { " at attempt " (attempt) } @if let Some(message) = message { " by " b { (message.from) } } ": " b { (status) } " " code { (whole(body)) }
             },
             What::OperationUnknown { error, .. } => html! { "gets no answer: " (whole(error)) },
             What::FaultBegun { fault: id } => html! { b { "Fault begins: " } (fault(id)) },
             What::FaultEnded { fault: id } => html! { b { "Fault ends: " } (fault(id)) },
             What::Healed { .. } => html! { b { "All faults have ended." } " From here on, everything must recover." },
+            _ if self.has_bus => html! { @for line in row.text.lines() { div { (whole(line)) } } },
             _ => html! { (whole(&narrate::line(record).text)) },
         }
     }
@@ -204,6 +213,27 @@ fn violated(violation: &Violation) -> Markup {
         div.violated data-problem-mark="" {
             b { (violation.property) " is violated" @if violation.has_sentence() { ": " (violation.sentence) } }
             p { (violation.seen()) }
+        }
+    }
+}
+
+/// The form that filters rows. It asks the viewer at `action`; in a file there is none, and the script filters.
+pub fn filter(run: &Run, action: Option<&str>, host: Option<&str>, text: Option<&str>) -> Markup {
+    let mut services: BTreeMap<NodeName, Vec<NodeName>> = BTreeMap::new();
+    for node in crate::run::lanes(&run.records) {
+        services.entry(service_of(&node)).or_default().push(node);
+    }
+    html! {
+        form.within method="get" action=[action] role="search" data-filters[action.is_none()] {
+            select name="host" aria-label="Host" {
+                option value="" { "all hosts" }
+                @for (service, hosts) in &services {
+                    @if hosts.len() > 1 { option value=(service) selected[host == Some(service.as_str())] { (service) " ×" (hosts.len()) } }
+                    @for one in hosts { option value=(one) selected[host == Some(one.as_str())] { (one) } }
+                }
+            }
+            input type="search" name="text" value=[text] aria-label="Text in the rows" placeholder="text" spellcheck="false";
+            button { "Filter" }
         }
     }
 }
@@ -229,6 +259,7 @@ fn class_of(row: &Row) -> &'static str {
         RowKind::Life if row.text.starts_with("stops") => "stop",
         RowKind::Life => "start",
         RowKind::Operation => "operation",
+        RowKind::Commit => "written",
         _ => "other",
     }
 }
@@ -237,20 +268,4 @@ fn class_of(row: &Row) -> &'static str {
 fn share(part: usize, of: usize) -> String {
     let thousandths = part * 100_000 / of.max(1);
     format!("{}.{:03}%", thousandths / 1_000, thousandths % 1_000)
-}
-
-/// The hosts as columns: customers, then programs in the order in which they begin.
-fn lanes(records: &[Record]) -> Vec<NodeName> {
-    let mut first: BTreeMap<&NodeName, u64> = BTreeMap::new();
-    for record in records {
-        first.entry(&record.node).or_insert(record.step);
-    }
-    let known = crate::run::lanes(records);
-    let is_program =
-        |node: &NodeName| records.iter().any(|it| it.node == *node && matches!(it.what, What::Started { .. }));
-    let (mut programs, mut customers): (Vec<NodeName>, Vec<NodeName>) = known.into_iter().partition(is_program);
-    programs.sort_by_key(|node| first.get(node).copied());
-    // `customer-2` before `customer-10`.
-    customers.sort_by_key(|node| (node.as_str().len(), node.clone()));
-    customers.into_iter().chain(programs).collect()
 }

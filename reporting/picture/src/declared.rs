@@ -95,8 +95,7 @@ impl Declared {
         }
         let (change, account) = (self.change(event)?, self.account(&event.key)?);
         let way = if change < 0 { "out of" } else { "into" };
-        let why = self.credits.iter().chain(&self.debits).find_map(|change| text(&change.why));
-        let why = why.map(|why| format!(", {why}")).unwrap_or_default();
+        let why = self.why(event).map(|why| format!(", {why}")).unwrap_or_default();
         Some(format!("{} {way} {account}{why}", self.shown(change.abs())))
     }
 
@@ -132,6 +131,23 @@ impl Declared {
     fn amount_fields(&self) -> impl Iterator<Item = &str> {
         let changes = self.credits.iter().chain(&self.debits).map(|change| change.amount.as_str());
         self.transfers.iter().map(|transfer| transfer.amount.as_str()).chain(changes)
+    }
+
+    /// The types of events by which money leaves an account.
+    pub fn paying_types(&self) -> impl Iterator<Item = &str> {
+        let debits = self.debits.iter().map(|debit| debit.event_type.as_str());
+        self.transfers.iter().map(|transfer| transfer.event_type.as_str()).chain(debits)
+    }
+
+    /// Whether events of this type move money.
+    pub fn moves_money(&self, event_type: &str) -> bool {
+        self.paying_types().any(|name| name == event_type) || self.credits.iter().any(|it| it.event_type == event_type)
+    }
+
+    /// Why an event changes a balance, in its own word.
+    pub fn why(&self, event: &Event) -> Option<String> {
+        let payload = payload(event);
+        self.credits.iter().chain(&self.debits).find_map(|change| Some(payload.get(&change.why)?.as_str()?.to_owned()))
     }
 
     /// The account of a key.

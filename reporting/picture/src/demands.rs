@@ -24,7 +24,7 @@ pub fn words(record: &Record) -> String {
 }
 
 /// `nothing of acc-1; only trans-7@1, acc-2@3`. None if nothing is written.
-fn demanded(events: &[NewEvent], guards: &[Guard]) -> Option<String> {
+pub(crate) fn demanded(events: &[NewEvent], guards: &[Guard]) -> Option<String> {
     let mut keys: BTreeMap<&Key, Option<Version>> =
         guards.iter().map(|guard| (&guard.key, Some(guard.version))).collect();
     for event in events {

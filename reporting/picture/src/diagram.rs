@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_core::{NodeName, narrate};
+use dacapo_core::NodeName;
 use maud::{Markup, html};
 
 use crate::{
@@ -25,7 +25,12 @@ const SLOT: i32 = 13;
 const TOP: i32 = 10;
 const STEP: i32 = 58;
 const AT: i32 = 72;
-const TEXT_CHARS_MAX: usize = 104;
+/// What a window of 1440 pixels shows. Words that do not fit go on in the next line.
+const WIDTH: i32 = 1_340;
+/// The least room for words, however many lanes there are.
+const WORDS_MIN: i32 = 320;
+/// Each further line of a row.
+const LINE: i32 = 15;
 /// Bands of faults beside each other; those beyond share the last slot.
 const SLOTS_MAX: usize = 14;
 
@@ -42,7 +47,7 @@ pub struct Diagram<'a> {
     /// The middle of each row, if the whole run were one picture.
     middles: Vec<i32>,
     lane: i32,
-    /// Longer words are clipped.
+    /// The characters of a line.
     words_max: usize,
 }
 
@@ -55,6 +60,7 @@ struct Window<'a> {
     /// The middle of every row of the run, and of the window's first.
     all: &'a [i32],
     first: usize,
+    words_max: usize,
     height: i32,
 }
 
@@ -65,7 +71,7 @@ impl Window<'_> {
     }
 
     fn offset(&self) -> i32 {
-        top_of(self.rows.first(), self.all.get(self.first).copied().unwrap_or_default())
+        top_of(self.rows.first(), self.all.get(self.first).copied().unwrap_or_default(), self.words_max)
     }
 
     fn first(&self) -> u64 {
@@ -83,13 +89,29 @@ impl Window<'_> {
 }
 
 /// The upper edge of a row whose middle is known.
-fn top_of(row: Option<&Row>, middle: i32) -> i32 {
+fn top_of(row: Option<&Row>, middle: i32, words_max: usize) -> i32 {
     let pause = row.and_then(|row| row.pause_us).map_or(0, |_| PAUSE);
-    middle - height_of(row) / 2 - pause - TOP
+    middle - height_of(row, words_max) / 2 - pause - TOP
 }
 
-fn height_of(row: Option<&Row>) -> i32 {
-    row.map_or(ROW, |row| if row.kind == RowKind::Fold { FOLD } else { ROW })
+fn height_of(row: Option<&Row>, words_max: usize) -> i32 {
+    row.map_or(ROW, |row| {
+        (if row.kind == RowKind::Fold { FOLD } else { ROW }) + LINE * (lines(row, words_max).len() as i32 - 1)
+    })
+}
+
+/// A row's actor and its words, broken after spaces where there are any.
+fn lines(row: &Row, words_max: usize) -> Vec<String> {
+    let has_actor = !matches!(row.kind, RowKind::Fold | RowKind::Fault);
+    let text = if has_actor { format!("{} {}", row.node, row.text) } else { row.text.clone() };
+    let (mut lines, mut rest) = (Vec::new(), text.as_str());
+    while let Some((end, _)) = rest.char_indices().nth(words_max) {
+        let (line, after) = rest.split_at(rest[..end].rfind(' ').map_or(end, |space| space + 1));
+        lines.push(line.to_owned());
+        rest = after;
+    }
+    lines.push(rest.to_owned());
+    lines
 }
 
 impl<'a> Diagram<'a> {
@@ -99,13 +121,17 @@ impl<'a> Diagram<'a> {
         let slots = slots(&rows.faults);
         let used = slots.iter().max().map_or(0, |slot| slot + 1) as i32;
         let left = 10 + used * SLOT + 8;
-        let lane = lanes.iter().map(|node| text_width(&short(node)) as i32 / 2 + 10).max().unwrap_or(0).max(LANE_MIN);
+        let lane = lanes.iter().map(|node| text_width(&short(node)) as i32 / 2 + 10).max().unwrap_or(0);
+        let free = WIDTH - (left + 12 + STEP + AT + 10);
+        let lane = lane.min((free - WORDS_MIN) / lanes.len().max(1) as i32).max(LANE_MIN);
+        let room = free - lane * lanes.len() as i32;
+        let words_max = (room.max(WORDS_MIN) * 10 / 76) as usize;
         let mut y = TOP;
         let middles = rows
             .rows
             .iter()
             .map(|row| {
-                let height = height_of(Some(row));
+                let height = height_of(Some(row), words_max);
                 y += height + row.pause_us.map_or(0, |_| PAUSE);
                 y - height / 2
             })
@@ -126,13 +152,14 @@ impl<'a> Diagram<'a> {
                 [Some((message.sent, index)), received].into_iter().flatten()
             })
             .collect();
-        Self { run, rows, lanes, column, slots, by_step, middles, lane, words_max: TEXT_CHARS_MAX }
+        Self { run, rows, lanes, column, slots, by_step, middles, lane, words_max }
     }
 
-    /// The same with all words, however long a row becomes.
+    /// The same.
+    #[deprecated(note = "every diagram has all its words")]
     #[must_use]
     pub fn in_full(self) -> Self {
-        Self { words_max: narrate::TEXT_CHARS_MAX + 1, ..self }
+        self
     }
 
     fn text_x(&self) -> i32 {
@@ -140,7 +167,7 @@ impl<'a> Diagram<'a> {
     }
 
     fn width(&self) -> i32 {
-        self.text_x() + STEP + AT + 10 + (self.words_max as i32 * 71) / 10
+        self.text_x() + STEP + AT + 10 + (self.words_max as i32 * 76) / 10
     }
 
     /// The names over the lanes.
@@ -148,7 +175,7 @@ impl<'a> Diagram<'a> {
         let width = self.width();
         html! {
             svg.spacehead xmlns="http://www.w3.org/2000/svg" width=(width) height=(Self::HEAD) viewBox={ "0 0 " (width) " " (Self::HEAD) } {
-                @for (index, node) in self.lanes.iter().enumerate() { text.lanename x=(self.column[node]) y=(if index % 2 == 0 { 15 } else { 33 }) { (short(node)) } }
+                @for (index, node) in self.lanes.iter().enumerate() { text.lanename x=(self.column[node]) y=(if index % 2 == 0 { 15 } else { 33 }) { (shortened(node.as_str(), (self.lane as usize * 2 / 7).min(16))) } }
                 text.lanename.faint x=(self.text_x() + STEP - 8) y="33" { "step" }
                 text.lanename.faint x=(self.text_x() + STEP + AT - 10) y="33" { "time" }
             }
@@ -157,8 +184,8 @@ impl<'a> Diagram<'a> {
 
     fn rows_of(&self, from: usize, to: usize) -> Window<'_> {
         let rows = &self.rows.rows[from..to];
-        let mut window = Window { rows, all: &self.middles, first: from, height: 0 };
-        let end = window.tops().last().unwrap_or_default() + height_of(rows.last()) / 2;
+        let mut window = Window { rows, all: &self.middles, first: from, words_max: self.words_max, height: 0 };
+        let end = window.tops().last().unwrap_or_default() + height_of(rows.last(), self.words_max) / 2;
         window.height = end + if window.holds(self.run.point()) { BOTTOM } else { 0 };
         window
     }
@@ -185,6 +212,11 @@ impl<'a> Diagram<'a> {
     fn y(&self, window: &Window<'_>, step: u64) -> i32 {
         let index = self.rows.rows.partition_point(|row| row.through < step).min(self.middles.len().saturating_sub(1));
         self.middles.get(index).copied().unwrap_or_default() - window.offset()
+    }
+
+    /// The lower edge of a step's row.
+    fn below(&self, window: &Window<'_>, step: u64) -> i32 {
+        self.y(window, step) + height_of(window.rows.iter().find(|row| step <= row.through), self.words_max) / 2
     }
 
     /// The rows with these indices. `anchor` is the step that the reader stands at.
@@ -362,9 +394,8 @@ impl<'a> Diagram<'a> {
     fn row(&self, row: &Row, y: i32, anchor: Option<u64>) -> Markup {
         let x = self.column.get(&row.node).copied();
         let text_x = self.text_x();
-        let clipped_text = clipped(&row.text, self.words_max);
-        let is_clipped = clipped_text != row.text;
-        let height = height_of(Some(row));
+        let lines = lines(row, self.words_max);
+        let height = height_of(Some(row), self.words_max);
         let here = anchor.is_some_and(|anchor| row.step <= anchor && anchor <= row.through);
         html! {
             g .row .story[row.story] .here[here] .(class_of(row.kind)) data-step=(row.step) transform={ "translate(0 " (y) ")" } {
@@ -377,9 +408,8 @@ impl<'a> Diagram<'a> {
                 }
                 text.step x=(text_x + STEP - 8) y="4" { (row.step) }
                 @if row.kind != RowKind::Fold { text.at x=(text_x + STEP + AT - 10) y="4" { (row.at) } }
-                text.words x=(text_x + STEP + AT) y="4" {
-                    @if is_clipped { title { (row.text) } }
-                    (clipped_text)
+                text.words x=(text_x + STEP + AT) y=(4 - LINE * (lines.len() as i32 - 1) / 2) {
+                    (lines[0]) @for line in &lines[1..] { tspan x=(text_x + STEP + AT) dy=(LINE) { (line) } }
                 }
             }
         }
@@ -390,7 +420,7 @@ impl<'a> Diagram<'a> {
         let Some(blamed) = self.run.manifest.blamed.as_ref().filter(|blamed| window.holds(blamed.step)) else {
             return html! {};
         };
-        let y = self.y(window, blamed.step) + ROW / 2;
+        let y = self.below(window, blamed.step);
         html! {
             g.blamed data-problem-mark="" {
                 title { (blamed.text) }
@@ -405,10 +435,9 @@ impl<'a> Diagram<'a> {
         if !window.holds(self.run.point()) {
             return html! {};
         }
-        let y = self.y(window, self.run.point());
         let words = if violation.has_sentence() { &violation.sentence } else { violation.seen() };
-        let label = format!("{}: {words}", violation.property);
-        let y = y + ROW / 2 + 8;
+        let label = clipped(&format!("{}: {words}", violation.property), (WIDTH / 8) as usize);
+        let y = self.below(window, self.run.point()) + 12;
         // In bold letters.
         let width = text_width(&label) as i32 * 11 / 10 + 30;
         html! {

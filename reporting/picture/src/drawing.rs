@@ -14,9 +14,9 @@ const ROW: usize = 27;
 
 /// A run, ready to be drawn in windows of rows.
 pub enum Drawing<'a> {
-    /// With a bus.
+    /// The records of a bus.
     Spacetime(Diagram<'a>),
-    /// Without.
+    /// The story, and all of a run without a bus.
     ByHost(ByHost<'a>),
 }
 
@@ -26,14 +26,16 @@ impl<'a> Drawing<'a> {
         if run.has_bus() { Self::Spacetime(Diagram::of(run, rows)) } else { Self::ByHost(ByHost::of(run, rows)) }
     }
 
-    /// The same with all words, however long a row becomes.
+    /// Prepares the rows of [`Rows::story`].
+    pub fn of_story(run: &'a Run, rows: &'a Rows) -> Self {
+        Self::ByHost(ByHost::of(run, rows))
+    }
+
+    /// The same.
+    #[deprecated(note = "every drawing has all its words")]
     #[must_use]
     pub fn in_full(self) -> Self {
-        match self {
-            Self::Spacetime(diagram) => Self::Spacetime(diagram.in_full()),
-            // Long lines open where they stand.
-            Self::ByHost(hosts) => Self::ByHost(hosts),
-        }
+        self
     }
 
     /// Whether rows are HTML, which wraps, instead of SVG, which zooms.

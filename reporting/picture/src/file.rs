@@ -1,38 +1,27 @@
 //! A run as a single HTML page, which needs no network and no other file. The same run gives the same bytes.
 //!
-//! It contains the whole diagram: the part around the violation as SVG, the other parts packed; the script unpacks them
+//! It contains the whole diagram: the part around the violation as it is, the other parts packed; the script unpacks them
 //! when they are scrolled into view. Everything but these other parts is readable without the script.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, io::Read as _};
 
+use base64::prelude::*;
 use dacapo_core::narrate;
+use flate2::{Compression, bufread::ZlibEncoder};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use crate::{
-    bars,
+    bars, by_host,
     declared::Declared,
     drawing::Drawing,
     frame::{SCRIPT, STYLE, brand, buttons, meta, notice},
-    pack::Packed,
     run::{Rows, Run},
     sections,
-    words::{count, grouped},
+    words::grouped,
 };
 
 /// Rows of a window.
 const ROWS: usize = 80;
-/// What a template of the diagram begins with: what differs from its neighbours as a whole.
-const BEGINNINGS: &[&str] = &[
-    "<g class=\"row",
-    "<text class=\"words",
-    "<path class=\"message",
-    "<path class=\"again",
-    "<path class=\"head",
-    "<path class=\"cross",
-    "<line",
-    "<rect class=\"open",
-    "<g class=\"fault",
-];
 /// Only what is in the file.
 pub const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; base-uri 'none'; form-action 'none'";
 
@@ -44,43 +33,59 @@ pub fn page(run: &Run, declared: Option<&Declared>, causes: &[Markup]) -> String
         Some(violation) => format!("{}: {} is violated", run.manifest.name, violation.property),
         None => format!("{} passed", run.manifest.name),
     };
-    // Where there is no bus, what leads to the violation is marked in the diagram, which says all of it.
-    let has_story = run.manifest.violation.is_some() && run.has_bus();
     let operations = bars::section(run);
+    let parts = [
+        operations.is_some().then_some(("operations", "Operations")),
+        Some(("diagram", "What happened")),
+        (!causes.is_empty()).then_some(("causes", "Causes")),
+        (!run.manifest.faults.is_empty()).then_some(("faults", "Faults")),
+    ];
+    let rows = Rows::story(run);
+    let body = html! {
+        (sections::verdict(run))
+        @if let Some(operations) = &operations { (operations) }
+        section {
+            h2 #diagram { "What happened" }
+            (by_host::filter(run, None, None, None))
+            (diagram(run, &rows, &Drawing::of_story(run, &rows)))
+        }
+        @if run.has_bus() {
+            @let rows = Rows::of(run, true);
+            details #records {
+                summary { "Messages and events: the bus's own records" }
+                (named_records(run))
+                (diagram(run, &rows, &Drawing::of(run, &rows)))
+            }
+        }
+        (sections::facts(run, None))
+        (sections::knowledge(run, declared, run.point(), None, &|_| None))
+        @if !causes.is_empty() {
+            section #causes { h2 { "Causes of these events" } @for graph in causes { (graph) } }
+        }
+        div #faults { (sections::faults(&run.manifest)) }
+        (sections::plan(run))
+    };
+    alone(&title, &parts.into_iter().flatten().collect::<Vec<_>>(), &body)
+}
+
+/// A page with its stylesheet and its script in it. `parts` are the ids and names that its head leads to.
+pub fn alone(title: &str, parts: &[(&str, &str)], body: &Markup) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
             head {
-                (meta(&title))
+                (meta(title))
                 meta http-equiv="Content-Security-Policy" content=(POLICY);
                 style { (PreEscaped(STYLE)) }
             }
             body.file {
                 header.top {
                     span.brand { (brand()) "dacapo" }
-                    nav aria-label="Parts" {
-                        @if operations.is_some() { a href="#operations" { "Operations" } }
-                        a href="#diagram" { (if run.has_bus() { "Messages and events" } else { "What happened" }) }
-                        @if has_story { a href="#story" { "Violation" } }
-                        @if !causes.is_empty() { a href="#causes" { "Causes" } }
-                        @if !run.manifest.faults.is_empty() || run.has_bus() { a href="#faults" { "Faults" } }
-                    }
+                    @if !parts.is_empty() { nav aria-label="Parts" { @for (id, name) in parts { a href={ "#" (id) } { (name) } } } }
                     span.grow {}
                     (buttons())
                 }
-                main #main tabindex="-1" {
-                    (sections::head(run, None))
-                    @if let Some(operations) = &operations { (operations) }
-                    @if has_story { (story(run)) }
-                    (diagram(run))
-                    (sections::knowledge(run, declared, run.point(), None, &|_| None))
-                    @if !causes.is_empty() {
-                        section #causes { h2 { "Causes of these events" } @for graph in causes { (graph) } }
-                    }
-                    div #faults { (sections::faults(&run.manifest)) }
-                    (sections::plan(run))
-                }
-                footer.foot { span { (run.manifest.provenance) } span.grow {} span { "fingerprint " (run.manifest.fingerprint) } }
+                main #main tabindex="-1" { (body) }
                 (notice())
                 script type="module" { (PreEscaped(SCRIPT)) }
             }
@@ -89,7 +94,7 @@ pub fn page(run: &Run, declared: Option<&Declared>, causes: &[Markup]) -> String
     page.into_string() + "\n"
 }
 
-fn story(run: &Run) -> Markup {
+fn named_records(run: &Run) -> Markup {
     let Some(violation) = &run.manifest.violation else { return html! {} };
     let steps = violation.steps.iter().copied().chain([violation.step]);
     let mut seen = BTreeSet::new();
@@ -106,43 +111,40 @@ fn story(run: &Run) -> Markup {
     }
 }
 
-fn diagram(run: &Run) -> Markup {
-    let rows = Rows::of(run, run.has_bus());
-    let diagram = Drawing::of(run, &rows).in_full();
+fn diagram(run: &Run, rows: &Rows, diagram: &Drawing<'_>) -> Markup {
     let at = rows.rows.partition_point(|row| row.through < run.point()).min(rows.rows.len().saturating_sub(1));
-    let windows = rows.rows.len().div_ceil(ROWS);
+    let windows = rows.rows.len().div_ceil(ROWS).max(1);
     // What can be read from its beginning is.
     let anchor = Some(run.point()).filter(|_| windows > 1 || !diagram.is_by_host());
     let shown = at / ROWS;
-    let mut packed = Packed::beginning_with(BEGINNINGS);
-    for number in (0..windows).filter(|number| *number != shown) {
-        let (from, to) = (number * ROWS, ((number + 1) * ROWS).min(rows.rows.len()));
-        packed.add(&diagram.window(from, to, anchor).into_string());
-    }
+    let window = |number: usize| diagram.window(number * ROWS, ((number + 1) * ROWS).min(rows.rows.len()), anchor);
     let first = |number: usize| rows.rows.get(number * ROWS).map_or(0, |row| row.step);
     let last = |number: usize| {
         rows.rows.get(((number + 1) * ROWS).min(rows.rows.len()).saturating_sub(1)).map_or(0, |row| row.through)
     };
     html! {
-        section {
-            h2 #diagram { (diagram.title()) }
-            p.faint { @if diagram.is_by_host() { "Each lane is a host; time runs down. " }
-                (count(run.records.len() as u64, "record", "records")) "."
-                @if windows > 1 { " Steps " (grouped(first(shown))) " to " (grouped(last(shown))) " are shown; scroll to see the others." } }
-            @if windows > 1 { noscript { p.alert { "Without JavaScript, only these steps are shown." } } }
-            div.picture.space .hosts[diagram.is_by_host()] data-zoom[!diagram.is_by_host()] tabindex="0" aria-label="Diagram of messages" data-at=(run.point()) {
+        div {
+            @if windows > 1 { noscript { p.alert { "Without JavaScript, only steps " (grouped(first(shown))) " to " (grouped(last(shown))) " are shown." } } }
+            div.picture.space .short[windows == 1] .hosts[diagram.is_by_host()] data-zoom[!diagram.is_by_host()] tabindex="0" aria-label="Diagram of messages" data-at=(run.point()) {
                 (diagram.head())
                 @for number in 0..windows {
-                    @if number == shown { div.chunk { (diagram.window(number * ROWS, ((number + 1) * ROWS).min(rows.rows.len()), anchor)) } }
+                    @if number == shown { div.chunk { (window(number)) } }
                     @else {
-                        div.chunk.packed data-piece=(if number < shown { number } else { number - 1 })
+                        div.chunk.packed data-packed=(packed(&window(number)))
                             data-first=(first(number)) data-last=(last(number))
                             style={ "height:" (diagram.height(number * ROWS, ((number + 1) * ROWS).min(rows.rows.len()))) "px" } { "steps " (first(number)) " to " (last(number)) }
                     }
                 }
             }
             (diagram.legend())
-            script type="application/json" #packed { (PreEscaped(packed.into_json())) }
         }
     }
+}
+
+/// In the form that browsers call `deflate`, as Base64.
+fn packed(markup: &Markup) -> String {
+    let mut bytes = Vec::new();
+    let read = ZlibEncoder::new(markup.0.as_bytes(), Compression::default()).read_to_end(&mut bytes);
+    debug_assert!(read.is_ok(), "it reads from memory");
+    BASE64_STANDARD.encode(bytes)
 }

@@ -7,8 +7,8 @@
 //! |---|---|
 //! | [`run`](mod@run) | recorded runs: manifest, trace; the state of each node, the messages |
 //! | [`drawing`] | the picture of a run: one of the next two |
-//! | [`diagram`] | with a bus: messages and events, as a space-time diagram |
-//! | [`by_host`] | without a bus: hosts, and what they said |
+//! | [`diagram`] | the bus's own records, as a space-time diagram |
+//! | [`by_host`] | the story: hosts, and what they did and said |
 //! | [`bars`] | the operations of clients that lead to a violation |
 //! | [`file`](mod@file) | the page of a run as a single file |
 //! | [`sections`], [`frame`] | what pages consist of; what all pages have |
@@ -27,7 +27,7 @@ pub mod diagram;
 pub mod drawing;
 pub mod file;
 pub mod frame;
-mod pack;
+mod lanes;
 pub mod run;
 mod said;
 pub mod sections;

@@ -15,8 +15,13 @@ const KEYS_MAX: usize = 3;
 /// Changes of what was known, the last ones before the step.
 const CHANGES_MAX: usize = 40;
 
-/// What is said of a run before anything is shown of it.
+/// The verdict and the facts of a run.
 pub fn head(run: &Run, base: Option<&str>) -> Markup {
+    html! { (verdict(run)) (facts(run, base)) }
+}
+
+/// What is said of a run before anything is shown of it.
+pub fn verdict(run: &Run) -> Markup {
     let manifest = &run.manifest;
     html! {
         @match &manifest.violation {
@@ -33,9 +38,8 @@ pub fn head(run: &Run, base: Option<&str>) -> Markup {
                     } } }
                     @if violation.has_sentence() { p { (violation.seen()) } }
                     @let timeline = violation.timeline();
-                    @if !timeline.is_empty() { p.faint { "Requests and faults:" } ul.told { @for line in timeline { li { (line) } } } }
-                    @if !run.has_bus() { p.faint { "What leads to it is marked below." } }
-                    @else if violation.steps.len() > 1 { p.faint { "What leads to it is at steps " (listed(&violation.steps)) "." } }
+                    @if !timeline.is_empty() { details.twin { summary { "Requests and faults as text" } ul.told { @for line in timeline { li { (line) } } } } }
+                    p.faint { "What leads to it is marked below." }
                     @if let Some(blamed) = &manifest.blamed { p.blame { "Decided " (blamed.text) "." } }
                 }
             }
@@ -44,6 +48,13 @@ pub fn head(run: &Run, base: Option<&str>) -> Markup {
                 h1 { (manifest.name) " " span.faint { "passed" } }
             }
         }
+    }
+}
+
+/// Its figures, and the commands that repeat it.
+pub fn facts(run: &Run, base: Option<&str>) -> Markup {
+    let manifest = &run.manifest;
+    html! {
         dl.figures {
             (figure("Simulated", &span(manifest.simulated_us)))
             (figure("Records", &grouped(run.records.len() as u64)))
@@ -66,10 +77,6 @@ pub fn head(run: &Run, base: Option<&str>) -> Markup {
         }
         @if let Some(note) = &manifest.log_note { p.alert { (note) } }
     }
-}
-
-fn listed(steps: &[u64]) -> String {
-    steps.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
 fn commands(manifest: &Manifest) -> Markup {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_core::Position;
+use dacapo_core::{Position, recorded::Answered};
 use maud::{Markup, html};
 
 use super::{curve, text_width};
@@ -13,7 +13,7 @@ use crate::{
     layout::{self, Layout, Place},
     outcomes::{Outcomes, State},
     symbols::{Symbols, glyph},
-    words::{clipped, count, shortened, signed},
+    words::{count, shortened, signed},
 };
 
 const NODE_HEIGHT: u32 = 48;
@@ -60,6 +60,11 @@ pub(crate) fn draw_with(picture: &Picture<'_>, declared: Option<&Declared>) -> M
     let layout = layout::layers(&sizes, &folded.edges);
     let (width, height) = (layout.width + 2 * MARGIN, layout.height + 2 * MARGIN);
     let events = graph.nodes().len() as u64;
+    // As in the log, requests come after their events, so that the keyboard begins at an event.
+    let mut order: Vec<_> = folded.drawn.iter().enumerate().collect();
+    order.sort_by_cached_key(
+        |(_, drawn)| matches!(drawn, Drawn::Event(index) if Answered::of(&graph.nodes()[*index].event).is_some()),
+    );
     html! {
         svg .causation xmlns="http://www.w3.org/2000/svg" width=(width) height=(height)
             viewBox={ (-MARGIN) " " (-MARGIN) " " (width) " " (height) }
@@ -73,7 +78,7 @@ pub(crate) fn draw_with(picture: &Picture<'_>, declared: Option<&Declared>) -> M
                         data-from=(id(picture, *from)) data-to=(id(picture, *to)) marker-end="url(#arrow)" {}
                 }
             }
-            @for (place, drawn) in folded.drawn.iter().enumerate() {
+            @for (place, drawn) in order {
                 @match drawn {
                     Drawn::Event(index) => (event(picture, declared, &graph.nodes()[*index], layout.places[place], sizes[place].0)),
                     Drawn::Fold { kind, members, at } =>
@@ -146,7 +151,7 @@ fn key_edges(picture: &Picture<'_>, layout: &Layout, sizes: &[(u32, u32)]) -> Ma
 
 /// The type, and the amount of money that the event is about.
 fn name(declared: Option<&Declared>, node: &Node) -> String {
-    let name = clipped(node.event.event_type.as_str(), NAME_CHARS_MAX);
+    let name = node.name(NAME_CHARS_MAX);
     match declared.and_then(|declared| declared.amount(&node.event)) {
         Some(amount) => format!("{name} {amount}"),
         None => name,
@@ -154,12 +159,16 @@ fn name(declared: Option<&Declared>, node: &Node) -> String {
 }
 
 fn subtitle(node: &Node) -> String {
-    format!("{}@{}", node.event.key, node.event.version)
+    match Answered::of(&node.event).and_then(|answered| answered.request?.caller) {
+        Some(caller) => format!("asked by {caller}"),
+        None => format!("{}@{}", node.event.key, node.event.version),
+    }
 }
 
 fn badges(picture: &Picture<'_>, node: &Node) -> Vec<Badge> {
     let mut badges: Vec<Badge> =
         node.problems.iter().map(|problem| Badge { class: "bad", text: problem.name().to_owned() }).collect();
+    badges.extend(picture.graph.mark(node).map(|mark| Badge { class: "bad", text: mark.to_owned() }));
     let conflicts = picture.fares.conflicts(node.event.position);
     if conflicts > 0 {
         badges.push(Badge { class: "warn", text: format!("conflict ×{conflicts}") });
@@ -220,9 +229,9 @@ fn event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, place:
         })
         .collect();
     html! {
-        a .node .critical[node.critical] .wrong[!node.problems.is_empty()]
+        a .node .critical[node.critical] .wrong[picture.graph.is_wrong(node)]
             .selected[picture.selected == Some(event.position)]
-            href=[(picture.event)(node)] data-p=(event.position) aria-label=(label) {
+            href=[(picture.event)(node)] data-p=(event.position) aria-label={ (label) @if let Some(mark) = picture.graph.mark(node) { ", " (mark) } } {
             title { (event.event_type) " " (subtitle(node)) }
             rect.box x=(x) y=(y) width=(width) height=(NODE_HEIGHT) rx="8" {}
             (glyph(&symbol, x + 20, y + 24))
@@ -242,7 +251,7 @@ fn event(picture: &Picture<'_>, declared: Option<&Declared>, node: &Node, place:
 fn fold(picture: &Picture<'_>, kind: FoldKind, members: &[usize], at: Position, place: Place, width: u32) -> Markup {
     let Place { x, y } = place;
     let nodes = || members.iter().map(|index| &picture.graph.nodes()[*index]);
-    let wrong = nodes().filter(|node| !node.problems.is_empty()).count();
+    let wrong = nodes().filter(|node| picture.graph.is_wrong(node)).count();
     let mut types: BTreeMap<&str, u64> = BTreeMap::new();
     for node in nodes() {
         *types.entry(node.event.event_type.as_str()).or_default() += 1;

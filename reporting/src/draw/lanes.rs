@@ -53,10 +53,11 @@ pub fn draw(graph: &Graph, symbols: &Symbols, link: &dyn Fn(&Node) -> Option<Str
             }
             @for node in graph.nodes() {
                 @let (x, y) = place(node);
-                a .node .critical[node.critical] .wrong[!node.problems.is_empty()] href=[link(node)] data-p=(node.event.position)
+                a .node .critical[node.critical] .wrong[graph.is_wrong(node)] href=[link(node)] data-p=(node.event.position)
                     aria-label={ (node.event.event_type) " " (node.event.key) "@" (node.event.version) } {
                     title { (node.event.event_type) " " (node.event.key) "@" (node.event.version) " of " (node.event.source) }
-                    @if node.critical || !node.problems.is_empty() { circle.halo cx=(x) cy=(y) r="15" {} }
+                    @if node.critical || graph.is_wrong(node) { circle.halo cx=(x) cy=(y) r="15" {} }
+                    @if let Some(mark) = graph.mark(node) { text.forged.over x=(x) y=(if node.index % 2 == 0 { y - 18 } else { y + 27 }) { (mark) } }
                     (glyph(&symbols.symbol(node.event.source.as_str()), x, y))
                 }
             }

@@ -19,8 +19,27 @@ const MARGIN: i32 = 20;
 /// From whom, to whom, and how many events of each type.
 pub type Flows = BTreeMap<(String, String), BTreeMap<String, u64>>;
 
+/// What an edge has besides its sum.
+#[derive(Default)]
+pub(crate) struct Edge {
+    /// The address of its events.
+    pub(crate) link: Option<String>,
+    /// How much of it is forged, in words.
+    pub(crate) mark: Option<String>,
+}
+
 /// Draws it. `link` is the address of a service's page.
 pub fn draw(flows: &Flows, symbols: &Symbols, link: &dyn Fn(&str) -> Option<String>) -> Markup {
+    of_services(flows, symbols, link, &|_| Edge::default())
+}
+
+/// The same, with marks and links on its edges.
+pub(crate) fn of_services(
+    flows: &Flows,
+    symbols: &Symbols,
+    link: &dyn Fn(&str) -> Option<String>,
+    edge: &dyn Fn(&(String, String)) -> Edge,
+) -> Markup {
     let mut names: Vec<&str> = flows.keys().flat_map(|(from, to)| [from.as_str(), to.as_str()]).collect();
     names.sort_unstable();
     names.dedup();
@@ -28,7 +47,7 @@ pub fn draw(flows: &Flows, symbols: &Symbols, link: &dyn Fn(&str) -> Option<Stri
     let all = edges(flows, &names);
     let downwards: Vec<_> =
         all.iter().copied().filter(|(from, to)| from < to || !all.contains(&(*to, *from))).collect();
-    drawn(flows, &names, &downwards, symbols, link, &grouped)
+    drawn(flows, &names, &downwards, symbols, link, &grouped, edge)
 }
 
 /// The same for accounts, which stand from top to bottom in the order of `names`. `shown` writes an amount.
@@ -38,6 +57,7 @@ pub(crate) fn of_money(
     symbols: &Symbols,
     link: &dyn Fn(&str) -> Option<String>,
     shown: &dyn Fn(u64) -> String,
+    edge: &dyn Fn(&(String, String)) -> Edge,
 ) -> Markup {
     let mut downwards: Vec<_> =
         edges(flows, names).into_iter().map(|(from, to)| (from.min(to), from.max(to))).collect();
@@ -48,7 +68,7 @@ pub(crate) fn of_money(
         downwards.sort_unstable_by_key(|(from, to)| (*to, *from));
         downwards.dedup_by_key(|(_, to)| *to);
     }
-    drawn(flows, names, &downwards, symbols, link, shown)
+    drawn(flows, names, &downwards, symbols, link, shown, edge)
 }
 
 fn edges(flows: &Flows, names: &[&str]) -> Vec<(usize, usize)> {
@@ -63,16 +83,21 @@ fn drawn(
     symbols: &Symbols,
     link: &dyn Fn(&str) -> Option<String>,
     shown: &dyn Fn(u64) -> String,
+    edge: &dyn Fn(&(String, String)) -> Edge,
 ) -> Markup {
-    let widths: Vec<u32> = names.iter().map(|name| (text_width(name) + 72).max(140)).collect();
-    let spread: Vec<(u32, u32)> = widths.iter().map(|width| (width + 60, HEIGHT as u32 + 60)).collect();
+    let widths: Vec<u32> = names.iter().map(|name| (text_width(name) * 11 / 10 + 72).max(140)).collect();
+    let spread: Vec<(u32, u32)> = widths.iter().map(|width| (width + 30, HEIGHT as u32 + 24)).collect();
     let places = layout::layers(&spread, downwards).places;
     let boxes: Vec<Rectangle> = places
         .iter()
         .zip(widths)
         .map(|(place, width)| Rectangle { x: place.x, y: place.y, width: width as i32, height: HEIGHT })
         .collect();
-    let totals: Vec<String> = flows.values().map(|types| shown(types.values().sum())).collect();
+    let looks: Vec<Edge> = flows.keys().map(edge).collect();
+    let total = |(types, look): (&BTreeMap<String, u64>, &Edge)| {
+        shown(types.values().sum()) + &look.mark.as_ref().map(|mark| format!(" · {mark}")).unwrap_or_default()
+    };
+    let totals: Vec<String> = flows.values().zip(&looks).map(total).collect();
     let (routes, all) = routes::between(&boxes, &edges(flows, names), &totals);
     let (width, height) = (all.width + 2 * MARGIN, all.height + 2 * MARGIN);
     html! {
@@ -84,13 +109,21 @@ fn drawn(
                     path.arrow d="M0 0.5L8 4L0 7.5Z" {}
                 }
             }
-            @for (route, types) in routes.iter().zip(flows.values()) {
-                path.edge d=(route.path) marker-end="url(#arrow)" {
-                    title { @for (name, number) in types { (shown(*number)) " " (name) "\n" } }
+            @for ((route, types), look) in routes.iter().zip(flows.values()).zip(&looks) {
+                a href=[&look.link] {
+                    path.edge.forged[look.mark.is_some()] d=(route.path) marker-end="url(#arrow)" {
+                        title { @for (name, number) in types { (shown(*number)) " " (name) "\n" } }
+                    }
                 }
             }
-            @for (route, total) in routes.iter().zip(&totals) {
-                @if let Some((x, y)) = route.label { text.count x=(x) y=(y + 4) { (total) } }
+            // Each sum has a ground of its own above all lines, so that no line passes for a digit or hides a point.
+            @for ((route, total), look) in routes.iter().zip(&totals).zip(&looks) {
+                @if let Some(Rectangle { x, y, width, height }) = route.label {
+                    a.sum.forged[look.mark.is_some()] href=[&look.link] tabindex="-1" {
+                        rect x=(x) y=(y) width=(width) height=(height) rx="6" {}
+                        text.count x=(x + width / 2) y=(y + 13) { (total) }
+                    }
+                }
             }
             @for (name, Rectangle { x, y, width, .. }) in names.iter().zip(boxes) {
                 a.node href=[link(name)] aria-label=(name) {

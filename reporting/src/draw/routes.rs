@@ -11,7 +11,7 @@ pub(super) const HEIGHT: i32 = 52;
 const APART: i32 = 12;
 /// How far a line between boxes of one row is pulled below it; less than there is between rows.
 const DIP: i32 = 64;
-const LABEL_HEIGHT: i32 = 14;
+const LABEL_HEIGHT: i32 = 18;
 
 type Point = (i32, i32);
 /// A cubic curve.
@@ -30,8 +30,8 @@ pub(super) struct Rectangle {
 pub(super) struct Route {
     /// As SVG writes it.
     pub(super) path: String,
-    /// The middle of its label; none if it would cover something wherever it stood.
-    pub(super) label: Option<Point>,
+    /// The place of its label; none if it would cover something wherever it stood.
+    pub(super) label: Option<Rectangle>,
 }
 
 /// A line for each edge, and the rectangle that holds boxes, lines and labels.
@@ -55,7 +55,7 @@ pub(super) fn between(boxes: &[Rectangle], edges: &[(usize, usize)], labels: &[S
                 from.0, from.1, pull.0, pull.1, push.0, push.1, to.0, to.1
             );
         }
-        let around = |point| Rectangle::around(point, text_width(label) as i32 + 4, LABEL_HEIGHT);
+        let around = |point| Rectangle::around(point, text_width(label) as i32 * 11 / 10 + 12, LABEL_HEIGHT);
         let places =
             [0.5, 0.3, 0.7, 0.15, 0.85].into_iter().flat_map(|share| curves.iter().map(move |curve| at(curve, share)));
         // A label that lies on two lines could belong to either.
@@ -68,7 +68,7 @@ pub(super) fn between(boxes: &[Rectangle], edges: &[(usize, usize)], labels: &[S
             places.filter(|place| !covered.iter().any(|other| other.overlaps(around(*place)))).min_by_key(others_below);
         covered.extend(label.map(around));
         passed.extend(curves.iter().flatten().map(|point| Rectangle::around(*point, 0, 0)));
-        routes.push(Route { path, label });
+        routes.push(Route { path, label: label.map(around) });
     }
     (routes, covered.into_iter().chain(passed).reduce(Rectangle::with).unwrap_or_default())
 }

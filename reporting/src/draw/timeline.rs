@@ -7,7 +7,7 @@ use crate::{
     graph::{Graph, Node},
     symbols::{Symbols, glyph},
     tree,
-    words::{clipped, signed, span},
+    words::{signed, span},
 };
 
 const ROW: i32 = 30;
@@ -42,11 +42,11 @@ pub fn draw(graph: &Graph, symbols: &Symbols, link: &dyn Fn(&Node) -> Option<Str
                 @let indent = 14 * (*depth).min(INDENT_MAX) as i32;
                 @let end = x(node.event.time.0);
                 @let from = graph.cause(*index).map_or(end, |cause| x(graph.nodes()[cause].event.time.0)).min(end);
-                a .node .critical[node.critical] .wrong[!node.problems.is_empty()] href=[link(node)] data-p=(node.event.position)
+                a .node .critical[node.critical] .wrong[graph.is_wrong(node)] href=[link(node)] data-p=(node.event.position)
                     aria-label={ (node.event.event_type) " " (node.event.key) "@" (node.event.version) } {
                     title { (node.event.event_type) " " (node.event.key) "@" (node.event.version) " of " (node.event.source) }
                     rect.row x="0" y=(y - ROW / 2) width=(width) height=(ROW) {}
-                    text.name x=(indent + 8) y=(y + 4) { (clipped(node.event.event_type.as_str(), NAME_CHARS_MAX)) }
+                    text.name x=(indent + 8) y=(y + 4) { (node.name(NAME_CHARS_MAX)) @if let Some(mark) = graph.mark(node) { " " tspan.forged { (mark) } } }
                     rect .bar .critical[node.critical] x=(from) y=(y - 5) width=((end - from).max(1)) height="10" rx="3" {}
                     (glyph(&symbols.symbol(node.event.source.as_str()), end, y))
                     @if let Some(since) = node.since_cause_us { text.since x=(width - 6) y=(y + 4) { (signed(since)) } }

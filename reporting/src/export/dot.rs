@@ -13,7 +13,8 @@ pub fn graph(graph: &Graph) -> String {
         let event = &node.event;
         let label =
             format!("{}\\n{}@{}", escaped(event.event_type.as_str()), escaped(event.key.as_str()), event.version);
-        let mark = match (node.problems.is_empty(), node.critical) {
+        let label = label + &graph.mark(node).map(|mark| format!("\\n{mark}")).unwrap_or_default();
+        let mark = match (!graph.is_wrong(node), node.critical) {
             (false, _) => ", color=red, penwidth=3, style=\"rounded,dashed\"",
             (true, true) => ", penwidth=2",
             (true, false) => "",

@@ -1,11 +1,9 @@
 //! Runs and events as single HTML pages, which need no network and no other file. The same run gives the same bytes.
 
 use dacapo_core::{json, store::StoreError};
-use dacapo_picture::{
-    file::{self, POLICY},
-    frame::{SCRIPT, STYLE, brand, buttons, meta, notice},
-};
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use dacapo_picture::file;
+pub use dacapo_picture::file::alone;
+use maud::{Markup, html};
 
 use crate::{
     declared::Declared,
@@ -41,32 +39,21 @@ pub fn events(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, title: &str
         open: &|_| None,
         selected: None,
     };
-    let page = html! {
-        (DOCTYPE)
-        html lang="en" {
-            head { (meta(title)) meta http-equiv="Content-Security-Policy" content=(POLICY); style { (PreEscaped(STYLE)) } }
-            body.file {
-                header.top { span.brand { (brand()) "dacapo" } span.grow {} (buttons()) }
-                main #main tabindex="-1" {
-                    h1.mono { (title) }
-                    p.faint { (count(graph.nodes().len() as u64, "event", "events"))
-                        @if folded.hidden() > 0 { "; " (grouped(folded.hidden() as u64)) " are hidden in the graph, but not in the text and the table" } "." }
-                    div.picture data-zoom tabindex="0" aria-label="Causation graph" { (draw::graph::draw(&picture)) }
-                    details.twin { summary { "As text" } pre { @for line in tree::lines(graph) { (line) "\n" } } }
-                    div.scroll { table {
-                        thead { tr { th scope="col" .number { "Position" } th scope="col" { (parts::time_heading()) } th scope="col" { "Type" } th scope="col" { "Key" } th scope="col" { "Source" } th scope="col" { "Payload" } } }
-                        tbody { @for node in graph.nodes() { @let event = &node.event; tr id={ "e" (event.position) } data-p=(event.position) {
-                            td.number.mono { (event.position) } td.mono.nowrap { (parts::time(event.time)) } td { (event.event_type) }
-                            td.mono { (event.key) "@" (event.version) } td { (event.source) } td.mono.what data-payload=(event.position) { (event.data.as_str()) }
-                        } } }
-                    } }
-                }
-                (notice())
-                script type="module" { (PreEscaped(SCRIPT)) }
-            }
-        }
+    let body = html! {
+        h1.mono { (title) }
+        p.faint { (count(graph.nodes().len() as u64, "event", "events"))
+            @if folded.hidden() > 0 { "; " (grouped(folded.hidden() as u64)) " are hidden in the graph, but not in the text and the table" } "." }
+        div.picture data-zoom tabindex="0" aria-label="Causation graph" { (draw::graph::draw(&picture)) }
+        details.twin { summary { "As text" } pre { @for line in tree::lines(graph) { (line) "\n" } } }
+        div.scroll { table {
+            thead { tr { th scope="col" .number { "Position" } th scope="col" { (parts::time_heading()) } th scope="col" { "Type" } th scope="col" { "Key" } th scope="col" { "Source" } th scope="col" { "Payload" } } }
+            tbody { @for node in graph.nodes() { @let event = &node.event; tr id={ "e" (event.position) } data-p=(event.position) {
+                td.number.mono { (event.position) } td.mono.nowrap { (parts::time(event.time)) } td { (event.event_type) }
+                td.mono { (event.key) "@" (event.version) } td { (event.source) } td.mono.what data-payload=(event.position) { (event.data.as_str()) }
+            } } }
+        } }
     };
-    page.into_string() + "\n"
+    alone(title, &[], &body)
 }
 
 /// The correlations of the events that the violation is about, with the first of them that is the newest.
@@ -88,7 +75,7 @@ fn graphs(run: &Run, declared: Option<&Declared>) -> Result<Vec<Markup>, StoreEr
     let mut drawn = Vec::new();
     for correlation in correlations {
         let events = log.correlation(&correlation)?.events;
-        let graph = Graph::of(&events, &std::collections::BTreeSet::new());
+        let graph = Graph::in_log(&mut log, declared, &events)?;
         let outcomes = log.outcomes(&events, &standing)?;
         let symbols = Symbols::of(standing.services.iter().map(|service| service.name.as_str()).chain(["$bus"]));
         let folded = graph.fold(&Folding::default());

@@ -185,7 +185,7 @@ impl<'a> Walk<'a> {
             // What has a problem or is critical is shown in any case; then the first ones.
             let telling = |index: &usize| {
                 let node = &self.graph.nodes()[*index];
-                (!node.critical && node.problems.is_empty(), *index)
+                (!node.critical && !self.graph.is_wrong(node), *index)
             };
             shown.sort_by_key(telling);
             shown.truncate(max - 1);
@@ -218,7 +218,7 @@ impl<'a> Walk<'a> {
         let mut at = index;
         let next = loop {
             let [next] = self.graph.effects(at)[..] else { break at };
-            let plain = self.graph.nodes()[next].problems.is_empty();
+            let plain = !self.graph.is_wrong(&self.graph.nodes()[next]);
             if !plain || self.seen.contains(&next) || members.contains(&next) {
                 break at;
             }

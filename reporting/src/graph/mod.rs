@@ -1,7 +1,7 @@
 //! The causation graph of a selection of events, and its problems.
 //!
-//! An event has at most one cause, so the graph of an undamaged log is a forest; a request may publish several events,
-//! which are several roots of one correlation. A damaged log may contain orphans, cycles, and effects before their
+//! An event has at most one cause, so the graph of an undamaged log is a forest; the record of a request stands
+//! above the events that it wrote. A damaged log may contain orphans, cycles, and effects before their
 //! causes; these are reported.
 
 mod fold;
@@ -14,13 +14,19 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_core::{Event, EventId, Key, Position};
+use dacapo_core::{Event, EventId, Key, Position, recorded::Answered, store::StoreError};
 use petgraph::{
     Direction,
     graph::{DiGraph, NodeIndex},
     visit::{Dfs, Reversed},
 };
 
+use crate::{
+    declared::Declared,
+    forgery,
+    log::Log,
+    words::{clipped, shortened},
+};
 pub use fold::{Drawn, FoldKind, Folded, Folding};
 pub use problems::Problem;
 
@@ -39,12 +45,41 @@ pub struct Node {
     pub critical: bool,
 }
 
+impl Node {
+    /// Its type; of a recorded request, what was asked and the status of the answer.
+    pub(crate) fn name(&self, chars_max: usize) -> String {
+        match Answered::of(&self.event) {
+            Some(Answered { request: Some(asked), .. }) if asked.is_timer() => clipped(&asked.route, chars_max),
+            Some(Answered { status, request: Some(asked), .. }) => {
+                format!("{} {} → {status}", clipped(&asked.method, chars_max), shortened(&asked.path(), chars_max))
+            }
+            _ => clipped(self.event.event_type.as_str(), chars_max),
+        }
+    }
+}
+
+/// Tells whether an event was written by the request that `answer` records. Such events stand just before it.
+pub(crate) fn wrote(answer: &Event) -> impl Fn(&Event) -> bool {
+    // Older versions did not keep the number; the events of a batch have one time.
+    let emitted = Answered::of(answer).map(|answered| answered.request.map(|asked| asked.emitted));
+    move |event| {
+        event.position < answer.position
+            && event.causation.is_none()
+            && (&event.source, &event.correlation) == (&answer.source, &answer.correlation)
+            && emitted.is_some_and(|emitted| {
+                emitted.map_or(event.time == answer.time, |emitted| answer.position.0 - event.position.0 <= emitted)
+            })
+    }
+}
+
 /// What caused what among some events.
 #[derive(Debug, Clone)]
 pub struct Graph {
     nodes: Vec<Node>,
     causes: DiGraph<(), ()>,
     by_id: BTreeMap<EventId, usize>,
+    /// Payments without a request, and their causes.
+    forged: BTreeSet<Position>,
 }
 
 impl Graph {
@@ -65,6 +100,10 @@ impl Graph {
             if let Some(cause) = cause {
                 causes.add_edge(NodeIndex::new(cause), NodeIndex::new(index), ());
             }
+            let is_its = wrote(event);
+            for written in (0..index).rev().take_while(|before| is_its(&events[*before])) {
+                causes.add_edge(NodeIndex::new(index), NodeIndex::new(written), ());
+            }
             let since = cause.map(|cause| event.time.0 as i64 - events[cause].time.0 as i64);
             nodes.push(Node {
                 event: Arc::clone(event),
@@ -74,12 +113,40 @@ impl Graph {
                 critical: false,
             });
         }
-        let mut graph = Self { nodes, causes, by_id };
+        let mut graph = Self { nodes, causes, by_id, forged: BTreeSet::new() };
         problems::find(&mut graph, elsewhere);
         for index in graph.critical_path() {
             graph.nodes[index].critical = true;
         }
         graph
+    }
+
+    /// The graph of these events of a log, with its forged payments marked.
+    pub fn in_log(log: &mut Log, declared: Option<&Declared>, events: &[Arc<Event>]) -> Result<Self, StoreError> {
+        let own: BTreeSet<&EventId> = events.iter().map(|event| &event.id).collect();
+        let outside = events.iter().filter_map(|event| event.causation.clone()).filter(|cause| !own.contains(cause));
+        let mut graph = Self::of(events, &log.known(outside)?);
+        if let Some(declared) = declared {
+            let scan = log.scan();
+            graph.forged.extend(events.iter().map(|event| event.position).filter(|at| scan.at(*at).is_some()));
+            graph.forged.extend(forgery::among(log, declared, events)?.into_iter().flat_map(|forged| forged.chain));
+        }
+        Ok(graph)
+    }
+
+    /// The same with the marks of the graph that it is a part of.
+    pub(crate) fn marked_as(self, whole: &Self) -> Self {
+        Self { forged: whole.forged.clone(), ..self }
+    }
+
+    /// The words for a payment without a request, and for its causes.
+    pub(crate) fn mark(&self, node: &Node) -> Option<&'static str> {
+        self.forged.contains(&node.event.position).then_some(forgery::MARK)
+    }
+
+    /// Whether an event is forged or has a problem.
+    pub(crate) fn is_wrong(&self, node: &Node) -> bool {
+        !node.problems.is_empty() || self.mark(node).is_some()
     }
 
     /// The events, in order of position.

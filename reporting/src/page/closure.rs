@@ -84,10 +84,7 @@ fn walk(context: &mut PageContext<'_>, from: &Arc<Event>, across: bool, step: St
 }
 
 fn causes(context: &mut PageContext<'_>, event: &Event, across: bool) -> Result<Vec<Arc<Event>>, StoreError> {
-    let mut found = Vec::new();
-    if let Some(cause) = &event.causation {
-        found.extend(context.log.event(cause)?);
-    }
+    let mut found = Vec::from_iter(context.log.parent(event)?);
     if across && event.version.0 > 1 {
         found.extend(context.log.key(&event.key, Version(event.version.0 - 2), 1)?.0);
     }
@@ -95,7 +92,7 @@ fn causes(context: &mut PageContext<'_>, event: &Event, across: bool) -> Result<
 }
 
 fn effects(context: &mut PageContext<'_>, event: &Event, across: bool) -> Result<Vec<Arc<Event>>, StoreError> {
-    let mut found = context.log.effects(&event.id, EFFECTS_MAX)?.0;
+    let mut found = context.log.children(event, EFFECTS_MAX)?.0;
     if across {
         found.extend(context.log.key(&event.key, event.version, 1)?.0);
     }

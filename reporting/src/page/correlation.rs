@@ -89,10 +89,12 @@ pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Markup
     let first = all.events[0].event_type.clone();
     // What it was about, if the log is one of money.
     let about = context.declared.and_then(|declared| all.events.iter().find_map(|event| declared.title(event)));
+    let moves = |event: &Arc<Event>| context.declared.is_some_and(|it| it.moves_money(event.event_type.as_str()));
+    let has_moved = all.events.iter().any(moves);
     let title = about.clone().unwrap_or_else(|| format!("{first} and its effects"));
     let above = html! {
         @match &about {
-            Some(about) => h1 { (about) },
+            Some(about) => h1 { (about) @if !has_moved && !all.more { " " span.chip.warn { "no money has moved" } } },
             None => h1 { (first) " " span.faint { "and its effects" } },
         }
         p.faint { @if about.is_some() { (first) " and its effects, " } span.mono { (correlation) } }
@@ -139,6 +141,9 @@ pub fn selected(
     };
     Ok(html! {
         (above)
+        @if let Some(node) = graph.nodes().iter().find(|node| graph.mark(node).is_some()) {
+            p.alert { "Money was paid here without a request. It began with " a href=(context.event(&node.event)) { (node.event.event_type) " of " bdi { (node.event.source) } } "." }
+        }
         (summary(&graph, &outcomes))
         form.within method="get" action=(selection.link) role="search" {
             input type="hidden" name="view" value=(view.name());
@@ -175,11 +180,7 @@ fn capital(name: &str) -> String {
 
 /// The graph of some events; causes that are elsewhere in the log make no orphans.
 pub fn graph_of(context: &mut PageContext<'_>, events: &[Arc<Event>]) -> Result<Graph, PageError> {
-    let own: BTreeSet<&EventId> = events.iter().map(|event| &event.id).collect();
-    let outside: BTreeSet<EventId> =
-        events.iter().filter_map(|event| event.causation.clone()).filter(|cause| !own.contains(cause)).collect();
-    let elsewhere = context.log.known(outside).map_err(LogError::Store)?;
-    Ok(Graph::of(events, &elsewhere))
+    Ok(Graph::in_log(context.log, context.declared, events)?)
 }
 
 fn summary(graph: &Graph, outcomes: &Outcomes) -> Markup {
@@ -255,7 +256,7 @@ fn pages(graph: &Graph, number: usize, address: &dyn Fn(&str) -> String, show: &
             .iter()
             .filter_map(|node| node.problems.is_empty().then(|| node.event.causation.clone()).flatten()),
     );
-    let part = Graph::of(&events, &elsewhere.collect());
+    let part = Graph::of(&events, &elsewhere.collect()).marked_as(graph);
     html! {
         @if of > 1 {
             p.faint { "Events " (grouped(from as u64 + 1)) " to " (grouped(to as u64)) " of " (grouped(graph.nodes().len() as u64)) "." }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dacapo_core::{Event, EventId, Key, Version};
+use dacapo_core::{Event, EventId, Key, Version, recorded::Answered};
 use maud::{Markup, html};
 
 use super::{
@@ -36,20 +36,19 @@ pub fn find(context: &mut PageContext<'_>, id: &str) -> Result<Arc<Event>, PageE
 }
 
 fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageError> {
-    let cause = match &event.causation {
-        Some(cause) => context.log.event(cause)?,
-        None => None,
-    };
-    let (effects, more) = context.log.effects(&event.id, EFFECTS_SHOWN)?;
+    let cause = context.log.parent(event)?;
+    let (effects, more) = context.log.children(event, EFFECTS_SHOWN)?;
     let [previous, next] = neighbours(context, event)?;
     let standing = context.standing.clone();
     let outcomes = context.log.outcomes(std::slice::from_ref(event), &standing)?;
     let correlation = context.link(&["correlation", event.correlation.as_str()]);
     let mentions = mentions(context, event)?;
-    let money = context.declared.and_then(|declared| declared.flow(event)).is_some();
+    let banner = super::forged::banner(context, event)?;
+    let money = banner.is_none() && context.declared.and_then(|declared| declared.flow(event)).is_some();
     let body = html! {
         p.crumbs { (parts::correlation(context, &event.correlation)) " › " (event.event_type) }
         h1 { (event.event_type) " " span.faint.mono { (event.key) "@" (event.version) } }
+        @if let Some(banner) = banner { (banner) }
         dl.facts {
             dt { "Position" } dd.mono { (event.position) }
             dt { (parts::time_heading()) } dd.mono { (parts::time(event.time)) }
@@ -63,7 +62,7 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
             a.button href=(format!("{correlation}?on={}", event.position)) { "Show in the graph" }
             a.button href=(context.link(&["closure", event.id.as_str()])) { "All causes and effects" }
             a.button href=(context.link(&["forms", event.event_type.as_str()])) { "Forms of this type" }
-            @if money { a.button href=(format!("{}?event={}", context.link(&["trace-money"]), encoded(event.id.as_str()))) { "Trace the money" } }
+            @if money { a.button href=(context.trace("event", event.id.as_str())) { "Trace the money" } }
         }
         (super::past::request(context, event))
         section aria-labelledby="payload" {
@@ -77,7 +76,7 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
             div.chain {
                 div.causes {
                     @match (&cause, &event.causation) {
-                        (Some(cause), _) => (card(context, cause, event.time.0 as i64 - cause.time.0 as i64)),
+                        (Some(cause), _) => (card(context, cause, cause.time.0 as i64 - event.time.0 as i64)),
                         (None, Some(id)) => div.card.bad { h3 { "Orphan" } p { "Its cause " span.mono { (id) } " is not in the log." } },
                         (None, None) => div.card.quiet { h3 { "No cause" } p { "It started this correlation, or was published together with its first event." } },
                     }
@@ -86,7 +85,7 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
                 div.effects {
                     @if effects.is_empty() { div.card.quiet { h3 { "No effects" } p { "No other event was caused by it." } } }
                     @for effect in &effects { (card(context, effect, effect.time.0 as i64 - event.time.0 as i64)) }
-                    @if more { p { "There are more: " a href=(context.table(&format!("cause:\"{}\"", event.id))) { "all effects" } } }
+                    @if more { p { "There are more: " a href=(if Answered::of(event).is_some() { correlation.clone() } else { context.table(&format!("cause:\"{}\"", event.id)) }) { "all effects" } } }
                 }
             }
         }
@@ -142,7 +141,7 @@ fn deliveries(context: &PageContext<'_>, event: &Event) -> Markup {
 
 /// The keys of accounts that its payload names, those that have events.
 fn mentions(context: &mut PageContext<'_>, event: &Event) -> Result<Vec<Key>, PageError> {
-    let Some(declared) = context.declared else { return Ok(Vec::new()) };
+    let Some(declared) = context.money() else { return Ok(Vec::new()) };
     let payload: serde_json::Value = event.data.to().unwrap_or_default();
     let names = payload.as_object().into_iter().flat_map(|fields| fields.values()).filter_map(|value| value.as_str());
     let mut keys: Vec<Key> = names.filter_map(|name| declared.key(name)).filter(|key| *key != event.key).collect();
@@ -169,6 +168,7 @@ fn card(context: &PageContext<'_>, event: &Event, since_us: i64) -> Markup {
     html! {
         a.card.link href=(context.event(event)) {
             span.who { (crate::symbols::mark(&context.cast.symbol(event.source.as_str()))) (event.event_type) }
+            @if Answered::of(event).is_some() { bdi { (super::summary::summary(None, event)) } }
             span.mono.faint { (event.key) "@" (event.version) @if since_us != 0 { " · " (signed(since_us)) } }
         }
     }

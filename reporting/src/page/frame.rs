@@ -63,7 +63,7 @@ pub fn page(context: &PageContext<'_>, head: &Head<'_>, body: &Markup) -> Markup
                         (item(Here::Overview, &context.link(&["overview"]), "Overview"))
                         (item(Here::Events, &context.link(&["events"]), "Events"))
                         (item(Here::Map, &context.link(&["map"]), "Map"))
-                        @if context.declared.is_some() { (item(Here::Money, &context.link(&["trace-money"]), "Money")) }
+                        @if context.money().is_some() { (item(Here::Money, &context.link(&["trace-money"]), "Money")) }
                         @if context.has_runs { (item(Here::Runs, "/runs", "Runs")) }
                     }
                     form.filter action=(context.link(&["events"])) method="get" role="search" {

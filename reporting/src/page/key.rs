@@ -52,7 +52,7 @@ pub(crate) fn with_states(
         .map(|service| service.name.to_string())
         .collect();
     let last = events.last().map_or(after, |event| event.version);
-    let shown = |amount: i128| context.declared.map(|declared| declared.shown(amount)).unwrap_or_default();
+    let shown = |amount: i128| context.money().map(|declared| declared.shown(amount)).unwrap_or_default();
     let body = html! {
         p.crumbs { "Key" }
         h1.mono { (key) }
@@ -67,11 +67,11 @@ pub(crate) fn with_states(
         }
         p.actions {
             a.button href=(context.table(&format!("key:\"{key}\""))) { "Show in the table" }
-            @if context.declared.is_some_and(|declared| declared.account(&key).is_some()) {
-                a.button href=(format!("{}?account={}", context.link(&["trace-money"]), crate::words::encoded(context.declared.and_then(|declared| declared.account(&key)).unwrap_or_default()))) { "Trace the money" }
+            @if let Some(account) = context.money().and_then(|declared| declared.account(&key)) {
+                a.button href=(context.trace("account", account)) { "Trace the money" }
             }
         }
-        @if balances.is_none() && context.declared.is_some_and(|declared| declared.account(&key).is_some()) {
+        @if balances.is_none() && context.money().is_some_and(|declared| declared.account(&key).is_some()) {
             p.faint { "The balance is not shown, since the key has more than " (grouped(FOLDED_MAX)) " events." }
         }
         (states.section(context, ask))
@@ -89,7 +89,7 @@ pub(crate) fn with_states(
                 td.number.mono { (event.position) }
                 td.mono.nowrap { (parts::time(event.time)) }
                 @if let Some(balances) = &balances {
-                    td.number.mono { @if let Some(change) = context.declared.and_then(|declared| declared.change(event)) { @if change > 0 { "+" } (shown(change)) } }
+                    td.number.mono { @if let Some(change) = context.money().and_then(|declared| declared.change(event)) { @if change > 0 { "+" } (shown(change)) } }
                     @let balance = balances.get(&event.version).copied().unwrap_or_default();
                     td .number .mono .bad[balance < 0] { (shown(balance)) }
                 }
@@ -114,7 +114,7 @@ fn balances(
     after: Version,
     shown: usize,
 ) -> Result<Option<BTreeMap<Version, i128>>, PageError> {
-    let Some(declared) = context.declared.filter(|declared| declared.account(key).is_some()) else { return Ok(None) };
+    let Some(declared) = context.money().filter(|declared| declared.account(key).is_some()) else { return Ok(None) };
     let wanted = after.0 + shown as u64;
     if head.0 > FOLDED_MAX {
         return Ok(None);

@@ -10,6 +10,7 @@ mod difference;
 pub mod event;
 pub mod event_table;
 pub mod events;
+pub(crate) mod forged;
 pub mod frame;
 mod held;
 pub mod help;
@@ -27,6 +28,7 @@ pub mod runs;
 pub mod service;
 mod streams;
 mod summary;
+mod trail;
 
 use std::sync::Arc;
 
@@ -74,7 +76,7 @@ impl<'a> PageContext<'a> {
         let standing = log.standing()?;
         let services = standing.services.iter().map(|service| service.name.as_str());
         let symbols = Symbols::of(services.chain(["$bus"]));
-        Ok(Self {
+        let context = Self {
             log,
             standing,
             cast: symbols,
@@ -84,7 +86,21 @@ impl<'a> PageContext<'a> {
             has_runs: false,
             live: base.is_empty(),
             run: None,
-        })
+        };
+        if let Some(declared) = context.money() {
+            context.log.scan().go_on(context.log, declared, context.standing.end);
+        }
+        Ok(context)
+    }
+
+    /// What payloads mean, if any event of this log moves money.
+    pub(crate) fn money(&self) -> Option<&'a Declared> {
+        self.declared.filter(|declared| self.standing.types.iter().any(|name| declared.moves_money(name.as_str())))
+    }
+
+    /// The address of a trace that starts from an `event`, from an `account`, or from all that is `forged`.
+    pub(crate) fn trace(&self, from: &str, name: &str) -> String {
+        format!("{}?{from}={}", self.link(&["trace-money"]), encoded(name))
     }
 
     /// Reads a filter. In a recorded run, today is the simulated day.

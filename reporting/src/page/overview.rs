@@ -63,6 +63,7 @@ fn attention(context: &PageContext<'_>, survey: &Survey) -> Markup {
     let redelivered: u64 = survey.handled.values().map(|handled| handled.redelivered).sum();
     let quiet = parked.is_empty() && failing.is_empty();
     html! {
+        (super::forged::card(context))
         div.cards {
             @if quiet { div.card.good { h3 { "No lane is parked or failing" } } }
             @if !parked.is_empty() {

@@ -20,7 +20,7 @@ pub(crate) fn time_heading() -> Markup {
 
 /// An event's type as a link, and what the event says.
 pub(super) fn happened(context: &PageContext<'_>, event: &Event) -> Markup {
-    html! { a.event href=(context.event(event)) { (event.event_type) } (super::personal::chip(event)) " " bdi.data { (summary(context.declared, event)) } }
+    html! { a.event href=(context.event(event)) { (event.event_type) } (super::personal::chip(event)) (super::forged::chip(context, event)) " " bdi.data { (summary(context.declared, event)) } }
 }
 
 /// A time, with its day apart.

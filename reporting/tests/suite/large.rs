@@ -17,6 +17,8 @@ const CORRELATION: u64 = 5;
 /// One correlation is as large as this, and one ten times and more.
 const MIDDLING: u64 = 50;
 const LARGE: u64 = 10_000;
+/// Payments without a request, in the second half of the log.
+const FORGED: u64 = 10;
 
 fn write(path: &std::path::Path, events: u64) {
     let mut book = Book::new(path);
@@ -24,12 +26,17 @@ fn write(path: &std::path::Path, events: u64) {
     let (mut written, mut root) = (0, 0);
     let mut event = |book: &mut Book, cause: Option<u64>| {
         let kind = types[(written % CORRELATION) as usize];
+        let is_forged = written >= events / 2 && written % (events / 2 / FORGED) < CORRELATION;
         let key = match kind {
             "PendingTransaction" | "AcceptedTransaction" => format!("trans-{}", written / CORRELATION),
+            "ConfirmedDebit" if is_forged => "acc-alice".to_owned(),
             "Noticed" => format!("notice-{}", written % 100_000),
             _ => format!("acc-{}", written.wrapping_mul(2_654_435_761) % 200_000),
         };
-        let data = json!({"from": "alice", "to": "bob", "pence": written % 10_000, "reference": "for the rent"});
+        let mut data = json!({"from": "alice", "to": "bob", "pence": 1 + written / CORRELATION % 10_000, "reference": "for the rent"});
+        if cause.is_none() && !is_forged {
+            data["request"] = json!(format!("r-{written}"));
+        }
         let position = book.event(written * 100, kind, &key, "accounts", cause, &data);
         if kind != "Noticed" && kind != "AcceptedTransaction" {
             book.done("accounts", position, 1 + u32::from(written.is_multiple_of(1_000)), written * 100 + 1_500, &[]);
@@ -99,6 +106,12 @@ fn pages_take_the_same_however_long_the_log_is() {
     ];
     let large = took(&format!("/correlation/c-{}", MIDDLING + 1), "Events");
     let again = took("/", "Newest events");
+    while page(&mut site, "/forged").contains("searched so far") {
+        assert!(clock.now().monotonic.since(began) < Duration::from_secs(60 + events / 10_000), "the search ends");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    println!("{:>8.1} s  until the log is searched", clock.now().monotonic.since(began).as_secs_f64());
+    assert!(page(&mut site, "/").contains(&format!(">{FORGED} payments without a request")));
     println!("{:?} KiB resident after all of them", resident_kib());
     // Wide bounds where the build is not optimised; the printed figures are what counts.
     let slack = if cfg!(debug_assertions) { 20 } else { 1 };

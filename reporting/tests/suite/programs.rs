@@ -44,3 +44,21 @@ fn a_run_without_a_bus_has_a_page_and_no_log() {
     }
     assert_eq!(get(&mut site, "/in/one/events").status, 404);
 }
+
+#[test]
+fn many_hosts_share_the_lanes_of_their_services_and_rows_are_filtered() {
+    let scratch = Scratch::new("many-hosts");
+    let host = |step: u64| NodeName::of(format!("{}-{}", ["shop", "stock"][step as usize % 2], step % 12 / 2));
+    let spread = records(40).into_iter().map(|record| Record { node: host(record.step), ..record });
+    let manifest = Manifest { version: VERSION, name: "one".to_owned(), ..Manifest::default() };
+    run::write(&scratch.path("one"), &manifest, spread.collect::<Vec<_>>()).expect("is written");
+    let mut site = Site::open(Arc::new(Shown { runs: Some(scratch.path("")), ..Shown::default() })).expect("opens");
+    let all = page(&mut site, "/run/one");
+    let (_, picture) = all.split_once("Diagram of messages").expect("is drawn");
+    assert!(picture.contains("shop ×6") && picture.contains("stock ×6"));
+    for (filter, rows) in
+        [("", 40), ("host=shop", 20), ("host=shop-1", 4), ("text=LINE+3", 11), ("host=shop&text=line+3", 6)]
+    {
+        assert_eq!(page(&mut site, &format!("/run/one?{filter}")).matches("<code>line ").count(), rows, "{filter}");
+    }
+}

@@ -402,7 +402,7 @@ fn runs_have_pages_and_names_that_are_no_paths() {
         "nobody is given money",
         "crash of &lt;accounts-0&gt;",
         "--without-fault 101",
-        "class=\"violation\"",
+        "class=\"violated\"",
         "State of each node for",
     ] {
         assert!(shown.contains(text), "{text}");

@@ -18,6 +18,7 @@ pub(crate) struct Demo {
     pub(crate) page: String,
     /// The bus's `host:port`.
     pub(crate) bus: String,
+    pub(crate) viewer: String,
 }
 
 impl Demo {
@@ -28,8 +29,8 @@ impl Demo {
         let own =
             ["demo", "--listen", "127.0.0.1:0", "--viewer", "127.0.0.1:0", "--service-port", "0", "--page", &free];
         let arguments: Vec<String> = own.iter().chain(arguments).map(|argument| (*argument).to_owned()).collect();
-        let (running, page, bus) = begin(directory, &arguments);
-        Self { directory: directory.to_owned(), arguments, running, page, bus }
+        let (running, [page, bus, viewer]) = begin(directory, &arguments);
+        Self { directory: directory.to_owned(), arguments, running, page, bus, viewer }
     }
 
     /// Kills it, as a power cut would.
@@ -39,9 +40,9 @@ impl Demo {
 
     /// Starts it again, on the same file and with its page in the same place.
     pub(crate) fn restart(&mut self) {
-        let (running, page, bus) = begin(&self.directory, &self.arguments);
+        let (running, [page, bus, viewer]) = begin(&self.directory, &self.arguments);
         assert_eq!(page, self.page, "the page is where it was");
-        (self.running, self.bus) = (running, bus);
+        (self.running, self.bus, self.viewer) = (running, bus, viewer);
     }
 
     /// Asks it to end, and waits until it has.
@@ -73,19 +74,19 @@ impl Demo {
     }
 
     /// The bus's answer to a question.
-    fn ask(&self, path: &str) -> Value {
+    pub(crate) fn ask(&self, path: &str) -> Value {
         crate::support::http::request(&self.bus, &format!("GET {path}"), &[], "").json()
     }
 }
 
-/// A process, its page and its bus.
-fn begin(directory: &Path, arguments: &[String]) -> (Running, String, String) {
+/// A process, its page, its bus and its viewer.
+fn begin(directory: &Path, arguments: &[String]) -> (Running, [String; 3]) {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let mut running = Running::start(directory, &arguments);
     let listening = running.line();
     let text = |name: &str| listening[name].as_str().expect("an address").to_owned();
     let (page, bus) = (text("page"), text("bus").trim_start_matches("http://").to_owned());
-    (running, page, bus)
+    (running, [page, bus, text("viewer")])
 }
 
 /// What an account holds according to the log alone.

@@ -130,7 +130,9 @@ impl Browser {
 
     /// Waits until a page is loaded.
     pub(crate) async fn loaded(&mut self) {
+        let deadline = Instant::now() + DEADLINE;
         while !self.events.iter().any(|event| event["method"] == "Page.loadEventFired") {
+            assert!(Instant::now() < deadline, "no page is loaded");
             let event = self.receive().await;
             self.events.push(event);
         }
@@ -168,7 +170,7 @@ impl Browser {
     pub(crate) async fn click(&mut self, selector: &str) {
         let middle = format!(
             "(() => {{ const one = document.querySelector({selector:?}); one.scrollIntoView({{ block: 'center', inline: 'nearest' }});
-               const box = one.getBoundingClientRect(); return [box.x + box.width / 2, box.y + box.height / 2]; }})()"
+               const [box] = one.getClientRects(); return [box.x + box.width / 2, box.y + box.height / 2]; }})()"
         );
         let middle = self.eval(&middle).await;
         for kind in ["mousePressed", "mouseReleased"] {

@@ -17,6 +17,7 @@ mod messages;
 mod moment;
 mod owners;
 mod rows;
+mod story;
 
 use std::{
     fs, io,
@@ -37,6 +38,7 @@ pub use knew::{Knew, Known};
 pub use messages::{Fate, Message, messages};
 pub use moment::Moment;
 pub use owners::{Owner, owners};
+pub(crate) use rows::service_of;
 pub use rows::{Life, Open, Row, RowKind, Rows, lanes};
 
 /// The version of a recorded run. In version 1 the engine `stack` was called `turmoil`; version 3 has more kinds of

@@ -169,6 +169,15 @@ impl Rows {
         self.owners = owners(records, &self.messages, keys);
     }
 
+    /// Finds the pauses anew, when rows were left out.
+    pub(super) fn note_pauses(&mut self) {
+        let mut before = Timestamp::ZERO;
+        for row in &mut self.rows {
+            row.pause_us = Some(row.at.0.saturating_sub(before.0)).filter(|pause| *pause >= PAUSE_US);
+            before = row.at;
+        }
+    }
+
     fn close(&mut self, fold: &mut Vec<&Record>, before: &mut Timestamp) {
         let (Some(first), Some(last)) = (fold.first(), fold.last()) else { return };
         let mut counts: BTreeMap<&'static str, u64> = BTreeMap::new();
@@ -303,7 +312,7 @@ impl Rows {
 }
 
 /// The service of an instance's node: its name without the number.
-pub(super) fn service_of(node: &NodeName) -> NodeName {
+pub(crate) fn service_of(node: &NodeName) -> NodeName {
     match node.as_str().rsplit_once('-') {
         Some((service, _)) if !service.is_empty() => NodeName::of(service),
         _ => node.clone(),

@@ -1,0 +1,107 @@
+//! Forged payments: money that left an account although nobody asked for it.
+//!
+//! A payment was asked for if it or one of its causes has a text in the field `request`, or if a recorded request wrote
+//! the first of them. In a log that knows nothing of requests, no payment counts as forged.
+
+mod scan;
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dacapo_core::{Event, EventId, EventType, Position, Source, WallTime, json, store::StoreError};
+
+pub(crate) use self::scan::{Findings, Scan};
+use crate::{
+    declared::{Declared, Flow},
+    log::Log,
+    money,
+};
+
+/// A longer chain of causes is not followed, and its payment is not suspected.
+const CAUSES_MAX: usize = 64;
+
+/// The words on whatever is forged.
+pub(crate) const MARK: &str = "no request";
+
+/// A payment without a request.
+#[derive(Debug, Clone)]
+pub(crate) struct Forged {
+    /// The event that moved the money.
+    pub(crate) id: EventId,
+    cause: Option<EventId>,
+    pub(crate) position: Position,
+    pub(crate) time: WallTime,
+    pub(crate) flow: Flow,
+    /// The positions of that event and of its causes, the first cause last.
+    pub(crate) chain: Vec<Position>,
+    /// Who published the first cause, and what that is.
+    pub(crate) source: Source,
+    pub(crate) origin_type: EventType,
+}
+
+impl Forged {
+    /// The event with which it began.
+    pub(crate) fn origin(&self) -> Position {
+        self.chain.last().copied().unwrap_or(self.position)
+    }
+}
+
+/// The forged payments among these events, in order.
+pub(crate) fn among(log: &mut Log, declared: &Declared, events: &[Arc<Event>]) -> Result<Vec<Forged>, StoreError> {
+    let pays = |event: &&Arc<Event>| declared.paying_types().any(|name| name == event.event_type.as_str());
+    let mut chains: Vec<Vec<Arc<Event>>> = events.iter().filter(pays).map(|event| vec![Arc::clone(event)]).collect();
+    if chains.is_empty() || !log.scan().knows_requests(log)? {
+        return Ok(Vec::new());
+    }
+    let mut forged = BTreeMap::new();
+    // All chains grow together, so that the store is asked once for each generation.
+    for _ in 0..CAUSES_MAX {
+        chains.retain(|chain| chain.last().is_some_and(|event| !names_request(event)));
+        let causes = log.events(chains.iter().filter_map(|chain| chain.last()?.causation.clone()))?;
+        for mut chain in std::mem::take(&mut chains) {
+            match chain.last().and_then(|event| event.causation.as_ref()).map(|id| causes.get(id)) {
+                None => forged.extend(judged(log, declared, &chain)?.map(|one| (one.position, one))),
+                Some(Some(cause)) => {
+                    chain.push(Arc::clone(cause));
+                    chains.push(chain);
+                }
+                // The request may have stayed in the log that this one was forked from.
+                Some(None) => {}
+            }
+        }
+    }
+    Ok(forged.into_values().collect())
+}
+
+/// The forged payment that an event is, has led to, or books.
+pub(crate) fn around(log: &mut Log, declared: &Declared, event: &Arc<Event>) -> Result<Option<Forged>, StoreError> {
+    let subject = money::movement(log, declared, event)?.map_or_else(|| Arc::clone(event), |(moved, _)| moved);
+    let (mut near, _) = log.effects(&subject.id, money::SIBLINGS_MAX)?;
+    near.push(Arc::clone(&subject));
+    let found = among(log, declared, &near)?.into_iter().find(|one| one.chain.contains(&subject.position));
+    Ok(found.or_else(|| log.scan().at(subject.position)))
+}
+
+/// Judges an event with all its causes, of which none names a request.
+fn judged(log: &mut Log, declared: &Declared, chain: &[Arc<Event>]) -> Result<Option<Forged>, StoreError> {
+    let (Some(event), Some(origin)) = (chain.first(), chain.last()) else { return Ok(None) };
+    if log.request_of(origin)?.is_some() {
+        return Ok(None);
+    }
+    // The debit of a transfer is no second payment.
+    let own = money::movement(log, declared, event)?.filter(|(moved, _)| moved.position == event.position);
+    Ok(own.map(|(_, flow)| Forged {
+        id: event.id.clone(),
+        cause: event.causation.clone(),
+        position: event.position,
+        time: event.time,
+        flow,
+        chain: chain.iter().map(|event| event.position).collect(),
+        source: origin.source.clone(),
+        origin_type: origin.event_type.clone(),
+    }))
+}
+
+fn names_request(event: &Event) -> bool {
+    json::Value::of(event.data.as_str())
+        .is_some_and(|payload| matches!(payload.get("request"), Some(json::Value::Text(_))))
+}

@@ -1,0 +1,190 @@
+//! A trace of money as a sentence, a picture and a table.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use maud::{Markup, html};
+
+use super::{PageContext, parts};
+use crate::{
+    declared::Declared,
+    draw::{self, map::Edge},
+    forgery::{Forged, MARK},
+    money::{self, Move, Start, Trail, Way, Whereabouts},
+    symbols::Symbols,
+    words::{count, grouped},
+};
+
+/// What stands for the world outside.
+const OUTSIDE: &str = "outside";
+/// What stands for a recipient that the log does not name.
+const UNKNOWN: &str = "unknown";
+/// Accounts that are named in the answer; the table has all.
+const NAMED_MAX: usize = 4;
+
+/// Money that was followed.
+pub(super) struct Trace<'a> {
+    pub(super) declared: &'a Declared,
+    pub(super) way: Way,
+    /// None if it starts from payments, which are then part of the trail.
+    pub(super) start: Option<Start>,
+    /// Which money it is, in a sentence.
+    pub(super) about: Markup,
+    pub(super) trail: Trail,
+    /// Those of its moves that nobody asked for, in order.
+    pub(super) forged: Vec<Forged>,
+}
+
+/// The pages that links lead to. A file has none, and links to its own table.
+type Pages<'a> = Option<&'a PageContext<'a>>;
+
+impl Trace<'_> {
+    pub(super) fn shown(&self, pages: Pages<'_>) -> Markup {
+        let Self { declared, start, trail, .. } = self;
+        let is_forwards = self.way == Way::Forwards;
+        html! {
+            h1 {
+                @if is_forwards { "Where the money went" } @else { "Where the money came from" }
+                @if let Some(start) = start { " " span.faint.mono { (start.account) } }
+            }
+            @if is_forwards { (answer(declared, start.as_ref(), &Whereabouts::of(declared, start.as_ref(), trail))) }
+            @if trail.gave_up { p.alert { "There may be more: the search stopped after " (grouped(money::EVENTS_MAX as u64)) " events at most. Start again at a later account or position." } }
+            (self.warning(pages))
+            div {
+                (self.about) (count(trail.moves.len() as u64, "transfer", "transfers")) ". "
+                @if is_forwards { span.faint { "Where an account also holds other money, the traced money is taken to leave first." } }
+            }
+            @if trail.moves.is_empty() { p.empty { "No money " @if is_forwards { "left this account after that." } @else { "reached this account before that." } } }
+            @else {
+                div.picture data-zoom tabindex="0" aria-label="Accounts and the money moved between them" { (self.picture(pages)) }
+                (self.table(pages))
+            }
+        }
+    }
+
+    fn is_forged(&self, one: &Move) -> bool {
+        self.forged.binary_search_by_key(&one.event.position, |forged| forged.position).is_ok()
+    }
+
+    /// Says how much left which account without a request.
+    fn warning(&self, pages: Pages<'_>) -> Markup {
+        let mut by_payer: BTreeMap<String, Vec<&Move>> = BTreeMap::new();
+        for one in self.trail.moves.iter().filter(|one| self.is_forged(one)) {
+            by_payer.entry(self.ends(one).0).or_default().push(one);
+        }
+        html! {
+            @if !by_payer.is_empty() { div.alert { @for (payer, moves) in &by_payer { div {
+                (self.declared.shown(moves.iter().map(|one| i128::from(one.flow.amount)).sum()))
+                " left " (payer) " without a request of its owner, in "
+                a href=[events(pages, moves)] { (count(moves.len() as u64, "payment", "payments")) } "."
+            } } } }
+        }
+    }
+
+    /// The names of payer and recipient. Money that comes from no account, such as cashback, is named by its reason.
+    fn ends(&self, one: &Move) -> (String, String) {
+        let is_named = self.declared.flow(&one.event).is_some();
+        let nobody = || if is_named { OUTSIDE } else { UNKNOWN }.to_owned();
+        let reason = || self.declared.why(&one.event).filter(|_| !is_named).map(|why| format!("({why})"));
+        (one.flow.from.clone().or_else(reason).unwrap_or_else(nobody), one.flow.to.clone().unwrap_or_else(nobody))
+    }
+
+    fn account(&self, pages: Pages<'_>, name: &str) -> Option<String> {
+        Some(pages?.link(&["key", self.declared.key(name)?.as_str()]))
+    }
+
+    fn picture(&self, pages: Pages<'_>) -> Markup {
+        let ends: Vec<_> = self.trail.moves.iter().map(|one| self.ends(one)).collect();
+        let (mut by_pair, mut names) = (BTreeMap::<_, Vec<&Move>>::new(), Vec::new());
+        for (one, pair) in self.trail.moves.iter().zip(&ends) {
+            by_pair.entry(pair).or_default().push(one);
+            for name in [pair.0.as_str(), pair.1.as_str()] {
+                if !names.contains(&name) {
+                    names.push(name);
+                }
+            }
+        }
+        // Money flows downwards: from those who only pay, to where the search ends or began.
+        let last = self.start.as_ref().filter(|_| self.way == Way::Backwards).map_or(OUTSIDE, |start| &start.account);
+        names.sort_by_cached_key(|name| (*name == last, ends.iter().any(|(_, to)| to == name)));
+        let sum = |moves: &[&Move]| {
+            moves.iter().map(|one| one.traced.unwrap_or(one.flow.amount)).fold(0, u64::saturating_add)
+        };
+        let flows = by_pair.iter().map(|((from, to), moves)| {
+            ((from.clone(), to.clone()), BTreeMap::from([(format!("from {from} to {to}"), sum(moves))]))
+        });
+        let amount = |amount: u64| self.declared.shown(amount.into());
+        let edge = |pair: &(String, String)| {
+            let moves = &by_pair[pair];
+            let mark = match moves.iter().filter(|one| self.is_forged(one)).count() {
+                0 => None,
+                forged if forged == moves.len() => Some(MARK.to_owned()),
+                _ => Some(format!("in part {MARK}")),
+            };
+            Edge { link: events(pages, moves), mark }
+        };
+        let parties = self.trail.moves.iter().flat_map(|one| [one.flow.from.as_deref(), one.flow.to.as_deref()]);
+        let accounts: BTreeSet<&str> = parties.flatten().collect();
+        let link = |name: &str| self.account(pages, accounts.get(name)?);
+        draw::map::of_money(&flows.collect(), &names, &Symbols::of(names.iter().copied()), &link, &amount, &edge)
+    }
+
+    fn table(&self, pages: Pages<'_>) -> Markup {
+        let party = |account: &Option<String>, name: &str| {
+            html! {
+                @if account.is_some() { a.mono href=[self.account(pages, name)] { (name) } } @else { em { (name) } }
+            }
+        };
+        html! {
+            div.scroll { table {
+                thead { tr {
+                    th scope="col" { "What happened" } @if self.way == Way::Forwards { th scope="col" .number { "traced, at most" } }
+                    th scope="col" .number { "Position" } th scope="col" { (parts::time_heading()) } th scope="col" { "Event" }
+                } }
+                tbody { @for one in &self.trail.moves { tr id={ "e" (one.event.position) } data-p=(one.event.position) {
+                    @let (from, to) = self.ends(one);
+                    td.what {
+                        (self.declared.shown(one.flow.amount.into())) " from " (party(&one.flow.from, &from)) " to " (party(&one.flow.to, &to))
+                        @if self.is_forged(one) { " " span.chip.bad { (MARK) } }
+                    }
+                    @if let Some(traced) = one.traced { td.number.mono { (self.declared.shown(traced.into())) } }
+                    td.number.mono { (one.event.position) }
+                    td.mono.nowrap { (parts::time(one.event.time)) }
+                    td.nowrap {
+                        a.event href=[pages.map(|pages| pages.event(&one.event))] { (one.event.event_type) } " "
+                        @if let Some(pages) = pages.filter(|_| one.flow.to.is_some()) { a.small href=(pages.trace("event", one.event.id.as_str())) { "trace from here" } }
+                    }
+                } } }
+            } }
+        }
+    }
+}
+
+/// The address of the events of some moves: the page of a single one, else the row of the first in the table.
+fn events(pages: Pages<'_>, moves: &[&Move]) -> Option<String> {
+    match (pages, moves) {
+        (Some(pages), [one]) => Some(pages.event(&one.event)),
+        _ => moves.first().map(|first| format!("#e{}", first.event.position)),
+    }
+}
+
+/// Where the money is now, in a sentence.
+fn answer(declared: &Declared, start: Option<&Start>, whereabouts: &Whereabouts) -> Markup {
+    let Whereabouts { accounts, outside, unknown } = whereabouts;
+    let (named, others) = accounts.split_at(accounts.len().min(NAMED_MAX));
+    let back = |account: &str| {
+        if start.is_some_and(|start| start.amount.is_none() && account == start.account) { "back " } else { "" }
+    };
+    let places = named.iter().map(|(account, rest)| (*rest, format!("is {}with {account}", back(account)))).chain([
+        (
+            others.iter().map(|(_, rest)| rest).sum(),
+            format!("is with {}", count(others.len() as u64, "other account", "other accounts")),
+        ),
+        (*outside, "left the bank".to_owned()),
+        (*unknown, "went to an unknown recipient".to_owned()),
+    ]);
+    let parts: Vec<String> = places
+        .filter(|(amount, _)| *amount > 0)
+        .map(|(amount, place)| format!("{} {place}", declared.shown(amount)))
+        .collect();
+    html! { @if !parts.is_empty() { p.answer { (parts.join(", ")) "." } } }
+}
