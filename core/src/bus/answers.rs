@@ -26,10 +26,9 @@ impl Bus {
             self.out_of_turn(conn, complete.position, "`complete` was sent before `hello`", "send `hello` first");
             return;
         };
-        if let Some(open) = self.open_delivery(&service, &instance, &complete) {
-            open.judging = true; // It is being answered: from here on its deadline does not count.
-        }
-        self.wait_for_judgement(conn, Message::Complete { service, instance, complete }, 0);
+        // It is being answered: from here on its deadline does not count.
+        let was_open = self.open_delivery(&service, &instance, &complete).map(|open| open.judging = true).is_some();
+        self.wait_for_judgement(conn, Message::Complete { service, instance, complete, was_open }, 0);
     }
 
     /// The open delivery that this answers: under its token, and by its owner. A token that another instance came by
@@ -54,6 +53,7 @@ impl Bus {
         service: &ServiceName,
         instance: InstanceName,
         complete: &Complete,
+        was_open: bool,
         facts: &Facts,
     ) {
         let Complete { position, token, .. } = *complete;
@@ -63,7 +63,7 @@ impl Bus {
             self.send(conn, Completed { position, already: true, produced });
             return;
         }
-        let Some(key) = self.completable(service, &instance, complete) else {
+        let Some(key) = self.completable(service, &instance, complete, was_open) else {
             self.mark(marks::COMPLETION_FENCED);
             let reason =
                 "the token is no longer valid: the lane has another owner, or the event was delivered again".to_owned();
@@ -117,10 +117,16 @@ impl Bus {
     }
 
     /// The lane whose open delivery this completes, if the token is the newest.
-    fn completable(&mut self, service: &ServiceName, instance: &InstanceName, complete: &Complete) -> Option<Key> {
+    fn completable(
+        &mut self,
+        service: &ServiceName,
+        instance: &InstanceName,
+        complete: &Complete,
+        was_open: bool,
+    ) -> Option<Key> {
         let key = self.open_keys.get(&(service.clone(), complete.position))?.clone();
         let accepts_old = self.config.planted.is(Bug::OldEpochAccepted);
-        if self.open_delivery(service, instance, complete).is_some() || accepts_old {
+        if was_open && self.open_delivery(service, instance, complete).is_some() || accepts_old {
             return Some(key);
         }
         None

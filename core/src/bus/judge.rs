@@ -50,18 +50,15 @@ pub(super) struct Waiting {
 #[derive(Debug, Clone, Hash)]
 pub(super) enum Message {
     /// With the service that spoke when it came; none for a publisher that is none.
-    Publish {
-        speaker: Option<ServiceName>,
-        publish: Publish,
-    },
+    Publish { speaker: Option<ServiceName>, publish: Publish },
     /// An event of the bus's own, as a batch of one.
-    Audit {
-        publish: Publish,
-    },
+    Audit { publish: Publish },
     Complete {
         service: ServiceName,
         instance: InstanceName,
         complete: Complete,
+        /// Its delivery was open when it came. A restored log may hand out its token again while it waits.
+        was_open: bool,
     },
 }
 
@@ -216,8 +213,8 @@ impl Bus {
             match message {
                 Message::Publish { speaker, publish } => self.judge_publish(conn, speaker.as_ref(), &publish, &facts),
                 Message::Audit { publish } => self.judge_audit(conn, &publish, &facts),
-                Message::Complete { service, instance, complete } => {
-                    self.judge_complete(conn, &service, instance, &complete, &facts);
+                Message::Complete { service, instance, complete, was_open } => {
+                    self.judge_complete(conn, &service, instance, &complete, was_open, &facts);
                 }
             }
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use dacapo_core::{
     Attributes, Expectation, Key, Limits, NewEvent, ServiceName, Version,
     bus::{Admin, AdminAnswer, Input},
-    wire::{Bye, Complete, ErrorCode, Extend, FromBus, Start},
+    wire::{Bye, Complete, ErrorCode, Extend, FromBus, Ready, Start},
 };
 
 use super::world::{World, at, event, expecting, guard, produced};
@@ -438,4 +438,24 @@ fn a_delivery_names_the_previous_version_of_the_services_types() {
     let second = world.delivered(conn).remove(0);
     assert_eq!((second.event.version, second.previous), (Version(3), Version(1)));
     assert_eq!(second.event.position, at(4), "after the registration, a and b");
+}
+
+#[test]
+fn a_completion_does_not_answer_a_delivery_that_is_made_after_it_came() {
+    // Two lives of one backup hand out the same tokens.
+    let [(mut replaced, before), (mut world, conn)] = [(); 2].map(|()| {
+        let mut world = World::new();
+        let conn = world.connect();
+        world.hello(conn, "accounts", "one", 1, 1);
+        world.note("a", "k");
+        (world, conn)
+    });
+    replaced.say(before, Ready {});
+    let old = replaced.delivered(before).remove(0);
+    world.hold_look_ups = true;
+    world.complete(conn, &old, vec![]);
+    world.say(conn, Ready {});
+    assert_eq!(world.delivered(conn)[0].token, old.token);
+    world.release();
+    assert!(matches!(world.heard(conn)[..], [FromBus::Fenced(_)]));
 }
