@@ -1,6 +1,5 @@
 //! A host that only sleeps and wakes moves its clock by itself, up to its *horizon*: the earliest time at which anything can
-//! reach it. Before it does what others could see, it waits until the run's time is its own. So a run is the same as if
-//! each wake-up had been a turn.
+//! reach it. Before it does what others could see, it waits until the run's time is its own.
 
 use core::sync::atomic::Ordering::Relaxed;
 

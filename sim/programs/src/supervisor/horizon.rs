@@ -29,6 +29,8 @@ impl Run<'_> {
         let specs = &self.request.hosts;
         let has_own_disk = |machine| specs.iter().filter(|other| other.machine == machine).count() == 1;
         specs.get(n).is_some_and(|spec| has_own_disk(spec.machine.as_str()))
+            // Plans of former versions repeat their runs turn by turn.
+            && self.details.linux.is_some()
             && !self.request.prepares()
             && !self.faults.waits_for_points()
             && !self.starts.iter().any(Start::is_failing)
