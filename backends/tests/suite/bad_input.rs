@@ -247,7 +247,7 @@ async fn a_reader_that_asks_for_more_than_its_queue_holds_gets_all_of_it() {
         }
     }
     answered.sort_unstable();
-    assert_eq!(answered, Vec::from_iter(0..100));
+    assert_eq!(answered, (0..100).collect::<Vec<_>>());
     server.shut_down().await;
 }
 

@@ -108,6 +108,7 @@ fn pages_take_the_same_however_long_the_log_is() {
     let again = took("/", "Newest events");
     while page(&mut site, "/forged").contains("searched so far") {
         assert!(clock.now().monotonic.since(began) < Duration::from_secs(60 + events / 10_000), "the search ends");
+        #[expect(clippy::disallowed_methods, reason = "the search has a real thread")]
         std::thread::sleep(Duration::from_millis(50));
     }
     println!("{:>8.1} s  until the log is searched", clock.now().monotonic.since(began).as_secs_f64());

@@ -14,6 +14,7 @@ use dacapo_core::{
 };
 use dacapo_properties::model::Log;
 
+#[expect(clippy::struct_excessive_bools, reason = "stories switch each of them by itself")]
 pub(crate) struct World {
     pub(crate) bus: Bus,
     pub(crate) log: Log,
