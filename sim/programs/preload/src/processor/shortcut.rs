@@ -1,4 +1,4 @@
-//! Calls that Go makes all the time come without a trap, which costs ten times as much as their answer.
+//! Calls that Go makes all the time come without a trap.
 //!
 //! Where `mov eax, NUMBER; syscall` has been trapped often, the `mov` becomes a jump to a *stub*, which leads here. The
 //! `syscall` stays for whoever jumps to it. The program sees what it would have seen after a trap: only `rcx` and `r11`
