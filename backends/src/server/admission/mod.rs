@@ -21,7 +21,7 @@ use dacapo_core::{
     bus::{Admin, AdminAnswer, Bus, ConnId, Input},
     hashed::Hashed,
     trace::{Frame, What},
-    wire::{Closing, Error, Events, FromBus, Hello, Refused, ToBus},
+    wire::{Closing, Error, ErrorCode, Events, FromBus, Hello, Refused, ToBus},
 };
 
 use self::held_reads::{Draining, HeldReads};
@@ -259,6 +259,10 @@ impl<S> Connections<S> {
         mut frame: FromBus,
         about: Option<Position>,
     ) {
+        // A client that hangs neither reads nor pings. Its full queue came first, whichever deadline is noticed first.
+        if matches!(frame, FromBus::Error(Error { code: ErrorCode::Silent, .. })) && self.full.contains_key(&conn) {
+            return self.close(io, conn, Ending::SlowReader(queue::slow_reader(self.queue_bytes_max)));
+        }
         let Some(Peer { socket, speaker, reader, reads }) = self.peers.get_mut(&conn) else { return };
         if let FromBus::Events(Events { request, .. }) | FromBus::Error(Error { request: Some(request), .. }) = frame
             && let Some(read) = reads.answered(request)

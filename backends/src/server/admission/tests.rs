@@ -5,7 +5,7 @@ use dacapo_core::{
     access::{AccessToken, Rights, Secret, TokenBook},
     bus,
     store::Recovered,
-    wire::{Deliver, ErrorCode, Ping, Pong, Publish, Read, ReadWhat, Start, Token},
+    wire::{Deliver, Ping, Pong, Publish, Read, ReadWhat, Start, Token},
 };
 
 use super::*;
@@ -49,6 +49,10 @@ impl Transport for Unread {
         *self.queued.get_or_insert(0) += bytes;
         self.frames.push(frame);
         fits
+    }
+
+    fn queued(&self, (): &()) -> usize {
+        self.queued.unwrap_or(0)
     }
 
     fn answer(&mut self, _: ConnId, (): &(), answer: AdminAnswer) -> Result<(), Full> {
@@ -155,6 +159,20 @@ fn the_frame_that_passes_the_limit_is_the_last_that_is_sent() {
     assert!(matches!(it.io.ending, Some(Ending::SlowReader(Error { code: ErrorCode::SlowReader, .. }))));
     assert!(matches!(it.connections.poll_caused(), Some(Input::Disconnected { conn: CONN })));
     assert!(it.connections.poll_caused().is_none(), "the bus hears of it once");
+}
+
+#[test]
+fn a_client_that_falls_silent_with_held_reads_is_a_slow_reader() {
+    let mut it = Fixture::new(Mode::Leading, Some(&root()));
+    it.send_pongs(1);
+    it.receive(Read { request: 1, what: ReadWhat::Keys { after: None } });
+    let page = Events { request: 1, events: Vec::new(), heads: Vec::new(), position: Position::ZERO, more: false };
+    it.connections.send(&mut it.io, CONN, page.into(), None);
+    assert!(it.connections.holds_reads() && it.io.ending.is_none());
+    let silent = Error { code: ErrorCode::Silent, message: String::new(), help: String::new(), request: None };
+    it.connections.send(&mut it.io, CONN, silent.into(), None);
+    assert!(matches!(it.io.ending, Some(Ending::SlowReader(_))), "{:?}", it.io.ending);
+    assert_eq!(it.io.frames, [Pong { nonce: 0 }.into()]);
 }
 
 #[test]
