@@ -80,18 +80,6 @@ impl<K: Hash + Ord, V> Unordered<K, V> {
         self.0.retain(keep);
     }
 
-    /// The sum of a number for each value.
-    pub(crate) fn sum(&self, number: impl Fn(&V) -> usize) -> usize {
-        self.0.values().map(number).sum()
-    }
-
-    /// The entries of which this says so, in the order of their keys.
-    pub(crate) fn sorted_where(&self, is: impl Fn(&K, &V) -> bool) -> Vec<(&K, &V)> {
-        let mut entries: Vec<_> = self.0.iter().filter(|(key, value)| is(key, value)).collect();
-        entries.sort_unstable_by_key(|(key, _)| *key);
-        entries
-    }
-
     /// All entries in the order of their keys, to change.
     pub(crate) fn sorted_mut(&mut self) -> BTreeMap<&K, &mut V> {
         self.0.iter_mut().collect()

@@ -3,6 +3,7 @@
 //! A frame is one JSON object with a `kind`; a text message carries one frame, or an array of them. The two enums
 //! also stand in the trace (there as `{"deliver": {…}}`), so that a run shows what was said, decoded.
 
+mod frequent;
 mod hello;
 mod refused;
 
@@ -419,7 +420,7 @@ impl DecodeError {
 }
 
 macro_rules! frames {
-    ($(#[$doc:meta])* $name:ident { $($variant:ident = $kind:literal,)* }) => {
+    ($(#[$doc:meta])* $name:ident { $($variant:ident = $kind:literal $(by $write:path)?,)* }) => {
         $(#[$doc])*
         #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
         #[serde(rename_all = "snake_case")]
@@ -444,6 +445,9 @@ macro_rules! frames {
                     #[serde(flatten)]
                     body: &'a T,
                 }
+                $($(if let Self::$variant(body) = self {
+                    return $write(body, out);
+                })?)*
                 let result = match self {
                     $(Self::$variant(body) => serde_json::to_writer(&mut *out, &Framed { kind: $kind, body }),)*
                 };
@@ -525,8 +529,8 @@ frames! {
     FromBus {
         Welcome = "welcome",
         Receipts = "receipts",
-        Deliver = "deliver",
-        Completed = "completed",
+        Deliver = "deliver" by frequent::deliver,
+        Completed = "completed" by frequent::completed,
         Conflict = "conflict",
         Fenced = "fenced",
         Rejected = "rejected",

@@ -49,8 +49,10 @@ impl Transport for Outboxes<'_> {
 
     fn send(&mut self, conn: ConnId, to: &Arc<Outbox>, frame: FromBus, about: Option<Position>) -> Result<(), Full> {
         self.shared.metrics.sent(&frame);
-        let now = self.now();
-        self.shared.metrics.spans_dropped.add(self.watch.sent(conn, &frame, now));
+        if self.shared.config.spans.is_some() {
+            let now = self.now();
+            self.shared.metrics.spans_dropped.add(self.watch.sent(conn, &frame, now));
+        }
         if self.is_recording() {
             self.record(What::FrameSent { connection: conn.0, frame: Frame::from(frame.clone()) });
         }

@@ -155,8 +155,7 @@ fn service_status(service: &Service) -> ServiceStatus {
 pub(super) fn instances(service: &Service) -> Vec<InstanceStatus> {
     // One walk over the lanes, however many instances there are.
     let mut lanes: BTreeMap<&InstanceName, usize> = BTreeMap::new();
-    let owners =
-        service.lanes.sorted().into_values().filter_map(|lane| lane.owner.as_ref()).chain(service.idle.owners());
+    let owners = service.lanes.sorted().filter_map(|(_, lane)| lane.owner.as_ref()).chain(service.idle.owners());
     for owner in owners {
         *lanes.entry(owner).or_default() += 1;
     }

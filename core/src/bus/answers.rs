@@ -81,13 +81,18 @@ impl Bus {
             }
             return;
         }
+        let (epoch, attempt) = (token.epoch, token.attempt);
+        if complete.events.is_empty() && complete.guards.is_empty() {
+            let ending = Ending { ended: Ended::Completed, instance: Some(instance), epoch, attempt, produced: &[] };
+            self.ended(service, &key, position, ending);
+            return self.send(conn, Completed { position, already: false, produced: Vec::new() });
+        }
         let origin = Origin {
             service: Some(service),
             cause: Some((first.event.id.clone(), first.event.correlation.clone())),
             handled: Some(std::sync::Arc::clone(&first.event)),
             is_bus: false,
         };
-        let (epoch, attempt) = (token.epoch, token.attempt);
         if self.config.planted.is(Bug::CompletionApart) && !complete.events.is_empty() {
             let ending = Ending { ended: Ended::Completed, instance: Some(instance), epoch, attempt, produced: &[] };
             self.ended(service, &key, position, ending);

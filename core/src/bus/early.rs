@@ -35,6 +35,12 @@ pub(super) struct Concerns {
 }
 
 impl Concerns {
+    /// Begins anew for another commit, and keeps its memory.
+    pub(super) fn clear(&mut self) {
+        self.epochs.clear();
+        *self = Self { epochs: std::mem::take(&mut self.epochs), ..Self::default() };
+    }
+
     /// Whether a delivery of this lane has to wait for the commit. It may pass the lane's completions of `epoch`.
     fn holds(&mut self, commit: &Commit, lane: &(ServiceName, Key), epoch: Option<u64>) -> bool {
         let Commit { events, completions, lanes, services, .. } = commit;

@@ -8,7 +8,7 @@
 
 use std::{collections::BTreeMap, fmt::Debug, hash::Hash};
 
-use crate::unordered::Unordered;
+use super::numbered::Numbered;
 
 /// Look-ups that find something, or a mistake of ours.
 pub(super) trait Existing<K, V> {
@@ -19,7 +19,7 @@ pub(super) trait Existing<K, V> {
 
 macro_rules! existing_in {
     ($map:ident) => {
-        impl<K: Ord + Hash + Debug, V> Existing<K, V> for $map<K, V> {
+        impl<K: Ord + Hash + Clone + Debug, V> Existing<K, V> for $map<K, V> {
             #[track_caller]
             fn existing(&self, key: &K) -> Option<&V> {
                 let found = self.get(key);
@@ -45,7 +45,7 @@ macro_rules! existing_in {
 }
 
 existing_in!(BTreeMap);
-existing_in!(Unordered);
+existing_in!(Numbered);
 
 /// The same for a value that is in no map.
 #[track_caller]

@@ -99,7 +99,7 @@ impl Bus {
         if self.knowledge.done(name, event.position).is_some() {
             return; // The page was read before the completion was durable.
         }
-        if !service.lanes.contains_key(&key) {
+        let lane = service.lanes.get_or_insert_with(&key, || {
             let mut lane = super::service::Lane { next_version: event.version, ..Default::default() };
             if let Some((owner, epoch)) = service.idle.take(&key)
                 && service.instances.contains_key(&owner)
@@ -107,9 +107,8 @@ impl Bus {
                 lane.owner = Some(owner);
                 lane.epoch = epoch;
             }
-            service.lanes.insert(key.clone(), Box::new(lane));
-        }
-        let Some(lane) = service.lanes.existing_mut(&key) else { return };
+            Box::new(lane)
+        });
         if !lane.spilled && event.version <= lane.loaded_version() {
             return; // The lane was read from the log beyond what the service had looked at.
         }

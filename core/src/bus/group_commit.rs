@@ -52,10 +52,13 @@ impl GroupCommit {
         if self.under_way.is_some() || self.commit.is_empty() {
             return None;
         }
-        let next = Commit { sequence: self.commit.sequence + 1, term: self.commit.term, ..Commit::default() };
+        let completions = Vec::with_capacity(self.commit.completions.len());
+        let next =
+            Commit { sequence: self.commit.sequence + 1, term: self.commit.term, completions, ..Commit::default() };
         let commit = Arc::new(std::mem::replace(&mut self.commit, next));
         self.under_way = Some((Arc::clone(&commit), std::mem::take(&mut self.before)));
-        self.concerns[1] = std::mem::take(&mut self.concerns[0]);
+        self.concerns.swap(0, 1);
+        self.concerns[0].clear();
         Some(commit)
     }
 

@@ -27,7 +27,7 @@ impl Bus {
         let mut pending = 0;
         let mut open: BTreeMap<&str, u32> = BTreeMap::new();
         let mut outstanding: BTreeMap<_, &Key> = BTreeMap::new();
-        for (key, lane) in service.lanes.sorted_where(|_, _| true) {
+        for (key, lane) in service.lanes.sorted() {
             pending += lane.pending.len();
             assert!(lane.open.len() <= lane.pending.len(), "{name}/{key}: what is open is pending");
             assert!(lane.open.len() <= limits.lane_open_max, "{name}/{key}: too many open deliveries");

@@ -78,7 +78,8 @@ impl Knowledge {
         sequence: u64,
     ) {
         let which = (service.clone(), position);
-        let former = self.done.insert(which.clone(), produced.into());
+        let produced = if produced.is_empty() { Arc::default() } else { produced.into() };
+        let former = self.done.insert(which.clone(), produced);
         debug_assert!(former.is_none(), "an event is completed once");
         self.done_by_age.push_back((sequence, which));
     }

@@ -34,6 +34,7 @@ mod io;
 mod judge;
 mod knowledge;
 mod moves;
+mod numbered;
 mod reads;
 mod service;
 mod sessions;
@@ -174,7 +175,7 @@ impl Bus {
         }
         for record in recovered.lanes {
             let Some(service) = bus.services.get_mut(&record.service) else { continue };
-            service.lanes.insert(record.key.clone(), Box::new(Lane::from_record(&record)));
+            service.lanes.get_or_insert_with(&record.key, || Box::new(Lane::from_record(&record)));
             bus.enqueue(&record.service, &record.key);
         }
         bus.read_last_changes();

@@ -11,7 +11,9 @@ use std::{
     sync::Arc,
 };
 
-use super::{ConnId, existing::Existing, feed::Arriving, moves::Matched, takers::Wanted, types::LastChange};
+use super::{
+    ConnId, existing::Existing, feed::Arriving, moves::Matched, numbered::Numbered, takers::Wanted, types::LastChange,
+};
 use crate::{
     event::Event,
     limits::{Limits, UNATTENDED_PENDING_MAX},
@@ -44,7 +46,7 @@ pub(super) struct Service {
     /// What is loaded, not done, and in no listed lane: the first of it holds the frontier back.
     pub(super) outstanding: BTreeMap<Position, Key>,
     /// Lanes with something to do.
-    pub(super) lanes: Unordered<Key, Box<Lane>>,
+    pub(super) lanes: Numbered<Key, Box<Lane>>,
     /// Lanes without work whose owner is remembered.
     pub(super) idle: Idle,
     /// Events in the lanes' memory.
@@ -75,7 +77,7 @@ impl Service {
             loaded: record.frontier,
             reading: None,
             outstanding: BTreeMap::new(),
-            lanes: Unordered::default(),
+            lanes: Numbered::new(),
             idle: Idle::default(),
             pending: 0,
             instances: BTreeMap::new(),
@@ -152,13 +154,15 @@ impl Service {
         self.loaded = remembered.map(|pending| pending.event.position).fold(*last, Position::max);
         self.reading = None;
         // What has arrived for them would arrive a second time.
-        self.lanes.change_each(|_, lane| lane.reading.iter_mut().for_each(|reading| reading.overflown = true));
+        for reading in self.lanes.sorted_mut().into_iter().filter_map(|(_, lane)| lane.reading.as_mut()) {
+            reading.overflown = true;
+        }
         for key in self.outstanding.split_off(&self.loaded.next()).values() {
             let Some(lane) = self.lanes.existing_mut(key) else { continue };
             lane.pending.pop_back();
             self.pending -= 1;
         }
-        self.lanes.retain(|_, lane| !lane.is_drained());
+        self.lanes.retain(|lane| !lane.is_drained());
         self.unowned.retain(|key| self.lanes.contains_key(key));
     }
 

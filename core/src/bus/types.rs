@@ -194,14 +194,14 @@ impl Bus {
         }
         // Only now: a disconnect may be the end of a lane.
         let Some(service) = self.services.existing(name) else { return };
-        let keys: Vec<Key> = service.lanes.sorted().into_keys().cloned().collect();
+        let keys: Vec<Key> = service.lanes.sorted().map(|(key, _)| key.clone()).collect();
         for key in &keys {
             self.withdraw(name, key, Lost::Failed);
             self.cancel_backoff(name, key);
         }
         let Some(service) = self.services.existing_mut(name) else { return };
         service.types = types;
-        service.lanes.retain(|_, lane| lane.listed);
+        service.lanes.retain(|lane| lane.listed);
         let mut records = Vec::new();
         for (key, lane) in service.lanes.sorted_mut() {
             let parked = lane.parked.take();
@@ -235,7 +235,7 @@ impl Bus {
         }
         service.loaded = service.frontier;
         self.gather.commit.services.push(service.record());
-        let lanes: Vec<Key> = service.lanes.sorted().into_keys().cloned().collect();
+        let lanes: Vec<Key> = service.lanes.sorted().map(|(key, _)| key.clone()).collect();
         for key in lanes {
             self.enqueue(name, &key);
         }

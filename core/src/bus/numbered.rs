@@ -1,0 +1,121 @@
+//! A map whose entries have numbers, for the lanes of a service.
+//!
+//! A delivery or a completion asks for its lane many times in a row. The first time finds its number; the others only compare
+//! the key there. Numbers change when entries are removed, and no method shows them.
+
+use std::hash::Hash;
+
+use crate::unordered::Unordered;
+
+#[derive(Debug, Clone)]
+pub(super) struct Numbered<K: Hash + Ord, V> {
+    entries: Vec<(K, V)>,
+    numbers: Unordered<K, usize>,
+    /// The number that is tried first. It may be another key's by now.
+    last: usize,
+}
+
+impl<K: Hash + Ord + Clone, V> Numbered<K, V> {
+    pub(super) fn new() -> Self {
+        Self { entries: Vec::new(), numbers: Unordered::default(), last: 0 }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    pub(super) fn contains_key(&self, key: &K) -> bool {
+        self.number(key).is_some()
+    }
+
+    pub(super) fn get(&self, key: &K) -> Option<&V> {
+        Some(&self.entries[self.number(key)?].1)
+    }
+
+    pub(super) fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+        self.last = self.number(key)?;
+        Some(&mut self.entries[self.last].1)
+    }
+
+    pub(super) fn get_or_insert_with(&mut self, key: &K, new: impl FnOnce() -> V) -> &mut V {
+        self.last = *self.numbers.entry(key.clone()).or_insert_with(|| {
+            self.entries.push((key.clone(), new()));
+            self.entries.len() - 1
+        });
+        &mut self.entries[self.last].1
+    }
+
+    pub(super) fn remove(&mut self, key: &K) -> Option<V> {
+        let number = self.numbers.remove(key)?;
+        let (_, value) = self.entries.swap_remove(number);
+        if let Some((moved, _)) = self.entries.get(number) {
+            self.numbers.insert(moved.clone(), number);
+        }
+        Some(value)
+    }
+
+    pub(super) fn retain(&mut self, keep: impl Fn(&V) -> bool) {
+        self.entries.retain(|(_, value)| keep(value));
+        self.numbers = self.entries.iter().map(|(key, _)| key.clone()).zip(0..).collect();
+    }
+
+    /// The sum of a number for each value.
+    pub(super) fn sum(&self, number: impl Fn(&V) -> usize) -> usize {
+        self.entries.iter().map(|(_, value)| number(value)).sum()
+    }
+
+    /// All entries, in the order of their keys.
+    pub(super) fn sorted(&self) -> impl Iterator<Item = (&K, &V)> {
+        self.sorted_where(|_, _| true).into_iter()
+    }
+
+    /// Those of which this says so.
+    pub(super) fn sorted_where(&self, is: impl Fn(&K, &V) -> bool) -> Vec<(&K, &V)> {
+        let mut entries: Vec<_> =
+            self.entries.iter().filter_map(|(key, value)| is(key, value).then_some((key, value))).collect();
+        entries.sort_unstable_by_key(|(key, _)| *key);
+        entries
+    }
+
+    /// All of them, to change.
+    pub(super) fn sorted_mut(&mut self) -> Vec<(&K, &mut V)> {
+        let mut entries: Vec<_> = self.entries.iter_mut().map(|(key, value)| (&*key, value)).collect();
+        entries.sort_unstable_by_key(|(key, _)| *key);
+        entries
+    }
+
+    #[inline]
+    fn number(&self, key: &K) -> Option<usize> {
+        match self.entries.get(self.last) {
+            Some((there, _)) if there == key => Some(self.last),
+            _ => self.numbers.get(key).copied(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::digest::digest_of;
+
+    #[test]
+    fn it_answers_as_a_sorted_map_does() {
+        let (mut map, mut model) = (Numbered::new(), BTreeMap::new());
+        for step in 0..20_000_u64 {
+            let key = digest_of(1, &step) % 9;
+            match digest_of(2, &step) % 12 {
+                0 => {
+                    map.retain(|value| value % 3 > 0);
+                    model.retain(|_, value| *value % 3 > 0);
+                }
+                1..=2 => assert_eq!(map.remove(&key), model.remove(&key)),
+                3..=4 => assert_eq!(map.get(&key), model.get(&key)),
+                5..=6 => assert_eq!(map.get_mut(&key), model.get_mut(&key)),
+                _ => assert_eq!(map.get_or_insert_with(&key, || step), model.entry(key).or_insert(step)),
+            }
+            assert!(map.sorted().eq(&model), "after step {step}");
+        }
+    }
+}
