@@ -12,7 +12,7 @@ use std::{
     io::{self, Read as _},
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
         mpsc,
     },
@@ -54,28 +54,27 @@ pub struct ThreadedStore {
     ending: Arc<AtomicBool>,
 }
 
-/// A queue of jobs; `None` once the port is being dropped.
-struct Queue<T: ?Sized>(Option<mpsc::Sender<Job<T>>>);
+/// The threads for one kind of job; none once the port is being dropped. Each has its queue, and a token that is held by
+/// each of its unanswered jobs.
+struct Queue<T: ?Sized>(Vec<(mpsc::Sender<Job<T>>, Arc<()>)>);
 
 impl ThreadedStore {
     /// Starts the threads: one that writes, `readers` for the bus, and as many for questions from outside.
     pub fn start(store: impl Store + 'static, readers: usize) -> Result<Self, StoreError> {
         assert!(readers > 0, "a store that nobody can read serves no bus");
         let mut threads = Vec::with_capacity(2 + 2 * readers);
-        let (inside, jobs) = queue();
-        read_with(&store, "inside", jobs, readers, &mut threads)?;
-        let (outside, jobs) = queue();
-        read_with(&store, "outside", jobs, readers, &mut threads)?;
-        let (keeper, jobs) = queue();
-        read_with(&store, "keeper", jobs, 1, &mut threads)?;
-        let quick = store.glance();
-        let (writer, jobs) = queue::<dyn Store>();
-        let mut store: Box<dyn Store> = Box::new(store);
-        threads.push(spawn("dacapo-store-writer".to_owned(), move || {
-            while let Ok(job) = jobs.recv() {
-                job(&mut *store);
+        let mut read_with = |whose: &str, count: usize| {
+            let mut queue = Queue(Vec::new());
+            for number in 0..count {
+                threads.push(queue.add_thread(format!("dacapo-store-{whose}-{number}"), store.reader()?)?);
             }
-        })?);
+            Ok::<_, StoreError>(queue)
+        };
+        let (inside, outside, keeper) =
+            (read_with("inside", readers)?, read_with("outside", readers)?, read_with("keeper", 1)?);
+        let quick = store.glance();
+        let mut writer = Queue::<dyn Store>(Vec::new());
+        threads.push(writer.add_thread("dacapo-store-writer".to_owned(), Box::new(store))?);
         Ok(Self { writer, inside, outside, keeper, threads, path: None, quick, ending: Arc::default() })
     }
 }
@@ -89,54 +88,33 @@ impl ThreadedStore {
     }
 }
 
-fn queue<T: ?Sized>() -> (Queue<T>, mpsc::Receiver<Job<T>>) {
-    let (sender, receiver) = mpsc::channel();
-    (Queue(Some(sender)), receiver)
-}
-
-fn spawn(name: String, work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, StoreError> {
-    Builder::new()
-        .name(name)
-        .spawn(work)
-        .map_err(|error| StoreError::Io(format!("a thread of the store cannot be started: {error}")))
-}
-
-fn read_with(
-    store: &impl Store,
-    whose: &str,
-    jobs: mpsc::Receiver<Job<dyn Reader>>,
-    readers: usize,
-    threads: &mut Vec<JoinHandle<()>>,
-) -> Result<(), StoreError> {
-    let jobs = Arc::new(Mutex::new(jobs));
-    for number in 0..readers {
-        let mut reader = store.reader()?;
-        let jobs = Arc::clone(&jobs);
-        threads.push(spawn(format!("dacapo-store-{whose}-{number}"), move || {
-            loop {
-                // The lock is held while this thread waits and given back before it works: the others queue for it.
-                let job = jobs.lock().unwrap_or_else(PoisonError::into_inner).recv();
-                match job {
-                    Ok(job) => job(&mut *reader),
-                    Err(mpsc::RecvError) => return,
-                }
-            }
-        })?);
+impl<T: ?Sized + Send + 'static> Queue<T> {
+    fn add_thread(&mut self, name: String, mut store: Box<T>) -> Result<JoinHandle<()>, StoreError> {
+        let (sender, jobs) = mpsc::channel::<Job<T>>();
+        self.0.push((sender, Arc::default()));
+        Builder::new()
+            .name(name)
+            .spawn(move || jobs.into_iter().for_each(|job| job(&mut *store)))
+            .map_err(|error| StoreError::Io(format!("a thread of the store cannot be started: {error}")))
     }
-    Ok(())
-}
 
-impl<T: ?Sized + 'static> Queue<T> {
+    /// Gives work to the first of the threads that have least to do. So the pages of a backlog, which are asked for one
+    /// after another, meet a reader that remembers those before.
     fn ask<A: Send + 'static>(
         &self,
         work: impl FnOnce(&mut T) -> Result<A, StoreError> + Send + 'static,
     ) -> Pending<A> {
         let (answer, pending) = oneshot::channel();
-        let job: Job<T> = Box::new(move |store| {
-            // Nobody waits any more: the deed is done all the same.
-            let _ = answer.send(work(store));
+        let queued = self.0.iter().min_by_key(|(_, token)| Arc::strong_count(token)).is_some_and(|(sender, token)| {
+            let token = Arc::clone(token);
+            let job: Job<T> = Box::new(move |store| {
+                let result = work(store);
+                drop(token);
+                // Nobody waits any more: the deed is done all the same.
+                let _ = answer.send(result);
+            });
+            sender.send(job).is_ok()
         });
-        let queued = self.0.as_ref().is_some_and(|sender| sender.send(job).is_ok());
         Box::pin(async move {
             match pending.await {
                 Ok(answer) if queued => answer,
@@ -148,7 +126,7 @@ impl<T: ?Sized + 'static> Queue<T> {
 
 impl StorePort for ThreadedStore {
     fn recover(&self) -> Pending<Recovered> {
-        let keeper = self.keeper.0.clone();
+        let keeper = self.keeper.0.first().map(|(sender, _)| sender.clone());
         let ending = Arc::clone(&self.ending);
         self.writer.ask(move |store| {
             let recovered = store.recover()?;
@@ -271,9 +249,9 @@ impl Drop for ThreadedStore {
         // The queues end first, or the threads would wait for ever; a file is closed when the port is gone. Who writes
         // is the last, for only a store that nobody reads any more can be brought into one file.
         let writer = self.threads.pop();
-        (self.inside.0, self.outside.0, self.keeper.0) = (None, None, None);
+        (self.inside.0, self.outside.0, self.keeper.0) = Default::default();
         self.threads.drain(..).for_each(join);
-        self.writer.0 = None;
+        self.writer.0.clear();
         writer.into_iter().for_each(join);
     }
 }
@@ -322,6 +300,18 @@ mod tests {
         assert_eq!(store.current_term().await, Ok(recovered.term), "the readers see it");
         let fenced = store.commit(commit(term, 4)).await;
         assert!(matches!(fenced, Err(StoreError::Fenced { .. })), "{fenced:?}");
+    }
+
+    #[tokio::test]
+    async fn reads_in_a_row_meet_one_reader_and_none_waits_while_another_is_free() {
+        let store = ThreadedStore::start(MemoryStore::new(), 2).expect("starts");
+        let reader = || store.inside.ask(|_| Ok(std::thread::current().id()));
+        let first = reader().await;
+        assert_eq!(reader().await, first);
+        let (release, released) = mpsc::channel::<()>();
+        drop(store.inside.ask(move |_| Ok(released.recv())));
+        assert_ne!(timeout(Duration::from_secs(10), reader()).await.expect("the other is free"), first);
+        drop(release);
     }
 
     #[tokio::test]

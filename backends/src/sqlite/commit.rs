@@ -6,7 +6,7 @@ use dacapo_core::{
     Event, EventId, Position, ServiceName, digest,
     store::{Commit, LaneChange, ServiceRecord, StoreError},
 };
-use rusqlite::{Connection, ErrorCode, ToSql};
+use rusqlite::{Connection, ErrorCode, Statement, ToSql};
 
 use super::{
     Db, Snapshot, chain, complete, error,
@@ -96,6 +96,10 @@ impl Writer<'_> {
         let mut hash = chain::end(self.connection, end)?;
         let mut correlations = BTreeMap::new();
         let mut begun = 0;
+        let mut insert = self
+            .connection
+            .prepare_cached("INSERT INTO events VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13)")
+            .map_err(error::map)?;
         for event in &commit.events {
             end = end.next();
             if event.position != end {
@@ -107,14 +111,20 @@ impl Writer<'_> {
             };
             let stored = dacapo_core::personal::stored(event);
             hash = chain::follow(&hash, &stored);
-            self.append_event(&stored, *correlation, &hash)?;
+            self.append_event(&mut insert, &stored, *correlation, &hash)?;
             super::personal::write(self.connection, event)?;
         }
         self.heads.put(self.connection, commit)?;
         correlation::count(self.connection, begun)
     }
 
-    fn append_event(&mut self, event: &Event, correlation: i64, hash: &chain::Hash) -> Result<(), StoreError> {
+    fn append_event(
+        &mut self,
+        insert: &mut Statement<'_>,
+        event: &Event,
+        correlation: i64,
+        hash: &chain::Hash,
+    ) -> Result<(), StoreError> {
         let Event { position, id, event_type, version, causation, time, source, data, attributes, .. } = event;
         let head = self.heads.of(&mut Snapshot { connection: self.connection, seen: self.seen }, &event.key)?;
         let next = head.version.next();
@@ -123,28 +133,25 @@ impl Writer<'_> {
         }
         let event_type = self.seen.intern(self.connection, event_type.as_str())?;
         let source = self.seen.intern(self.connection, source.as_str())?;
-        self.connection
-            .prepare_cached("INSERT INTO events VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13)")
-            .and_then(|mut statement| {
-                let causation = causation.as_ref().map(EventId::as_str);
-                let attributes = (!attributes.is_empty())
-                    .then(|| serde_json::to_string(attributes).expect("texts by name are always JSON"));
-                statement.execute::<&[&dyn ToSql]>(&[
-                    &(position.0 as i64),
-                    &id.as_str(),
-                    &event_type,
-                    &head.number,
-                    &(version.0 as i64),
-                    &correlation,
-                    &causation,
-                    &source,
-                    &(time.0 as i64),
-                    &data.as_str(),
-                    &(digest::checksum(event) as i64),
-                    hash,
-                    &attributes,
-                ])
-            })
+        let causation = causation.as_ref().map(EventId::as_str);
+        let attributes =
+            (!attributes.is_empty()).then(|| serde_json::to_string(attributes).expect("texts by name are always JSON"));
+        insert
+            .execute::<&[&dyn ToSql]>(&[
+                &(position.0 as i64),
+                &id.as_str(),
+                &event_type,
+                &head.number,
+                &(version.0 as i64),
+                &correlation,
+                &causation,
+                &source,
+                &(time.0 as i64),
+                &data.as_str(),
+                &(digest::checksum(event) as i64),
+                hash,
+                &attributes,
+            ])
             .map_err(|error| match error.sqlite_error_code() {
                 Some(ErrorCode::ConstraintViolation) => {
                     StoreError::Violation(format!("event {id} cannot enter the log again ({error})"))
