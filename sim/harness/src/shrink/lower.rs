@@ -226,13 +226,17 @@ pub(super) fn with_operation_lowered(plan: &Plan, which: usize) -> impl Iterator
 }
 
 /// Plans in which everything happens sooner: nothing before the first operation, then a half and nine tenths of all
-/// times.
+/// times. Runs of programs are costly, so for them a sixteenth comes before the half.
 pub(super) fn sooner(plan: &Plan) -> impl Iterator<Item = Plan> {
     type Change = fn(u64, u64) -> u64;
     let first = plan.operations.iter().map(|operation| operation.at_us).min().unwrap_or(0);
-    let changes: [Change; 3] =
-        [|us, first| us.saturating_sub(first), |us, _| rounded(us / 2, 3), |us, _| rounded(us / 10 * 9, 3)];
-    changes.into_iter().map(move |change| {
+    let changes: [Option<Change>; 4] = [
+        Some(u64::saturating_sub),
+        plan.details().linux.is_some().then_some(|us, _| rounded(us / 16, 3)),
+        Some(|us, _| rounded(us / 2, 3)),
+        Some(|us, _| rounded(us / 10 * 9, 3)),
+    ];
+    changes.into_iter().flatten().map(move |change| {
         let mut plan = plan.clone();
         for operation in &mut plan.operations {
             operation.at_us = change(operation.at_us, first);

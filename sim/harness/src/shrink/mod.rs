@@ -11,6 +11,7 @@
 //! |---|---|
 //! | `failure` | when two failures are the same |
 //! | `trials` | trying candidates, each once, on several threads |
+//! | `guess` | the named request with those that it met, or with one later fault |
 //! | `ddmin` | taking chunks out of any list |
 //! | `items` | what can be taken out of a plan |
 //! | `clients` | fewer clients, with fewer operations |
@@ -23,6 +24,7 @@
 mod clients;
 mod ddmin;
 mod failure;
+mod guess;
 mod items;
 mod lower;
 mod settings;
@@ -31,7 +33,7 @@ mod trials;
 mod variations;
 mod watch;
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 
 use dacapo_core::system::SystemClock;
 use dacapo_properties::Violation;
@@ -173,14 +175,19 @@ fn shrink_until(
     let plain_run = RunOptions { keep: Keep::None, until: None, branch: None, ..options.run.clone() };
     let mut first = runner.run(plan, &RunOptions { keep: Keep::All, ..plain_run.clone() })?;
     let Some(violation) = first.violation.as_deref() else { return Err(ShrinkError::Passes) };
-    let named = explain::named_operations(runner.scenario(), &std::mem::take(&mut first.records), violation);
+    let records = std::mem::take(&mut first.records);
+    let named = explain::named_operations(runner.scenario(), &records, violation);
+    let is_costly = plan.details().linux.is_some() && size(plan) > STRUCK_ITEMS_MIN;
+    let mut guesses = if is_costly { guess::candidates(plan, &records, &named) } else { Vec::new() };
+    guesses.extend((!named.is_empty()).then(|| items::with_only_operations(plan, named)));
+    drop(records);
     let kinds = Kinds::in_plans(runner.scenario(), &[plan]);
     let failing = kinds.of(violation.property, &violation.message);
     let (sought, progress) = ((kinds.clone(), failing.clone()), Progress::of(watch, plan));
     let trials = Trials::new(runner, &plain_run, sought, options.jobs, deadline, progress);
     let mut shrinking = Shrinking { plan: plan.clone(), trials };
     shrinking.bound(violation.step);
-    let minimality = match shrinking.go(&first, named) {
+    let minimality = match shrinking.go(&first, guesses) {
         Ok(()) => Minimality::Minimal,
         Err(OutOfTime) => Minimality::TimeRanOut,
     };
@@ -199,11 +206,9 @@ struct Shrinking<'a> {
 }
 
 impl Shrinking<'_> {
-    /// `named` are the operations that touch what the violation names.
-    fn go(&mut self, first: &Outcome, named: Vec<u64>) -> Result<(), OutOfTime> {
-        if !named.is_empty() {
-            self.try_these([items::with_only_operations(&self.plan, named)])?;
-        }
+    /// `guesses` rest on what the violation names.
+    fn go(&mut self, first: &Outcome, guesses: Vec<Plan>) -> Result<(), OutOfTime> {
+        self.try_these(guesses)?;
         self.cut_what_came_too_late(first)?;
         self.cut_groups()?;
         self.take_kinds_of_variations_out()?;
@@ -264,16 +269,17 @@ impl Shrinking<'_> {
         let operations = items::operations(&self.plan);
         self.try_these([items::with_only(&self.plan, &operations)])?;
         self.try_these(settings::plain(&self.plan))?;
-        for group in items::fault_groups(&self.plan) {
-            let kept = items::faults(&self.plan).into_iter().filter(|item| match item {
-                Item::Fault(id) => !group.contains(id),
-                Item::Operation(_) => true,
-            });
-            let kept: Vec<Item> = kept.chain(items::operations(&self.plan)).collect();
-            let candidate = items::with_only(&self.plan, &kept);
-            if candidate.faults.len() < self.plan.faults.len() {
-                self.try_these([candidate])?;
-            }
+        let mut groups = &items::fault_groups(&self.plan)[..];
+        loop {
+            let whole = self.plan.clone();
+            let without = |group: &BTreeSet<u32>| {
+                let faults = whole.faults.iter().filter(|it| !group.contains(&it.id)).map(|it| Item::Fault(it.id));
+                items::with_only(&whole, &faults.chain(items::operations(&whole)).collect::<Vec<_>>())
+            };
+            let is_left = |n: &usize| whole.faults.iter().any(|fault| groups[*n].contains(&fault.id));
+            let left: Vec<usize> = (0..groups.len()).filter(is_left).collect();
+            let Some(gone) = self.take_first(left.iter().map(|n| without(&groups[*n])))? else { break };
+            groups = &groups[left[gone] + 1..];
         }
         Ok(())
     }

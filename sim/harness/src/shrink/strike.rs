@@ -35,7 +35,7 @@ pub(super) fn candidates<'a>(plan: &'a Plan, records: &[Record]) -> impl Iterato
         let with_before = before.map(|before| vec![before, (operation, sent_us)]);
         [alone].into_iter().chain(with_before).flat_map(move |operations| {
             let moves = (0..=STEPS * 2).map(|n| if n % 2 == 0 { n / 2 } else { -(n + 1) / 2 } * STEP_US);
-            moves.map(move |by_us| struck(plan, &operations, fault, fault_us.saturating_add_signed(by_us)))
+            moves.map(move |by_us| struck(plan, &operations, Some((fault, fault_us.saturating_add_signed(by_us)))))
         })
     })
 }
@@ -61,15 +61,18 @@ fn meetings(records: &[Record]) -> Vec<Meeting> {
 }
 
 /// The plan with only these operations at these times, and this fault at that one.
-fn struck(plan: &Plan, operations: &[(u64, u64)], fault: u32, fault_us: u64) -> Plan {
+pub(super) fn struck(plan: &Plan, operations: &[(u64, u64)], fault: Option<(u32, u64)>) -> Plan {
     let mut plan = items::with_only_operations(plan, operations.iter().map(|(id, _)| *id).collect());
     for operation in &mut plan.operations {
         operation.at_us = operations.iter().find(|(id, _)| *id == operation.id).map_or(operation.at_us, |(_, us)| *us);
     }
-    plan.faults.retain(|other| other.id == fault || other.family == crate::fault::Family::Cluster);
-    for struck in plan.faults.iter_mut().filter(|other| other.id == fault) {
-        struck.trigger = Trigger::At { us: fault_us };
-    }
+    plan.faults.retain_mut(|other| match fault {
+        Some((id, us)) if id == other.id => {
+            other.trigger = Trigger::At { us };
+            true
+        }
+        _ => other.family == crate::fault::Family::Cluster,
+    });
     items::adjust_mask(&mut plan);
     plan
 }

@@ -91,11 +91,11 @@ impl<'a> Trials<'a> {
     ) -> Result<Option<(usize, Plan, u64)>, OutOfTime> {
         let mut tried = 0;
         loop {
-            let batch: Vec<Plan> = candidates.take(self.jobs).collect();
+            let (batch, digests) = self.batch(candidates);
             if batch.is_empty() {
                 return Ok(None);
             }
-            let fates = self.fates(&batch)?;
+            let fates = self.fates(&batch, &digests)?;
             // What stands behind the first that fails is tried only with several jobs, and must change nothing.
             for (plan, fate) in batch.iter().zip(&fates).take_while(|(_, fate)| !matches!(fate, Fate::Fails(_))) {
                 if *fate == Fate::FailsOtherwise && self.otherwise.as_ref().is_none_or(|than| size(plan) < size(than)) {
@@ -111,16 +111,37 @@ impl<'a> Trials<'a> {
                 self.progress.found(plan);
                 return Ok(found);
             }
-            tried += self.jobs;
+            tried += digests.len();
         }
     }
 
-    fn fates(&mut self, batch: &[Plan]) -> Result<Vec<Fate>, OutOfTime> {
+    /// The next candidates with their digests: a new one for each job, and none behind one that is known to fail.
+    fn batch(&self, candidates: &mut dyn Iterator<Item = Plan>) -> (Vec<Plan>, Vec<u64>) {
+        let (mut batch, mut digests, mut free) = (Vec::new(), Vec::new(), self.jobs);
+        while free > 0
+            && let Some(plan) = candidates.next()
+        {
+            let digest = digest_of(0, &plan.to_json());
+            match self.known(digest) {
+                None => free -= 1,
+                Some(Fate::Fails(_)) => free = 0,
+                Some(Fate::Passes | Fate::FailsOtherwise) => {}
+            }
+            batch.push(plan);
+            digests.push(digest);
+        }
+        (batch, digests)
+    }
+
+    /// A failure stands; a plan that passed up to a step may fail later.
+    fn known(&self, digest: u64) -> Option<Fate> {
+        let (fate, looked) = *self.seen.get(&digest)?;
+        (fate != Fate::Passes || looked >= self.steps_max.unwrap_or(u64::MAX)).then_some(fate)
+    }
+
+    fn fates(&mut self, batch: &[Plan], digests: &[u64]) -> Result<Vec<Fate>, OutOfTime> {
         let bound = self.steps_max.unwrap_or(u64::MAX);
-        let digests: Vec<u64> = batch.iter().map(|plan| digest_of(0, &plan.to_json())).collect();
-        // A failure stands; whoever passed up to a step may fail later.
-        let known = |digest| self.seen.get(digest).filter(|(fate, looked)| *fate != Fate::Passes || *looked >= bound);
-        let mut fates: Vec<Option<Fate>> = digests.iter().map(|digest| known(digest).map(|(fate, _)| *fate)).collect();
+        let mut fates: Vec<Option<Fate>> = digests.iter().map(|digest| self.known(*digest)).collect();
         self.known += fates.iter().flatten().count() as u64;
         let new: Vec<usize> = (0..batch.len()).filter(|index| fates[*index].is_none()).collect();
         if new.is_empty() {

@@ -1,0 +1,112 @@
+//! First guesses at the smallest plan, from the request that the violation names.
+//!
+//! A run of programs pays for each of their starts, so a plan with all its faults costs many times as much as a small one.
+//! Most failures are one of two: the request has met another, or a host went down behind it. Both keep the distances in
+//! time that the run had, not those of the plan: under faults, customers send much later than planned.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::trace::{Record, What};
+
+use super::strike::struck;
+use crate::plan::Plan;
+
+/// So many faults are tried, the nearest first.
+const FAULTS_MAX: usize = 6;
+
+/// Candidates for a plan whose run has these records, and whose violation names these operations, the closest first.
+pub(super) fn candidates(plan: &Plan, records: &[Record], named: &[u64]) -> Vec<Plan> {
+    let mut attempts = last_attempts(records);
+    attempts.retain(|id, _| plan.operations.iter().any(|planned| planned.id == *id));
+    let Some((&operation, &(sent_us, ended_us))) = named.iter().find_map(|id| attempts.get_key_value(id)) else {
+        return Vec::new();
+    };
+    let met = attempts.iter().filter(|(_, (from_us, to_us))| *from_us <= ended_us && *to_us >= sent_us);
+    let first_us = met.clone().fold(sent_us, |first_us, (_, (from_us, _))| first_us.min(*from_us));
+    let met: Vec<(u64, u64)> = met.map(|(id, (from_us, _))| (*id, from_us - first_us)).collect();
+    let takes_down = |id: u32| {
+        plan.faults.iter().any(|it| it.id == id && it.what.hosts().into_iter().any(|host| it.what.takes_down(host)))
+    };
+    let later = records.iter().filter_map(|record| match record.what {
+        What::FaultBegun { fault } if takes_down(fault) => Some((fault, record.at.0.checked_sub(sent_us)?)),
+        _ => None,
+    });
+    let alone = later.take(FAULTS_MAX).map(|fault| struck(plan, &[(operation, 0)], Some(fault)));
+    [struck(plan, &met, None)].into_iter().chain(alone).collect()
+}
+
+/// When the last attempt of each operation began and ended.
+fn last_attempts(records: &[Record]) -> BTreeMap<u64, (u64, u64)> {
+    let mut attempts = BTreeMap::new();
+    for record in records {
+        match record.what {
+            What::OperationSent { operation, .. } => _ = attempts.insert(operation, (record.at.0, u64::MAX)),
+            What::OperationAnswered { operation, .. } | What::OperationUnknown { operation, .. } => {
+                attempts.entry(operation).and_modify(|(_, ended_us)| *ended_us = record.at.0);
+            }
+            _ => {}
+        }
+    }
+    attempts
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_core::{NodeName, ServiceName, Timestamp};
+    use dacapo_properties::Operation;
+
+    use super::*;
+    use crate::{
+        fault::{Family, Fault, Harm, Trigger},
+        plan::{Settings, VERSION},
+    };
+
+    #[test]
+    fn the_named_request_is_tried_with_those_that_it_met_and_then_with_each_later_crash() {
+        let host = || NodeName::of("shop-0");
+        let crash = || Harm::Crash { host: host(), silent: true };
+        let fault =
+            |(what, id)| Fault { id, family: Family::PowerCut, trigger: Trigger::At { us: 0 }, duration_us: 0, what };
+        let faults = [crash(), Harm::Isolate { host: host() }, crash()].into_iter().zip(1..).map(fault).collect();
+        let operations = (1..=3).map(|id| Operation { id, ..Operation::get("shop", "/") }).collect();
+        let (scenario, profile, mask, bug) = Default::default();
+        let plan = Plan {
+            version: VERSION,
+            seed: 1,
+            scenario,
+            profile,
+            settings: Settings::plain(),
+            mask,
+            operations,
+            faults,
+            bug,
+        };
+        let sent = |operation| {
+            let (attempt, method, path, body) = Default::default();
+            What::OperationSent { operation, attempt, service: ServiceName::of("shop"), method, path, body }
+        };
+        let answered = |operation| What::OperationAnswered { operation, attempt: 0, status: 200, body: String::new() };
+        let begun = |fault| What::FaultBegun { fault };
+        let records = [
+            (10, sent(2)),
+            (20, begun(1)),
+            (95, sent(1)),
+            (100, sent(2)),
+            (105, answered(1)),
+            (110, answered(2)),
+            (120, begun(2)),
+            (130, sent(3)),
+            (140, begun(3)),
+            (200, sent(99)),
+        ]
+        .map(|(us, what)| Record { step: us, at: Timestamp(us), node: host(), what });
+        let times = |plan: Plan| -> (Vec<_>, Vec<_>) {
+            let operations = plan.operations.iter().map(|it| (it.id, it.at_us)).collect();
+            (operations, plan.faults.into_iter().map(|it| (it.id, it.trigger)).collect())
+        };
+        // Operation 99 is a look at the end, and in no plan.
+        let guesses: Vec<_> = candidates(&plan, &records, &[99, 2]).into_iter().map(times).collect();
+        assert_eq!(guesses, [(vec![(1, 0), (2, 5)], vec![]), (vec![(2, 0)], vec![(3, Trigger::At { us: 40 })])]);
+        assert!(candidates(&plan, &records, &[99]).is_empty());
+    }
+}
