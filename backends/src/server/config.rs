@@ -28,7 +28,7 @@ pub struct ServerConfig {
     pub planted: Planted,
     /// Whether a token is demanded of everyone.
     pub tokens: Tokens,
-    /// Frames that wait for the machine; beyond it, connections are not read on.
+    /// Frames, or arrays of them, that wait for the machine; beyond it, connections are not read on.
     pub inbox_max: usize,
     /// Bytes of frames that wait for the machine: many large frames fill it before their number does.
     pub inbox_bytes_max: usize,

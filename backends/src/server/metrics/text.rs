@@ -48,7 +48,11 @@ fn of_process(shared: &Shared, page: &mut MetricsPage) {
     page.gauge("dacapo_term", "Counts the starts and recoveries of the bus on this store; 0 while it recovers.", term);
     page.gauge("dacapo_position", "The end of the log.", shared.position.get().0);
     page.gauge("dacapo_connections", "WebSocket connections that are open.", shared.sockets() as u64);
-    page.gauge("dacapo_inbox_frames", "Frames that wait for the bus.", shared.inbox_len() as u64);
+    page.gauge(
+        "dacapo_inbox_frames",
+        "Frames that wait for the bus; an array counts as one.",
+        shared.inbox_len() as u64,
+    );
     if let Some(bytes) = resident_bytes() {
         page.gauge("process_resident_memory_bytes", "Memory of the process.", bytes);
     }
