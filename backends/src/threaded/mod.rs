@@ -5,6 +5,8 @@
 //! the port ends the threads, after the calls under way; only a backup is not finished first. A panic on a thread also
 //! reaches its callers: a store that broke its own rules must not be used again.
 
+mod queue;
+
 use std::{
     fmt,
     fs::{self, File},
@@ -14,9 +16,8 @@ use std::{
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
-        mpsc,
     },
-    thread::{Builder, JoinHandle},
+    thread::JoinHandle,
 };
 
 use axum::body::Bytes;
@@ -28,14 +29,12 @@ use dacapo_core::{
     },
 };
 use futures_util::stream::{self, StreamExt as _};
-use tokio::sync::oneshot;
 
+use self::queue::Queue;
 use crate::port::{Pending, Pieces, Size, StorePort};
 
 /// What is read at once of a backup that is sent.
 const PIECE_BYTES: usize = 256 << 10;
-
-type Job<T> = Box<dyn FnOnce(&mut T) + Send>;
 
 /// A blocking store behind threads.
 pub struct ThreadedStore {
@@ -54,17 +53,13 @@ pub struct ThreadedStore {
     ending: Arc<AtomicBool>,
 }
 
-/// The threads for one kind of job; none once the port is being dropped. Each has its queue, and a token that is held by
-/// each of its unanswered jobs.
-struct Queue<T: ?Sized>(Vec<(mpsc::Sender<Job<T>>, Arc<()>)>);
-
 impl ThreadedStore {
     /// Starts the threads: one that writes, `readers` for the bus, and as many for questions from outside.
     pub fn start(store: impl Store + 'static, readers: usize) -> Result<Self, StoreError> {
         assert!(readers > 0, "a store that nobody can read serves no bus");
         let mut threads = Vec::with_capacity(2 + 2 * readers);
         let mut read_with = |whose: &str, count: usize| {
-            let mut queue = Queue(Vec::new());
+            let queue = Queue::default();
             for number in 0..count {
                 threads.push(queue.add_thread(format!("dacapo-store-{whose}-{number}"), store.reader()?)?);
             }
@@ -73,13 +68,11 @@ impl ThreadedStore {
         let (inside, outside, keeper) =
             (read_with("inside", readers)?, read_with("outside", readers)?, read_with("keeper", 1)?);
         let quick = store.glance();
-        let mut writer = Queue::<dyn Store>(Vec::new());
+        let writer = Queue::<dyn Store>::default();
         threads.push(writer.add_thread("dacapo-store-writer".to_owned(), Box::new(store))?);
         Ok(Self { writer, inside, outside, keeper, threads, path: None, quick, ending: Arc::default() })
     }
-}
 
-impl ThreadedStore {
     /// Tells where the store is, so that its size can be told.
     #[must_use]
     pub fn at(mut self, path: impl Into<PathBuf>) -> Self {
@@ -88,55 +81,18 @@ impl ThreadedStore {
     }
 }
 
-impl<T: ?Sized + Send + 'static> Queue<T> {
-    fn add_thread(&mut self, name: String, mut store: Box<T>) -> Result<JoinHandle<()>, StoreError> {
-        let (sender, jobs) = mpsc::channel::<Job<T>>();
-        self.0.push((sender, Arc::default()));
-        Builder::new()
-            .name(name)
-            .spawn(move || jobs.into_iter().for_each(|job| job(&mut *store)))
-            .map_err(|error| StoreError::Io(format!("a thread of the store cannot be started: {error}")))
-    }
-
-    /// Gives work to the first of the threads that have least to do. So the pages of a backlog, which are asked for one
-    /// after another, meet a reader that remembers those before.
-    fn ask<A: Send + 'static>(
-        &self,
-        work: impl FnOnce(&mut T) -> Result<A, StoreError> + Send + 'static,
-    ) -> Pending<A> {
-        let (answer, pending) = oneshot::channel();
-        let queued = self.0.iter().min_by_key(|(_, token)| Arc::strong_count(token)).is_some_and(|(sender, token)| {
-            let token = Arc::clone(token);
-            let job: Job<T> = Box::new(move |store| {
-                let result = work(store);
-                drop(token);
-                // Nobody waits any more: the deed is done all the same.
-                let _ = answer.send(result);
-            });
-            sender.send(job).is_ok()
-        });
-        Box::pin(async move {
-            match pending.await {
-                Ok(answer) if queued => answer,
-                _ => panic!("a thread of the store has panicked; what the store holds is what it last made durable"),
-            }
-        })
-    }
-}
-
 impl StorePort for ThreadedStore {
     fn recover(&self) -> Pending<Recovered> {
-        let keeper = self.keeper.0.first().map(|(sender, _)| sender.clone());
+        let keeper = self.keeper.clone();
         let ending = Arc::clone(&self.ending);
         self.writer.ask(move |store| {
             let recovered = store.recover()?;
-            let warm_up: Job<dyn Reader> = Box::new(move |reader| {
+            drop(keeper.ask(move |reader| {
                 if let Err(error) = reader.warm_up(&|| !ending.load(Ordering::Relaxed)) {
                     tracing::warn!(%error, "the store could not be read ahead; answers take a little longer");
                 }
-            });
-            // Nobody is there to do it if the port is being dropped.
-            let _ = keeper.map(|keeper| keeper.send(warm_up));
+                Ok(())
+            }));
             Ok(recovered)
         })
     }
@@ -249,9 +205,9 @@ impl Drop for ThreadedStore {
         // The queues end first, or the threads would wait for ever; a file is closed when the port is gone. Who writes
         // is the last, for only a store that nobody reads any more can be brought into one file.
         let writer = self.threads.pop();
-        (self.inside.0, self.outside.0, self.keeper.0) = Default::default();
+        (self.inside, self.outside, self.keeper) = Default::default();
         self.threads.drain(..).for_each(join);
-        self.writer.0.clear();
+        self.writer = Queue::default();
         writer.into_iter().for_each(join);
     }
 }
@@ -300,18 +256,6 @@ mod tests {
         assert_eq!(store.current_term().await, Ok(recovered.term), "the readers see it");
         let fenced = store.commit(commit(term, 4)).await;
         assert!(matches!(fenced, Err(StoreError::Fenced { .. })), "{fenced:?}");
-    }
-
-    #[tokio::test]
-    async fn reads_in_a_row_meet_one_reader_and_none_waits_while_another_is_free() {
-        let store = ThreadedStore::start(MemoryStore::new(), 2).expect("starts");
-        let reader = || store.inside.ask(|_| Ok(std::thread::current().id()));
-        let first = reader().await;
-        assert_eq!(reader().await, first);
-        let (release, released) = mpsc::channel::<()>();
-        drop(store.inside.ask(move |_| Ok(released.recv())));
-        assert_ne!(timeout(Duration::from_secs(10), reader()).await.expect("the other is free"), first);
-        drop(release);
     }
 
     #[tokio::test]
