@@ -6,8 +6,8 @@
 use std::{
     future::pending,
     sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
     },
 };
 
@@ -53,10 +53,32 @@ pub(super) struct HttpState {
     /// Bounds the inbox, too: a request and its going away are all that one can put there.
     permits: Semaphore,
     last_id: AtomicU64,
+    health: Mutex<Health>,
+}
+
+/// What `/health_check` is answered from.
+#[derive(Debug, Default)]
+pub(super) struct Health {
     /// Whether the bus has welcomed this instance.
-    pub(super) welcomed: AtomicBool,
+    pub(super) welcomed: bool,
     /// Why not, if that is known.
-    obstacle: Mutex<Option<Obstacle>>,
+    pub(super) obstacle: Option<Obstacle>,
+    /// Whoever waits for the instance must not publish yet: personal values would stay in the log for ever.
+    pub(super) undeclared: Option<String>,
+}
+
+impl Health {
+    fn answer(&self) -> Response {
+        let away = "the instance has no connection to the bus; it goes on trying";
+        let sentence = match (&self.obstacle, &self.undeclared) {
+            (_, None) if self.welcomed => return Response::json(200, "connected"),
+            (Some(Obstacle::Away(why)), _) => format!("{away}: {why}"),
+            (Some(refused), _) => refused.to_string(),
+            (None, Some(why)) => why.clone(),
+            (None, None) => away.to_owned(),
+        };
+        Response::error(503, &sentence)
+    }
 }
 
 impl HttpState {
@@ -66,8 +88,7 @@ impl HttpState {
             inbox,
             permits: Semaphore::new(HTTP_REQUESTS_MAX),
             last_id: AtomicU64::new(0),
-            welcomed: AtomicBool::new(false),
-            obstacle: Mutex::new(None),
+            health: Mutex::default(),
         })
     }
 
@@ -76,21 +97,8 @@ impl HttpState {
         Router::new().fallback(handle).with_state(self.clone())
     }
 
-    pub(super) fn set_obstacle(&self, obstacle: Option<Obstacle>) {
-        *self.obstacle.lock().unwrap_or_else(PoisonError::into_inner) = obstacle;
-    }
-
-    fn health(&self) -> HttpResponse {
-        if self.welcomed.load(Ordering::Relaxed) {
-            return to_http(Response::json(200, "connected"));
-        }
-        let away = "the instance has no connection to the bus; it goes on trying";
-        let sentence = match &*self.obstacle.lock().unwrap_or_else(PoisonError::into_inner) {
-            None => away.to_owned(),
-            Some(Obstacle::Away(why)) => format!("{away}: {why}"),
-            Some(refused) => refused.to_string(),
-        };
-        to_http(Response::error(503, &sentence))
+    pub(super) fn health(&self) -> MutexGuard<'_, Health> {
+        self.health.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -112,7 +120,7 @@ impl Drop for Waiting<'_> {
 
 async fn handle(State(http_state): State<Arc<HttpState>>, http: axum::http::Request<Body>) -> HttpResponse {
     if matches!(http.uri().path(), "/healthz" | "/health_check") {
-        return http_state.health();
+        return to_http(http_state.health().answer());
     }
     let Ok(_permit) = http_state.permits.try_acquire() else {
         return to_http(Response::error(503, "too many requests are in hand; repeat the request later"));

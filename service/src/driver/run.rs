@@ -5,7 +5,7 @@ use std::{
     fmt::Debug,
     future::{Future, pending},
     pin::Pin,
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     time::Duration,
 };
 
@@ -134,6 +134,7 @@ where
         connections: 0,
         asked: BTreeMap::new(),
         exit: false,
+        welcomed: false,
         frames_in_a_row: 0,
         logs_replaced: 0,
         obstacles: Obstacles::default(),
@@ -223,6 +224,7 @@ struct Driver<'a, C: Connect> {
     connections: u64,
     asked: BTreeMap<u64, Asked>,
     exit: bool,
+    welcomed: bool,
     frames_in_a_row: u32,
     /// As the machine said last.
     logs_replaced: u64,
@@ -378,15 +380,14 @@ impl<C: Connect> Driver<'_, C> {
 
     /// Notes whether the bus lets the instance in.
     async fn note_admission(&mut self, frame: &FromBus) -> Result<(), DriverError> {
-        let welcomed = &self.http_state.welcomed;
         match frame {
             FromBus::Welcome(_) => {
-                welcomed.store(true, Ordering::Relaxed);
-                self.http_state.set_obstacle(None);
+                self.welcomed = true;
+                self.http_state.health().obstacle = None;
                 self.obstacles.welcomed();
                 self.replaced = None;
             }
-            FromBus::Error(error) if !welcomed.load(Ordering::Relaxed) || error.code == ErrorCode::Unauthorized => {
+            FromBus::Error(error) if !self.welcomed || error.code == ErrorCode::Unauthorized => {
                 self.meet(Obstacle::of_error(error)).await?;
             }
             _ => {}
@@ -394,8 +395,15 @@ impl<C: Connect> Driver<'_, C> {
         Ok(())
     }
 
+    /// Both at once, so that nobody sees a `welcome` without the declarations that it begins.
+    fn show_health(&self) {
+        let mut health = self.http_state.health();
+        health.welcomed = self.welcomed;
+        health.undeclared = self.machine.undeclared().map(str::to_owned);
+    }
+
     async fn meet(&mut self, obstacle: Obstacle) -> Result<(), DriverError> {
-        self.http_state.set_obstacle(Some(obstacle.clone()));
+        self.http_state.health().obstacle = Some(obstacle.clone());
         let refusal = self.obstacles.meet(obstacle, self.world.clock.now().monotonic);
         let Some(refusal) = refusal.filter(|_| self.gives_up) else { return Ok(()) };
         self.refused = Some(refusal);
@@ -411,7 +419,8 @@ impl<C: Connect> Driver<'_, C> {
 
     /// Forgets the connection; returns it for a goodbye.
     fn drop_socket(&mut self) -> Option<Socket<C::Io>> {
-        self.http_state.welcomed.store(false, Ordering::Relaxed);
+        self.welcomed = false;
+        self.show_health();
         self.replaced = None;
         if let Some(chosen) = self.chosen.take() {
             self.buses.leave(&chosen);
@@ -423,6 +432,7 @@ impl<C: Connect> Driver<'_, C> {
 
     async fn tell(&mut self, input: Input) -> Result<(), DriverError> {
         self.machine.handle_input(self.world.clock.now(), input);
+        self.show_health();
         while let Some(output) = self.machine.poll_output() {
             self.carry_out(output).await?;
         }

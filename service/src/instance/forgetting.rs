@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use dacapo_core::{
     Event, EventType, NewEvent, Position, Receipt,
-    personal::{Book, Change, FORGOTTEN},
+    personal::{Book, Change, FORGOTTEN, Rule},
     store::{EVERY_TYPE, SystemEvent},
     wire::{Events, Publish},
 };
@@ -22,6 +22,8 @@ pub(super) struct Personal {
     pub(super) book: Book,
     /// Up to where a former life has followed this log.
     pub(super) kept: Position,
+    /// Which declaration is awaited, or why it was refused, as a sentence.
+    pub(super) undeclared: Option<String>,
 }
 
 impl Personal {
@@ -35,7 +37,9 @@ impl Personal {
 impl<S: Service> Instance<S> {
     /// Declares the service's personal fields from this rule on, before anything else is done in a session.
     pub(super) fn declare(&mut self, index: usize) {
-        let Some(rule) = self.service.personal().into_iter().nth(index) else { return self.identify() };
+        let rule = self.service.personal().into_iter().nth(index);
+        self.personal.undeclared = rule.as_ref().map(|rule| self.waits_for(rule));
+        let Some(rule) = rule else { return self.identify() };
         let SystemEvent { key, event_type, data, .. } = Change::Declared(rule).event(None);
         let events = vec![NewEvent::new(ids::declared(&self.name, &data), event_type, key, data)];
         let request = self.questions.ask(Purpose::Declaration(index), self.now.monotonic);
@@ -46,13 +50,18 @@ impl<S: Service> Instance<S> {
     pub(super) fn declared(&mut self, index: usize, receipts: &[Receipt]) {
         match (receipts.first(), self.service.personal().get(index)) {
             (Some(Receipt::Refused { message, .. }), Some(rule)) if !self.personal.book.covers(rule) => {
-                let (service, event_type) = (&self.name, &rule.event_type);
-                tracing::error!("{service} waits until the personal fields of {event_type} are declared: {message}");
+                let why = format!("{}: {message}", self.waits_for(rule));
+                tracing::error!("{why}");
+                self.personal.undeclared = Some(why);
                 self.hang_up(true);
             }
             (Some(Receipt::Throttled | Receipt::Inconsistent { .. }) | None, _) => self.hang_up(false),
             _ => self.declare(index + 1),
         }
+    }
+
+    fn waits_for(&self, rule: &Rule) -> String {
+        format!("{} waits until the personal fields of {} are declared", self.name, rule.event_type)
     }
 
     /// The bus tells what is personal, and of its latest forgetting.

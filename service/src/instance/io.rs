@@ -86,6 +86,10 @@ pub trait Machine: Send {
     fn logs_replaced(&self) -> u64 {
         0
     }
+    /// Why its [personal fields](crate::Service::personal) are not declared, from the bus's `welcome` until they are.
+    fn undeclared(&self) -> Option<&str> {
+        None
+    }
     /// Lets it ask the bus for [early deliveries](dacapo_core::wire::Hello::with_early_deliveries), if it can take them.
     /// Drivers call this before [`Input::Started`].
     fn allow_early_deliveries(&mut self) {}

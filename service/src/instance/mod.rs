@@ -455,6 +455,10 @@ impl<S: Service> Machine for Instance<S> {
         self.connection.is_early = true;
     }
 
+    fn undeclared(&self) -> Option<&str> {
+        self.personal.undeclared.as_deref()
+    }
+
     fn logs_replaced(&self) -> u64 {
         self.identity.replaced
     }

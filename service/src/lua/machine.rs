@@ -73,6 +73,10 @@ impl Machine for LuaMachine {
         self.instance.allow_early_deliveries();
     }
 
+    fn undeclared(&self) -> Option<&str> {
+        self.instance.undeclared()
+    }
+
     fn logs_replaced(&self) -> u64 {
         self.instance.logs_replaced()
     }

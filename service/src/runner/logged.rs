@@ -149,6 +149,10 @@ impl Machine for Logged {
         self.machine.allow_early_deliveries();
     }
 
+    fn undeclared(&self) -> Option<&str> {
+        self.machine.undeclared()
+    }
+
     fn logs_replaced(&self) -> u64 {
         self.machine.logs_replaced()
     }
