@@ -115,7 +115,8 @@ fn name<T: TryFrom<String, Error: std::fmt::Display>>(field: &str, value: Value)
 }
 
 /// A time in RFC 3339 stays as it is written.
-fn rfc3339(text: &str) -> Result<String, String> {
+fn rfc3339(written: &str) -> Result<String, String> {
+    let text = &with_full_zone(written).unwrap_or_else(|| written.to_owned());
     // The calendar begins in 1970, and repeats itself after 400 years.
     let later = || {
         let (year, rest) = text.split_at_checked(4)?;
@@ -128,9 +129,23 @@ fn rfc3339(text: &str) -> Result<String, String> {
             Ok(calendar::rfc3339_micros(parsed.time))
         }
         _ => Err(format!(
-            "`time` cannot be {text:?}; write it with its zone, as in 2021-03-01T12:00:00Z, or as microseconds since 1970"
+            "`time` cannot be {written:?}; write it with its zone, as in 2021-03-01T12:00:00Z, or as microseconds since 1970"
         )),
     }
+}
+
+/// Rewrites the zones of exports: PostgreSQL's `+01`, `strftime`'s `+0100`, `UTC`, and a space before any of them.
+fn with_full_zone(text: &str) -> Option<String> {
+    let clock = text.find(':')?;
+    let (local, zone) = text.split_at(clock + text[clock..].find(['+', '-', 'U'])?);
+    let zone = match zone.split_at_checked(3)? {
+        ("UTC", "") => "Z".to_owned(),
+        _ if zone.contains(':') => zone.to_owned(),
+        (hours, "") => format!("{hours}:00"),
+        (hours, minutes) if minutes.len() == 2 => format!("{hours}:{minutes}"),
+        _ => return None,
+    };
+    Some(format!("{}{zone}", local.trim_end()))
 }
 
 #[cfg(test)]
@@ -150,6 +165,19 @@ mod tests {
         assert_eq!(event.correlation, Some(CorrelationId::of("made")));
         for time in ["2021-03-01", "1614556800000000"] {
             assert_eq!(rfc3339(time).as_deref(), Ok("2021-03-01T00:00:00.000000Z"));
+        }
+    }
+
+    #[test]
+    fn a_zone_is_read_as_exports_write_it() {
+        let time = |zone: &str| rfc3339(&format!("2021-03-01 12:00:00.5{zone}"));
+        for (zone, full) in
+            [("+00", "+00:00"), ("-0330", "-03:30"), (" +0100", "+01:00"), (" +01:00", "+01:00"), (" UTC", "Z")]
+        {
+            assert_eq!(time(zone), Ok(format!("2021-03-01T12:00:00.5{full}")));
+        }
+        for zone in ["+130", "+2400", "+0é", " CET", " UTC+1", "+"] {
+            assert!(time(zone).is_err_and(|why| why.contains(&format!(".5{zone}\""))), "{zone}");
         }
     }
 
