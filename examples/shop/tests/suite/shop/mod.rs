@@ -47,9 +47,10 @@ async fn an_order_whose_charge_had_no_answer_is_charged_once_if_charges_have_key
     for (keys, charges) in [("on", 1), ("off", 2)] {
         let (folder, client) = (folder(), client());
         let payments = Program::payments(folder.path()).await;
-        let provider = provider::losing_the_first_answer(client.clone(), &payments.url).await;
+        let (provider, come_back) = provider::losing_the_first_answer(client.clone(), &payments.url).await;
         let mut shop = Program::shop(folder.path(), &provider, &[("SHOP_CHARGE_KEYS", keys)]).await;
         assert_eq!(order(&client, &shop, "ann-1", 1, 1).await.0, 202);
+        come_back();
         shop.logged("ann-1 is confirmed").await;
         assert_eq!(order(&client, &shop, "ann-1", 1, 1).await.0, 201);
         assert_eq!(count(&get(&client, &payments, "charges/ann-1").await.1), charges, "keys are {keys}");
@@ -60,10 +61,11 @@ async fn an_order_whose_charge_had_no_answer_is_charged_once_if_charges_have_key
 async fn what_a_killed_instance_has_left_is_finished_by_another() {
     let (folder, client) = (folder(), client());
     let payments = Program::payments(folder.path()).await;
-    let provider = provider::losing_the_first_answer(client.clone(), &payments.url).await;
+    let (provider, come_back) = provider::losing_the_first_answer(client.clone(), &payments.url).await;
     let shop = Program::shop(folder.path(), &provider, &[("SHOP_RETRY_MS", "1000000")]).await;
     assert_eq!(order(&client, &shop, "ann-1", 1, 1).await.0, 202);
     shop.kill().await;
+    come_back();
     let mut shop = Program::shop(folder.path(), &provider, &[]).await;
     shop.logged("ann-1 is confirmed").await;
     assert_eq!(get(&client, &shop, "stock/1").await, (200, json!({"item": 1, "pieces": 9})));
