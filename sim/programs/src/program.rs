@@ -139,9 +139,10 @@ impl Program {
         self
     }
 
-    /// Sets an environment variable. The program sees no others.
+    /// Sets an environment variable, in place of an earlier value. The program sees no others.
     #[must_use]
     pub fn variable(mut self, name: &str, value: impl Into<String>) -> Self {
+        self.variables.retain(|(other, _)| other != name);
         self.variables.push((name.to_owned(), value.into()));
         self
     }

@@ -116,6 +116,15 @@ x-dacapo: { clients: { c: 'sleep 3' } }";
 }
 
 #[test]
+fn a_variable_that_is_set_afterwards_replaces_that_of_the_file() {
+    let folder = Folder::of("replaced");
+    let compose = folder.read(&[b"services: { a: { command: sh, environment: [A=1] } }"]).unwrap();
+    let program = compose.programs()[0].clone().variable("A", "2");
+    let values = program.hosts().flat_map(|host| host.variables).filter(|(name, _)| name == "A");
+    assert_eq!(values.map(|(_, value)| value).collect::<Vec<_>>(), ["2"]);
+}
+
+#[test]
 fn services_that_name_one_volume_share_a_machine() {
     let text = "services: { a: { command: sh, volumes: [v:/a] }, b: { command: sh, volumes: [v:/b] }, c: { command: sh, volumes: [w:/a] } }";
     let hosts = Folder::of("share").hosts(&[text]);
