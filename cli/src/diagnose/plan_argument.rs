@@ -86,8 +86,8 @@ impl PlanArguments {
         if ![subject.plan.profile_name(), "swarm"].contains(&self.run.profile().as_str()) {
             terminal.aside("a saved plan has its requests and faults; flags that choose them apply only to a seed");
         }
-        if let Some(own) = self.run.own_scenario()? {
-            subject.plan.scenario = self.run.with_recorded(terminal, own)?;
+        if self.run.change_scenario() {
+            subject.plan.scenario = self.run.changed(terminal, subject.plan.scenario)?;
             programs::set_waiting(&mut subject.plan)?;
         }
         Ok(subject)

@@ -52,56 +52,56 @@ pub(crate) struct ProgramArguments {
     pub(crate) services: Option<PathBuf>,
     /// Run this program as a client, which does operations with its own driver and prints their history, such as
     /// client:3="python3 client.py"; repeatable
-    #[arg(long, value_name = "NAME=COMMAND", requires = "hosts")]
+    #[arg(long, value_name = "NAME=COMMAND")]
     pub(crate) client: Vec<String>,
     /// Judge the history of the clients as a set, register, queue, queue-once, queue-ordered or bank; repeatable
-    #[arg(long, value_name = "CHECK", value_delimiter = ',', requires = "hosts")]
+    #[arg(long, value_name = "CHECK", value_delimiter = ',')]
     pub(crate) check: Vec<String>,
     /// Set an environment variable of a program, which sees no others: shop:DATABASE=/var/lib/shop.db; repeatable
-    #[arg(long, value_name = "NAME:VARIABLE=VALUE", requires = "hosts")]
+    #[arg(long, value_name = "NAME:VARIABLE=VALUE")]
     pub(crate) variable: Vec<String>,
     /// Send the requests for a program to this port [default: the lowest at which it listens]; repeatable
-    #[arg(long, value_name = "NAME:PORT", requires = "hosts")]
+    #[arg(long, value_name = "NAME:PORT")]
     pub(crate) port: Vec<String>,
     /// Let all instances of a program work on the same files, as on one machine; repeatable
-    #[arg(long, value_name = "NAME", requires = "hosts")]
+    #[arg(long, value_name = "NAME")]
     pub(crate) shared_files: Vec<String>,
     /// Start a program in this directory [default: /, or the current one if an argument names a folder there];
     /// repeatable
-    #[arg(long, value_name = "NAME:DIR", requires = "hosts")]
+    #[arg(long, value_name = "NAME:DIR")]
     pub(crate) directory: Vec<String>,
     /// Copy the file or folder SOURCE to PATH on the disk of a program before each run; repeatable
-    #[arg(long, value_name = "NAME:PATH=SOURCE", requires = "hosts")]
+    #[arg(long, value_name = "NAME:PATH=SOURCE")]
     pub(crate) file: Vec<String>,
     /// Run this command once on the host of a program, such as db:"initdb -D /data", and begin every run from the disk
     /// that it leaves; repeatable
-    #[arg(long, value_name = "NAME:COMMAND", requires = "hosts")]
+    #[arg(long, value_name = "NAME:COMMAND")]
     pub(crate) prepare: Vec<String>,
     /// A program is ready when it answers a GET of this path, such as /health, with a 2xx; with NAME:setup, when its SDK for
     /// assertions says so [default: when it listens]; repeatable
-    #[arg(long, value_name = "NAME:PATH", requires = "hosts")]
+    #[arg(long, value_name = "NAME:PATH")]
     pub(crate) ready: Vec<String>,
     /// Faults and requests wait for at most this long until the programs are ready; with 0s faults hit the first start
     /// [default: 60s; 0s if the workload plans faults]
-    #[arg(long, value_name = "DURATION", requires = "hosts")]
+    #[arg(long, value_name = "DURATION")]
     pub(crate) ready_within: Option<String>,
     /// How long a customer waits for an answer before it asks again [default: 1.5s while a fault is on, else 60s]
-    #[arg(long, value_name = "DURATION", requires = "hosts")]
+    #[arg(long, value_name = "DURATION")]
     pub(crate) patience: Option<String>,
     /// This program is meant to end with an error now and then, also without a fault; repeatable
-    #[arg(long, value_name = "NAME", requires = "hosts")]
+    #[arg(long, value_name = "NAME")]
     pub(crate) may_exit: Vec<String>,
     /// Ask a program to end with this signal, such as db:INT [default: TERM]; repeatable
-    #[arg(long, value_name = "NAME:SIGNAL", requires = "hosts")]
+    #[arg(long, value_name = "NAME:SIGNAL")]
     pub(crate) stop_signal: Vec<String>,
     /// Continue each run for this long after the last answer, for what programs do by themselves [default: 5s]
-    #[arg(long, value_name = "DURATION", requires = "hosts")]
+    #[arg(long, value_name = "DURATION")]
     pub(crate) settling: Option<String>,
 }
 
 /// What the name of a scenario says.
 #[derive(Parser)]
-#[command(no_binary_name = true, disable_help_flag = true)]
+#[command(no_binary_name = true, disable_help_flag = true, args_override_self = true)]
 struct Flags {
     #[command(flatten)]
     programs: ProgramArguments,
@@ -135,14 +135,41 @@ impl ProgramArguments {
 
     /// The name of the scenario.
     pub(crate) fn name(&self, workload: Option<&Path>) -> String {
-        let mut name = PREFIX.trim_end().to_owned();
+        let workload = workload.map(|workload| format!(" --workload {}", word(workload.to_string_lossy())));
+        [PREFIX.trim_end(), &self.written(), &workload.unwrap_or_default()].concat()
+    }
+
+    /// Whether there are flags for programs that are named elsewhere: by a project or a saved plan.
+    pub(crate) fn are_additions(&self) -> bool {
+        !self.are_given() && !self.written().is_empty()
+    }
+
+    /// This scenario with such flags behind its own.
+    pub(crate) fn added_to(&self, scenario: String) -> anyhow::Result<String> {
+        if !self.are_additions() {
+            return Ok(scenario);
+        }
+        let added = self.written();
+        if flags(&scenario).is_none() {
+            let added = added.trim_start();
+            return Err(Usage::error(format!(
+                "{added} is for programs, and none is named; add --program <NAME=COMMAND> or --compose <FILE>"
+            )));
+        }
+        let (arguments, workload) = read(&(scenario + &added))?;
+        Ok(arguments.name(workload.as_deref()))
+    }
+
+    /// The flags as one types them, with a space before each.
+    fn written(&self) -> String {
+        let mut text = String::new();
         match self.with_bus.as_deref() {
             None => {}
-            Some("") => name.push_str(" --with-bus"),
-            Some(scenario) => name.extend([" --with-bus=", word(scenario).as_str()]),
+            Some("") => text.push_str(" --with-bus"),
+            Some(scenario) => text.extend([" --with-bus=", word(scenario).as_str()]),
         }
         if let Some(services) = &self.services {
-            name.extend([" --services ", word(services.to_string_lossy()).as_str()]);
+            text.extend([" --services ", word(services.to_string_lossy()).as_str()]);
         }
         let lists = [
             ("compose", &self.compose),
@@ -162,11 +189,10 @@ impl ProgramArguments {
         let lists = lists.into_iter().flat_map(|(flag, values)| values.iter().map(move |value| (flag, value.as_str())));
         let times = [("ready-within", &self.ready_within), ("patience", &self.patience), ("settling", &self.settling)];
         let times = times.into_iter().filter_map(|(flag, value)| Some((flag, value.as_deref()?)));
-        let workload = workload.map(Path::to_string_lossy);
-        for (flag, value) in lists.chain(times).chain(workload.as_deref().map(|workload| ("workload", workload))) {
-            name.extend([" --", flag, " ", word(value).as_str()]);
+        for (flag, value) in lists.chain(times) {
+            text.extend([" --", flag, " ", word(value).as_str()]);
         }
-        name
+        text
     }
 
     fn directory_of(&self, program: &str) -> Option<&Path> {
@@ -177,14 +203,16 @@ impl ProgramArguments {
 /// The name of the scenario that these flags make with this workload. The error says what is wrong with them.
 pub(crate) fn name_of(flags: &str, workload: &Path) -> Result<String, String> {
     let words = shlex::split(flags).ok_or("a quotation mark is open")?;
-    let words = words.into_iter().chain(["--workload".to_owned(), workload.display().to_string()]);
     let first_part =
         |error: clap::Error| error.to_string().split("\n\n").next().unwrap_or_default().replace("error: ", "");
-    let (programs, workload) = Flags::try_parse_from(words).map_err(first_part)?.into_parts();
+    let (programs, other) = Flags::try_parse_from(words).map_err(first_part)?.into_parts();
+    if other.is_some() {
+        return Err("this file is the workload; leave out --workload".to_owned());
+    }
     if !programs.are_given() {
         return Err("they name no program; add --program NAME=COMMAND or --compose FILE".to_owned());
     }
-    Ok(programs.name(workload.as_deref()))
+    Ok(programs.name(Some(workload)))
 }
 
 /// Puts into a plan how long the flags of its scenario say to wait, for programs and for answers.
@@ -313,6 +341,17 @@ mod tests {
         assert_eq!(format!("{read:?}"), format!("{programs:?}"));
         assert_eq!(scenario_flag(&name), format!(" {}", flags(&name).expect("it is of programs")));
         assert_eq!(scenario_flag("my bank"), " --scenario 'my bank'");
+    }
+
+    #[test]
+    fn flags_without_a_program_are_added_to_those_of_a_scenario() {
+        let added = Flags::parse_from(["--settling", "9s", "--variable", "a:B=c d"]).programs;
+        let scenario = "programs --program a=b --variable a:B=1 --settling 1s --workload w.lua";
+        let (all, workload) = read(&added.added_to(scenario.to_owned()).unwrap()).unwrap();
+        assert_eq!(all.variable, ["a:B=1", "a:B=c d"]);
+        assert_eq!((all.settling.as_deref(), workload), (Some("9s"), Some("w.lua".into())));
+        assert!(added.added_to("bank".to_owned()).unwrap_err().to_string().contains("add --program"));
+        assert_eq!(ProgramArguments::default().added_to("bank".to_owned()).unwrap(), "bank");
     }
 
     #[test]

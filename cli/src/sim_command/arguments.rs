@@ -78,6 +78,16 @@ impl RunArguments {
         }
     }
 
+    /// Whether the flags change the scenario of a saved plan.
+    pub(crate) fn change_scenario(&self) -> bool {
+        self.services.is_some() || self.programs.are_given() || self.programs.are_additions()
+    }
+
+    /// What they make of it.
+    pub(crate) fn changed(&self, terminal: &Terminal, saved: String) -> anyhow::Result<String> {
+        self.with_recorded(terminal, self.programs.added_to(self.own_scenario()?.unwrap_or(saved))?)
+    }
+
     /// The scenario of a seed: that of the flags, the one that is `named`, that of the current folder, or the example.
     pub(crate) fn scenario(&self, terminal: &Terminal, named: Option<&str>) -> anyhow::Result<String> {
         let scenario = match self.own_scenario()?.or(named.map(str::to_owned)) {
@@ -88,6 +98,7 @@ impl RunArguments {
                 EXAMPLE.to_owned()
             }),
         };
+        let scenario = self.programs.added_to(scenario)?;
         programs::composed(&scenario)
             .notes
             .iter()
@@ -96,7 +107,7 @@ impl RunArguments {
     }
 
     /// This scenario with the requests of `--from`, if that is given.
-    pub(crate) fn with_recorded(&self, terminal: &Terminal, scenario: String) -> anyhow::Result<String> {
+    fn with_recorded(&self, terminal: &Terminal, scenario: String) -> anyhow::Result<String> {
         self.recorded.applied_to(terminal, scenario)
     }
 }

@@ -144,6 +144,8 @@ fn typed(arguments: &ReplayArguments, plan: &Plan) -> String {
         command.push_str(&run_flags(&plan.scenario, plan.profile_name()));
     } else if let Ok(Some(own)) = subject.run.own_scenario() {
         command.push_str(&programs::own_flags(&own));
+    } else if subject.run.change_scenario() {
+        command.push_str(&programs::own_flags(&plan.scenario));
     }
     let mut flag = |name: &str, value: &str| command.extend([" --", name, " ", word(value).as_str()]);
     if let Some(engine) = subject.engine.and_then(|engine| engine.to_possible_value()) {
