@@ -1,12 +1,16 @@
 """Events before and after they enter the log."""
 
+import builtins
 import secrets
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any, Self
+from typing import Any, NamedTuple, Self, TypeVar, cast
+
+from .data import plain, typed
 
 Frame = dict[str, Any]
+T = TypeVar("T")
 
 
 def new_id() -> str:
@@ -29,8 +33,8 @@ class NewEvent:
     attributes: Mapping[str, str] | None = None
 
     def to_frame(self, source: str | None) -> Frame:
-        given = {name: getattr(self, name) for name in ("id", "type", "key", "data", "expectation", "correlation", "causation")}
-        given |= {"source": source, "attributes": dict(self.attributes) if self.attributes else None}
+        given = {name: getattr(self, name) for name in ("id", "type", "key", "expectation", "correlation", "causation")}
+        given |= {"source": source, "data": plain(self.data), "attributes": dict(self.attributes) if self.attributes else None}
         return {name: value for name, value in given.items() if value is not None}
 
 
@@ -53,6 +57,24 @@ class Event:
     @classmethod
     def of_frame(cls, frame: Frame) -> Self:
         return cls(**{name: frame[name] for name in cls.__dataclass_fields__ if name in frame})
+
+    def data_as(self, kind: "builtins.type[T]") -> T:
+        """Its data as a dataclass, a pydantic model or another type. Raises `ValueError` if it does not fit."""
+        return cast(T, typed(self.data, kind, "data"))
+
+
+class Mark(NamedTuple):
+    """What tells an event from all events of another log. It has no data, which might be personal."""
+
+    position: int
+    version: int
+    time: int
+    key: str
+    id: str
+
+    @classmethod
+    def of(cls, event: Event) -> Self:
+        return cls(event.position, event.version, event.time, event.key, event.id)
 
 
 @dataclass(frozen=True, slots=True)

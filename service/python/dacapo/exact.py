@@ -1,25 +1,41 @@
 """JSON whose numbers stay exact: one that a float would change is a `Decimal`."""
 
+import functools
 import json
 from decimal import Decimal
-from typing import Any
+from typing import Any, Literal
+
+Numbers = Literal["native", "decimal"]
 
 
-def loads(text: str | bytes) -> Any:
-    return json.loads(text, parse_float=_number)
+def loads(text: str | bytes, numbers: Numbers = "native") -> Any:
+    """Whole numbers stay `int`, since versions and positions are among them; `as_data` goes on from there."""
+    return json.loads(text, parse_float=Decimal if numbers == "decimal" else _number)
 
 
-def dumps(value: object) -> str:
+def as_data(value: Any, numbers: Numbers) -> Any:
+    """What `loads` has read, as the data of an event."""
+    if numbers == "native":
+        return value
+    if isinstance(value, dict):
+        return {name: as_data(item, numbers) for name, item in value.items()}
+    if isinstance(value, list):
+        return [as_data(item, numbers) for item in value]
+    return Decimal(value) if type(value) is int else value
+
+
+def dumps(value: object, *, ensure_ascii: bool = True) -> str:
     try:
-        return json.dumps(value, allow_nan=False, separators=(",", ":"))
+        return json.dumps(value, allow_nan=False, ensure_ascii=ensure_ascii, separators=(",", ":"))
     except TypeError:
+        each = functools.partial(dumps, ensure_ascii=ensure_ascii)
         match value:
             case Decimal() if value.is_finite():
                 return str(value)
             case dict():
-                return "{" + ",".join(f"{json.dumps(str(name))}:{dumps(item)}" for name, item in value.items()) + "}"
+                return "{" + ",".join(f"{each(str(name))}:{each(item)}" for name, item in value.items()) + "}"
             case list() | tuple():
-                return "[" + ",".join(map(dumps, value)) + "]"
+                return "[" + ",".join(map(each, value)) + "]"
         raise
 
 

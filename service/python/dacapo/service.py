@@ -1,71 +1,33 @@
-"""An instance of a service: its handlers get the events of each key in order, and decide on states."""
+"""A service: its handlers get the events of each key in order, and decide on states."""
 
 import asyncio
-import contextlib
-import hashlib
 import inspect
-import os
-import secrets
 import signal
-import socket
 import ssl
-from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, field, replace
-from typing import Any, Generic, Literal
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
+from datetime import timedelta
+from typing import Generic, Literal, TypeVar
 
-from .bus import Bus, guard_frames
-from .errors import BusError, Inconsistent, Refused
-from .events import Event, Frame, NewEvent, Receipt, new_id
-from .link import Lost, log
-from .states import KEYS_MAX, Known, S, States
+from .bus import Bus, listed
+from .definition import Decision, Definition, Fold, Form, TickHandler, Timer
+from .definition import Handler as Handler
+from .errors import BusError, log
+from .events import Receipt
+from .exact import Numbers
+from .health import Health
+from .instance import Options
+from .outside import Outside
+from .runner import Runner
+from .step import S
+from .step import Step as Step
+from .wire import Settings
 
+F = TypeVar("F")
 
-class Step(Generic[S]):
-    """One decision. Its events enter the log together, and only if no key that it has read has changed; else it is made again."""
-
-    def __init__(self, name: str, known: Callable[[str], Awaitable[Known[S]]]) -> None:
-        # An id has at most 256 bytes, and those of produced events grow along a chain.
-        self._name = name if len(name.encode()) <= 200 else hashlib.sha256(name.encode()).hexdigest()
-        self._known = known
-        self._read: dict[str, int] = {}
-        self._events: list[NewEvent] = []
-
-    async def state(self, key: str) -> S:
-        """The state of a key, without what this step emits. Do not change it."""
-        known = await self._known(key)
-        self._read.setdefault(key, known.version)
-        return known.state
-
-    def emit(self, type: str, key: str, data: Any = None) -> None:
-        """Adds an event to what this step produces."""
-        self._events.append(NewEvent(type, key, data, id=f"{self._name}/{len(self._events)}"))
-
-    def _demands(self) -> tuple[list[NewEvent], dict[str, int]]:
-        """Its events with their expectations, and its guards."""
-        guards = dict(self._read)
-        return [replace(event, expectation=guards.pop(event.key, None)) for event in self._events], guards
-
-
-Handler = Callable[[Event, Step[S]], Awaitable[None] | None]
-
-
-@dataclass(eq=False, slots=True)
-class _Delivery:
-    event: Event
-    token: Frame
-    previous: int
-    answers: asyncio.Queue[Frame] = field(default_factory=asyncio.Queue)
-
-    def frame(self, kind: str) -> Frame:
-        return {"kind": kind, "position": self.event.position, "token": self.token}
-
-
-@dataclass(slots=True)
-class _Lane:
-    """The open deliveries of a key, in order, and the task that handles the first."""
-
-    deliveries: list[_Delivery]
-    task: asyncio.Task[None]
+NAME_BYTES_MAX = 64
+# A shorter interval is over before its commit is durable.
+EVERY_MIN = timedelta(milliseconds=10)
 
 
 class Service(Bus, Generic[S]):
@@ -73,8 +35,11 @@ class Service(Bus, Generic[S]):
 
     Call `run`, or use `async with` beside a web framework. `credit` is how many events it handles at once, and a handler that
     takes more than `handling_max` seconds has failed. With `rebuild` it folds the whole log before it takes deliveries;
-    otherwise it reads each key when it needs it. `start` says where a service begins that the bus does not know yet.
+    otherwise it reads each key when it needs it. `start` says where a service begins that the bus does not know yet. With
+    `health_at="0.0.0.0:8080"` it answers `/healthz` there.
     """
+
+    _bus_client: Runner[S]
 
     def __init__(
         self,
@@ -90,251 +55,144 @@ class Service(Bus, Generic[S]):
         token: str | None = None,
         tls: ssl.SSLContext | None = None,
         timeout: float = 30,
+        numbers: Numbers = "native",
+        health_at: str | None = None,
     ) -> None:
-        super().__init__(address, source=name, token=token, tls=tls, timeout=timeout)
-        instance = instance or f"{socket.gethostname()[:48]}-{os.getpid()}"
-        self._hello = {"kind": "hello", "service": name, "instance": instance, "incarnation": secrets.randbits(53), "start": start}
-        self._rebuilds, self._credit, self._handling_max = rebuild, credit, handling_max
-        self._states = States(initial)
-        self._handlers: dict[str, Handler[S]] = {}
-        self._lanes: dict[str, _Lane] = {}
-        self._open: dict[int, _Delivery] = {}
-        self._welcomes: asyncio.Queue[Frame] = asyncio.Queue()
-        self._extending: asyncio.Task[None] | None = None
-        self._takes_deliveries = False
+        self.__definition = Definition(name, initial)
+        self.__options, self.__health_at = Options(instance, start, rebuild, credit, handling_max, timeout), health_at
+        super().__init__(address, source=name, token=token, tls=tls, timeout=timeout, numbers=numbers)
 
-    def fold(self, *types: str) -> Callable[[Callable[[S, Event], S]], Callable[[S, Event], S]]:
+    def fold(self, *types: str) -> Callable[[Fold[S]], Fold[S]]:
         """Decorates a function that returns the state after an event of these types. It must depend on nothing else."""
-
-        def register(fold: Callable[[S, Event], S]) -> Callable[[S, Event], S]:
-            self._states.folds |= dict.fromkeys(types, fold)
-            return fold
-
-        return register
+        return self.__registrar("fold", self.__definition.folds, types)
 
     def on(self, *types: str) -> Callable[[Handler[S]], Handler[S]]:
         """Decorates the handler of these types. It may run more than once for an event; what it emits takes effect once."""
+        return self.__registrar("handler", self.__definition.handlers, types)
 
-        def register(handler: Handler[S]) -> Handler[S]:
-            self._handlers |= dict.fromkeys(types, handler)
+    def form(self, *types: str) -> Callable[[Form], Form]:
+        """Decorates a function that returns today's data for a stored event of these types. Folds and handlers see its result.
+
+        It must depend on the event alone. If it raises, the event is `Unreadable`.
+        """
+        self.__demand_stopped("a form")
+        return self.__registrar("form", self.__definition.forms, types)
+
+    def every(self, interval: float | timedelta, name: str) -> Callable[[TickHandler[S]], TickHandler[S]]:
+        """Decorates a function whose step takes effect once in each interval of so many seconds, however many instances run.
+
+        The log remembers intervals by the timer's name. One in which no instance ran is left out.
+        """
+        length = interval if isinstance(interval, timedelta) else timedelta(seconds=interval)
+        if length < EVERY_MIN:
+            raise ValueError(f"the timer {name} has an interval of {length.total_seconds()} s; give it 0.01 s or more")
+
+        def register(handler: TickHandler[S]) -> TickHandler[S]:
+            self.__demand_stopped("a timer")
+            if name in self.__definition.timers:
+                raise ValueError(f"two timers have the name {name}; rename one of them")
+            self.__definition.timers[name] = Timer(length // timedelta(microseconds=1), handler)
             return handler
 
         return register
 
+    def outside(self, name: str, address: str, *, headers: Mapping[str, str] | None = None, tls: ssl.SSLContext | None = None) -> None:
+        """Names another system that steps may `call`. Its address and these headers enter no log."""
+        self.__demand_stopped("an outside")
+        if not name or len(f"{self.__definition.name}.{name}".encode()) > NAME_BYTES_MAX:
+            raise ValueError(f"{name!r} cannot name an outside; with the service's name and a dot, use up to {NAME_BYTES_MAX} bytes")
+        self.__definition.outsides[name] = Outside(name, address, headers or {}, tls)
+
+    def personal(self, type: str, fields: Iterable[str], *, about: str | None = None) -> None:
+        """Declares fields of a type as personal, so that they can be forgotten. The service does no work before the bus knows.
+
+        They are of the person whom the field `about` names, or else of the event's key.
+        """
+        self.__demand_stopped("a declaration")
+        self.__definition.personal.append({"type": type, "fields": listed(fields), **({"about": about} if about else {})})
+
+    def health(self) -> Health:
+        """Whether it is connected, has declared its personal fields, and takes deliveries and calls."""
+        return self._bus_client.health()
+
     async def start(self) -> None:
-        """Connects, however long that takes, and begins to take deliveries."""
+        """Connects, however long that takes, and begins to take deliveries. It can be called again after `stop`."""
         await super().start()
-        try:
-            await self._link.usable()
-            if self._rebuilds and self._states.folds:
-                await self._rebuild()
-            await self._link.usable()
-        except BaseException:
-            await super().stop()
-            raise
-        self._takes_deliveries = True
-        self._link.send({"kind": "ready"})
 
     async def stop(self) -> None:
         """Takes no more deliveries, finishes those that it has within `timeout`, and hands its keys to other instances."""
-        with contextlib.suppress(Lost, BusError, TimeoutError):
-            async with asyncio.timeout(self._timeout):
-                self._takes_deliveries = False
-                self._link.send({"kind": "credit", "credit": 0})
-                await self._catch_up()
-                while self._lanes:
-                    await asyncio.wait([lane.task for lane in self._lanes.values()])
-                self._link.send({"kind": "bye"})
-                self._link.is_leaving = True
-                await self._catch_up()
         await super().stop()
 
     async def run(self) -> None:
         """Runs until SIGTERM or SIGINT, and then stops. Raises `Refused` if the bus will not have this service."""
-        loop, task, signals = asyncio.get_running_loop(), asyncio.create_task(self._serve()), (signal.SIGTERM, signal.SIGINT)
-        for number in signals:
-            loop.add_signal_handler(number, task.cancel)
+
+        async def serve() -> None:
+            await self.start()
+            await self._bus_client.failure()
+
+        loop, task, signals = asyncio.get_running_loop(), asyncio.create_task(serve()), (signal.SIGTERM, signal.SIGINT)
+        # A signal has one handler, which ends all services that run.
+        _running.add(task)
         try:
+            for number in signals:
+                loop.add_signal_handler(number, lambda: [it.cancel() for it in _running])
             await asyncio.wait([task])
         finally:
             task.cancel()
-            for number in signals:
+            _running.remove(task)
+            for number in () if _running else signals:
                 loop.remove_signal_handler(number)
             await self.stop()
         if not task.cancelled():
             task.result()
 
-    async def _serve(self) -> None:
-        await self.start()
-        await asyncio.wait([self._running] if self._running else [])
-        await self._link.usable()
-
     async def state(self, key: str) -> S:
         """The state of a key as it is now. Do not change it."""
-        return (await self._current(key)).state
+        self.__definition.demand_states()
+        async with self._bus_client.in_time():
+            return (await self._bus_client.states.current(key)).state
 
-    async def decide(self, decision: Callable[[Step[S]], Awaitable[None]], *, id: str | None = None) -> list[Receipt]:
+    async def decide(self, decision: Decision[S], *, id: str | None = None) -> list[Receipt]:
         """Makes a step that no event has caused, such as one for a request. What `decision` raises is passed on.
 
-        With the same `id`, such as an idempotency key, it emits once; a repetition gets the receipts of the first time.
+        All calls with the same `id`, such as an idempotency key, have the outcome of the first: its receipts, or its `Declined`.
+        Other exceptions are not remembered.
         """
-        async with self._in_time():
-            while True:
-                step = Step(f"{self._source}/{id or new_id()}", self._current)
-                if id and (earlier := await self._earlier(step._name)):
-                    return earlier
-                await decision(step)
-                events, guards = step._demands()
-                try:
-                    return await self.publish(*events, guards=guards) if events else []
-                except Inconsistent:
-                    pass
-                except Refused as refused:
-                    # Another instance was quicker with the same id.
-                    if not id or refused.reason not in ("id_has_other_content", "batch_partly_known"):
-                        raise
+        if id == "":
+            log.warning("a decision with an empty id takes effect each time; give it an id, or None")
+        async with self._bus_client.in_time():
+            return await self._bus_client.decisions.decide(decision, str(id) if id else None)
 
-    async def _earlier(self, name: str) -> list[Receipt]:
-        receipts: list[Receipt] = []
-        while found := [event async for event in self.query(id=f"{name}/{len(receipts)}")]:
-            receipts.append(Receipt(found[0].position, found[0].version, is_duplicate=True))
-        return receipts
+    def _new_bus_client(self, source: str, settings: Settings) -> Runner[S]:
+        settings = replace(settings, blocked_max=self.__options.handling_max or settings.blocked_max)
+        return Runner(self.__definition, self.__options, settings, self.__health_at)
 
-    async def _current(self, key: str) -> Known[S]:
-        if not self._states.folds:
-            raise BusError("this service has no states; give it a `fold`")
-        async with self._in_time():
-            while True:
-                await self._link.usable()
-                with contextlib.suppress(Lost):
-                    known = self._states.get(key)
-                    history = await self._read(key, known.version, list(self._states.folds))
-                    return self._states.advance(key, known, history.events, history.version)
+    def __is_running(self) -> bool:
+        return bool(self._bus_client.running) and not self._bus_client.is_spent
 
-    async def _cached(self, key: str) -> Known[S]:
-        """It may be stale; the bus then answers the completion with a conflict."""
-        return self._states.known.get(key) or await self._current(key)
+    def __demand_stopped(self, what: str) -> None:
+        if self.__is_running():
+            raise BusError(f"{what} cannot be added to a service that runs; add it before `start`")
 
-    async def _rebuild(self) -> None:
-        rebuilt = States(self._states.initial)
-        rebuilt.folds = self._states.folds
-        async for event in self.follow(types=rebuilt.folds, live=False):
-            if event.key in rebuilt.known or len(rebuilt.known) < KEYS_MAX:
-                rebuilt.advance(event.key, rebuilt.get(event.key), [event], event.version)
-        self._states = rebuilt
+    def __registrar(self, what: str, functions: dict[str, F], types: tuple[str, ...]) -> Callable[[F], F]:
+        service = self.__definition.name
+        if not types or not all(isinstance(type, str) for type in types):
+            log.warning("a %s of %s is never called; name each of its types as a text", what, service)
 
-    async def _catch_up(self) -> None:
-        """Waits until all has arrived that the bus sent before it read the last frame. A ping could overtake that."""
-        await self._link.ask({"kind": "read", "what": {"key": {"key": self._source, "after": 1 << 62}}})
+        def register(function: F) -> F:
+            if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+                log.warning("the %s of %s for %s is a generator, so its body does not run; take `yield` out", what, service, types)
+            if what != "handler" and inspect.iscoroutinefunction(function):
+                log.warning("the %s of %s for %s is not awaited; take `async` out", what, service, types)
+            for type in types:
+                if functions.get(type, function) != function:
+                    log.warning("a second %s of %s for %s replaces the first; let one function do both", what, service, type)
+                elif self.__is_running():
+                    log.warning("the %s of %s for %s misses events until it reconnects; add it before `start`", what, service, type)
+                functions[type] = function
+            return function
 
-    async def _greet(self) -> None:
-        self._welcomes = asyncio.Queue()
-        self._link.send(self._hello | {"types": sorted({*self._handlers, *self._states.folds}), "credit": self._credit, "early": True})
-        welcome = await self._welcomes.get()
-        self._link.silence_max = welcome["heartbeat_deadline_ms"] / 1000
-        await super()._greet()
-        self._extending = asyncio.create_task(self._extend(welcome["delivery_deadline_ms"] / 3000))
-        if self._takes_deliveries:
-            self._link.send({"kind": "ready"})
+        return register
 
-    async def _extend(self, every: float) -> None:
-        while True:
-            await asyncio.sleep(every)
-            for delivery in self._open.values():
-                self._link.send(delivery.frame("extend"))
 
-    def _lose(self) -> None:
-        super()._lose()
-        # The log may come back shorter, and a version alone does not show that.
-        self._states.known.clear()
-        for lane in list(self._lanes.values()):
-            self._drop(lane.deliveries[0])
-        if self._extending:
-            self._extending.cancel()
-
-    def _hear(self, frame: Frame) -> None:
-        if frame["kind"] == "welcome":
-            self._welcomes.put_nowait(frame)
-        elif frame["kind"] == "deliver":
-            self._take(_Delivery(self._seen({"events": [frame["event"]]})[0], frame["token"], frame["previous"]))
-        elif (delivery := self._open.get(frame.get("position", 0))) and frame.get("token", delivery.token) == delivery.token:
-            if frame["kind"] == "fenced":
-                self._drop(delivery)
-            else:
-                delivery.answers.put_nowait(frame)
-        else:
-            super()._hear(frame)
-
-    def _take(self, delivery: _Delivery) -> None:
-        key, position = delivery.event.key, delivery.event.position
-        # An event that comes again voids the deliveries that came after it before.
-        queued = self._lanes[key].deliveries if key in self._lanes else []
-        if void := next((other for other in queued if other.event.position >= position), None):
-            self._drop(void)
-        self._open[position] = delivery
-        if lane := self._lanes.get(key):
-            lane.deliveries.append(delivery)
-        else:
-            self._lanes[key] = _Lane([delivery], asyncio.create_task(self._work(key)))
-
-    def _drop(self, delivery: _Delivery) -> None:
-        """Forgets a delivery and those behind it, and cancels its handler."""
-        lane = self._lanes[delivery.event.key]
-        place = lane.deliveries.index(delivery)
-        for void in lane.deliveries[place:]:
-            del self._open[void.event.position]
-        del lane.deliveries[place:]
-        if place == 0:
-            del self._lanes[delivery.event.key]
-            lane.task.cancel()
-
-    async def _work(self, key: str) -> None:
-        lane = self._lanes[key]
-        while lane.deliveries:
-            delivery = lane.deliveries[0]
-            try:
-                await self._handle(delivery)
-            except Exception as error:
-                log.exception("%s cannot handle %s of %s", self._source, delivery.event.type, key)
-                self._states.known.pop(key, None)
-                self._link.send(delivery.frame("nack") | {"reason": ascii(error)[:500]})
-                # Later deliveries of this key that are on their way are void too.
-                with contextlib.suppress(Lost, BusError):
-                    await self._catch_up()
-                if lane.deliveries:
-                    self._drop(delivery)
-            # A handler may have ignored that it was cancelled.
-            if lane.deliveries:
-                del self._open[lane.deliveries.pop(0).event.position]
-                if not lane.deliveries:
-                    del self._lanes[key]
-
-    async def _handle(self, delivery: _Delivery) -> None:
-        event, states = delivery.event, self._states
-        if states.folds:
-            known = states.get(event.key)
-            if known.version >= delivery.previous:
-                states.advance(event.key, known, [event], event.version)
-            else:
-                states.known.pop(event.key, None)
-        while True:
-            step = Step(f"{self._source}/{event.id}", self._cached)
-            try:
-                async with asyncio.timeout(self._handling_max):
-                    if event.type in self._handlers and inspect.isawaitable(handling := self._handlers[event.type](event, step)):
-                        await handling
-            except Exception:
-                # It may have failed on a stale state, and no conflict would correct that.
-                for key in step._read:
-                    states.known.pop(key, None)
-                raise
-            events, guards = step._demands()
-            self._link.send(delivery.frame("complete") | {"events": [it.to_frame(None) for it in events], "guards": guard_frames(guards)})
-            match answer := await delivery.answers.get():
-                case {"kind": "completed"}:
-                    return
-                case {"kind": "conflict", "heads": heads}:
-                    for head in heads:
-                        await self._current(head["key"])
-                case _:
-                    raise Refused(answer.get("reason") or answer["code"], answer["message"])
+_running: set[asyncio.Task[None]] = set()

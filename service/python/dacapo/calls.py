@@ -1,0 +1,120 @@
+"""The data of the two events of a call: what is asked of an outside, and what comes of it."""
+
+import re
+from base64 import b64decode
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any, Self
+from urllib.parse import quote, urlencode
+
+from . import exact
+from .data import plain
+from .events import Event, Frame
+
+# Of an answer's body, and of what a call is about. Both fit into one event, however much has to be escaped.
+BODY_BYTES_MAX = 128 << 10
+WAIT_MS_MAX = 30 * 24 * 3_600_000
+
+_RESERVED_HEADERS = {"host", "content-length", "transfer-encoding", "connection", "idempotency-key"}
+_TOKEN = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]+")
+_CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """What came of a call. Without a `status` its deadline has passed, and it may have taken effect all the same."""
+
+    status: int | None = None
+    body: str = ""
+    base64: bool = False
+    """Whether the body is no text, and stands in Base64."""
+    error: str | None = None
+    """Why there is no status, or no body."""
+    about: Any = None
+
+    @classmethod
+    def of(cls, answer: Event) -> Self:
+        """The outcome in the event that answers a call."""
+        return answer.data_as(cls)
+
+    @property
+    def succeeded(self) -> bool:
+        """Whether the status is a 2xx."""
+        return self.status is not None and 200 <= self.status < 300
+
+    @property
+    def content(self) -> bytes:
+        """The bytes that came if they are no text, else the text in UTF-8."""
+        return b64decode(self.body) if self.base64 else self.body.encode()
+
+    def json(self, numbers: exact.Numbers = "native") -> Any:
+        """The body, read as JSON."""
+        return exact.as_data(exact.loads(self.body, numbers), numbers)
+
+
+def answered(requested: Frame, outcome: Outcome) -> Frame:
+    """The data of the answer to a call."""
+    data = plain(outcome) | {"base64": outcome.base64 or None, "about": requested["call"].get("about")}
+    return {name: value for name, value in data.items() if value is not None}
+
+
+def target(path: str, segments: Iterable[str], query: Mapping[str, object] | None) -> str:
+    path, _, fields = path.partition("?")
+    for segment in [segments] if isinstance(segments, str) else segments:
+        path = f"{path.removesuffix('/')}/{quote(str(segment), safe='')}"
+    fields = "&".join(filter(None, (fields, _encoded(query or {}))))
+    return f"{path}?{fields}" if fields else path
+
+
+def content(json: Any, form: Mapping[str, object] | None, body: str | None) -> tuple[dict[str, str], str | None]:
+    """The header that says what a body is, and the body."""
+    if sum(it is not None for it in (json, form, body)) > 1:
+        raise ValueError("a call has one body; give only one of `json`, `form` and `body`")
+    if json is not None:
+        return {"content-type": "application/json"}, exact.dumps(plain(json), ensure_ascii=False)
+    if form is not None:
+        return {"content-type": "application/x-www-form-urlencoded"}, _encoded(form)
+    return {}, body
+
+
+def check(requested: Frame) -> None:
+    """Raises `ValueError` unless a call can be sent as it is, and stays below the address of its outside."""
+    if why := _flaw(requested["call"], requested["answer"]):
+        raise ValueError(f"the call to {requested['call']['to']} cannot be made: {why}")
+
+
+def flaw_of_headers(headers: Mapping[str, str]) -> str | None:
+    """It never shows a value, which may be a secret."""
+    for name, value in headers.items():
+        if not _TOKEN.fullmatch(name):
+            return "a header has an invalid name; use letters, digits and dashes"
+        if name.lower() in _RESERVED_HEADERS:
+            return f"the header {name} is set when the call is made; leave it out"
+        if not isinstance(value, str) or _CONTROL.search(value):
+            return f"the header {name} is no text, or has a control character; correct it"
+    return None
+
+
+def _flaw(call: Frame, answer: str) -> str | None:
+    method, path, key, body = (call["request"].get(name, "") for name in ("method", "path", "idempotency_key", "body"))
+    if not 0 < len(answer.encode()) <= 256 or answer.startswith("$") or not answer.isprintable():
+        return f"{answer!r} cannot be the type of its answer; choose another"
+    if not _TOKEN.fullmatch(method) or method == "CONNECT":
+        return f"{method!r} is not a method; use one such as POST"
+    climbs = {".", ".."} & set(path.partition("?")[0].lower().replace("%2e", ".").split("/"))
+    if climbs or not re.fullmatch("/[!-~]*", path) or re.search(r"[#\\<>]", path):
+        return f"{path!r} is not a path; begin with a slash, and add other text as segments or a query"
+    if not isinstance(key, str) or _CONTROL.search(key):
+        return "its idempotency key is no text, or has a control character; correct it"
+    if not isinstance(body, str):
+        return "its body is no text; use `json` or `form`"
+    if not (0 < call["timeout_ms"] <= WAIT_MS_MAX and 0 <= call["deadline_ms"] <= WAIT_MS_MAX):
+        return "its timeout or deadline is out of range; choose between 1 ms and 30 days"
+    if (size := len(exact.dumps(call.get("about"), ensure_ascii=False).encode())) > BODY_BYTES_MAX:
+        return f"it keeps {size} bytes for its answer, the limit is {BODY_BYTES_MAX}; keep less"
+    return flaw_of_headers(call["request"].get("headers", {}))
+
+
+def _encoded(fields: Mapping[str, object]) -> str:
+    given = {name: str(value).lower() if isinstance(value, bool) else value for name, value in plain(fields).items() if value is not None}
+    return urlencode(given, doseq=True, quote_via=quote)

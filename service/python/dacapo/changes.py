@@ -1,0 +1,63 @@
+"""What a read model in another database has to do, change by change."""
+
+import contextlib
+import json
+from collections.abc import AsyncGenerator
+from dataclasses import dataclass
+
+from .client import Client
+from .errors import LogReplaced
+from .events import Event, Mark
+
+FORGOTTEN = "$Forgotten"
+
+
+@dataclass(frozen=True, slots=True)
+class Appended:
+    """The next event."""
+
+    event: Event
+    checkpoint: str
+
+
+@dataclass(frozen=True, slots=True)
+class Forgotten:
+    """Delete the personal values of these persons. They are named as they were to `dacapo forget`."""
+
+    persons: list[str]
+    checkpoint: str
+
+
+@dataclass(frozen=True, slots=True)
+class Replaced:
+    """The log is another one, such as a restored backup. Delete all rows: the present log follows from its beginning."""
+
+    checkpoint: str = ""
+
+
+Change = Appended | Forgotten | Replaced
+
+
+async def changes(client: Client, types: list[str], checkpoint: str | None, live: bool) -> AsyncGenerator[Change, None]:
+    after = _mark(checkpoint) if checkpoint else None
+    while True:
+        with contextlib.suppress(LogReplaced):
+            async with contextlib.aclosing(client.follow(types and sorted({*types, FORGOTTEN}), after, live)) as events:
+                async for event in events:
+                    checkpoint = json.dumps(Mark.of(event), separators=(",", ":"))
+                    if event.type != FORGOTTEN:
+                        yield Appended(event, checkpoint)
+                    # The other names are of the bus's own copies.
+                    elif persons := [name for name in event.data["forgotten"] if not name.startswith("$")]:
+                        yield Forgotten(persons, checkpoint)
+            return
+        after = None
+        yield Replaced()
+
+
+def _mark(checkpoint: str) -> Mark:
+    with contextlib.suppress(ValueError, TypeError):
+        match json.loads(checkpoint):
+            case [int(position), int(version), int(time), str(key), str(id)] if version > 0:
+                return Mark(position, version, time, key, id)
+    raise ValueError(f"{checkpoint!r} is no checkpoint; store that of a change whole, as a text")

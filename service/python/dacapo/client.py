@@ -1,0 +1,247 @@
+"""A client from its start to its stop: it publishes and reads, and knows whether the log is still the same."""
+
+import asyncio
+import contextlib
+import os
+import urllib.error
+import urllib.request
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
+from http.client import HTTPException
+from typing import TypeVar
+from urllib.parse import urlencode
+
+from . import exact
+from .errors import BusError, Inconsistent, LogReplaced, Lost, Refused, Unanswered, log
+from .events import Event, Frame, History, Mark, NewEvent, Receipt
+from .link import FINAL, Busy, Link, answer, refusal
+from .wire import SILENCE_MAX, Settings, is_loopback
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class Page:
+    """Events of a key, its version, and whether more events follow."""
+
+    events: list[Event]
+    head: int
+    has_more: bool
+
+
+class Client:
+    def __init__(self, source: str, settings: Settings) -> None:
+        self.source, self.settings = source, settings
+        self.link = Link(settings, greet=self._greet, hear=self._hear, lose=self._lose)
+        self.running: asyncio.Task[None] | None = None
+        # How often the log was found without the latest event that was seen.
+        self.replacements = 0
+        self._latest: Mark | None = None
+        self._resumed = asyncio.Event()
+        self._pid = 0
+        self._openers: dict[bool, urllib.request.OpenerDirector] = {}
+
+    @property
+    def is_inherited(self) -> bool:
+        """Whether it belongs to a loop that is closed, or to the process that forked this one."""
+        return bool(self.running and (self._pid != os.getpid() or self.running.get_loop().is_closed()))
+
+    @property
+    def is_spent(self) -> bool:
+        return self.is_inherited or bool(self.running and self.running.done())
+
+    def connect(self) -> None:
+        self.running, self._pid = asyncio.create_task(self.link.run()), os.getpid()
+
+    async def start(self) -> None:
+        if not self.running:
+            self.connect()
+        await asyncio.sleep(0)
+
+    async def stop(self) -> None:
+        if self.running and not self.is_spent:
+            self.running.cancel()
+            await asyncio.wait([self.running])
+
+    @contextlib.asynccontextmanager
+    async def in_time(self) -> AsyncIterator[None]:
+        if not self.running or self._pid != os.getpid():
+            raise BusError("this client was not started in this process; use `async with`, or call `start`")
+        try:
+            async with asyncio.timeout(seconds := self.settings.timeout) as limit:
+                yield
+        except TimeoutError:
+            if not limit.expired():
+                raise
+            raise Unanswered(f"no answer from the bus at {self.link.address} in {seconds} s: {self.link.trouble}") from None
+
+    async def repeated(self, attempt: Callable[[], Awaitable[T]]) -> T:
+        """Makes an attempt over each connection, until one is answered."""
+        while True:
+            await self.link.usable()
+            with contextlib.suppress(Lost):
+                return await attempt()
+
+    async def publish(self, events: Sequence[NewEvent], guards: Mapping[str, int]) -> list[Receipt]:
+        frame = {"kind": "publish", "events": [event.to_frame(self.source) for event in events], "guards": guard_frames(guards)}
+        rests_on_log, replacements = bool(guards) or any(event.expectation is not None for event in events), self.replacements
+
+        async def attempt() -> list[Receipt]:
+            if rests_on_log and replacements != self.replacements:
+                raise LogReplaced()
+            resumed = self._resumed
+            match receipts := (await self.link.ask(frame))["receipts"]:
+                case [{"status": "throttled"}, *_]:
+                    await resumed.wait()
+                    raise Busy()
+                case [{"status": "inconsistent", "key": key, "head": head}, *_]:
+                    raise Inconsistent(key, head)
+                case [{"status": "refused", "reason": reason, "message": message}, *_]:
+                    raise Refused(reason, message)
+            return [Receipt(it["position"], it["version"], it["status"] == "duplicate") for it in receipts]
+
+        return await self.repeated(attempt)
+
+    async def page(self, key: str, after: int, types: Sequence[str]) -> Page:
+        """Reads over the present connection."""
+        page = await self.link.ask({"kind": "read", "what": {"key": {"key": key, "after": after, "types": types}}})
+        head = next((head["version"] for head in page.get("heads", ())), 0)
+        return Page([self.seen(event) for event in page.get("events", ())], head, page.get("more", False))
+
+    async def read(self, key: str, after: int = 0, types: Sequence[str] = ()) -> History:
+        async def attempt() -> History:
+            events: list[Event] = []
+            while True:
+                page = await self.page(key, events[-1].version if events else after, types)
+                events += page.events
+                if not page.has_more:
+                    return History(events, page.head)
+
+        return await self.repeated(attempt)
+
+    async def query(self, conditions: Frame) -> tuple[list[Event], str | None]:
+        """A page, and the cursor of the next."""
+        target = f"/v1/events?{urlencode(conditions, doseq=True)}"
+        page = await self.repeated(lambda: self._get(target))
+        return [self._event(event) for event in page["events"]], page["next_place"]
+
+    async def follow(self, types: Sequence[str], after: Mark | None, live: bool) -> AsyncGenerator[Event, None]:
+        has_waited = False
+        while True:
+            await self.link.usable()
+            number = 0
+            try:
+                if after and not await self._has(after):
+                    raise LogReplaced()
+                rebuild = {"kind": "rebuild", "after": after.position if after else 0, "types": types, "follow": live, "credit": 2}
+                number, pages = self.link.request(rebuild)
+                wire = self.link.wire
+                while (page := await answer(pages))["kind"] == "events" or live:
+                    for frame in page.get("events", ()):
+                        # What a slow reader has left of a former connection may be of a former log.
+                        if wire is not self.link.wire:
+                            raise Lost()
+                        after = Mark.of(event := self.seen(frame))
+                        yield event
+                    if page["kind"] == "events":
+                        self.link.send({"kind": "credit", "request": number, "credit": 1})
+                return
+            except Busy as why:
+                if not has_waited:
+                    log.warning("a follower waits: %s", why)
+                has_waited = True
+            except Lost:
+                pass
+            finally:
+                if number:
+                    self.link.send({"kind": "credit", "request": number, "credit": 0})
+                    self.link.forget(number)
+
+    async def catch_up(self) -> None:
+        """Waits until all has arrived that the bus sent before it read the last frame. A ping could overtake that."""
+        await self.page(self.source, 1 << 62, ())
+
+    def seen(self, frame: Frame) -> Event:
+        """An event that came over the present connection."""
+        event = self._event(frame)
+        if not self._latest or event.position > self._latest.position:
+            self._latest = Mark.of(event)
+        return event
+
+    def _event(self, frame: Frame) -> Event:
+        frame["data"] = exact.as_data(frame.get("data"), self.settings.numbers)
+        return Event.of_frame(frame)
+
+    async def _has(self, mark: Mark) -> bool:
+        page = await self.link.ask({"kind": "read", "what": {"key": {"key": mark.key, "after": mark.version - 1}}})
+        return [Mark.of(Event.of_frame(event)) for event in page.get("events", ())[:1]] == [mark]
+
+    async def _get(self, target: str) -> Frame:
+        # The link knows which bus leads. If that has just become a standby, it must not answer from behind.
+        headers = self.settings.headers | ({"Dacapo-Min-Position": str(self._latest.position)} if self._latest else {})
+        request, opener = urllib.request.Request(self.link.address + target, headers=headers), self._opener()
+
+        def get() -> tuple[int, bytes]:
+            try:
+                response = opener.open(request, timeout=SILENCE_MAX)
+            except urllib.error.HTTPError as error:
+                response = error
+            with response:
+                return response.status, response.read()
+
+        try:
+            status, body = await asyncio.to_thread(get)
+        except (OSError, HTTPException) as error:
+            self.link.trouble = str(error)
+        else:
+            if status == 200:
+                return dict(exact.loads(body, self.settings.numbers))
+            if status == 409:
+                raise LogReplaced()
+            if status < 500 and status != 429:
+                raise _problem(status, body)
+        await asyncio.sleep(0.1)
+        raise Lost()
+
+    def _opener(self) -> urllib.request.OpenerDirector:
+        if (is_direct := is_loopback(self.link.address)) not in self._openers:
+            proxies = urllib.request.ProxyHandler({} if is_direct else None)
+            self._openers[is_direct] = urllib.request.build_opener(proxies, urllib.request.HTTPSHandler(context=self.settings.tls))
+        return self._openers[is_direct]
+
+    async def _greet(self) -> None:
+        if self._latest and not await self._has(self._latest):
+            log.warning("the bus at %s has another log than before", self.link.address)
+            self._latest, self.replacements = None, self.replacements + 1
+
+    def _hear(self, frame: Frame) -> None:
+        match frame["kind"]:
+            case "pong":
+                pass
+            case "resume":
+                self._resume()
+            case "closing":
+                raise Lost(frame["reason"])
+            case "error":
+                raise refusal(frame) if frame["code"] in FINAL else Lost(refusal(frame))
+            case kind:
+                log.warning("the bus has sent a frame of the kind %s, which this client does not expect; upgrade the client", kind)
+
+    def _lose(self) -> None:
+        self._resume()
+
+    def _resume(self) -> None:
+        self._resumed.set()
+        self._resumed = asyncio.Event()
+
+
+def guard_frames(guards: Mapping[str, int]) -> Sequence[Frame]:
+    return [{"key": key, "version": version} for key, version in guards.items()]
+
+
+def _problem(status: int, body: bytes) -> Refused:
+    try:
+        problem = exact.loads(body)
+        return Refused(problem["type"].rpartition(":")[2], f"{problem['detail']}; {problem['help']}")
+    except (ValueError, LookupError, TypeError):
+        return Refused("unknown", f"a query got {status} from something that is no bus; let proxies pass on all of /v1")

@@ -1,0 +1,154 @@
+"""Steps that no event has caused.
+
+The first event of a decision has an id that is made of the decision's. An id enters the log once, so of all copies of a request
+one takes effect, and the others find its events. A refusal, and a decision to do nothing, write an answer under that id.
+"""
+
+from dataclasses import replace
+from typing import Generic
+
+from . import exact, ids
+from .data import plain
+from .definition import Decision
+from .errors import Declined, Inconsistent, LogReplaced, Refused, log
+from .events import Event, NewEvent, Receipt, new_id
+from .instance import Instance
+from .step import S, Step
+from .turns import Turn, Turns
+
+REQUEST_ANSWERED = "RequestAnswered"
+
+
+class Request:
+    """The names of a request without a body or a caller, as an instance in Rust derives them."""
+
+    def __init__(self, service: str, route: str, id: str) -> None:
+        self.correlation = f"{service}-{ids.digest('request', service, 1, route, 0, id)}"
+        self.key = f"request-{self.correlation}"
+        self._route, self._id = route, id
+
+    def answer(self, step: Step[S], status: int = 200, body: object = None) -> NewEvent:
+        """The event that keeps its answer."""
+        read = {"read": step._read} if step._read else {}
+        request = {"method": "POST", "route": self._route, "key": self._id, **read, "emitted": len(step._events)}
+        answer = {"hash": ids.digest("content", 1, self._route, 0, ""), "status": status, "body": exact.dumps(body, ensure_ascii=False)}
+        return NewEvent(REQUEST_ANSWERED, self.key, answer | {"request": request}, expectation=0)
+
+
+class Decisions(Generic[S]):
+    def __init__(self, instance: Instance[S]) -> None:
+        self.instance = instance
+        # They are not those of the handlers: no request waits behind a backlog, and a handler may decide.
+        self._turns = Turns()
+        self._has_warned = False
+
+    async def decide(self, decision: Decision[S], id: str | None) -> list[Receipt]:
+        name = ids.step_name(self.instance.source, id or new_id())
+        while True:
+            if id:
+                name, first = await self._look_up(id)
+                if first:
+                    return await self._outcome(name, first)
+            try:
+                receipts, declined = await self._make(decision, name, id)
+            except _Anew:
+                continue
+            except Exception:
+                # Another copy may have been quicker, and this one has failed at its ids or at what it did.
+                if not id or await self._look_up(id) == (name, None):
+                    raise
+                continue
+            if declined:
+                raise declined
+            return receipts
+
+    def turn(self) -> Turn[S]:
+        return Turn(self._turns, self.instance.states)
+
+    def step(self) -> Step[S]:
+        return Step(self.instance.source, self.instance.states.current, self.instance.definition.outsides)
+
+    async def commit(self, events: list[NewEvent], guards: dict[str, int]) -> list[Receipt]:
+        receipts = await self.instance.publish(events, guards)
+        for event, receipt in zip(events, receipts):
+            self.instance.states.moved(event.key, receipt.version)
+        return receipts
+
+    async def _make(self, decision: Decision[S], name: str, id: str | None) -> tuple[list[Receipt], Declined | None]:
+        declined: Declined | None = None
+
+        async def run() -> Step[S]:
+            nonlocal declined
+            step, declined = self.step(), None
+            try:
+                await step._take(decision)
+            except Declined as error:
+                declined, step._events = error, []
+            if not step._events and not id:
+                # Nothing is committed, so nothing has to hold.
+                step._read.clear()
+            return step
+
+        with self.turn() as turn:
+            while True:
+                step = await turn.step(run)
+                try:
+                    if step._events:
+                        receipts = await self.commit(*step._demands(name))
+                        # The first copy may have had more events.
+                        if id and receipts[0].is_duplicate:
+                            raise _Anew()
+                        return receipts, None
+                    if id:
+                        await self._keep(step, declined, name, id)
+                    return [], declined
+                except Inconsistent:
+                    pass
+                except LogReplaced:
+                    raise _Anew() from None
+
+    async def _keep(self, step: Step[S], declined: Declined | None, name: str, id: str) -> None:
+        """Keeps an outcome without events, so that no late copy takes effect."""
+        request = Request(self.instance.source, "decision", id)
+        body = declined and plain({"error": declined.message, "data": declined.data})
+        answer = replace(request.answer(step, declined.status if declined else 200, body), id=f"{name}/0", expectation=None)
+        try:
+            if declined or step._read:
+                await self.commit([answer], step._read)
+                return
+        except Refused as refused:
+            if declined or refused.reason != "forbidden":
+                raise
+            if not self._has_warned:
+                log.warning("a decision that emits nothing is not remembered, so a late copy may take effect: %s", refused)
+            self._has_warned = True
+        if (await self._look_up(id))[1]:
+            raise _Anew()
+
+    async def _look_up(self, id: str) -> tuple[str, Event | None]:
+        """How the ids of a decision begin, and its first event if it was made."""
+        service = self.instance.source
+        first = await self._event(f"{(name := ids.step_name(service, id))}/0")
+        if first and (first.causation or first.source != service):
+            first = await self._event(f"{(name := ids.spare_name(service, 'decided', id))}/0")
+        return name, first
+
+    async def _outcome(self, name: str, first: Event) -> list[Receipt]:
+        if first.type != REQUEST_ANSWERED:
+            events = [first]
+            while event := await self._event(f"{name}/{len(events)}"):
+                events.append(event)
+            return [Receipt(event.position, event.version, is_duplicate=True) for event in events]
+        status, body, numbers = int(first.data["status"]), first.data["body"], self.instance.settings.numbers
+        if status < 400:
+            return []
+        said = {"error": body} if "forgotten" in first.attributes else exact.loads(body, numbers)
+        raise Declined(said["error"], exact.as_data(said.get("data"), numbers), status=status)
+
+    async def _event(self, id: str) -> Event | None:
+        events, _ = await self.instance.query({"id": id})
+        return events[0] if events else None
+
+
+class _Anew(Exception):
+    """The log must be asked again whether the decision was made."""

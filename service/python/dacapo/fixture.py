@@ -1,0 +1,86 @@
+"""Tests of a service without a bus."""
+
+from collections.abc import Callable
+from typing import Any, Generic
+
+from . import calls, exact, ids
+from .calls import Outcome
+from .definition import Decision, Tick
+from .events import Event, NewEvent
+from .service import Service
+from .step import Known, S, Step
+
+
+class Fixture(Generic[S]):
+    """A log in memory, on which a service's forms, folds, handlers and timers run one step at a time.
+
+    Each step returns the events that it has emitted. They are in the log then, and are handled only if you pass them to `handle`.
+    Data goes through JSON, as on a bus. No call is made.
+    """
+
+    def __init__(self, service: Service[S]) -> None:
+        self.events: list[Event] = []
+        self.time = 0
+        """The time of new events and of ticks, in microseconds since 1970."""
+        self._definition, self._numbers = service._bus_client.definition, service._bus_client.settings.numbers
+
+    def given(self, *events: NewEvent) -> list[Event]:
+        """Adds events to the log, without handling them."""
+        return [self._append(event, "test", None) for event in events]
+
+    def state(self, key: str) -> S:
+        """The state of a key."""
+        return self._folded(key, len(self.events)).state
+
+    async def handle(self, event: NewEvent | Event) -> list[Event]:
+        """Runs the handler of an event. A new one is added to the log first."""
+        if not (handler := self._definition.handlers.get(event.type)):
+            raise ValueError(f"{self._definition.name} has no handler for {event.type}; add such an event by `given`")
+        handled = self.given(event)[0] if isinstance(event, NewEvent) else event
+        return await self._step(lambda step: handler(self._definition.formed(handled), step), handled)
+
+    async def decide(self, decision: Decision[S]) -> list[Event]:
+        """Makes a decision. What it raises is passed on."""
+        return await self._step(decision, None)
+
+    async def tick(self, name: str) -> list[Event]:
+        """Runs a timer for the interval that `time` is in."""
+        if not (timer := self._definition.timers.get(name)):
+            raise ValueError(f"{self._definition.name} has no timer {name}; name one of {list(self._definition.timers)}")
+        return await self._step(lambda step: timer.handler(Tick(name, self.time - self.time % timer.every_us), step), None)
+
+    async def answer(self, call: Event, status: int | None, json: Any = None) -> list[Event]:
+        """Answers the event that asks for a call, and handles the answer. Without a status, the call's deadline has passed."""
+        if not call.type.startswith(ids.CALL_REQUESTED):
+            raise ValueError(f"{call.type} asks for no call; pass the event that `step.call` has emitted")
+        outcome = Outcome(status, calls.content(json, None, None)[1] or "", error=None if status else "no final answer before the deadline")
+        answer = NewEvent(call.data["answer"], call.key, calls.answered(call.data, outcome))
+        answered = self._append(answer, call.type.removeprefix(ids.CALL_REQUESTED), call)
+        return await self.handle(answered) if answered.type in self._definition.handlers else []
+
+    async def _step(self, decision: Callable[[Step[S]], object], cause: Event | None) -> list[Event]:
+        async def known(key: str, until: int | None = None) -> Known[S]:
+            return self._folded(key, until or len(self.events))
+
+        service = self._definition.name
+        step = Step(service, known, self._definition.outsides, (lambda: known(cause.key, cause.position)) if cause else None)
+        events, _ = (await step._take(decision))._demands(ids.step_name(service, cause.id if cause else f"decision-{len(self.events)}"))
+        return [self._append(event, service, cause, events[0].id) for event in (ids.with_facts(service, cause, events) if cause else events)]
+
+    def _folded(self, key: str, until: int) -> Known[S]:
+        self._definition.demand_states()
+        known = Known(self._definition.initial())
+        for event in (it for it in self.events[:until] if it.key == key):
+            fold = self._definition.folds.get(event.type)
+            known = Known(fold(known.state, self._definition.formed(event)) if fold else known.state, event.version)
+        return known
+
+    def _append(self, event: NewEvent, source: str, cause: Event | None, correlation: str | None = None) -> Event:
+        for name in (event.type, event.key):
+            if not isinstance(name, str) or not 0 < len(name.encode()) <= 256 or min(name) < " ":
+                raise ValueError(f"a bus would refuse {name!r} as a type or key; use 1 to 256 bytes without control characters")
+        frame = {"correlation": correlation or event.id} | exact.loads(exact.dumps(event.to_frame(source)), self._numbers)
+        frame |= {"correlation": cause.correlation, "causation": cause.id} if cause else {}
+        place = {"position": len(self.events) + 1, "version": sum(it.key == event.key for it in self.events) + 1, "time": self.time}
+        self.events.append(Event.of_frame(frame | place | {"data": exact.as_data(frame.get("data"), self._numbers)}))
+        return self.events[-1]

@@ -1,0 +1,72 @@
+"""Names that are derived, so that every instance finds the same, in whichever language it is written."""
+
+import hashlib
+import re
+from collections import Counter
+from dataclasses import replace
+
+from .events import Event, NewEvent
+
+CALL_REQUESTED = "CallRequested."
+# The attribute that all versions of a public event share. On a call it is the default idempotency key.
+FACT = "dacapofact"
+# Why the bus refuses a batch of which an id is in the log.
+TAKEN = ("id_has_other_content", "batch_partly_known")
+
+_MASK = (1 << 64) - 1
+_MULTIPLIER = 0x9E37_79B9_7F4A_7C15
+
+
+def digest(*parts: str | int, seeds: tuple[int, int] = (0x0DAC_A901, 0x0DAC_A902)) -> str:
+    """32 hexadecimal digits: `digest_of` of `dacapo-core` with two seeds."""
+    words = [word for part in parts for word in _words(part)]
+    return "".join(f"{_mixed(seed, words):016x}" for seed in seeds)
+
+
+def step_name(service: str, cause: str) -> str:
+    """How the ids of a step's events begin. An id has at most 256 bytes, and those of produced events grow along a chain."""
+    name = f"{service}/{cause}"
+    return name if len(name.encode()) <= 200 else hashlib.sha256(name.encode()).hexdigest()
+
+
+def spare_name(service: str, kind: str, cause: str) -> str:
+    """For the later of a decision and a handled event that have the same id. No `step_name` is like it."""
+    return f"{service}-{digest(kind, service, cause)}"
+
+
+def with_facts(service: str, handled: Event, events: list[NewEvent]) -> list[NewEvent]:
+    """Names the public events and the calls among what a handler has emitted."""
+    places = Counter[str]()
+
+    def named(event: NewEvent) -> NewEvent:
+        place, fact = places[event.type], None
+        places[event.type] += 1
+        if event.type.startswith(CALL_REQUESTED):
+            fact = digest("call", event.type, handled.attributes[FACT], place) if FACT in handled.attributes else None
+        elif len(stream := _without_version(event.type)) < len(event.type):
+            fact = digest("fact", 2, _without_version(service), stream, handled.id, place)
+        return replace(event, attributes={FACT: fact}) if fact else event
+
+    return [named(event) for event in events]
+
+
+def _without_version(name: str) -> str:
+    return ".".join(part for part in re.split("[-._/]", name) if not re.fullmatch("v[0-9]+", part))
+
+
+def _words(part: str | int) -> list[int]:
+    if isinstance(part, int):
+        return [part]
+    text = part.encode()
+    *whole, rest = (int.from_bytes(text[at : at + 8], "little") for at in range(0, len(text) + 1, 8))
+    return [*whole, (rest ^ len(text) << 56) & _MASK, 0xFF]
+
+
+def _mixed(seed: int, words: list[int]) -> int:
+    state = seed ^ 0x243F_6A88_85A3_08D3
+    for word in words:
+        product = (state ^ word) * _MULTIPLIER
+        high = product >> 64
+        state = (product ^ (high << 23 | high >> 41) ^ word * _MULTIPLIER) & _MASK
+    state = (state ^ state >> 32) * 0xD6E8_FEB8_6659_FD93 & _MASK
+    return state ^ state >> 32

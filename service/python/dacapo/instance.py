@@ -1,0 +1,198 @@
+"""An instance as the bus sees it: its session, and the way from a delivery to its completion."""
+
+import asyncio
+import contextlib
+import os
+import secrets
+import socket
+from dataclasses import dataclass, field
+from typing import Generic
+
+from . import fold_report, ids
+from .client import Client, guard_frames
+from .definition import Definition
+from .errors import BusError, Lost, Refused, Unreadable
+from .events import Event, Frame
+from .handlers import Handlers
+from .lanes import Delivery, Lanes
+from .personal import Personal
+from .states import Skips, States
+from .step import Known, S, Step
+from .turns import Turn, Turns
+from .wire import Settings
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    instance: str | None
+    start: str
+    rebuild: bool
+    credit: int
+    handling_max: float | None
+    drain_max: float
+    pid: int = field(default_factory=os.getpid)
+    """Of the process that chose them."""
+
+
+class Instance(Client, Generic[S]):
+    def __init__(self, definition: Definition[S], options: Options, settings: Settings) -> None:
+        super().__init__(definition.name, settings)
+        self.definition, self.options = definition, options
+        self._skips, self._personal = Skips(self), Personal(self, definition.personal)
+        self.states, self._states_at_events = States(definition, self, self._skips), States(definition, self, self._skips)
+        self._lanes, self._handlers, self._turns = Lanes(self, self._handle), Handlers(options.handling_max), Turns()
+        self._welcomed = asyncio.Event()
+        self._name, self._incarnation = "", 0
+        self._takes_deliveries = self._is_stopping = self._reads_at_events = False
+
+    def trouble(self) -> str | None:
+        """Why it does no work."""
+        if not self.running or self.link.failure:
+            return f"{self.source} is not running: {self.link.failure or 'it was not started'}"
+        if not self.link.is_usable:
+            return f"{self.source} has no connection to the bus: {self.link.trouble}"
+        return None if self._takes_deliveries else f"{self.source} is {'stopping' if self._is_stopping else 'starting'}"
+
+    async def start(self) -> None:
+        await super().start()
+        if self.options.rebuild:
+            await self.states.rebuild()
+        await self.link.usable()
+        if not self._is_stopping:
+            self._takes_deliveries = True
+            self.link.send({"kind": "ready"})
+
+    async def stop(self) -> None:
+        if not self.running or self.is_spent:
+            return
+        self._takes_deliveries, self._is_stopping = False, True
+        try:
+            with contextlib.suppress(Lost, BusError, TimeoutError):
+                async with asyncio.timeout(self.options.drain_max):
+                    self.link.send({"kind": "credit", "credit": 0})
+                    await self.catch_up()
+                    await self._lanes.drained()
+            self.link.send({"kind": "bye"})
+            self.link.is_leaving = True
+            if self.link.wire:
+                # The bus answers by closing. A socket that is closed before that may lose the `bye`.
+                await asyncio.wait([self.running], timeout=min(self.settings.timeout, 5))
+        finally:
+            await super().stop()
+
+    def connect(self) -> None:
+        # Its identity is drawn only now, so that each forked worker has its own.
+        self._name = self.options.instance or f"{socket.gethostname()[:48]}-{os.getpid()}"
+        self._incarnation = secrets.randbits(53)
+        if os.environ.get(fold_report.VARIABLE) and self.definition.folds:
+            for states in (self.states, self._states_at_events):
+                states.report = fold_report.FoldReport(self.source, self._name, self.definition.folds)
+        super().connect()
+
+    async def _greet(self) -> None:
+        self._welcomed.clear()
+        hello = {"kind": "hello", "service": self.source, "instance": self._name, "incarnation": self._incarnation, "early": True}
+        types = sorted({*self.definition.handlers, *self.definition.folds})
+        self.link.send(hello | {"types": types, "start": self.options.start, "credit": self.options.credit})
+        await self._welcomed.wait()
+        await super()._greet()
+        await self._personal.declare()
+        if self._takes_deliveries:
+            self.link.send({"kind": "ready"})
+
+    def _hear(self, frame: Frame) -> None:
+        match frame:
+            case {"kind": "deliver"}:
+                self._lanes.take(Delivery(self.seen(frame["event"]), frame["token"], frame["previous"], self.states.generation))
+            case {"kind": "completed" | "conflict" | "fenced" | "rejected" | "error", "position": _}:
+                for head in frame.get("produced") or frame.get("heads", ()):
+                    self.states.moved(head["key"], head["version"])
+                self._lanes.hear(frame)
+            case {"kind": "welcome"}:
+                self._welcomed.set()
+            case {"kind": "events"}:
+                if self._personal.is_new_forgetting(frame):
+                    self._drop_states()
+            case {"kind": "error", "code": "instance_alive"} if not self.options.instance or self.options.pid != os.getpid():
+                # Nobody chose the name for this very process.
+                taken, self._name = self._name, f"{self._name.encode()[:55].decode(errors='ignore')}-{secrets.token_hex(4)}"
+                raise Lost(f"another instance is called {taken}, so this one goes on as {self._name}")
+            case _:
+                super()._hear(frame)
+
+    def _lose(self) -> None:
+        super()._lose()
+        # The log may come back shorter, and a version alone does not show that.
+        self._skips.positions.clear()
+        self._personal.declared.clear()
+        self._drop_states()
+        self._lanes.drop_all()
+
+    def _drop_states(self) -> None:
+        for states in (self.states, self._states_at_events):
+            states.clear(self._personal.forgetting)
+
+    async def _handle(self, delivery: Delivery) -> None:
+        event = delivery.event
+        await self._fold(delivery)
+        name = ids.step_name(self.source, event.id)
+        with Turn(self._turns, self.states) as turn:
+            while True:
+                step = await turn.step(lambda: self._run(event))
+                answer = await self._complete(delivery, step, name)
+                if answer.get("reason") in ids.TAKEN:
+                    answer = await self._complete(delivery, step, name := ids.spare_name(self.source, "produced", event.id))
+                if answer["kind"] == "completed":
+                    return
+                if answer["kind"] != "conflict":
+                    raise Refused(answer.get("reason") or answer["code"], answer["message"])
+
+    async def _fold(self, delivery: Delivery) -> None:
+        # After a forgetting it may still show values, and its `fenced` is on the way.
+        while delivery.generation == self.states.generation:
+            try:
+                self.states.offer(delivery.event, delivery.previous)
+                if self._reads_at_events:
+                    self._states_at_events.offer(delivery.event, delivery.previous)
+                return
+            except Exception:
+                if not await self._skips.refresh():
+                    raise
+
+    async def _run(self, event: Event) -> Step[S]:
+        step = Step(self.source, self._cached, self.definition.outsides, lambda: self._at(event))
+        if (handler := self.definition.handlers.get(event.type)) and (formed := await self._unless_skipped(event)):
+            try:
+                await self._handlers.run(event.key, lambda: step._take(lambda _: handler(formed, step)))
+            except Exception:
+                # It may have failed on a stale state, and no conflict would correct that.
+                for key in step._read:
+                    self.states.doubt(key)
+                raise
+        return step
+
+    async def _unless_skipped(self, event: Event) -> Event | None:
+        try:
+            return self.definition.formed(event)
+        except Unreadable:
+            await self._skips.refresh()
+            if event.position not in self._skips.positions:
+                raise
+            return None
+
+    async def _cached(self, key: str) -> Known[S]:
+        known = await self.states.cached(key)
+        await self._handlers.pace()
+        return known
+
+    async def _at(self, event: Event) -> Known[S]:
+        self._reads_at_events = True
+        known = await self._states_at_events.at(event)
+        await self._handlers.pace()
+        return known
+
+    async def _complete(self, delivery: Delivery, step: Step[S], name: str) -> Frame:
+        events, guards = step._demands(name)
+        frames = [event.to_frame(None) for event in ids.with_facts(self.source, delivery.event, events)]
+        self.link.send(delivery.frame("complete") | {"events": frames, "guards": guard_frames(guards)})
+        return await delivery.answers.get()

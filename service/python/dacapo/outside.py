@@ -1,0 +1,163 @@
+"""Another system: where it is, and one attempt to call it."""
+
+import asyncio
+import codecs
+import contextlib
+import functools
+import gzip
+import io
+import socket
+import ssl
+import threading
+import zlib
+from base64 import b64encode
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import UTC, datetime
+from email.message import Message
+from email.utils import parsedate_to_datetime
+from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
+from urllib.parse import quote, urlsplit
+
+from .calls import BODY_BYTES_MAX, Outcome, flaw_of_headers
+from .events import Frame
+
+_TOO_LARGE = Outcome(error=f"the body has more bytes than the limit, which is {BODY_BYTES_MAX}")
+_default_tls = functools.cache(ssl.create_default_context)
+
+
+class Outside:
+    def __init__(self, name: str, address: str, headers: Mapping[str, str], tls: ssl.SSLContext | None) -> None:
+        url = urlsplit(address.strip())
+        why = flaw_of_headers(headers)
+        if url.scheme not in ("http", "https") or not url.hostname or url.port == 0 or url.query or set(url.netloc) & set("@ "):
+            why = "its address is not valid; write one like https://pay.example/v1, without a query or a password"
+        if why:
+            raise ValueError(f"the outside {name}: {why}")
+        self._url, self._tls, self._headers = url, tls, {name.lower(): value for name, value in headers.items()}
+
+    async def attempt(self, request: Frame, timeout: float) -> tuple[Outcome, float]:
+        """What came, and the pause that `Retry-After` asks for."""
+        base, path = quote(self._url.path or "/", safe="/%:@!$&'()*+,;="), request["path"]
+        # The path `/` is the address itself, such as that of a webhook.
+        target = base + path[1:] if path[1:2] in ("", "?") else base.rstrip("/") + path
+        headers = {"user-agent": "dacapo", **request.get("headers", {}), **self._headers, "idempotency-key": request["idempotency_key"]}
+        exchange, loop, ended = _Exchange(self._connection(timeout)), asyncio.get_running_loop(), asyncio.Event()
+
+        def run() -> None:
+            exchange.run(request["method"], target, headers, request.get("body", ""))
+            # The program may have ended meanwhile.
+            with contextlib.suppress(RuntimeError):
+                loop.call_soon_threadsafe(ended.set)
+
+        # A slow outside would fill the loop's own few threads.
+        try:
+            threading.Thread(target=run, name="dacapo-call", daemon=True).start()
+        except RuntimeError as error:
+            return Outcome(error=str(error)), 0
+        try:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(timeout):
+                    await ended.wait()
+            late = Outcome(error=f"no {'whole body' if exchange.status else 'answer'} within {round(timeout * 1000)} ms")
+            return replace(exchange.body or late, status=exchange.status), exchange.retry_after
+        finally:
+            exchange.abort()
+
+    def _connection(self, timeout: float) -> HTTPConnection:
+        if self._url.scheme == "http":
+            return HTTPConnection(self._url.netloc, timeout=timeout)
+        return HTTPSConnection(self._url.netloc, timeout=timeout, context=self._tls or _default_tls())
+
+
+class _Exchange:
+    """A request and as much of its answer as has come. The status counts, whatever becomes of the rest."""
+
+    def __init__(self, connection: HTTPConnection) -> None:
+        self.body: Outcome | None = None
+        self.retry_after = 0.0
+        self._connection, self._is_aborted = connection, False
+        self._response: HTTPResponse | None = None
+
+    @property
+    def status(self) -> int | None:
+        status = self._response and self._response.status
+        return status if isinstance(status, int) and status >= 200 else None
+
+    def run(self, method: str, target: str, headers: dict[str, str], body: str) -> None:
+        try:
+            with contextlib.closing(self._connection) as connection:
+                connection.connect()
+                if not self._is_aborted:
+                    connection.request(method, target, body.encode() or None, {name: it.encode() for name, it in headers.items()})
+                    with HTTPResponse(connection.sock, method=method) as self._response:
+                        self.body = self._read(self._response)
+        except TimeoutError:
+            pass
+        except (OSError, HTTPException, ValueError) as error:
+            self.body = Outcome(error=f"{'the answer broke off: ' if self.status else ''}{str(error)[:200] or type(error).__name__}")
+
+    def abort(self) -> None:
+        self._is_aborted = True
+        if opened := self._connection.sock:
+            with contextlib.suppress(OSError):
+                socket.socket.shutdown(opened, socket.SHUT_RDWR)
+
+    def _read(self, response: HTTPResponse) -> Outcome:
+        while not self.status:
+            # Without headers it reads another head, as it must after one such as 103.
+            vars(response)["headers"] = None
+            response.begin()
+        self.retry_after = _retry_after(response.headers)
+        if (response.length or 0) > BODY_BYTES_MAX or len(content := response.read(BODY_BYTES_MAX + 1)) > BODY_BYTES_MAX:
+            return _TOO_LARGE
+        return Outcome(error="the body broke off") if response.length else decoded(response.headers, content)
+
+
+def decoded(headers: Message, content: bytes) -> Outcome:
+    """A body as its headers say, or as the bytes that came."""
+    for coding in reversed(",".join(headers.get_all("content-encoding", [])).lower().split(",")):
+        try:
+            content = _inflated(coding.strip(), content)
+        except (OSError, EOFError, ValueError, zlib.error):
+            return Outcome(body=b64encode(content).decode(), base64=True, error="its Content-Encoding cannot be decoded")
+        if len(content) > BODY_BYTES_MAX:
+            return _TOO_LARGE
+    charset, is_text = headers.get_content_charset("utf-8"), any(it in headers.get("content-type", "") for it in ("text", "json", "xml"))
+    if content.startswith(codecs.BOM_UTF8):
+        charset = "utf-8-sig"
+    elif is_text and content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        charset = "utf-16"
+    for encoding in (charset, "ascii"):
+        with contextlib.suppress(ValueError, LookupError):
+            return Outcome(body=text) if len((text := content.decode(encoding)).encode()) <= BODY_BYTES_MAX else _TOO_LARGE
+    return Outcome(body=b64encode(content).decode(), base64=True)
+
+
+def _inflated(coding: str, content: bytes) -> bytes:
+    """Up to one byte beyond the limit."""
+    if not content or coding in ("", "identity"):
+        return content
+    if coding in ("gzip", "x-gzip"):
+        return gzip.GzipFile(fileobj=io.BytesIO(content)).read(BODY_BYTES_MAX + 1)
+    # Many servers leave the frame of zlib out.
+    for bits in (zlib.MAX_WBITS, -zlib.MAX_WBITS) if coding == "deflate" else ():
+        with contextlib.suppress(zlib.error):
+            inflated = (stream := zlib.decompressobj(bits)).decompress(content, BODY_BYTES_MAX + 1)
+            if stream.eof or len(inflated) > BODY_BYTES_MAX:
+                return inflated
+    raise ValueError(coding)
+
+
+def _retry_after(headers: Message) -> float:
+    """Seconds, or a date. That is on the outside's clock, if the answer has one."""
+
+    def date(name: str) -> datetime | None:
+        try:
+            return parsedate_to_datetime(headers.get(name, "")).replace(tzinfo=UTC)
+        except (ValueError, OverflowError):
+            return None
+
+    if (seconds := headers.get("retry-after", "").strip()).isdecimal():
+        return float(seconds)
+    return max(0, (until - (date("date") or datetime.now(UTC))).total_seconds()) if (until := date("retry-after")) else 0

@@ -1,0 +1,46 @@
+"""Personal fields: declaring them, and hearing of forgettings."""
+
+from . import exact, ids
+from .changes import FORGOTTEN
+from .client import Client
+from .errors import Lost, Refused
+from .events import Frame
+
+DECLARED = "$PersonalDeclared"
+
+
+class Personal:
+    def __init__(self, client: Client, rules: list[Frame]) -> None:
+        # The type, the person's field and the field of all that the log declares.
+        self.declared: set[tuple[str, str | None, str]] = set()
+        # The position and the time of the latest forgetting.
+        self.forgetting = self._forgotten_at = 0
+        self._client, self._rules = client, rules
+
+    def is_new_forgetting(self, notice: Frame) -> bool:
+        """Takes what the bus tells after `welcome`, and ahead of all events that follow a declaration or a forgetting."""
+        before = self.forgetting, self._forgotten_at
+        for event in notice.get("events", ()):
+            if event["type"] == DECLARED:
+                self.declared |= _fields(event["data"]["declared"])
+            elif event["type"] == FORGOTTEN:
+                self.forgetting, self._forgotten_at = event["position"], event["time"]
+        return before != (self.forgetting, self._forgotten_at)
+
+    async def declare(self) -> None:
+        """Without its declarations an instance must not work: its values would stay in the log for ever."""
+        service = self._client.source
+        for rule in self._rules:
+            id = f"{service}-{ids.digest('declared', service, exact.dumps({'declared': rule}))}"
+            event = {"id": id, "type": DECLARED, "key": "$personal", "data": {"declared": rule}}
+            [receipt] = (await self._client.link.ask({"kind": "publish", "events": [event]}))["receipts"]
+            if receipt["status"] in ("accepted", "duplicate") or _fields(rule) <= self.declared:
+                continue
+            why = receipt.get("message", "the bus is full")
+            if receipt.get("reason", "forbidden") != "forbidden":
+                raise Refused(receipt["reason"], f"the personal fields of {rule['type']} cannot be declared: {why}")
+            raise Lost(f"{service} waits until the personal fields of {rule['type']} are declared: {why}")
+
+
+def _fields(rule: Frame) -> set[tuple[str, str | None, str]]:
+    return {(rule["type"], rule.get("about"), field) for field in rule["fields"]}

@@ -1,0 +1,63 @@
+"""An instance with all that runs beside it: its couriers, its timers and its health check."""
+
+import asyncio
+from typing import Any
+
+from . import health, timers
+from .courier import Courier
+from .decisions import Decisions
+from .definition import Definition
+from .health import Health
+from .instance import Instance, Options
+from .step import S
+from .wire import Settings
+
+
+class Runner(Instance[S]):
+    def __init__(self, definition: Definition[S], options: Options, settings: Settings, health_at: str | None) -> None:
+        super().__init__(definition, options, settings)
+        self.decisions = Decisions(self)
+        self._health_at = health_at
+        self._server: asyncio.Server | None = None
+        self._couriers: list[Courier] = []
+        self._timers: list[asyncio.Task[None]] = []
+
+    def health(self) -> Health:
+        reason = next(filter(None, (part.trouble() for part in self._parts())), None)
+        return Health(not reason, reason)
+
+    async def start(self) -> None:
+        if self.running:
+            return await self.link.usable()
+        self._couriers = [Courier(f"{self.source}.{name}", it, self.options, self.settings) for name, it in self.definition.outsides.items()]
+        self.connect()
+        try:
+            if self._health_at:
+                self._server = await health.serve(self._health_at, self.health)
+            await super().start()
+            for courier in self._couriers:
+                await courier.start()
+        except BaseException:
+            await self.stop()
+            raise
+        self._timers = [asyncio.create_task(timers.keep(self.decisions, *timer)) for timer in self.definition.timers.items()]
+
+    async def stop(self) -> None:
+        if self.is_inherited:
+            return
+        for timer in self._timers:
+            timer.cancel()
+        try:
+            await asyncio.gather(super().stop(), *(courier.stop() for courier in self._couriers))
+        finally:
+            if self._server:
+                self._server.close()
+
+    async def failure(self) -> None:
+        """Waits until the instance or a courier has ended, and raises why."""
+        links = {part.running: part.link for part in self._parts() if part.running}
+        ended, _ = await asyncio.wait(links, return_when=asyncio.FIRST_COMPLETED)
+        await links[ended.pop()].usable()
+
+    def _parts(self) -> list[Instance[Any]]:
+        return [self, *self._couriers]

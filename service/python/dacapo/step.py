@@ -1,0 +1,123 @@
+"""What a decision reads and produces."""
+
+import inspect
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass, replace
+from typing import Any, Generic, Self, TypeVar
+
+from . import calls
+from .data import plain
+from .errors import BusError, log
+from .events import NewEvent
+from .ids import CALL_REQUESTED
+
+S = TypeVar("S")
+
+
+@dataclass(slots=True)
+class Known(Generic[S]):
+    """A state that has all events of its key up to a version."""
+
+    state: S
+    version: int = 0
+
+
+class Step(Generic[S]):
+    """One decision. Its events enter the log together, and only if no key that it has read has changed; else it is made again."""
+
+    def __init__(
+        self,
+        name: str,
+        known: Callable[[str], Awaitable[Known[S]]],
+        outsides: Collection[str] = (),
+        at_event: Callable[[], Awaitable[Known[S]]] | None = None,
+    ) -> None:
+        self._service, self._known, self._outsides, self._at_event = name, known, outsides, at_event
+        self._read: dict[str, int] = {}
+        self._events: list[NewEvent] = []
+        self._has_seen_states = self._has_ended = False
+
+    async def state(self, key: str) -> S:
+        """The state of a key, without what this step emits. Do not change it."""
+        known = await self._known(key)
+        if not self._has_ended:
+            self._read.setdefault(key, known.version)
+        self._has_seen_states = True
+        return known.state
+
+    async def state_at_event(self) -> S:
+        """The state of the handled event's key up to and with that event, however late it is handled. Do not change it.
+
+        It is not guarded: later events of the key do not make the handler run again.
+        """
+        if not self._at_event:
+            raise BusError("this step handles no event; use `state`")
+        self._has_seen_states = True
+        return (await self._at_event()).state
+
+    def emit(self, type: str, key: str, data: Any = None) -> None:
+        """Adds an event to what this step produces, with a copy of the data."""
+        if self._has_ended:
+            log.warning("%s of %s is not published, since its step has ended; await all that emits", type, key)
+        else:
+            self._events.append(NewEvent(type, key, plain(data), id=""))
+
+    def call(
+        self,
+        outside: str,
+        key: str,
+        path: str,
+        *,
+        answer: str,
+        method: str = "POST",
+        segments: Iterable[str] = (),
+        query: Mapping[str, object] | None = None,
+        json: Any = None,
+        form: Mapping[str, object] | None = None,
+        body: str | None = None,
+        headers: Mapping[str, str] | None = None,
+        idempotency_key: str | None = None,
+        deadline: float = 600,
+        timeout: float = 10,
+        retry_on: Iterable[int] = (),
+        about: Any = None,
+    ) -> None:
+        """Asks for an HTTP call, which is made after the commit, and repeated under one idempotency key for `deadline` seconds.
+
+        Its `Outcome` comes once, as an event of the type `answer` on `key`, and brings `about` back. `segments` and `query` are
+        encoded and added to the path. All of it is in the log, so give secrets to `Service.outside`.
+        """
+        if outside not in self._outsides:
+            raise ValueError(f"{self._service} calls {outside!r}, which is none of its outsides; name it by `Service.outside`")
+        content_type, content = calls.content(json, form, body)
+        request = {
+            "method": method.upper(),
+            "path": calls.target(path, segments, query),
+            "headers": content_type | {name.lower(): value for name, value in (headers or {}).items()},
+            "idempotency_key": idempotency_key,
+            "body": content,
+        }
+        call = {
+            "to": outside,
+            "request": {name: value for name, value in request.items() if value},
+            "deadline_ms": round(deadline * 1000),
+            "timeout_ms": round(timeout * 1000),
+            **({"retry_on": statuses} if (statuses := list(retry_on)) else {}),
+            "about": about,
+        }
+        calls.check(requested := plain({"call": call, "answer": answer}))
+        self.emit(f"{CALL_REQUESTED}{self._service}.{outside}", key, requested)
+
+    async def _take(self, decision: Callable[[Self], object]) -> Self:
+        """Runs the user's function on this step."""
+        try:
+            if inspect.isawaitable(result := decision(self)):
+                await result
+        finally:
+            self._has_ended = True
+        return self
+
+    def _demands(self, name: str) -> tuple[list[NewEvent], dict[str, int]]:
+        """Its events with their ids and expectations, and its guards."""
+        guards = dict(self._read)
+        return [replace(it, id=f"{name}/{n}", expectation=guards.pop(it.key, None)) for n, it in enumerate(self._events)], guards

@@ -1,0 +1,107 @@
+"""Steps of one instance take turns on the keys that they share, so that they do not make each other fail again and again.
+
+A step first runs freely, which shows its keys. Then it queues at all of them at once, so no two wait for each other. If what it
+has read is stale by its turn, it runs again while the others wait. Turns only save work: the bus judges every commit.
+"""
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import Generic, Self
+
+from .states import States
+from .step import S, Step
+
+READS, WRITES = 1, 2
+# A run that takes this much longer than twice the one before it loses its turn: it may hang, or wait for one who waits for it.
+LAPSE_AFTER = 1.0
+
+
+class _Ticket:
+    def __init__(self, uses: dict[str, int]) -> None:
+        self.uses, self.awaited, self.granted = uses, set(uses), asyncio.Event()
+
+
+class Turns:
+    """A queue for each key. Neighbours that only read it, or only write it, have their turns together."""
+
+    def __init__(self) -> None:
+        self._queues: dict[str, list[_Ticket]] = {}
+
+    def join(self, uses: dict[str, int]) -> _Ticket:
+        ticket = _Ticket(uses)
+        for key in uses:
+            self._queues.setdefault(key, []).append(ticket)
+            self._grant(key, len(self._queues[key]) - 1)
+        return ticket
+
+    def leave(self, ticket: _Ticket) -> None:
+        for key in ticket.uses:
+            queue = self._queues[key]
+            del queue[place := queue.index(ticket)]
+            self._grant(key, place)
+            if not queue:
+                del self._queues[key]
+
+    def _grant(self, key: str, start: int) -> None:
+        queue = self._queues[key]
+        for place in range(start, len(queue)):
+            ticket, ahead = queue[place], queue[place - 1]
+            is_shared = key not in ahead.awaited and ahead.uses[key] == ticket.uses[key] != READS | WRITES
+            if key not in ticket.awaited or not (place == 0 or is_shared):
+                return
+            ticket.awaited.remove(key)
+            if not ticket.awaited:
+                ticket.granted.set()
+
+
+class Turn(Generic[S]):
+    """The place of one delivery or decision, which it keeps over its runs until its commit is answered."""
+
+    def __init__(self, turns: Turns, states: States[S]) -> None:
+        self._turns, self._states = turns, states
+        self._ticket: _Ticket | None = None
+        self._has_strayed, self._took = False, 0.0
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._leave()
+
+    async def step(self, run: Callable[[], Awaitable[Step[S]]]) -> Step[S]:
+        """Runs until a step has its turn, and nothing is known against it. Send that at once."""
+        loop, states = asyncio.get_running_loop(), self._states
+        while True:
+            generation, began = states.generation, loop.time()
+            lapse = self._ticket and loop.call_later(LAPSE_AFTER + 2 * self._took, self._leave)
+            try:
+                step = await run()
+            finally:
+                if lapse:
+                    lapse.cancel()
+            self._took = loop.time() - began
+            await self._queue_for(step)
+            is_void = step._has_seen_states and generation != states.generation
+            if not is_void and not any(states.is_past(key, version) for key, version in step._read.items()):
+                return step
+
+    async def _queue_for(self, step: Step[S]) -> None:
+        uses = dict.fromkeys(step._read, READS)
+        for event in step._events:
+            uses[event.key] = uses.get(event.key, 0) | WRITES
+        if ticket := self._ticket:
+            if all(ticket.uses.get(key, 0) & use == use for key, use in uses.items()):
+                return
+            # A new state often leads to other keys, such as that of the next invoice. That gets one try in this turn.
+            if not self._has_strayed:
+                self._has_strayed = True
+                return
+        self._leave()
+        if uses:
+            self._ticket, self._has_strayed = self._turns.join(uses), False
+            await self._ticket.granted.wait()
+
+    def _leave(self) -> None:
+        if self._ticket:
+            self._turns.leave(self._ticket)
+        self._ticket = None

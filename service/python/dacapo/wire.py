@@ -1,0 +1,178 @@
+"""One WebSocket, on a thread of its own: it pings and extends deliveries also while a handler blocks the program's loop."""
+
+import asyncio
+import contextlib
+import ipaddress
+import ssl
+import threading
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from urllib.parse import urlsplit
+
+from websockets import ConnectionClosed, Subprotocol
+from websockets.asyncio.client import ClientConnection, connect
+
+from . import exact
+from .errors import Lost
+from .events import Frame
+
+MESSAGE_BYTES_MAX = 4 << 20
+# A third of the shortest heartbeat deadline that a bus has by default.
+PING_EVERY = 0.5
+SILENCE_MAX = 5.0
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """How a client reaches its buses. A loop that is blocked for `blocked_max` seconds hangs, and loses its connection."""
+
+    addresses: list[str]
+    headers: dict[str, str]
+    tls: ssl.SSLContext | None
+    timeout: float
+    numbers: exact.Numbers
+    blocked_max: float = 300
+
+
+def is_loopback(address: str) -> bool:
+    """Whether an address is of this machine, which no proxy can reach."""
+    host = (urlsplit(address).hostname or "").rstrip(".")
+    try:
+        return (ip := ipaddress.ip_address(host)).is_loopback or ip.is_unspecified
+    except ValueError:
+        return host.rpartition(".")[2] == "localhost"
+
+
+class _Connect(connect):
+    def process_redirect(self, exc: Exception) -> Exception:
+        # The link follows redirects itself, with its token.
+        return exc
+
+
+class Wire:
+    """The public methods are for the loop that made it. The private ones run on the thread, but for `_on_thread`."""
+
+    def __init__(self, address: str, settings: Settings) -> None:
+        self._address, self._settings = address, settings
+        self._home, self._loop = asyncio.get_running_loop(), asyncio.new_event_loop()
+        self._inbox: asyncio.Queue[list[Frame] | Exception] = asyncio.Queue()
+        self._outbox: asyncio.Queue[str] = asyncio.Queue()
+        self._welcomed, self._ended = asyncio.Event(), asyncio.Event()
+        # The tokens of open deliveries, by their positions.
+        self._open: dict[int, Frame] = {}
+        self._silence_max, self._extend_every = SILENCE_MAX, 10.0
+        # When the bus and the program's loop last gave a sign of life.
+        self._heard = self._pulse = time.monotonic()
+        self._task = self._loop.create_task(self._connect())
+        threading.Thread(target=self._run, name="dacapo-socket", daemon=True).start()
+
+    async def receive(self) -> list[Frame]:
+        """The frames of the next message; first of all none, when the socket is open. Raises why it has ended."""
+        frames = await self._inbox.get()
+        if isinstance(frames, Exception):
+            raise frames
+        self._pulse = time.monotonic()
+        return frames
+
+    def send(self, text: str) -> None:
+        self._on_thread(lambda: self._outbox.put_nowait(text))
+
+    def release(self, position: int, token: Frame) -> None:
+        """Extends a delivery no more."""
+        self._on_thread(lambda: self._release(position, token))
+
+    async def close(self) -> None:
+        # One turn later, so that what was sent is written first.
+        self._on_thread(lambda: self._loop.call_soon(self._task.cancel))
+        await self._ended.wait()
+
+    def _on_thread(self, work: Callable[[], object]) -> None:
+        # If the thread has ended, `receive` tells why.
+        with contextlib.suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(work)
+
+    def _run(self) -> None:
+        why: Exception = Lost("it has closed the connection")
+        try:
+            self._loop.run_until_complete(self._task)
+        except asyncio.CancelledError:
+            pass
+        except Exception as error:
+            why = error
+        self._loop.run_until_complete(self._loop.shutdown_asyncgens())
+        self._loop.close()
+        # The program may have closed its loop without stopping the client.
+        with contextlib.suppress(RuntimeError):
+            self._home.call_soon_threadsafe(self._inbox.put_nowait, why)
+            self._home.call_soon_threadsafe(self._ended.set)
+
+    async def _connect(self) -> None:
+        async with _Connect(
+            f"ws{self._address.removeprefix('http')}/v1/bus",
+            subprotocols=[Subprotocol("dacapo.v1+json")],
+            additional_headers=self._settings.headers,
+            ssl=(self._settings.tls or ssl.create_default_context()) if self._address.startswith("https") else None,
+            proxy=None if is_loopback(self._address) else True,
+            compression=None,
+            max_size=MESSAGE_BYTES_MAX,
+            open_timeout=3,
+            close_timeout=0.5,
+            ping_interval=None,
+        ) as socket:
+            self._heard = time.monotonic()
+            self._home.call_soon_threadsafe(self._inbox.put_nowait, [])
+            tasks = [asyncio.create_task(part) for part in (self._read(socket), self._write(socket), self._keep_alive(), self._extend())]
+            try:
+                await asyncio.gather(*tasks)
+            finally:
+                for task in tasks:
+                    task.cancel()
+                await asyncio.wait(tasks)
+
+    async def _read(self, socket: ClientConnection) -> None:
+        async for message in socket:
+            self._heard, frames = time.monotonic(), exact.loads(message, self._settings.numbers)
+            frames = frames if isinstance(frames, list) else [frames]
+            for frame in frames:
+                self._note(frame)
+            self._home.call_soon_threadsafe(self._inbox.put_nowait, frames)
+        raise Lost("it has closed the connection")
+
+    def _note(self, frame: Frame) -> None:
+        match frame["kind"]:
+            case "deliver":
+                self._open[frame["event"]["position"]] = frame["token"]
+            case "completed":
+                self._open.pop(frame["position"], None)
+            case "fenced":
+                self._release(frame["position"], frame["token"])
+            case "welcome":
+                self._silence_max = frame["heartbeat_deadline_ms"] / 1000
+                self._extend_every = frame["delivery_deadline_ms"] / 3000
+                self._welcomed.set()
+
+    def _release(self, position: int, token: Frame) -> None:
+        if self._open.get(position) == token:
+            del self._open[position]
+
+    async def _write(self, socket: ClientConnection) -> None:
+        # The reader ends the connection, after the last frames of the bus.
+        with contextlib.suppress(ConnectionClosed):
+            while True:
+                await socket.send(await self._outbox.get())
+
+    async def _keep_alive(self) -> None:
+        while (now := time.monotonic()) < self._heard + self._silence_max:
+            if now > self._pulse + self._settings.blocked_max + self._silence_max:
+                raise Lost(f"this program's event loop was blocked for more than {self._settings.blocked_max} s")
+            self._outbox.put_nowait('{"kind":"ping","nonce":0}')
+            await asyncio.sleep(min(PING_EVERY, self._silence_max / 3))
+        raise Lost("it has fallen silent")
+
+    async def _extend(self) -> None:
+        await self._welcomed.wait()
+        while True:
+            await asyncio.sleep(self._extend_every)
+            for position, token in self._open.items():
+                self._outbox.put_nowait(exact.dumps({"kind": "extend", "position": position, "token": token}))
