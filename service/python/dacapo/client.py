@@ -38,7 +38,7 @@ class Client:
         self.replacements = 0
         self._latest: Mark | None = None
         self._resumed = asyncio.Event()
-        self._pid = 0
+        self._pid, self._is_stopping = 0, False
         self._openers: dict[bool, urllib.request.OpenerDirector] = {}
 
     @property
@@ -48,6 +48,11 @@ class Client:
 
     @property
     def is_spent(self) -> bool:
+        """Whether a start needs a new client."""
+        return self._is_stopping or self._has_ended
+
+    @property
+    def _has_ended(self) -> bool:
         return self.is_inherited or bool(self.running and self.running.done())
 
     def connect(self) -> None:
@@ -59,7 +64,8 @@ class Client:
         await asyncio.sleep(0)
 
     async def stop(self) -> None:
-        if self.running and not self.is_spent:
+        if self.running and not self._has_ended:
+            self._is_stopping = True
             self.running.cancel()
             await asyncio.wait([self.running])
 

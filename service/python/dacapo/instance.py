@@ -43,7 +43,7 @@ class Instance(Client, Generic[S]):
         self._lanes, self._handlers, self._turns = Lanes(self, self._handle), Handlers(options.handling_max), Turns()
         self._welcomed = asyncio.Event()
         self._name, self._incarnation = "", 0
-        self._takes_deliveries = self._is_stopping = self._reads_at_events = False
+        self._takes_deliveries = self._reads_at_events = False
 
     def trouble(self) -> str | None:
         """Why it does no work."""
@@ -63,7 +63,7 @@ class Instance(Client, Generic[S]):
             self.link.send({"kind": "ready"})
 
     async def stop(self) -> None:
-        if not self.running or self.is_spent:
+        if not self.running or self._has_ended:
             return
         self._takes_deliveries, self._is_stopping = False, True
         try:

@@ -1,16 +1,13 @@
 /** Publishing and reading. */
 
-import http from "node:http";
-import https from "node:https";
-import { text } from "node:stream/consumers";
-import { setTimeout as sleep } from "node:timers/promises";
+import { randomBytes } from "node:crypto";
 
-import { BusError, Inconsistent, LogReplaced, Refused, Unanswered } from "./errors.js";
-import { type AnyEvents, type Event, type EventOf, type History, type NewEvent, type NewEventOf, type Receipt, newId } from "./events.js";
-import { parse } from "./exact.js";
-import type { Frame, Head, Page, Receipts } from "./frames.js";
-import { Link, Lost } from "./link.js";
-import { Latch, within } from "./waiting.js";
+import { type Change, changes } from "./changes.js";
+import { Client } from "./client.js";
+import type { Warn } from "./errors.js";
+import { type AnyEvents, type Event, type EventOf, type History, type NewEvent, type NewEventOf, type Receipt, listed, markOf, newId } from "./events.js";
+import { type Numbers, snapshot } from "./exact.js";
+import { type Settings, origin } from "./link.js";
 
 export interface BusOptions {
   /** One bus, or several with commas. The default is `DACAPO_BUS`. */
@@ -23,8 +20,10 @@ export interface BusOptions {
   ca?: string | Buffer;
   /** After so long a call rejects with `Unanswered`. The default is 30 s. */
   timeoutMs?: number;
-  /** Is told of lost connections and failed handlers. The default is `console.warn`. */
+  /** Is told of lost connections, failed handlers and slips. The default is `console.warn`. */
   warn?: (text: string, error?: unknown) => void;
+  /** How the numbers in the data of events are read. The default is `native`. */
+  numbers?: Numbers;
 }
 
 /** Conditions, all of which must hold. */
@@ -37,57 +36,64 @@ export interface Query<Types> {
   order?: "asc" | "desc";
 }
 
+// The ids that `publish` sets end so, and these objects got one. Another object with such an id is a copy.
+const OWN_IDS = randomBytes(3).toString("hex");
+const named = new WeakSet<NewEvent>();
+
+/** @internal Symbols meet no member of a user's subclass. */
+export const CLIENT = Symbol("client");
+/** @internal */
+export const NEW_CLIENT = Symbol("new client");
+
 /** A connection to a bus that outlasts its restarts. It begins with `start` and ends with `stop`. */
 export class Bus<Events = AnyEvents> {
-  /** @internal */ protected readonly link: Link;
-  /** @internal */ protected readonly source: string;
-  /** @internal */ protected readonly timeoutMs: number;
-  /** @internal */ protected readonly warn: (text: string, error?: unknown) => void;
-  /** @internal */ protected running?: Promise<void>;
-  private resumed = new Latch();
-  // The latest event that was seen, and how often the log was found without it.
-  private latest?: Event;
-  private replacements = 0;
+  /** @internal */ [CLIENT]: Client;
 
   constructor(options: BusOptions = {}) {
-    const address = options.address || process.env.DACAPO_BUS || "http://127.0.0.1:7171";
-    [this.source, this.timeoutMs] = [options.source ?? "node", options.timeoutMs ?? 30_000];
-    this.warn = options.warn ?? ((text, error) => console.warn(`dacapo: ${text}`, error ?? ""));
-    const owner = { greet: () => this.greet(), hear: (frame: Frame) => this.hear(frame), lose: () => this.lose(), warn: this.warn };
-    this.link = new Link(address, (options.token ?? process.env.DACAPO_TOKEN ?? "").trim(), options.ca, owner);
+    this[CLIENT] = new Client(options.source ?? "node", settingsOf(options));
   }
 
   /** Begins to connect. */
-  start(): Promise<void> {
-    this.running ??= this.link.run();
-    return Promise.resolve();
+  async start(): Promise<void> {
+    const former = this[CLIENT];
+    if (former.isSpent) this[CLIENT] = this[NEW_CLIENT]();
+    await Promise.all([former.isSpent && former.stop(), this[CLIENT].start()]);
   }
 
-  /** Ends the connection for good. */
-  async stop(): Promise<void> {
-    this.link.close();
-    await this.running;
+  /** Ends the connection, and the calls and streams that use it. `start` makes a new one. */
+  stop(): Promise<void> {
+    return this[CLIENT].stop();
   }
 
   /** Publishes all events or none. `guards` are keys that were only read, with the versions that they must still have. */
   async publish(events: NewEventOf<Events> | NewEventOf<Events>[], guards: Readonly<Record<string, number>> = {}): Promise<Receipt[]> {
-    return this.publishAll([events].flat(), Object.entries(guards).map(([key, version]) => ({ key, version })));
+    const client = this[CLIENT];
+    const copies = [events].flat().map((event: NewEvent) => {
+      if (!named.has(event) && String(event.id).endsWith(OWN_IDS)) {
+        client.settings.warn(`${event.type} of ${event.key} is a copy of a published event, with its id; for a new event, leave the id out`);
+      }
+      event.id ??= newId().slice(0, -OWN_IDS.length) + OWN_IDS;
+      named.add(event);
+      return { ...event, data: snapshot(event.data) };
+    });
+    return client.inTime((signal) => client.publish(copies, Object.entries(guards).map(([key, version]) => ({ key, version })), signal));
   }
 
   /** The events of a key after a version, of these types or of all. */
   async read<T extends keyof Events & string>(key: string, options: { after?: number; types?: readonly T[] } = {}) {
-    return (await this.repeated(() => this.readOnce(key, options.after ?? 0, options.types ?? []))) as History<EventOf<Events, T>>;
+    const client = this[CLIENT];
+    return (await client.inTime((signal) => client.read(key, options.after ?? 0, listed(options.types ?? []), signal))) as History<EventOf<Events, T>>;
   }
 
   /** The events in the log for which all conditions hold. */
-  async *query<T extends keyof Events & string>({ types = [], ...others }: Query<T> = {}): AsyncGenerator<EventOf<Events, T>> {
-    const given = Object.entries(others).filter(([, value]) => value !== undefined);
-    const fields = new URLSearchParams([...given, ...types.map((type): [string, string] => ["type", type]), ["limit", "1000"]]);
+  async *query<T extends keyof Events & string>({ types, ...others }: Query<T> = {}): AsyncGenerator<EventOf<Events, T>> {
+    const [client, given] = [this[CLIENT], Object.entries(others).filter(([, value]) => value !== undefined)];
+    const fields = new URLSearchParams([...given, ...listed(types).map((type): [string, string] => ["type", type]), ["limit", "1000"]]);
     for (;;) {
-      const page = (await this.repeated(() => this.get(`/v1/events?${fields.toString()}`))) as { events: Event[]; next_place: string | null };
-      yield* page.events as EventOf<Events, T>[];
-      if (page.next_place === null) return;
-      fields.set("cursor", page.next_place);
+      const [events, cursor] = await client.inTime((signal) => client.query(fields, signal));
+      yield* events as EventOf<Events, T>[];
+      if (cursor === null) return;
+      fields.set("cursor", cursor);
     }
   }
 
@@ -96,125 +102,36 @@ export class Bus<Events = AnyEvents> {
    * It waits for the bus however long that is away, and throws `LogReplaced` if the last event is not there any more.
    */
   async *follow<T extends keyof Events & string>(options: { types?: readonly T[]; after?: Event; live?: boolean } = {}) {
-    const { types = [], live = true } = options;
-    for (let last = options.after; ; ) {
-      await this.link.usable();
-      let number = 0;
-      try {
-        if (last && !(await this.has(last))) throw new LogReplaced();
-        const pages = this.link.request<Page>({ kind: "rebuild", after: last?.position ?? 0, types, follow: live, credit: 2 });
-        number = pages.number;
-        for (let page = await pages.next(); live || page.kind === "events"; page = await pages.next()) {
-          for (last of this.seen(page.events)) yield last as EventOf<Events, T>;
-          if (page.kind === "events") this.link.send({ kind: "credit", request: number, credit: 1 });
-        }
-        return;
-      } catch (error) {
-        if (!(error instanceof Lost)) throw error;
-      } finally {
-        if (number) this.link.send({ kind: "credit", request: number, credit: 0 });
-        this.link.forget(number);
-      }
+    const { types, after, live = true } = options;
+    for await (const event of this[CLIENT].follow(listed(types), after && markOf(after), live)) yield event as EventOf<Events, T>;
+  }
+
+  /**
+   * Follows the log for a read model: events of these types, forgotten persons, and a replaced log.
+   * Commit the `checkpoint` of each change together with its rows, and give it as `after` at the next start.
+   */
+  changes<T extends keyof Events & string>(options: { types?: readonly T[]; after?: string | null; live?: boolean } = {}) {
+    return changes(this[CLIENT], listed(options.types), options.after, options.live ?? true) as AsyncGenerator<Change<EventOf<Events, T>>, void>;
+  }
+
+  /** @internal */
+  [NEW_CLIENT](): Client {
+    return new Client(this[CLIENT].source, this[CLIENT].settings);
+  }
+}
+
+function settingsOf({ address, token, ca, timeoutMs, numbers = "native", warn: own }: BusOptions): Settings {
+  if (!["native", "bigint", "decimal"].includes(numbers)) throw new TypeError(`numbers cannot be read as ${numbers}; choose native, bigint or decimal`);
+  const addresses = (address || process.env.DACAPO_BUS || "http://127.0.0.1:7171").split(",").map(origin);
+  const bearer = (token ?? process.env.DACAPO_TOKEN ?? "").trim();
+  const warn: Warn = (text, ...error) => {
+    try {
+      if (own) own(text, ...error);
+      else console.warn("dacapo: %s", text, ...error);
+    } catch {
+      // A logger that fails must not keep a delivery from its answer.
+      console.warn("dacapo: %s", text);
     }
-  }
-
-  /** @internal */
-  protected publishAll(events: NewEvent[], guards: Head[]): Promise<Receipt[]> {
-    for (const event of events) event.id ??= newId();
-    const frame = { kind: "publish", events: events.map((event) => ({ ...event, source: this.source })), guards };
-    const [restsOnLog, replacements] = [guards.length > 0 || events.some((it) => it.expectation !== undefined), this.replacements];
-    return this.repeated(async () => {
-      if (restsOnLog && replacements !== this.replacements) throw new LogReplaced();
-      const resumed = this.resumed;
-      const { receipts } = await this.link.ask<Receipts>(frame);
-      if (receipts[0]?.status === "throttled") await resumed.opened;
-      return receipts.map((receipt) => {
-        if (receipt.status === "throttled") throw new Lost();
-        if (receipt.status === "inconsistent") throw new Inconsistent(receipt.key, receipt.head);
-        if (receipt.status === "refused") throw new Refused(receipt.reason, receipt.message);
-        return { position: receipt.position, version: receipt.version, isDuplicate: receipt.status === "duplicate" };
-      });
-    });
-  }
-
-  /** @internal Makes an attempt over each connection, until one is answered or the time is over. */
-  protected async repeated<T>(attempt: () => Promise<T>): Promise<T> {
-    if (!this.running) throw new BusError("this client was not started; call `start`");
-    const late = () => new Unanswered(`no answer from the bus at ${this.link.address} in ${this.timeoutMs} ms: ${this.link.trouble}`);
-    return within(this.timeoutMs, late, async (signal) => {
-      for (;;) {
-        await this.link.usable();
-        signal.throwIfAborted();
-        try {
-          return await attempt();
-        } catch (error) {
-          if (!(error instanceof Lost)) throw error;
-        }
-      }
-    });
-  }
-
-  /** @internal Reads over the present connection, so that all pages are of one log. */
-  protected async readOnce(key: string, after: number, types: readonly string[]): Promise<History> {
-    const events: Event[] = [];
-    for (;;) {
-      const page = await this.link.ask<Page>({ kind: "read", what: { key: { key, after: events.at(-1)?.version ?? after, types } } });
-      events.push(...this.seen(page.events));
-      if (!page.more) return { events, version: page.heads?.[0]?.version ?? 0 };
-    }
-  }
-
-  /** @internal */
-  protected seen(events: Event[] = []): Event[] {
-    const last = events.at(-1);
-    if (last && last.position > (this.latest?.position ?? 0)) this.latest = last;
-    return events;
-  }
-
-  private async has(event: Event): Promise<boolean> {
-    const page = await this.link.ask<Page>({ kind: "read", what: { key: { key: event.key, after: event.version - 1 } } });
-    const found = page.events?.[0];
-    return found?.id === event.id && found.position === event.position && found.time === event.time;
-  }
-
-  private async get(target: string): Promise<unknown> {
-    const { address, headers, ca, silenceMaxMs } = this.link;
-    const [status = 0, body = ""] = await new Promise<[number?, string?]>((resolve, reject) => {
-      const request = (address.startsWith("https") ? https : http).get(address + target, { headers, ca, timeout: silenceMaxMs }, (answer) => {
-        text(answer).then((body) => resolve([answer.statusCode, body]), reject);
-      });
-      request.on("error", reject).on("timeout", () => request.destroy());
-    }).catch((): [number?, string?] => []);
-    if (status === 200) return parse(body);
-    if (status === 409) throw new LogReplaced();
-    if (status >= 400 && status < 500 && status !== 429) {
-      const problem = parse(body) as { type: string; detail: string; help: string };
-      throw new Refused(problem.type.replace(/.*:/, ""), `${problem.detail}; ${problem.help}`);
-    }
-    await sleep(100);
-    throw new Lost();
-  }
-
-  /** @internal */
-  protected async greet(): Promise<void> {
-    if (this.latest && !(await this.has(this.latest))) {
-      this.warn(`the bus at ${this.link.address} has another log than before`);
-      [this.latest, this.replacements] = [undefined, this.replacements + 1];
-    }
-  }
-
-  /** @internal */
-  protected hear(frame: Frame): void {
-    if (frame.kind === "resume") this.resume();
-  }
-
-  /** @internal */
-  protected lose(): void {
-    this.resume();
-  }
-
-  private resume(): void {
-    this.resumed.open();
-    this.resumed = new Latch();
-  }
+  };
+  return { addresses, headers: bearer ? { authorization: `Bearer ${bearer}` } : {}, ca, timeoutMs: timeoutMs ?? 30_000, numbers, warn };
 }

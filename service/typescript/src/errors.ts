@@ -26,3 +26,42 @@ export class LogReplaced extends BusError {
     super("the bus has another log than before; drop what was read of the former one");
   }
 }
+
+/** A form cannot read an event, so its key has no state. Mend the form, or have an administrator skip the event. */
+export class Unreadable extends Error {
+  override readonly name: string = "Unreadable";
+}
+
+/**
+ * Throw it in a decision to refuse a request. With an id, every copy of the request is declined in the same way.
+ * The message, `data` and the HTTP `status` (409 by default) are kept in the log; a subclass is not.
+ */
+export class Declined extends Error {
+  override readonly name: string = "Declined";
+  readonly data: unknown;
+  readonly status: number;
+
+  constructor(message: string, { data, status = 409 }: { data?: unknown; status?: number } = {}) {
+    super(message);
+    if (!Number.isInteger(status) || status < 400 || status > 499) throw new RangeError(`${status} is no status of a refusal; choose one from 400 to 499`);
+    [this.data, this.status] = [data, status];
+  }
+}
+
+/** The connection has ended before the answer came. It never reaches users: the client asks again. */
+export class Lost extends Error {}
+
+/** The bus cannot answer now; the connection stays. */
+export class Busy extends Lost {}
+
+export type Warn = (text: string, error?: unknown) => void;
+
+/** A short text that the bus can store, whatever was thrown. */
+export function described(error: unknown): string {
+  try {
+    // A cut may leave half a character, which the bus could not read.
+    return Buffer.from(String(error).slice(0, 500)).toString();
+  } catch {
+    return "a value that has no text";
+  }
+}

@@ -2,6 +2,8 @@
 
 import { randomBytes } from "node:crypto";
 
+import { type Numbers, asData } from "./exact.js";
+
 /** The data of each type of event, if you do not declare them. */
 export type AnyEvents = Record<string, unknown>;
 
@@ -52,7 +54,28 @@ export interface History<E = Event> {
   readonly version: number;
 }
 
+/** What tells an event from all events of another log. It has no data, which might be personal. */
+export type Mark = [position: number, version: number, time: number, key: string, id: string];
+
+export function markOf({ position, version, time, key, id }: Event): Mark {
+  return [position, version, time, key, id];
+}
+
+/** One name is not taken for its letters. */
+export function listed(names: string | Iterable<string> = []): string[] {
+  return typeof names === "string" ? [names] : [...names];
+}
+
 /** A unique id. It begins with the time, which makes it cheaper to store than a random one. */
 export function newId(): string {
   return `${(Date.now() * 1000).toString(16).padStart(14, "0")}-${randomBytes(8).toString("hex")}`;
+}
+
+/** An event with its numbers as they are to be read. The status of a call is no amount, so it stays a `number`. */
+export function withNumbers(event: Event, numbers: Numbers): Event {
+  if (numbers === "native") return event;
+  const [data, { status, body }] = [asData(event.data, numbers), (event.data ?? {}) as { status?: unknown; body?: unknown }];
+  // The bus knows the answer to a call by the same signs.
+  const isOutcome = event.causation && event.source.includes(".") && typeof status === "number" && typeof body === "string";
+  return { ...event, data: isOutcome ? { ...(data as object), status } : data };
 }

@@ -13,18 +13,51 @@ export class Decimal {
   }
 }
 
+/**
+ * How the numbers in data are read. `native`: as a `number`, unless that would change them. `bigint`: each whole number as a
+ * `bigint`, and others as a `Decimal`. `decimal`: each as a `Decimal`.
+ */
+export type Numbers = "native" | "bigint" | "decimal";
+
 // Such numbers pass through `JSON` as strings that begin with this, which no data can know.
 const MARK = randomUUID();
 const MARKED = new RegExp(`"${MARK}([^"]*)"`, "g");
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
 
-export function parse(text: string): unknown {
-  const marked = text.replace(STRING_OR_NUMBER, (token) => (token[0] === '"' || isExact(token) ? token : `"${MARK}${token}"`));
+/** Small whole numbers stay a `number`, since versions and positions are among them; `asData` goes on from there. */
+export function parse(text: string, numbers: Numbers = "native"): unknown {
+  const stays = (token: string) => isExact(token) && (numbers === "native" || String(Number(token)) === token);
+  const marked = text.replace(STRING_OR_NUMBER, (token) => (token[0] === '"' || stays(token) ? token : `"${MARK}${token}"`));
   return marked.length === text.length ? JSON.parse(text) : JSON.parse(marked, revive);
 }
 
 export function stringify(value: unknown): string {
   return JSON.stringify(value, mark).replace(MARKED, "$1");
+}
+
+/** A copy of what `parse` has read, as the data of an event. */
+export function asData(value: unknown, numbers: Numbers = "native"): unknown {
+  if (typeof value === "number" || typeof value === "bigint" || value instanceof Decimal) {
+    if (numbers === "native") return value;
+    return (numbers === "bigint" ? whole(String(value)) : undefined) ?? new Decimal(String(value));
+  }
+  if (Array.isArray(value)) return value.map((item) => asData(item, numbers));
+  if (typeof value !== "object" || value === null) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, asData(item, numbers)]));
+}
+
+/** A copy that is written as this is now, whatever becomes of it. */
+export function snapshot(value: unknown): unknown {
+  return (parse(stringify([value]), "decimal") as [unknown])[0];
+}
+
+/** Other languages write whole numbers also as `5.0` or `1e3`. */
+function whole(text: string): bigint | undefined {
+  const [, before = "", behind = "", exponent = "0"] = /^(-?\d+)(?:\.(\d+))?(?:[eE](.+))?$/.exec(text) ?? [];
+  const digits = (before + behind).replace(/(?<!0)0+$/, "");
+  const zeros = Number(exponent) + before.length - digits.length;
+  if (!/[1-9]/.test(digits)) return 0n;
+  return zeros >= 0 && zeros <= 308 ? BigInt(digits) * 10n ** BigInt(zeros) : undefined;
 }
 
 function isExact(token: string): boolean {
@@ -41,5 +74,8 @@ function revive(_: string, value: unknown): unknown {
 
 function mark(_: string, value: unknown): unknown {
   if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`JSON has no ${value}`);
+  // `JSON` would write both as `{}`.
+  if (value instanceof Map) return Object.fromEntries(value);
+  if (value instanceof Set) return [...(value as Set<unknown>)];
   return typeof value === "bigint" || value instanceof Decimal ? MARK + value.toString() : value;
 }

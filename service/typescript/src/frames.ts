@@ -2,11 +2,21 @@
 
 import type { Event } from "./events.js";
 
+export const MESSAGE_BYTES_MAX = 4 << 20;
+/** Until a `welcome` says otherwise. */
+export const SILENCE_MAX_MS = 5000;
+/** The `request` of the frames in which the bus tells of personal fields, unasked. */
+export const NOTICE = Number.MAX_SAFE_INTEGER;
+
 export interface Token {
   term: number;
   session: number;
   epoch: number;
   attempt: number;
+}
+
+export function isSame(one: Token, other?: Token): boolean {
+  return one.term === other?.term && one.session === other.session && one.epoch === other.epoch && one.attempt === other.attempt;
 }
 
 export interface Head {
@@ -49,8 +59,8 @@ export interface Failure {
 }
 
 /** What becomes of a delivery. */
-export type Outcome =
-  | { kind: "completed"; position: number }
+export type Ending =
+  | { kind: "completed"; position: number; produced?: Head[] }
   | { kind: "conflict"; position: number; token: Token; heads: Head[] }
   | { kind: "fenced"; position: number; token: Token }
   | { kind: "rejected"; position: number; token: Token; reason: string; message: string }
@@ -60,7 +70,7 @@ export type Frame =
   | Page
   | Receipts
   | Welcome
-  | Outcome
+  | Ending
   | { kind: "deliver"; token: Token; previous: number; event: Event }
   | { kind: "closing"; reason: string }
   | { kind: "resume" | "pong" };

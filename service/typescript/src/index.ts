@@ -1,8 +1,14 @@
 /** Publish to Dacapo's event bus, and write event-sourced services on it. */
 
 export { Bus, type BusOptions, type Query } from "./bus.js";
-export { BusError, Inconsistent, LogReplaced, Refused, Unanswered } from "./errors.js";
+export type { Call, Outcome } from "./calls.js";
+export type { Change } from "./changes.js";
+export type { Tick } from "./definition.js";
+export { BusError, Declined, Inconsistent, LogReplaced, Refused, Unanswered, Unreadable } from "./errors.js";
 export type { AnyEvents, Event, EventOf, History, NewEvent, NewEventOf, Receipt } from "./events.js";
-export { Decimal } from "./exact.js";
+export { Decimal, type Numbers } from "./exact.js";
+export { Fixture } from "./fixture.js";
+export type { Health } from "./health.js";
+export type { OutsideOptions } from "./outside.js";
 export { Service, type ServiceOptions } from "./service.js";
-export type { Step } from "./step.js";
+export type { DecisionStep, HandlerStep, Step } from "./step.js";

@@ -1,27 +1,27 @@
-/** One WebSocket to a bus, made again whenever it is lost. */
+/** A connection to a bus that is made again whenever it is lost, and requests over it. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import WebSocket from "ws";
+import { MessageChannel, type MessagePort } from "node:worker_threads";
 
-import { BusError, Refused } from "./errors.js";
-import { parse, stringify } from "./exact.js";
-import type { Failure, Frame } from "./frames.js";
+import { BusError, Busy, Lost, Refused, type Warn } from "./errors.js";
+import { type Numbers, parse, stringify } from "./exact.js";
+import { type Failure, type Frame, MESSAGE_BYTES_MAX, NOTICE, type Token } from "./frames.js";
+import type { End, FromSocket, Order, ToSocket } from "./socket.js";
 import { Latch, Queue } from "./waiting.js";
 
-const MESSAGE_BYTES_MAX = 4 << 20;
 const REDIRECTS_MAX = 4;
-// A third of the shortest heartbeat deadline that a bus has by default.
-const PING_EVERY_MS = 500;
-// Only a person can help against these.
-const FINAL = ["unauthorized", "forbidden", "types_differ", "superseded", "reserved", "malformed"];
+const NO_TROUBLE = "it has not answered";
 
-/** The connection has ended before the answer came. */
-export class Lost extends Error {}
-
-class Redirected extends Lost {
-  constructor(readonly to: string) {
-    super(`it redirects to ${to}`);
-  }
+/** How a client reaches its buses. */
+export interface Settings {
+  addresses: string[];
+  headers: Record<string, string>;
+  ca?: string | Buffer;
+  timeoutMs: number;
+  numbers: Numbers;
+  warn: Warn;
+  /** For so long the event loop may be blocked. With it, the socket runs on another thread. */
+  blockedMaxMs?: number;
 }
 
 /** `greet` runs on each new connection before others may use it, `hear` gets what answers no request, and `lose` ends it. */
@@ -29,11 +29,16 @@ export interface Owner {
   greet(): Promise<void>;
   hear(frame: Frame): void;
   lose(): void;
-  warn(text: string): void;
+}
+
+class Redirected extends Lost {
+  constructor(readonly to: string) {
+    super(`it redirects to ${to}`);
+  }
 }
 
 /** `http://host:port` or `https://host:port`, however an address is written. */
-function origin(address: string): string {
+export function origin(address: string): string {
   const [, scheme = "http", host] = /^(?:(https?|wss?):\/\/)?([^/\s]+)(?:\/(?!\/).*)?$/.exec(address.trim()) ?? [];
   if (!host) throw new TypeError(`"${address}" is no address of a bus; use http://host:7171 or https://host:7171`);
   return new URL(`${scheme.replace("ws", "http")}://${host}`).origin;
@@ -45,121 +50,63 @@ export function refusal(error: Failure): Refused {
 
 export class Link {
   address: string;
-  readonly headers: Record<string, string>;
-  silenceMaxMs = 5000;
-  trouble = "it has not answered";
+  trouble = NO_TROUBLE;
   failure?: BusError;
   /** The end of the present connection is expected, and final. */
   isLeaving = false;
-  private readonly addresses: string[];
+  /** That of the present connection. */
+  port?: MessagePort;
   private readonly answers = new Map<number, Queue<Frame | undefined>>();
   private readonly closing = new AbortController();
   private numbers = 0;
-  private socket?: WebSocket;
-  private isUsable = new Latch();
+  private failures = 0;
+  private hasNoThread = false;
+  private ready = new Latch();
+  private hangUp?: (why: Error) => void;
 
-  constructor(addresses: string, token: string, readonly ca: string | Buffer | undefined, private readonly owner: Owner) {
-    this.addresses = addresses.split(",").map(origin);
-    this.address = this.addresses[0] as string;
-    this.headers = token ? { authorization: `Bearer ${token}` } : {};
+  constructor(private readonly settings: Settings, private readonly owner: Owner) {
+    this.address = settings.addresses[0] as string;
+  }
+
+  get isUsable(): boolean {
+    return this.ready.isOpen && !this.failure;
   }
 
   /** Keeps a connection until it is closed, or the bus refuses for good. */
   async run(): Promise<void> {
-    let [turn, failures, redirects] = [0, 0, 0];
-    while (!this.isLeaving) {
-      const error = await this.connect();
-      failures = this.isUsable.isOpen ? 0 : failures + 1;
-      this.end();
+    const [{ addresses, warn }, told] = [this.settings, new Map<string, string>()];
+    for (let [turn, redirects] = [0, 0]; !this.isLeaving; ) {
+      const error = await this.connect(await this.opener());
       this.trouble = error.message;
       if (error instanceof BusError) {
-        this.owner.warn(`the bus at ${this.address} refuses: ${error.message}`);
+        warn(`the bus at ${this.address} refuses: ${error.message}`);
         this.failure = error;
-        break;
       }
+      if (this.failure || this.isLeaving) break;
       if (error instanceof Redirected && redirects++ < REDIRECTS_MAX) {
         this.address = error.to;
         continue;
       }
-      if (failures <= 1 && !this.isLeaving) this.owner.warn(`no connection to the bus at ${this.address}: ${this.trouble}`);
-      [this.address, redirects] = [this.addresses[++turn % this.addresses.length] as string, 0];
+      if (this.failures === 0 || told.get(this.address) !== this.trouble) warn(`no connection to the bus at ${this.address}: ${this.trouble}`);
+      told.set(this.address, this.trouble);
+      [this.address, redirects] = [addresses[++turn % addresses.length] as string, 0];
       // Several buses take over within a second, and a longer pause would outlast that.
-      const pause = Math.min(20 * 2 ** failures, this.addresses.length > 1 ? 200 : 2000) * (0.5 + Math.random() / 2);
+      const pause = Math.min(20 * 2 ** this.failures++, addresses.length > 1 ? 200 : 2000) * (0.5 + Math.random() / 2);
       await sleep(pause, undefined, { signal: this.closing.signal }).catch(() => {});
     }
     this.failure ??= new BusError("this client is closed");
-    this.isUsable.open();
+    this.ready.open();
   }
 
   close(): void {
     this.isLeaving = true;
     this.closing.abort();
-    this.socket?.terminate();
-  }
-
-  /** One connection; returns why it has ended. */
-  private connect(): Promise<Error> {
-    const options = { headers: this.headers, ca: this.ca, maxPayload: MESSAGE_BYTES_MAX, perMessageDeflate: false, handshakeTimeout: 3000 };
-    const socket = (this.socket = new WebSocket(`ws${this.address.slice(4)}/v1/bus`, "dacapo.v1+json", options));
-    let [heard, isOver, pings] = [0, false, undefined as NodeJS.Timeout | undefined];
-    return new Promise((resolve) => {
-      const end = (why: Error) => {
-        isOver = true;
-        clearTimeout(pings);
-        resolve(why);
-        socket.terminate();
-      };
-      const ping = () => {
-        if (performance.now() > heard + this.silenceMaxMs) return end(new Lost("it has fallen silent"));
-        this.send({ kind: "ping", nonce: 0 });
-        pings = setTimeout(ping, Math.min(PING_EVERY_MS, this.silenceMaxMs / 3));
-      };
-      socket.on("unexpected-response", (_, { statusCode, headers }) => end(this.answered(statusCode, headers.location)));
-      socket.on("error", (error: NodeJS.ErrnoException) => {
-        const isUntrusted = /CERT|UNABLE_TO_VERIFY/.test(error.code ?? "");
-        end(isUntrusted ? new Refused("untrusted", `${this.address}: ${error.message}; name its certificate in \`ca\``) : error);
-      });
-      socket.on("close", () => end(new Lost("it has closed the connection")));
-      socket.on("open", () => {
-        heard = performance.now();
-        ping();
-        this.owner.greet().then(() => isOver || this.isUsable.open(), end);
-      });
-      socket.on("message", (message: Buffer) => {
-        heard = performance.now();
-        try {
-          for (const frame of isOver ? [] : ([parse(message.toString())].flat() as Frame[])) this.hear(frame);
-        } catch (error) {
-          end(error as Error);
-        }
-      });
-    });
-  }
-
-  private answered(status = 0, location?: string): Error {
-    if ([401, 403, 421].includes(status)) return new Refused("unauthorized", `it answered ${status}; check the token and the address`);
-    const leader = status === 307 && location?.startsWith(this.address.startsWith("https") ? "https" : "http") && origin(location);
-    return leader ? new Redirected(leader) : new Lost(`it answered ${status}`);
-  }
-
-  private hear(frame: Frame): void {
-    if ("request" in frame && frame.request !== undefined) return this.answers.get(frame.request)?.put(frame);
-    if (frame.kind === "closing") throw new Lost(frame.reason);
-    if (frame.kind !== "error" || frame.position !== undefined) return this.owner.hear(frame);
-    throw FINAL.includes(frame.code) ? refusal(frame) : new Lost(refusal(frame).message);
-  }
-
-  private end(): void {
-    this.socket = undefined;
-    if (this.isUsable.isOpen) this.isUsable = new Latch();
-    for (const answers of this.answers.values()) answers.put(undefined);
-    this.answers.clear();
-    this.owner.lose();
+    this.hangUp?.(new Lost("this client is closed"));
   }
 
   /** Waits for a connection. */
   async usable(): Promise<void> {
-    while (!this.isUsable.isOpen) await this.isUsable.opened;
+    while (!this.ready.isOpen) await this.ready.opened;
     if (this.failure) throw this.failure;
   }
 
@@ -169,21 +116,27 @@ export class Link {
     if (Buffer.byteLength(text) > MESSAGE_BYTES_MAX) {
       throw new Refused("too_large", "a message has more than 4 MiB; send fewer or smaller events at once");
     }
-    if (this.socket?.readyState === WebSocket.OPEN) this.socket.send(text);
+    this.port?.postMessage(text satisfies ToSocket);
+  }
+
+  /** Extends a delivery no more. */
+  release(position: number, token: Token): void {
+    this.port?.postMessage({ position, token } satisfies ToSocket);
   }
 
   /** Sends a request over the present connection. Returns its number, which is to be forgotten in the end, and its answers. */
   request<Answer>(frame: object): { number: number; next: () => Promise<Answer> } {
-    if (!this.socket || this.socket.readyState === WebSocket.CONNECTING) throw new Lost();
+    if (!this.port) throw new Lost();
     const [number, answers] = [++this.numbers, new Queue<Frame | undefined>()];
     this.send({ ...frame, request: number });
     this.answers.set(number, answers);
     const next = async () => {
       const answer = await answers.take();
-      if (answer?.kind === "error" && !["unavailable", "limit_reached"].includes(answer.code)) throw refusal(answer);
-      if (answer?.kind === "error") await sleep(100);
-      if (!answer || answer.kind === "error") throw new Lost();
-      return answer as Answer;
+      if (!answer) throw new Lost();
+      if (answer.kind !== "error") return answer as Answer;
+      if (!["unavailable", "limit_reached"].includes(answer.code)) throw refusal(answer);
+      await sleep(100);
+      throw new Busy(refusal(answer).message);
     };
     return { number, next };
   }
@@ -196,5 +149,76 @@ export class Link {
   async ask<Answer>(frame: object): Promise<Answer> {
     const { number, next } = this.request<Answer>(frame);
     return next().finally(() => this.forget(number));
+  }
+
+  private async opener(): Promise<(order: Order) => void> {
+    if (this.settings.blockedMaxMs !== undefined && !this.hasNoThread) {
+      try {
+        const thread = await (await import("./socket-thread.js")).thread();
+        return (order) => thread.postMessage(order, [order.port]);
+      } catch (error) {
+        this.hasNoThread = true;
+        this.settings.warn("the socket has no thread, so a handler that blocks costs the connection; leave dacapo out of bundles", error);
+      }
+    }
+    return (await import("./socket.js")).open;
+  }
+
+  /** One connection; returns why it has ended. */
+  private connect(open: (order: Order) => void): Promise<Error> {
+    if (this.isLeaving) return Promise.resolve(new Lost("this client is closed"));
+    const [{ port1: port, port2 }, { headers, ca, numbers, blockedMaxMs = Infinity }] = [new MessageChannel(), this.settings];
+    open({ port: port2, address: this.address, headers, ca, blockedMaxMs });
+    return new Promise((resolve) => {
+      const end = (why: Error) => {
+        if (this.hangUp !== end) return;
+        port.close();
+        this.end();
+        resolve(why);
+      };
+      this.hangUp = end;
+      port.on("close", () => end(new Lost("the thread of its socket has ended")));
+      port.on("message", (message: FromSocket) => {
+        try {
+          if (this.hangUp !== end) return;
+          if (message === true) this.begin(port).catch(end);
+          else if (typeof message === "string") for (const frame of [parse(message, numbers)].flat() as Frame[]) this.hear(frame);
+          else end(this.explained(message));
+        } catch (error) {
+          end(error as Error);
+        }
+      });
+    });
+  }
+
+  private async begin(port: MessagePort): Promise<void> {
+    this.port = port;
+    await this.owner.greet();
+    if (this.port !== port) return;
+    [this.failures, this.trouble] = [0, NO_TROUBLE];
+    this.ready.open();
+  }
+
+  private explained({ why, code = "", status = 0, location }: End): Error {
+    if (/CERT|UNABLE_TO_VERIFY/.test(code)) return new Refused("untrusted", `${this.address}: ${why}; name its certificate in \`ca\``);
+    if ([401, 403, 421].includes(status)) return new Refused("unauthorized", `${why}; check the token and the address`);
+    const leader = status === 307 && location?.startsWith(this.address.startsWith("https") ? "https" : "http") && origin(location);
+    return leader ? new Redirected(leader) : new Lost(why);
+  }
+
+  private hear(frame: Frame): void {
+    const request = ("request" in frame ? frame.request : undefined) ?? NOTICE;
+    if (frame.kind === "pong") this.port?.postMessage(null satisfies ToSocket);
+    else if (request === NOTICE) this.owner.hear(frame);
+    // If nobody waits, whoever asked has given up.
+    else this.answers.get(request)?.put(frame);
+  }
+
+  private end(): void {
+    this.port = this.hangUp = undefined;
+    if (this.ready.isOpen) this.ready = new Latch();
+    for (const answers of this.answers.values()) answers.put(undefined);
+    this.answers.clear();
+    this.owner.lose();
   }
 }

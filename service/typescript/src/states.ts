@@ -1,37 +1,180 @@
 /** The state of each key, as a fold over its events. It is only a cache: the log has all that it is made of. */
 
+import type { Client, KeyPage } from "./client.js";
+import type { Definition } from "./definition.js";
+import { LogReplaced } from "./errors.js";
 import type { Event } from "./events.js";
+import type { FoldReport, How } from "./fold-report.js";
+import type { Known } from "./step.js";
 
-export const KEYS_MAX = 100_000;
+const KEYS_MAX = 100_000;
 
-/** A state that has all events of its key up to a version. */
-export interface Known<State> {
-  state: State;
-  version: number;
+interface Entry<State> extends Known<State> {
+  /** The key has this version or a later one. */
+  head: number;
+  /** When the latest read began that reached the key's end. */
+  asked: number;
+  isDoubted: boolean;
+}
+
+/** The events that administrators let a service do without. */
+export class Skips {
+  positions = new Set<number>();
+
+  constructor(private readonly client: Client) {}
+
+  /** Returns whether there are new ones. */
+  async refresh(): Promise<boolean> {
+    const count = this.positions.size;
+    const { events } = await this.client.read(`$service/${this.client.source}`, 0, ["$Skipped", "$UnreadableSkipped"]);
+    this.positions = new Set(events.map(({ data }) => Number((data as { position: unknown }).position)));
+    return this.positions.size !== count;
+  }
 }
 
 export class States<State> {
-  readonly known = new Map<string, Known<State>>();
+  /** It grows whenever all states are dropped. What was read before that must not be used. */
+  generation = 0;
+  report?: FoldReport;
+  /** The one that was used last is the last. */
+  private readonly entries = new Map<string, Entry<State>>();
+  private readonly reading = new Map<string, Promise<void>>();
+  private clock = 0;
+  private forgetting = 0;
 
-  constructor(
-    readonly initial: () => State,
-    readonly folds = new Map<string, (state: State, event: Event) => State>(),
-  ) {}
+  constructor(private readonly definition: Definition<State>, private readonly client: Client, private readonly skips: Skips) {}
 
-  get(key: string): Known<State> {
-    return this.known.get(key) ?? { state: this.initial(), version: 0 };
+  /** It has all events that were in the log when it was asked for. */
+  current(key: string): Promise<Known<State>> {
+    const now = ++this.clock;
+    return this.fetch(key, (it) => it.asked > now);
   }
 
-  /** Applies those events that a state does not have yet, and keeps it. One whose fold fails is not kept. */
-  advance(key: string, known: Known<State>, events: Event[], version: number): Known<State> {
-    this.known.delete(key);
-    for (const event of events) {
-      const fold = this.folds.get(event.type);
-      if (fold && event.version > known.version) [known.state, known.version] = [fold(known.state, event), event.version];
+  /** It may be stale; the bus then answers the completion with a conflict. */
+  cached(key: string): Promise<Known<State>> {
+    const now = ++this.clock;
+    return this.fetch(key, (it) => it.asked > now || (it.version >= it.head && !it.isDoubted));
+  }
+
+  /** Up to and with this event. A cache that is asked so is asked in no other way, since no fold can be undone. */
+  async at({ key, version }: Event): Promise<Known<State>> {
+    for (;;) {
+      const known = await this.fetch(key, (it) => it.version >= version, version);
+      if (known.version === version) return known;
+      this.drop(key);
     }
-    known.version = Math.max(known.version, version);
-    this.known.set(key, known);
-    if (this.known.size > KEYS_MAX) this.known.delete(this.known.keys().next().value as string);
-    return known;
+  }
+
+  /** Whether a key is known to have a later version. */
+  isPast(key: string, version: number): boolean {
+    const entry = this.entries.get(key);
+    return entry !== undefined && Math.max(entry.version, entry.head) > version;
+  }
+
+  /** Applies an event, unless its key's state lacks the one before it, which has the version `previous`. */
+  offer(event: Event, previous: number, how: How = "live"): void {
+    if (this.definition.folds.size > 0 && (this.entries.get(event.key)?.version ?? 0) >= previous) this.apply(this.entry(event.key), event, how);
+    this.moved(event.key, event.version);
+  }
+
+  moved(key: string, head: number): void {
+    const entry = this.entries.get(key);
+    if (entry) entry.head = Math.max(entry.head, head);
+  }
+
+  /** Has a state compared with the log before its next use. */
+  doubt(key: string): void {
+    const entry = this.entries.get(key);
+    if (entry) entry.isDoubted = true;
+  }
+
+  /** Drops all states. `forgetting` is the position of the latest one that new states will obey. */
+  clear(forgetting: number): void {
+    if (this.entries.size > 0) this.report?.dropped();
+    this.entries.clear();
+    [this.generation, this.forgetting] = [this.generation + 1, forgetting];
+  }
+
+  /** Folds the whole log. If states are dropped meanwhile, it begins again. */
+  async rebuild(): Promise<void> {
+    for (let generation = -1; this.definition.folds.size > 0 && generation !== this.generation; ) {
+      await this.client.repeated(() => this.client.catchUp());
+      generation = this.generation;
+      const previous = new Map<string, number>();
+      try {
+        for await (const event of this.client.follow([...this.definition.folds.keys()], undefined, false)) {
+          if (generation !== this.generation) break;
+          if (previous.has(event.key) || previous.size < KEYS_MAX) this.rebuildWith(event, previous);
+        }
+      } catch (error) {
+        if (!(error instanceof LogReplaced)) throw error;
+      }
+    }
+  }
+
+  private rebuildWith(event: Event, previous: Map<string, number>): void {
+    try {
+      this.offer(event, previous.get(event.key) ?? 0, "rebuilt");
+    } catch (error) {
+      this.definition.warn(`${this.definition.name} cannot fold ${event.type} of ${event.key}`, error);
+    }
+    previous.set(event.key, event.version);
+  }
+
+  private async fetch(key: string, suffices: (entry: Entry<State>) => boolean, until?: number): Promise<Known<State>> {
+    this.definition.demandStates();
+    for (let entry; !(entry = this.entries.get(key)) || !suffices(entry); ) {
+      // One read of a key at a time: those who wait may find that it was enough for them, too.
+      if (!this.reading.has(key)) this.reading.set(key, this.client.repeated(() => this.readOn(key, until)).finally(() => this.reading.delete(key)));
+      await this.reading.get(key);
+    }
+    return this.entry(key);
+  }
+
+  private async readOn(key: string, until?: number): Promise<void> {
+    const [before, generation, asked] = [this.entries.get(key), this.generation, ++this.clock];
+    const page = await this.client.page(key, before?.version ?? 0, [...this.definition.folds.keys()]);
+    if (generation !== this.generation || (before && before !== this.entries.get(key))) return;
+    if (until && page.head < until) throw new LogReplaced();
+    try {
+      this.take(this.entry(key), page, asked, until ?? page.head);
+    } catch (error) {
+      if (!(await this.skips.refresh())) throw error;
+    }
+  }
+
+  private take(entry: Entry<State>, { events, head, hasMore }: KeyPage, asked: number, until: number): void {
+    entry.head = Math.max(entry.head, head);
+    for (const event of events) if (event.version <= until) this.apply(entry, event, "hydrated");
+    if (!hasMore || (events.at(-1)?.version ?? 0) >= until) Object.assign(entry, { version: Math.max(entry.version, until), asked, isDoubted: false });
+  }
+
+  private apply(entry: Entry<State>, event: Event, how: How): void {
+    if (event.version <= entry.version) return;
+    const fold = this.definition.folds.get(event.type);
+    if (fold) {
+      try {
+        entry.state = fold(entry.state, this.definition.formed(event));
+      } catch (error) {
+        if (!this.skips.positions.has(event.position)) {
+          this.drop(event.key);
+          throw error;
+        }
+      }
+      this.report?.applied(event, entry.version, how, this.forgetting, entry.state);
+    }
+    entry.version = event.version;
+  }
+
+  private entry(key: string): Entry<State> {
+    const entry = this.entries.get(key) ?? { state: this.definition.initial(), version: 0, head: 0, asked: 0, isDoubted: false };
+    this.entries.delete(key);
+    if (this.entries.set(key, entry).size > KEYS_MAX) this.drop(this.entries.keys().next().value as string);
+    return entry;
+  }
+
+  private drop(key: string): void {
+    this.entries.delete(key);
+    this.report?.dropped(key);
   }
 }

@@ -1,52 +1,101 @@
 /** What a decision reads and produces. */
 
-import { createHash } from "node:crypto";
-
+import { type Call, requested } from "./calls.js";
+import type { Decision, Definition } from "./definition.js";
+import { BusError } from "./errors.js";
 import type { AnyEvents, NewEvent } from "./events.js";
+import { snapshot } from "./exact.js";
 import type { Head } from "./frames.js";
-import type { Known } from "./states.js";
+import { CALL_REQUESTED } from "./ids.js";
 
 /** One decision. Its events enter the log together, and only if no key that it has read has changed; else it is made again. */
 export interface Step<State, Events = AnyEvents> {
   /** The state of a key, without what this step emits. Do not change it. */
   state(key: string): Promise<Readonly<State>>;
-  /** Adds an event to what this step produces. */
+  /** Adds an event to what this step produces, with a copy of the data. */
   emit<T extends keyof Events & string>(type: T, key: string, data: Events[T]): void;
   /** Is aborted when the step can have no effect any more, for instance since another instance has its event now. */
   readonly signal: AbortSignal;
 }
 
-export class OpenStep<State> implements Step<State> {
-  readonly name: string;
+/** The step that a decision or a timer gets. */
+export interface DecisionStep<State, Events = AnyEvents> extends Step<State, Events> {
+  /**
+   * Asks for an HTTP call, which is made after the commit, and repeated under one idempotency key until its deadline.
+   * Its `Outcome` comes once, as an event of the type `call.answer` on `key`.
+   */
+  call(outside: string, key: string, call: Call<keyof Events & string>): void;
+}
+
+/** The step that a handler gets. */
+export interface HandlerStep<State, Events = AnyEvents> extends DecisionStep<State, Events> {
+  /**
+   * The state of the handled event's key up to and with that event, however late it is handled. Do not change it.
+   * It is not guarded: later events of the key do not make the handler run again.
+   */
+  stateAtEvent(): Promise<Readonly<State>>;
+}
+
+/** A state that has all events of its key up to a version. */
+export interface Known<State> {
+  state: State;
+  version: number;
+}
+
+export class OpenStep<State> implements HandlerStep<State> {
   readonly read = new Map<string, number>();
-  private readonly events: NewEvent[] = [];
+  events: NewEvent[] = [];
+  hasSeenStates = false;
+  private hasEnded = false;
 
   constructor(
-    name: string,
-    private readonly known: (key: string) => Promise<Known<State>>,
+    private readonly definition: Definition<State>,
     readonly signal: AbortSignal,
-  ) {
-    // An id has at most 256 bytes, and those of produced events grow along a chain.
-    this.name = Buffer.byteLength(name) <= 200 ? name : createHash("sha256").update(name).digest("hex");
-  }
+    private readonly known: (key: string) => Promise<Known<State>>,
+    private readonly atEvent?: () => Promise<Known<State>>,
+  ) {}
 
   async state(key: string): Promise<State> {
     const { state, version } = await this.known(key);
-    if (!this.read.has(key)) this.read.set(key, version);
+    if (!this.read.has(key) && !this.hasEnded) this.read.set(key, version);
+    this.hasSeenStates = true;
     return state;
   }
 
-  emit(type: string, key: string, data: unknown): void {
-    this.events.push({ type, key, data, id: `${this.name}/${this.events.length}` });
+  async stateAtEvent(): Promise<State> {
+    if (!this.atEvent) throw new BusError("this step handles no event; use `state`");
+    this.hasSeenStates = true;
+    return (await this.atEvent()).state;
   }
 
-  /** Its events with their expectations, and its guards. */
-  demands(): { events: NewEvent[]; guards: Head[] } {
+  emit(type: string, key: string, data: unknown): void {
+    if (this.hasEnded) this.definition.warn(`${type} of ${key} is not published, since its step has ended; await all that emits`);
+    else this.events.push({ type, key, data: snapshot(data) });
+  }
+
+  call(outside: string, key: string, call: Call): void {
+    const { name, outsides } = this.definition;
+    if (!outsides.has(outside)) throw new TypeError(`${name} calls "${outside}", which is none of its outsides; name it by \`Service.outside\``);
+    this.emit(`${CALL_REQUESTED}${name}.${outside}`, key, requested(outside, call));
+  }
+
+  /** Runs the user's function on this step. */
+  async take(decision: Decision<State>): Promise<this> {
+    try {
+      await decision(this);
+    } finally {
+      this.hasEnded = true;
+    }
+    return this;
+  }
+
+  /** Its events with their ids and expectations, and its guards. */
+  demands(name: string): { events: NewEvent[]; guards: Head[] } {
     const left = new Map(this.read);
-    const events = this.events.map((event) => {
+    const events = this.events.map((event, n) => {
       const expectation = left.get(event.key);
       left.delete(event.key);
-      return { ...event, expectation };
+      return { ...event, id: `${name}/${n}`, expectation };
     });
     return { events, guards: [...left].map(([key, version]) => ({ key, version })) };
   }

@@ -37,11 +37,29 @@ export async function within<T>(ms: number, late: () => Error, work: (signal: Ab
       const error = late();
       reject(error);
       controller.abort(error);
-    }, Math.min(ms, 2 ** 31 - 1));
+    }, timerMs(ms));
   });
   try {
     return await Promise.race([work(controller.signal), tooLate]);
   } finally {
     clearTimeout(timer);
   }
+}
+
+/** The result of some work, unless the signal is aborted first. The work goes on. */
+export async function unlessAborted<T>(signal: AbortSignal, work: Promise<T>): Promise<T> {
+  let abort = (): void => {};
+  const aborted = new Promise<never>((_, reject) => (abort = () => reject(signal.reason as Error)));
+  if (signal.aborted) abort();
+  signal.addEventListener("abort", abort);
+  try {
+    return await Promise.race([aborted, work]);
+  } finally {
+    signal.removeEventListener("abort", abort);
+  }
+}
+
+/** Node takes a longer time for one millisecond. */
+export function timerMs(ms: number): number {
+  return Math.min(ms, 2 ** 31 - 1);
 }

@@ -1,0 +1,143 @@
+/** The data of the two events of a call: what is asked of an outside, and what comes of it. */
+
+import { listed } from "./events.js";
+import { stringify } from "./exact.js";
+
+/** Of an answer's body, and of what a call is about. Both fit into one event, however much has to be escaped. */
+export const BODY_BYTES_MAX = 128 << 10;
+const WAIT_MS_MAX = 30 * 24 * 3_600_000;
+const RESERVED_HEADERS = ["host", "content-length", "transfer-encoding", "connection", "idempotency-key"];
+const TOKEN = /^[-!#$%&'*+.^_`|~0-9A-Za-z]+$/;
+const CONTROL = /[^\t -~\u0080-\uffff]/;
+
+type Field = string | number | bigint | boolean;
+type Fields = Readonly<Record<string, Field | readonly Field[] | undefined>>;
+
+/** An HTTP request that is to be made. All of it is in the log, so give secrets to `Service.outside`. */
+export interface Call<Answer extends string = string> {
+  /** What follows the address of the outside; `/` is the address itself. */
+  path: string;
+  /** The type of the event that brings the `Outcome`. */
+  answer: Answer;
+  /** The default is POST. */
+  method?: string;
+  /** They are encoded and added to the path, as `query` is: for what users have typed. */
+  segments?: readonly string[];
+  query?: Fields;
+  /** The body is one of `json`, `form` and `body`. */
+  json?: unknown;
+  form?: Fields;
+  body?: string;
+  headers?: Readonly<Record<string, string>>;
+  /** By default each call has its own. Give the same to calls that ask for the same effect. */
+  idempotencyKey?: string;
+  /** For how long after the commit attempts begin. The default is 10 minutes. */
+  deadlineMs?: number;
+  /** How long one attempt waits. The default is 10 s. */
+  timeoutMs?: number;
+  /** Statuses that are not final, besides 408, 425, 429 and those from 500 on. */
+  retryOn?: readonly number[];
+  /** Data that is not sent, and comes back with the outcome. */
+  about?: unknown;
+}
+
+/** What came of a call: the data of its answer. */
+export interface Outcome<About = unknown> {
+  /** Without it the deadline has passed, and the call may have taken effect all the same. It is a `number` under all `numbers`. */
+  readonly status?: number;
+  readonly body: string;
+  /** The body is no text, and stands in Base64. */
+  readonly base64?: boolean;
+  /** Why there is no status, or no body. */
+  readonly error?: string;
+  readonly about?: About;
+}
+
+export interface Request {
+  method: string;
+  path: string;
+  headers?: Record<string, string>;
+  idempotency_key?: string;
+  body?: string;
+}
+
+export interface Requested {
+  call: { to: string; request: Request; deadline_ms: number; timeout_ms: number; retry_on?: readonly number[]; about: unknown };
+  answer: string;
+}
+
+export function requested(to: string, given: Call): Requested {
+  const { answer, method = "POST", deadlineMs = 600_000, timeoutMs = 10_000, retryOn, about = null } = given;
+  const [type, body] = contentOf(given);
+  const headers = Object.entries({ ...(type && { "content-type": type }), ...given.headers });
+  const request = {
+    method: method.toUpperCase(),
+    path: targetOf(given),
+    headers: headers.length > 0 ? inLowerCase(headers) : undefined,
+    idempotency_key: given.idempotencyKey || undefined,
+    body: body || undefined,
+  };
+  const call = { to, request, deadline_ms: Math.round(deadlineMs), timeout_ms: Math.round(timeoutMs), retry_on: retryOn?.length ? retryOn : undefined, about };
+  check({ call, answer });
+  return { call, answer };
+}
+
+/** The data of the answer to a call. */
+export function answered({ call }: Requested, { status, body, base64, error }: Outcome): Outcome {
+  return { status, body, base64, error, about: call.about ?? undefined };
+}
+
+/** Throws unless a call can be sent as it is, and stays below the address of its outside. */
+export function check(requested: Requested): void {
+  const why = flawOf(requested);
+  if (why) throw new TypeError(`the call to ${requested.call.to} cannot be made: ${why}`);
+}
+
+/** It never shows a value, which may be a secret. */
+export function flawOfHeaders(headers: Readonly<Record<string, string>> = {}): string | undefined {
+  for (const [name, value] of Object.entries(headers)) {
+    if (!TOKEN.test(name)) return "a header has an invalid name; use letters, digits and dashes";
+    if (RESERVED_HEADERS.includes(name.toLowerCase())) return `the header ${name} is set when the call is made; leave it out`;
+    if (typeof value !== "string" || CONTROL.test(value)) return `the header ${name} is no text, or has a control character; correct it`;
+  }
+}
+
+export function inLowerCase(headers: [string, string][]): Record<string, string> {
+  return Object.fromEntries(headers.map(([name, value]) => [name.toLowerCase(), value]));
+}
+
+function flawOf({ call, answer }: Requested): string | undefined {
+  const { method, path, headers, idempotency_key: key = "", body = "" } = call.request;
+  if (!answer || Buffer.byteLength(answer) > 256 || /^\$|\p{Cc}/u.test(answer)) return `"${answer}" cannot be the type of its answer; choose another`;
+  if (!TOKEN.test(method) || method === "CONNECT") return `"${method}" is not a method; use one such as POST`;
+  if (!/^\/[!-~]*$/.test(path) || /[#\\<>]|^[^?]*\/(\.|%2e){1,2}([/?]|$)/i.test(path)) {
+    return `"${path}" is not a path; begin with a slash, and add other text as segments or a query`;
+  }
+  if (typeof key !== "string" || CONTROL.test(key)) return "its idempotency key is no text, or has a control character; correct it";
+  if (typeof body !== "string") return "its body is no text; use `json` or `form`";
+  if (!(call.timeout_ms > 0 && call.deadline_ms >= 0 && Math.max(call.timeout_ms, call.deadline_ms) <= WAIT_MS_MAX)) {
+    return "its timeout or deadline is out of range; choose between 1 ms and 30 days";
+  }
+  const size = Buffer.byteLength(stringify(call.about ?? null));
+  return size > BODY_BYTES_MAX ? `it keeps ${size} bytes for its answer, the limit is ${BODY_BYTES_MAX}; keep less` : flawOfHeaders(headers);
+}
+
+function targetOf({ path, segments, query = {} }: Call): string {
+  const [before = "", ...behind] = path.split("?");
+  const fields = [behind.join("?"), fieldsOf(query)].filter(Boolean).join("&");
+  return listed(segments).reduce((all, it) => `${all.replace(/\/$/, "")}/${encoded(it)}`, before) + (fields && `?${fields}`);
+}
+
+function contentOf({ json, form, body }: Call): [type?: string, body?: string] {
+  if ([json, form, body].filter((it) => it !== undefined).length > 1) throw new TypeError("a call has one body; give only one of `json`, `form` and `body`");
+  if (json !== undefined) return ["application/json", stringify(json)];
+  return form ? ["application/x-www-form-urlencoded", fieldsOf(form)] : [undefined, body];
+}
+
+function fieldsOf(fields: Fields): string {
+  return Object.entries(fields).flatMap(([name, value]) => [value ?? []].flat().map((it) => `${encoded(name)}=${encoded(it)}`)).join("&");
+}
+
+function encoded(value: Field): string {
+  return encodeURIComponent(String(value)).replace(/[!'()*]/g, (it) => `%${it.charCodeAt(0).toString(16).toUpperCase()}`);
+}

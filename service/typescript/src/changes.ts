@@ -1,0 +1,47 @@
+/** What a read model in another database has to do, change by change. */
+
+import type { Client } from "./client.js";
+import { LogReplaced } from "./errors.js";
+import { type Event, type Mark, markOf } from "./events.js";
+
+export const FORGOTTEN = "$Forgotten";
+
+/**
+ * - `appended`: the next event.
+ * - `forgotten`: delete the personal values of these persons. They are named as they were to `dacapo forget`.
+ * - `replaced`: the log is another one, such as a restored backup. Delete all rows: the present log follows from its beginning.
+ */
+export type Change<E = Event> = { readonly checkpoint: string } & (
+  | { readonly kind: "appended"; readonly event: E }
+  | { readonly kind: "forgotten"; readonly persons: string[] }
+  | { readonly kind: "replaced" }
+);
+
+/** @internal */
+export async function* changes(client: Client, types: string[], from: string | null | undefined, live: boolean): AsyncGenerator<Change, void> {
+  for (let after = from ? markIn(from) : undefined; ; after = undefined) {
+    try {
+      for await (const event of client.follow(types.length > 0 ? [...new Set([...types, FORGOTTEN])] : [], after, live)) {
+        const checkpoint = JSON.stringify(markOf(event));
+        // The other names are of the bus's own copies.
+        const persons = event.type === FORGOTTEN && (event.data as { forgotten: string[] }).forgotten.filter((name) => !name.startsWith("$"));
+        if (!persons) yield { kind: "appended", event, checkpoint };
+        else if (persons.length > 0) yield { kind: "forgotten", persons, checkpoint };
+      }
+      return;
+    } catch (error) {
+      if (!(error instanceof LogReplaced)) throw error;
+    }
+    yield { kind: "replaced", checkpoint: "" };
+  }
+}
+
+function markIn(checkpoint: string): Mark {
+  try {
+    const mark = JSON.parse(checkpoint) as Mark;
+    if (mark.map((it) => typeof it).join() === "number,number,number,string,string" && mark[1] > 0) return mark;
+  } catch {
+    // It is refused like any other text.
+  }
+  throw new TypeError(`"${checkpoint}" is no checkpoint; store that of a change whole, as a text`);
+}

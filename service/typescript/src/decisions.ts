@@ -1,0 +1,155 @@
+/**
+ * Steps that no event has caused.
+ *
+ * The first event of a decision has an id that is made of the decision's. An id enters the log once, so of all copies of a request
+ * one takes effect, and the others find its events. A refusal, and a decision to do nothing, write an answer under that id.
+ */
+
+import { setMaxListeners } from "node:events";
+
+import type { Decision } from "./definition.js";
+import { Declined, Inconsistent, LogReplaced, Refused } from "./errors.js";
+import { type Event, type NewEvent, type Receipt, newId } from "./events.js";
+import { asData, parse, stringify } from "./exact.js";
+import type { Head } from "./frames.js";
+import { digest, spareName, stepName } from "./ids.js";
+import type { Instance } from "./instance.js";
+import { OpenStep } from "./step.js";
+import { Turn, Turns } from "./turns.js";
+import { unlessAborted } from "./waiting.js";
+
+const REQUEST_ANSWERED = "RequestAnswered";
+
+/** The names of a request without a body or a caller, as an instance in Rust derives them. */
+export class Request {
+  readonly correlation: string;
+  readonly key: string;
+
+  constructor(service: string, private readonly route: string, private readonly id: string) {
+    this.correlation = `${service}-${digest(["request", service, 1, route, 0, id])}`;
+    this.key = `request-${this.correlation}`;
+  }
+
+  /** The event that keeps its answer. */
+  answer<State>({ read, events }: OpenStep<State>, status = 200, body: unknown = null): NewEvent {
+    const request = { method: "POST", route: this.route, key: this.id, read: read.size > 0 ? read : undefined, emitted: events.length };
+    const data = { hash: digest(["content", 1, this.route, 0, ""]), status, body: stringify(body), request };
+    return { type: REQUEST_ANSWERED, key: this.key, data, id: newId(), expectation: 0 };
+  }
+}
+
+/** One call of `decide`. `name` is how the ids of its events begin. */
+interface Asked {
+  readonly id?: string;
+  readonly signal: AbortSignal;
+  name: string;
+}
+
+export class Decisions<State> {
+  // They are not those of the handlers: no request waits behind a backlog, and a handler may decide.
+  private readonly turns = new Turns();
+  private hasWarned = false;
+
+  constructor(readonly instance: Instance<State>) {}
+
+  async decide(decision: Decision<State>, id: string | undefined, signal: AbortSignal): Promise<Receipt[]> {
+    for (const asked = { id, signal, name: stepName(this.instance.source, id ?? newId()) }; ; ) {
+      const [first, name] = [await this.lookUp(asked), asked.name];
+      if (first) return this.outcome(asked, first);
+      const made = await this.turn().during((turn) => this.make(decision, asked, turn)).catch(async (error: unknown) => {
+        // Another copy may have been quicker, and this one has failed at its ids or at what it did.
+        if (!(await this.lookUp(asked)) && asked.name === name) throw error;
+      });
+      if (made instanceof Declined) throw made;
+      if (made) return made;
+    }
+  }
+
+  turn(): Turn<State> {
+    return new Turn(this.turns, this.instance.states);
+  }
+
+  step(signal: AbortSignal): OpenStep<State> {
+    signal.throwIfAborted();
+    // A step may read any number of keys at once.
+    setMaxListeners(0, signal);
+    return new OpenStep(this.instance.definition, signal, (key) => unlessAborted(signal, this.instance.states.current(key)));
+  }
+
+  async commit({ events, guards }: { events: NewEvent[]; guards: Head[] }, signal: AbortSignal): Promise<Receipt[]> {
+    const receipts = await this.instance.publish(events, guards, signal);
+    events.forEach(({ key }, n) => this.instance.states.moved(key, receipts[n]?.version ?? 0));
+    return receipts;
+  }
+
+  /** Nothing if the log must be asked again whether the decision was made. */
+  private async make(decision: Decision<State>, asked: Asked, turn: Turn<State>): Promise<Receipt[] | Declined | undefined> {
+    let declined: Declined | undefined;
+    const run = async () => {
+      const step = this.step(asked.signal);
+      declined = undefined;
+      await step.take(decision).catch((error: unknown) => {
+        if (!(error instanceof Declined)) throw error;
+        [declined, step.events] = [error, []];
+      });
+      // Nothing is committed, so nothing has to hold.
+      if (step.events.length === 0 && !asked.id) step.read.clear();
+      return step;
+    };
+    for (;;) {
+      const step = await turn.step(run);
+      try {
+        if (step.events.length === 0) return (await this.isKept(step, declined, asked)) || !(await this.lookUp(asked)) ? (declined ?? []) : undefined;
+        const receipts = await this.commit(step.demands(asked.name), asked.signal);
+        // The first copy may have had more events.
+        return asked.id && receipts[0]?.isDuplicate ? undefined : receipts;
+      } catch (error) {
+        if (error instanceof LogReplaced) return undefined;
+        if (!(error instanceof Inconsistent)) throw error;
+      }
+    }
+  }
+
+  /** Keeps an outcome without events, so that no late copy takes effect. */
+  private async isKept(step: OpenStep<State>, declined: Declined | undefined, { id, name, signal }: Asked): Promise<boolean> {
+    if (!id || (!declined && step.read.size === 0)) return false;
+    const answer = new Request(this.instance.source, "decision", id).answer(step, declined?.status, declined && { error: declined.message, data: declined.data });
+    try {
+      await this.commit({ ...step.demands(name), events: [{ ...answer, id: `${name}/0`, expectation: undefined }] }, signal);
+      return true;
+    } catch (error) {
+      if (declined || !(error instanceof Refused && error.reason === "forbidden")) throw error;
+      if (!this.hasWarned) this.instance.settings.warn(`a decision that emits nothing is not remembered, so a late copy may take effect: ${error.message}`);
+      this.hasWarned = true;
+      return false;
+    }
+  }
+
+  /** The first event of a decision, if it was made. It also finds out the decision's name. */
+  private async lookUp(asked: Asked): Promise<Event | undefined> {
+    if (!asked.id) return undefined;
+    const service = this.instance.source;
+    asked.name = stepName(service, asked.id);
+    const first = await this.event(asked, 0);
+    if (!first || (!first.causation && first.source === service)) return first;
+    asked.name = spareName(service, "decided", asked.id);
+    return this.event(asked, 0);
+  }
+
+  private async outcome(asked: Asked, first: Event): Promise<Receipt[]> {
+    if (first.type !== REQUEST_ANSWERED) {
+      const events = [first];
+      for (let event; (event = await this.event(asked, events.length)); ) events.push(event);
+      return events.map(({ position, version }) => ({ position, version, isDuplicate: true }));
+    }
+    const [{ status, body }, { numbers }] = [first.data as { status: unknown; body: string }, this.instance.settings];
+    if (Number(status) < 400) return [];
+    const said = (first.attributes?.forgotten ? { error: body } : parse(body, numbers)) as { error: string; data?: unknown };
+    throw new Declined(said.error, { data: asData(said.data, numbers), status: Number(status) });
+  }
+
+  private async event({ name, signal }: Asked, ordinal: number): Promise<Event | undefined> {
+    const [events] = await this.instance.query(new URLSearchParams({ id: `${name}/${ordinal}` }), signal);
+    return events[0];
+  }
+}

@@ -1,0 +1,67 @@
+/** Names that are derived, so that every instance finds the same, in whichever language it is written. */
+
+import { createHash } from "node:crypto";
+
+import type { Event, NewEvent } from "./events.js";
+
+export const CALL_REQUESTED = "CallRequested.";
+/** The attribute that all versions of a public event share. On a call it is the default idempotency key. */
+export const FACT = "dacapofact";
+/** Why the bus refuses a batch of which an id is in the log. */
+export const TAKEN = ["id_has_other_content", "batch_partly_known"];
+
+const MULTIPLIER = 0x9e37_79b9_7f4a_7c15n;
+
+/** 32 hexadecimal digits: `digest_of` of `dacapo-core` with two seeds. */
+export function digest(parts: (string | number)[], seeds = [0x0dac_a901n, 0x0dac_a902n]): string {
+  const words = parts.flatMap(wordsOf);
+  return seeds.map((seed) => mixed(seed, words).toString(16).padStart(16, "0")).join("");
+}
+
+/** How the ids of a step's events begin. An id has at most 256 bytes, and those of produced events grow along a chain. */
+export function stepName(service: string, cause: string): string {
+  const name = `${service}/${cause}`;
+  return Buffer.byteLength(name) <= 200 ? name : createHash("sha256").update(name).digest("hex");
+}
+
+/** For the later of a decision and a handled event that have the same id. No `stepName` is like it. */
+export function spareName(service: string, kind: string, cause: string): string {
+  return `${service}-${digest([kind, service, cause])}`;
+}
+
+/** Names the public events and the calls among what a handler has emitted. */
+export function withFacts(service: string, handled: Event, events: NewEvent[]): NewEvent[] {
+  const [places, inherited] = [new Map<string, number>(), handled.attributes?.[FACT]];
+  return events.map((event) => {
+    const [place, stream] = [places.get(event.type) ?? 0, withoutVersion(event.type)];
+    places.set(event.type, place + 1);
+    const fact = event.type.startsWith(CALL_REQUESTED)
+      ? inherited !== undefined && digest(["call", event.type, inherited, place])
+      : stream.length < event.type.length && digest(["fact", 2, withoutVersion(service), stream, handled.id, place]);
+    return fact ? { ...event, attributes: { [FACT]: fact } } : event;
+  });
+}
+
+function withoutVersion(name: string): string {
+  return name.split(/[-._/]/).filter((part) => !/^v\d+$/.test(part)).join(".");
+}
+
+function wordsOf(part: string | number): bigint[] {
+  if (typeof part === "number") return [BigInt(part)];
+  const length = Buffer.byteLength(part);
+  const padded = Buffer.alloc(length - (length % 8) + 8);
+  padded.write(part);
+  padded[padded.length - 1] = length % 256;
+  return [...Array.from({ length: padded.length / 8 }, (_, n) => padded.readBigUInt64LE(8 * n)), 0xffn];
+}
+
+function mixed(seed: bigint, words: bigint[]): bigint {
+  let state = seed ^ 0x243f_6a88_85a3_08d3n;
+  for (const word of words) {
+    const product = (state ^ word) * MULTIPLIER;
+    const high = product >> 64n;
+    state = BigInt.asUintN(64, product ^ ((high << 23n) | (high >> 41n)) ^ (word * MULTIPLIER));
+  }
+  state = BigInt.asUintN(64, (state ^ (state >> 32n)) * 0xd6e8_feb8_6659_fd93n);
+  return state ^ (state >> 32n);
+}

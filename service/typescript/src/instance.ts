@@ -1,0 +1,207 @@
+/** An instance as the bus sees it: its session, and the way from a delivery to its completion. */
+
+import cluster from "node:cluster";
+import { randomBytes, randomInt } from "node:crypto";
+import { hostname } from "node:os";
+
+import { Client } from "./client.js";
+import type { Definition } from "./definition.js";
+import { Lost, Refused, Unanswered } from "./errors.js";
+import type { Event } from "./events.js";
+import { FoldReport } from "./fold-report.js";
+import type { Ending, Frame } from "./frames.js";
+import { Handlers } from "./handlers.js";
+import { TAKEN, spareName, stepName, withFacts } from "./ids.js";
+import { Delivery, Lanes } from "./lanes.js";
+import { type Settings, refusal } from "./link.js";
+import { Personal } from "./personal.js";
+import { Skips, States } from "./states.js";
+import { type Known, OpenStep } from "./step.js";
+import { Turn, Turns } from "./turns.js";
+import { Latch, within } from "./waiting.js";
+
+export interface Options {
+  instance?: string;
+  start: "beginning" | "now";
+  rebuild: boolean;
+  credit: number;
+  handlingMaxMs: number;
+  drainMaxMs: number;
+}
+
+export class Instance<State> extends Client {
+  readonly states: States<State>;
+  private readonly statesAtEvents: States<State>;
+  private readonly skips = new Skips(this);
+  private readonly personal = new Personal(this);
+  private readonly lanes = new Lanes(this, (delivery) => this.handle(delivery));
+  private readonly handlers: Handlers;
+  private readonly turns = new Turns();
+  private readonly incarnation = randomInt(2 ** 48 - 1);
+  private name: string;
+  private welcomed = new Latch();
+  private phase: "starting" | "working" | "stopping" = "starting";
+  private readsAtEvents = false;
+
+  constructor(readonly definition: Definition<State>, readonly options: Options, settings: Settings) {
+    super(definition.name, settings);
+    [this.states, this.statesAtEvents] = [new States(definition, this, this.skips), new States(definition, this, this.skips)];
+    [this.name, this.handlers] = [options.instance ?? `${hostname().slice(0, 48)}-${process.pid}`, new Handlers(options.handlingMaxMs)];
+  }
+
+  override get isSpent(): boolean {
+    return this.phase === "stopping" || super.isSpent;
+  }
+
+  /** Why it does no work. */
+  trouble(): string | undefined {
+    const { source, link, phase } = this;
+    if (!this.running || link.failure) return `${source} is not running: ${link.failure?.message ?? "it was not started"}`;
+    if (!link.isUsable) return `${source} has no connection to the bus: ${link.trouble}`;
+    return phase === "working" ? undefined : `${source} is ${phase}`;
+  }
+
+  override async start(): Promise<void> {
+    const [path, types] = [process.env.DACAPO_FOLDS, [...this.definition.folds.keys()]];
+    if (path && types.length > 0) for (const it of [this.states, this.statesAtEvents]) it.report = new FoldReport(path, this.source, this.name, types);
+    await super.start();
+    if (this.options.rebuild) await this.states.rebuild();
+    await this.link.usable();
+    if (this.phase !== "starting") return;
+    this.phase = "working";
+    this.link.send({ kind: "ready" });
+  }
+
+  override async stop(): Promise<void> {
+    const atMost = (ms: number, work: () => Promise<void>) => within(ms, () => new Unanswered(), work).catch(() => {});
+    this.phase = "stopping";
+    this.link.send({ kind: "credit", credit: 0 });
+    // Whatever is left is delivered to other instances.
+    await atMost(this.options.drainMaxMs, () => this.catchUp().then(() => this.lanes.drained()));
+    this.link.send({ kind: "bye" });
+    this.link.isLeaving = true;
+    // The bus answers by closing. A socket that is closed before that may lose the `bye`.
+    if (this.link.port) await atMost(Math.min(this.settings.timeoutMs, 5000), async () => this.running);
+    await super.stop();
+  }
+
+  protected override async greet(): Promise<void> {
+    const [{ start, credit }, { handlers, folds, personal }] = [this.options, this.definition];
+    const types = [...new Set([...handlers.keys(), ...folds.keys()])];
+    this.welcomed = new Latch();
+    this.link.send({ kind: "hello", service: this.source, instance: this.name, incarnation: this.incarnation, types, start, credit, early: true });
+    await this.welcomed.opened;
+    await super.greet();
+    for (const rule of personal) await this.personal.declare(rule);
+    if (this.phase === "working") this.link.send({ kind: "ready" });
+  }
+
+  protected override hear(frame: Frame): void {
+    switch (frame.kind) {
+      case "deliver":
+        return this.lanes.take(new Delivery(this.seen(frame.event), frame.token, frame.previous, this.states.generation));
+      case "completed":
+      case "conflict":
+        for (const { key, version } of (frame.kind === "conflict" ? frame.heads : frame.produced) ?? []) this.states.moved(key, version);
+        return this.lanes.hear(frame);
+      case "fenced":
+      case "rejected":
+        return this.lanes.hear(frame);
+      case "welcome":
+        return this.welcomed.open();
+      case "events":
+        return this.personal.isNewForgetting(frame) ? this.dropStates() : undefined;
+      case "error":
+        if (frame.position !== undefined) return this.lanes.hear(frame);
+        // Nobody chose the name for this very process.
+        if (frame.code === "instance_alive" && (this.options.instance === undefined || cluster.isWorker)) this.rename();
+    }
+    super.hear(frame);
+  }
+
+  protected override lose(): void {
+    super.lose();
+    // The log may come back shorter, and a version alone does not show that.
+    this.skips.positions.clear();
+    this.personal.declared = [];
+    this.dropStates();
+    this.lanes.dropAll();
+  }
+
+  protected async handle(delivery: Delivery): Promise<void> {
+    await this.fold(delivery);
+    let name = stepName(this.source, delivery.event.id);
+    await new Turn(this.turns, this.states).during(async (turn) => {
+      for (;;) {
+        const step = await turn.step(() => this.run(delivery));
+        let answer = await this.complete(delivery, step, name);
+        if (answer?.kind === "rejected" && TAKEN.includes(answer.reason)) {
+          answer = await this.complete(delivery, step, (name = spareName(this.source, "produced", delivery.event.id)));
+        }
+        delivery.dropped.signal.throwIfAborted();
+        if (answer?.kind === "error") throw refusal(answer);
+        if (answer?.kind === "rejected") throw new Refused(answer.reason, answer.message);
+        if (answer?.kind === "completed") return;
+      }
+    });
+  }
+
+  private rename(): never {
+    const taken = this.name;
+    this.name = `${Buffer.from(taken).toString("utf8", 0, 52)}-${randomBytes(4).toString("hex")}`;
+    throw new Lost(`another instance is called ${taken}, so this one goes on as ${this.name}`);
+  }
+
+  private dropStates(): void {
+    for (const states of [this.states, this.statesAtEvents]) states.clear(this.personal.forgetting.position);
+  }
+
+  private async fold({ event, previous, generation }: Delivery): Promise<void> {
+    // After a forgetting it may still show values, and its `fenced` is on the way.
+    while (generation === this.states.generation) {
+      try {
+        this.states.offer(event, previous);
+        if (this.readsAtEvents) this.statesAtEvents.offer(event, previous);
+        return;
+      } catch (error) {
+        if (!(await this.skips.refresh())) throw error;
+      }
+    }
+  }
+
+  private async run({ event, dropped: { signal } }: Delivery): Promise<OpenStep<State>> {
+    const paced = (known: Promise<Known<State>>) => known.finally(() => this.handlers.pace());
+    const step = new OpenStep(this.definition, signal, (key) => paced(this.states.cached(key)), () => paced(this.at(event)));
+    const handler = this.definition.handlers.get(event.type);
+    const formed = handler && (await this.unlessSkipped(event));
+    try {
+      if (formed) await this.handlers.run(event.key, signal, () => step.take(() => handler(formed, step)));
+    } catch (error) {
+      // It may have failed on a stale state, and no conflict would correct that.
+      for (const key of step.read.keys()) this.states.doubt(key);
+      throw error;
+    }
+    return step;
+  }
+
+  private async unlessSkipped(event: Event): Promise<Event | undefined> {
+    try {
+      return this.definition.formed(event);
+    } catch (error) {
+      await this.skips.refresh();
+      if (!this.skips.positions.has(event.position)) throw error;
+    }
+  }
+
+  private at(event: Event): Promise<Known<State>> {
+    this.readsAtEvents = true;
+    return this.statesAtEvents.at(event);
+  }
+
+  private complete(delivery: Delivery, step: OpenStep<State>, name: string): Promise<Ending | undefined> {
+    const { events, guards } = step.demands(name);
+    delivery.dropped.signal.throwIfAborted();
+    this.link.send({ ...delivery.frame("complete"), events: withFacts(this.source, delivery.event, events), guards });
+    return delivery.answers.take();
+  }
+}

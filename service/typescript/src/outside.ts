@@ -1,0 +1,120 @@
+/** Another system: where it is, and one attempt to call it. */
+
+import http, { type IncomingHttpHeaders, type IncomingMessage } from "node:http";
+import https from "node:https";
+import { gunzipSync, inflateRawSync, inflateSync } from "node:zlib";
+
+import { BODY_BYTES_MAX, type Outcome, type Request, flawOfHeaders, inLowerCase } from "./calls.js";
+import { timerMs } from "./waiting.js";
+
+export interface OutsideOptions {
+  /** For every request, such as `Authorization`. A call cannot replace them. */
+  headers?: Readonly<Record<string, string>>;
+  /** The certificates to trust, in PEM. The default is those that Node trusts. */
+  ca?: string | Buffer;
+}
+
+/** What came, and the pause that `Retry-After` asks for. */
+export type Reply = Outcome & { retryAfterMs: number };
+
+const TOO_LARGE = { body: "", error: `the body has more bytes than the limit, which is ${BODY_BYTES_MAX}` };
+// Many servers leave the frame of zlib out.
+const INFLATERS = new Map([["gzip", [gunzipSync]], ["x-gzip", [gunzipSync]], ["deflate", [inflateSync, inflateRawSync]]]);
+const HEAD_BYTES_MAX = 256 << 10;
+
+export class Outside {
+  private readonly url: URL;
+  private readonly headers: Record<string, string>;
+  private readonly agent: http.Agent;
+
+  constructor(name: string, address: string, { headers = {}, ca }: OutsideOptions) {
+    const isValid = URL.canParse(address) && /^https?:\/\/[^@/?]+(\/[^?]*)?$/i.test(address.trim());
+    const why = isValid ? flawOfHeaders(headers) : "its address is not valid; write one like https://pay.example/v1, without a query or a password";
+    if (why) throw new TypeError(`the outside ${name}: ${why}`);
+    [this.url, this.headers] = [new URL(address), inLowerCase(Object.entries(headers))];
+    this.agent = this.url.protocol === "https:" ? new https.Agent({ ca }) : new http.Agent();
+  }
+
+  /** It never rejects. The status counts, whatever becomes of the rest. */
+  attempt(request: Request, timeoutMs: number): Promise<Reply> {
+    const sent = (this.url.protocol === "https:" ? https : http).request(this.url, this.optionsOf(request));
+    let [beginning, answer] = ["", undefined as IncomingMessage | undefined];
+    return new Promise((resolve) => {
+      const status = () => answer?.statusCode ?? (Number(/^HTTP\/1\.[01] ([2-9]\d\d)\s/.exec(beginning)?.[1]) || undefined);
+      const end = (body: Outcome) => {
+        clearTimeout(late);
+        resolve({ ...body, status: status(), retryAfterMs: retryAfterMs(answer?.headers ?? {}) });
+        sent.destroy();
+      };
+      const fail = ({ message, code }: NodeJS.ErrnoException) => end({ body: "", error: `${status() ? "the answer broke off: " : ""}${message || code}` });
+      // If a handler has blocked the loop, the answer may be there and unread.
+      const giveUp = () => setImmediate(() => end({ body: "", error: `no ${status() ? "whole body" : "answer"} within ${timeoutMs} ms` }));
+      const late = setTimeout(giveUp, timerMs(timeoutMs)).unref();
+      sent.on("socket", (socket) => socket.prependListener("data", (bytes: Buffer) => (beginning = (beginning + bytes.toString("latin1", 0, 16)).slice(0, 16))));
+      sent.on("response", (response) => void bodyOf((answer = response)).then(end, fail));
+      sent.on("error", fail).end(Buffer.from(request.body ?? ""));
+    });
+  }
+
+  /** Ends the attempts that are under way. */
+  hangUp(): void {
+    this.agent.destroy();
+  }
+
+  private optionsOf({ method, path, headers, idempotency_key: key = "", body }: Request): http.RequestOptions {
+    const length = body && { "content-length": String(Buffer.byteLength(body)) };
+    const all = Object.entries({ "user-agent": "dacapo", ...headers, ...this.headers, "idempotency-key": key, ...length });
+    return {
+      method,
+      // The path `/` is the address itself, such as that of a webhook.
+      path: /^\/(\?|$)/.test(path) ? this.url.pathname + path.slice(1) : this.url.pathname.replace(/\/+$/, "") + path,
+      // Node writes each character of a header as one byte.
+      headers: Object.fromEntries(all.map(([name, value]) => [name, Buffer.from(value).toString("latin1")])),
+      agent: this.agent,
+      maxHeaderSize: HEAD_BYTES_MAX,
+    };
+  }
+}
+
+async function bodyOf(answer: IncomingMessage): Promise<Outcome> {
+  const pieces: Buffer[] = [];
+  let size = 0;
+  for await (const piece of answer as AsyncIterable<Buffer>) {
+    if ((size += piece.length) > BODY_BYTES_MAX) return TOO_LARGE;
+    pieces.push(piece);
+  }
+  return decoded(answer.headers, Buffer.concat(pieces));
+}
+
+/** A body as its headers say, or as the bytes that came. */
+export function decoded(headers: IncomingHttpHeaders, bytes: Buffer): Outcome {
+  for (const coding of (headers["content-encoding"] ?? "").toLowerCase().split(/\s*,\s*/).reverse()) {
+    const result = bytes.length === 0 || ["", "identity"].includes(coding) ? bytes : inflated(coding, bytes);
+    if (!Buffer.isBuffer(result)) return result;
+    bytes = result;
+  }
+  const [type, mark] = [(headers["content-type"] ?? "").toLowerCase(), bytes.toString("hex", 0, 3)];
+  const marked = mark === "efbbbf" ? "utf-8" : /text|json|xml/.test(type) && { fffe: "utf-16le", feff: "utf-16be" }[mark.slice(0, 4)];
+  try {
+    const body = new TextDecoder(marked || /charset="?([^";\s]+)/.exec(type)?.[1], { fatal: true }).decode(bytes);
+    return Buffer.byteLength(body) > BODY_BYTES_MAX ? TOO_LARGE : { body };
+  } catch {
+    return bytes.every((byte) => byte < 128) ? { body: bytes.toString() } : { body: bytes.toString("base64"), base64: true };
+  }
+}
+
+function inflated(coding: string, bytes: Buffer): Buffer | Outcome {
+  for (const inflate of INFLATERS.get(coding) ?? []) {
+    try {
+      return inflate(bytes, { maxOutputLength: BODY_BYTES_MAX });
+    } catch (error) {
+      if (error instanceof RangeError) return TOO_LARGE;
+    }
+  }
+  return { body: bytes.toString("base64"), base64: true, error: "its Content-Encoding cannot be decoded" };
+}
+
+/** Seconds, or a date. That is on the outside's clock, if the answer has one. */
+function retryAfterMs({ "retry-after": pause = "", date = "" }: IncomingHttpHeaders): number {
+  return /^\d+$/.test(pause) ? Number(pause) * 1000 : Math.max(0, Date.parse(pause) - (Date.parse(date) || Date.now()) || 0);
+}

@@ -1,0 +1,45 @@
+/** Personal fields: declaring them, and hearing of forgettings. */
+
+import { FORGOTTEN } from "./changes.js";
+import type { Client } from "./client.js";
+import type { Rule } from "./definition.js";
+import { Lost, Refused } from "./errors.js";
+import type { Page, Receipts } from "./frames.js";
+import { digest } from "./ids.js";
+
+const DECLARED = "$PersonalDeclared";
+
+export class Personal {
+  /** What the log declares. */
+  declared: Rule[] = [];
+  /** The latest forgetting. */
+  forgetting = { position: 0, time: 0 };
+
+  constructor(private readonly client: Client) {}
+
+  /** Takes what the bus tells after `welcome`, and ahead of all events that follow a declaration or a forgetting. */
+  isNewForgetting({ events = [] }: Page): boolean {
+    const before = this.forgetting;
+    const { position, time } = events.find(({ type }) => type === FORGOTTEN) ?? before;
+    this.declared = events.filter(({ type }) => type === DECLARED).map(({ data }) => (data as { declared: Rule }).declared);
+    this.forgetting = { position, time };
+    return position !== before.position || time !== before.time;
+  }
+
+  /** Without its declarations an instance must not work: its values would stay in the log for ever. */
+  async declare(rule: Rule): Promise<void> {
+    const [{ source, link }, data] = [this.client, { declared: rule }];
+    const event = { id: `${source}-${digest(["declared", source, JSON.stringify(data)])}`, type: DECLARED, key: "$personal", data };
+    const [receipt] = (await link.ask<Receipts>({ kind: "publish", events: [event] })).receipts;
+    if (receipt?.status === "accepted" || receipt?.status === "duplicate" || this.covers(rule)) return;
+    if (receipt?.status === "refused" && receipt.reason !== "forbidden") {
+      throw new Refused(receipt.reason, `the personal fields of ${rule.type} cannot be declared: ${receipt.message}`);
+    }
+    const why = receipt?.status === "refused" ? receipt.message : "the bus is full";
+    throw new Lost(`${source} waits until the personal fields of ${rule.type} are declared: ${why}`);
+  }
+
+  private covers({ type, about, fields }: Rule): boolean {
+    return fields.every((field) => this.declared.some((it) => it.type === type && it.about === about && it.fields.includes(field)));
+  }
+}

@@ -1,0 +1,55 @@
+/** An instance with all that runs beside it: its couriers, its timers and its health check. */
+
+import { Courier } from "./courier.js";
+import { Decisions } from "./decisions.js";
+import type { Definition } from "./definition.js";
+import { type Health, serve } from "./health.js";
+import { Instance, type Options } from "./instance.js";
+import type { Settings } from "./link.js";
+import { keep } from "./timers.js";
+
+export class Runner<State> extends Instance<State> {
+  readonly decisions: Decisions<State> = new Decisions(this);
+  private readonly stopped = new AbortController();
+  private readonly timers: AbortController[] = [];
+  private couriers: Courier[] = [];
+  private starting?: Promise<void>;
+  private stopping?: Promise<void>;
+
+  constructor(definition: Definition<State>, options: Options, settings: Settings, readonly healthAt?: string) {
+    super(definition, options, settings);
+  }
+
+  health(): Health {
+    const reason = [this, ...this.couriers].map((part) => part.trouble()).find(Boolean);
+    return reason ? { isHealthy: false, reason } : { isHealthy: true };
+  }
+
+  override start(): Promise<void> {
+    return (this.starting ??= this.startAll().catch(async (error: unknown) => {
+      await this.stop();
+      throw error;
+    }));
+  }
+
+  override stop(): Promise<void> {
+    for (const timer of this.timers) timer.abort();
+    return (this.stopping ??= Promise.all([super.stop(), ...this.couriers.map((it) => it.stop())]).then(() => this.stopped.abort()));
+  }
+
+  /** Waits until the instance or a courier has ended, and rejects with why. */
+  async failure(): Promise<void> {
+    await Promise.race([this, ...this.couriers].map(async ({ running, link }) => running?.then(() => link.usable())));
+  }
+
+  private async startAll(): Promise<void> {
+    this.couriers = [...this.definition.outsides].map(([name, it]) => new Courier(`${this.source}.${name}`, it, this.options, this.settings));
+    await Promise.all([super.start(), this.healthAt && serve(this.healthAt, () => this.health(), this.stopped.signal)]);
+    await Promise.all(this.couriers.map((courier) => courier.start()));
+    for (const [name, timer] of this.stopping ? [] : this.definition.timers) {
+      const control = new AbortController();
+      this.timers.push(control);
+      void keep(this.decisions, name, timer, control.signal);
+    }
+  }
+}

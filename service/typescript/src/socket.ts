@@ -1,0 +1,109 @@
+/** One WebSocket, which pings and extends deliveries by itself. It speaks with its link through a port, on any thread. */
+
+import type { MessagePort } from "node:worker_threads";
+import WebSocket from "ws";
+
+import { type Frame, MESSAGE_BYTES_MAX, SILENCE_MAX_MS, type Token, isSame } from "./frames.js";
+
+// A third of the shortest heartbeat deadline that a bus has by default.
+const PING_EVERY_MS = 500;
+
+export interface Order {
+  port: MessagePort;
+  address: string;
+  headers: Record<string, string>;
+  ca?: string | Uint8Array | (string | Uint8Array)[];
+  /** A link that says nothing for so long hangs, and loses its connection. */
+  blockedMaxMs: number;
+}
+
+export interface End {
+  why: string;
+  code?: string;
+  status?: number;
+  location?: string;
+}
+
+/** A message for the bus, a delivery that is to be extended no more, or only a sign of life. Closing the port ends the socket. */
+export type ToSocket = string | { position: number; token: Token } | null;
+
+/** That it is open, a message of the bus, or its end. */
+export type FromSocket = true | string | End;
+
+export function open({ port, address, headers, ca, blockedMaxMs }: Order): void {
+  try {
+    const options = { headers, maxPayload: MESSAGE_BYTES_MAX, perMessageDeflate: false, handshakeTimeout: 3000 };
+    const trusted = ca && [ca].flat().map((it) => Buffer.from(it));
+    new Socket(new WebSocket(`ws${address.slice(4)}/v1/bus`, "dacapo.v1+json", { ...options, ca: trusted }), port, blockedMaxMs).listen();
+  } catch (error) {
+    port.postMessage({ why: String(error) } satisfies FromSocket);
+  }
+}
+
+class Socket {
+  /** The tokens of open deliveries, by their positions. */
+  private readonly open = new Map<number, Token>();
+  private silenceMaxMs = SILENCE_MAX_MS;
+  // When the bus and the link last gave a sign of life.
+  private heard = 0;
+  private pulse = 0;
+  private pinging?: NodeJS.Timeout;
+  private extending?: NodeJS.Timeout;
+
+  constructor(private readonly socket: WebSocket, private readonly port: MessagePort, private readonly blockedMaxMs: number) {}
+
+  listen(): void {
+    const { socket, port } = this;
+    port.on("message", (message: ToSocket) => this.obey(message)).on("close", () => this.end({ why: "this client is closed" }));
+    socket.on("unexpected-response", (_, { statusCode: status, headers: { location } }) => this.end({ why: `it answered ${status}`, status, location }));
+    socket.on("error", ({ message, code }: NodeJS.ErrnoException) => this.end({ why: message || String(code), code }));
+    socket.on("close", () => this.end({ why: "it has closed the connection" }));
+    socket.on("message", (message: Buffer) => this.hear(message.toString()));
+    socket.on("open", () => {
+      this.heard = this.pulse = performance.now();
+      port.postMessage(true satisfies FromSocket);
+      this.ping();
+    });
+  }
+
+  private obey(message: ToSocket): void {
+    this.pulse = performance.now();
+    if (typeof message === "string") this.socket.send(message);
+    else if (message && isSame(message.token, this.open.get(message.position))) this.open.delete(message.position);
+  }
+
+  private hear(text: string): void {
+    this.heard = performance.now();
+    this.port.postMessage(text satisfies FromSocket);
+    try {
+      for (const frame of [JSON.parse(text) as Frame | Frame[]].flat()) this.note(frame);
+    } catch (error) {
+      this.end({ why: String(error) });
+    }
+  }
+
+  private note(frame: Frame): void {
+    if (frame.kind === "deliver") this.open.set(frame.event.position, frame.token);
+    if (frame.kind === "completed" || (frame.kind === "fenced" && isSame(frame.token, this.open.get(frame.position)))) this.open.delete(frame.position);
+    if (frame.kind === "welcome") {
+      const extend = (token: Token, position: number) => this.socket.send(JSON.stringify({ kind: "extend", position, token }));
+      this.silenceMaxMs = frame.heartbeat_deadline_ms;
+      this.extending ??= setInterval(() => this.open.forEach(extend), frame.delivery_deadline_ms / 3);
+    }
+  }
+
+  private ping(): void {
+    const late = performance.now() - this.silenceMaxMs;
+    if (this.heard < late) return this.end({ why: "it has fallen silent" });
+    if (this.pulse + this.blockedMaxMs < late) return this.end({ why: `this program's event loop was blocked for more than ${this.blockedMaxMs} ms` });
+    this.socket.send('{"kind":"ping","nonce":0}');
+    this.pinging = setTimeout(() => this.ping(), Math.min(PING_EVERY_MS, this.silenceMaxMs / 3));
+  }
+
+  private end(end: End): void {
+    clearTimeout(this.pinging);
+    clearInterval(this.extending);
+    this.port.postMessage(end satisfies FromSocket);
+    this.socket.terminate();
+  }
+}

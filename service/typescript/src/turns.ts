@@ -1,0 +1,99 @@
+/**
+ * Steps of one instance take turns on the keys that they share, so that they do not make each other fail again and again.
+ *
+ * A step first runs freely, which shows its keys. Then it queues at all of them at once, so no two wait for each other. If what it
+ * has read is stale by its turn, it runs again while the others wait. Turns only save work: the bus judges every commit.
+ */
+
+import type { States } from "./states.js";
+import type { OpenStep } from "./step.js";
+import { Latch, unlessAborted } from "./waiting.js";
+
+export const [READS, WRITES] = [1, 2];
+// A run that takes this much longer than twice the one before it loses its turn: it may hang, or wait for one who waits for it.
+const LAPSE_AFTER_MS = 1000;
+
+export interface Ticket {
+  readonly uses: Map<string, number>;
+  readonly awaited: Set<string>;
+  readonly granted: Latch;
+}
+
+/** A queue for each key. Neighbours that only read it, or only write it, have their turns together. */
+export class Turns {
+  private readonly queues = new Map<string, Ticket[]>();
+
+  join(uses: Map<string, number>): Ticket {
+    const ticket = { uses, awaited: new Set(uses.keys()), granted: new Latch() };
+    for (const key of uses.keys()) {
+      const queue = this.queues.get(key) ?? [];
+      this.queues.set(key, queue);
+      grant(key, queue, queue.push(ticket) - 1);
+    }
+    return ticket;
+  }
+
+  leave(ticket: Ticket): void {
+    for (const key of ticket.uses.keys()) {
+      const queue = this.queues.get(key) as Ticket[];
+      const place = queue.indexOf(ticket);
+      queue.splice(place, 1);
+      grant(key, queue, place);
+      if (queue.length === 0) this.queues.delete(key);
+    }
+  }
+}
+
+function grant(key: string, queue: Ticket[], place: number): void {
+  for (let ticket; (ticket = queue[place]); place++) {
+    const [ahead, use] = [queue[place - 1], ticket.uses.get(key)];
+    const isFree = !ahead || (!ahead.awaited.has(key) && ahead.uses.get(key) === use && use !== (READS | WRITES));
+    if (!isFree || !ticket.awaited.delete(key)) return;
+    if (ticket.awaited.size === 0) ticket.granted.open();
+  }
+}
+
+/** The place of one delivery or decision, which it keeps over its runs until its commit is answered. */
+export class Turn<State> {
+  private ticket?: Ticket;
+  private hasStrayed = false;
+  private tookMs = 0;
+
+  constructor(private readonly turns: Turns, private readonly states: States<State>) {}
+
+  /** Gives the place up when the work has ended. */
+  during<T>(work: (turn: this) => Promise<T>): Promise<T> {
+    return work(this).finally(() => this.leave());
+  }
+
+  /** Runs until a step has its turn, and nothing is known against it. Send that at once. */
+  async step(run: () => Promise<OpenStep<State>>): Promise<OpenStep<State>> {
+    for (const { states } = this; ; ) {
+      const [generation, began] = [states.generation, performance.now()];
+      const lapse = this.ticket && setTimeout(() => this.leave(), LAPSE_AFTER_MS + 2 * this.tookMs);
+      const step = await run().finally(() => clearTimeout(lapse));
+      this.tookMs = performance.now() - began;
+      this.queueFor(step);
+      if (this.ticket && !this.ticket.granted.isOpen) await unlessAborted(step.signal, this.ticket.granted.opened);
+      step.signal.throwIfAborted();
+      const isVoid = step.hasSeenStates && generation !== states.generation;
+      if (!isVoid && ![...step.read].some(([key, version]) => states.isPast(key, version))) return step;
+    }
+  }
+
+  private queueFor(step: OpenStep<State>): void {
+    const [uses, held] = [new Map([...step.read.keys()].map((key) => [key, READS])), this.ticket?.uses];
+    for (const { key } of step.events) uses.set(key, (uses.get(key) ?? 0) | WRITES);
+    if (held && [...uses].every(([key, use]) => ((held.get(key) ?? 0) & use) === use)) return;
+    // A new state often leads to other keys, such as that of the next invoice. That gets one try in this turn.
+    this.hasStrayed = held !== undefined && !this.hasStrayed;
+    if (this.hasStrayed) return;
+    this.leave();
+    if (uses.size > 0) this.ticket = this.turns.join(uses);
+  }
+
+  private leave(): void {
+    if (this.ticket) this.turns.leave(this.ticket);
+    this.ticket = undefined;
+  }
+}
