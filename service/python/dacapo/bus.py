@@ -103,7 +103,7 @@ class Bus:
     def changes(self, *, types: Iterable[str] = (), after: str | None = None, live: bool = True) -> AsyncGenerator[Change, None]:
         """Follows the log for a read model: events of these types, forgotten persons, and a replaced log.
 
-        Commit the `checkpoint` of each change together with its rows, and give it as `after` at the next start.
+        Commit the `checkpoint` of each change together with its rows, and give it as `after` at the next start. It ends at `stop`.
         """
         return changes(self._bus_client, listed(types), after, live)
 

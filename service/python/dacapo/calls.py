@@ -74,7 +74,7 @@ def content(json: Any, form: Mapping[str, object] | None, body: str | None) -> t
         return {"content-type": "application/json"}, exact.dumps(plain(json), ensure_ascii=False)
     if form is not None:
         return {"content-type": "application/x-www-form-urlencoded"}, _encoded(form)
-    return {}, body
+    return {} if body is None else {"content-type": "text/plain; charset=utf-8"}, body
 
 
 def check(requested: Frame) -> None:

@@ -6,7 +6,7 @@ from collections.abc import AsyncGenerator
 from dataclasses import dataclass
 
 from .client import Client
-from .errors import LogReplaced
+from .errors import BusError, LogReplaced
 from .events import Event, Mark
 
 FORGOTTEN = "$Forgotten"
@@ -41,7 +41,7 @@ Change = Appended | Forgotten | Replaced
 async def changes(client: Client, types: list[str], checkpoint: str | None, live: bool) -> AsyncGenerator[Change, None]:
     after = _mark(checkpoint) if checkpoint else None
     while True:
-        with contextlib.suppress(LogReplaced):
+        try:
             async with contextlib.aclosing(client.follow(types and sorted({*types, FORGOTTEN}), after, live)) as events:
                 async for event in events:
                     checkpoint = json.dumps(Mark.of(event), separators=(",", ":"))
@@ -51,7 +51,12 @@ async def changes(client: Client, types: list[str], checkpoint: str | None, live
                     elif persons := [name for name in event.data["forgotten"] if not name.startswith("$")]:
                         yield Forgotten(persons, checkpoint)
             return
-        after = None
+        except LogReplaced:
+            after = None
+        except BusError:
+            if client.link.was_closed:
+                return
+            raise
         yield Replaced()
 
 

@@ -32,7 +32,7 @@ class Page:
 class Client:
     def __init__(self, source: str, settings: Settings) -> None:
         self.source, self.settings = source, settings
-        self.link = Link(settings, greet=self._greet, hear=self._hear, lose=self._lose)
+        self.link = Link(settings, hello=self._hello, greet=self._greet, hear=self._hear, lose=self._lose)
         self.running: asyncio.Task[None] | None = None
         # How often the log was found without the latest event that was seen.
         self.replacements = 0
@@ -88,11 +88,13 @@ class Client:
             with contextlib.suppress(Lost):
                 return await attempt()
 
-    async def publish(self, events: Sequence[NewEvent], guards: Mapping[str, int]) -> list[Receipt]:
+    async def publish(self, events: Sequence[NewEvent], guards: Mapping[str, int], check: Callable[[], None] = lambda: None) -> list[Receipt]:
+        """`check` runs before each attempt, and raises if the events must not be sent any more."""
         frame = {"kind": "publish", "events": [event.to_frame(self.source) for event in events], "guards": guard_frames(guards)}
         rests_on_log, replacements = bool(guards) or any(event.expectation is not None for event in events), self.replacements
 
         async def attempt() -> list[Receipt]:
+            check()
             if rests_on_log and replacements != self.replacements:
                 raise LogReplaced()
             resumed = self._resumed
@@ -214,6 +216,9 @@ class Client:
             proxies = urllib.request.ProxyHandler({} if is_direct else None)
             self._openers[is_direct] = urllib.request.build_opener(proxies, urllib.request.HTTPSHandler(context=self.settings.tls))
         return self._openers[is_direct]
+
+    def _hello(self) -> Frame | None:
+        return None
 
     async def _greet(self) -> None:
         if self._latest and not await self._has(self._latest):

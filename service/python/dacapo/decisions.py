@@ -10,7 +10,7 @@ from typing import Generic
 from . import exact, ids
 from .data import plain
 from .definition import Decision
-from .errors import Declined, Inconsistent, LogReplaced, Refused, log
+from .errors import Declined, Inconsistent, Refused, log
 from .events import Event, NewEvent, Receipt, new_id
 from .instance import Instance
 from .step import S, Step
@@ -43,19 +43,21 @@ class Decisions(Generic[S]):
         self._has_warned = False
 
     async def decide(self, decision: Decision[S], id: str | None) -> list[Receipt]:
-        name = ids.step_name(self.instance.source, id or new_id())
+        own_id, may_be_made = id or new_id(), bool(id)
+        name = ids.step_name(self.instance.source, own_id)
         while True:
-            if id:
-                name, first = await self._look_up(id)
+            if may_be_made:
+                name, first = await self._look_up(own_id)
                 if first:
                     return await self._outcome(name, first)
             try:
                 receipts, declined = await self._make(decision, name, id)
-            except _Anew:
+            except Anew:
+                may_be_made = True
                 continue
             except Exception:
                 # Another copy may have been quicker, and this one has failed at its ids or at what it did.
-                if not id or await self._look_up(id) == (name, None):
+                if not may_be_made or await self._look_up(own_id) == (name, None):
                     raise
                 continue
             if declined:
@@ -63,13 +65,19 @@ class Decisions(Generic[S]):
             return receipts
 
     def turn(self) -> Turn[S]:
-        return Turn(self._turns, self.instance.states)
+        return Turn(self._turns, self.instance.states, self.instance.link)
 
     def step(self) -> Step[S]:
         return Step(self.instance.source, self.instance.states.current, self.instance.definition.outsides)
 
     async def commit(self, events: list[NewEvent], guards: dict[str, int]) -> list[Receipt]:
-        receipts = await self.instance.publish(events, guards)
+        era = self.instance.era
+
+        def check() -> None:
+            if era != self.instance.era:
+                raise Anew()
+
+        receipts = await self.instance.publish(events, guards, check)
         for event, receipt in zip(events, receipts):
             self.instance.states.moved(event.key, receipt.version)
         return receipts
@@ -97,15 +105,13 @@ class Decisions(Generic[S]):
                         receipts = await self.commit(*step._demands(name))
                         # The first copy may have had more events.
                         if id and receipts[0].is_duplicate:
-                            raise _Anew()
+                            raise Anew()
                         return receipts, None
                     if id:
                         await self._keep(step, declined, name, id)
                     return [], declined
                 except Inconsistent:
                     pass
-                except LogReplaced:
-                    raise _Anew() from None
 
     async def _keep(self, step: Step[S], declined: Declined | None, name: str, id: str) -> None:
         """Keeps an outcome without events, so that no late copy takes effect."""
@@ -123,7 +129,7 @@ class Decisions(Generic[S]):
                 log.warning("a decision that emits nothing is not remembered, so a late copy may take effect: %s", refused)
             self._has_warned = True
         if (await self._look_up(id))[1]:
-            raise _Anew()
+            raise Anew()
 
     async def _look_up(self, id: str) -> tuple[str, Event | None]:
         """How the ids of a decision begin, and its first event if it was made."""
@@ -150,5 +156,5 @@ class Decisions(Generic[S]):
         return events[0] if events else None
 
 
-class _Anew(Exception):
-    """The log must be asked again whether the decision was made."""
+class Anew(Exception):
+    """Ask the log whether the decision was made, and else make it anew."""

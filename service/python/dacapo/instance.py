@@ -45,6 +45,11 @@ class Instance(Client, Generic[S]):
         self._name, self._incarnation = "", 0
         self._takes_deliveries = self._reads_at_events = False
 
+    @property
+    def era(self) -> tuple[int, int]:
+        """It changes when the log is replaced, or a person forgotten."""
+        return self.replacements, self._personal.forgetting
+
     def trouble(self) -> str | None:
         """Why it does no work."""
         if not self.running or self.link.failure:
@@ -89,11 +94,12 @@ class Instance(Client, Generic[S]):
                 states.report = fold_report.FoldReport(self.source, self._name, self.definition.folds)
         super().connect()
 
-    async def _greet(self) -> None:
-        self._welcomed.clear()
+    def _hello(self) -> Frame:
         hello = {"kind": "hello", "service": self.source, "instance": self._name, "incarnation": self._incarnation, "early": True}
         types = sorted({*self.definition.handlers, *self.definition.folds})
-        self.link.send(hello | {"types": types, "start": self.options.start, "credit": self.options.credit})
+        return hello | {"types": types, "start": self.options.start, "credit": self.options.credit}
+
+    async def _greet(self) -> None:
         await self._welcomed.wait()
         await super()._greet()
         await self._personal.declare()
@@ -122,6 +128,7 @@ class Instance(Client, Generic[S]):
 
     def _lose(self) -> None:
         super()._lose()
+        self._welcomed.clear()
         # The log may come back shorter, and a version alone does not show that.
         self._skips.positions.clear()
         self._personal.declared.clear()
@@ -136,7 +143,7 @@ class Instance(Client, Generic[S]):
         event = delivery.event
         await self._fold(delivery)
         name = ids.step_name(self.source, event.id)
-        with Turn(self._turns, self.states) as turn:
+        with Turn(self._turns, self.states, self.link) as turn:
             while True:
                 step = await turn.step(lambda: self._run(event))
                 answer = await self._complete(delivery, step, name)

@@ -12,11 +12,9 @@ from websockets import InvalidStatus, WebSocketException
 from . import exact
 from .errors import BusError, Lost, Refused, log
 from .events import Frame
-from .wire import MESSAGE_BYTES_MAX, Settings, Wire
+from .wire import MESSAGE_BYTES_MAX, NOTICE, Settings, Wire
 
 REDIRECTS_MAX = 4
-# The `request` of the frames in which the bus tells of personal fields, unasked.
-NOTICE = (1 << 53) - 1
 # Only a person can help against these.
 FINAL = {"unauthorized", "forbidden", "types_differ", "superseded", "reserved", "malformed"}
 
@@ -36,18 +34,25 @@ def refusal(error: Frame) -> Refused:
 
 
 class Link:
-    """`greet` runs on each new connection before others may use it, `hear` gets what answers no request, and `lose` ends it."""
+    """`hello` is the first frame of each connection, and `greet` runs before others may use it. `hear` gets what answers no request."""
 
     def __init__(
-        self, settings: Settings, *, greet: Callable[[], Awaitable[None]], hear: Callable[[Frame], None], lose: Callable[[], None]
+        self,
+        settings: Settings,
+        *,
+        hello: Callable[[], Frame | None],
+        greet: Callable[[], Awaitable[None]],
+        hear: Callable[[Frame], None],
+        lose: Callable[[], None],
     ) -> None:
         self.address = settings.addresses[0]
         self.trouble = "it has not answered"
         self.failure: BusError | None = None
+        self.was_closed = False
         # The end of the present connection is expected, and final.
         self.is_leaving = False
         self.wire: Wire | None = None
-        self._settings, self._greet, self._hear, self._lose = settings, greet, hear, lose
+        self._settings, self._hello, self._greet, self._hear, self._lose = settings, hello, greet, hear, lose
         self._numbers = itertools.count(1)
         self._answers: dict[int, Answers] = {}
         self._usable = asyncio.Event()
@@ -89,6 +94,7 @@ class Link:
             log.exception("the connection to the bus at %s has failed", self.address)
             self.failure = BusError(f"the connection to the bus at {self.address} has failed: {error!r}")
         finally:
+            self.was_closed = not self.failure
             self.failure = self.failure or BusError("this client is closed")
             self._usable.set()
 
@@ -98,6 +104,11 @@ class Link:
             await self._usable.wait()
         if self.failure:
             raise self.failure
+
+    async def hear_notices(self) -> None:
+        """Hears of the forgettings that have arrived while the loop was blocked."""
+        while self.wire and self.wire.has_unread_notice:
+            await asyncio.sleep(0)
 
     def send(self, frame: Frame) -> None:
         """Sends a frame if there is a connection."""
@@ -139,7 +150,7 @@ class Link:
         return is_safe
 
     async def _connect(self) -> None:
-        wire, tasks = Wire(self.address, self._settings), []
+        wire, tasks = Wire(self.address, self._settings, self._hello()), []
         try:
             await wire.receive()
             self.wire = wire

@@ -5,9 +5,9 @@ import contextlib
 import time
 from dataclasses import replace
 
-from .decisions import Decisions, Request
+from .decisions import Anew, Decisions, Request
 from .definition import Tick, Timer
-from .errors import Inconsistent, LogReplaced, Refused, Unanswered, log
+from .errors import Inconsistent, Refused, Unanswered, log
 from .events import new_id
 from .step import S
 
@@ -51,6 +51,6 @@ async def _tick(decisions: Decisions[S], name: str, timer: Timer[S], interval: i
             if not step._events and not step._read:
                 return
             events, guards = step._demands(new_id())
-            with contextlib.suppress(Inconsistent, LogReplaced):
+            with contextlib.suppress(Inconsistent, Anew):
                 await decisions.commit([replace(it, correlation=request.correlation) for it in (*events, request.answer(step))], guards)
                 return

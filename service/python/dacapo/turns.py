@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Generic, Self
 
+from .link import Link
 from .states import States
 from .step import S, Step
 
@@ -57,8 +58,8 @@ class Turns:
 class Turn(Generic[S]):
     """The place of one delivery or decision, which it keeps over its runs until its commit is answered."""
 
-    def __init__(self, turns: Turns, states: States[S]) -> None:
-        self._turns, self._states = turns, states
+    def __init__(self, turns: Turns, states: States[S], link: Link) -> None:
+        self._turns, self._states, self._link = turns, states, link
         self._ticket: _Ticket | None = None
         self._has_strayed, self._took = False, 0.0
 
@@ -81,6 +82,7 @@ class Turn(Generic[S]):
                     lapse.cancel()
             self._took = loop.time() - began
             await self._queue_for(step)
+            await self._link.hear_notices()
             is_void = step._has_seen_states and generation != states.generation
             if not is_void and not any(states.is_past(key, version) for key, version in step._read.items()):
                 return step

@@ -21,6 +21,8 @@ MESSAGE_BYTES_MAX = 4 << 20
 # A third of the shortest heartbeat deadline that a bus has by default.
 PING_EVERY = 0.5
 SILENCE_MAX = 5.0
+# The `request` of the frames in which the bus tells of personal fields, unasked.
+NOTICE = (1 << 53) - 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,26 +55,34 @@ class _Connect(connect):
 class Wire:
     """The public methods are for the loop that made it. The private ones run on the thread, but for `_on_thread`."""
 
-    def __init__(self, address: str, settings: Settings) -> None:
+    def __init__(self, address: str, settings: Settings, hello: Frame | None) -> None:
         self._address, self._settings = address, settings
         self._home, self._loop = asyncio.get_running_loop(), asyncio.new_event_loop()
         self._inbox: asyncio.Queue[list[Frame] | Exception] = asyncio.Queue()
         self._outbox: asyncio.Queue[str] = asyncio.Queue()
+        if hello:
+            self._outbox.put_nowait(exact.dumps(hello))
         self._welcomed, self._ended = asyncio.Event(), asyncio.Event()
         # The tokens of open deliveries, by their positions.
         self._open: dict[int, Frame] = {}
         self._silence_max, self._extend_every = SILENCE_MAX, 10.0
         # When the bus and the program's loop last gave a sign of life.
         self._heard = self._pulse = time.monotonic()
+        # Counts of messages: all that have arrived, up to the latest notice, and those that the loop has taken.
+        self._arrived = self._with_notice = self._taken = 0
         self._task = self._loop.create_task(self._connect())
         threading.Thread(target=self._run, name="dacapo-socket", daemon=True).start()
+
+    @property
+    def has_unread_notice(self) -> bool:
+        return self._taken < self._with_notice
 
     async def receive(self) -> list[Frame]:
         """The frames of the next message; first of all none, when the socket is open. Raises why it has ended."""
         frames = await self._inbox.get()
         if isinstance(frames, Exception):
             raise frames
-        self._pulse = time.monotonic()
+        self._pulse, self._taken = time.monotonic(), self._taken + 1
         return frames
 
     def send(self, text: str) -> None:
@@ -120,8 +130,7 @@ class Wire:
             close_timeout=0.5,
             ping_interval=None,
         ) as socket:
-            self._heard = time.monotonic()
-            self._home.call_soon_threadsafe(self._inbox.put_nowait, [])
+            self._pass_on([])
             tasks = [asyncio.create_task(part) for part in (self._read(socket), self._write(socket), self._keep_alive(), self._extend())]
             try:
                 await asyncio.gather(*tasks)
@@ -132,12 +141,15 @@ class Wire:
 
     async def _read(self, socket: ClientConnection) -> None:
         async for message in socket:
-            self._heard, frames = time.monotonic(), exact.loads(message, self._settings.numbers)
-            frames = frames if isinstance(frames, list) else [frames]
-            for frame in frames:
-                self._note(frame)
-            self._home.call_soon_threadsafe(self._inbox.put_nowait, frames)
+            frames = exact.loads(message, self._settings.numbers)
+            self._pass_on(frames if isinstance(frames, list) else [frames])
         raise Lost("it has closed the connection")
+
+    def _pass_on(self, frames: list[Frame]) -> None:
+        self._heard, self._arrived = time.monotonic(), self._arrived + 1
+        for frame in frames:
+            self._note(frame)
+        self._home.call_soon_threadsafe(self._inbox.put_nowait, frames)
 
     def _note(self, frame: Frame) -> None:
         match frame["kind"]:
@@ -147,6 +159,8 @@ class Wire:
                 self._open.pop(frame["position"], None)
             case "fenced":
                 self._release(frame["position"], frame["token"])
+            case "events" if frame["request"] == NOTICE:
+                self._with_notice = self._arrived
             case "welcome":
                 self._silence_max = frame["heartbeat_deadline_ms"] / 1000
                 self._extend_every = frame["delivery_deadline_ms"] / 3000

@@ -108,7 +108,7 @@ export class Bus<Events = AnyEvents> {
 
   /**
    * Follows the log for a read model: events of these types, forgotten persons, and a replaced log.
-   * Commit the `checkpoint` of each change together with its rows, and give it as `after` at the next start.
+   * Commit the `checkpoint` of each change together with its rows, and give it as `after` at the next start. It ends at `stop`.
    */
   changes<T extends keyof Events & string>(options: { types?: readonly T[]; after?: string | null; live?: boolean } = {}) {
     return changes(this[CLIENT], listed(options.types), options.after, options.live ?? true) as AsyncGenerator<Change<EventOf<Events, T>>, void>;

@@ -131,7 +131,7 @@ function targetOf({ path, segments, query = {} }: Call): string {
 function contentOf({ json, form, body }: Call): [type?: string, body?: string] {
   if ([json, form, body].filter((it) => it !== undefined).length > 1) throw new TypeError("a call has one body; give only one of `json`, `form` and `body`");
   if (json !== undefined) return ["application/json", stringify(json)];
-  return form ? ["application/x-www-form-urlencoded", fieldsOf(form)] : [undefined, body];
+  return form ? ["application/x-www-form-urlencoded", fieldsOf(form)] : body === undefined ? [] : ["text/plain; charset=utf-8", body];
 }
 
 function fieldsOf(fields: Fields): string {

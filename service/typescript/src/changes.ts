@@ -30,6 +30,7 @@ export async function* changes(client: Client, types: string[], from: string | n
       }
       return;
     } catch (error) {
+      if (client.link.wasClosed) return;
       if (!(error instanceof LogReplaced)) throw error;
     }
     yield { kind: "replaced", checkpoint: "" };

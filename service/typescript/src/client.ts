@@ -35,7 +35,7 @@ export class Client {
   private resumed = new Latch();
 
   constructor(readonly source: string, readonly settings: Settings) {
-    this.link = new Link(settings, { greet: () => this.greet(), hear: (frame) => this.hear(frame), lose: () => this.lose() });
+    this.link = new Link(settings, { hello: () => this.hello(), greet: () => this.greet(), hear: (frame) => this.hear(frame), lose: () => this.lose() });
   }
 
   /** Whether a start needs a new client. */
@@ -72,10 +72,12 @@ export class Client {
     }
   }
 
-  publish(events: NewEvent[], guards: Head[], signal: AbortSignal): Promise<Receipt[]> {
+  /** `check` runs before each attempt, and throws if the events must not be sent any more. */
+  publish(events: NewEvent[], guards: Head[], signal: AbortSignal, check?: () => void): Promise<Receipt[]> {
     const frame = { kind: "publish", events: events.map((event) => ({ ...event, source: this.source })), guards };
     const [restsOnLog, replacements] = [guards.length > 0 || events.some((it) => it.expectation !== undefined), this.replacements];
     return this.repeated(async () => {
+      check?.();
       if (restsOnLog && replacements !== this.replacements) throw new LogReplaced();
       const resumed = this.resumed;
       const { receipts } = await this.link.ask<Receipts>(frame);
@@ -149,6 +151,10 @@ export class Client {
   protected seen(event: Event): Event {
     if (event.position > (this.latest?.[0] ?? 0)) this.latest = markOf(event);
     return withNumbers(event, this.settings.numbers);
+  }
+
+  protected hello(): object | undefined {
+    return undefined;
   }
 
   protected async greet(): Promise<void> {

@@ -8,7 +8,7 @@
 import { setMaxListeners } from "node:events";
 
 import type { Decision } from "./definition.js";
-import { Declined, Inconsistent, LogReplaced, Refused } from "./errors.js";
+import { Declined, Inconsistent, Refused } from "./errors.js";
 import { type Event, type NewEvent, type Receipt, newId } from "./events.js";
 import { asData, parse, stringify } from "./exact.js";
 import type { Head } from "./frames.js";
@@ -38,11 +38,15 @@ export class Request {
   }
 }
 
+/** A step rests on a former log or on forgotten values, so it is not sent again. An earlier attempt may have taken effect. */
+export class Outdated extends Error {}
+
 /** One call of `decide`. `name` is how the ids of its events begin. */
 interface Asked {
   readonly id?: string;
   readonly signal: AbortSignal;
   name: string;
+  wasSent: boolean;
 }
 
 export class Decisions<State> {
@@ -53,7 +57,7 @@ export class Decisions<State> {
   constructor(readonly instance: Instance<State>) {}
 
   async decide(decision: Decision<State>, id: string | undefined, signal: AbortSignal): Promise<Receipt[]> {
-    for (const asked = { id, signal, name: stepName(this.instance.source, id ?? newId()) }; ; ) {
+    for (const asked = { id, signal, name: stepName(this.instance.source, id ?? newId()), wasSent: false }; ; asked.wasSent = true) {
       const [first, name] = [await this.lookUp(asked), asked.name];
       if (first) return this.outcome(asked, first);
       const made = await this.turn().during((turn) => this.make(decision, asked, turn)).catch(async (error: unknown) => {
@@ -66,7 +70,7 @@ export class Decisions<State> {
   }
 
   turn(): Turn<State> {
-    return new Turn(this.turns, this.instance.states);
+    return new Turn(this.turns, this.instance.states, this.instance.link);
   }
 
   step(signal: AbortSignal): OpenStep<State> {
@@ -77,7 +81,10 @@ export class Decisions<State> {
   }
 
   async commit({ events, guards }: { events: NewEvent[]; guards: Head[] }, signal: AbortSignal): Promise<Receipt[]> {
-    const receipts = await this.instance.publish(events, guards, signal);
+    const { era } = this.instance;
+    const receipts = await this.instance.publish(events, guards, signal, () => {
+      if (era !== this.instance.era) throw new Outdated();
+    });
     events.forEach(({ key }, n) => this.instance.states.moved(key, receipts[n]?.version ?? 0));
     return receipts;
   }
@@ -104,7 +111,7 @@ export class Decisions<State> {
         // The first copy may have had more events.
         return asked.id && receipts[0]?.isDuplicate ? undefined : receipts;
       } catch (error) {
-        if (error instanceof LogReplaced) return undefined;
+        if (error instanceof Outdated) return undefined;
         if (!(error instanceof Inconsistent)) throw error;
       }
     }
@@ -127,7 +134,7 @@ export class Decisions<State> {
 
   /** The first event of a decision, if it was made. It also finds out the decision's name. */
   private async lookUp(asked: Asked): Promise<Event | undefined> {
-    if (!asked.id) return undefined;
+    if (!asked.id) return asked.wasSent ? this.event(asked, 0) : undefined;
     const service = this.instance.source;
     asked.name = stepName(service, asked.id);
     const first = await this.event(asked, 0);

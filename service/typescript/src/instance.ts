@@ -53,6 +53,11 @@ export class Instance<State> extends Client {
     return this.phase === "stopping" || super.isSpent;
   }
 
+  /** It changes when the log is replaced, or a person forgotten. */
+  get era(): string {
+    return `${this.replacements} ${this.personal.forgetting.position}`;
+  }
+
   /** Why it does no work. */
   trouble(): string | undefined {
     const { source, link, phase } = this;
@@ -85,14 +90,17 @@ export class Instance<State> extends Client {
     await super.stop();
   }
 
-  protected override async greet(): Promise<void> {
-    const [{ start, credit }, { handlers, folds, personal }] = [this.options, this.definition];
+  protected override hello(): object {
+    const [{ start, credit }, { handlers, folds }] = [this.options, this.definition];
     const types = [...new Set([...handlers.keys(), ...folds.keys()])];
+    return { kind: "hello", service: this.source, instance: this.name, incarnation: this.incarnation, types, start, credit, early: true };
+  }
+
+  protected override async greet(): Promise<void> {
     this.welcomed = new Latch();
-    this.link.send({ kind: "hello", service: this.source, instance: this.name, incarnation: this.incarnation, types, start, credit, early: true });
     await this.welcomed.opened;
     await super.greet();
-    for (const rule of personal) await this.personal.declare(rule);
+    for (const rule of this.definition.personal) await this.personal.declare(rule);
     if (this.phase === "working") this.link.send({ kind: "ready" });
   }
 
@@ -131,7 +139,7 @@ export class Instance<State> extends Client {
   protected async handle(delivery: Delivery): Promise<void> {
     await this.fold(delivery);
     let name = stepName(this.source, delivery.event.id);
-    await new Turn(this.turns, this.states).during(async (turn) => {
+    await new Turn(this.turns, this.states, this.link).during(async (turn) => {
       for (;;) {
         const step = await turn.step(() => this.run(delivery));
         let answer = await this.complete(delivery, step, name);

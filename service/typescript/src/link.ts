@@ -1,7 +1,7 @@
 /** A connection to a bus that is made again whenever it is lost, and requests over it. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { MessageChannel, type MessagePort } from "node:worker_threads";
+import { MessageChannel, type MessagePort, receiveMessageOnPort } from "node:worker_threads";
 
 import { BusError, Busy, Lost, Refused, type Warn } from "./errors.js";
 import { type Numbers, parse, stringify } from "./exact.js";
@@ -24,8 +24,9 @@ export interface Settings {
   blockedMaxMs?: number;
 }
 
-/** `greet` runs on each new connection before others may use it, `hear` gets what answers no request, and `lose` ends it. */
+/** `hello` is the first frame of each connection, and `greet` runs before others may use it. `hear` gets what answers no request. */
 export interface Owner {
+  hello(): object | undefined;
   greet(): Promise<void>;
   hear(frame: Frame): void;
   lose(): void;
@@ -52,6 +53,7 @@ export class Link {
   address: string;
   trouble = NO_TROUBLE;
   failure?: BusError;
+  wasClosed = false;
   /** The end of the present connection is expected, and final. */
   isLeaving = false;
   /** That of the present connection. */
@@ -62,6 +64,7 @@ export class Link {
   private failures = 0;
   private hasNoThread = false;
   private ready = new Latch();
+  private receive?: (message: FromSocket) => void;
   private hangUp?: (why: Error) => void;
 
   constructor(private readonly settings: Settings, private readonly owner: Owner) {
@@ -94,6 +97,7 @@ export class Link {
       const pause = Math.min(20 * 2 ** this.failures++, addresses.length > 1 ? 200 : 2000) * (0.5 + Math.random() / 2);
       await sleep(pause, undefined, { signal: this.closing.signal }).catch(() => {});
     }
+    this.wasClosed = !this.failure;
     this.failure ??= new BusError("this client is closed");
     this.ready.open();
   }
@@ -108,6 +112,11 @@ export class Link {
   async usable(): Promise<void> {
     while (!this.ready.isOpen) await this.ready.opened;
     if (this.failure) throw this.failure;
+  }
+
+  /** Hears what has arrived while the loop was blocked, such as a forgetting. */
+  hearArrived(): void {
+    for (let next; (next = this.port && receiveMessageOnPort(this.port)); ) this.receive?.(next.message as FromSocket);
   }
 
   /** Sends a frame if there is a connection. */
@@ -168,7 +177,7 @@ export class Link {
   private connect(open: (order: Order) => void): Promise<Error> {
     if (this.isLeaving) return Promise.resolve(new Lost("this client is closed"));
     const [{ port1: port, port2 }, { headers, ca, numbers, blockedMaxMs = Infinity }] = [new MessageChannel(), this.settings];
-    open({ port: port2, address: this.address, headers, ca, blockedMaxMs });
+    open({ port: port2, address: this.address, headers, ca, hello: JSON.stringify(this.owner.hello()), blockedMaxMs });
     return new Promise((resolve) => {
       const end = (why: Error) => {
         if (this.hangUp !== end) return;
@@ -178,7 +187,7 @@ export class Link {
       };
       this.hangUp = end;
       port.on("close", () => end(new Lost("the thread of its socket has ended")));
-      port.on("message", (message: FromSocket) => {
+      this.receive = (message) => {
         try {
           if (this.hangUp !== end) return;
           if (message === true) this.begin(port).catch(end);
@@ -187,7 +196,8 @@ export class Link {
         } catch (error) {
           end(error as Error);
         }
-      });
+      };
+      port.on("message", this.receive);
     });
   }
 

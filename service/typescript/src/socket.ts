@@ -13,6 +13,8 @@ export interface Order {
   address: string;
   headers: Record<string, string>;
   ca?: string | Uint8Array | (string | Uint8Array)[];
+  /** The first frame, if it is an instance. */
+  hello?: string;
   /** A link that says nothing for so long hangs, and loses its connection. */
   blockedMaxMs: number;
 }
@@ -30,11 +32,11 @@ export type ToSocket = string | { position: number; token: Token } | null;
 /** That it is open, a message of the bus, or its end. */
 export type FromSocket = true | string | End;
 
-export function open({ port, address, headers, ca, blockedMaxMs }: Order): void {
+export function open({ port, address, headers, ca, hello, blockedMaxMs }: Order): void {
   try {
     const options = { headers, maxPayload: MESSAGE_BYTES_MAX, perMessageDeflate: false, handshakeTimeout: 3000 };
     const trusted = ca && [ca].flat().map((it) => Buffer.from(it));
-    new Socket(new WebSocket(`ws${address.slice(4)}/v1/bus`, "dacapo.v1+json", { ...options, ca: trusted }), port, blockedMaxMs).listen();
+    new Socket(new WebSocket(`ws${address.slice(4)}/v1/bus`, "dacapo.v1+json", { ...options, ca: trusted }), port, blockedMaxMs).listen(hello);
   } catch (error) {
     port.postMessage({ why: String(error) } satisfies FromSocket);
   }
@@ -52,7 +54,7 @@ class Socket {
 
   constructor(private readonly socket: WebSocket, private readonly port: MessagePort, private readonly blockedMaxMs: number) {}
 
-  listen(): void {
+  listen(hello?: string): void {
     const { socket, port } = this;
     port.on("message", (message: ToSocket) => this.obey(message)).on("close", () => this.end({ why: "this client is closed" }));
     socket.on("unexpected-response", (_, { statusCode: status, headers: { location } }) => this.end({ why: `it answered ${status}`, status, location }));
@@ -62,6 +64,7 @@ class Socket {
     socket.on("open", () => {
       this.heard = this.pulse = performance.now();
       port.postMessage(true satisfies FromSocket);
+      if (hello) socket.send(hello);
       this.ping();
     });
   }

@@ -2,9 +2,9 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type Decisions, Request } from "./decisions.js";
+import { type Decisions, Outdated, Request } from "./decisions.js";
 import type { Timer } from "./definition.js";
-import { Inconsistent, LogReplaced, Refused } from "./errors.js";
+import { Inconsistent, Refused } from "./errors.js";
 import { newId } from "./events.js";
 import { unlessAborted, within } from "./waiting.js";
 
@@ -51,7 +51,7 @@ function tick<State>(decisions: Decisions<State>, name: string, timer: Timer<Sta
         await decisions.commit({ events: [...events, request.answer(step)].map((it) => ({ ...it, correlation: request.correlation })), guards }, signal);
         return;
       } catch (error) {
-        if (!(error instanceof Inconsistent || error instanceof LogReplaced)) throw error;
+        if (!(error instanceof Inconsistent || error instanceof Outdated)) throw error;
       }
     }
   });

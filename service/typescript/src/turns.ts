@@ -5,6 +5,7 @@
  * has read is stale by its turn, it runs again while the others wait. Turns only save work: the bus judges every commit.
  */
 
+import type { Link } from "./link.js";
 import type { States } from "./states.js";
 import type { OpenStep } from "./step.js";
 import { Latch, unlessAborted } from "./waiting.js";
@@ -59,7 +60,7 @@ export class Turn<State> {
   private hasStrayed = false;
   private tookMs = 0;
 
-  constructor(private readonly turns: Turns, private readonly states: States<State>) {}
+  constructor(private readonly turns: Turns, private readonly states: States<State>, private readonly link: Link) {}
 
   /** Gives the place up when the work has ended. */
   during<T>(work: (turn: this) => Promise<T>): Promise<T> {
@@ -75,6 +76,7 @@ export class Turn<State> {
       this.tookMs = performance.now() - began;
       this.queueFor(step);
       if (this.ticket && !this.ticket.granted.isOpen) await unlessAborted(step.signal, this.ticket.granted.opened);
+      if (step.hasSeenStates || step.events.length > 0) this.link.hearArrived();
       step.signal.throwIfAborted();
       const isVoid = step.hasSeenStates && generation !== states.generation;
       if (!isVoid && ![...step.read].some(([key, version]) => states.isPast(key, version))) return step;

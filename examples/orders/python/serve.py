@@ -1,0 +1,88 @@
+"""The routes of the order service, with Starlette."""
+
+import asyncio
+import contextlib
+import os
+import re
+import signal
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+import uvicorn
+from order_table import Placed
+from orders import Order, pay, place, service, table
+from starlette.applications import Starlette
+from starlette.requests import Request
+from starlette.responses import JSONResponse
+from starlette.routing import Route
+
+from dacapo import Declined, Step, Unanswered
+
+ID = re.compile(r"[\w-]{1,64}", re.ASCII)
+
+
+def key_of(request: Request) -> str:
+    if not ID.fullmatch(id := request.path_params["id"]):
+        raise Declined("this is no id of an order", status=400)
+    return f"order-{id}"
+
+
+async def decide(request: Request, decision: Callable[[Step[Order]], Awaitable[None]]) -> None:
+    if not (key := request.headers.get("Idempotency-Key")):
+        raise Declined("send an Idempotency-Key", status=400)
+    await service.decide(decision, id=f"{request.url.path} {key}")
+
+
+async def put(request: Request) -> JSONResponse:
+    body = None
+    with contextlib.suppress(ValueError):
+        body = await request.json()
+    match body:
+        case {"pence": pence, "customer": str(customer), "name": str(name)} if type(pence) is int and 0 < pence < 10**15 and ID.fullmatch(customer):
+            await decide(request, partial(place, key_of(request), Placed(pence, customer, name)))
+            return JSONResponse("placed", 201)
+    raise Declined("send pence, the customer's id and a name", status=400)
+
+
+async def post(request: Request) -> JSONResponse:
+    await decide(request, partial(pay, key_of(request)))
+    return JSONResponse("charging", 202)
+
+
+async def rows(_: Request) -> JSONResponse:
+    return JSONResponse(table.rows())
+
+
+async def health(_: Request) -> JSONResponse:
+    return JSONResponse(reason, 503) if (reason := service.health().reason) else JSONResponse("ok")
+
+
+async def refuse(_: Request, error: Exception) -> JSONResponse:
+    return JSONResponse({"error": str(error)}, error.status if isinstance(error, Declined) else 503)
+
+
+app = Starlette(
+    routes=[
+        Route("/orders/{id}", put, methods=["PUT"]),
+        Route("/orders/{id}/pay", post, methods=["POST"]),
+        Route("/orders", rows),
+        Route("/healthz", health),
+    ],
+    exception_handlers={Declined: refuse, Unanswered: refuse},
+)
+
+
+async def main() -> None:
+    config = uvicorn.Config(app, os.environ.get("HOST", "0.0.0.0"), int(os.environ.get("PORT", "8080")), log_level="warning")
+    # If the table fails, the process ends, and does not serve old rows.
+    async with service, asyncio.TaskGroup() as tasks:
+        following, server = tasks.create_task(table.follow(service)), uvicorn.Server(config)
+        # uvicorn raises the signal again when it has ended, which would leave the service no time to drain.
+        for number in (signal.SIGTERM, signal.SIGINT):
+            signal.signal(number, server.handle_exit)
+        await server.serve()
+        following.cancel()
+
+
+if __name__ == "__main__":
+    asyncio.run(main())

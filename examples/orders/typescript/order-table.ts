@@ -1,0 +1,87 @@
+/** A read model: all orders in a table of SQLite. Each instance has a file of its own. */
+
+import type { Bus, Change, Event, Outcome } from "dacapo";
+import Database from "libsql";
+
+export interface Placed { pence: number; customer?: string; name?: string }
+
+export interface Events {
+  OrderPlaced: Placed;
+  PaymentBegun: number;
+  OrderPaid: number;
+  OrderCancelled: string;
+  ChargeAnswered: Outcome;
+  VoidAnswered: Outcome;
+}
+
+export const STATUSES = { OrderPlaced: "placed", PaymentBegun: "charging", OrderPaid: "paid", OrderCancelled: "cancelled" } as const;
+export const MOVES = Object.keys(STATUSES) as Move[];
+type Move = keyof typeof STATUSES;
+
+export function placedOf({ data }: Event): Placed {
+  // The service in Rust writes the amount alone.
+  const placed = (typeof data === "number" ? { pence: data } : data) as Placed;
+  if (!Number.isInteger(placed.pence)) throw new TypeError("`pence` is missing");
+  return placed;
+}
+
+export class OrderTable {
+  private readonly database: Database.Database;
+
+  constructor(path: string) {
+    this.database = new Database(path);
+    // A commit that is lost takes its checkpoint with it, so none has to wait for the disk.
+    this.database.exec(`
+      PRAGMA journal_mode = WAL;
+      PRAGMA synchronous = NORMAL;
+      PRAGMA secure_delete = ON;
+      CREATE TABLE IF NOT EXISTS orders (key TEXT PRIMARY KEY, status TEXT, pence INTEGER, customer TEXT, name TEXT, placed INTEGER);
+      CREATE INDEX IF NOT EXISTS unpaid ON orders (placed) WHERE status = 'placed';
+      CREATE TABLE IF NOT EXISTS progress AS SELECT '' AS checkpoint;
+    `);
+  }
+
+  rows(): unknown[] {
+    return this.database.prepare("SELECT key, status, pence, customer, name FROM orders ORDER BY key").all();
+  }
+
+  unpaid(placedBefore: number, count: number): string[] {
+    const query = this.database.prepare("SELECT key FROM orders WHERE status = 'placed' AND placed <= ? ORDER BY placed LIMIT ?");
+    return (query.all(placedBefore, count) as { key: string }[]).map(({ key }) => key);
+  }
+
+  async follow(bus: Bus<Events>): Promise<void> {
+    const { checkpoint } = this.database.prepare("SELECT checkpoint FROM progress").get() as { checkpoint: string };
+    this.emptyJournal();
+    for await (const change of bus.changes({ types: MOVES, after: checkpoint })) this.take(change);
+  }
+
+  /** The rows and the checkpoint are one commit, so no crash makes it miss a change or take one twice. */
+  take(change: Change): void {
+    this.database.transaction(() => {
+      if (change.kind === "appended") this.append(change.event);
+      if (change.kind === "replaced") this.run("DELETE FROM orders");
+      // The customer 7 is also known as customer-7.
+      for (const person of change.kind === "forgotten" ? change.persons : []) {
+        this.run("UPDATE orders SET name = '(forgotten)' WHERE ? IN (customer, 'customer-' || customer)", person);
+      }
+      this.run("UPDATE progress SET checkpoint = ?", change.checkpoint);
+    })();
+    if (change.kind !== "appended") this.emptyJournal();
+  }
+
+  private append(event: Event): void {
+    if (event.type !== "OrderPlaced") return this.run("UPDATE orders SET status = ? WHERE key = ?", STATUSES[event.type as Move], event.key);
+    const { pence, customer = null, name = null } = placedOf(event);
+    this.run("REPLACE INTO orders VALUES (?, 'placed', ?, ?, ?, ?)", event.key, pence, customer, name, event.time);
+  }
+
+  /** Older pages in it still have the names that were deleted. */
+  private emptyJournal(): void {
+    this.database.prepare("PRAGMA wal_checkpoint(TRUNCATE)").all();
+  }
+
+  private run(statement: string, ...values: unknown[]): void {
+    this.database.prepare(statement).run(values);
+  }
+}

@@ -1,0 +1,39 @@
+/** The decisions of the order service, without a bus. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { Fixture } from "dacapo";
+
+import { PAY_WITHIN_US, pay, service, table } from "./orders.js";
+
+function withAnOrder() {
+  const fixture = new Fixture(service);
+  for (const event of fixture.given({ type: "OrderPlaced", key: "order-1", data: { pence: 900, customer: "7", name: "Ann" } })) {
+    table.take({ kind: "appended", event, checkpoint: "" });
+  }
+  return fixture;
+}
+
+await test("a charge without an answer is repeated under its key", async () => {
+  const fixture = withAnOrder();
+  const [, call] = await fixture.decide((step) => pay("order-1", step));
+  const [again] = await fixture.answer(call, undefined);
+  for (const it of [call, again]) assert.match(JSON.stringify(it?.data), /"idempotency_key":"order-1"/);
+  await fixture.answer(again, 201);
+  assert.deepEqual(fixture.state("order-1"), { status: "paid", pence: 900 });
+});
+
+await test("an order that is not paid in time cannot be paid", async () => {
+  const fixture = withAnOrder();
+  assert.deepEqual(await fixture.tick("cancel"), []);
+  fixture.time += PAY_WITHIN_US;
+  await fixture.tick("cancel");
+  await assert.rejects(fixture.decide((step) => pay("order-1", step)), /cancelled/);
+});
+
+await test("an amount alone is an order", () => {
+  const fixture = new Fixture(service);
+  fixture.given({ type: "OrderPlaced", key: "order-2", data: 5 });
+  assert.deepEqual(fixture.state("order-2"), { status: "placed", pence: 5 });
+});
