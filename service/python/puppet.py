@@ -1,57 +1,187 @@
-"""Does with the client what lines of JSON say. `service/scenarios.py` drives it, and its twin in TypeScript."""
+"""The puppet in Python. See service/scenarios/README.md."""
 
 import asyncio
 import dataclasses
+import logging
 import os
 import ssl
 import sys
+import threading
+import time
 from typing import Any
 
-from dacapo import Bus, BusError, Event, NewEvent, Service, Step, exact
+from dacapo import Appended, Bus, BusError, Declined, Event, Forgotten, NewEvent, Outcome, Service, Step, Tick, exact
 
 Line = dict[str, Any]
 
 SETTINGS: Line = exact.loads(sys.argv[1])
 TLS = ssl.create_default_context(cafile=SETTINGS["ca"]) if "ca" in SETTINGS else None
-OPTIONS: Line = {"tls": TLS, "timeout": SETTINGS.get("timeout", 30)}
+OPTIONS: Line = {"tls": TLS, "timeout": SETTINGS.get("timeout", 30), "numbers": "decimal" if "numbers" in SETTINGS else "native"}
 
-accounts = Service("accounts", int, instance=SETTINGS.get("instance"), rebuild=SETTINGS.get("rebuild", False), **OPTIONS)
+accounts: Service[Line] = Service(
+    "accounts",
+    lambda: {"balance": 0, "name": ""},
+    health_at=f"127.0.0.1:{SETTINGS['port']}" if "port" in SETTINGS else None,
+    **{name: SETTINGS[name] for name in ("instance", "rebuild", "handling_max") if name in SETTINGS},
+    **OPTIONS,
+)
 bus = accounts if "instance" in SETTINGS else Bus(source="puppet", **OPTIONS)
-failures: dict[str, int] = {}
+home = threading.local()
 
 
 def say(**line: object) -> None:
-    print(exact.dumps(line), flush=True)
+    print(exact.dumps(line) + "\n", end="", flush=True)
 
 
-@accounts.fold("Deposited", "Withdrawn")
-def add(balance: int, event: Event) -> int:
-    if SETTINGS.get("rebuild"):
-        say(folds=event.id)
-    return balance + int(event.data) * (1 if event.type == "Deposited" else -1)
+class Unprintable(Exception):
+    def __repr__(self) -> str:
+        raise self
+
+    __str__ = __repr__
 
 
-async def withdraw(order: Line, step: Step[int]) -> None:
-    is_covered = await step.state(order["from"]) >= order["amount"]
-    is_allowed = "unless" not in order or await step.state(order["unless"]) == 0
-    if "sleep" in order:
-        say(sleeps=order["from"])
-        await asyncio.sleep(order["sleep"])
-    step.emit("Withdrawn" if is_covered and is_allowed else "Declined", order["from"], order["amount"])
+ENDS = {
+    "error": lambda: ValueError("it fails"),
+    "cancelled": asyncio.CancelledError,
+    "cancels itself": None,
+    "time-out": TimeoutError,
+    "base": BaseException,
+    "generator exit": GeneratorExit,
+    "stop iteration": StopIteration,
+    "group": lambda: BaseExceptionGroup("both", [asyncio.CancelledError(), ValueError()]),
+    "declined": lambda: Declined("no"),
+    "unprintable": Unprintable,
+    "half a character": lambda: ValueError("\ud83d"),
+    "long": lambda: ValueError("é" * (3 << 20)),
+    "no data": object,
+    "no number": lambda: float("nan"),
+    "half a character in data": lambda: "\ud83d",
+    "exit": SystemExit,
+}
+
+
+async def end(name: str, step: Step[Line]) -> None:
+    if not (make := ENDS[name]):
+        asyncio.current_task().cancel()
+        await asyncio.Event().wait()
+    if isinstance(made := make(), BaseException):
+        raise made
+    step.emit("Made", "k", made)
+
+
+@accounts.fold("Deposited", "Withdrawn", "Paid", "Signed")
+def fold(account: Line, event: Event) -> Line:
+    if "says_folds" in SETTINGS:
+        say(folds=event.key)
+    amount = event.data.get("amount", 0) * (-1 if event.type == "Withdrawn" else 1)
+    return {"balance": account["balance"] + amount, "name": event.data.get("name", account["name"])}
+
+
+async def wait(gate: str, how: str | None) -> None:
+    say(gate="enters", is_at_home=getattr(home, "loop", None) is asyncio.get_running_loop())
+    while not os.path.exists(gate):
+        try:
+            time.sleep(0.02) if how == "blocking" else await asyncio.sleep(0.02)
+        except asyncio.CancelledError:
+            say(is_cancelled=True)
+            if how != "stubborn":
+                raise
+    say(gate="leaves")
+
+
+async def carry_out(order: Line, step: Step[Line]) -> None:
+    account, data = await step.state(order["account"]), {"amount": order["amount"]}
+    if "needs" in order and (await step.state(order["needs"]))["balance"] == 0:
+        raise ValueError("not yet")
+    is_allowed = "unless" not in order or (await step.state(order["unless"]))["balance"] == 0
+    if "gate" in order:
+        await wait(order["gate"], order.get("how"))
+    if "greet" in order:
+        step.emit("Greeted", "letters", {"name": account["name"]})
+    elif is_allowed and account["balance"] >= order["amount"]:
+        step.emit("Withdrawn", order["account"], data)
+    elif order.get("otherwise") != "nothing":
+        step.emit("Declined", order["account"], data)
+        if order.get("otherwise") == "refuse":
+            raise Declined(f"{account['name']} has {account['balance']}".strip())
+    if "end" in order:
+        await end(order["end"], step)
 
 
 @accounts.on("Ordered")
-async def ordered(event: Event, step: Step[int]) -> None:
-    say(handles=event.id)
-    failures[event.id] = failures.get(event.id, 0) + 1
-    if failures[event.id] <= event.data.get("fail", 0):
-        raise ValueError("not yet")
-    await withdraw(event.data, step)
+async def ordered(event: Event, step: Step[Line]) -> None:
+    say(handles=event.data["amount"])
+    await carry_out(event.data, step)
+
+
+@accounts.on("Paid")
+async def paid(event: Event, step: Step[Line]) -> None:
+    step.emit("Stated", "statements", {"balance": (await step.state_at_event())["balance"]})
 
 
 @accounts.on("Echo")
-def echo(event: Event, step: Step[int]) -> None:
+def echo(event: Event, step: Step[Line]) -> None:
     step.emit("Echoed", event.key, event.data)
+
+
+@accounts.on("Told")
+def told(event: Event, step: Step[Line]) -> None:
+    for it in event.data["emit"]:
+        step.emit(it["type"], it["key"], "x" * it["size"] if "size" in it else it["data"])
+    for call in map(dict, event.data["calls"]):
+        step.call(call.pop("to", "mail"), event.key, answer="Answered", **call)
+
+
+@accounts.on("Answered")
+def answered(event: Event, step: Step[Line]) -> None:
+    outcome = Outcome.of(event)
+    step.emit("Heard", event.key, {"status": outcome.status, "body": outcome.body})
+
+
+async def sweep(tick: Tick, step: Step[Line]) -> None:
+    if (await step.state("stopped"))["balance"] > 0:
+        raise ValueError("the clock is stopped")
+    step.emit("Ticked", "clock", {"time": tick.time})
+
+
+def form(event: Event) -> Line:
+    if "pounds" in event.data:
+        event.data["amount"] = event.data.get("amount", 0) + event.data["pounds"] * 100
+    if "amount" not in event.data:
+        raise ValueError("`amount` is missing")
+    return event.data
+
+
+async def slip(name: str) -> object:
+    logging.getLogger("dacapo").filters = [lambda record: say(warns=name, text=record.getMessage())]
+    service, steps = Service(name, int), []
+
+    def change_data(step: Step[int]) -> None:
+        data = {}
+        for data["n"] in (1, 2):
+            step.emit("Made", name, data)
+
+    match name:
+        case "empty key":
+            return len([it async for it in bus.query(key="")])
+        case "one type":
+            return len([it async for it in bus.query(types="Slipped")])
+        case "followers":
+            streams = [bus.follow(types=["Slipped"]) for _ in range(17)]
+            return len(await asyncio.gather(*map(anext, streams)))
+        case "second handler":
+            service.on("Slipped")(lambda _, step: step.emit("Mailed", name, {"n": 1}))
+            service.on("Slipped")(lambda _, step: step.emit("Billed", name, {"n": 2}))
+    async with service:
+        match name:
+            case "second handler":
+                await anext(service.follow(types=["Mailed", "Billed"]))
+            case "changed data":
+                await service.decide(change_data)
+            case "late emit":
+                await service.decide(steps.append)
+                steps[0].emit("Made", name, {"n": 1})
+    return [it.data["n"] for it in (await bus.read(name)).events]
 
 
 async def do(line: Line) -> object:
@@ -59,17 +189,26 @@ async def do(line: Line) -> object:
         case "publish":
             receipts = await bus.publish(*(NewEvent(**event) for event in line["events"]), guards=line.get("guards"))
         case "decide":
-            receipts = await accounts.decide(lambda step: withdraw(line, step), id=line.get("id"))
+            receipts = await accounts.decide(lambda step: carry_out(line["order"], step), id=line["id"])
         case "state":
             return await accounts.state(line["key"])
+        case "start" | "stop":
+            return await getattr(accounts, line["do"])()
+        case "slip":
+            return await slip(line["slip"])
         case "read":
             history = await bus.read(line["key"], after=line.get("after", 0), types=line.get("types", ()))
             return [[dataclasses.asdict(event) for event in history.events], history.version]
         case "query":
             return [event.id async for event in bus.query(key=line.get("key"), types=line.get("types", ()), order=line["order"])]
-        case _:
+        case "follow":
             async for event in bus.follow(types=line["types"], live=line["live"]):
                 say(follows=event.id)
+            return None
+        case _:
+            async for it in bus.changes(types=line["types"], after=line["after"]):
+                change = it.event.id if isinstance(it, Appended) else f"forgotten {it.persons[0]}" if isinstance(it, Forgotten) else "replaced"
+                say(change=change, place=it.checkpoint)
             return None
     return [[receipt.position, receipt.version, receipt.is_duplicate] for receipt in receipts]
 
@@ -78,7 +217,9 @@ async def answer(line: Line) -> None:
     try:
         say(n=line["n"], result=await do(line))
     except BusError as error:
-        say(n=line["n"], error=type(error).__name__, reason=getattr(error, "reason", None), head=getattr(error, "head", None))
+        say(n=line["n"], error=type(error).__name__, reason=getattr(error, "reason", getattr(error, "head", None)))
+    except Exception as error:
+        say(n=line["n"], error="Declined" if isinstance(error, Declined) else "Failed", reason=str(error))
 
 
 async def listen() -> None:
@@ -90,16 +231,32 @@ async def listen() -> None:
 
 
 async def main() -> None:
-    if bus is not accounts:
+    home.loop = asyncio.get_running_loop()
+    if bus is not accounts or "by_hand" in SETTINGS:
         async with bus:
             return await listen()
     listening = asyncio.create_task(listen())
     try:
         await accounts.run()
     except BusError as error:
-        say(ends=getattr(error, "reason", None))
+        print(error, file=sys.stderr)
         os._exit(77)
     listening.cancel()
 
 
-asyncio.run(main())
+if "outside" in SETTINGS:
+    accounts.outside("mail", SETTINGS["outside"], headers={"Authorization": "Bearer sesame"})
+if "personal" in SETTINGS:
+    accounts.personal("Signed", ["name"], about="user")
+if "timer" in SETTINGS:
+    accounts.every(SETTINGS["timer"], "sweep")(sweep)
+if "forms" in SETTINGS:
+    accounts.form("Deposited", "Ordered")(form)
+
+if "describe" in SETTINGS:
+    say(lacks=["routes"], ends=list(ENDS), amounts=["0.10", "0.20", "5", "33.333333333333333333333"])
+elif "forks" in SETTINGS:
+    os.fork()
+    asyncio.run(accounts.run())
+else:
+    asyncio.run(main())

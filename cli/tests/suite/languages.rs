@@ -1,6 +1,8 @@
-//! The clients for Python and TypeScript: their scenarios against a real bus, and their templates.
+//! The scenarios of all four languages against a real bus, and the templates for Python and TypeScript.
 
 #![cfg(target_os = "linux")]
+
+mod puppet;
 
 use std::{fs, path::Path, process::Command};
 
@@ -27,24 +29,48 @@ fn printed(command: &mut Command) -> (i32, String) {
     (code(&output), stdout(&output) + &stderr(&output))
 }
 
-fn scenarios(python: &str, puppet: &[&str]) {
-    assert_prints(
-        &printed(Command::new(python).arg(format!("{SOURCE}/scenarios.py")).arg(DACAPO).args(puppet)),
-        0,
-        &["OK"],
-    );
+/// Runs all scenarios but those that need one of the capabilities that the puppet is known to lack.
+fn scenarios(python: &str, puppet: &[&str], lacks: &str) {
+    let ran = printed(Command::new(python).arg(format!("{SOURCE}/scenarios.py")).arg(DACAPO).args(puppet));
+    assert_prints(&ran, 0, &["OK: ", &format!("for lack of [{lacks}]")]);
+}
+
+#[test]
+fn the_protocol_lists_the_rule_of_each_scenario_and_no_other() {
+    let Some(python) = python_with(&["json"]) else { return };
+    let (code, rules) = printed(Command::new(python).arg(format!("{SOURCE}/scenarios.py")).arg("--rules"));
+    assert_eq!(code, 0, "{rules}");
+    let page = fs::read_to_string(format!("{SOURCE}/../docs/PROTOCOL.md")).expect("is there");
+    let (_, listed) = page.split_once("kept true by cli/tests/suite/languages.rs -->").expect("has the list");
+    assert_eq!(listed.trim(), rules.trim(), "end PROTOCOL.md with what `service/scenarios.py --rules` prints");
+}
+
+#[test]
+fn the_crate_for_rust_meets_all_scenarios() {
+    puppet::play_if_asked();
+    let Some(python) = python_with(&["json"]) else { return };
+    let this = std::env::current_exe().expect("has a path").display().to_string();
+    let puppet = [&this, "--quiet", "--nocapture", "--exact", "languages::the_crate_for_rust_meets_all_scenarios"];
+    scenarios(&python, &puppet, "socket, waiting, embedded, decide, as-of");
+}
+
+#[test]
+fn a_script_in_lua_meets_all_scenarios() {
+    let Some(python) = python_with(&["json"]) else { return };
+    let lacks = "client, socket, waiting, embedded, decide, rebuild, decimals, tick-time";
+    scenarios(&python, &[&python, "-S", &format!("{SOURCE}/lua/puppet.py")], lacks);
 }
 
 #[test]
 fn the_client_for_python_meets_all_scenarios() {
     let Some(python) = python_with(&["websockets"]) else { return };
-    scenarios(&python, &[&python, "-B", &format!("{SOURCE}/python/puppet.py")]);
+    scenarios(&python, &[&python, "-B", &format!("{SOURCE}/python/puppet.py")], "routes");
 }
 
 #[test]
 fn the_client_for_typescript_meets_all_scenarios() {
     let (Some(python), Some(built)) = (python_with(&["json"]), built()) else { return };
-    scenarios(&python, &["node", &format!("{built}/typescript/dist/puppet.js")]);
+    scenarios(&python, &["node", &format!("{built}/typescript/dist/puppet.js")], "routes");
 }
 
 /// Runs the commands of the README with fewer seeds, and again with the mistake.

@@ -1,0 +1,193 @@
+//! The puppet's service.
+
+use std::time::Duration;
+
+use dacapo_service::{
+    Tick, Timer,
+    outside::{Call, Outcome},
+    personal::Rule,
+    prelude::*,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{Settings, say};
+
+const FOLDED: [&str; 3] = ["Deposited", "Withdrawn", "Signed"];
+
+#[derive(Clone)]
+pub(super) struct Accounts(pub(super) Settings);
+
+#[derive(Debug, Clone, Default, Hash, Serialize, Deserialize)]
+pub(super) struct Account {
+    balance: i64,
+    name: String,
+}
+
+#[derive(Deserialize)]
+struct Order {
+    account: Key,
+    amount: i64,
+    needs: Option<Key>,
+    unless: Option<Key>,
+    #[serde(default)]
+    greet: bool,
+    #[serde(default)]
+    otherwise: String,
+    end: Option<String>,
+}
+
+impl Service for Accounts {
+    type State = Account;
+
+    fn name(&self) -> ServiceName {
+        ServiceName::of("accounts")
+    }
+
+    fn types(&self) -> Vec<EventType> {
+        FOLDED.into_iter().chain(["Ordered", "Echo", "Told", "Answered"]).map(EventType::of).collect()
+    }
+
+    fn form(&self, event: &Event) -> Result<Data, String> {
+        if !self.0.forms || !["Deposited", "Ordered"].contains(&event.event_type.as_str()) {
+            return Ok(event.data.clone());
+        }
+        let mut data: Value = event.data.to().expect("is JSON");
+        if let Some(pounds) = data["pounds"].as_i64() {
+            data["amount"] = json!(data["amount"].as_i64().unwrap_or(0) + pounds * 100);
+        }
+        if data["amount"].is_null() { Err("`amount` is missing".to_owned()) } else { Ok(Data::of(&data)) }
+    }
+
+    fn apply(&self, key: &Key, account: &mut Account, event: &Event) {
+        if !FOLDED.contains(&event.event_type.as_str()) {
+            return;
+        }
+        if self.0.says_folds {
+            say(&json!({ "folds": key }));
+        }
+        let data: Value = event.data.to().expect("is JSON");
+        let amount = data["amount"].as_i64().unwrap_or(0);
+        account.balance += if event.event_type.as_str() == "Withdrawn" { -amount } else { amount };
+        if let Some(name) = data["name"].as_str() {
+            name.clone_into(&mut account.name);
+        }
+    }
+
+    fn handle(&self, event: &Event, context: &mut Context<'_, Account>) -> Result<(), Interrupt> {
+        let key = event.key.clone();
+        match event.event_type.as_str() {
+            "Ordered" => {
+                let order: Order = event.data.to()?;
+                say(&json!({ "handles": order.amount }));
+                carry_out(order, context)?;
+            }
+            "Echo" => context.emit(EventType::of("Echoed"), key, &event.data),
+            "Told" => {
+                let told: Value = event.data.to()?;
+                for it in items(&told["emit"]) {
+                    let data = it["size"].as_u64().map_or(it["data"].clone(), |size| "x".repeat(size as usize).into());
+                    context.emit(EventType::new(text(&it["type"]))?, Key::new(text(&it["key"]))?, &data);
+                }
+                for it in items(&told["calls"]) {
+                    context.call(key.clone(), call(it), EventType::of("Answered"))?;
+                }
+            }
+            "Answered" => {
+                let Outcome { status, body, .. } = event.data.to()?;
+                context.emit(EventType::of("Heard"), key, &json!({ "status": status, "body": body }));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn routes(&self) -> Vec<Route> {
+        vec![Route { method: Method::Get, path: "/state/{key}" }, Route { method: Method::Post, path: "/decide" }]
+    }
+
+    fn request(&self, request: &Request, context: &mut Context<'_, Account>) -> Result<Response, Interrupt> {
+        if request.method == Method::Get {
+            return Ok(Response::json(200, context.state(&Key::new(request.parameter("key"))?)?));
+        }
+        let refusal = carry_out(serde_json::from_str(&request.body)?, context)?;
+        Ok(refusal.map_or_else(|| Response::json(200, &()), |why| Response::error(409, why.trim())))
+    }
+
+    fn timers(&self) -> Vec<Timer> {
+        self.0.timer.iter().map(|seconds| Timer::every(Duration::from_secs_f64(*seconds), "sweep")).collect()
+    }
+
+    fn tick(&self, tick: &Tick<'_>, context: &mut Context<'_, Account>) -> Result<(), Interrupt> {
+        if context.state(&Key::of("stopped"))?.balance > 0 {
+            return Err(Interrupt::Failed("the clock is stopped".to_owned()));
+        }
+        context.emit(EventType::of("Ticked"), Key::of("clock"), &json!({ "time": tick.time.0 }));
+        Ok(())
+    }
+
+    fn outsides(&self) -> Vec<ServiceName> {
+        self.0.outside.iter().map(|_| ServiceName::of("mail")).collect()
+    }
+
+    fn personal(&self) -> Vec<Rule> {
+        self.0.personal.then(|| Rule::new(EventType::of("Signed"), ["name"]).about("user")).into_iter().collect()
+    }
+}
+
+/// Returns why the order is refused, if it is.
+fn carry_out(order: Order, context: &mut Context<'_, Account>) -> Result<Option<String>, Interrupt> {
+    let Account { balance, name } = context.state(&order.account)?;
+    let mut balance_of = |key: Option<Key>| key.map(|key| context.state(&key).map(|it| it.balance)).transpose();
+    if balance_of(order.needs)? == Some(0) {
+        return Err(Interrupt::Failed("not yet".to_owned()));
+    }
+    let (is_allowed, data) = (balance_of(order.unless)?.unwrap_or(0) == 0, json!({ "amount": order.amount }));
+    if order.greet {
+        context.emit(EventType::of("Greeted"), Key::of("letters"), &json!({ "name": name }));
+    } else if is_allowed && *balance >= order.amount {
+        context.emit(EventType::of("Withdrawn"), order.account, &data);
+    } else if order.otherwise != "nothing" {
+        context.emit(EventType::of("Declined"), order.account, &data);
+        if order.otherwise == "refuse" {
+            return Ok(Some(format!("{name} has {balance}")));
+        }
+    }
+    match order.end.as_deref() {
+        None => Ok(None),
+        Some("long") => Err(Interrupt::Failed("é".repeat(3 << 20))),
+        Some(_) => Err(Interrupt::Failed("it fails".to_owned())),
+    }
+}
+
+fn call(asked: &Value) -> Call {
+    let (to, method) = (asked["to"].as_str().unwrap_or("mail"), asked["method"].as_str().unwrap_or("POST"));
+    let seconds = |value: &Value| Duration::from_secs_f64(value.as_f64().expect("is a number"));
+    let fields = asked.as_object().into_iter().flatten();
+    fields.fold(Call::new(to, method, text(&asked["path"])), |call, (field, value)| match field.as_str() {
+        "segments" => items(value).map(text).fold(call, Call::segment),
+        "query" => pairs(value).fold(call, |call, (name, value)| call.query(name, value)),
+        "headers" => pairs(value).fold(call, |call, (name, value)| call.header(name, value)),
+        "json" => call.json(value),
+        "form" => call.form(pairs(value)),
+        "body" => call.body("text/plain; charset=utf-8", text(value)),
+        "idempotency_key" => call.idempotency_key(text(value)),
+        "deadline" => call.deadline(seconds(value)),
+        "timeout" => call.timeout(seconds(value)),
+        "retry_on" => items(value).filter_map(Value::as_u64).fold(call, |call, status| call.retry_on(status as u16)),
+        "about" => call.about(value),
+        _ => call,
+    })
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().expect("is a text")
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn pairs(object: &Value) -> impl Iterator<Item = (&str, &str)> {
+    object.as_object().into_iter().flatten().map(|(name, value)| (name.as_str(), text(value)))
+}

@@ -1,0 +1,25 @@
+"""Becomes `dacapo service` with puppet.lua and its settings. See service/scenarios/README.md."""
+
+import json
+import os
+import sys
+import tempfile
+from pathlib import Path
+
+settings = json.loads(sys.argv[1])
+if "describe" in settings:
+    lacks = ["client", "socket", "waiting", "embedded", "decide", "rebuild", "decimals", "tick-time"]
+    print(json.dumps({"lacks": lacks, "ends": ["error", "nil", "table", "bytes", "long", "retry", "recursion", "loop", "no data"]}))
+    sys.exit()
+
+script = Path(__file__).with_suffix(".lua").read_text()
+os.chdir(tempfile.mkdtemp(dir=settings["folder"]))
+Path("puppet.lua").write_text(script)
+Path("settings.lua").write_text(f"return json.decode([==[{sys.argv[1]}]==])")
+flags = ["--instance", settings["instance"], "--listen", f"127.0.0.1:{settings['port']}"]
+if "ca" in settings:
+    flags += ["--tls-ca", settings["ca"]]
+if "outside" in settings:
+    Path("headers").write_text("Authorization: Bearer sesame\n")
+    flags += ["--outside", f"mail={settings['outside']}", "--outside-headers", "mail=headers"]
+os.execve(os.environ["DACAPO"], ["dacapo", "service", "puppet.lua", *flags], os.environ | {"RUST_LOG": "info"})

@@ -1,0 +1,16 @@
+"""The scenarios, one file a topic. The docstring of each is its rule in docs/PROTOCOL.md."""
+
+TOPICS = ["sessions", "deliveries", "handlers", "states", "requests", "timers", "calls", "forgetting", "forms", "publishing", "following"]
+
+CAPABILITIES = {
+    "client": "a program can publish, read, query and follow without being a service",
+    "socket": "that program speaks over the WebSocket",
+    "waiting": "handlers may wait, for a database or the network",
+    "embedded": "a service is an object that the user's program puts together, starts and stops",
+    "decide": "requests come as calls of `decide`",
+    "routes": "requests come over HTTP routes of the instance",
+    "rebuild": "an instance can be told to fold the whole log at its start",
+    "decimals": "numbers of any length can be held",
+    "as-of": "a handler can see its key's state as of its event",
+    "tick-time": "a timer is told when its interval began",
+}

@@ -1,0 +1,208 @@
+"""Calls to other systems."""
+
+import base64
+import gzip
+import threading
+import time
+import zlib
+from email.utils import formatdate
+
+from .harness import PATIENCE, event, rule, same, told, until
+from .harness.derived import digest, wide
+from .harness.web import reply
+
+REQUESTED = "CallRequested.accounts.mail"
+
+
+def begin(world, answer, **limits):
+    world.serve(**limits)
+    outside = world.server(answer)
+    return world.service(outside=outside.address), outside
+
+
+def outcomes(world, paths, **more):
+    """Calls each path, on a key of the same name."""
+    world.publish(*(told(path, calls=[{"path": path, **more}]) for path in paths))
+    return {path: world.events(1, type="Answered", key=path)[0]["data"] for path in paths}
+
+
+def barrier(world):
+    """Something for an outside to wait for, at most until the scenario ends."""
+    world.callback((passed := threading.Event()).set)
+    return passed
+
+
+@rule()
+def a_call_and_its_answer_are_the_same_events_in_all_languages(world):
+    """A call and its one answer are [the events](#calls) that all languages use. The headers of the address enter no log."""
+    world.serve()
+    outside = world.server(lambda _: reply(201, b"sent"))
+    world.service(outside=f"{outside.address}/v2")
+    world.publish(told("k", calls=[{"path": "/letters", "json": {"to": "Zoë"}, "about": {"n": 1}}]))
+    asked, answer = world.events(2, type=f"{REQUESTED},Answered", key="k")
+    request = {"method": "POST", "path": "/letters", "headers": {"content-type": "application/json"}, "body": '{"to":"Zoë"}'}
+    call = {"to": "mail", "request": request, "deadline_ms": 600_000, "timeout_ms": 10_000, "about": {"n": 1}}
+    same(asked["data"], {"call": call, "answer": "Answered"})
+    same((answer["data"], answer["source"], answer["causation"]), ({"status": 201, "body": "sent", "about": {"n": 1}}, "accounts.mail", asked["id"]))
+    same(world.events(1, type="Heard")[0]["data"], {"status": 201, "body": "sent"})
+    [sent] = outside.requests
+    same((sent.method, sent.path, sent.body.decode(), sent.headers["authorization"]), ("POST", "/v2/letters", request["body"], "Bearer sesame"))
+    same(sent.headers["idempotency-key"], digest(1, asked["id"]) + digest(2, asked["id"]))
+    assert "sesame" not in str(world.events())
+
+
+@rule()
+def a_request_is_sent_as_it_was_asked_for(world):
+    """Send method, headers and body as they were given. Encode segments, query and form."""
+    _, outside = begin(world, lambda _: reply(200))
+    calls = [
+        {"method": "GET", "path": "/to", "segments": ["../é?x", "a b!*'()~"], "query": {"a&b": "c=d #"}},
+        {"method": "PUT", "path": "/", "form": {"k": "1&2 é"}, "headers": {"X-Colour": "red"}, "idempotency_key": "mine"},
+        {"method": "DELETE", "path": "/a?b=1", "query": {"c": "2"}, "body": "né"},
+    ]
+    world.publish(told("k", calls=calls))
+    get, put, delete = [(it.method, it.path, it.headers["content-type"], it.body.decode()) for it in outside.until(3)]
+    same(get, ("GET", "/to/..%2F%C3%A9%3Fx/a%20b%21%2A%27%28%29~?a%26b=c%3Dd%20%23", None, ""))
+    same(put, ("PUT", "/", "application/x-www-form-urlencoded", "k=1%262%20%C3%A9"))
+    same(delete, ("DELETE", "/a?b=1&c=2", "text/plain; charset=utf-8", "né"))
+    same([outside.requests[1].headers[it] for it in ("x-colour", "idempotency-key")], ["red", "mine"])
+
+
+@rule()
+def a_call_that_cannot_be_made_fails_its_handler(world):
+    """A call fails its handler if its outside is unknown, its path leaves the address, or a header cannot be sent."""
+    service, outside = begin(world, lambda _: reply(200), failures_max=1)
+    wrong = [{"to": "male"}, {"path": "letters"}, {"path": "/a/%2E./b"}, {"path": "/a b"}, {"segments": [".."]}, {"method": "PO ST"}]
+    wrong += [{"headers": {"x-name": "a\r\nb"}}, {"headers": {"Content-Length": "1"}}, {"idempotency_key": "a\n"}, {"about": "x" * 140_000}]
+    for n, call in enumerate(wrong):
+        position = world.publish(told(f"k-{n}", calls=[{"path": "/", **call}]))
+        until(lambda: service.relay.all("nack", position=position) or service.relay.all("completed", position=position))
+    same((world.events(type=REQUESTED), outside.requests, len({it["position"] for it in service.relay.all("nack")})), ([], [], len(wrong)))
+
+
+@rule()
+def attempts_are_repeated_under_one_key_until_a_status_is_final(world):
+    """Repeat a call under the same `Idempotency-Key` after no answer, 408, 425, 429, `retry_on` and from 500 on. Any other status
+    is final; follow no redirect."""
+
+    def answer(request):
+        return reply(200) if request.earlier else b"" if request.path == "/closed" else reply(request.path[1:], location="/200")
+
+    _, outside = begin(world, answer)
+    repeated, final = ["/closed", "/408", "/425", "/429", "/409", "/500", "/503"], ["/204", "/302", "/307", "/400", "/404"]
+    statuses = [it["status"] for it in outcomes(world, repeated + final, retry_on=[409]).values()]
+    same(statuses, [200] * len(repeated) + [int(it[1:]) for it in final])
+    same(sorted(it.path for it in outside.requests), sorted(repeated * 2 + final))
+    keys = {(it.path, it.headers["idempotency-key"]) for it in outside.requests}
+    same([len(keys), len({key for _, key in keys})], [len(statuses)] * 2)
+
+
+@rule()
+def an_outage_parks_nothing(world):
+    """Let the pauses between attempts double, and `extend` the call's delivery. An outage is no failure, and parks nothing."""
+    service, outside = begin(world, lambda request: reply(503 if request.earlier < 5 else 200), failures_max=1, delivery_deadline=3000)
+    same(outcomes(world, ["/"])["/"]["status"], 200)
+    times = [it.time for it in outside.requests]
+    # Jitter takes up to half of a pause.
+    assert all(times[n + 1] - times[n] >= 0.095 * 2**n for n in range(5)), times
+    same(service.relay.all("nack") + service.relay.all("fenced"), [])
+
+
+@rule()
+def retry_after_is_obeyed(world):
+    """Obey `Retry-After`, in seconds or as a date."""
+
+    def answer(request):
+        after = {"/seconds": 1, "/date": formatdate(time.time() + 2, usegmt=True), "/nonsense": "soon"}[request.path]
+        return reply(200) if request.earlier else reply(429, retry_after=after)
+
+    _, outside = begin(world, answer)
+    same([it["status"] for it in outcomes(world, ["/seconds", "/date", "/nonsense"]).values()], [200] * 3)
+    for path in ("/seconds", "/date"):
+        first, second = [it.time for it in outside.requests if it.path == path]
+        assert second - first >= 0.99, (path, second - first)
+
+
+@rule()
+def after_the_deadline_the_answer_has_no_status(world):
+    """End an attempt at its time-out. When the deadline allows no other, answer without `status`, and name the last failure."""
+    never = barrier(world)
+    begin(world, lambda it: never.wait() and b"" if it.path == "/silent" else reply(503, retry_after=3600 if it.path == "/later" else None))
+    found = outcomes(world, ["/down"], deadline=0.5, about=7) | outcomes(world, ["/later"], about=7)
+    assert all("503" in it["error"] for it in found.values()), found
+    found |= outcomes(world, ["/silent"], deadline=0.5, timeout=0.2, about=7)
+    same([it | {"error": bool(it["error"])} for it in found.values()], [{"body": "", "error": True, "about": 7}] * 3)
+
+
+@rule()
+def the_body_of_an_answer_is_text_or_base64_or_left_out(world):
+    """Decode a body to text, or give it in Base64. Leave out one that breaks off or has over 128 KiB; its status counts."""
+    text, large = "Zoë".encode(), b"x" * (128 << 10)
+    texts = {
+        "/gzip": reply(200, gzip.compress(text), content_encoding="gzip"),
+        "/deflate": reply(200, zlib.compress(text), content_encoding="deflate"),
+        "/bare-deflate": reply(200, zlib.compress(text)[2:-4], content_encoding="deflate"),
+        "/latin": reply(200, "Zoë".encode("latin-1"), content_type="text/plain; charset=ISO-8859-1"),
+        "/chunks": reply(200, b"3\r\nZo\xc3\r\n1\r\n\xab\r\n0\r\n\r\n", content_length=None, transfer_encoding="chunked"),
+        "/until-closed": reply(200, text, content_length=None),
+        "/after-hints": b"HTTP/1.1 103 Early Hints\r\n\r\n" + reply(200, text),
+    }
+    missing = {
+        "/broken": reply(200, text, content_length=99),
+        "/too-large": reply(200, large + b"x"),
+        "/inflates": reply(200, gzip.compress(large * 8), content_encoding="gzip"),
+    }
+    replies = texts | missing | {"/bytes": reply(200, b"\x89PNG\xff"), "/large": reply(200, large)}
+    _, outside = begin(world, lambda request: replies[request.path])
+    found = outcomes(world, replies)
+    same({path: found[path] for path in texts}, dict.fromkeys(texts, {"status": 200, "body": "Zoë"}))
+    same([(found[it]["status"], found[it]["body"], "error" in found[it]) for it in missing], [(200, "", True)] * 3)
+    same(found["/bytes"], {"status": 200, "body": base64.b64encode(b"\x89PNG\xff").decode(), "base64": True})
+    same((len(found["/large"]["body"]), len(outside.requests)), (len(large), len(replies)))
+
+
+@rule()
+def calls_of_a_key_are_made_in_order_and_nothing_else_waits(world):
+    """Begin a call when the one before it of the same key has its answer. Nothing else waits for it, with up to 64 calls open."""
+    answered = barrier(world)
+    _, outside = begin(world, lambda request: (request.path != "/first" or answered.wait()) and reply(200, request.path.encode()))
+    calls = [{"path": "/first", "timeout": PATIENCE}, {"path": "/second"}]
+    world.publish(told("k", calls=calls), *(told(f"k-{n}", calls=calls[:1]) for n in range(50)))
+    outside.until(51)
+    outcomes(world, ["/other"])
+    world.handled(world.publish(told("k")))
+    same({it.path for it in outside.requests}, {"/first", "/other"})
+    answered.set()
+    same([it["data"]["body"] for it in world.events(2, type="Answered", key="k")], ["/first", "/second"])
+
+
+@rule()
+def a_call_is_made_after_its_commit_and_outlasts_its_instance(world):
+    """Make a call only after its commit. After a crash or SIGTERM, another instance repeats it under the same key."""
+    never = barrier(world)
+    one, outside = begin(world, lambda request: (request.earlier >= 2 or never.wait()) and reply(200), grace=0)
+    one.relay.hold("complete")
+    world.publish(told("k", calls=[{"path": "/", "timeout": 10 * PATIENCE}]))
+    one.relay.held()
+    same((one.health(), outside.requests), (200, []))
+    one.relay.release()
+    outside.until(1)
+    one.kill()
+    two = world.service("two", outside=outside.address)
+    outside.until(2)
+    same(two.stop(), 0)
+    world.service("three", outside=outside.address)
+    same([it["data"] for it in world.events(1, type="Answered")], [{"status": 200, "body": ""}])
+    same(len({it.headers["idempotency-key"] for it in outside.requests}), 1)
+
+
+@rule()
+def the_versions_of_a_public_event_share_their_fact_and_their_calls(world):
+    """Give a produced event with a version in its type the attribute [`dacapofact`](#calls), and derive the keys of its calls from it."""
+    _, outside = begin(world, lambda _: reply(200))
+    types = ["orders.v1.Placed", "orders.v2.Placed", "orders.v1.Placed", "Made"]
+    world.publish(told("k", [event(it, "public") for it in types], id="cause"))
+    first, second = (wide("fact", 2, "accounts", "orders.Placed", "cause", place) for place in range(2))
+    same([it.get("attributes", {}).get("dacapofact") for it in world.events(4, key="public")], [first, first, second, None])
+    world.publish(*[told("k", calls=[{"path": "/"}] * 2, attributes={"dacapofact": first})] * 2)
+    same([it.headers["idempotency-key"] for it in outside.until(4)], [wide("call", REQUESTED, first, place) for place in range(2)] * 2)

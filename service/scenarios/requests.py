@@ -1,0 +1,223 @@
+"""Decisions that no event has caused, and their idempotency keys."""
+
+import hashlib
+
+from .harness import deposit, event, order, rule, same
+from .harness.web import ask
+
+
+@rule()
+def a_request_takes_effect_once(world):
+    """A request takes effect once for its idempotency key. A repetition gets the first outcome, at any instance."""
+    world.serve()
+    one, two, ids = world.service(), world.service("two"), ["r", "r/0", "a&b=c %", "x" * 250]
+    world.publish(deposit(4))
+    first = [one.request(id) for id in ids]
+    same([it[0] for it in first], ["Done"] * 4)
+    same([it.request(id) for it in (one, two) for id in ids], first * 2)
+    world.publish(deposit(4))
+    same(([two.request(id) for id in ids], world.decided()), (first, [("Withdrawn", 1)] * 4))
+
+
+@rule()
+def what_a_request_has_read_is_guarded(world):
+    """Guard what a request has read. After `inconsistent`, decide again."""
+    world.serve()
+    service = world.service()
+    world.publish(deposit(9))
+    service.relay.hold("publish")
+    waiting = service.begin_request("r", 4, unless="frozen")
+    service.relay.held()
+    world.publish(deposit(1, "frozen"))
+    service.relay.release()
+    same((service.answer(waiting), world.decided()), (("Declined", "has 9"), []))
+
+
+@rule()
+def a_refusal_and_an_empty_decision_are_kept(world):
+    """[Keep](#kept-answers) a refusal, and a decision that emits nothing: a late copy must not succeed. Drop what was emitted
+    beside a refusal."""
+    world.serve()
+    one, two = world.service(), world.service("two")
+    same(one.request("refused", 4), ("Declined", "has 0"))
+    empty = one.request("empty", 4, otherwise="nothing")
+    same(empty[0], "Done")
+    world.publish(deposit(9))
+    for service in (one, two):
+        same([service.request("refused", 4), service.request("empty", 4, otherwise="nothing")], [("Declined", "has 0"), empty])
+    kept = [(it["key"][:17], it["version"], it["data"]["status"], type(it["data"]["body"])) for it in world.events(type="RequestAnswered")]
+    same((kept, world.decided()), ([("request-accounts-", 1, 409, str), ("request-accounts-", 1, 200, str)], []))
+
+
+@rule()
+def a_failure_is_not_kept(world):
+    """Do not keep any other failure: the request may be repeated."""
+    world.serve()
+    service = world.service()
+    same(service.request("r", needs="ann")[0], "Failed")
+    world.publish(deposit(1))
+    same((service.request("r", needs="ann")[0], world.decided()), ("Done", [("Withdrawn", 1)]))
+
+
+@rule()
+def overlapping_copies_get_the_first_outcome(world):
+    """Copies that overlap at two instances get the outcome that entered the log first, whatever each has decided."""
+    world.serve()
+    slow, quick = world.service(), world.service("two")
+    # The slow copy is held before it reads its account, or when it has decided. Then the balance changes, and the quick one comes.
+    cases = [("read", 4, 0), ("read", 0, 0), ("publish", 4, 0), ("publish", 8, 0), ("publish", 0, 4), ("publish", 4, -1), ("publish", 0, 1)]
+    for n, (kind, balance, change) in enumerate(cases):
+        account = f"account-{n}"
+        world.handled(world.publish(deposit(balance, account)))
+        slow.relay.hold(kind, account if kind == "read" and "routes" in world.described["lacks"] else "")
+        waiting = slow.begin_request(f"r-{n}", 4, account=account)
+        slow.relay.held()
+        if change:
+            world.publish(deposit(change, account))
+        first, is_covered = quick.request(f"r-{n}", 4, account=account), balance + change >= 4
+        if not is_covered:
+            world.publish(deposit(9, account))
+        slow.relay.release()
+        same((n, first[0], slow.answer(waiting)), (n, "Done" if is_covered else "Declined", first))
+        same(world.decided(key=account), [("Withdrawn", 4)] * is_covered)
+
+
+@rule()
+def many_copies_at_one_instance_get_one_outcome(world):
+    """So do copies that overlap at one instance, among other requests for the same key."""
+    world.serve()
+    service = world.service()
+    world.publish(deposit(5))
+    waiting = [[service.begin_request(f"r-{n}") for _ in range(3)] for n in range(8)]
+    answers = [[service.answer(it) for it in copies] for copies in waiting]
+    same(answers, [copies[:1] * 3 for copies in answers])
+    same((sorted(copies[0][0] for copies in answers), world.decided()), (["Declined"] * 3 + ["Done"] * 5, [("Withdrawn", 1)] * 5))
+
+
+@rule("decide")
+def a_copy_that_fails_on_what_the_first_did_gets_its_outcome(world):
+    """So does a copy that fails because it sees what the first one has done."""
+    world.serve()
+    slow, quick = world.service(), world.service("two")
+    world.handled(world.publish(deposit(4)))
+    slow.relay.hold("read", '"ann"')
+    waiting = slow.begin_request("r", 4, needs="ann")
+    slow.relay.held()
+    first = quick.request("r", 4, needs="ann")
+    slow.relay.release()
+    same((first[0], slow.answer(waiting)), ("Done", first))
+
+
+@rule()
+def a_request_outlasts_a_lost_publish_and_a_lost_receipt(world):
+    """A request whose `publish` or `receipts` is lost takes effect once, and is answered."""
+    world.serve()
+    service = world.service()
+    for round, kind in enumerate(["publish", "receipts"], 1):
+        world.publish(deposit(1))
+        service.relay.hold(kind)
+        waiting = service.begin_request(kind)
+        service.relay.held()
+        service.relay.cut()
+        same((service.answer(waiting)[0], world.decided()), ("Done", [("Withdrawn", 1)] * round))
+
+
+@rule()
+def a_throttled_request_waits_for_resume(world):
+    """After `throttled`, wait for `resume`, and send the same events again."""
+    world.serve()
+    service = world.service()
+    service.relay.change = lambda frame: None if frame["kind"] == "publish" else frame
+    waiting = service.begin_request("r", 0)
+    sent = service.relay.until("publish")
+    service.relay.change = lambda frame: frame
+    service.relay.tell({"kind": "receipts", "request": sent["request"], "receipts": [{"status": "throttled"} for _ in sent["events"]]})
+    world.round_trip()
+    same(service.relay.all("publish"), [sent])
+    service.relay.tell({"kind": "resume"})
+    same((service.answer(waiting)[0], service.relay.until("publish", 2)["events"]), ("Done", sent["events"]))
+
+
+@rule()
+def a_decision_on_another_log_is_not_sent_again(world):
+    """Do not send an unanswered decision to another log. Decide again, or fail."""
+    world.serve()
+    service = world.service()
+    world.handled(world.publish(deposit(9)))
+    service.relay.hold("publish")
+    waiting = service.begin_request("r", 4)
+    service.relay.held()
+    world.replace_log(deposit(2))
+    assert service.answer(waiting) in [("Declined", "has 2"), ("LogReplaced", None)]
+    same(world.decided(), [])
+
+
+@rule("waiting")
+def a_decision_that_outlasts_its_log_is_not_published(world):
+    """The same holds for a decision that is still running when the log is replaced."""
+    world.serve()
+    service = world.service()
+    world.handled(world.publish(deposit(9)))
+    waiting = service.begin_request("r", 4, gate=world.gate, how="stubborn")
+    service.until(gate="enters")
+    world.replace_log(deposit(2))
+    world.round_trip()
+    world.open_gate()
+    assert service.answer(waiting) in [("Declined", "has 2"), ("LogReplaced", None)]
+    same(world.decided(), [])
+
+
+@rule()
+def the_ids_of_requests_and_of_events_do_not_meet(world):
+    """An idempotency key may equal the id of a handled event, whichever comes first. Both take effect."""
+    world.serve()
+    service = world.service()
+    world.handled(world.publish(deposit(99), order("event-first")))
+    first = [service.request("event-first"), service.request("request-first")]
+    world.handled(world.publish(order("request-first")))
+    same([service.request("event-first"), service.request("request-first")], first)
+    same((world.decided(), service.relay.all("nack")), ([("Withdrawn", 1)] * 4, []))
+
+
+@rule("decide")
+def the_ids_of_earlier_releases_are_recognised(world):
+    """Events with the ids `SERVICE/KEY/n` are that request's outcome, unless they have a cause: then an earlier release's handler
+    wrote them."""
+    world.serve()
+    service, long = world.service(), "x" * 250
+
+    def written(id, **more):
+        return event("Withdrawn", "ann", {"amount": 1}, id=id, source="accounts", **more)
+
+    hashed = hashlib.sha256(f"accounts/{long}".encode()).hexdigest()
+    last = world.publish(deposit(99), written("accounts/old/0"), written("accounts/old/1"), written(f"{hashed}/0"))
+    same(service.outcome(service.begin_request("old")), [[last - 2, 2, True], [last - 1, 3, True]])
+    same(service.request(long), ("Done", [last]))
+    last = world.publish(event("Other", "k", id="handled"), written("accounts/handled/0", causation="handled"))
+    same([service.request("handled") for _ in range(2)], [("Done", [last + 1])] * 2)
+    service.request("new")
+    same([it["id"] for it in world.events(type="Withdrawn")][5:], ["accounts/new/0"])
+
+
+@rule("decide")
+def a_decision_without_an_id_is_new_each_time(world):
+    """A decision without an idempotency key is a new one each time, and nothing is kept of it."""
+    world.serve()
+    service = world.service()
+    world.publish(deposit(2))
+    same([service.request(None)[0] for _ in range(3)], ["Done", "Done", "Declined"])
+    same((len(world.decided()), world.events(type="RequestAnswered")), (2, []))
+
+
+@rule("routes")
+def a_key_is_for_one_caller_and_one_content(world):
+    """An idempotency key is valid for one `Caller`, and another content under it gets 422. The request is kept without its secrets."""
+    world.serve()
+    port = world.service().port
+    world.publish(deposit(9))
+    for caller, amount, status in [("a", 1, 200), ("a", 2, 422), ("b", 3, 200)]:
+        body = {"account": "ann", "amount": amount, "password": "sesame"}
+        same(ask(port, "POST", "/decide", body, {"Idempotency-Key": "r", "Caller": caller})[0], status)
+    kept = [it["data"]["request"] for it in world.events(type="RequestAnswered")]
+    same([(it["caller"], it["key"], it["body"]["amount"]) for it in kept], [("a", "r", 1), ("b", "r", 3)])
+    assert "sesame" not in str(world.events())
