@@ -56,7 +56,6 @@ ENDS = {
     "no data": object,
     "no number": lambda: float("nan"),
     "half a character in data": lambda: "\ud83d",
-    "exit": SystemExit,
 }
 
 

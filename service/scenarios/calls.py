@@ -105,7 +105,7 @@ def an_outage_parks_nothing(world):
     times = [it.time for it in outside.requests]
     # Jitter takes up to half of a pause.
     assert all(times[n + 1] - times[n] >= 0.095 * 2**n for n in range(5)), times
-    same(service.relay.all("nack") + service.relay.all("fenced"), [])
+    same(service.relay.all("nack") + service.relay.redelivered(), [])
 
 
 @rule()

@@ -192,6 +192,6 @@ def two_instances_share_a_hot_key(world):
     world.publish(deposit(100), *(order(f"o-{n}") for n in range(128)))
     same(world.decided(128), [("Withdrawn", 1)] * 100 + [("Declined", 1)] * 28)
     for service in services:
-        same((service.state(), service.relay.all("nack"), service.relay.all("fenced")), (0, [], []))
+        same((service.state(), service.relay.all("nack"), service.relay.redelivered()), (0, [], []))
         assert any(it.get("produced") for it in service.relay.all("completed"))
     return f"{sum(len(it.all('handles')) for it in services)} runs for 128 orders"

@@ -34,7 +34,7 @@ def a_slow_handler_keeps_its_event_and_is_finished_at_sigterm(world):
     service.relay.until("extend", 4, position=position)
     world.open_gate()
     same((service.ended(), world.decided(), world.instances()), (0, [("Declined", 1), ("Declined", 2)], []))
-    same(service.relay.all("fenced"), [])
+    same(service.relay.redelivered(), [])
 
 
 @rule("waiting")
@@ -64,7 +64,7 @@ def a_handler_that_blocks_keeps_connection_and_deliveries(world):
     world.open_gate()
     world.events(100, type="Declined")
     service.stop()
-    same((len(service.all("handles")), len(service.relay.all("hello")), service.relay.all("fenced")), (100, 1, []))
+    same((len(service.all("handles")), len(service.relay.all("hello")), service.relay.redelivered()), (100, 1, []))
 
 
 def outlast(world, service, interrupt):

@@ -13,6 +13,7 @@ use crate::{
 };
 
 const DACAPO: &str = env!("CARGO_BIN_EXE_dacapo");
+const PROTOCOL: &str = include_str!("../../../docs/PROTOCOL.md");
 const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../service");
 
 /// What `service/build-clients` has built.
@@ -29,8 +30,10 @@ fn printed(command: &mut Command) -> (i32, String) {
     (code(&output), stdout(&output) + &stderr(&output))
 }
 
-/// Runs all scenarios but those that need one of the capabilities that the puppet is known to lack.
-fn scenarios(python: &str, puppet: &[&str], lacks: &str) {
+/// Runs all scenarios but those that need a capability which the language is documented to lack.
+fn scenarios(python: &str, puppet: &[&str], language: &str) {
+    let row = PROTOCOL.lines().find_map(|line| line.strip_prefix(&format!("| {language} | *")));
+    let lacks = row.and_then(|row| row.strip_suffix("* |")).expect("PROTOCOL.md says what the language lacks");
     let ran = printed(Command::new(python).arg(format!("{SOURCE}/scenarios.py")).arg(DACAPO).args(puppet));
     assert_prints(&ran, 0, &["OK: ", &format!("for lack of [{lacks}]")]);
 }
@@ -40,8 +43,7 @@ fn the_protocol_lists_the_rule_of_each_scenario_and_no_other() {
     let Some(python) = python_with(&["json"]) else { return };
     let (code, rules) = printed(Command::new(python).arg(format!("{SOURCE}/scenarios.py")).arg("--rules"));
     assert_eq!(code, 0, "{rules}");
-    let page = fs::read_to_string(format!("{SOURCE}/../docs/PROTOCOL.md")).expect("is there");
-    let (_, listed) = page.split_once("kept true by cli/tests/suite/languages.rs -->").expect("has the list");
+    let (_, listed) = PROTOCOL.split_once("kept true by cli/tests/suite/languages.rs -->").expect("has the list");
     assert_eq!(listed.trim(), rules.trim(), "end PROTOCOL.md with what `service/scenarios.py --rules` prints");
 }
 
@@ -51,26 +53,27 @@ fn the_crate_for_rust_meets_all_scenarios() {
     let Some(python) = python_with(&["json"]) else { return };
     let this = std::env::current_exe().expect("has a path").display().to_string();
     let puppet = [&this, "--quiet", "--nocapture", "--exact", "languages::the_crate_for_rust_meets_all_scenarios"];
-    scenarios(&python, &puppet, "socket, waiting, embedded, decide, as-of");
+    scenarios(&python, &puppet, "Rust");
 }
 
 #[test]
 fn a_script_in_lua_meets_all_scenarios() {
     let Some(python) = python_with(&["json"]) else { return };
-    let lacks = "client, socket, waiting, embedded, decide, rebuild, decimals, tick-time";
-    scenarios(&python, &[&python, "-S", &format!("{SOURCE}/lua/puppet.py")], lacks);
+    scenarios(&python, &[&python, "-S", &format!("{SOURCE}/lua/puppet.py")], "Lua");
 }
 
 #[test]
 fn the_client_for_python_meets_all_scenarios() {
     let Some(python) = python_with(&["websockets"]) else { return };
-    scenarios(&python, &[&python, "-B", &format!("{SOURCE}/python/puppet.py")], "routes");
+    // The puppet starts over a hundred times, so its bytecode is kept, outside of the checkout.
+    let cache = concat!("pycache_prefix=", env!("CARGO_TARGET_TMPDIR"), "/bytecode");
+    scenarios(&python, &[&python, "-X", cache, &format!("{SOURCE}/python/puppet.py")], "Python");
 }
 
 #[test]
 fn the_client_for_typescript_meets_all_scenarios() {
     let (Some(python), Some(built)) = (python_with(&["json"]), built()) else { return };
-    scenarios(&python, &["node", &format!("{built}/typescript/dist/puppet.js")], "routes");
+    scenarios(&python, &["node", &format!("{built}/typescript/dist/puppet.js")], "TypeScript");
 }
 
 /// Runs the commands of the README with fewer seeds, and again with the mistake.

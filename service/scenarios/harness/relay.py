@@ -27,6 +27,9 @@ class Relay:
         """Returns the frame that makes so many of this kind."""
         return until(lambda: self.all(kind, **fields)[count - 1 :], f"{count} of {kind} {fields}")[0]
 
+    def redelivered(self):
+        return [it["event"]["id"] for it in self.all("deliver") if it["token"]["attempt"] > 1]
+
     def hold(self, kind, having=""):
         """Holds the next such frame with this text in it, and all behind it but heartbeats."""
         self.wanted = lambda frame: frame["kind"] == kind and having in json.dumps(frame)

@@ -7,6 +7,7 @@ import os
 import socket
 import subprocess
 import tempfile
+import time
 from pathlib import Path
 from urllib.parse import urlencode
 
@@ -121,14 +122,17 @@ class World(contextlib.ExitStack):
         """The events that fit, when there are at least so many."""
         found = []
 
-        def look():
-            while True:
-                page = self.ask("GET", "events?" + urlencode({"limit": 1000, "cursor": found[-1]["position"] if found else 0, **query}))
-                found.extend(page["events"])
-                if not page["next"]:
-                    return len(found) >= count
+        def read_on():
+            asked = {"limit": 1000, "cursor": found[-1]["position"] if found else 0, **query}
+            found.extend(events := self.ask("GET", f"events?{urlencode(asked)}")["events"])
+            return events
 
-        until(look, f"{count} events of {query}")
+        # Patience counts from the last progress, so a slow machine may take its time.
+        while len(found) < count:
+            until(read_on, f"{count} events of {query}, after {len(found)}")
+            time.sleep(0.05 * (len(found) < count))
+        while read_on():
+            pass
         return found
 
     def decided(self, count=0, key="ann"):
