@@ -63,7 +63,7 @@ def _compared(value: object) -> list[str]:
     """The attributes that make up an object. Private ones may be caches, and a logger or a lock is no data."""
     kind = type(value)
     if dataclasses.is_dataclass(kind):
-        return [field.name for field in dataclasses.fields(kind) if field.compare]
+        return [field.name for field in dataclasses.fields(kind) if field.compare and not field.name.startswith("_")]
     if callable(value) or kind is not SimpleNamespace and kind.__module__.partition(".")[0] in sys.stdlib_module_names:
         return []
     names = {*getattr(value, "__dict__", ()), *(name for base in kind.__mro__ for name in getattr(base, "__slots__", ()))}

@@ -13,7 +13,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse
 from starlette.routing import Route
 
-from dacapo import Event, Service, Step, Unanswered
+from dacapo import Declined, Event, Service, Step, Unanswered
 
 PENCE_MAX = 10**15
 
@@ -112,13 +112,17 @@ async def move(request: Request) -> JSONResponse:
     async def decision(step: Step[State]) -> None:
         is_requested = await service.state(f"creation-{id}")
         if not (account := await read(step, id)):
-            raise HTTPException(503, f"account {id} is being opened") if is_requested else HTTPException(404, f"there is no account {id}")
+            raise HTTPException(503, f"account {id} is being opened") if is_requested else Declined(f"there is no account {id}", status=404)
         if not 0 <= account.balance + sign * pence <= PENCE_MAX:
-            raise HTTPException(409, f"account {id} holds {account.balance} pence")
+            raise Declined(f"account {id} holds {account.balance} pence")
         step.emit(type, f"acc-{id}", {"why": why, "pence": pence} | ({"request": key} if key else {}))
 
     await service.decide(decision, id=key)
     return await show(request)
+
+
+async def refuse(_: Request, error: Exception) -> JSONResponse:
+    return JSONResponse({"error": str(error)}, error.status if isinstance(error, Declined) else 503)
 
 
 @contextlib.asynccontextmanager
@@ -132,7 +136,7 @@ app = Starlette(
         *(Route(f"/accounts/{{id}}{end}", show) for end in ("", "/statement")),
         *(Route(f"/accounts/{{id}}/{end}", move, methods=["POST"]) for end in ("deposit", "withdraw")),
     ],
-    exception_handlers={Unanswered: lambda _, error: JSONResponse({"error": str(error)}, 503)},
+    exception_handlers={Declined: refuse, Unanswered: refuse},
     lifespan=lifespan,
 )
 

@@ -1,6 +1,6 @@
 /** The bank's accounts service, beside express. With UNGUARDED=1 it has a mistake. */
 
-import { Service, type Step, Unanswered } from "dacapo";
+import { Declined, Service, type Step, Unanswered } from "dacapo";
 import express, { type ErrorRequestHandler, type RequestHandler } from "express";
 
 const PENCE_MAX = 1e15;
@@ -23,11 +23,8 @@ interface Events {
 /** The key of a request to open an account, or of a decided transfer, has the state true. */
 type State = Account | boolean;
 
-class Refusal extends Error {
-  constructor(readonly status: number, message: string) {
-    super(message);
-  }
-}
+/** Unlike a refusal it is not remembered, so the same request may succeed later. */
+class NotYet extends Error {}
 
 const service = new Service<State, Events>("accounts", () => false);
 
@@ -72,26 +69,26 @@ type Route = RequestHandler<{ id: string }, object, { pence?: unknown } | undefi
 
 const show = (...fields: (keyof Account)[]): Route => async ({ params: { id } }, response) => {
   const account = await service.state(`acc-${id}`);
-  if (typeof account === "boolean") throw new Refusal(404, `there is no account ${id}`);
+  if (typeof account === "boolean") throw new Declined(`there is no account ${id}`, { status: 404 });
   response.json({ account: id, ...Object.fromEntries(fields.map((field) => [field, account[field]])) });
 };
 
 const move = (type: "ConfirmedCredit" | "ConfirmedDebit", why: string, sign: number): Route => async (request, _, next) => {
   const [id, key, pence] = [request.params.id, request.get("Idempotency-Key"), request.body?.pence];
-  if (typeof pence !== "number" || !Number.isSafeInteger(pence) || pence < 1) throw new Refusal(422, "send a whole number of pence of at least 1");
+  if (typeof pence !== "number" || !Number.isSafeInteger(pence) || pence < 1) throw new Declined("send a whole number of pence of at least 1", { status: 422 });
   await service.decide(async (step) => {
     const [isRequested, account] = [await service.state(`creation-${id}`), await read(step, id)];
-    if (!account) throw isRequested ? new Refusal(503, `account ${id} is being opened`) : new Refusal(404, `there is no account ${id}`);
+    if (!account) throw isRequested ? new NotYet(`account ${id} is being opened`) : new Declined(`there is no account ${id}`, { status: 404 });
     const balance = account.balance + sign * pence;
-    if (balance < 0 || balance > PENCE_MAX) throw new Refusal(409, `account ${id} holds ${account.balance} pence`);
+    if (balance < 0 || balance > PENCE_MAX) throw new Declined(`account ${id} holds ${account.balance} pence`);
     step.emit(type, `acc-${id}`, { why, pence, request: key });
   }, { id: key });
   next();
 };
 
 const refuse: ErrorRequestHandler = (error, _, response, next) => {
-  if (!(error instanceof Refusal || error instanceof Unanswered)) return next(error);
-  response.status(error instanceof Refusal ? error.status : 503).json({ error: error.message });
+  if (!(error instanceof Declined || error instanceof NotYet || error instanceof Unanswered)) return next(error);
+  response.status(error instanceof Declined ? error.status : 503).json({ error: error.message });
 };
 
 const app = express().use(express.json({ type: () => true }));

@@ -28,5 +28,12 @@ async def decide(order: Event, step: Step[int]) -> None:
         step.emit("Confirmed", order.key)
 
 
+@service.on("Taken")
+async def watch(taken: Event, step: Step[int]) -> None:
+    # This is the count right after the event, also if the shelf has been filled since.
+    if await step.state_at_event() == 0:
+        step.emit("SoldOut", f"supply-{taken.key}")
+
+
 if __name__ == "__main__":
     asyncio.run(service.run())

@@ -1,4 +1,4 @@
-"""Runs the service on a bus of its own."""
+"""Tests the service without a bus, and on a bus of its own."""
 
 import asyncio
 import json
@@ -7,7 +7,8 @@ import sys
 import tempfile
 import unittest
 
-from dacapo import Bus, NewEvent
+from dacapo import Bus, Fixture, NewEvent
+from service import service
 
 
 class Orders(unittest.IsolatedAsyncioTestCase):
@@ -17,6 +18,11 @@ class Orders(unittest.IsolatedAsyncioTestCase):
         self.addCleanup(process.terminate)
         assert process.stdout
         return process.stdout
+
+    async def test_a_shelf_was_sold_out_although_it_is_full_again(self) -> None:
+        fixture = Fixture(service)
+        _, taken, _ = fixture.given(*(NewEvent(type, "shelf-a", {"count": 2}) for type in ("Added", "Taken", "Added")))
+        self.assertEqual([event.type for event in await fixture.handle(taken)], ["SoldOut"])
 
     async def test_the_last_item_goes_to_one_of_two_orders(self) -> None:
         folder = self.enterContext(tempfile.TemporaryDirectory())

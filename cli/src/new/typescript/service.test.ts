@@ -1,4 +1,4 @@
-/** Runs the service on a bus of its own. */
+/** Tests the service without a bus, and on a bus of its own. */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -9,9 +9,16 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 
-import { Bus } from "dacapo";
+import { Bus, Fixture } from "dacapo";
 
-import type { Events } from "./service.js";
+import { type Events, service as stock } from "./service.js";
+
+await test("a shelf was sold out although it is full again", async () => {
+  const fixture = new Fixture(stock);
+  const [, taken] = fixture.given(...["Added", "Taken", "Added"].map((type) => ({ type, key: "shelf-a", data: { count: 2 } })));
+  assert.ok(taken);
+  assert.deepEqual((await fixture.handle(taken)).map(({ type }) => type), ["SoldOut"]);
+});
 
 await test("the last item goes to one of two orders", { timeout: 60_000 }, async (context) => {
   const folder = await mkdtemp(join(tmpdir(), "bus-"));

@@ -11,10 +11,11 @@ export interface Events {
   Ordered: { shelf: string; count: number };
   Confirmed: null;
   Declined: { left: number };
+  SoldOut: null;
 }
 
 // The state of a shelf is its count, which begins as 0.
-const service = new Service<number, Events>("NAME", () => 0);
+export const service = new Service<number, Events>("NAME", () => 0);
 
 service.fold("Added", (count, event) => count + event.data.count);
 service.fold("Taken", (count, event) => count - event.data.count);
@@ -31,4 +32,10 @@ service.on("Ordered", async (order, step) => {
   }
 });
 
-await service.run();
+service.on("Taken", async (taken, step) => {
+  // This is the count right after the event, also if the shelf has been filled since.
+  if ((await step.stateAtEvent()) === 0) step.emit("SoldOut", `supply-${taken.key}`, null);
+});
+
+// A test imports the service, and does not run it.
+if (!process.argv[1]?.endsWith(".test.js")) await service.run();

@@ -1,0 +1,170 @@
+"""The parts of the client that need no bus. `service/scenarios.py` judges the rest."""
+
+import collections
+import enum
+import functools
+import gzip
+import logging
+import random
+import unittest
+from dataclasses import dataclass, field
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from email.message import Message
+from typing import Literal, NamedTuple, NewType
+from uuid import UUID
+
+import pydantic
+
+from dacapo import Fixture, NewEvent, Service, Unreadable, ids
+from dacapo.fold_report import canonical
+from dacapo.outside import decoded
+from dacapo.turns import READS, WRITES, Turns
+
+Sku = NewType("Sku", str)
+
+
+class Size(enum.IntEnum):
+    NONE = 0
+    LARGE = 2
+
+
+class Place(NamedTuple):
+    row: int
+    since: date
+
+
+@dataclass(frozen=True)
+class Line:
+    sku: Sku
+    price: Decimal
+    size: Size
+
+
+class Customer(pydantic.BaseModel, strict=True):
+    id: UUID
+    born: date = pydantic.Field(alias="bornOn")
+    limit: Decimal
+
+
+@dataclass(frozen=True)
+class Order:
+    at: datetime
+    within: timedelta
+    lines: tuple[Line, ...]
+    tags: frozenset[str]
+    places: dict[UUID, Place]
+    weights: dict[int, float]
+    customer: Customer | None
+    kind: Literal["gift", "sale"] = "sale"
+
+
+def stored(data, numbers="native"):
+    return Fixture(Service("shop", int, numbers=numbers)).given(NewEvent("Placed", "order", data))[0]
+
+
+class Data(unittest.TestCase):
+    def test_typed_data_comes_back_as_it_was(self):
+        for seed in range(200):
+            draw = random.Random(seed)
+            id, day = UUID(int=draw.getrandbits(128)), date.fromordinal(draw.randint(1, 800_000))
+            amount = Decimal(f"{draw.randint(-(10 ** draw.randint(0, 40)), 10)}e{draw.randint(-20, 3)}")
+            order = Order(
+                datetime.fromtimestamp(draw.uniform(0, 4e9), UTC),
+                timedelta(milliseconds=draw.randint(0, 10**9)),
+                tuple(Line(Sku('é"'), amount, draw.choice(list(Size))) for _ in range(draw.randint(0, 3))),
+                frozenset(draw.sample("abcdef", 3)),
+                {id: Place(seed, day)},
+                {seed: draw.choice([0.0, 2.0, draw.random()])},
+                draw.choice([None, Customer(id=id, bornOn=day, limit=amount)]),
+            )
+            for numbers in ("native", "decimal"):
+                self.assertEqual(stored(order, numbers).data_as(Order), order, seed)
+
+    def test_other_languages_can_read_it(self):
+        data = [datetime(2021, 3, 1, 12, tzinfo=UTC), UUID(int=1), {"b", "a"}, Line("x", Decimal("0.5"), Size.LARGE)]
+        written = ["2021-03-01T12:00:00+00:00", "00000000-0000-0000-0000-000000000001", ["a", "b"], {"sku": "x", "price": 0.5, "size": 2}]
+        self.assertEqual(stored(data).data, written)
+
+    def test_data_that_does_not_fit_is_named_by_its_place_and_not_its_value(self):
+        line = {"sku": "x", "price": 1, "size": 0, "added later": 1}
+        self.assertEqual(stored(line).data_as(Line), Line("x", 1, Size.NONE))
+        with self.assertRaisesRegex(ValueError, r"^data\[1\].price cannot be read as Decimal$"):
+            stored([line, line | {"price": "Erika"}]).data_as(list[Line])
+        for wrong, kind in ((1.5, int), (True, int), (None, str), ({}, Line), ([1], tuple[int, int])):
+            self.assertRaises(ValueError, stored(wrong).data_as, kind)
+        self.assertRaisesRegex(TypeError, "JSON has no bytes", stored, [b""])
+
+    def test_a_body_of_any_bytes_is_decoded_or_kept(self):
+        draw = random.Random(1)
+        for _ in range(2000):
+            content, headers = draw.randbytes(draw.randint(1, 12)), Message()
+            headers["content-type"] = f"text/plain; charset={draw.choice(['utf-8', 'utf-16', 'odd', 'hex', 'utf-7'])}"
+            headers["content-encoding"] = draw.choice(["", "gzip", "deflate", "br"])
+            content = draw.choice([content, gzip.compress(content)[: draw.randint(1, 40)]])
+            outcome = decoded(headers, content)
+            self.assertEqual(outcome.body.encode().decode(), outcome.body)
+            if outcome.error:
+                self.assertEqual(outcome.content, content)
+
+
+class Parts(unittest.IsolatedAsyncioTestCase):
+    def test_digests_are_those_of_the_core(self):
+        self.assertEqual(int(ids.digest("request", 17, "acc-3", seeds=(1, 0))[:16], 16), 5_908_793_301_261_008_451)
+
+    def test_a_ticket_has_its_turn_exactly_if_no_earlier_one_is_in_its_way(self):
+        draw, turns, tickets = random.Random(1), Turns(), []
+        for _ in range(5000):
+            if draw.randint(0, 12) < len(tickets):
+                turns.leave(tickets.pop(draw.randrange(len(tickets))))
+            else:
+                tickets.append(turns.join({key: draw.randint(1, 3) for key in draw.sample("abcde", draw.randint(1, 2))}))
+            for place, ticket in enumerate(tickets):
+                shared = [it.uses[key] | use for it in tickets[:place] for key, use in ticket.uses.items() if key in it.uses]
+                self.assertEqual(ticket.granted.is_set(), READS | WRITES not in shared)
+
+    def test_equal_states_are_reported_alike_whatever_was_read_of_them(self):
+        @dataclass
+        class Noted:
+            note: int = field(compare=False)
+
+        class State:
+            def __init__(self, count, n):
+                self.counts, self.itself, self._cache = collections.defaultdict(int, a=count), self, n
+                self.others = [object(), logging.getLogger(str(n)), Noted(n), {8 * n, 8 - 8 * n}]
+
+            total = functools.cached_property(lambda self: self.counts["a"] + self.counts["b"])
+
+        read = State(5, 0)
+        self.assertEqual(read.total, 5)
+        self.assertEqual(canonical(read), canonical(State(5, 1)))
+        self.assertNotEqual(canonical(read), canonical(State(6, 0)))
+
+    async def test_a_call_that_cannot_be_made_fails_its_step(self):
+        service = Service("shop", int)
+        service.outside("mail", "http://mail.example")
+        for given, words in [
+            ({"outside": "male"}, "none of its outsides"),
+            ({"method": "PO ST"}, "not a method"),
+            ({"path": "http://elsewhere/"}, "not a path"),
+            ({"path": "/a/%2E%2e/b"}, "not a path"),
+            ({"segments": [".."]}, "not a path"),
+            ({"headers": {"X-Name": "a\r\nX-Other: b"}}, "control character"),
+            ({"headers": {"Host": "elsewhere"}}, "leave it out"),
+            ({"idempotency_key": "a\n"}, "control character"),
+            ({"timeout": 0}, "out of range"),
+            ({"answer": "$Sent"}, "type of its answer"),
+            ({"json": 1, "body": ""}, "one body"),
+            ({"about": "x" * (128 << 10)}, "keep less"),
+        ]:
+            with self.assertRaisesRegex(ValueError, words):
+                await Fixture(service).decide(lambda step: step.call(**{"outside": "mail", "key": "k", "path": "/", "answer": "Sent"} | given))
+
+    async def test_a_fixture_fails_where_a_bus_would(self):
+        service = Service("shop", int)
+        service.form("Placed")(lambda event: event.data["shelf"])
+        service.on("Placed")(lambda event, step: step.emit("Taken", event.data))
+        with self.assertRaisesRegex(Unreadable, "Placed at 1 cannot be read by shop"):
+            await Fixture(service).handle(NewEvent("Placed", "order", {}))
+        with self.assertRaisesRegex(ValueError, "a bus would refuse ''"):
+            await Fixture(service).handle(NewEvent("Placed", "order", {"shelf": ""}))
