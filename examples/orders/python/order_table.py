@@ -38,9 +38,12 @@ class OrderTable:
     def rows(self) -> list[dict[str, object]]:
         return [dict(row) for row in self._database.execute("SELECT key, status, pence, customer, name FROM orders ORDER BY key")]
 
-    def unpaid(self, placed_before: int, count: int) -> list[str]:
+    def unpaid(self, now: int, waited: int, count: int) -> list[str]:
+        # The bus's clock may have been ahead. Such an order waits from now on, and not until that time has come.
+        with self._database as database:
+            database.execute("UPDATE orders SET placed = :now WHERE status = 'placed' AND placed > :now + 1000000", {"now": now})
         query = "SELECT key FROM orders WHERE status = 'placed' AND placed <= ? ORDER BY placed LIMIT ?"
-        return [key for (key,) in self._database.execute(query, [placed_before, count])]
+        return [key for (key,) in self._database.execute(query, [now - waited, count])]
 
     async def follow(self, bus: Bus) -> None:
         (checkpoint,) = self._database.execute("SELECT checkpoint FROM progress").fetchone()

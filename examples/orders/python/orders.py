@@ -67,7 +67,7 @@ async def charged(answer: Event, step: Step[Order]) -> None:
 
 @service.every(1, "cancel")
 async def cancel(tick: Tick, step: Step[Order]) -> None:
-    for key in table.unpaid(tick.time - PAY_WITHIN_US, CANCELLED_MAX):
+    for key in table.unpaid(tick.time, PAY_WITHIN_US, CANCELLED_MAX):
         # The table may be behind a payment. The state is guarded.
         if (await step.state(key)).status == "placed":
             step.emit("OrderCancelled", key, "not paid in time")

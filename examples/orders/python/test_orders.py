@@ -31,6 +31,13 @@ class Orders(unittest.IsolatedAsyncioTestCase):
         with self.assertRaisesRegex(Declined, "cancelled"):
             await self.fixture.decide(partial(pay, "order-1"))
 
+    async def test_an_order_from_a_clock_that_was_ahead_waits_no_longer(self) -> None:
+        self.fixture.time -= 100 * PAY_WITHIN_US
+        self.assertEqual(await self.fixture.tick("cancel"), [])
+        self.fixture.time += PAY_WITHIN_US
+        await self.fixture.tick("cancel")
+        self.assertEqual(self.fixture.state("order-1").status, "cancelled")
+
     def test_an_amount_alone_is_an_order(self) -> None:
         self.fixture.given(NewEvent("OrderPlaced", "order-2", 5))
         self.assertEqual(self.fixture.state("order-2"), Order("placed", 5))

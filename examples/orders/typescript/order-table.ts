@@ -45,9 +45,11 @@ export class OrderTable {
     return this.database.prepare("SELECT key, status, pence, customer, name FROM orders ORDER BY key").all();
   }
 
-  unpaid(placedBefore: number, count: number): string[] {
+  unpaid(now: number, waited: number, count: number): string[] {
+    // The bus's clock may have been ahead. Such an order waits from now on, and not until that time has come.
+    this.run("UPDATE orders SET placed = ? WHERE status = 'placed' AND placed > ? + 1000000", now, now);
     const query = this.database.prepare("SELECT key FROM orders WHERE status = 'placed' AND placed <= ? ORDER BY placed LIMIT ?");
-    return (query.all(placedBefore, count) as { key: string }[]).map(({ key }) => key);
+    return (query.all(now - waited, count) as { key: string }[]).map(({ key }) => key);
   }
 
   async follow(bus: Bus<Events>): Promise<void> {

@@ -32,6 +32,15 @@ await test("an order that is not paid in time cannot be paid", async () => {
   await assert.rejects(fixture.decide((step) => pay("order-1", step)), /cancelled/);
 });
 
+await test("an order from a clock that was ahead waits no longer", async () => {
+  const fixture = withAnOrder();
+  fixture.time -= 100 * PAY_WITHIN_US;
+  assert.deepEqual(await fixture.tick("cancel"), []);
+  fixture.time += PAY_WITHIN_US;
+  await fixture.tick("cancel");
+  assert.equal(fixture.state("order-1").status, "cancelled");
+});
+
 await test("an amount alone is an order", () => {
   const fixture = new Fixture(service);
   fixture.given({ type: "OrderPlaced", key: "order-2", data: 5 });

@@ -47,7 +47,7 @@ service.on("ChargeAnswered", async ({ key, data: { status } }, step) => {
 });
 
 service.every(1000, "cancel", async (tick, step) => {
-  for (const key of table.unpaid(tick.time - PAY_WITHIN_US, CANCELLED_MAX)) {
+  for (const key of table.unpaid(tick.time, PAY_WITHIN_US, CANCELLED_MAX)) {
     // The table may be behind a payment. The state is guarded.
     if ((await step.state(key)).status !== "placed") continue;
     step.emit("OrderCancelled", key, "not paid in time");
