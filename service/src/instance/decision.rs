@@ -7,7 +7,10 @@ use dacapo_core::{
     planted::{Bug, Planted},
 };
 
-use super::{context::{Emitted, HandlerRun}, queues::{Claim, Claims}};
+use super::{
+    context::{Emitted, HandlerRun},
+    queues::{Claim, Claims},
+};
 
 /// Everything around a payload in a frame: three names of at most 256 bytes, field names, numbers, escapes.
 const AROUND_BYTES: usize = 2_048;

@@ -11,7 +11,8 @@ use dacapo_core::{
 };
 
 use super::{
-    Instance, Waiter, context::HandlerRun, decision::Batch, deliveries::Delivery, ids, queues::Handler, session::Session, states::Moment,
+    Instance, Waiter, context::HandlerRun, decision::Batch, deliveries::Delivery, ids, queues::Handler,
+    session::Session, states::Moment,
 };
 use crate::service::{HandlerFault, Interrupt, Service};
 
@@ -78,7 +79,9 @@ impl<S: Service> Instance<S> {
         if !behind.is_empty() {
             return behind.iter().for_each(|key| self.fetches.want(key, Some(waiter)));
         }
-        if !self.waits_to_run(waiter) { self.handle(&event, token); }
+        if !self.waits_to_run(waiter) {
+            self.handle(&event, token);
+        }
     }
 
     /// Whether the delivered event is in its key's state; if there is a gap before it, the key is fetched.
@@ -151,8 +154,8 @@ impl<S: Service> Instance<S> {
                 match Batch::of(&ran, ids, self.config.planted).that_fits() {
                     Ok(Batch { events, guards }) => {
                         let events = super::facts::named(&self.name, event, events);
- let handler = Handler::Event(event.event_type.clone());
-self.queues.write(waiter, &handler, &events, self.now.monotonic);
+                        let handler = Handler::Event(event.event_type.clone());
+                        self.queues.write(waiter, &handler, &events, self.now.monotonic);
                         self.complete(Complete { position, token, events, guards });
                         "decided".to_owned()
                     }

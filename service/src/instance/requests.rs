@@ -127,7 +127,7 @@ impl Requests {
     fn end(&mut self, id: u64) {
         self.open.remove(&id);
         self.queue.remove(&id);
-self.released.push(Waiter::Request(id));
+        self.released.push(Waiter::Request(id));
     }
 
     pub(super) fn check_invariants(&self) {
@@ -165,7 +165,7 @@ self.released.push(Waiter::Request(id));
             };
             if !decided || open.heads.iter().any(|head| !is_known(&head.key, head.version)) {
                 open.begin_anew();
-self.released.push(Waiter::Request(*id));
+                self.released.push(Waiter::Request(*id));
             }
         }
     }
@@ -270,7 +270,9 @@ impl<S: Service> Instance<S> {
         if !behind.is_empty() {
             return behind.iter().for_each(|key| self.want(key, id));
         }
-        if self.waits_to_run(Waiter::Request(id)) { return; }
+        if self.waits_to_run(Waiter::Request(id)) {
+            return;
+        }
         let refused = self.requests.open.get(&id).and_then(|open| open.refused.clone());
         let hears = refused.is_some();
         let about = About::Route(request.route);
@@ -341,7 +343,9 @@ impl<S: Service> Instance<S> {
     }
 
     fn publish(&mut self, id: u64, mut ran: HandlerRun, response: Response) {
-        if self.waits_its_turn(Waiter::Request(id), &ran, true) { return; }
+        if self.waits_its_turn(Waiter::Request(id), &ran, true) {
+            return;
+        }
         self.record_all(std::mem::take(&mut ran.records));
         let Some(open) = self.requests.open.get_mut(&id) else { return };
         open.identity = open.identity.take().or_else(|| RequestIdentity::of(&self.name, &open.request));
