@@ -1,6 +1,6 @@
 """Tries the order service for real: under `kill -9`, a provider that is down, a forgetting and a restore.
 
-usage: trial.py [--kills N] [--outage SECONDS] COMMAND…, with `dacapo` in the PATH. COMMAND starts one instance.
+usage: trial.py [--kills N] [--outage SECONDS] -- COMMAND…, with `dacapo` in the PATH. COMMAND starts one instance.
 """
 
 import argparse
