@@ -11,6 +11,7 @@ use std::{
 use dacapo_core::{
     Event, EventId, EventType, Position,
     bookkeeping::REQUEST_ANSWERED,
+    recorded::Answered,
     store::{Query, StoreError},
 };
 
@@ -47,6 +48,8 @@ struct State {
     /// The payments and their direct causes, one of which is the cause of their debits.
     causes: BTreeSet<EventId>,
     knows_requests: bool,
+    /// Until then: up to where no kept answer is that of a request, and whether further ones follow.
+    without_requests: (Position, bool),
     has_thread: bool,
 }
 
@@ -64,6 +67,9 @@ impl Scan {
 
     fn catch_up(&self, log: &mut Log, declared: &Declared, end: Position) -> Result<(), StoreError> {
         if !self.knows_requests(log)? {
+            if self.has_unread_answers() {
+                self.leave_to_thread(log, declared);
+            }
             return Ok(());
         }
         let (reached, last) = self.place();
@@ -73,14 +79,20 @@ impl Scan {
         }
         if end.0.saturating_sub(self.place().0.0) <= AT_ONCE_MAX {
             while self.place().0 < end && self.step(log, declared)? {}
-        } else if !std::mem::replace(&mut self.state().has_thread, true) {
+        } else {
+            self.leave_to_thread(log, declared);
+        }
+        Ok(())
+    }
+
+    fn leave_to_thread(&self, log: &Log, declared: &Declared) {
+        if !std::mem::replace(&mut self.state().has_thread, true) {
             let (scan, path, declared) = (self.clone(), log.path().to_owned(), declared.clone());
             let search = move || scan.ended(scan.search(&path, &declared).err().map(|error| error.to_string()));
             if let Err(error) = thread::Builder::new().name("viewer-scan".to_owned()).spawn(search) {
                 self.ended(Some(error.to_string()));
             }
         }
-        Ok(())
     }
 
     /// None in a log that knows nothing of requests.
@@ -107,17 +119,38 @@ impl Scan {
         if self.state().knows_requests {
             return Ok(true);
         }
-        let mut oldest = |types, limit| log.ask(&Query { types, limit, ..Query::default() }).map(|page| page.events);
-        let knows = !oldest(vec![EventType::of(REQUEST_ANSWERED)], 1)?.is_empty()
-            || oldest(Vec::new(), SAMPLE)?.iter().chain(&log.newest(SAMPLE)?).any(|event| names_request(event));
-        self.state().knows_requests |= knows;
-        Ok(knows)
+        self.read_answers(log)?;
+        let oldest = log.ask(&Query { limit: SAMPLE, ..Query::default() })?.events;
+        let knows = oldest.iter().chain(&log.newest(SAMPLE)?).any(|event| names_request(event) || is_of_request(event));
+        let mut state = self.state();
+        state.knows_requests |= knows;
+        Ok(state.knows_requests)
+    }
+
+    /// Looks for a request among the next page of kept answers.
+    fn read_answers(&self, log: &mut Log) -> Result<(), StoreError> {
+        let cursor = Some(self.state().without_requests.0);
+        let page = log.ask(&Query { cursor, types: vec![EventType::of(REQUEST_ANSWERED)], ..Query::default() })?;
+        let knows = page.events.iter().any(|event| is_of_request(event));
+        let mut state = self.state();
+        state.knows_requests |= knows;
+        state.without_requests = (page.next.unwrap_or(page.read_at), page.next.is_some());
+        Ok(())
+    }
+
+    fn has_unread_answers(&self) -> bool {
+        let state = self.state();
+        !state.knows_requests && state.without_requests.1
     }
 
     fn search(&self, path: &Path, declared: &Declared) -> Result<(), StoreError> {
         let mut log = Log::open(path)?.sharing(self.clone());
         // This thread and its log are two of the owners. Without a third, nobody waits for the result.
-        while Arc::strong_count(&self.0) > 2 && self.step(&mut log, declared)? {}
+        let is_awaited = || Arc::strong_count(&self.0) > 2;
+        while is_awaited() && self.has_unread_answers() {
+            self.read_answers(&mut log)?;
+        }
+        while is_awaited() && self.knows_requests(&mut log)? && self.step(&mut log, declared)? {}
         Ok(())
     }
 
@@ -165,4 +198,11 @@ impl State {
             Arc::make_mut(payments).push(forged);
         }
     }
+}
+
+/// Whether an event keeps the answer to a request. Those of timers, and of decisions that a client has refused, are also in
+/// logs that record no request for a payment.
+fn is_of_request(event: &Event) -> bool {
+    let asked = || Answered::of(event)?.request;
+    event.event_type.as_str() == REQUEST_ANSWERED && asked().is_none_or(|it| !it.is_timer() && it.route != "decision")
 }

@@ -70,6 +70,21 @@ fn in_a_log_that_knows_no_requests_nobody_is_suspected() {
 }
 
 #[test]
+fn answers_of_timers_and_decisions_make_no_payment_suspect_but_that_of_a_request_does() {
+    let scratch = Scratch::new("only-timers");
+    let mut book = Book::new(&scratch.path("log.db"));
+    pay(&mut book, "ada", "ben", 100, None);
+    let mut site = site(&scratch.path("log.db"));
+    for (route, is_suspect) in [("timer expire", false), ("decision", false), ("/pay", true)] {
+        let answer =
+            json!({ "status": 409, "body": "", "request": { "method": "POST", "route": route, "emitted": 0 } });
+        book.event(0, "RequestAnswered", "answers", "accounts", None, &answer);
+        book.commit();
+        assert_eq!(page(&mut site, "/").contains("without a request"), is_suspect, "{route}");
+    }
+}
+
+#[test]
 fn the_money_tab_comes_with_the_first_money() {
     let scratch = Scratch::new("moneyless");
     let mut book = Book::new(&scratch.path("log.db"));

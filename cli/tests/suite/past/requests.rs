@@ -42,6 +42,21 @@ fn a_refusal_is_on_record_with_what_it_read_and_without_secrets() {
 }
 
 #[test]
+fn the_kept_decision_of_a_client_is_neither_sent_nor_rehearsed_as_a_request() {
+    let scratch = Scratch::new("past-decision");
+    let (directory, bus) = (scratch.path(), bus(scratch.path()));
+    let asked = json!({"method": "POST", "route": "decision", "key": "d", "emitted": 0});
+    let data = json!({"hash": "", "status": 409, "body": "no", "request": asked});
+    said(
+        directory,
+        &format!("publish --bus {} --source users --type RequestAnswered --key d --data {data}", bus.url),
+        0,
+    );
+    has(&said(directory, "sim --from bus.db --seed 1", 2), "no request on record");
+    has(&said(directory, "rehearse bank:users --db bus.db", 3), "decision: a client has decided it");
+}
+
+#[test]
 fn personal_values_stay_out_of_simulations_and_forgotten_ones_cannot_be_rehearsed() {
     let scratch = Scratch::new("past-personal");
     let (directory, bus) = (scratch.path(), bus(scratch.path()));

@@ -194,6 +194,10 @@ impl<S: Service> Replay<'_, S> {
         if let Some(left_out) = asked.left_out.first() {
             return Ok(case.untold(&format!("{left_out} is not on record")));
         }
+        // The clients for Python and TypeScript keep the outcome of `decide` under this route.
+        if asked.route == "decision" {
+            return Ok(case.untold("a client has decided it, and what was asked is not on record"));
+        }
         if asked.replaced {
             return Ok(case.untold("its events were inconsistent, and others were written in their place"));
         }
