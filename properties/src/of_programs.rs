@@ -1,4 +1,8 @@
-//! What is judged where services are programs: the bus's log and its frames are seen, and nothing inside of an instance.
+//! What is judged where services are programs: the bus's log and its frames are seen, and of the inside of an instance
+//! only what it reports.
+
+#[doc(hidden)]
+pub mod folds;
 
 use std::{collections::BTreeMap, hash::Hash as _};
 
@@ -39,7 +43,7 @@ pub const PROMISES: &[&Promise] = &[
     &HANDLERS_SUCCEED,
 ];
 
-/// The promises about the states inside of instances, which are not seen.
+/// The promises about the states inside of instances, which are not seen unless programs report their folds.
 pub const UNSEEN: &[&Promise] = &[&always::no_duplicate_processing::PROMISE, &always::rebuild_equals_live::PROMISE];
 
 const HANDLERS_SUCCEED: Promise = Promise {

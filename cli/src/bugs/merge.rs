@@ -12,7 +12,7 @@ use dacapo_harness::{
     bugbase::saver::{FailureSaver, Shrinking},
     campaign::verdict::Conclusion,
     partition::{JournalError, Merged, journals_below, merge},
-    report::warn,
+    report::{warn, warn_of_parked},
     simulation::MergedCheck,
 };
 use dacapo_sim::BugBase;
@@ -138,6 +138,7 @@ fn conclude_check(terminal: &Terminal, merged: &Merged, strict: bool) -> anyhow:
         terminal.status("fingerprint", check.fingerprint);
         let seeds = count(check.seeds as u64, "seed", "seeds");
         warn(terminal, &seeds, &check.warnings, ".untested([…])", "--strict, the check");
+        warn_of_parked(terminal, &seeds, &check.parked);
         let held = format!("every property held in {seeds}");
         terminal.sentence(match check.conclusion {
             Conclusion::Passed => format!("{}: {held}", good("passed")),

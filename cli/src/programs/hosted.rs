@@ -1,17 +1,17 @@
 //! Services of ours beside programs on a bus: scripts in Lua, or those of the bank. Each instance is a program that runs as
 //! `dacapo service` does.
 
-use std::{path::Path, process::ExitCode, sync::Arc};
+use std::{fs::File, path::Path, process::ExitCode, sync::Arc};
 
 use anyhow::Context as _;
 use dacapo_core::ServiceName;
 use dacapo_harness::cast;
 use dacapo_programs::{Program, program};
 use dacapo_properties::{Scenario, ServiceSpec};
-use dacapo_service::ServiceRunner;
+use dacapo_service::{ServiceRunner, instance::InstanceConfig};
 use dacapo_sim::lua::LuaScenario;
 
-use super::{ProgramArguments, read};
+use super::{ProgramArguments, folds::Reporting, read};
 use crate::{client::default_bus, exit::Usage, terminal::Terminal};
 
 /// The variables that tell such a program what it is.
@@ -89,7 +89,10 @@ fn run() -> anyhow::Result<()> {
     let services = OnBus::of(&arguments, workload.as_deref(), &programs.split(' ').collect::<Vec<_>>())?.services;
     let service = services.iter().find(|it| it.name.as_str() == name).context("its script has changed")?;
     let make = Arc::clone(&service.make);
-    let runner = ServiceRunner::of(service.name.clone(), move |config| make(config), &default_bus("http"));
+    let folds = File::options().append(true).open(std::env::var("DACAPO_FOLDS")?)?;
+    let reporting = move |config| Reporting::new(make(InstanceConfig { record: true, ..config }), folds);
+    let runner =
+        ServiceRunner::of(service.name.clone(), move |config| Box::new(reporting(config)), &default_bus("http"));
     let runner = runner.instance(rustix::system::uname().nodename().to_string_lossy()).listen("0.0.0.0:80");
     Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(runner.run())?)
 }

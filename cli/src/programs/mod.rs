@@ -4,6 +4,8 @@
 //! and a printed command can be copied.
 
 #[cfg(target_os = "linux")]
+mod folds;
+#[cfg(target_os = "linux")]
 mod hosted;
 #[cfg(target_os = "linux")]
 mod made;

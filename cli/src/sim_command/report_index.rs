@@ -50,6 +50,11 @@ pub(super) fn page(tally: &Tally, found: &[Found<'_>], info: &CampaignInfo<'_>) 
             h2 id={ "of-" (property) } { (property) }
             @for failure in failures { (failure) }
         } }
+        @let parked = tally.tested.parked();
+        @if !parked.is_empty() {
+            h2 #parked { "Keys that production would have left parked" }
+            ul { @for sentence in &parked { li { (sentence) } } }
+        }
         h2 #properties { "Properties" }
         (properties(tally, info))
         section.columns {

@@ -77,6 +77,7 @@ struct Summary<'a, Traffic> {
     untested: &'a [String],
     provenance: &'a Provenance,
     warnings: &'a [String],
+    parked: Vec<String>,
     traffic: Traffic,
 }
 
@@ -115,6 +116,7 @@ pub(crate) fn write(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>)
         untested: &info.verdict.untested,
         provenance: info.provenance,
         warnings: info.verdict.warnings(),
+        parked: tally.tested.parked(),
         traffic: tally.tested.traffic(),
     };
     terminal.object("summary", &summary);

@@ -2,7 +2,7 @@
 
 use dacapo_harness::{
     campaign::{end::CampaignEnd, result::SeedResult, tally::Tally, verdict::Conclusion},
-    report::warn,
+    report::{warn, warn_of_parked},
 };
 use dacapo_properties::{Promise, of_programs};
 
@@ -38,6 +38,7 @@ pub(crate) fn write_counts(terminal: &Terminal, tally: &Tally, info: &CampaignIn
         tested(terminal, tally, info);
         let seeds = count(tally.seeds, "seed", "seeds");
         warn(terminal, &seeds, info.verdict.warnings(), "bus:untested(…)", "--strict, the campaign");
+        warn_of_parked(terminal, &seeds, &tally.tested.parked());
     }
 }
 
@@ -138,16 +139,23 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
     let own: Vec<&str> = own.iter().map(|property| property.name()).collect();
     let has_bus = programs::have_bus(info.scenario);
     let names = |all: &[&Promise]| all.iter().filter(|_| has_bus).map(|it| it.name).collect::<Vec<_>>();
-    let of_bus = names(of_programs::PROMISES);
+    let of_states = names(of_programs::UNSEEN);
+    let of_bus = [names(of_programs::PROMISES), of_states.clone()].concat();
     // Programs name their assertions only while they run.
     let is_asserted = |name: &&str| built_in > 0 && !own.contains(name) && !of_bus.contains(name);
     let asserted = tally.checks.keys().map(String::as_str).filter(is_asserted);
     let was_checked = |name: &&str| tally.checks.get(*name).is_some_and(|checks| *checks > 0);
     listed(terminal, "among them", own.iter().copied().chain(asserted).filter(was_checked).map(str::to_owned));
     listed(terminal, "of the bus", of_bus.iter().copied().filter(was_checked).map(str::to_owned));
-    if has_bus {
-        let unseen = names(of_programs::UNSEEN).join(" and ");
-        terminal.status("not judged", format_args!("{unseen}, which are about the states inside of programs"));
+    let (both, silent) = (of_states.join(" and "), tally.tested.without_folds().join(", "));
+    let unchecked: Vec<&str> = of_states.into_iter().filter(|name| !was_checked(name)).collect();
+    if unchecked.len() > 1 {
+        terminal.status("not judged", format_args!("{both}, since no program has reported a fold"));
+    } else if !silent.is_empty() {
+        terminal.status("not judged", format_args!("{both} for {silent}, which reported no fold"));
+    }
+    if let [name] = unchecked[..] {
+        terminal.status("not judged", format_args!("{name}, since no state was folded twice"));
     }
     tally.tested.print_answers(terminal);
     tally.tested.print_incidents(terminal);

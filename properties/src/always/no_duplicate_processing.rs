@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::{
-    InstanceName, Key, ServiceName, Timestamp, Version,
+    EventType, InstanceName, Key, ServiceName, Timestamp, Version,
     digest::StableHasher,
     trace::{How, Record, What},
     unordered::Unordered,
@@ -51,10 +51,12 @@ impl Observer for NoDuplicateProcessing {
 
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         match &record.what {
-            What::Applied { how, .. } => {
+            What::Applied { service, instance, incarnation, how, .. } => {
                 self.hydrated += u64::from(*how == How::Hydrated);
                 self.rebuilt += u64::from(*how == How::Rebuilt);
-                self.applied(known, record)
+                // Each release folds its own types.
+                let declared = known.declared.by(service, instance, *incarnation);
+                self.applied(known, record, declared)
             }
             What::Forgotten { service, instance, incarnation, key } => {
                 self.forgotten += 1;
@@ -101,7 +103,8 @@ impl NoDuplicateProcessing {
         lives.entry(incarnation).or_default()
     }
 
-    fn applied(&mut self, known: &Known, record: &Record) -> Verdict {
+    /// Without `declared`, the state is folded from all types that its service takes.
+    pub(crate) fn applied(&mut self, known: &Known, record: &Record, declared: Option<&[EventType]>) -> Verdict {
         let log = known.log_of(&record.node);
         let What::Applied { service, instance, incarnation, key, position, version, after, how, .. } = &record.what
         else {
@@ -133,8 +136,6 @@ impl NoDuplicateProcessing {
             return PROMISE.broken(record, message, &earlier);
         }
         let Some(types) = log.service(service) else { return Ok(()) };
-        // Each release folds its own types.
-        let declared = known.declared.by(service, instance, *incarnation);
         let takes =
             |event_type| declared.map_or_else(|| types.since(event_type).is_some(), |it| it.contains(event_type));
         let between = &log.positions_of(key)[before.0 as usize..version.0 as usize - 1];

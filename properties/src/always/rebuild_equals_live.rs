@@ -202,7 +202,7 @@ fn same(record: &Record, what: impl FnOnce() -> String, service: &ServiceName, f
 }
 
 /// Two values as they are; long ones as texts that hold what is around their first difference.
-fn where_they_differ(values: [&str; 2]) -> [String; 2] {
+pub(crate) fn where_they_differ(values: [&str; 2]) -> [String; 2] {
     let equal = values[0].chars().zip(values[1].chars()).take_while(|(one, other)| one == other).count();
     let from = equal.saturating_sub(VALUE_CHARS_MAX / 3);
     values.map(|value| {

@@ -12,7 +12,7 @@ use dacapo_core::{
     trace::{Fingerprint, Record, What},
     underway,
 };
-use dacapo_properties::{Judge, Judged, Violation};
+use dacapo_properties::{Judge, Judged, Known, Violation};
 
 use crate::{marks::Reached, shapes::Shapes};
 
@@ -173,6 +173,12 @@ impl Recorder {
     pub fn log_of(&self, node: &NodeName) -> Option<usize> {
         let known = self.judge.known();
         known.shared_with(node).is_none().then(|| known.replacements())
+    }
+
+    /// What the judge knows from the records so far.
+    #[doc(hidden)]
+    pub fn known(&self) -> &Known {
+        self.judge.known()
     }
 
     /// The first violation.

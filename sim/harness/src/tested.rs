@@ -1,5 +1,6 @@
 //! What runs have tested at all. A campaign whose requests reach nothing passes every property.
 
+mod parked;
 mod traffic;
 
 use std::{
@@ -23,7 +24,10 @@ use dacapo_service::{
 };
 use serde::{Deserialize, Serialize};
 
-use self::traffic::{Counter, Traffic};
+use self::{
+    parked::{Finder, Parked},
+    traffic::{Counter, Traffic},
+};
 use crate::{cast::Cast, report::Printer, run::RunOptions, simulation::INSPECTIONS_FROM};
 
 /// The routes of each service of a scenario. Those of programs are not known.
@@ -54,6 +58,11 @@ pub struct Tested {
     /// Where programs have a bus: whether one of them has sent it anything.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     uses_bus: Option<bool>,
+    /// The programs that are instances of services: whether they report their folds.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    reports_folds: BTreeMap<String, bool>,
+    #[serde(default, skip_serializing_if = "Parked::is_empty")]
+    parked: Parked,
     /// The first two runs of a plan that had equal traces and different system calls, in words.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) calls_differ: Option<String>,
@@ -72,7 +81,28 @@ impl Tested {
         self.change_refused = self.change_refused.take().or_else(|| other.change_refused.clone());
         self.traffic.add(&other.traffic);
         self.uses_bus = self.uses_bus.max(other.uses_bus);
+        for (program, reports) in &other.reports_folds {
+            *self.reports_folds.entry(program.clone()).or_default() |= reports;
+        }
+        self.parked.add(&other.parked);
         self.calls_differ = self.calls_differ.take().or_else(|| other.calls_differ.clone());
+    }
+
+    /// Says which seed its one run had.
+    pub(crate) fn set_seed(&mut self, seed: u64) {
+        self.parked.set_seed(seed);
+    }
+
+    /// The keys that the simulator has retried and production would have left parked, in sentences.
+    #[doc(hidden)]
+    pub fn parked(&self) -> Vec<String> {
+        self.parked.sentences()
+    }
+
+    /// The programs that are instances of services, and have reported nothing of their states.
+    #[doc(hidden)]
+    pub fn without_folds(&self) -> Vec<&str> {
+        self.reports_folds.iter().filter(|(_, reports)| !**reports).map(|(program, _)| program.as_str()).collect()
     }
 
     /// What is wrong with the requests, in sentences. More seeds do not help against it.
@@ -153,6 +183,8 @@ struct Watched {
     /// Method and path by operation, and whether it changes something; until such an operation has succeeded.
     open: BTreeMap<u64, (String, bool)>,
     counter: Counter,
+    /// Only where programs have a bus.
+    parked: Option<Finder>,
     /// How many runs have begun. A plan that is verified runs twice, and counts once.
     runs: u32,
     tested: Tested,
@@ -164,7 +196,8 @@ impl Tester {
         let (routes, mut cast) = (routes(scenario), Cast::of(scenario, 0));
         cast.services.retain(|(name, _)| scenario.has_programs_on_bus() && !routes.contains_key(name));
         let programs = cast.instances().into_iter().collect();
-        let watched = Watched { routes, exempt: scenario.untested(), programs, ..Watched::default() };
+        let parked = scenario.has_programs_on_bus().then(Finder::default);
+        let watched = Watched { routes, exempt: scenario.untested(), programs, parked, ..Watched::default() };
         Self(Arc::new(Mutex::new(watched)))
     }
 
@@ -178,8 +211,10 @@ impl Tester {
     /// What was tested since it was last asked.
     pub fn take(&self) -> Tested {
         let mut watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Watched { routes, exempt, programs, types, asked, mut tested, counter, .. } = std::mem::take(&mut *watched);
+        let Watched { routes, exempt, programs, types, asked, mut tested, counter, mut parked, .. } =
+            std::mem::take(&mut *watched);
         tested.uses_bus = tested.uses_bus.or((!programs.is_empty()).then_some(false));
+        tested.parked = parked.as_mut().map(std::mem::take).unwrap_or_default().found;
         tested.traffic = counter.into_traffic();
         for (service, types) in types {
             let types =
@@ -195,7 +230,7 @@ impl Tester {
                 tested.called.insert(format!("the route {method} {} of {service}", route.path), called);
             }
         }
-        *watched = Watched { routes, exempt, programs, ..Watched::default() };
+        *watched = Watched { routes, exempt, programs, parked, ..Watched::default() };
         tested
     }
 }
@@ -222,6 +257,7 @@ impl Watched {
                 if let ToBus::Hello(hello) = &**frame
                     && (is_program || is_own(&hello.service))
                 {
+                    self.note_instance(&record.node, false);
                     self.services.insert(record.node.clone(), hello.service.clone());
                     let types = self.types.entry(hello.service.clone()).or_default();
                     for taken in hello.event_types() {
@@ -260,8 +296,21 @@ impl Watched {
                 }
                 None => {}
             },
+            What::Forgotten { .. } => self.note_instance(&record.node, true),
+            What::CommitDurable { commit } => {
+                if let Some(parked) = &mut self.parked {
+                    commit.events.iter().for_each(|event| parked.observe(event));
+                }
+            }
             What::Program(InProgram::History(entry)) => self.client_says(&record.node, entry),
             _ => {}
+        }
+    }
+
+    fn note_instance(&mut self, host: &NodeName, reports_folds: bool) {
+        if self.programs.contains(host) {
+            let program = host.as_str().rsplit_once('-').map_or(host.as_str(), |(program, _)| program);
+            *self.tested.reports_folds.entry(program.to_owned()).or_default() |= reports_folds;
         }
     }
 

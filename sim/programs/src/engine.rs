@@ -18,14 +18,14 @@ use dacapo_harness::{
     recorder::{Keep, Recorder},
     verify::Calls,
 };
-use dacapo_properties::{Judge, Scenario, Violation};
+use dacapo_properties::{Judge, Moment, Scenario, Violation, of_programs::folds::Folds};
 
 use crate::{
     assertions::Assertions,
     fork_server::{ForkServer, ForkServerError},
     prepared::Prepared,
     refusals::Refusals,
-    run_request::{Audit, Ending, Exit, HostSpec, Line, Preparation, RunRequest, prepared_hosts},
+    run_request::{Audit, Ending, Exit, HostSpec, Line, Preparation, RunRequest, fold_report, prepared_hosts},
     runner::{EVERYTHING_ENDS, KEEPS_RUNNING, STARTS_AGAIN},
     supervisor::supervise,
 };
@@ -84,7 +84,7 @@ impl<S: Scenario> Engine<S> {
             preparation: Preparation::Make(result.to_owned()),
             audit: Audit::None,
         };
-        let run = self.carry_out(&request, &mut unjudged(), &mut Calls::default());
+        let run = self.carry_out(&request, &mut unjudged(), &mut Calls::default(), None);
         let run = run.map_err(|error| io::Error::other(format!("the preparation failed: {error}")))?;
         match run.ending {
             Some(Ending::Done) => Ok(()),
@@ -114,7 +114,7 @@ impl<S: Scenario> Engine<S> {
         let mut calm = Plan { faults: Vec::new(), ..plan.clone() };
         calm.set_details(&details);
         let run =
-            self.carry_out(&self.request(calm, &RunOptions::default()), &mut unjudged(), &mut Calls::default())?;
+            self.carry_out(&self.request(calm, &RunOptions::default()), &mut unjudged(), &mut Calls::default(), None)?;
         Ok(if let Some(Ending::Exited(exit)) = run.ending { Some(exit) } else { None })
     }
 
@@ -124,6 +124,7 @@ impl<S: Scenario> Engine<S> {
         request: &RunRequest,
         recorder: &mut Recorder,
         calls: &mut Calls,
+        mut folds: Option<&mut Folds>,
     ) -> Result<Run, ForkServerError> {
         let server = self.servers().pop();
         let server = server.map_or_else(|| ForkServer::start(supervise), Ok)?;
@@ -153,6 +154,18 @@ impl<S: Scenario> Engine<S> {
                     };
                     recorder.record(at, &node, what);
                     if let Some(violation) = violation {
+                        recorder.accuse(violation);
+                    }
+                }
+                Line::Fold(at_us, host, text) => {
+                    let Some(folds) = &mut folds else { continue };
+                    let (host, report) = (&request.hosts[host], fold_report(&text).map_err(io::Error::from)?);
+                    let now = Moment { step: recorder.step() + 1, at: Timestamp(at_us) };
+                    if let Some((what, violation)) = folds.see(recorder.known(), &host.service, &host.name, now, report)
+                    {
+                        run.now_us = at_us;
+                        calls.checkpoint();
+                        recorder.record(now.at, &host.name, what);
                         recorder.accuse(violation);
                     }
                 }
@@ -298,7 +311,8 @@ impl<S: Scenario> Engine<S> {
         };
         let mut recorder =
             Recorder::new(judge, options.keep, options.until, options.tamper.clone()).tapped_by(options.tap.clone());
-        let run = self.carry_out(&request, &mut recorder, calls);
+        let mut folds = Folds::default();
+        let run = self.carry_out(&request, &mut recorder, calls, Some(&mut folds));
         let run = run.unwrap_or_else(|error| panic!("{error}"));
         let (mut panicked, mut stuck) = (false, false);
         let violation =
@@ -340,7 +354,7 @@ impl<S: Scenario> Engine<S> {
         {
             *undecided = violation(EVERYTHING_ENDS, 0, run.stuck(&request, locks));
         }
-        recorded.judged.extend(run.assertions.into_judged());
+        recorded.judged.extend(run.assertions.into_judged().chain(folds.judged()));
         if let Some(violation) = recorded.violation.as_deref_mut().filter(|it| it.property != phases::BEYOND_LIMITS)
             && let Some(excuse) = run.refusals.excuse(&format!("{}: {}", violation.property, violation.message))
         {

@@ -7,7 +7,7 @@ use dacapo_core::{
     trace::{self, Record},
 };
 use dacapo_harness::{Plan, engine::Branch};
-use dacapo_properties::Operation;
+use dacapo_properties::{Operation, of_programs::folds::Report};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 use crate::deployment::Deployment;
@@ -128,6 +128,8 @@ pub(crate) enum Line {
     Calls(u64),
     /// A system call: its time in microseconds, its host, and its text.
     Call(u64, NodeName, String),
+    /// A [`fold_report`]: its time in microseconds, its host's place, and its line.
+    Fold(u64, usize, String),
 }
 
 impl Line {
@@ -137,23 +139,35 @@ impl Line {
         match self {
             Self::Record(record) => Ok(trace::encode(record)),
             Self::End(at_us, ending) => serde_json::to_string(&(at_us, ending)),
+            Self::Fold(at_us, host, text) => Ok(format!("+{}", serde_json::to_string(&(at_us, host, text))?)),
             Self::Calls(hash) => Ok(format!("#{hash}")),
             Self::Call(at_us, host, text) => Ok(format!("@{}", serde_json::to_string(&(at_us, host, text))?)),
         }
     }
 
-    /// Reads what [`encode`](Self::encode) wrote: a record is an object, the end an array, and calls have a sign.
+    /// Reads what [`encode`](Self::encode) wrote: a record is an object, the end an array, and the others have a sign.
     pub(crate) fn decode(line: &str) -> serde_json::Result<Self> {
         if let Some(hash) = line.strip_prefix('#') {
             serde_json::from_str(hash).map(Self::Calls)
         } else if let Some(call) = line.strip_prefix('@') {
             serde_json::from_str(call).map(|(at_us, host, text)| Self::Call(at_us, host, text))
+        } else if let Some(fold) = line.strip_prefix('+') {
+            serde_json::from_str(fold).map(|(at_us, host, text)| Self::Fold(at_us, host, text))
         } else if line.starts_with('[') {
             serde_json::from_str(line).map(|(at_us, ending)| Self::End(at_us, ending))
         } else {
             trace::decode(line).map(Self::Record)
         }
     }
+}
+
+/// Reads the line in which a program reports a fold.
+pub(crate) fn fold_report(line: &str) -> serde_json::Result<Report> {
+    #[derive(Deserialize)]
+    struct Wrapped {
+        dacapo_fold: Report,
+    }
+    serde_json::from_str::<Wrapped>(line).map(|line| line.dacapo_fold)
 }
 
 fn write_plan<S: Serializer>(plan: &Plan, serializer: S) -> Result<S::Ok, S::Error> {

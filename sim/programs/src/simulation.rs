@@ -81,7 +81,9 @@ impl Simulation {
 
     /// Adds the real bus as the host `bus`, on SQLite and a simulated disk. Programs find its address in the variable
     /// `DACAPO_BUS`, and customers can ask it as the service `bus`. Its promises are judged as far as its log and its frames
-    /// show them, and a [`promise`](crate::promise) sees its [events](crate::Promise::events).
+    /// show them, and a [`promise`](crate::promise) sees its [events](crate::Promise::events). Those about states are judged
+    /// for programs that report their folds, as the clients for Python and TypeScript do. A parked key is retried, and the
+    /// check warns of it.
     #[cfg(feature = "bus")]
     pub fn with_bus(mut self) -> Self {
         if !program::has_bus(&self.programs) {

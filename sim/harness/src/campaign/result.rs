@@ -144,6 +144,7 @@ impl SeedResult {
     pub fn watched_by(mut self, tester: &Tester) -> Self {
         let calls_differ = self.tested.calls_differ.take();
         self.tested = tester.take();
+        self.tested.set_seed(self.seed);
         self.tested.calls_differ = calls_differ;
         self
     }

@@ -6,7 +6,7 @@
 //! | `violated` | the facts of a violation, and the runs that find them out |
 //! | `faults` | the faults that were involved, in words |
 //! | `difference` | two runs of one plan that differ, in words |
-//! | `warning` | what a campaign that passed has not tested |
+//! | `warning` | what a campaign that passed has not tested, and the keys that it parked |
 //! | `printer` | where the lines go |
 
 pub(crate) mod difference;
@@ -23,7 +23,7 @@ use dacapo_picture::words::{count, says_more};
 pub use self::{
     printer::{Layout, Plain, Printer, Style},
     violated::{FaultLine, Telling, Violated},
-    warning::warn,
+    warning::{warn, warn_of_parked},
 };
 pub(crate) use self::{violated::story, warning::has_remedy};
 use crate::{plan::Plan, shrink::Minimality};

@@ -1,4 +1,4 @@
-//! The warning about what a campaign has not tested.
+//! The warnings about what a campaign has not tested, and about keys that were parked.
 
 use super::{Layout, Printer, Style, difference::CALLS_DIFFER};
 
@@ -26,5 +26,25 @@ pub fn warn(out: &dyn Printer, runs: &str, warnings: &[String], exempt: &str, st
         format!("Run more seeds, or extend the workload. If that is meant, name it in `{exempt}`. ")
     };
     out.print(Layout::Sentence, &format!("{advice}With {strict} fails instead."));
+    out.blank();
+}
+
+/// Prints the keys that the simulator has retried, if there are any. They fail no campaign, however strict.
+#[doc(hidden)]
+pub fn warn_of_parked(out: &dyn Printer, runs: &str, parked: &[String]) {
+    if parked.is_empty() {
+        return;
+    }
+    out.blank();
+    let warning = out.styled(Style::Bad, &"WARNING");
+    out.print(Layout::Sentence, &format!("{warning}: production would have left keys parked in {runs}"));
+    for line in parked {
+        out.print(Layout::Item, &format!("  {line}"));
+    }
+    out.print(
+        Layout::Sentence,
+        "The simulator retries a parked key; in production it waits for `dacapo retry`. If a handler fails while another \
+         system is down, ask that system with a call.",
+    );
     out.blank();
 }

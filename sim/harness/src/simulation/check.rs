@@ -112,6 +112,7 @@ impl Check<'_> {
         }
         ran?;
         summarise(&tally.tested);
+        warn_of_parked(&tally.tested.parked());
         if demands_situations {
             let verdict = Verdict::of_check(&tally, Some(missed), self.demands.is_strict);
             warn(&verdict, checked.seeds.len());
@@ -173,6 +174,14 @@ fn warn(verdict: &Verdict, seeds: usize) {
     let runs = format!("{seeds} seeds{}", test().map(|test| format!(" of {test}")).unwrap_or_default());
     report::warn(&plain, &runs, verdict.warnings(), ".untested([…])", "`.strict()`, the test");
     tell(&plain.text());
+}
+
+fn warn_of_parked(parked: &[String]) {
+    if !parked.is_empty() {
+        let plain = Plain::default();
+        report::warn_of_parked(&plain, test().as_deref().unwrap_or("this check"), parked);
+        tell(&plain.text());
+    }
 }
 
 /// Cargo captures what `eprintln!` writes, and drops it if the test passes. It does not capture this.

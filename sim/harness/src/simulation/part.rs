@@ -70,6 +70,8 @@ pub struct MergedCheck {
     pub untested: Vec<String>,
     /// The handlers and routes that were never called, in sentences, unless the check is strict.
     pub warnings: Vec<String>,
+    /// The keys that production would have left parked, in sentences.
+    pub parked: Vec<String>,
     #[doc(hidden)]
     #[serde(skip)]
     pub conclusion: Conclusion,
@@ -104,7 +106,17 @@ impl MergedCheck {
             None => verdict.conclusion,
         };
         let (seeds, untested, warnings) = (tally.seeds as usize, reasons(&verdict), verdict.warnings().to_vec());
-        Ok(Self { test: whole.test, seeds, fingerprint: tally.chained, failure, untested, warnings, conclusion })
+        let parked = tally.tested.parked();
+        Ok(Self {
+            test: whole.test,
+            seeds,
+            fingerprint: tally.chained,
+            failure,
+            untested,
+            warnings,
+            parked,
+            conclusion,
+        })
     }
 }
 

@@ -4,7 +4,7 @@
 //! the bus sends is recorded as received when the network has carried its bytes there.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     io,
     net::SocketAddr,
 };
@@ -13,6 +13,7 @@ use dacapo_core::{
     Timestamp,
     trace::{self, Frame, Record, What},
 };
+use dacapo_preload::output::ASSERTIONS;
 use dacapo_properties::{Known, of_programs::oldest_work};
 
 use super::{Run, US_NS, host};
@@ -24,6 +25,9 @@ use crate::{
 /// An event has so long to be handled once the faults are over: three deadlines of a delivery.
 const HANDLED_WITHIN_US: u64 = 90_000_000;
 
+/// The variable that tells programs where to report their folds.
+const FOLDS: (&str, &str) = ("DACAPO_FOLDS", ASSERTIONS);
+
 /// What is known of the bus.
 #[derive(Debug, Default)]
 pub(super) struct Bus {
@@ -34,6 +38,8 @@ pub(super) struct Bus {
     /// By the numbers that the bus has given its connections.
     peers: BTreeMap<u64, Peer>,
     known: Known,
+    /// The caches of states that programs have reported, each with its host.
+    pub(super) caches: BTreeSet<(usize, u64)>,
     /// Since when the run waits without a break for services to handle everything.
     busy_since_us: Option<u64>,
 }
@@ -72,8 +78,12 @@ impl Run<'_> {
             bus.peers.clear();
             spec.variables.extend(self.request.plan.bug.map(|bug| (BUG_VARIABLE.into(), bug.name().into())));
             spec.variables.extend(bus.doubtful.as_ref().map(|it| (DOUBT_VARIABLE.into(), trace::encode(it))));
-        } else if spec.variables.iter().all(|(name, _)| name != BUS_ADDRESS.0) {
-            spec.variables.push((BUS_ADDRESS.0.into(), BUS_ADDRESS.1.into()));
+            return;
+        }
+        for (ours, value) in [BUS_ADDRESS, FOLDS] {
+            if spec.variables.iter().all(|(name, _)| name != ours) {
+                spec.variables.push((ours.into(), value.into()));
+            }
         }
     }
 

@@ -18,6 +18,7 @@
 
 mod bus;
 mod clients;
+mod folds;
 mod horizon;
 pub(crate) mod host;
 mod linux;

@@ -4,7 +4,7 @@ use std::{collections::VecDeque, io};
 
 use dacapo_core::trace::{self, InProgram, Record, What};
 
-use super::{MARK, Run, process::Process, readiness::HEALTHY};
+use super::{MARK, Run, folds, process::Process, readiness::HEALTHY};
 use crate::{
     assertions,
     customers::{self, Note, Visit},
@@ -93,7 +93,7 @@ impl Unheard {
         let Some((at, aside)) = found else {
             // What the library says begins a line of its own, also behind words of a program that have no end yet.
             let is_ours = |(at, mark): &(usize, &str)| {
-                ["refused ", "varies ", "appeared ", CRASH, ORPHANS, HEALTHY]
+                ["refused ", "varies ", "appeared ", CRASH, ORPHANS, HEALTHY, folds::BEGIN]
                     .iter()
                     .any(|it| line[at + mark.len()..].starts_with(it))
             };
@@ -127,7 +127,13 @@ impl Run<'_> {
     }
 
     fn read(&mut self, n: usize) -> io::Result<()> {
-        for line in self.hosts[n].process.as_mut().map(Process::said).unwrap_or_default() {
+        for mut line in self.hosts[n].process.as_mut().map(Process::said).unwrap_or_default() {
+            // A marked line may quote such words, as the data of an event or of a call.
+            if self.bus.is_some()
+                && let Some(at) = line.find(folds::BEGIN).filter(|_| !line.contains(MARK))
+            {
+                line.insert(at, MARK);
+            }
             match self.hosts[n].unheard.take(&line) {
                 Some(Aside::Input(path)) => self.preparing.inputs.note(&path),
                 Some(Aside::Call(text)) => self.tell(&Line::Call(self.plan_us(), self.names[n].clone(), text))?,
@@ -164,6 +170,9 @@ impl Run<'_> {
             self.hosts[n].output.push(self.now_ns, &line);
             return self.record(&name, What::Said { text: line });
         };
+        if marked.starts_with(folds::BEGIN) {
+            return self.take_fold(n, marked);
+        }
         if self.take_from_bus(n, marked)? {
             return Ok(());
         }

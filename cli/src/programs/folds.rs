@@ -1,0 +1,134 @@
+//! A hosted service reports what it folds in the lines that other programs write.
+
+use std::{collections::VecDeque, fs::File, io::Write as _, sync::Arc};
+
+use dacapo_core::{
+    Now, Position, ServiceName, Timestamp,
+    personal::{Change, NOTICE},
+    trace::{How, What},
+    underway,
+    wire::{FromBus, ToBus},
+};
+use dacapo_service::{
+    Route, Timer,
+    instance::{Input, Machine, Output},
+};
+use serde_json::{Value, json};
+
+const STATE_CHARS_MAX: usize = 400;
+
+/// An instance whose records of folds are written to a file.
+pub(super) struct Reporting {
+    machine: Box<dyn Machine>,
+    file: Arc<File>,
+    outputs: VecDeque<Output>,
+    has_begun: bool,
+    forgetting: Position,
+}
+
+impl Reporting {
+    /// The machine has to make records.
+    pub(super) fn new(machine: Box<dyn Machine>, file: File) -> Self {
+        Self { machine, file: Arc::new(file), outputs: VecDeque::new(), has_begun: false, forgetting: Position::ZERO }
+    }
+
+    fn report(&mut self, output: &Output) -> Option<Value> {
+        Some(match output {
+            Output::Send(ToBus::Hello(hello)) if !self.has_begun => {
+                self.has_begun = true;
+                let types: Vec<_> = hello.event_types().collect();
+                json!({ "kind": "begun", "service": hello.service, "instance": hello.instance, "types": types })
+            }
+            Output::Record(What::Applied { key, position, version, after, digest, how, .. }) => {
+                let how = match how {
+                    How::Delivered | How::Produced => "live",
+                    How::Hydrated => "hydrated",
+                    How::Rebuilt => "rebuilt",
+                };
+                let state: String =
+                    underway::value_of(*digest).unwrap_or_default().chars().take(STATE_CHARS_MAX).collect();
+                json!({
+                    "kind": "applied", "key": key, "position": position, "version": version, "after": after, "how": how,
+                    "forgetting": self.forgetting, "digest": format!("{digest:016x}"), "state": state,
+                })
+            }
+            Output::Record(What::Forgotten { key, .. }) if self.has_begun => json!({ "kind": "dropped", "key": key }),
+            _ => return None,
+        })
+    }
+}
+
+#[warn(clippy::missing_trait_methods, reason = "a default would hide what the machine says")]
+impl Machine for Reporting {
+    fn handle_input(&mut self, now: Now, input: Input) {
+        if let Input::Frame(FromBus::Events(notice)) = &input
+            && notice.request == NOTICE
+        {
+            let latest = notice.events.iter().rfind(|event| matches!(Change::of(event), Some(Change::Forgotten(_))));
+            self.forgetting = latest.map_or(Position::ZERO, |event| event.position);
+        }
+        underway::keeping_values(|| {
+            self.machine.handle_input(now, input);
+            while let Some(output) = self.machine.poll_output() {
+                if let Some(mut report) = self.report(&output) {
+                    // A process has one cache, and `begun` empties that of the host's former life.
+                    report["cache"] = 0.into();
+                    // The other end is memory.
+                    let _ = self.file.write_all(format!("{}\n", json!({ "dacapo_fold": report })).as_bytes());
+                }
+                if !matches!(output, Output::Record(_)) {
+                    self.outputs.push_back(output);
+                }
+            }
+        });
+    }
+
+    fn poll_output(&mut self) -> Option<Output> {
+        self.outputs.pop_front()
+    }
+
+    fn poll_timeout(&self) -> Option<Timestamp> {
+        self.machine.poll_timeout()
+    }
+
+    fn routes(&self) -> Vec<Route> {
+        self.machine.routes()
+    }
+
+    fn timers(&self) -> Vec<Timer> {
+        self.machine.timers()
+    }
+
+    fn outsides(&self) -> Vec<ServiceName> {
+        self.machine.outsides()
+    }
+
+    fn incarnation(&self) -> u64 {
+        self.machine.incarnation()
+    }
+
+    fn logs_replaced(&self) -> u64 {
+        self.machine.logs_replaced()
+    }
+
+    fn undeclared(&self) -> Option<&str> {
+        self.machine.undeclared()
+    }
+
+    fn allow_early_deliveries(&mut self) {
+        self.machine.allow_early_deliveries();
+    }
+
+    fn check_invariants(&self) {
+        self.machine.check_invariants();
+    }
+
+    fn digest(&self) -> u64 {
+        self.machine.digest()
+    }
+
+    fn boxed_clone(&self) -> Box<dyn Machine> {
+        let (machine, file, outputs) = (self.machine.boxed_clone(), Arc::clone(&self.file), self.outputs.clone());
+        Box::new(Self { machine, file, outputs, ..*self })
+    }
+}

@@ -1,0 +1,42 @@
+//! The lines in which programs on a bus report what they fold. They go to the judge, beside the trace.
+
+use std::io;
+
+use dacapo_core::trace::What;
+use dacapo_picture::words::clipped;
+use dacapo_properties::of_programs::folds::Report;
+
+use super::Run;
+use crate::run_request::{Ending, Line, fold_report};
+
+/// How such a line begins.
+pub(super) const BEGIN: &str = "{\"dacapo_fold\"";
+
+/// Of a line in an error.
+const SHOWN_CHARS_MAX: usize = 240;
+
+impl Run<'_> {
+    /// Takes such a line of a host.
+    pub(super) fn take_fold(&mut self, n: usize, line: &str) -> io::Result<()> {
+        let (Some(bus), Some(spec)) = (&mut self.bus, self.request.hosts.get(n)) else { return Ok(()) };
+        let flaw = match fold_report(line) {
+            Ok(Report::Begun { cache, service, instance, .. }) => {
+                bus.caches.insert((n, cache));
+                // By this record the summary knows which programs report.
+                self.record(&spec.name, What::Forgotten { service, instance, incarnation: cache, key: None })?;
+                None
+            }
+            Ok(report) if bus.caches.contains(&(n, report.cache())) => None,
+            Ok(report) => Some(format!("no line of the kind `begun` has named the cache {}", report.cache())),
+            Err(error) => Some(error.to_string()),
+        };
+        let Some(flaw) = flaw else { return self.tell(&Line::Fold(self.plan_us(), n, line.to_owned())) };
+        self.end(Ending::Unusable(format!(
+            "a fold that {} reports cannot be read: {flaw}; write each line with one write, as docs/FORMATS.md describes \
+             it\n  Its line: {}",
+            spec.name,
+            clipped(line, SHOWN_CHARS_MAX)
+        )));
+        Ok(())
+    }
+}
