@@ -3,17 +3,37 @@
 use std::fmt::Write as _;
 
 use dacapo_core::{
-    Attributes, CorrelationId, Data, EventId, EventType, Expectation, Key, NewEvent, Source, Version,
-    calendar::{self, TimeForm},
+    Attributes, CorrelationId, Data, EventId, EventType, Expectation, Key, NewEvent, Position, Source, Version,
+    WallTime, personal::Change,
 };
-use serde::{Deserialize, de::IgnoredAny};
+use serde::Deserialize;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::PublishArguments;
+use super::{PublishArguments, time, warnings::Warning};
 
-/// As microseconds, a smaller number is before 1974. It is more likely meant as seconds or milliseconds.
-const MICROSECONDS_MIN: u64 = 100_000_000_000_000;
+/// What a line comes to.
+#[derive(Debug)]
+pub(super) struct Line {
+    /// None for an event from flags.
+    pub(super) number: Option<u64>,
+    pub(super) bytes: usize,
+    pub(super) content: Content,
+    /// The version that it names.
+    pub(super) version: Option<Version>,
+    /// Its position in another log of ours, if it is from one.
+    pub(super) exported_at: Option<Position>,
+    pub(super) warnings: Vec<Warning>,
+}
+
+#[derive(Debug)]
+pub(super) enum Content {
+    Event(NewEvent),
+    /// A declaration, a forgetting or a lifting of another log.
+    Personal(Change),
+    /// Another event of a type that only a bus can write.
+    Reserved,
+}
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -30,22 +50,18 @@ pub(super) struct Draft {
     source: Value,
     attributes: Attributes,
     // What `dacapo events --json` prints of another log.
-    #[serde(rename = "v")]
-    _v: IgnoredAny,
-    #[serde(rename = "kind")]
-    _kind: IgnoredAny,
-    #[serde(rename = "position")]
-    _position: IgnoredAny,
+    v: Data,
+    kind: Data,
+    position: Data,
     version: Option<Version>,
 }
 
 impl Draft {
-    /// None for an event that another bus has written for itself.
-    pub(super) fn of_line(line: &str) -> Result<Option<Self>, String> {
+    pub(super) fn of_line(line: &str) -> Result<Self, String> {
         if line.starts_with('[') {
             return Err("this is a JSON array; give one event in each line, as `jq -c '.[]'` prints them".to_owned());
         }
-        let draft: Self = serde_json::from_str(line).map_err(|error| {
+        serde_json::from_str(line).map_err(|error| {
             let text = error.to_string();
             let why = text.rsplit_once(" at line ").map_or(text.as_str(), |(why, _)| why);
             match why.split_once(", expected one of") {
@@ -53,9 +69,7 @@ impl Draft {
                 None if error.is_data() => format!("{why}, at column {}", error.column()),
                 None => format!("{why}, at column {}; each line must be one JSON object", error.column()),
             }
-        })?;
-        let is_of_a_bus = draft.version.is_some() && draft.event_type.as_str().is_some_and(|it| it.starts_with('$'));
-        Ok(Some(draft).filter(|_| !is_of_a_bus))
+        })
     }
 
     pub(super) fn of_flags(flags: &PublishArguments) -> Result<Self, String> {
@@ -72,7 +86,68 @@ impl Draft {
     }
 
     /// `source` and `id` are for a draft that names none.
-    pub(super) fn event(self, source: &Source, id: impl FnOnce() -> String) -> Result<NewEvent, String> {
+    pub(super) fn line(self, source: &Source, id: impl FnOnce() -> String) -> Result<Line, String> {
+        let (version, exported_at, mut warnings) = (self.version, self.exported_at(), Vec::new());
+        let content = match (self.event_type.as_str().filter(|it| it.starts_with('$')).zip(version), exported_at) {
+            (None, _) => {
+                warnings.extend(self.fields_left_out());
+                Content::Event(self.event(source, id, &mut warnings)?)
+            }
+            (Some((_, version)), Some(position)) => {
+                let event = self.event(source, id, &mut warnings).ok();
+                let change = event.and_then(|it| Change::of(&it.accepted(position, version, WallTime::default())));
+                change.map_or(Content::Reserved, Content::Personal)
+            }
+            (Some((name, _)), None) => {
+                let sentence = format!(
+                    "it is left out, since its type {name:?} begins with `$`, as only those of a bus do; rename the type"
+                );
+                warnings.push(Warning { about: "types that begin with `$`", sentence });
+                Content::Reserved
+            }
+        };
+        Ok(Line { number: None, bytes: 0, content, version, exported_at, warnings })
+    }
+
+    /// Whether `v` and `kind` are those that `--json` puts around an event.
+    fn is_printed(&self) -> bool {
+        self.kind.as_str() == "\"event\"" && self.v.to::<u32>().is_ok()
+    }
+
+    /// Its position, if it is an event as `dacapo events --json` prints it, or as a bus sends it.
+    fn exported_at(&self) -> Option<Position> {
+        let is_whole =
+            [&self.id, &self.source, &self.correlation].iter().all(|it| it.is_string()) && self.time.is_u64();
+        (self.version.is_some() && (is_whole || self.is_printed())).then(|| self.position.to().ok())?
+    }
+
+    /// A user's own fields with the names of those of an export.
+    fn fields_left_out(&self) -> Option<Warning> {
+        let is_exported = self.exported_at().is_some();
+        let is_printed = is_exported && self.is_printed();
+        let all = [
+            ("`position`", &self.position, is_exported),
+            ("`kind`", &self.kind, is_printed),
+            ("`v`", &self.v, is_printed),
+        ];
+        let own = all.iter().filter(|(_, value, is_ours)| !is_ours && value.as_str() != "null");
+        let names: Vec<&str> = own.map(|(name, ..)| *name).collect();
+        (!names.is_empty()).then(|| Warning {
+            about: "fields that are left out",
+            sentence: format!(
+                "the event is published without {}; put fields of your own into `data`",
+                names.join(", ")
+            ),
+        })
+    }
+
+    fn event(
+        self,
+        source: &Source,
+        id: impl FnOnce() -> String,
+        warnings: &mut Vec<Warning>,
+    ) -> Result<NewEvent, String> {
+        let is_exported = self.exported_at().is_some();
         let event_type: EventType = name("type", self.event_type)?.ok_or("`type` is missing")?;
         let key: Key = name("key", self.key)?.ok_or("`key` is missing")?;
         let id: EventId = name("id", self.id)?.unwrap_or_else(|| EventId::of(id()));
@@ -82,9 +157,16 @@ impl Draft {
         // Otherwise it would get that of whatever line begins its batch.
         let own = event.causation.is_none().then(|| CorrelationId::of(event.id.clone()));
         event.correlation = name("correlation", self.correlation)?.or(own);
-        event.attributes = match text("time", self.time)? {
-            Some(time) if self.attributes.get("time").is_none() => {
-                self.attributes.with("time", &rfc3339(&time)?).map_err(|error| error.to_string())?
+        event.attributes = match (text("time", self.time)?, self.attributes.get("time")) {
+            (Some(time), None) => {
+                self.attributes.with("time", &time::read(&time, warnings)?).map_err(|error| error.to_string())?
+            }
+            // In an export, `time` is only when the other bus has accepted the event.
+            (Some(time), Some(kept)) if time != kept && !is_exported => {
+                let sentence =
+                    "`time` is left out, since `attributes` has another; put one of them into `data`".to_owned();
+                warnings.push(Warning { about: "lines with two times", sentence });
+                self.attributes
             }
             _ => self.attributes,
         };
@@ -114,46 +196,12 @@ fn name<T: TryFrom<String, Error: std::fmt::Display>>(field: &str, value: Value)
     text(field, value)?.map(T::try_from).transpose().map_err(|error| format!("`{field}`: {error}"))
 }
 
-/// A time in RFC 3339 stays as it is written.
-fn rfc3339(written: &str) -> Result<String, String> {
-    let text = &with_full_zone(written).unwrap_or_else(|| written.to_owned());
-    // The calendar begins in 1970, and repeats itself after 400 years.
-    let later = || {
-        let (year, rest) = text.split_at_checked(4)?;
-        calendar::parse(&format!("{}{rest}", 2_000 + year.parse::<u16>().ok()? % 400))
-            .filter(|it| it.form == TimeForm::Rfc3339)
-    };
-    match calendar::parse(text).or_else(later) {
-        Some(parsed) if parsed.form == TimeForm::Rfc3339 => Ok(text.replace(' ', "T")),
-        Some(parsed) if parsed.form == TimeForm::Relaxed || parsed.time.0 >= MICROSECONDS_MIN => {
-            Ok(calendar::rfc3339_micros(parsed.time))
-        }
-        _ => Err(format!(
-            "`time` cannot be {written:?}; write it with its zone, as in 2021-03-01T12:00:00Z, or as microseconds since 1970"
-        )),
-    }
-}
-
-/// Rewrites the zones of exports: PostgreSQL's `+01`, `strftime`'s `+0100`, `UTC`, and a space before any of them.
-fn with_full_zone(text: &str) -> Option<String> {
-    let clock = text.find(':')?;
-    let (local, zone) = text.split_at(clock + text[clock..].find(['+', '-', 'U'])?);
-    let zone = match zone.split_at_checked(3)? {
-        ("UTC", "") => "Z".to_owned(),
-        _ if zone.contains(':') => zone.to_owned(),
-        (hours, "") => format!("{hours}:00"),
-        (hours, minutes) if minutes.len() == 2 => format!("{hours}:{minutes}"),
-        _ => return None,
-    };
-    Some(format!("{}{zone}", local.trim_end()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn event(line: &str) -> Result<NewEvent, String> {
-        Draft::of_line(line)?.expect("is a user's").event(&Source::of("me"), || "made".to_owned())
+        Draft::of_line(line)?.event(&Source::of("me"), || "made".to_owned(), &mut Vec::new())
     }
 
     #[test]
@@ -163,22 +211,6 @@ mod tests {
         assert_eq!((event.key.as_str(), event.data.as_str()), ("7", "1.10000000000000000001"));
         assert_eq!(event.attributes.get("time"), Some("1969-07-20T21:17:00+01:00"));
         assert_eq!(event.correlation, Some(CorrelationId::of("made")));
-        for time in ["2021-03-01", "1614556800000000"] {
-            assert_eq!(rfc3339(time).as_deref(), Ok("2021-03-01T00:00:00.000000Z"));
-        }
-    }
-
-    #[test]
-    fn a_zone_is_read_as_exports_write_it() {
-        let time = |zone: &str| rfc3339(&format!("2021-03-01 12:00:00.5{zone}"));
-        for (zone, full) in
-            [("+00", "+00:00"), ("-0330", "-03:30"), (" +0100", "+01:00"), (" +01:00", "+01:00"), (" UTC", "Z")]
-        {
-            assert_eq!(time(zone), Ok(format!("2021-03-01T12:00:00.5{full}")));
-        }
-        for zone in ["+130", "+2400", "+0é", " CET", " UTC+1", "+"] {
-            assert!(time(zone).is_err_and(|why| why.contains(&format!(".5{zone}\""))), "{zone}");
-        }
     }
 
     #[test]

@@ -2,6 +2,11 @@
 
 mod draft;
 mod lines;
+mod order;
+mod personal;
+mod publisher;
+mod time;
+mod warnings;
 
 use std::{
     fs::File,
@@ -13,17 +18,20 @@ use std::{
 };
 
 use clap::Args;
-use dacapo_core::{NewEvent, Position, Source, system};
-use dacapo_service::{Client, ClientError};
-use serde::Serialize;
+use dacapo_core::{Source, system};
 
-use self::{draft::Draft, lines::Lines};
+use self::{
+    draft::{Draft, Line},
+    lines::Lines,
+    order::Order,
+    publisher::Publisher,
+};
 use crate::{
     client::{ClientArguments, default_bus},
     exit::{Exit, Usage},
     interrupt::Interrupt,
     stopwatch::Stopwatch,
-    terminal::{Terminal, count, grouped, span},
+    terminal::{Terminal, grouped},
 };
 
 /// A batch is sent when it has so many events or bytes, or when no further line comes for so long.
@@ -74,40 +82,17 @@ pub(crate) struct PublishArguments {
     client: ClientArguments,
 }
 
-/// An event, with the number and the size of its line.
-struct Numbered {
-    line: Option<u64>,
-    bytes: usize,
-    event: NewEvent,
-}
-
-/// The receipts so far.
-#[derive(Default, Serialize)]
-struct Receipts {
-    accepted: u64,
-    duplicates: u64,
-    first: Option<Position>,
-    last: Option<Position>,
-}
-
-struct Publisher {
-    runtime: tokio::runtime::Runtime,
-    bus: Client,
-    receipts: Receipts,
-}
-
 pub(crate) fn run(terminal: &Terminal, arguments: &PublishArguments) -> anyhow::Result<Exit> {
     let source = Source::new(arguments.source.clone()).map_err(|error| Usage::error(format!("--source: {error}")))?;
     let bus = arguments.client.bus(&arguments.bus.clone().unwrap_or_else(|| default_bus("http")))?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let (mut publisher, watch) = (Publisher { runtime, bus, receipts: Receipts::default() }, Stopwatch::start());
+    let (mut publisher, watch) = (Publisher::new(terminal, bus)?, Stopwatch::start());
     let ended = if arguments.event_type.is_some() {
-        let event =
-            Draft::of_flags(arguments).and_then(|draft| draft.event(&source, fresh_id)).map_err(Usage::error)?;
-        publisher.send(&[Numbered { line: None, bytes: 0, event }]).map(|()| Exit::Passed)
+        let line = Draft::of_flags(arguments).and_then(|draft| draft.line(&source, fresh_id)).map_err(Usage::error)?;
+        publisher.send(&[line]).map(|()| Exit::Passed)
     } else {
-        publisher.send_all(terminal, &read(open(arguments)?, source))
+        send_all(&mut publisher, terminal, &read(open(arguments)?, source))
     };
+    publisher.finish();
     if ended.is_ok() || publisher.receipts.last.is_some() {
         publisher.receipts.print(terminal, watch.elapsed());
     }
@@ -136,19 +121,20 @@ fn open(arguments: &PublishArguments) -> anyhow::Result<Box<dyn Read + Send>> {
 }
 
 /// The events of the lines, up to the first that is bad. A thread reads them, since a pipe may keep it waiting.
-fn read(input: Box<dyn Read + Send>, source: Source) -> Receiver<Result<Numbered, String>> {
+fn read(input: Box<dyn Read + Send>, source: Source) -> Receiver<Result<Line, String>> {
     let (events, received) = mpsc::sync_channel(BATCH_EVENTS);
     thread::spawn(move || {
+        let mut order = Order::default();
         // Empty lines do not count, so that they change no id.
-        for (ordinal, (line, text)) in (1..).zip(Lines::of(input)) {
-            let numbered = text.and_then(|text| {
-                let event =
-                    Draft::of_line(&text)?.map(|it| it.event(&source, || draft::id_of(ordinal, &source, &text)));
-                Ok(event.transpose()?.map(|event| Numbered { line: Some(line), bytes: text.len(), event }))
+        for (ordinal, (number, text)) in (1..).zip(Lines::of(input)) {
+            let read = text.and_then(|text| {
+                let line = Draft::of_line(&text)?.line(&source, || draft::id_of(ordinal, &source, &text))?;
+                let mut line = Line { number: Some(number), bytes: text.len(), ..line };
+                order.check(&mut line);
+                Ok(line)
             });
-            let Some(numbered) = numbered.map_err(|why| format!("line {line}: {why}")).transpose() else { continue };
-            let is_bad = numbered.is_err();
-            if events.send(numbered).is_err() || is_bad {
+            let is_bad = read.is_err();
+            if events.send(read.map_err(|why| format!("line {number}: {why}"))).is_err() || is_bad {
                 return;
             }
         }
@@ -156,82 +142,35 @@ fn read(input: Box<dyn Read + Send>, source: Source) -> Receiver<Result<Numbered
     received
 }
 
-impl Publisher {
-    fn send_all(&mut self, terminal: &Terminal, events: &Receiver<Result<Numbered, String>>) -> anyhow::Result<Exit> {
-        let (interrupt, mut since_progress) = (Interrupt::listen()?, Stopwatch::start());
-        while !interrupt.asked() {
-            let (mut batch, mut bytes, mut end) = (Vec::new(), 0, None);
-            while batch.len() < BATCH_EVENTS && bytes < BATCH_BYTES && end.is_none() {
-                match events.recv_timeout(LINGER) {
-                    Ok(Ok(numbered)) => {
-                        bytes += numbered.bytes;
-                        batch.push(numbered);
-                    }
-                    Ok(Err(bad)) => end = Some(Err(Usage::error(bad))),
-                    Err(RecvTimeoutError::Disconnected) => end = Some(Ok(Exit::Passed)),
-                    Err(RecvTimeoutError::Timeout) => break,
+fn send_all(
+    publisher: &mut Publisher<'_>,
+    terminal: &Terminal,
+    events: &Receiver<Result<Line, String>>,
+) -> anyhow::Result<Exit> {
+    let (interrupt, mut since_progress) = (Interrupt::listen()?, Stopwatch::start());
+    while !interrupt.asked() {
+        let (mut batch, mut bytes, mut end) = (Vec::new(), 0, None);
+        while batch.len() < BATCH_EVENTS && bytes < BATCH_BYTES && end.is_none() {
+            match events.recv_timeout(LINGER) {
+                Ok(Ok(line)) => {
+                    bytes += line.bytes;
+                    batch.push(line);
                 }
-            }
-            self.send(&batch)?;
-            if let Some(end) = end {
-                return end;
-            }
-            if let Some(line) = batch.last().and_then(|it| it.line)
-                && since_progress.elapsed() >= PROGRESS_EVERY
-            {
-                terminal.note(format_args!("line {}: {}", grouped(line), self.receipts.counts()));
-                since_progress = Stopwatch::start();
+                Ok(Err(bad)) => end = Some(Err(Usage::error(bad))),
+                Err(RecvTimeoutError::Disconnected) => end = Some(Ok(Exit::Passed)),
+                Err(RecvTimeoutError::Timeout) => break,
             }
         }
-        Ok(Exit::Interrupted)
-    }
-
-    /// The bus takes all of a batch or none. One that it refuses is halved, which finds the line that is at fault, or the
-    /// line at which an earlier run has stopped.
-    fn send(&mut self, batch: &[Numbered]) -> anyhow::Result<()> {
-        let Some(first) = batch.first() else { return Ok(()) };
-        let events: Vec<NewEvent> = batch.iter().map(|it| it.event.clone()).collect();
-        let place = first.line.map(|line| format!("line {line}: ")).unwrap_or_default();
-        match self.runtime.block_on(self.bus.publish_all(events)) {
-            Ok(receipts) => {
-                for receipt in receipts {
-                    self.receipts.add(receipt.position, receipt.is_duplicate);
-                }
-                Ok(())
-            }
-            Err(ClientError::Refused { .. } | ClientError::Inconsistent { .. }) if batch.len() > 1 => {
-                let (earlier, later) = batch.split_at(batch.len() / 2);
-                self.send(earlier).and_then(|()| self.send(later))
-            }
-            Err(ClientError::Inconsistent { key, head, .. }) => {
-                Err(Usage::error(format!("{place}the expectation does not hold: {key} is at version {head}")))
-            }
-            Err(ClientError::Refused { message, .. }) => {
-                Err(Usage::error(format!("{place}the bus refuses the event: {message}")))
-            }
-            Err(error) => Err(anyhow::anyhow!("{place}{error}")),
+        publisher.send(&batch)?;
+        if let Some(end) = end {
+            return end;
+        }
+        if let Some(line) = batch.last().and_then(|it| it.number)
+            && since_progress.elapsed() >= PROGRESS_EVERY
+        {
+            terminal.note(format_args!("line {}: {}", grouped(line), publisher.receipts.counts()));
+            since_progress = Stopwatch::start();
         }
     }
-}
-
-impl Receipts {
-    fn add(&mut self, position: Position, is_duplicate: bool) {
-        *if is_duplicate { &mut self.duplicates } else { &mut self.accepted } += 1;
-        self.first = Some(self.first.map_or(position, |first| first.min(position)));
-        self.last = self.last.max(Some(position));
-    }
-
-    fn counts(&self) -> String {
-        format!("{}, {} in the log already", count(self.accepted, "new event", "new events"), grouped(self.duplicates))
-    }
-
-    fn print(&self, terminal: &Terminal, took: Duration) {
-        terminal.object("published", self);
-        let positions = match self.first.zip(self.last) {
-            None => String::new(),
-            Some((first, last)) if first == last => format!("; position {last}"),
-            Some((first, last)) => format!("; positions {first} to {last}"),
-        };
-        terminal.status("published", format_args!("{}{positions}; in {}", self.counts(), span(took.as_secs_f64())));
-    }
+    Ok(Exit::Interrupted)
 }

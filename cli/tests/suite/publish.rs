@@ -1,5 +1,8 @@
 //! `dacapo publish`, against a real bus.
 
+mod exports;
+mod recipes;
+
 use std::fs;
 
 use serde_json::Value;
@@ -60,4 +63,32 @@ fn an_event_from_flags_keeps_its_own_time_also_in_a_second_log() {
     assert_says(&publish_lines(&second, &other, &events(&first)), 0, &["2 new events"]);
     let copied: Value = serde_json::from_str(events(&other).lines().next().expect("is there")).expect("is JSON");
     assert_eq!((&copied["data"], &copied["attributes"]["time"]), (&(-1.5).into(), &event[7].into()));
+}
+
+#[test]
+fn a_line_that_does_not_enter_the_log_as_it_is_written_gets_a_warning() {
+    let scratch = Scratch::new("publish-warns");
+    let bus = bus(scratch.path());
+    let versions =
+        |key: &str, all: [u64; 3]| all.map(|n| format!(r#"{{"type":"T","key":"{key}","version":{n}}}"#)).join("\n");
+    let own = "{\"type\":\"T\",\"key\":\"k\",\"position\":7,\"kind\":\"event\",\"v\":1e999}\n".repeat(5);
+    for (lines, parts) in [
+        (own.as_str(), ["line 3: the event is published without `position`, `kind`, `v`", "2 more warnings"]),
+        (r#"{"type":"$pageview","key":"k","version":1}"#, ["line 1: it is left out", "left out 1 line"]),
+        (&versions("row", [2, 3, 1]), ["line 3: version 1 of row comes after version 3", "3 new"]),
+        (&versions("gap", [1, 2, 4]), ["line 3: its `version` is 4, but it is version 3", "3 new"]),
+        (r#"{"type":"T","key":"k","time":16145568000000000}"#, ["ticks", "2021-03-01T00:00:00"]),
+        (
+            r#"{"type":"T","key":"k","time":"2021-03-01","attributes":{"time":"2022-03-01T00:00:00Z"}}"#,
+            ["`time` is left out", "1 new"],
+        ),
+    ] {
+        assert_says(&publish_lines(&scratch, &bus, lines), 0, &parts);
+    }
+    assert_is_quiet(&publish_lines(&scratch, &bus, &versions("sorted", [1, 2, 3])));
+}
+
+#[track_caller]
+fn assert_is_quiet((code, text): &(i32, String)) {
+    assert!(*code == 0 && !text.contains("warning"), "{code}: {text}");
 }

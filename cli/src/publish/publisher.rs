@@ -1,0 +1,170 @@
+//! Sends lines to a bus in their order, and counts what becomes of each.
+
+use std::{io, time::Duration};
+
+use dacapo_core::{NewEvent, Position, Refusal, bookkeeping::REQUEST_ANSWERED, personal::Change, recorded::Answered};
+use dacapo_service::{Client, ClientError};
+use serde::Serialize;
+
+use super::{
+    draft::{Content, Line},
+    personal::Personal,
+    warnings::{Warnings, place},
+};
+use crate::{
+    exit::Usage,
+    terminal::{Terminal, count, grouped, span},
+};
+
+/// What has become of the lines so far.
+#[derive(Default, Serialize)]
+pub(super) struct Receipts {
+    accepted: u64,
+    duplicates: u64,
+    first: Option<Position>,
+    pub(super) last: Option<Position>,
+    personal: u64,
+    left_out: u64,
+    warnings: u64,
+}
+
+pub(super) struct Publisher<'a> {
+    runtime: tokio::runtime::Runtime,
+    bus: Client,
+    personal: Personal,
+    warnings: Warnings<'a>,
+    pub(super) receipts: Receipts,
+}
+
+impl<'a> Publisher<'a> {
+    pub(super) fn new(terminal: &'a Terminal, bus: Client) -> io::Result<Self> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let (personal, receipts) = Default::default();
+        Ok(Self { runtime, bus, personal, warnings: Warnings::new(terminal), receipts })
+    }
+
+    pub(super) fn send(&mut self, lines: &[Line]) -> anyhow::Result<()> {
+        let mut batch = Vec::new();
+        for line in lines {
+            let Content::Event(event) = &line.content else {
+                self.publish(&std::mem::take(&mut batch))?;
+                self.warn_of(line);
+                match &line.content {
+                    Content::Personal(change) => self.carry(line, change)?,
+                    _ => self.receipts.left_out += 1,
+                }
+                continue;
+            };
+            batch.push((line, event));
+            // A kept answer is about all persons of its batch, so it goes with the events of its request alone.
+            if self.personal.is_declared() && event.event_type.as_str() == REQUEST_ANSWERED {
+                let emitted = event.data.to::<Answered>().ok().and_then(|it| it.request).map_or(0, |it| it.emitted);
+                let own = batch.split_off((batch.len() - 1).saturating_sub(emitted as usize));
+                self.publish(&std::mem::take(&mut batch))?;
+                self.publish(&own)?;
+            }
+        }
+        self.publish(&batch)
+    }
+
+    /// Prints the last warnings.
+    pub(super) fn finish(&mut self) {
+        if let Some(sentence) = self.personal.finish() {
+            self.warnings.tell(None, "forgettings", &sentence);
+        }
+        self.receipts.warnings = self.warnings.finish();
+    }
+
+    fn warn_of(&mut self, line: &Line) {
+        for warning in &line.warnings {
+            self.warnings.tell(line.number, warning.about, &warning.sentence);
+        }
+    }
+
+    fn carry(&mut self, line: &Line, change: &Change) -> anyhow::Result<()> {
+        let imported = self.receipts.first.zip(self.receipts.last).map(|(first, last)| first..=last);
+        match self.runtime.block_on(self.personal.carry(&self.bus, change, imported)) {
+            Ok(None) => self.receipts.personal += 1,
+            Ok(Some(warning)) => {
+                self.receipts.left_out += 1;
+                self.warnings.tell(line.number, warning.about, &warning.sentence);
+            }
+            Err(error) => anyhow::bail!("{}{error}", place(line.number)),
+        }
+        Ok(())
+    }
+
+    /// The bus takes all of a batch or none. One that it refuses is halved, which finds the line that is at fault, or the
+    /// line at which an earlier run has stopped.
+    fn publish(&mut self, batch: &[(&Line, &NewEvent)]) -> anyhow::Result<()> {
+        let Some(&(line, event)) = batch.first() else { return Ok(()) };
+        let events: Vec<NewEvent> = batch.iter().map(|(_, event)| (*event).clone()).collect();
+        let place = place(line.number);
+        match self.runtime.block_on(self.bus.publish_all(events)) {
+            Ok(receipts) => {
+                for ((line, event), receipt) in batch.iter().zip(receipts) {
+                    self.receipts.add(receipt.position, receipt.is_duplicate);
+                    self.warn_of(line);
+                    if let Some(named) = line.version.filter(|named| *named != receipt.version) {
+                        let sentence = format!(
+                            "its `version` is {named}, but it is version {} of {} in this log; check that no line is \
+                             missing or out of order, and put a version of your own into `data`",
+                            receipt.version, event.key
+                        );
+                        self.warnings.tell(line.number, "versions that have changed", &sentence);
+                    }
+                }
+                Ok(())
+            }
+            Err(ClientError::Refused { .. } | ClientError::Inconsistent { .. }) if batch.len() > 1 => {
+                let (earlier, later) = batch.split_at(batch.len() / 2);
+                self.publish(earlier).and_then(|()| self.publish(later))
+            }
+            Err(ClientError::Inconsistent { key, head, .. }) => {
+                Err(Usage::error(format!("{place}the expectation does not hold: {key} is at version {head}")))
+            }
+            Err(ClientError::Refused { reason: Refusal::UnknownCause | Refusal::CauseOfOtherCorrelation, .. })
+                if line.exported_at.is_some()
+                    && event.causation.as_ref().is_some_and(dacapo_core::EventId::is_reserved) =>
+            {
+                let sentence = "the event is published without its cause, which the other bus has written for itself";
+                self.warnings.tell(line.number, "causes that are left out", sentence);
+                self.publish(&[(line, &NewEvent { causation: None, ..event.clone() })])
+            }
+            Err(ClientError::Refused { message, .. }) => {
+                Err(Usage::error(format!("{place}the bus refuses the event: {message}")))
+            }
+            Err(error) => Err(anyhow::anyhow!("{place}{error}")),
+        }
+    }
+}
+
+impl Receipts {
+    fn add(&mut self, position: Position, is_duplicate: bool) {
+        *if is_duplicate { &mut self.duplicates } else { &mut self.accepted } += 1;
+        self.first = Some(self.first.map_or(position, |first| first.min(position)));
+        self.last = self.last.max(Some(position));
+    }
+
+    pub(super) fn counts(&self) -> String {
+        format!("{}, {} in the log already", count(self.accepted, "new event", "new events"), grouped(self.duplicates))
+    }
+
+    pub(super) fn print(&self, terminal: &Terminal, took: Duration) {
+        terminal.object("published", self);
+        let positions = match self.first.zip(self.last) {
+            None => String::new(),
+            Some((first, last)) if first == last => format!("; position {last}"),
+            Some((first, last)) => format!("; positions {first} to {last}"),
+        };
+        terminal.status("published", format_args!("{}{positions}; in {}", self.counts(), span(took.as_secs_f64())));
+        if self.personal > 0 {
+            let changes = count(self.personal, "declaration or forgetting", "declarations and forgettings");
+            terminal.status("personal", format_args!("{changes} carried over"));
+        }
+        if self.left_out > 0 {
+            let lines = count(self.left_out, "line", "lines");
+            terminal.status("left out", format_args!("{lines} whose type begins with `$`, which only a bus writes"));
+        }
+    }
+}

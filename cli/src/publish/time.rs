@@ -1,0 +1,105 @@
+//! The time of a line, as exports write it.
+
+use std::ops::Range;
+
+use dacapo_core::{
+    WallTime,
+    calendar::{self, TimeForm},
+};
+
+use super::warnings::Warning;
+
+/// As microseconds, a smaller number is before 1974. It is more likely meant as seconds or milliseconds.
+const MICROSECONDS_MIN: u64 = 100_000_000_000_000;
+
+/// The years 2000 to 2099, in microseconds.
+const CENTURY: Range<u64> = 946_684_800_000_000..4_102_444_800_000_000;
+
+/// Finer units: how many make a microsecond, and their count in 1970. No number is in the [`CENTURY`] in two of them.
+const UNITS: [(&str, u64, u64); 3] = [
+    ("ticks of 100 ns since 1970", 10, 0),
+    ("ticks of 100 ns since the year 1", 10, 621_355_968_000_000_000),
+    ("nanoseconds since 1970", 1_000, 0),
+];
+
+/// The time in RFC 3339. A number that is too large for microseconds gets a warning.
+pub(super) fn read(written: &str, warnings: &mut Vec<Warning>) -> Result<String, String> {
+    let plain = rfc3339(written)?;
+    let Some(number) = written.parse::<u64>().ok().filter(|number| *number >= CENTURY.end) else { return Ok(plain) };
+    let fitting = UNITS.into_iter().find_map(|(unit, per_us, in_1970)| {
+        let us = number.checked_sub(in_1970)? / per_us;
+        CENTURY.contains(&us).then(|| (unit, calendar::rfc3339_micros(WallTime(us))))
+    });
+    let (unit, time) = fitting.unwrap_or(("microseconds since 1970", plain));
+    let sentence = format!("`time` {number} is read as {unit}, which is {time}; write it as a date to leave no doubt");
+    warnings.push(Warning { about: "the unit of `time`", sentence });
+    Ok(time)
+}
+
+/// A time in RFC 3339 stays as it is written.
+fn rfc3339(written: &str) -> Result<String, String> {
+    let text = &with_full_zone(written).unwrap_or_else(|| written.to_owned());
+    // The calendar begins in 1970, and repeats itself after 400 years.
+    let later = || {
+        let (year, rest) = text.split_at_checked(4)?;
+        calendar::parse(&format!("{}{rest}", 2_000 + year.parse::<u16>().ok()? % 400))
+            .filter(|it| it.form == TimeForm::Rfc3339)
+    };
+    match calendar::parse(text).or_else(later) {
+        Some(parsed) if parsed.form == TimeForm::Rfc3339 => Ok(text.replace(' ', "T")),
+        Some(parsed) if parsed.form == TimeForm::Relaxed || parsed.time.0 >= MICROSECONDS_MIN => {
+            Ok(calendar::rfc3339_micros(parsed.time))
+        }
+        _ => Err(format!(
+            "`time` cannot be {written:?}; write it with its zone, as in 2021-03-01T12:00:00Z, or as microseconds since 1970"
+        )),
+    }
+}
+
+/// Rewrites the zones of exports: PostgreSQL's `+01`, `strftime`'s `+0100`, `UTC`, and a space before any of them.
+fn with_full_zone(text: &str) -> Option<String> {
+    let clock = text.find(':')?;
+    let (local, zone) = text.split_at(clock + text[clock..].find(['+', '-', 'U'])?);
+    let zone = match zone.split_at_checked(3)? {
+        ("UTC", "") => "Z".to_owned(),
+        _ if zone.contains(':') => zone.to_owned(),
+        (hours, "") => format!("{hours}:00"),
+        (hours, minutes) if minutes.len() == 2 => format!("{hours}:{minutes}"),
+        _ => return None,
+    };
+    Some(format!("{}{zone}", local.trim_end()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_zone_is_read_as_exports_write_it() {
+        let time = |zone: &str| rfc3339(&format!("2021-03-01 12:00:00.5{zone}"));
+        for (zone, full) in
+            [("+00", "+00:00"), ("-0330", "-03:30"), (" +0100", "+01:00"), (" +01:00", "+01:00"), (" UTC", "Z")]
+        {
+            assert_eq!(time(zone), Ok(format!("2021-03-01T12:00:00.5{full}")));
+        }
+        for zone in ["+130", "+2400", "+0é", " CET", " UTC+1", "+"] {
+            assert!(time(zone).is_err_and(|why| why.contains(&format!(".5{zone}\""))), "{zone}");
+        }
+    }
+
+    #[test]
+    fn a_number_in_a_finer_unit_is_the_same_time_with_a_warning() {
+        for (written, day, warns) in [
+            ("2021-03-01", "2021-03-01", 0),
+            ("1614556800000000", "2021-03-01", 0),
+            ("16145568000000000", "2021-03-01", 1),
+            ("637501536000000000", "2021-03-01", 1),
+            ("1614556800000000000", "2021-03-01", 1),
+            ("4102444800000000", "2100-01-01", 1),
+        ] {
+            let mut warnings = Vec::new();
+            assert_eq!(read(written, &mut warnings), Ok(format!("{day}T00:00:00.000000Z")));
+            assert_eq!(warnings.len(), warns, "{written}");
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The commands of `docs/PUBLISH.md`. `rows.jsonl` is what psql has printed, `topic.jsonl` what kcat has, and `pages.json` is
+//! written from the documentation of `KurrentDB`.
+
+use std::{fs, process::Command};
+
+use serde_json::{Value, json};
+
+use super::{assert_is_quiet, publish_lines};
+use crate::{
+    readme::pages::Page,
+    support::{
+        Scratch, code,
+        process::{bus, service},
+        run, stdout,
+    },
+};
+
+fn block(name: &str) -> Vec<String> {
+    Page::of("docs/PUBLISH.md").block(name)
+}
+
+#[test]
+fn exports_of_other_systems_keep_their_order_their_data_and_their_times() {
+    for (system, time) in
+        [("kurrentdb", "2021-03-01T12:00:00.25"), ("kcat", "2026-12-28T00:02:16"), ("psql", "2021-03-01T12:00:00.25")]
+    {
+        let samples = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/suite/publish");
+        let lines = Command::new("sh").args(["-c", &block(system)[0]]).current_dir(samples).output().expect("starts");
+        assert!(code(&lines) == 0 && lines.stderr.is_empty(), "{lines:?}");
+        let scratch = Scratch::new(&format!("publish-{system}"));
+        let bus = bus(scratch.path());
+        assert_is_quiet(&publish_lines(&scratch, &bus, &stdout(&lines)));
+        let events = bus.events("order-1");
+        let data: Value = events.iter().map(|event| event["data"].clone()).collect();
+        assert_eq!(data, json!([{ "note": "Zoë's \"big\" one", "price": 12.5 }, { "paid": true }, null]), "{system}");
+        assert!(events[0]["attributes"]["time"].as_str().is_some_and(|it| it.starts_with(time)), "{events:?}");
+    }
+}
+
+#[test]
+fn a_history_goes_into_the_states_of_a_service_and_is_not_handled() {
+    const MAILS: &str = r#"
+bus:register("mails")
+local function count(_, key) redis:set(key, { orders = (redis:get(key) or { orders = 0 }).orders + 1 }) end
+bus:add_rebuild_handler("Ordered", count)
+bus:add_event_listener("Ordered", function(_, key, correlation)
+  count(_, key)
+  bus:send("Mailed", "mails", true, correlation, redis:get(key))
+end)"#;
+    let scratch = Scratch::new("publish-history");
+    let (directory, bus) = (scratch.path(), bus(scratch.path()));
+    fs::write(scratch.join("mails.lua"), MAILS).expect("can be written");
+    fs::write(scratch.join("history.jsonl"), "{\"type\":\"Ordered\",\"key\":\"ann\"}\n".repeat(3))
+        .expect("can be written");
+    service(directory, &bus, "mails.lua", &[]).running.end();
+    for line in block("history") {
+        let output = run(directory, &line.split(' ').skip(2).chain(["--bus", &bus.url]).collect::<Vec<_>>());
+        assert_eq!(code(&output), 0, "{output:?}");
+    }
+    let _mails = service(directory, &bus, "mails.lua", &[]);
+    bus.publish("Ordered", &["ann"], &json!({}));
+    let first = bus.until("mails", |mails| !mails.is_empty()).remove(0);
+    assert_eq!((&first["causation"], &first["data"]["orders"]), (&bus.events("ann")[3]["id"], &json!(4)));
+}
