@@ -14,7 +14,7 @@ const DACAPO: &str = env!("CARGO_BIN_EXE_dacapo");
 const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../service");
 
 /// What `service/build-clients` has built.
-fn built() -> Option<String> {
+pub(crate) fn built() -> Option<String> {
     let folder = std::env::var("DACAPO_CLIENTS").ok();
     if folder.is_none() {
         skip("run `service/build-clients FOLDER`, and name the folder in DACAPO_CLIENTS");

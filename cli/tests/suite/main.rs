@@ -45,4 +45,5 @@ mod support;
 mod verdicts;
 mod viewer;
 mod with_bus;
+mod with_bus_reports;
 mod workers;

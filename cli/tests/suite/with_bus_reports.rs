@@ -1,0 +1,188 @@
+//! What the simulator tells of services in programs: mistakes in their folds, and keys that were parked.
+
+#![cfg(target_os = "linux")]
+
+use std::{fs, process::Command, time::Duration};
+
+use dacapo_programs::{Faults, Operation, Simulation, executable, seed};
+use serde_json::json;
+
+use crate::{
+    clients::{assert_prints, printed},
+    languages::built,
+    program_trial::Trial,
+    programs::python_with,
+    support::{code, stderr},
+};
+
+const WORKLOAD: &str = r#"
+bus:workload(function()
+  local list = {}
+  for n = 0, 5 do
+    local event = { id = "e" .. n, type = "Asked", key = "k" .. n % 2, source = "test" }
+    list[n + 1] = { at = 1 + n // 2 / 2, customer = n % 2, service = "bus", method = "POST", path = "/v1/events", body = { events = { event } } }
+  end
+  return list
+end)
+bus:invariant("reports_are_no_output", function(seen) return not (seen.text or ""):find("dacapo_fold") end)"#;
+
+/// The instance that owns `k0` folds it live, and the other one reads it from the log.
+const PYTHON: &str = r#"
+import asyncio, random, time, dacapo
+service, begun = dacapo.Service("counts", lambda: 0), time.monotonic()
+service.fold("Asked")(lambda count, event: count + 1)
+@service.on("Asked")
+async def answer(event, step):
+    print("half a line", end="", flush=True)
+    step.emit("Counted", "of-" + event.key, await step.state("k0"))
+asyncio.run(service.run())"#;
+
+const JAVASCRIPT: &str = r#"
+import { Service } from "./src/index.js";
+const service = new Service("counts", () => 0);
+service.fold("Asked", (count) => count + 1);
+service.on("Asked", async (event, step) => { step.emit("Counted", `of-${event.key}`, await step.state("k0")); });
+await service.run();"#;
+
+const OUTAGE: &str = "assert event.key == 'k0' or time.monotonic() > begun + 20, 'the provider is down'; step.emit";
+
+const MISSED: [&str; 2] = ["VIOLATED no_duplicate_processing", "never went into that state"];
+const DOUBLED: [&str; 3] = ["VIOLATED rebuild_equals_live", "\"1\" at counts-", "\"2\" at counts-"];
+const IMPURE: [&str; 2] = ["VIOLATED rebuild_equals_live", "the state of k0 at version 1 of counts is \"0."];
+
+/// A service with a copy of its client.
+struct Subject {
+    trial: Trial,
+    command: String,
+}
+
+impl Subject {
+    fn of(test: &str, copied: &[&str], command: String) -> Self {
+        let trial = Trial::of(&format!("reports-{test}"));
+        trial.write("w.lua", WORKLOAD);
+        for folder in copied {
+            assert!(
+                Command::new("cp").args(["-r", folder]).arg(trial.scratch.path()).status().expect("starts").success()
+            );
+        }
+        Self { trial, command }
+    }
+
+    fn in_python(test: &str) -> Option<Self> {
+        let client = concat!(env!("CARGO_MANIFEST_DIR"), "/../service/python/dacapo");
+        let subject = Self::of(test, &[client], format!("{} -B counts.py", python_with(&["websockets"])?));
+        subject.trial.write("counts.py", PYTHON);
+        Some(subject)
+    }
+
+    fn simulated(&self, flags: &[&str]) -> (i32, String) {
+        let program = format!("counts:2={}", self.command);
+        let own = ["sim", "--with-bus", "--program", &program, "--directory", "counts:.", "--workload", "w.lua"];
+        let plan = ["--seed", "1", "--profile", "calm", "--lasting", "5s", "--no-shrink", "--strict"];
+        printed(&self.trial, &[&own[..], &plan, flags].concat())
+    }
+
+    /// Simulates it with a change in a file.
+    fn with(&self, file: &str, right: &str, wrong: &str) -> (i32, String) {
+        let text = fs::read_to_string(self.trial.scratch.join(file)).expect("is there");
+        assert!(text.contains(right), "{file} no longer has {right:?}");
+        self.trial.write(file, &text.replace(right, wrong));
+        let said = self.simulated(&[]);
+        self.trial.write(file, &text);
+        said
+    }
+
+    fn passes_with_all_judged(&self) {
+        let passed = self.simulated(&[]);
+        assert_prints(&passed, 0, &["no_duplicate_processing", "rebuild_equals_live"]);
+        assert!(!passed.1.contains("not judged") && !passed.1.contains("WARNING"), "{}", passed.1);
+    }
+}
+
+#[test]
+fn a_missed_event_a_doubled_event_and_an_impure_fold_are_found_in_python() {
+    let Some(subject) = Subject::in_python("python") else { return };
+    subject.passes_with_all_judged();
+    let file = "dacapo/states.py";
+    assert_prints(
+        &subject.with(file, "event.version <= entry.version", "event.version <= max(entry.version, 1)"),
+        1,
+        &MISSED,
+    );
+    let twice = "fold(fold(entry.state, event) if how == 'hydrated' else entry.state,";
+    assert_prints(&subject.with(file, "fold(entry.state,", twice), 1, &DOUBLED);
+    assert_prints(&subject.with("counts.py", "count + 1", "count + random.random()"), 1, &IMPURE);
+}
+
+#[test]
+fn a_missed_event_a_doubled_event_and_an_impure_fold_are_found_in_typescript() {
+    let Some(built) = built() else { return };
+    let [client, package, modules] =
+        ["dist/src", "package.json", "node_modules"].map(|it| format!("{built}/typescript/{it}"));
+    let subject = Subject::of("typescript", &[&client, &package], "node counts.js".to_owned());
+    std::os::unix::fs::symlink(modules, subject.trial.scratch.join("node_modules")).expect("can be made");
+    subject.trial.write("counts.js", JAVASCRIPT);
+    subject.passes_with_all_judged();
+    let file = "src/states.js";
+    assert_prints(
+        &subject.with(file, "event.version <= entry.version", "event.version <= Math.max(entry.version, 1)"),
+        1,
+        &MISSED,
+    );
+    let twice = "fold(how === 'hydrated' ? fold(entry.state, event) : entry.state,";
+    assert_prints(&subject.with(file, "fold(entry.state,", twice), 1, &DOUBLED);
+    assert_prints(&subject.with("counts.js", "count + 1", "count + Math.random()"), 1, &IMPURE);
+}
+
+#[test]
+fn a_script_is_judged_beside_a_program_that_reports_nothing_and_the_summary_names_that_one() {
+    let Some(subject) = Subject::in_python("silent") else { return };
+    subject.trial.write("counts.py", &format!("import os; del os.environ['DACAPO_FOLDS']{PYTHON}"));
+    fs::create_dir(subject.trial.scratch.join("services")).expect("can be made");
+    let script = r#"bus:register("notes") bus:add_event_listener("Asked", function() end)"#;
+    subject.trial.write("services/notes.lua", script);
+    assert_prints(
+        &subject.simulated(&["--services", "services"]),
+        0,
+        &["rebuild_equals_live for counts, which reported no fold"],
+    );
+}
+
+#[test]
+fn a_report_that_cannot_be_read_is_told_with_its_cause() {
+    let subject = Subject::of("unreadable", &[], "/bin/sh report".to_owned());
+    for (members, cause) in [("", "missing field `cache`"), (r#","cache":7"#, "`begun` has named the cache 7")] {
+        let line = format!(r#"{{"dacapo_fold":{{"kind":"dropped"{members}}}}}"#);
+        subject.trial.write("report", &format!("echo '{line}' >>$DACAPO_FOLDS; exec /bin/sleep 999"));
+        assert_prints(&subject.simulated(&[]), 2, &["reports cannot be read", cause, &line]);
+    }
+}
+
+#[test]
+fn a_key_that_production_would_have_left_parked_is_named_and_fails_no_strict_campaign() {
+    let Some(subject) = Subject::in_python("parked") else { return };
+    let named =
+        ["left keys parked", "seed 1: the key k1 of counts was parked at Asked (version 1)", "the provider is down"];
+    assert_prints(&subject.with("counts.py", "step.emit", OUTAGE), 0, &named);
+}
+
+/// The warning goes past what Cargo captures, so the test reads it from a process of its own.
+#[test]
+fn a_check_in_rust_warns_of_a_parked_key() {
+    const IS_CHILD: &str = "CHECKS_PARKED_KEY";
+    let Some(python) = python_with(&["websockets"]) else { return };
+    if std::env::var_os(IS_CHILD).is_none() {
+        let mut test = Command::new(std::env::current_exe().expect("is known"));
+        let output = test.arg("a_check_in_rust_warns_of_a_parked_key").env(IS_CHILD, "1").output().expect("starts");
+        return assert_prints(&(code(&output), stderr(&output)), 0, &["seed 7: the key k1 of counts was parked"]);
+    }
+    let counts = executable("counts", 1, &python).argument("-Bc").argument(PYTHON.replace("step.emit", OUTAGE));
+    let event = json!({ "events": [{ "id": "e", "type": "Asked", "key": "k1", "source": "test" }] });
+    Simulation::of_programs([counts.variable("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/../service/python"))])
+        .with_bus()
+        .workload(move |_, _| vec![Operation::post("bus", "/v1/events").body(&event)])
+        .faults(Faults::calm())
+        .lasting(Duration::from_secs(5))
+        .strict()
+        .check(seed(7));
+}
