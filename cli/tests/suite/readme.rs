@@ -204,6 +204,20 @@ fn names_what_there_is(command: &pages::Command) {
     }
 }
 
+#[test]
+fn only_the_quick_build_says_that_it_is_unoptimised() {
+    let built = Path::new(env!("CARGO_BIN_EXE_dacapo"));
+    let target = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("can be made");
+    let quick = target.path().join("quick").join(built.file_name().expect("has a name"));
+    fs::create_dir(target.path().join("quick")).expect("can be made");
+    fs::hard_link(built, &quick).expect("can be linked");
+    let says_so = [&quick, built].map(|binary| {
+        let output = std::process::Command::new(binary).args(["sim", "--seeds", "1"]).current_dir(&target).output();
+        stdout(&output.expect("starts")).contains("unoptimised, and slow; the fast one is `cargo run --release")
+    });
+    assert_eq!(says_so, [true, false]);
+}
+
 /// How a command of the README is tried here.
 enum Tried {
     /// To its end, with these flags besides, which make it short; and its exit code.
@@ -223,10 +237,10 @@ fn every_command_of_the_readme_works() {
     const ANY: &str = "127.0.0.1:0";
     let with_the_bug = if dacapo_core::planted::BUILT_IN { 1 } else { 2 };
     let tried = [
-        ("dacapo sim --compose compose.yaml", Tried::WithPython),
-        ("cargo run --release -- sim", Tried::ToItsEnd(&["--seeds", "3"], 0)),
+        ("cargo run --profile quick -- sim --seeds 10", Tried::ToItsEnd(&[], 0)),
         ("tools/test", Tried::Testing),
         ("cargo install --locked --path cli --features planted-bugs", Tried::Installing),
+        ("dacapo sim --compose compose.yaml", Tried::WithPython),
         (
             "dacapo sim --program tickets=/usr/bin/python3 tickets.py --workload workload.lua --operations 20 --faults \
              power-cut --seeds 10",

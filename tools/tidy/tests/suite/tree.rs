@@ -427,6 +427,20 @@ fn every_path_in_the_pages_exists() {
 }
 
 #[test]
+fn the_first_screen_of_the_readme_has_its_two_commands_with_their_times() {
+    let readme = read("README.md");
+    let screen: Vec<&str> = readme.lines().take(30).collect();
+    for words in ["deterministic simulator", "event bus", "in production"] {
+        assert!(screen.join(" ").contains(words), "the first 30 lines of the README lack the words {words:?}");
+    }
+    for command in ["$ cargo run --profile quick -- sim ", "$ tools/test "] {
+        let is_there = screen.iter().any(|line| line.starts_with(command) && line.ends_with(" minutes"));
+        assert!(is_there, "the first 30 lines of the README lack {command:?}, or how many minutes it takes");
+    }
+    assert_eq!(manifest(".")["profile"]["quick"]["opt-level"].as_integer(), Some(0));
+}
+
+#[test]
 fn what_a_project_owes_its_users_is_there() {
     assert!(read("CHANGELOG.md").contains("## Unreleased"));
     assert!(read("LICENSE-MIT").contains("The Dacapo authors"));
