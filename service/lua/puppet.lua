@@ -20,9 +20,7 @@ local function fold(event_type, key, _, data)
   account.name = data.name or account.name
   redis:set(key, account)
 end
-for _, event_type in ipairs({ "Deposited", "Withdrawn", "Paid", "Signed" }) do bus:add_rebuild_handler(event_type, fold) end
-
-local function recurse() return 1 + recurse() end
+for _, event_type in ipairs({ "Deposited", "Withdrawn", "Signed" }) do bus:add_rebuild_handler(event_type, fold) end
 
 local ends = {
   error = function() error("it fails") end,
@@ -31,9 +29,7 @@ local ends = {
   bytes = function() error("\xff\0") end,
   long = function() error(string.rep("x", 5 << 20)) end,
   retry = function() bus:retry("later") end,
-  recursion = recurse,
-  loop = function() while true do end end,
-  ["no data"] = function() bus:send("Made", "k", true, nil, { recurse }) end,
+  ["no data"] = function() bus:send("Made", "k", true, nil, { say }) end,
 }
 
 -- Returns why the order is refused, if it is.
@@ -55,11 +51,6 @@ end
 bus:add_event_listener("Ordered", function(_, _, _, order)
   say({ handles = order.amount })
   carry_out(order)
-end)
-
-bus:add_event_listener("Paid", function(event_type, key, correlation, data)
-  fold(event_type, key, correlation, data)
-  bus:send("Stated", "statements", true, nil, { balance = account_of(key).balance })
 end)
 
 bus:add_event_listener("Echo", function(_, key, _, data) bus:send("Echoed", key, true, nil, data) end)

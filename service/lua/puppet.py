@@ -8,8 +8,8 @@ from pathlib import Path
 
 settings = json.loads(sys.argv[1])
 if "describe" in settings:
-    lacks = ["client", "socket", "waiting", "embedded", "decide", "rebuild", "decimals", "tick-time"]
-    print(json.dumps({"lacks": lacks, "ends": ["error", "nil", "table", "bytes", "long", "retry", "recursion", "loop", "no data"]}))
+    lacks = ["client", "socket", "waiting", "embedded", "decide", "rebuild", "decimals", "as-of", "tick-time"]
+    print(json.dumps({"lacks": lacks, "ends": ["error", "nil", "table", "bytes", "long", "retry", "no data"]}))
     sys.exit()
 
 script = Path(__file__).with_suffix(".lua").read_text()

@@ -43,7 +43,6 @@ class Unprintable(Exception):
 ENDS = {
     "error": lambda: ValueError("it fails"),
     "cancelled": asyncio.CancelledError,
-    "cancels itself": None,
     "time-out": TimeoutError,
     "base": BaseException,
     "generator exit": GeneratorExit,
@@ -56,6 +55,7 @@ ENDS = {
     "no data": object,
     "no number": lambda: float("nan"),
     "half a character in data": lambda: "\ud83d",
+    "cancels itself": None,
 }
 
 
@@ -177,6 +177,9 @@ async def slip(name: str) -> object:
                 await anext(service.follow(types=["Mailed", "Billed"]))
             case "changed data":
                 await service.decide(change_data)
+            case "copied event":
+                for fields in [{"type": "Made", "key": name, "data": {"n": 1}}] * 2:
+                    await service.publish(NewEvent(**fields))
             case "late emit":
                 await service.decide(steps.append)
                 steps[0].emit("Made", name, {"n": 1})

@@ -195,3 +195,26 @@ def two_instances_share_a_hot_key(world):
         same((service.state(), service.relay.all("nack"), service.relay.redelivered()), (0, [], []))
         assert any(it.get("produced") for it in service.relay.all("completed"))
     return f"{sum(len(it.all('handles')) for it in services)} runs for 128 orders"
+
+
+@rule()
+def a_busy_instance_does_not_starve_another(world):
+    """An instance that always has orders for a key does not keep another's orders for it from getting through."""
+    world.serve()
+    busy, _ = world.service(), world.service("two")
+    lanes = {"one": [], "two": []}
+    for key in (f"k-{n}" for n in range(16)):
+        lanes[world.handled(world.publish(told(key)))["instance"]].append(key)
+    fed = []
+
+    def feed():
+        while len(fed) < 128 + sum("produced" in it for it in busy.relay.all("completed")):
+            fed.extend(orders := [order(f"{key}-{len(fed)}-{n}", 1, key) for key in lanes["one"] for n in range(4)])
+            world.publish(*orders)
+
+    feed()
+    world.decided(8)
+    last = world.publish(*(order(f"rare-{n}", 2, lanes["two"][0]) for n in range(3)))
+    until(lambda: feed() or world.ask("GET", f"events/{last}")["completions"], "three orders of the other instance")
+    between = [it["data"]["amount"] for it in world.events(type="Declined") if it["position"] > last]
+    return f"3 orders among {len(between) - between[::-1].index(2)}"

@@ -99,18 +99,22 @@ def a_running_handler_does_not_write_a_forgotten_value(world):
 
 @rule("waiting")
 def a_blocking_handler_does_not_write_a_forgotten_value(world):
-    """So does a handler that blocks while the notice comes."""
+    """So does one that blocks while the notice comes."""
     world.serve(heartbeat_deadline=3000)
     world.declare_names()
     service = world.service()
-    world.handled(world.publish(signed()))
-    world.publish(order("o", greet=True, gate=world.gate, how="blocking"))
-    service.until(gate="enters")
-    world.forget("ann")
-    until(lambda: "$Forgotten" in str(service.relay.all("events")))
-    service.relay.until("ping", len(service.relay.all("ping")) + 2)
-    world.open_gate()
-    same(greeted(world, 1), [STAND_IN])
+    beginnings = {"ann": lambda **it: world.publish(order("o", **it)), "bob": lambda **it: service.begin_request("r", **it)}
+    for count, (person, begin_step) in enumerate(beginnings.items(), 1):
+        world.handled(world.publish(signed(person)))
+        gate, entered = world.folder / person, service.all("gate").count("enters")
+        begin_step(account=person, greet=True, gate=str(gate), how="blocking")
+        service.until(entered + 1, gate="enters")
+        world.forget(person)
+        until(lambda: f"'forgotten': ['{person}'" in str(service.relay.all("events")))
+        # What pings has read the notice by then.
+        service.relay.until("ping", len(service.relay.all("ping")) + 2)
+        gate.touch()
+        same(greeted(world, count), [STAND_IN] * count)
 
 
 @rule()

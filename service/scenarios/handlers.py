@@ -113,8 +113,8 @@ def handlers_of_a_key_do_not_overlap_after_a_time_out(world):
 
 @rule("embedded")
 def slips_work_or_are_told(world):
-    """A slip works, or is told by a warning: a second handler for a type, an empty key in a query, one type in the place of a list,
-    data that changes after `emit`, `emit` after its step, one follower too many."""
+    """A slip works, or is told by a warning or an error: a second handler for a type, an empty key in a query, one type in the place of a list,
+    data that changes after `emit`, `emit` after its step, a copy of a published event, one follower too many."""
     world.serve()
     world.publish(event("Slipped", "k"))
     client = world.puppet()
@@ -125,6 +125,7 @@ def slips_work_or_are_told(world):
         "one type": (1, "type"),
         "changed data": ([1, 2], "Made"),
         "late emit": ([1], "Made"),
+        "copied event": ([1, 1], "Made"),
         "followers": (17, "16"),
     }
 
@@ -134,5 +135,5 @@ def slips_work_or_are_told(world):
     for slip, (works, word) in slips.items():
         n = client.begin("slip", slip=slip)
         until(lambda: is_told(slip, word) or n in client.all("n"), slip)
-        if not is_told(slip, word):
+        if not is_told(slip, word) and client.until(n=n).get("error") != "Refused":
             same((slip, client.outcome(n)), (slip, works))

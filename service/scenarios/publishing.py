@@ -57,6 +57,20 @@ def a_publish_is_sent_again_only_to_the_same_log(world):
     same(client.publish(event("Other", "k", expectation=0)), [[1, 1, False]])
 
 
+@rule("socket")
+def a_connection_without_hello_pings_and_waits_for_room_to_read(world):
+    """Ping also on a connection without `hello`. After `limit_reached`, ask a `read` again later."""
+    world.serve(reads_per_connection_max=1)
+    client = world.puppet()
+    client.relay.hold("read")
+    numbers = [client.begin("read", key=f"k-{n}") for n in range(4)]
+    client.relay.until("read", 4)
+    client.relay.release()
+    same([client.outcome(n) for n in numbers], [[[], 0]] * 4)
+    client.relay.until("error", code="limit_reached")
+    client.relay.until("ping", 2)
+
+
 @rule("client")
 def a_full_bus_delays_publishes_and_loses_none(world):
     """A full bus delays publishes, and none is lost."""

@@ -61,6 +61,21 @@ def an_instance_waits_for_its_bus_and_is_healthy_only_with_it(world):
 
 
 @rule()
+def an_instance_comes_back_after_closing_and_slow_reader(world):
+    """Connect again also after `closing` and after `slow_reader`."""
+    world.serve()
+    relay = world.service().relay
+    world.bus.terminate()
+    relay.until("closing")
+    world.bus.wait()
+    world.serve()
+    world.round_trip()
+    relay.tell({"kind": "error", "code": "slow_reader", "message": "too much waits", "help": "read faster"})
+    relay.cut()
+    world.round_trip()
+
+
+@rule()
 def an_instance_finds_the_leader(world):
     """Try each address, and follow a standby's redirect."""
     world.serve()

@@ -46,9 +46,8 @@ def a_long_history_is_read_through_and_folded_once(world):
     service = world.service(says_folds=True)
     same(world.decided(32), [("Withdrawn", 10)] * 30 + [("Declined", 10)] * 2)
     service.stop()
-    # A script folds an event for its key's state, and again for what it gathers.
     folds = len(service.all("folds"))
-    assert 300 <= folds <= 3 * 330, folds
+    assert 300 <= folds <= 330, folds
     return f"{folds} folds for 330 events"
 
 
@@ -90,6 +89,30 @@ def states_of_another_log_are_dropped(world):
     (world.folder / "backup.db").unlink()
     world.replace_log()
     same(service.state(), 0)
+
+
+@rule()
+def a_head_beyond_the_last_known_event_is_not_trusted(world):
+    """A restore may leave your last event in place, and still take a key's head back. Read heads again after a reconnect."""
+    world.serve()
+    service = world.service()
+    world.handled(world.publish(deposit(1)))
+    world.back_up()
+    world.publish(event("Other", "ann"))
+    same(service.state(), 1)
+    world.replace_log(deposit(9), order("o", 5))
+    same((world.decided(1), service.state()), ([("Withdrawn", 5)], 5))
+
+
+@rule()
+def previous_may_name_an_event_of_another_release(world):
+    """`previous` may name an event of a type that only another release takes. Go on if the read brings nothing."""
+    world.serve()
+    service = world.service()
+    world.handled(world.publish(deposit(1)))
+    service.relay.change = lambda frame: frame | {"previous": frame["event"]["version"] - 1} if frame["kind"] == "deliver" else frame
+    world.publish(event("Other", "ann"), deposit(9), event("Other", "ann"), order("o", 10, "ann"))
+    same((world.decided(1), service.state()), ([("Withdrawn", 10)], 0))
 
 
 @rule("as-of")

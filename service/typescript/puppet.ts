@@ -1,107 +1,267 @@
-/** Does with the client what lines of JSON say. `service/scenarios.py` drives it, and its twin in Python. */
+/** The puppet in TypeScript. See service/scenarios/README.md. */
 
-import { readFileSync } from "node:fs";
+import cluster from "node:cluster";
+import { existsSync, readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
+import { inspect } from "node:util";
+import { isMainThread } from "node:worker_threads";
 
 import { parse, stringify } from "./src/exact.js";
-import { Bus, BusError, type Inconsistent, type NewEventOf, type Refused, Service, type Step } from "./src/index.js";
+import { Bus, BusError, Declined, Service } from "./src/index.js";
+import type { Call, Inconsistent, NewEventOf, Outcome, Refused, Step } from "./src/index.js";
+
+interface Settings extends Partial<Record<"describe" | "rebuild" | "numbers" | "personal" | "forms" | "says_folds" | "by_hand" | "forks", true>> {
+  instance?: string;
+  port?: number;
+  ca?: string;
+  timeout?: number;
+  handling_max?: number;
+  outside?: string;
+  timer?: number;
+}
+
+interface Account {
+  balance: number;
+  name: string;
+}
 
 interface Order {
-  from: string;
+  account: string;
   amount: number;
+  needs?: string;
   unless?: string;
-  sleep?: number;
-  fail?: number;
+  otherwise?: string;
+  greet?: true;
+  gate?: string;
+  how?: string;
+  end?: string;
 }
 
-interface Events {
-  Deposited: number;
-  Withdrawn: number;
-  Declined: number;
+interface Events extends Record<"Declined" | "Greeted" | "Stated" | "Echo" | "Echoed" | "Heard" | "Ticked" | "Made" | "Slipped", unknown> {
+  Deposited: { amount: number };
+  Withdrawn: { amount: number };
+  Paid: { amount: number };
+  Signed: { name: string };
   Ordered: Order;
-  Echo: unknown;
-  Echoed: unknown;
+  Told: {
+    emit: { type: "Made"; key: string; data: unknown; size?: number }[];
+    calls: (Call & { to?: string; idempotency_key?: string; deadline?: number; timeout?: number; retry_on?: number[] })[];
+  };
+  Answered: Outcome;
 }
 
-interface Line extends Order {
+interface Line {
   n: number;
   do: string;
   events: NewEventOf<Events>[];
   guards?: Record<string, number>;
-  id?: string;
+  id: string | null;
   key: string;
-  after?: number;
+  after?: unknown;
   types?: (keyof Events)[];
-  order: "asc" | "desc";
+  order: unknown;
   live: boolean;
+  slip: string;
 }
 
-const settings = parse(process.argv[2] ?? "") as { instance?: string; rebuild?: boolean; ca?: string; timeout?: number };
-const options = { ca: settings.ca && readFileSync(settings.ca), timeoutMs: (settings.timeout ?? 30) * 1000 };
-const accounts = new Service<number, Events>("accounts", () => 0, { ...options, instance: settings.instance, rebuild: settings.rebuild });
-const bus = settings.instance ? accounts : new Bus<Events>({ ...options, source: "puppet" });
-const failures = new Map<string, number>();
 const say = (line: object) => console.log(stringify(line));
+const ms = (seconds?: number) => seconds && seconds * 1000;
+const settings = parse(process.argv[2] ?? "") as Settings;
+const options = { ca: settings.ca && readFileSync(settings.ca), timeoutMs: ms(settings.timeout), numbers: settings.numbers && ("bigint" as const) };
+// Under `numbers` all amounts are of the type bigint, and adding a number to one throws.
+const zero = (settings.numbers ? 0n : 0) as number;
+const accounts = new Service<Account, Events>("accounts", () => ({ balance: zero, name: "" }), {
+  ...options,
+  instance: settings.instance,
+  rebuild: settings.rebuild,
+  handlingMaxMs: ms(settings.handling_max),
+  healthAt: settings.port ? `127.0.0.1:${settings.port}` : undefined,
+});
+const bus = settings.instance ? accounts : new Bus<Events>({ ...options, source: "puppet" });
 
-async function withdraw(order: Order, step: Step<number, Events>): Promise<void> {
-  const isCovered = (await step.state(order.from)) >= order.amount;
-  const isAllowed = order.unless === undefined || (await step.state(order.unless)) === 0;
-  if (order.sleep) {
-    say({ sleeps: order.from });
-    await sleep(order.sleep * 1000, undefined, { signal: step.signal });
+function fail(error: unknown): never {
+  throw error;
+}
+
+const ends: Record<string, (step: Step<Account, Events>) => unknown> = {
+  error: () => fail(new Error("it fails")),
+  undefined: () => fail(undefined),
+  null: () => fail(null),
+  symbol: () => fail(Symbol("odd")),
+  "no prototype": () => fail(Object.create(null)),
+  unprintable: () => fail({ toString: fail, [inspect.custom]: fail }),
+  aborted: () => AbortSignal.abort().throwIfAborted(),
+  declined: () => fail(new Declined("no")),
+  "half a character": () => fail(new Error("\ud83d")),
+  long: () => fail(new Error("😀".repeat(3 << 19))),
+  "long, and shifted": () => fail(new Error(`x${"😀".repeat(3_000)}`)),
+  "half a character in data": (step) => step.emit("Made", "k", "\ud83d"),
+  "half a character in a key": (step) => step.emit("Made", "\ud83d", null),
+  circle: (step) => {
+    const circle: unknown[] = [];
+    circle.push(circle);
+    step.emit("Made", "k", circle);
+  },
+};
+
+async function wait(gate: string, how: string | undefined, signal: AbortSignal): Promise<void> {
+  say({ gate: "enters", is_at_home: isMainThread });
+  const tell = () => say({ is_cancelled: true });
+  signal.addEventListener("abort", tell);
+  while (!existsSync(gate)) {
+    if (how === "blocking") Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
+    else await sleep(20, undefined, how === "stubborn" ? {} : { signal });
   }
-  step.emit(isCovered && isAllowed ? "Withdrawn" : "Declined", order.from, order.amount);
+  signal.removeEventListener("abort", tell);
+  say({ gate: "leaves" });
+}
+
+async function carryOut(order: Order, step: Step<Account, Events>): Promise<void> {
+  const [{ balance, name }, { amount }] = [await step.state(order.account), order];
+  if (order.needs && !(await step.state(order.needs)).balance) throw new Error("not yet");
+  const isAllowed = !order.unless || !(await step.state(order.unless)).balance;
+  if (order.gate) await wait(order.gate, order.how, step.signal);
+  if (order.greet) {
+    step.emit("Greeted", "letters", { name });
+  } else if (isAllowed && balance >= amount) {
+    step.emit("Withdrawn", order.account, { amount });
+  } else if (order.otherwise !== "nothing") {
+    step.emit("Declined", order.account, { amount });
+    if (order.otherwise === "refuse") throw new Declined(`${name} has ${balance}`.trim());
+  }
+  if (order.end) ends[order.end]?.(step);
 }
 
 accounts
-  .fold(["Deposited", "Withdrawn"], (balance, event) => {
-    if (settings.rebuild) say({ folds: event.id });
-    return balance + event.data * (event.type === "Deposited" ? 1 : -1);
+  .fold(["Deposited", "Withdrawn", "Paid"], ({ balance, name }, { type, key, data: { amount = zero } }) => {
+    if (settings.says_folds) say({ folds: key });
+    return { balance: type === "Withdrawn" ? balance - amount : balance + amount, name };
   })
-  .on("Ordered", async (event, step) => {
-    say({ handles: event.id });
-    failures.set(event.id, (failures.get(event.id) ?? 0) + 1);
-    if ((failures.get(event.id) ?? 0) <= (event.data.fail ?? 0)) throw new Error("not yet");
-    await withdraw(event.data, step);
+  .fold("Signed", (account, { data }) => ({ ...account, name: data.name }))
+  .on("Ordered", ({ data }, step) => {
+    say({ handles: data.amount });
+    return carryOut(data, step);
   })
-  .on("Echo", (event, step) => step.emit("Echoed", event.key, event.data));
+  .on("Paid", async (_, step) => step.emit("Stated", "statements", { balance: (await step.stateAtEvent()).balance }))
+  .on("Echo", ({ key, data }, step) => step.emit("Echoed", key, data))
+  .on("Told", ({ key, data }, step) => {
+    for (const it of data.emit) step.emit(it.type, it.key, it.size ? "x".repeat(it.size) : it.data);
+    for (const { to = "mail", idempotency_key: idempotencyKey, deadline, timeout, retry_on: retryOn, ...call } of data.calls) {
+      step.call(to, key, { ...call, answer: "Answered", idempotencyKey, deadlineMs: ms(deadline), timeoutMs: ms(timeout), retryOn });
+    }
+  })
+  .on("Answered", ({ key, data: { status, body } }, step) => step.emit("Heard", key, { status, body }));
+
+if (settings.outside) accounts.outside("mail", settings.outside, { headers: { Authorization: "Bearer sesame" } });
+if (settings.personal) accounts.personal("Signed", ["name"], { about: "user" });
+if (settings.timer) {
+  accounts.every(settings.timer * 1000, "sweep", async ({ time }, step) => {
+    if ((await step.state("stopped")).balance > 0) throw new Error("the clock is stopped");
+    step.emit("Ticked", "clock", { time });
+  });
+}
+if (settings.forms) {
+  accounts.form(["Deposited", "Ordered"], (event) => {
+    const data = event.data as { amount?: number; pounds?: number };
+    if (data.pounds) data.amount = (data.amount ?? 0) + data.pounds * 100;
+    return { ...data, amount: data.amount ?? fail(new Error("`amount` is missing")) };
+  });
+}
+
+async function idsOf(events: AsyncIterable<{ id: string }>): Promise<string[]> {
+  const ids = [];
+  for await (const event of events) ids.push(event.id);
+  return ids;
+}
+
+async function slip(name: string): Promise<unknown> {
+  const service = new Service<number, { Slipped: null; Made: { n: number } }>(name, () => 0, { warn: (text) => say({ warns: name, text }) });
+  if (name === "second handler") for (const n of [1, 2]) service.on("Slipped", (_, step) => step.emit("Made", name, { n }));
+  await service.start();
+  const [data, later] = [{ n: 0 }, [] as (() => void)[]];
+  switch (name) {
+    case "empty key":
+      return (await idsOf(service.query({ key: "" }))).length;
+    case "one type":
+      return (await idsOf(service.query({ types: "Slipped" as never }))).length;
+    case "followers":
+      return (await Promise.all(Array.from({ length: 17 }, () => service.follow({ types: ["Slipped"] }).next()))).length;
+    case "second handler":
+      await service.follow({ types: ["Made"] }).next();
+      break;
+    case "changed data":
+      await service.decide((step) => {
+        for (data.n of [1, 2]) step.emit("Made", name, data);
+      });
+      break;
+    case "late emit":
+      await service.decide((step) => later.push(() => step.emit("Made", name, { n: 1 })));
+      later[0]?.();
+      break;
+    case "copied event": {
+      const event = { type: "Made" as const, key: name, data: { n: 1 } };
+      await service.publish(event);
+      await service.publish({ ...event });
+    }
+  }
+  return (await service.read(name, { types: ["Made"] })).events.map((event) => event.data.n);
+}
 
 async function result(line: Line): Promise<unknown> {
   const { key, types, after, order, live } = line;
-  if (line.do === "state") return accounts.state(key);
-  if (line.do === "read") return bus.read(key, { after, types }).then(({ events, version }) => [events, version]);
-  if (line.do === "query") {
-    const ids = [];
-    for await (const event of bus.query({ key, types, order })) ids.push(event.id);
-    return ids;
+  switch (line.do) {
+    case "state":
+      return accounts.state(key);
+    case "start":
+    case "stop":
+      return accounts[line.do]();
+    case "slip":
+      return slip(line.slip);
+    case "read":
+      return bus.read(key, { after: after as number | undefined, types }).then(({ events, version }) => [events, version]);
+    case "query":
+      return idsOf(bus.query({ key, types, order: order as "asc" | "desc" }));
+    case "follow":
+      for await (const event of bus.follow({ types, live })) say({ follows: event.id });
+      return;
+    case "changes":
+      for await (const it of bus.changes({ types, after: after as string | null })) {
+        say({ change: it.kind === "appended" ? it.event.id : it.kind === "forgotten" ? `forgotten ${it.persons[0]}` : it.kind, place: it.checkpoint });
+      }
+      return;
   }
-  if (line.do === "follow") {
-    for await (const event of bus.follow({ types, live })) say({ follows: event.id });
-    return null;
-  }
-  const receipts = line.do === "decide" ? accounts.decide((step) => withdraw(line, step), { id: line.id }) : bus.publish(line.events, line.guards);
-  return (await receipts).map(({ position, version, isDuplicate }) => [position, version, isDuplicate]);
+  const decide = () => accounts.decide((step) => carryOut(order as Order, step), { id: line.id ?? undefined });
+  const receipts = await (line.do === "decide" ? decide() : bus.publish(line.events, line.guards));
+  return receipts.map(({ position, version, isDuplicate }) => [position, version, isDuplicate]);
 }
 
-const lines = createInterface({ input: process.stdin }).on("line", (text) => {
+function answer(text: string): void {
   const line = parse(text) as Line;
   void result(line).then(
-    (result) => say({ n: line.n, result }),
-    (error: Refused & Inconsistent) => {
-      if (!(error instanceof BusError)) throw error;
-      say({ n: line.n, error: error.name, reason: error.reason ?? null, head: error.head ?? null });
+    (result) => say({ n: line.n, result: result ?? null }),
+    (error: unknown) => {
+      const { name, message, reason, head } = error as Refused & Inconsistent;
+      if (error instanceof BusError) say({ n: line.n, error: name, reason: reason ?? head });
+      else say({ n: line.n, error: error instanceof Declined ? name : "Failed", reason: message });
     },
   );
-});
+}
 
-if (bus === accounts) {
+if (settings.describe) {
+  say({ lacks: ["routes"], ends: Object.keys(ends), amounts: ["1000000000000000000", "5"] });
+} else if (settings.forks) {
+  if (cluster.isPrimary) cluster.fork();
+  await accounts.run();
+} else if (bus !== accounts || settings.by_hand) {
+  await bus.start();
+  createInterface({ input: process.stdin }).on("line", answer);
+} else {
+  const lines = createInterface({ input: process.stdin }).on("line", answer);
   await accounts.run().catch((error: Refused) => {
-    say({ ends: error.reason });
+    console.error(error.message);
     process.exitCode = 77;
   });
   lines.close();
   process.stdin.destroy();
-} else {
-  await bus.start();
 }
