@@ -106,6 +106,7 @@ def a_blocking_handler_does_not_write_a_forgotten_value(world):
     beginnings = {"ann": lambda **it: world.publish(order("o", **it)), "bob": lambda **it: service.begin_request("r", **it)}
     for count, (person, begin_step) in enumerate(beginnings.items(), 1):
         world.handled(world.publish(signed(person)))
+        same(service.state(person, "name"), NAME)
         gate, entered = world.folder / person, service.all("gate").count("enters")
         begin_step(account=person, greet=True, gate=str(gate), how="blocking")
         service.until(entered + 1, gate="enters")

@@ -69,7 +69,8 @@ def overlapping_copies_get_the_first_outcome(world):
     for n, (kind, balance, change) in enumerate(cases):
         account = f"account-{n}"
         world.handled(world.publish(deposit(balance, account)))
-        slow.relay.hold(kind, account if kind == "read" and "routes" in world.described["lacks"] else "")
+        # A route may have the state at hand, and read only the key of its answer.
+        slow.relay.hold(kind, account if kind == "publish" or "routes" in world.described["lacks"] else "request-")
         waiting = slow.begin_request(f"r-{n}", 4, account=account)
         slow.relay.held()
         if change:

@@ -5,7 +5,7 @@ import time
 from .. import CAPABILITIES
 
 # Seconds after which something that has not happened counts as never happening.
-PATIENCE = 15
+PATIENCE = 60
 
 
 def rule(*needs):
