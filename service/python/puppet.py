@@ -47,7 +47,7 @@ ENDS = {
     "base": BaseException,
     "generator exit": GeneratorExit,
     "stop iteration": StopIteration,
-    "group": lambda: BaseExceptionGroup("both", [asyncio.CancelledError(), ValueError()]),
+    "group": lambda: BaseExceptionGroup("both", [asyncio.CancelledError(), ValueError()]),  # noqa: F821
     "declined": lambda: Declined("no"),
     "unprintable": Unprintable,
     "half a character": lambda: ValueError("\ud83d"),
