@@ -7,7 +7,10 @@ use dacapo_core::{
     planted::{Bug, Planted},
 };
 
-use super::context::{Emitted, HandlerRun};
+use super::{
+    context::{Emitted, HandlerRun},
+    queues::{Claim, Claims},
+};
 
 /// Everything around a payload in a frame: three names of at most 256 bytes, field names, numbers, escapes.
 const AROUND_BYTES: usize = 2_048;
@@ -82,6 +85,14 @@ impl Batch {
         self.events.iter_mut().for_each(|event| event.expectation = Expectation::Any);
         self
     }
+}
+
+/// The keys that a run has read and whose versions its batch would demand.
+pub(super) fn claims(ran: &HandlerRun, planted: Planted) -> Claims {
+    let Batch { events, guards } = Batch::of(ran, std::iter::repeat(EventId::of("unsent")), planted);
+    let written = events.into_iter().filter(|it| it.expectation != Expectation::Any && ran.reads.contains_key(&it.key));
+    let guarded = guards.into_iter().map(|guard| (guard.key, Claim::Guards));
+    written.map(|event| (event.key, Claim::Writes)).chain(guarded).collect()
 }
 
 fn expected(emitted: &Emitted, reads: &BTreeMap<Key, Version>) -> Option<Version> {

@@ -45,6 +45,8 @@ pub(super) struct Deliveries {
     held: BTreeSet<Position>,
     /// Those whose handler waits for something outside of the instance.
     pub(super) deferred: BTreeSet<Position>,
+    /// Those that have ended since the last run: their keys are free for others.
+    pub(super) released: Vec<Waiter>,
 }
 
 impl Deliveries {
@@ -74,6 +76,7 @@ impl Deliveries {
 
     pub(super) fn end(&mut self, position: Position) -> Option<Delivery> {
         let ended = self.open.remove(&position)?;
+        self.released.push(Waiter::Delivery(position));
         self.held.remove(&position);
         self.deferred.remove(&position);
         self.decided -= usize::from(ended.decided.is_some());

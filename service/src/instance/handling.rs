@@ -11,7 +11,8 @@ use dacapo_core::{
 };
 
 use super::{
-    Instance, Waiter, context::HandlerRun, decision::Batch, deliveries::Delivery, ids, session::Session, states::Moment,
+    Instance, Waiter, context::HandlerRun, decision::Batch, deliveries::Delivery, ids, queues::Handler,
+    session::Session, states::Moment,
 };
 use crate::service::{HandlerFault, Interrupt, Service};
 
@@ -58,7 +59,8 @@ impl<S: Service> Instance<S> {
     pub(super) fn step_delivery(&mut self, position: Position) {
         let Some(open) = self.deliveries.get(position) else { return };
         if open.decided.is_some() || self.deliveries.first_of(&open.event.key) != Some(position) {
-            return;
+            // An earlier event of its lane may have come again, and must not wait for it.
+            return self.queues.leave(Waiter::Delivery(position));
         }
         let Some(session) = self.connection.session() else { return };
         if self.deliveries.decided() >= DECIDED_PER_CREDIT * (session.welcome.credit.max(1) as usize) {
@@ -77,7 +79,9 @@ impl<S: Service> Instance<S> {
         if !behind.is_empty() {
             return behind.iter().for_each(|key| self.fetches.want(key, Some(waiter)));
         }
-        self.handle(&event, token);
+        if !self.waits_to_run(waiter) {
+            self.handle(&event, token);
+        }
     }
 
     /// Whether the delivered event is in its key's state; if there is a gap before it, the key is fetched.
@@ -114,6 +118,8 @@ impl<S: Service> Instance<S> {
         if let Some(open) = self.deliveries.get_mut(position) {
             open.needs.extend(ran.reads.keys().cloned());
         }
+        self.end_turn(waiter, result.as_ref().err());
+        let is_to_be_sent = result.is_ok() && !ran.deferred;
         let outcome = match result {
             Err(Interrupt::Missing(key)) => {
                 if let Some(open) = self.deliveries.get_mut(position) {
@@ -124,7 +130,7 @@ impl<S: Service> Instance<S> {
             }
             _ if self.waits_for_skips(waiter, &ran) => "waits".to_owned(),
             _ if ran.viewed && !self.view_suffices(waiter, ran.at_least) => "waits".to_owned(),
-            _ if self.waits_its_turn(waiter, &ran) => "waits".to_owned(),
+            _ if self.waits_its_turn(waiter, &ran, is_to_be_sent) => "waits".to_owned(),
             Err(Interrupt::Unread(key)) => {
                 self.query(&key, waiter);
                 "waits".to_owned()
@@ -148,6 +154,8 @@ impl<S: Service> Instance<S> {
                 match Batch::of(&ran, ids, self.config.planted).that_fits() {
                     Ok(Batch { events, guards }) => {
                         let events = super::facts::named(&self.name, event, events);
+                        let handler = Handler::Event(event.event_type.clone());
+                        self.queues.write(waiter, &handler, &events, self.now.monotonic);
                         self.complete(Complete { position, token, events, guards });
                         "decided".to_owned()
                     }
@@ -259,7 +267,7 @@ impl<S: Service> Instance<S> {
     pub(super) fn apply_produced(&mut self, event: Event) {
         let event = Arc::new(event);
         self.identity.sent(&event);
-        self.turns.wrote(&event, self.now.monotonic);
+        self.queues.wrote(&event, self.view_types.binary_search(&event.event_type).is_ok(), self.now.monotonic);
         let Some(version) = self.states.version(&event.key) else { return };
         let taken = self.types.binary_search(&event.event_type).is_ok();
         if self.config.planted.is(Bug::DebitTwice) && taken {
@@ -300,6 +308,10 @@ impl<S: Service> Instance<S> {
             && let Some(open) = self.deliveries.get_mut(conflict.position)
         {
             open.wake_at = self.now.monotonic + half;
+            let moved = open.heads.iter().filter(|head| {
+                !super::identity::rests_on(&events, &guards, |key, version| *key != head.key || version == head.version)
+            });
+            self.queues.refused((open.came.input, Waiter::Delivery(position)), moved.map(|head| head.key.clone()));
         }
         self.runnable.push_back(Waiter::Delivery(conflict.position));
     }

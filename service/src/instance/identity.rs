@@ -174,6 +174,7 @@ impl<S: Service> Instance<S> {
         self.forms = super::Forms::default();
         self.queries = Queries::default();
         self.deliveries = Deliveries::default();
+        self.queues = super::Queues::default();
         self.requests.begin_anew();
         self.timers.begin_anew();
         self.view = View::default();

@@ -20,7 +20,7 @@
 //! | `deliveries`, `handling` | what is open; handling it and taking the bus's answer |
 //! | `requests`, `record` | routes: idempotent publishing, answers; what is kept of a request |
 //! | [`past`] | the same folds and handlers on a recorded log, without a bus |
-//! | `turns` | runs that write the same key, one after the other |
+//! | `turns`, `queues` | runs that write the same key, one after the other; who waits for which key |
 //! | `timers` | requests that the instance sends to itself |
 //! | `deferred` | deliveries that wait for something outside of the instance |
 //! | `views`, `rebuild`, `reconcile` | following the log, playing the past, comparing all heads |
@@ -43,6 +43,7 @@ mod io;
 pub mod past;
 mod queries;
 mod questions;
+mod queues;
 mod rebuild;
 mod reconcile;
 mod record;
@@ -83,6 +84,7 @@ use self::{
     identity::Identity,
     queries::Queries,
     questions::{Purpose, Questions},
+    queues::Queues,
     rebuild::Rebuild,
     reconcile::Reconcile,
     requests::Requests,
@@ -129,7 +131,7 @@ pub struct Instance<S: Service> {
     /// What the service may call.
     outsides: Vec<ServiceName>,
     view: View,
-    turns: turns::Turns,
+    queues: Queues,
     rebuild: Rebuild,
     reconcile: Reconcile,
     sizes_told: SizesTold<4>,
@@ -170,7 +172,7 @@ impl<S: Service> Instance<S> {
             deliveries: Deliveries::default(),
             requests: Requests::default(),
             view,
-            turns: turns::Turns::default(),
+            queues: Queues::default(),
             rebuild: Rebuild::default(),
             reconcile: Reconcile::default(),
             sizes_told: SizesTold::default(),
@@ -427,7 +429,7 @@ impl<S: Service> Machine for Instance<S> {
             self.requests.due(),
             self.timers.due(self.now),
             self.view.due(),
-            self.turns.due(),
+            self.queues.due(),
             self.reconcile.due().filter(|_| up),
         ]
         .into_iter()
@@ -498,6 +500,7 @@ impl<S: Service> Instance<S> {
         self.deliveries.check_invariants();
         assert!(self.runnable.is_empty(), "work was left lying");
         self.requests.check_invariants();
+        self.check_turns();
         assert!(self.requests.len() <= self.config.requests_max, "more requests are open than may be");
         let surplus = self.states.len().saturating_sub(self.config.states_max);
         assert!(surplus == 0 || surplus <= self.needed().len(), "{surplus} states too many are in memory");

@@ -44,6 +44,11 @@ impl Queries {
         self.by_key.get(key).filter(|query| query.done)
     }
 
+    /// Whether events were read that no run has used yet.
+    pub(super) fn has_answers(&self) -> bool {
+        self.by_key.values().any(|query| query.done)
+    }
+
     /// A run has used these.
     pub(super) fn forget<'a>(&mut self, keys: impl IntoIterator<Item = &'a Key>) {
         for key in keys {

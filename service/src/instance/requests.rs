@@ -35,6 +35,7 @@ use super::{
     decision::Batch,
     identity::rests_on,
     ids::RequestIdentity,
+    queues::{Handler, Ticket},
     states::Moment,
 };
 use crate::service::{Inconsistent, Interrupt, Method, Request, Response, Service};
@@ -89,6 +90,10 @@ struct Open {
 }
 
 impl Open {
+    fn handler(&self) -> Handler {
+        Handler::Route(self.request.method, self.request.route)
+    }
+
     /// Forgets what was found out and decided.
     fn begin_anew(&mut self) {
         self.phase = Phase::first(self.identity.as_ref());
@@ -106,6 +111,8 @@ pub(super) struct Requests {
     look_ups: usize,
     /// Requests whose look-up waits for its turn.
     queue: BTreeSet<u64>,
+    /// Those that have ended or begun anew since the last run: their keys are free for others.
+    pub(super) released: Vec<Waiter>,
 }
 
 impl Requests {
@@ -120,6 +127,7 @@ impl Requests {
     fn end(&mut self, id: u64) {
         self.open.remove(&id);
         self.queue.remove(&id);
+        self.released.push(Waiter::Request(id));
     }
 
     pub(super) fn check_invariants(&self) {
@@ -143,23 +151,21 @@ impl Requests {
         self.open.get(&id).map(|open| open.came)
     }
 
-    /// The events that are being published.
-    pub(super) fn under_way(&self) -> impl Iterator<Item = &NewEvent> {
-        self.open.values().flat_map(|open| match &open.phase {
-            Phase::Publish { batch, .. } => batch.events.as_slice(),
-            Phase::LookUp { .. } | Phase::Run => &[],
-        })
+    /// When a request came, what it runs, and which states it has needed.
+    pub(super) fn work_of(&self, id: u64) -> Option<(Ticket, Handler, &BTreeSet<Key>)> {
+        self.open.get(&id).map(|open| ((open.came.input, Waiter::Request(id)), open.handler(), &open.needs))
     }
 
     /// What rests on versions that are not known any more is decided anew: whether it took effect is asked of the log.
     pub(super) fn take_back(&mut self, is_known: impl Fn(&Key, Version) -> bool) {
-        for open in self.open.values_mut() {
+        for (id, open) in &mut self.open {
             let decided = match &open.phase {
                 Phase::Publish { batch, .. } => rests_on(&batch.events, &batch.guards, &is_known),
                 Phase::LookUp { .. } | Phase::Run => true,
             };
             if !decided || open.heads.iter().any(|head| !is_known(&head.key, head.version)) {
                 open.begin_anew();
+                self.released.push(Waiter::Request(*id));
             }
         }
     }
@@ -264,11 +270,14 @@ impl<S: Service> Instance<S> {
         if !behind.is_empty() {
             return behind.iter().for_each(|key| self.want(key, id));
         }
+        if self.waits_to_run(Waiter::Request(id)) {
+            return;
+        }
         let refused = self.requests.open.get(&id).and_then(|open| open.refused.clone());
         let hears = refused.is_some();
         let about = About::Route(request.route);
         let doing = || Doing { host: self.config.name.clone(), verb: "answers", about };
-        let (result, mut ran) = self.run(|service, context| match refused {
+        let (result, ran) = self.run(|service, context| match refused {
             Some((events, response)) => {
                 let inconsistent = Inconsistent { request: &request, events: &events };
                 service.inconsistent(&inconsistent, context).map(|()| response)
@@ -282,10 +291,11 @@ impl<S: Service> Instance<S> {
         if let Some(open) = self.requests.open.get_mut(&id) {
             open.needs = ran.reads.keys().cloned().collect();
         }
+        self.end_turn(Waiter::Request(id), result.as_ref().err());
         let response = match (ran.missing.clone(), result) {
             (Some(key), _) | (None, Err(Interrupt::Missing(key))) => return self.want(&key, id),
             _ if self.waits_for_skips(Waiter::Request(id), &ran) => return,
-            _ if self.waits_its_turn(Waiter::Request(id), &ran) => return,
+            _ if self.waits_its_turn(Waiter::Request(id), &ran, false) => return,
             (None, Err(Interrupt::Unread(key))) => return self.query(&key, Waiter::Request(id)),
             (None, Err(Interrupt::Behind)) => return self.view_moves(Waiter::Request(id)),
             (None, Err(Interrupt::Failed(reason))) => Response::error(500, &reason),
@@ -296,19 +306,16 @@ impl<S: Service> Instance<S> {
         if ran.viewed && !self.view_suffices(Waiter::Request(id), at_least) {
             return;
         }
-        let records = std::mem::take(&mut ran.records);
         if (response.status < 400 || ran.despite_the_status) && !ran.emitted.is_empty() {
-            self.record_all(records);
             return self.publish(id, ran, response);
         }
         // What was answered of events that were refused stands, even if nothing came in their place.
         if response.status < 500 && (hears || !ran.reads.is_empty()) && self.may_have_an_effect(id) {
-            self.record_all(records);
             return self.publish(id, HandlerRun { emitted: Vec::new(), unguarded: false, ..ran }, response);
         }
         let stale: Vec<Key> = ran.reads.into_keys().filter(|key| !self.is_fresh(key, came)).collect();
         if stale.is_empty() {
-            self.record_all(records);
+            self.record_all(ran.records);
             self.respond(id, Response { position: None, ..response });
         }
         for key in stale {
@@ -336,6 +343,10 @@ impl<S: Service> Instance<S> {
     }
 
     fn publish(&mut self, id: u64, mut ran: HandlerRun, response: Response) {
+        if self.waits_its_turn(Waiter::Request(id), &ran, true) {
+            return;
+        }
+        self.record_all(std::mem::take(&mut ran.records));
         let Some(open) = self.requests.open.get_mut(&id) else { return };
         open.identity = open.identity.take().or_else(|| RequestIdentity::of(&self.name, &open.request));
         let Some(identity) = open.identity.clone() else {
@@ -372,7 +383,13 @@ impl<S: Service> Instance<S> {
         for event in &mut batch.events {
             event.correlation.get_or_insert_with(|| identity.correlation.clone());
         }
-        self.set_phase(id, Phase::Publish { batch, response, sent: false });
+        let Some(open) = self.requests.open.get_mut(&id) else { return };
+        // No run reads the key of the last one, which is the answer's.
+        let emitted = &batch.events[..batch.events.len() - 1];
+        self.queues.write(Waiter::Request(id), &open.handler(), emitted, self.now.monotonic);
+        open.phase = Phase::Publish { batch, response, sent: false };
+        // It goes out ahead of later runs, which may write what it guards.
+        self.runnable.push_front(Waiter::Request(id));
     }
 
     fn set_phase(&mut self, id: u64, phase: Phase) {
@@ -430,6 +447,7 @@ impl<S: Service> Instance<S> {
                     let events = batch.events[..batch.events.len().saturating_sub(1)].to_vec();
                     open.refused = Some((events, response.clone()));
                 }
+                self.queues.refused((open.came.input, Waiter::Request(id)), [key.clone()]);
                 open.heads = vec![Head { key: key.clone(), version: *head }];
                 open.phase = Phase::LookUp { asked: false };
                 self.runnable.push_back(Waiter::Request(id));

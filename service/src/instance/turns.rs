@@ -1,130 +1,109 @@
-//! Taking turns on a key that many handlers and routes write, such as a counter.
+//! Taking turns on a key that many handlers and routes write, such as a shelf or a counter.
 //!
-//! Of all batches that expect one version of a key, the bus takes one. So an instance has one such batch under way, and
-//! the other runs wait in the order in which they came. What the key holds is read from the view.
+//! Of all batches that expect one version of a key, the bus takes one. So a run that demands the version of a key which
+//! this instance is writing is not sent. It waits in `queues`, and is made again in its turn. A run that demands no
+//! version of such a key does not wait. Turns only save work: it is the bus that judges versions.
 //!
 //! The instance that wrote last learns of it first, and would win for as long as it has work. So it pauses for the others.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
+use std::collections::BTreeSet;
+
+use dacapo_core::Key;
+
+use super::{
+    Instance, Waiter,
+    context::HandlerRun,
+    decision::claims,
+    queues::{Claim, Claims, Handler, Ticket},
 };
-
-use dacapo_core::{Event, Key, Position, Timestamp, Version};
-
-use super::{Instance, Waiter, context::HandlerRun};
-use crate::service::Service;
-
-/// After so many commits a busy instance pauses, also if it knows of no other that waits.
-const PAUSE_EVERY: u64 = 24;
-
-/// A pause lasts as long as this many commits: a request that was refused reads twice before it tries again.
-const PAUSE_COMMITS: u32 = 4;
-const PAUSE_MAX: Duration = Duration::from_millis(250);
-
-/// Who waits for which key. Each open delivery or request is in a queue once at most.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Turns {
-    queues: BTreeMap<Key, Queue>,
-    /// Whose turn it is while it runs.
-    called: Option<Waiter>,
-}
-
-#[derive(Debug, Clone, Default)]
-struct Queue {
-    /// With the input at which each came.
-    waiters: BTreeSet<(u64, Waiter)>,
-    /// Where the view was when it lacked an event of the key.
-    behind_at: Option<Position>,
-    /// When the latest turn began.
-    began: Timestamp,
-    /// How often this instance wrote the key, and the latest version that it made.
-    commits: u64,
-    written: Version,
-    paused_until: Option<Timestamp>,
-}
-
-impl Turns {
-    pub(super) fn due(&self) -> Option<Timestamp> {
-        self.queues.values().filter_map(|queue| queue.paused_until).min()
-    }
-
-    /// An event of this instance is in the log.
-    pub(super) fn wrote(&mut self, event: &Event, now: Timestamp) {
-        let Some(queue) = self.queues.get_mut(&event.key) else { return };
-        let another_wrote = queue.commits > 0 && queue.written.next() != event.version;
-        (queue.commits, queue.written) = (queue.commits + 1, event.version);
-        if another_wrote || queue.commits.is_multiple_of(PAUSE_EVERY) {
-            let commit = Duration::from_micros(now.0.saturating_sub(queue.began.0));
-            queue.paused_until = Some(now + (commit * PAUSE_COMMITS).min(PAUSE_MAX));
-        }
-    }
-
-    /// Another's event ends a pause, but for the regular one: two must not shut out a third.
-    pub(super) fn followed(&mut self, event: &Event) {
-        if let Some(queue) = self.queues.get_mut(&event.key)
-            && event.version > queue.written
-            && !queue.commits.is_multiple_of(PAUSE_EVERY)
-        {
-            queue.paused_until = None;
-        }
-    }
-}
+use crate::service::{Interrupt, Service};
 
 impl<S: Service> Instance<S> {
-    /// Whether this run is void, and made again when it is its turn.
-    pub(super) fn waits_its_turn(&mut self, waiter: Waiter, ran: &HandlerRun) -> bool {
+    /// Whether it is known beforehand that a run would be void. If so, the waiter is woken later.
+    pub(super) fn waits_to_run(&mut self, waiter: Waiter) -> bool {
+        // Events that were listed for a run would grow old while it waits, so it is made, and drops them.
+        if !self.queries.has_answers() {
+            self.guess_place(waiter);
+            if self.queues.sleeps(waiter) {
+                return true;
+            }
+        }
+        // The turn before it must have reached the states and the view.
+        let mut viewed_at = None;
+        for key in self.queues.place(waiter).into_iter().flat_map(|place| place.claims.keys()) {
+            let Some(queue) = self.queues.get(key) else { continue };
+            if self.states.version(key).is_some_and(|version| version < queue.written) {
+                self.fetches.want(key, Some(waiter));
+                return true;
+            }
+            viewed_at = viewed_at.max(queue.is_viewed.then_some(queue.viewed_at));
+        }
+        viewed_at.is_some_and(|position| !self.view_suffices(waiter, position))
+    }
+
+    /// A run ends its waiter's turn, unless it lacks only a read. Anything else may depend on those behind it.
+    pub(super) fn end_turn(&mut self, waiter: Waiter, interrupt: Option<&Interrupt>) {
+        if !matches!(interrupt, Some(Interrupt::Missing(_) | Interrupt::Unread(_))) {
+            self.queues.leave(waiter);
+        }
+    }
+
+    /// Whether this run is void, and made again when it is its turn. Only one that `is_to_be_sent` demands what it read.
+    pub(super) fn waits_its_turn(&mut self, waiter: Waiter, ran: &HandlerRun, is_to_be_sent: bool) -> bool {
+        if ran.turns.is_empty() && ran.reads.keys().all(|key| self.queues.get(key).is_none()) {
+            return false;
+        }
+        let Some((ticket, ..)) = self.work_of(waiter) else { return false };
+        let mut claims = if is_to_be_sent { claims(ran, self.config.planted) } else { Claims::new() };
         for (key, version) in &ran.turns {
-            let is_free = version.is_some() && !self.is_being_written(key);
             self.states.advance(key, version.unwrap_or_default());
-            let came = |waiter: Waiter| match waiter {
-                Waiter::Request(id) => self.requests.came(id),
-                Waiter::Delivery(position) => self.deliveries.get(position).map(|open| open.came),
-            };
-            let place = (came(waiter).unwrap_or_default().input, waiter);
-            let queue = self.turns.queues.entry(key.clone()).or_default();
-            let is_first =
-                self.turns.called == Some(waiter) || queue.waiters.first().is_none_or(|first| *first >= place);
-            queue.behind_at = version.is_none().then_some(self.view.position);
-            if is_first && is_free && queue.paused_until.is_none() {
-                queue.waiters.remove(&place);
-                queue.began = self.now.monotonic;
-                continue;
-            }
-            queue.waiters.retain(|(input, other)| came(*other).is_some_and(|came| came.input == *input));
-            queue.waiters.insert(place);
-            if is_first && version.is_none() {
-                self.view_moves(waiter);
-            }
-            return true;
+            claims.insert(key.clone(), Claim::Writes);
         }
-        false
+        let is_view_behind = ran.turns.values().any(Option::is_none);
+        if !is_view_behind && !self.queues.blocks(ticket, &claims) {
+            return false;
+        }
+        self.queries.forget(ran.listed.keys());
+        self.queues.enter(ticket, claims, ran.viewed_values || !ran.turns.is_empty());
+        if !self.queues.sleeps(waiter) {
+            self.view_moves(waiter);
+        }
+        true
     }
 
-    /// Who runs next: whoever was woken, then whoever is first at a key that is free.
+    /// Who runs next.
     pub(super) fn next_to_run(&mut self) -> Option<Waiter> {
-        self.turns.called = None;
-        if let Some(woken) = self.runnable.pop_front() {
-            return Some(woken);
+        for waiter in self.deliveries.released.drain(..).chain(self.requests.released.drain(..)) {
+            self.queues.release(waiter);
         }
-        self.turns.queues.retain(|_, queue| {
-            queue.paused_until.take_if(|until| *until <= self.now.monotonic);
-            !queue.waiters.is_empty()
-        });
-        let (key, _) = self.turns.queues.iter().find(|(key, queue)| {
-            queue.paused_until.is_none() && queue.behind_at != Some(self.view.position) && !self.is_being_written(key)
-        })?;
-        let key = key.clone();
-        self.turns.called = self.turns.queues.get_mut(&key)?.waiters.pop_first().map(|(_, waiter)| waiter);
-        self.turns.called
+        self.queues.wake(self.now.monotonic, &mut self.runnable);
+        self.runnable.pop_front()
     }
 
-    fn is_being_written(&self, key: &Key) -> bool {
-        let completions = self.deliveries.iter().filter_map(|(_, open)| open.decided.as_ref());
-        completions
-            .flat_map(|complete| &complete.events)
-            .chain(self.requests.under_way())
-            .any(|event| event.key == *key)
+    pub(super) fn check_turns(&self) {
+        self.queues.check_invariants(|waiter| self.work_of(waiter).is_some());
+    }
+
+    /// A run that was interrupted has told what it reads, but not what it writes. If the same handler is writing one of
+    /// those keys, this one is taken to do so too, which saves the run that would find it out.
+    fn guess_place(&mut self, waiter: Waiter) {
+        let Some((ticket, handler, needs)) = self.work_of(waiter) else { return };
+        let is_written = |key: &&Key| self.queues.get(key).is_some_and(|it| it.handler.as_ref() == Some(&handler));
+        let claims: Claims = needs.iter().filter(is_written).map(|key| (key.clone(), Claim::Writes)).collect();
+        if self.queues.blocks(ticket, &claims) && self.queues.place(waiter).is_none() {
+            self.queues.enter(ticket, claims, false);
+        }
+    }
+
+    /// When an open delivery or request came, what it runs, and which states it has needed.
+    fn work_of(&self, waiter: Waiter) -> Option<(Ticket, Handler, &BTreeSet<Key>)> {
+        match waiter {
+            Waiter::Request(id) => self.requests.work_of(id),
+            Waiter::Delivery(position) => {
+                let open = self.deliveries.get(position)?;
+                Some(((open.came.input, waiter), Handler::Event(open.event.event_type.clone()), &open.needs))
+            }
+        }
     }
 }
 

@@ -129,7 +129,7 @@ impl<S: Service> Instance<S> {
         for event in &page.events {
             if event.position > self.view.position {
                 self.view.position = event.position;
-                self.turns.followed(event);
+                self.queues.followed(event);
                 self.contribute(event);
                 self.apply_followed(event);
             }
