@@ -7,7 +7,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dacapo_core::trace::What;
+use dacapo_core::{
+    store::{Query, StoreError},
+    trace::What,
+};
 use tokio::{pin, sync::mpsc, time::sleep};
 
 use super::{
@@ -18,6 +21,16 @@ use super::{
     spans::Watch,
     transport::Outboxes,
 };
+
+/// Reads what a recovery would have told: the tokens, and where the log ends. That needs no space.
+pub(super) async fn read_log(shared: &Shared) -> Result<(), StoreError> {
+    if shared.access.is_from_the_log() {
+        let end = shared.port.query(Query { limit: 1, ..Query::default() }).await?.read_at;
+        shared.access.load(&*shared.port, None, end).await?;
+        shared.position.set(end);
+    }
+    Ok(())
+}
 
 /// The one who answers meanwhile.
 pub(super) struct FullDisk<'a> {

@@ -208,6 +208,13 @@ async fn live(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(
             Err(ServeError::Store(error @ StoreError::Full(_))) => {
                 if full_disk.is_none() {
                     tracing::warn!(%error, "the disk is full: no event is accepted until there is space");
+                    if let Err(error) = full_disk::read_log(&shared).await {
+                        tracing::warn!(%error, "the tokens cannot be read yet; the bus tries again");
+                        if back_off.wait(&mut shutdown).await {
+                            continue;
+                        }
+                        break Ok(());
+                    }
                 }
                 shared.phase.set(Phase::Full);
                 let full_disk = full_disk.get_or_insert_with(|| FullDisk::open(&shared));

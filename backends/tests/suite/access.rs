@@ -9,7 +9,7 @@ use dacapo_core::{
     access::{Glob, Rights, Secret, made},
     bus::{Bus, Config, ConnId, Input, Output},
     names::{TokenName, Version},
-    store::Store as _,
+    store::{Store as _, StoreError},
     wire::{ErrorCode, FromBus},
 };
 use futures_util::StreamExt as _;
@@ -24,7 +24,7 @@ use tokio_tungstenite::{
     tungstenite::{Message, client::IntoClientRequest as _},
 };
 
-use crate::common::{PATIENCE, Server};
+use crate::common::{PATIENCE, Server, store::FailingStore};
 
 const OPS: [u8; 32] = [1; 32];
 const TELLER: [u8; 32] = [2; 32];
@@ -316,5 +316,23 @@ async fn a_token_is_made_with_its_hash_and_the_audit_says_by_whom() {
     assert!(!log.to_string().contains(&token([5; 32])), "the secret is nowhere");
     let short = json!({"name": "x", "hash": "abc", "rights": {}}).to_string();
     assert_eq!(ask(&server, Some(OPS), "POST", "/v1/tokens", &short).await.0, 400);
+    server.shut_down().await;
+}
+
+#[tokio::test]
+async fn a_bus_that_starts_on_a_full_disk_knows_its_tokens_and_its_position() {
+    let rights = Rights { read: true, publish: vec!["Deposited@*".parse().expect("is a right")], ..Rights::default() };
+    let full = |_| Err(StoreError::Full("no space".to_owned()));
+    let store = FailingStore::around(store_with(&[("teller", TELLER, rights)]), full);
+    let config = ServerConfig { tokens: Tokens::Demanded, ..ServerConfig::default() };
+    let server = Server::starting(store, config, std::sync::Arc::new(dacapo_core::hooks::NoHooks)).await;
+    let is_full = async { while !server.get("/readyz").await.1.to_string().contains("the disk is full") {} };
+    timeout(PATIENCE, is_full).await.expect("it says so in time");
+    for (secret, status) in [(Some(TELLER), 200), (Some(READER), 401), (None, 401)] {
+        assert_eq!(ask(&server, secret, "GET", "/v1/events", "").await.0, status);
+    }
+    assert_eq!(ask(&server, Some(TELLER), "POST", "/v1/events", &event("Deposited", "acc-1")).await.0, 429);
+    let (.., metrics) = ask(&server, Some(TELLER), "GET", "/metrics", "").await;
+    assert!(metrics.as_str().is_some_and(|text| text.contains("dacapo_position 1\n")), "{metrics}");
     server.shut_down().await;
 }

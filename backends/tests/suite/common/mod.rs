@@ -60,15 +60,24 @@ impl Server {
         config: ServerConfig,
         hooks: Arc<dyn Hooks>,
     ) -> Self {
+        let server = Self::starting(store, config, hooks).await;
+        server.until_ready().await;
+        server
+    }
+
+    /// It may never get ready.
+    pub async fn starting(
+        store: impl dacapo_core::store::Store + 'static,
+        config: ServerConfig,
+        hooks: Arc<dyn Hooks>,
+    ) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
         let address = listener.local_addr().expect("is bound");
         let port = Arc::new(ThreadedStore::start(store, 2).expect("starts"));
         let (trigger, shutdown): (_, Shutdown) = Trigger::new();
         let parts = Parts { listener: tcp(listener), port, world: world(hooks), config, shutdown };
         let ended = tokio::spawn(serve(parts));
-        let server = Self { address, trigger, ended };
-        server.until_ready().await;
-        server
+        Self { address, trigger, ended }
     }
 
     pub async fn until_ready(&self) {

@@ -21,7 +21,11 @@ pub struct FailingStore<F> {
 
 impl<F: FnMut(Write) -> Result<(), StoreError>> FailingStore<F> {
     pub fn new(check: F) -> Self {
-        Self { inner: MemoryStore::new(), check }
+        Self::around(MemoryStore::new(), check)
+    }
+
+    pub fn around(inner: MemoryStore, check: F) -> Self {
+        Self { inner, check }
     }
 }
 
