@@ -6,7 +6,8 @@
 //! under one name or the other.
 //!
 //! Tokens and the bus's own events contain the term, so no term may be used twice, not even one that was handed out
-//! after the backup was made. The restored store therefore continues with the former one's terms.
+//! after the backup was made. The restored store therefore continues with the former one's terms, or far beyond
+//! them if that store is lost.
 
 use std::{
     fs,
@@ -15,7 +16,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use dacapo_core::{Position, Term, WallTime, store::StoreError};
+use dacapo_core::{Position, Term, WallTime, hooks::Clock as _, store::StoreError};
 use rusqlite::{Connection, OptionalExtension as _};
 
 use super::{
@@ -28,6 +29,7 @@ use super::{
     rows::seal,
     wal::spare::{BESIDE, Spare, beside, io_error},
 };
+use crate::clock::SystemClock;
 
 /// Terms that are passed over where the former store cannot tell its own: more than a bus goes through in a century
 /// that is recovered every hour.
@@ -124,10 +126,10 @@ fn put_in_place(backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Res
             Ok(former) => log.compared_with(former, &db.connection, store).map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
         });
-        let term = match &former {
-            Some(Ok(former)) => former.term.max(log.term),
-            _ => log.term.saturating_add(TERMS_PASSED_OVER),
-        };
+        let known = former.iter().flatten().fold(log.term, |term, former| term.max(former.term));
+        // A bus that found no store has made a new one, which knows nothing of the lost one's terms.
+        let is_same_log = matches!(&after, Some(Ok(after)) if log.end > 0 && after.common.0 == log.end);
+        let term = if is_same_log { known } else { beyond_lost_terms(known) };
         (Position(log.end), Term(term), after)
     };
     copied.db.lock().go_on_after(term)?;
@@ -191,6 +193,12 @@ fn check_log(backup: &Path, without_log: bool) -> Result<(), StoreError> {
          empty; copy that file as well, or take a backup that `dacapo backup` made. To do without whatever was in the log, give \
          --without-log"
     )))
+}
+
+/// A term later than those of a lost store. That store may have come from the same backup, so a fixed step alone would
+/// repeat its terms. The time in milliseconds grows faster than terms do, and is exact as a number in JavaScript.
+fn beyond_lost_terms(known: u64) -> u64 {
+    known.saturating_add(TERMS_PASSED_OVER).max(SystemClock::new().now().wall.0 / 1_000)
 }
 
 /// What the tables of every schema tell of a log.

@@ -11,6 +11,7 @@ mod documents;
 mod metrics;
 mod named_errors;
 mod protocol;
+mod restored;
 mod server;
 mod slow;
 mod sqlite;
