@@ -113,6 +113,26 @@ fn two_processes_cannot_have_one_file() {
     assert!(error.contains("stop the process that has it open, or give this instance another name"), "{error}");
 }
 
+#[test]
+fn other_users_cannot_read_a_file_or_its_log() {
+    use std::{fs, os::unix::fs::PermissionsExt as _};
+
+    let folder = dacapo_testkit::Scratch::new("state-mode");
+    let files = |name: &str| ["db", "db-wal"].map(|ending| folder.join(format!("{name}.{ending}")));
+    let open = |name| StateAt::Sqlite(files(name)[0].clone()).open("purses", "purses-1", 1).expect("can be opened");
+    let modes = |name| files(name).map(|file| fs::metadata(file).expect("is there").permissions().mode() & 0o777);
+    let _running = open("new");
+    assert_eq!(modes("new"), [0o600; 2]);
+    for (name, before, after) in [("open", 0o644, 0o600), ("shared", 0o640, 0o640)] {
+        for (from, to) in files("new").iter().zip(files(name)) {
+            fs::copy(from, &to).expect("can be copied");
+            fs::set_permissions(to, fs::Permissions::from_mode(before)).expect("is ours");
+        }
+        let _running = open(name);
+        assert_eq!(modes(name), [after; 2]);
+    }
+}
+
 struct Server(Child);
 
 impl Drop for Server {

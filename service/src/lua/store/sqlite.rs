@@ -41,6 +41,8 @@ const CHECKPOINT: &str = "
 
 /// Opens the file, or makes a new one. What another code has made is thrown away.
 pub(super) fn open(path: &Path, code: u32) -> Result<Opened, StoreError> {
+    #[cfg(unix)]
+    keep_private(path);
     let mut connection = Connection::open(path)?;
     connection.busy_timeout(BUSY)?;
     // Two processes on one file would each keep half of the state.
@@ -68,6 +70,36 @@ pub(super) fn open(path: &Path, code: u32) -> Result<Opened, StoreError> {
         (Snapshot::default(), None)
     };
     Ok(Opened { snapshot, store: Arc::new(Writer::start(File(connection), checkpoint)?) })
+}
+
+/// A state holds what the log holds, so it is for its owner alone, like every file that is made from a bus. SQLite gives
+/// new side files the mode of the main one. A file that was opened to a group, and not to all, stays so.
+#[cfg(unix)]
+fn keep_private(path: &Path) {
+    use std::{
+        fs,
+        os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _},
+    };
+
+    // SQLite does not take these for names of files.
+    if path.to_str().is_some_and(|name| name == ":memory:" || name.starts_with("file:")) {
+        return;
+    }
+    // Closing a file that exists would end this process's locks on it. If none can be made, SQLite says why.
+    if !path.exists() {
+        drop(fs::File::options().append(true).create(true).mode(0o600).open(path));
+    }
+    let Ok(path) = path.canonicalize() else { return };
+    for ending in ["", "-wal", "-shm", "-journal"] {
+        let mut file = path.clone().into_os_string();
+        file.push(ending);
+        if let Some(open) = fs::metadata(&file).ok().filter(|it| it.is_file() && it.mode() & 0o007 != 0)
+            && let Err(error) = fs::set_permissions(&file, fs::Permissions::from_mode(open.mode() & 0o700))
+        {
+            let file = Path::new(&file).display();
+            tracing::warn!(target: "lua", "{file} stays open to every user: {error}; run `chmod o-rwx` on it as its owner");
+        }
+    }
 }
 
 fn checkpoint(connection: &Connection) -> Result<Option<Checkpoint>, StoreError> {
