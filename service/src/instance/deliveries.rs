@@ -30,6 +30,8 @@ pub(super) struct Delivery {
     pub(super) decided: Option<Complete>,
     /// Its session has ended: the answer to what was decided is all that is still wanted.
     pub(super) of_former_session: bool,
+    /// A person was forgotten after it was decided. The completion may hold their values, so it is not sent again.
+    pub(super) predates_forgetting: bool,
     /// How far the states must be before it is handled again: a conflict told.
     pub(super) heads: Vec<Head>,
     /// The states that its last run read or lacked.
@@ -102,6 +104,7 @@ impl Deliveries {
         let former = delivery.decided.take()?;
         self.decided -= 1;
         delivery.heads = heads;
+        delivery.predates_forgetting = false;
         Some(former)
     }
 
@@ -149,9 +152,15 @@ impl Deliveries {
         self.open.values_mut().for_each(|delivery| delivery.of_former_session = true);
     }
 
-    /// Drops what was decided and may rest on what is not known any more.
+    pub(super) fn note_forgetting(&mut self) {
+        self.open.values_mut().for_each(|open| open.predates_forgetting = open.decided.is_some());
+    }
+
+    /// Drops what was decided and may rest on what is forgotten or not known any more.
     pub(super) fn retain_decided(&mut self, is_known: impl Fn(&Complete) -> bool) {
-        let is_unknown = |open: &Delivery| open.decided.as_ref().is_some_and(|complete| !is_known(complete));
+        let is_unknown = |open: &Delivery| {
+            open.predates_forgetting || open.decided.as_ref().is_some_and(|complete| !is_known(complete))
+        };
         let dropped: Vec<Position> =
             self.open.iter().filter(|(_, open)| is_unknown(open)).map(|(position, _)| *position).collect();
         for position in dropped {

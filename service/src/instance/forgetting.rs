@@ -73,6 +73,10 @@ impl<S: Service> Instance<S> {
             return;
         }
         self.forms.forget_data();
+        // A handler can list events of any type, so this concerns every service.
+        self.drop_queries();
+        self.deliveries.note_forgetting();
+        self.requests.note_forgetting();
         // The answers to calls may hold copies, and can be of any type.
         let may_lack = |event_type| !self.outsides.is_empty() || self.personal.may_lack_values(event_type);
         let [states, view] = [&self.types, &self.view_types].map(|types| types.iter().any(may_lack));

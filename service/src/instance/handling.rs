@@ -30,7 +30,8 @@ const REASON_CHARS_MAX: usize = 512;
 impl<S: Service> Instance<S> {
     pub(super) fn delivered(&mut self, deliver: Deliver) {
         let position = deliver.event.position;
-        if self.deliveries.get(position).is_some_and(|open| open.token >= deliver.token) {
+        // Tokens of different sessions are not compared: a log that was put back by hand counts its terms again.
+        if self.deliveries.get(position).is_some_and(|open| !open.of_former_session && open.token >= deliver.token) {
             return;
         }
         let Some(session) = self.connection.session() else { return };
@@ -49,6 +50,7 @@ impl<S: Service> Instance<S> {
             wake_at: self.now.monotonic + half,
             decided: None,
             of_former_session: false,
+            predates_forgetting: false,
             heads: Vec::new(),
             needs: [key].into(),
         });
@@ -342,6 +344,10 @@ impl<S: Service> Instance<S> {
             .map(|(position, open)| (*position, open.token, open.decided.clone()))
             .collect();
         for (position, token, decided) in due {
+            if self.deliveries.get(position).is_some_and(|open| open.predates_forgetting) {
+                // In a new session the bus delivers the event again, unless it was completed.
+                return self.hang_up(false);
+            }
             if let Some(complete) = decided {
                 self.mark(marks::COMPLETION_ASKED_AGAIN);
                 self.complete(complete);

@@ -70,6 +70,16 @@ impl<S: Service> Instance<S> {
         self.ask_queries();
     }
 
+    /// Drops all that was read, also in part. Whoever waits asks again.
+    pub(super) fn drop_queries(&mut self) {
+        for (key, query) in std::mem::take(&mut self.queries.by_key) {
+            for request in self.questions.numbers_of(&[Purpose::Query(key)]) {
+                self.questions.end(request);
+            }
+            self.runnable.extend(query.waiters);
+        }
+    }
+
     fn ask_queries(&mut self) {
         if !self.connection.is_up() {
             return;

@@ -73,6 +73,14 @@ impl Phase {
     }
 }
 
+/// While a request waits for its turn, a copy of it may take effect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Waited {
+    No,
+    SinceLookUp,
+    AndLookedUpAgain,
+}
+
 #[derive(Debug, Clone)]
 struct Open {
     request: Arc<Request>,
@@ -81,8 +89,11 @@ struct Open {
     came: Moment,
     deadline: Timestamp,
     phase: Phase,
+    waited: Waited,
     /// The events that were inconsistent, if the service hears of them, and what the route has answered.
     refused: Option<(Vec<NewEvent>, Response)>,
+    /// A person was forgotten after it was decided. The batch may hold their values, so it is not sent any more.
+    predates_forgetting: bool,
     /// How far the states must be before the route runs again.
     heads: Vec<Head>,
     /// The states that its last run read or lacked.
@@ -151,6 +162,14 @@ impl Requests {
         self.open.get(&id).map(|open| open.came)
     }
 
+    pub(super) fn note_wait(&mut self, waiter: Waiter) {
+        if let Waiter::Request(id) = waiter
+            && let Some(open) = self.open.get_mut(&id)
+        {
+            open.waited = open.waited.max(Waited::SinceLookUp);
+        }
+    }
+
     /// When a request came, what it runs, and which states it has needed.
     pub(super) fn work_of(&self, id: u64) -> Option<(Ticket, Handler, &BTreeSet<Key>)> {
         self.open.get(&id).map(|open| ((open.came.input, Waiter::Request(id)), open.handler(), &open.needs))
@@ -167,6 +186,12 @@ impl Requests {
                 open.begin_anew();
                 self.released.push(Waiter::Request(*id));
             }
+        }
+    }
+
+    pub(super) fn note_forgetting(&mut self) {
+        for open in self.open.values_mut() {
+            (open.predates_forgetting, open.refused) = (true, None);
         }
     }
 
@@ -193,7 +218,21 @@ impl<S: Service> Instance<S> {
         let came = Moment { input: self.input, at: self.now.monotonic };
         let deadline = self.now.monotonic + self.config.request_deadline;
         let (heads, needs) = (Vec::new(), BTreeSet::new());
-        self.requests.open.insert(id, Open { request, identity, came, deadline, phase, refused: None, heads, needs });
+        self.requests.open.insert(
+            id,
+            Open {
+                request,
+                identity,
+                came,
+                deadline,
+                phase,
+                waited: Waited::No,
+                refused: None,
+                predates_forgetting: false,
+                heads,
+                needs,
+            },
+        );
         self.runnable.push_back(Waiter::Request(id));
     }
 
@@ -249,6 +288,11 @@ impl<S: Service> Instance<S> {
                 let key = identity.key.clone();
                 let request = self.questions.ask(Purpose::Answer(id), self.now.monotonic);
                 self.send(Read { request, what: ReadWhat::Key { key, after: Version::ZERO, types: Vec::new() } });
+            }
+            (Phase::Publish { sent: false, .. }, _) if open.predates_forgetting => {
+                open.begin_anew();
+                self.queues.release(Waiter::Request(id));
+                self.runnable.push_back(Waiter::Request(id));
             }
             (Phase::Publish { batch, sent, .. }, _) if up && !*sent && !self.requests.throttled => {
                 *sent = true;
@@ -312,6 +356,14 @@ impl<S: Service> Instance<S> {
         // What was answered of events that were refused stands, even if nothing came in their place.
         if response.status < 500 && (hears || !ran.reads.is_empty()) && self.may_have_an_effect(id) {
             return self.publish(id, HandlerRun { emitted: Vec::new(), unguarded: false, ..ran }, response);
+        }
+        // The bus does not judge an answer that is not kept, and this one may come of what a copy did meanwhile.
+        if self.may_have_an_effect(id)
+            && let Some(open) = self.requests.open.get_mut(&id)
+            && open.waited == Waited::SinceLookUp
+        {
+            open.waited = Waited::AndLookedUpAgain;
+            return self.set_phase(id, Phase::LookUp { asked: false });
         }
         let stale: Vec<Key> = ran.reads.into_keys().filter(|key| !self.is_fresh(key, came)).collect();
         if stale.is_empty() {
@@ -388,6 +440,7 @@ impl<S: Service> Instance<S> {
         let emitted = &batch.events[..batch.events.len() - 1];
         self.queues.write(Waiter::Request(id), &open.handler(), emitted, self.now.monotonic);
         open.phase = Phase::Publish { batch, response, sent: false };
+        open.predates_forgetting = false;
         // It goes out ahead of later runs, which may write what it guards.
         self.runnable.push_front(Waiter::Request(id));
     }
@@ -442,7 +495,7 @@ impl<S: Service> Instance<S> {
                 let hears = |event: &NewEvent| self.service.hears_of(&event.event_type);
                 // An answer cannot stand if its number has gone to another request.
                 let counts = |event: &NewEvent| event.event_type.as_str() == crate::bookkeeping::SCRIPT_COUNTED;
-                if batch.events.iter().any(hears) && !batch.events.iter().any(counts) {
+                if batch.events.iter().any(hears) && !batch.events.iter().any(counts) && !open.predates_forgetting {
                     // The last one is the answer's.
                     let events = batch.events[..batch.events.len().saturating_sub(1)].to_vec();
                     open.refused = Some((events, response.clone()));

@@ -63,6 +63,7 @@ impl<S: Service> Instance<S> {
         if !is_view_behind && !self.queues.blocks(ticket, &claims) {
             return false;
         }
+        self.requests.note_wait(waiter);
         self.queries.forget(ran.listed.keys());
         self.queues.enter(ticket, claims, ran.viewed_values || !ran.turns.is_empty());
         if !self.queues.sleeps(waiter) {
@@ -91,6 +92,7 @@ impl<S: Service> Instance<S> {
         let is_written = |key: &&Key| self.queues.get(key).is_some_and(|it| it.handler.as_ref() == Some(&handler));
         let claims: Claims = needs.iter().filter(is_written).map(|key| (key.clone(), Claim::Writes)).collect();
         if self.queues.blocks(ticket, &claims) && self.queues.place(waiter).is_none() {
+            self.requests.note_wait(waiter);
             self.queues.enter(ticket, claims, false);
         }
     }

@@ -2,6 +2,7 @@
 
 mod client;
 mod common;
+mod one_shelf;
 mod replaced_log;
 mod runner;
 mod state_stores;

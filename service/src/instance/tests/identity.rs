@@ -299,3 +299,14 @@ fn the_planted_bug_believes_every_log() {
     rig.welcome();
     assert_eq!(rig.sum("a").is_some(), BUILT_IN);
 }
+
+#[test]
+fn a_delivery_is_handled_although_a_restored_log_gives_it_an_older_token() {
+    let mut rig = Rig::ready();
+    let event = rig.put("a", 1);
+    rig.deliver_as(&event, Token { term: Term(9), ..rig.token(1) });
+    rig.reconnect();
+    assert_eq!(rig.take_kinds(), ["hello", "complete", "ready"], "no delivery is open that the old token could name");
+    rig.deliver(&event);
+    assert_eq!(rig.take_complete().token, rig.token(1));
+}
