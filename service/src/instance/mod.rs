@@ -407,9 +407,10 @@ impl<S: Service> Machine for Instance<S> {
         self.forget_surplus_states();
         if cfg!(debug_assertions) {
             self.check_work();
-            // Looking at every state after every input would cost more than all the rest.
+            // Looking at every state and queue after every input would cost more than all the rest.
             if self.input.is_multiple_of(STATES_CHECKED_EVERY) {
                 self.states.check_invariants();
+                self.check_turns();
             }
         }
     }
@@ -468,6 +469,7 @@ impl<S: Service> Machine for Instance<S> {
     fn check_invariants(&self) {
         self.states.check_invariants();
         self.view.check_invariants();
+        self.check_turns();
         self.check_work();
     }
 
@@ -500,7 +502,6 @@ impl<S: Service> Instance<S> {
         self.deliveries.check_invariants();
         assert!(self.runnable.is_empty(), "work was left lying");
         self.requests.check_invariants();
-        self.check_turns();
         assert!(self.requests.len() <= self.config.requests_max, "more requests are open than may be");
         let surplus = self.states.len().saturating_sub(self.config.states_max);
         assert!(surplus == 0 || surplus <= self.needed().len(), "{surplus} states too many are in memory");
