@@ -407,9 +407,10 @@ impl<S: Service> Machine for Instance<S> {
         self.forget_surplus_states();
         if cfg!(debug_assertions) {
             self.check_work();
-            // Looking at every state after every input would cost more than all the rest.
+            // Looking at every state and queue after every input would cost more than all the rest.
             if self.input.is_multiple_of(STATES_CHECKED_EVERY) {
                 self.states.check_invariants();
+                self.check_turns();
             }
         }
     }
@@ -468,6 +469,7 @@ impl<S: Service> Machine for Instance<S> {
     fn check_invariants(&self) {
         self.states.check_invariants();
         self.view.check_invariants();
+        self.check_turns();
         self.check_work();
     }
 
