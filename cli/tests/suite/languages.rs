@@ -76,6 +76,52 @@ fn the_client_for_typescript_meets_all_scenarios() {
     scenarios(&python, &["node", &format!("{built}/typescript/dist/puppet.js")], "TypeScript");
 }
 
+#[test]
+fn the_parts_of_both_clients_work_without_a_bus() {
+    let (Some(python), Some(built)) = (python_with(&["websockets", "pydantic"]), built()) else { return };
+    let unittest = ["-B", "-m", "unittest", "tests/test_parts.py"];
+    assert_prints(&printed(Command::new(python).args(unittest).current_dir(format!("{SOURCE}/python"))), 0, &["OK"]);
+    let tests = format!("{built}/typescript/dist/tests/parts.test.js");
+    assert_prints(&printed(Command::new("node").args(["--test", &tests])), 0, &["fail 0"]);
+}
+
+/// The indented lines below a heading.
+fn commands(readme: &str, heading: &str) -> String {
+    let section = readme.split("\n## ").find(|section| section.starts_with(heading)).expect("is there");
+    section.lines().filter_map(|line| line.strip_prefix("    ")).collect::<Vec<_>>().join("\n")
+}
+
+fn in_shell(folder: &Path, built: &str, commands: &str) -> (i32, String) {
+    let binaries = Path::new(DACAPO).parent().expect("is in a folder").display();
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", commands]).current_dir(folder);
+    shell.env("PATH", format!("{binaries}:{}", std::env::var("PATH").unwrap_or_default()));
+    printed(shell.env("PACKAGES", format!("{built}/packages")))
+}
+
+/// Runs the commands of the order service's README, made short. `tools/nightly` runs them as they stand.
+fn follow_orders(language: &str) {
+    let Some(built) = built() else { return };
+    let scratch = scratch_for_programs(&format!("orders-{language}"));
+    let copied = Command::new("cp").arg("-r").arg(format!("{SOURCE}/../examples/orders/.")).arg(&*scratch).status();
+    assert!(copied.expect("starts").success());
+    let readme = fs::read_to_string(scratch.join("README.md")).expect("is there");
+    let all = [language, "Simulate", "For real"].map(|heading| commands(&readme, heading)).join("\n");
+    let short = all.replace("--seeds 100", "--seeds 2").replace("--kills 20 --outage 60", "--kills 3 --outage 1");
+    let said = ["charged_once_or_cancelled", "passed: every property held in 2 seeds", "both tables equal the log"];
+    assert_prints(&in_shell(&scratch, &built, &short), 0, &said);
+}
+
+#[test]
+fn the_order_service_in_python_charges_once_simulated_and_for_real() {
+    follow_orders("Python");
+}
+
+#[test]
+fn the_order_service_in_typescript_charges_once_simulated_and_for_real() {
+    follow_orders("TypeScript");
+}
+
 /// Runs the commands of the README with fewer seeds, and again with the mistake.
 fn follow_readme(language: &str, file: &str, mistake: [&str; 2]) {
     let Some(built) = built() else { return };
@@ -83,15 +129,7 @@ fn follow_readme(language: &str, file: &str, mistake: [&str; 2]) {
     assert_eq!(code(&run(scratch.path(), &["new", "service", "stock", "--language", language])), 0);
     let folder = scratch.join("stock");
     let readme = fs::read_to_string(folder.join("README.md")).expect("is there");
-    let follow = |heading: &str, seeds: &str| {
-        let section = readme.split("\n## ").find(|section| section.starts_with(heading)).expect("is there");
-        let commands = section.lines().filter_map(|line| line.strip_prefix("    ")).collect::<Vec<_>>().join("\n");
-        let binaries = Path::new(DACAPO).parent().expect("is in a folder").display();
-        let mut shell = Command::new("sh");
-        shell.args(["-ec", &commands.replace("--seeds 20", seeds)]).current_dir(&folder);
-        shell.env("PATH", format!("{binaries}:{}", std::env::var("PATH").unwrap_or_default()));
-        printed(shell.env("PACKAGES", format!("{built}/packages")))
-    };
+    let follow = |heading, seeds| in_shell(&folder, &built, &commands(&readme, heading).replace("--seeds 20", seeds));
     assert_prints(&follow("Install", ""), 0, &[]);
     assert_prints(&follow("Simulate", "--seeds 2"), 0, &["no_shelf_is_below_zero", "lane_order"]);
 

@@ -122,6 +122,7 @@ impl<S: Service> Instance<S> {
         }
         self.end_turn(waiter, result.as_ref().err());
         let is_to_be_sent = result.is_ok() && !ran.deferred;
+        let doubts_states = ran.unguarded || token.attempt > 1;
         let outcome = match result {
             Err(Interrupt::Missing(key)) => {
                 if let Some(open) = self.deliveries.get_mut(position) {
@@ -141,7 +142,7 @@ impl<S: Service> Instance<S> {
                 self.view_moves(waiter);
                 "waits".to_owned()
             }
-            Err(Interrupt::Failed(_)) if ran.unguarded && self.wants_fresher(event, &ran, waiter) => "waits".to_owned(),
+            Err(Interrupt::Failed(_)) if doubts_states && self.wants_fresher(event, &ran, waiter) => "waits".to_owned(),
             Err(Interrupt::Failed(reason)) => {
                 let reason = self.advised(reason, position, &ran);
                 self.nack(position, token, &reason);
@@ -176,8 +177,8 @@ impl<S: Service> Instance<S> {
         self.record(What::HandlerEnded { service: self.name.clone(), position, token, outcome });
     }
 
-    /// Whether a handler without guards may have failed for want of what has happened since: then that is fetched. One
-    /// with guards fails on what it read, and is told by the bus if that is old.
+    /// Whether a handler may have failed for want of what has happened since: then that is fetched. A `nack` has no
+    /// guards, so no conflict would tell of it, and the key would be parked.
     fn wants_fresher(&mut self, event: &Event, ran: &HandlerRun, waiter: Waiter) -> bool {
         let Some(came) = self.deliveries.get(event.position).map(|open| open.came) else { return false };
         let others = ran.reads.keys().filter(|key| **key != event.key);
