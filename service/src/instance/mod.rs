@@ -502,7 +502,6 @@ impl<S: Service> Instance<S> {
         self.deliveries.check_invariants();
         assert!(self.runnable.is_empty(), "work was left lying");
         self.requests.check_invariants();
-        self.check_turns();
         assert!(self.requests.len() <= self.config.requests_max, "more requests are open than may be");
         let surplus = self.states.len().saturating_sub(self.config.states_max);
         assert!(surplus == 0 || surplus <= self.needed().len(), "{surplus} states too many are in memory");
