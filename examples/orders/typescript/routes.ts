@@ -11,6 +11,8 @@ async function decide(request: Request<{ id: string }>, decision: (key: string, 
   const [{ id }, key] = [request.params, request.get("Idempotency-Key")];
   if (!ID.test(id)) throw new Declined("this is no id of an order", { status: 400 });
   if (!key) throw new Declined("send an Idempotency-Key", { status: 400 });
+  const { reason } = service.health();
+  if (reason) throw new Unanswered(reason);
   await service.decide((step) => decision(`order-${id}`, step), { id: `${request.path} ${key}` });
 }
 

@@ -4,6 +4,7 @@ The first event of a decision has an id that is made of the decision's. An id en
 one takes effect, and the others find its events. A refusal, and a decision to do nothing, write an answer under that id.
 """
 
+import asyncio
 from dataclasses import replace
 from typing import Generic
 
@@ -38,11 +39,20 @@ class Request:
 class Decisions(Generic[S]):
     def __init__(self, instance: Instance[S]) -> None:
         self.instance = instance
+        self.open: list[asyncio.Event] = []
         # They are not those of the handlers: no request waits behind a backlog, and a handler may decide.
         self._turns = Turns()
         self._has_warned = False
 
     async def decide(self, decision: Decision[S], id: str | None) -> list[Receipt]:
+        self.open.append(ended := asyncio.Event())
+        try:
+            return await self._decide(decision, id)
+        finally:
+            self.open.remove(ended)
+            ended.set()
+
+    async def _decide(self, decision: Decision[S], id: str | None) -> list[Receipt]:
         own_id, may_be_made = id or new_id(), bool(id)
         name = ids.step_name(self.instance.source, own_id)
         while True:

@@ -76,7 +76,7 @@ class Instance(Client, Generic[S]):
                 async with asyncio.timeout(self.options.drain_max):
                     self.link.send({"kind": "credit", "credit": 0})
                     await self.catch_up()
-                    await self._lanes.drained()
+                    await self._drained()
             self.link.send({"kind": "bye"})
             self.link.is_leaving = True
             if self.link.wire:
@@ -93,6 +93,9 @@ class Instance(Client, Generic[S]):
             for states in (self.states, self._states_at_events):
                 states.report = fold_report.FoldReport(self.source, self._name, self.definition.folds)
         super().connect()
+
+    async def _drained(self) -> None:
+        await self._lanes.drained()
 
     def _hello(self) -> Frame:
         hello = {"kind": "hello", "service": self.source, "instance": self._name, "incarnation": self._incarnation, "early": True}

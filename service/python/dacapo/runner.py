@@ -59,5 +59,10 @@ class Runner(Instance[S]):
         ended, _ = await asyncio.wait(links, return_when=asyncio.FIRST_COMPLETED)
         await links[ended.pop()].usable()
 
+    async def _drained(self) -> None:
+        await super()._drained()
+        for ended in list(self.decisions.open):
+            await ended.wait()
+
     def _parts(self) -> list[Instance[Any]]:
         return [self, *self._couriers]

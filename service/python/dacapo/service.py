@@ -120,7 +120,7 @@ class Service(Bus, Generic[S]):
         await super().start()
 
     async def stop(self) -> None:
-        """Takes no more deliveries, finishes those that it has within `timeout`, and hands its keys to other instances."""
+        """Takes no more deliveries, finishes open ones and decisions within `timeout`, and hands its keys to other instances."""
         await super().stop()
 
     async def run(self) -> None:

@@ -50,23 +50,17 @@ interface Asked {
 }
 
 export class Decisions<State> {
+  readonly open = new Set<Promise<unknown>>();
   // They are not those of the handlers: no request waits behind a backlog, and a handler may decide.
   private readonly turns = new Turns();
   private hasWarned = false;
 
   constructor(readonly instance: Instance<State>) {}
 
-  async decide(decision: Decision<State>, id: string | undefined, signal: AbortSignal): Promise<Receipt[]> {
-    for (const asked = { id, signal, name: stepName(this.instance.source, id ?? newId()), wasSent: false }; ; asked.wasSent = true) {
-      const [first, name] = [await this.lookUp(asked), asked.name];
-      if (first) return this.outcome(asked, first);
-      const made = await this.turn().during((turn) => this.make(decision, asked, turn)).catch(async (error: unknown) => {
-        // Another copy may have been quicker, and this one has failed at its ids or at what it did.
-        if (!(await this.lookUp(asked)) && asked.name === name) throw error;
-      });
-      if (made instanceof Declined) throw made;
-      if (made) return made;
-    }
+  decide(decision: Decision<State>, id?: string): Promise<Receipt[]> {
+    const deciding = this.instance.inTime((signal) => this.once(decision, id, signal));
+    this.open.add(deciding);
+    return deciding.finally(() => this.open.delete(deciding));
   }
 
   turn(): Turn<State> {
@@ -87,6 +81,19 @@ export class Decisions<State> {
     });
     events.forEach(({ key }, n) => this.instance.states.moved(key, receipts[n]?.version ?? 0));
     return receipts;
+  }
+
+  private async once(decision: Decision<State>, id: string | undefined, signal: AbortSignal): Promise<Receipt[]> {
+    for (const asked = { id, signal, name: stepName(this.instance.source, id ?? newId()), wasSent: false }; ; asked.wasSent = true) {
+      const [first, name] = [await this.lookUp(asked), asked.name];
+      if (first) return this.outcome(asked, first);
+      const made = await this.turn().during((turn) => this.make(decision, asked, turn)).catch(async (error: unknown) => {
+        // Another copy may have been quicker, and this one has failed at its ids or at what it did.
+        if (!(await this.lookUp(asked)) && asked.name === name) throw error;
+      });
+      if (made instanceof Declined) throw made;
+      if (made) return made;
+    }
   }
 
   /** Nothing if the log must be asked again whether the decision was made. */

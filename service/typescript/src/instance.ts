@@ -82,12 +82,16 @@ export class Instance<State> extends Client {
     this.phase = "stopping";
     this.link.send({ kind: "credit", credit: 0 });
     // Whatever is left is delivered to other instances.
-    await atMost(this.options.drainMaxMs, () => this.catchUp().then(() => this.lanes.drained()));
+    await atMost(this.options.drainMaxMs, () => this.catchUp().then(() => this.drained()));
     this.link.send({ kind: "bye" });
     this.link.isLeaving = true;
     // The bus answers by closing. A socket that is closed before that may lose the `bye`.
     if (this.link.port) await atMost(Math.min(this.settings.timeoutMs, 5000), async () => this.running);
     await super.stop();
+  }
+
+  protected drained(): Promise<void> {
+    return this.lanes.drained();
   }
 
   protected override hello(): object {

@@ -42,6 +42,11 @@ export class Runner<State> extends Instance<State> {
     await Promise.race([this, ...this.couriers].map(async ({ running, link }) => running?.then(() => link.usable())));
   }
 
+  protected override async drained(): Promise<void> {
+    await super.drained();
+    await Promise.allSettled(this.decisions.open);
+  }
+
   private async startAll(): Promise<void> {
     this.couriers = [...this.definition.outsides].map(([name, it]) => new Courier(`${this.source}.${name}`, it, this.options, this.settings));
     await Promise.all([super.start(), this.healthAt && serve(this.healthAt, () => this.health(), this.stopped.signal)]);

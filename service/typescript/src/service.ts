@@ -107,7 +107,7 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
     return super.start();
   }
 
-  /** Takes no more deliveries, finishes those that it has within `timeoutMs`, and hands its keys to other instances. */
+  /** Takes no more deliveries, finishes open ones and decisions within `timeoutMs`, and hands its keys to other instances. */
   override stop(): Promise<void> {
     return super.stop();
   }
@@ -140,7 +140,7 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
   decide(decision: (step: DecisionStep<State, Events>) => unknown, { id }: { id?: string } = {}): Promise<Receipt[]> {
     const runner = this[CLIENT];
     if (id === "") runner.settings.warn("a decision with an empty id takes effect each time; give it an id, or leave it out");
-    return runner.inTime((signal) => runner.decisions.decide(decision, id ? String(id) : undefined, signal));
+    return runner.decisions.decide(decision, id ? String(id) : undefined);
   }
 
   /** @internal */
