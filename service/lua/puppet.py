@@ -8,7 +8,7 @@ from pathlib import Path
 
 settings = json.loads(sys.argv[1])
 if "describe" in settings:
-    lacks = ["client", "socket", "waiting", "embedded", "decide", "rebuild", "decimals", "as-of", "tick-time"]
+    lacks = ["client", "socket", "waiting", "embedded", "decide", "rebuild", "decimals", "imports", "as-of", "tick-time"]
     print(json.dumps({"lacks": lacks, "ends": ["error", "nil", "table", "bytes", "long", "retry", "no data"]}))
     sys.exit()
 

@@ -47,7 +47,7 @@ ENDS = {
     "base": BaseException,
     "generator exit": GeneratorExit,
     "stop iteration": StopIteration,
-    "group": lambda: BaseExceptionGroup("both", [asyncio.CancelledError(), ValueError()]),  # noqa: F821
+    "group": lambda: BaseExceptionGroup("both", [asyncio.CancelledError(), ValueError()]),
     "declined": lambda: Declined("no"),
     "unprintable": Unprintable,
     "half a character": lambda: ValueError("\ud83d"),
@@ -89,10 +89,13 @@ async def wait(gate: str, how: str | None) -> None:
 
 
 async def carry_out(order: Line, step: Step[Line]) -> None:
-    account, data = await step.state(order["account"]), {"amount": order["amount"]}
+    account, data = await (accounts if "unguarded" in order else step).state(order["account"]), {"amount": order["amount"]}
     if "needs" in order and (await step.state(order["needs"]))["balance"] == 0:
         raise ValueError("not yet")
     is_allowed = "unless" not in order or (await step.state(order["unless"]))["balance"] == 0
+    if "pause" in order:
+        say(pauses=order["pause"])
+        await asyncio.sleep(order["pause"])
     if "gate" in order:
         await wait(order["gate"], order.get("how"))
     if "greet" in order:

@@ -206,3 +206,14 @@ def the_versions_of_a_public_event_share_their_fact_and_their_calls(world):
     same([it.get("attributes", {}).get("dacapofact") for it in world.events(4, key="public")], [first, first, second, None])
     world.publish(*[told("k", calls=[{"path": "/"}] * 2, attributes={"dacapofact": first})] * 2)
     same([it.headers["idempotency-key"] for it in outside.until(4)], [wide("call", REQUESTED, first, place) for place in range(2)] * 2)
+
+
+@rule("imports")
+def an_imported_call_is_not_made_again(world):
+    """Complete a call whose answer is in the log already, and do not make it."""
+    seen = []
+    begin(world, lambda request: seen.append(request) or reply(201, b"sent"))
+    outcomes(world, ["/letters"])
+    world.replace_log(*world.exported())
+    world.handled(world.events(1, type=REQUESTED)[0]["position"])
+    same((len(seen), len(world.events(type="Answered"))), (1, 1))

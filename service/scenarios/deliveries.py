@@ -218,3 +218,15 @@ def a_busy_instance_does_not_starve_another(world):
     until(lambda: feed() or world.ask("GET", f"events/{last}")["completions"], "three orders of the other instance")
     between = [it["data"]["amount"] for it in world.events(type="Declined") if it["position"] > last]
     return f"3 orders among {len(between) - between[::-1].index(2)}"
+
+
+@rule()
+def an_imported_effect_is_not_written_twice(world):
+    """An imported log has effects without completions. Do not write them again under other ids."""
+    world.serve()
+    service = world.service()
+    world.publish(deposit(4), order("o", 4))
+    world.decided(1)
+    world.replace_log(*world.exported())
+    service.relay.until("nack")
+    same(world.decided(), [("Withdrawn", 4)])

@@ -86,15 +86,16 @@ def a_forgetting_during_a_disconnect_is_noticed(world):
 
 @rule("waiting")
 def a_running_handler_does_not_write_a_forgotten_value(world):
-    """A handler or decision that has read a value, and still runs at the notice, runs again."""
+    """A handler or decision that has read a value, with or without a guard, and still runs at the notice, runs again."""
     service = begin(world)
     world.publish(order("o", greet=True, gate=world.gate, how="stubborn"))
     waiting = service.begin_request("r", greet=True, gate=world.gate, how="stubborn")
-    service.until(2, gate="enters")
+    world.publish(order("unguarded", greet=True, gate=world.gate, how="stubborn", unguarded=True))
+    service.until(3, gate="enters")
     world.forget("ann")
     world.round_trip()
     world.open_gate()
-    same((service.answer(waiting)[0], greeted(world, 2)), ("Done", [STAND_IN] * 2))
+    same((service.answer(waiting)[0], greeted(world, 3)), ("Done", [STAND_IN] * 3))
 
 
 @rule("waiting")

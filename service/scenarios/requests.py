@@ -2,7 +2,7 @@
 
 import hashlib
 
-from .harness import deposit, event, order, rule, same
+from .harness import deposit, event, order, rule, same, until
 from .harness.web import ask
 
 
@@ -34,19 +34,36 @@ def what_a_request_has_read_is_guarded(world):
 
 
 @rule()
-def a_refusal_and_an_empty_decision_are_kept(world):
-    """[Keep](#kept-answers) a refusal, and a decision that emits nothing: a late copy must not succeed. Drop what was emitted
-    beside a refusal."""
+def a_refusal_is_kept(world):
+    """[Keep](#kept-answers) a refusal: a late copy must not succeed. Drop what was emitted beside it."""
     world.serve()
     one, two = world.service(), world.service("two")
     same(one.request("refused", 4), ("Declined", "has 0"))
-    empty = one.request("empty", 4, otherwise="nothing")
-    same(empty[0], "Done")
     world.publish(deposit(9))
-    for service in (one, two):
-        same([service.request("refused", 4), service.request("empty", 4, otherwise="nothing")], [("Declined", "has 0"), empty])
+    same([it.request("refused", 4) for it in (one, two)], [("Declined", "has 0")] * 2)
     kept = [(it["key"][:17], it["version"], it["data"]["status"], type(it["data"]["body"])) for it in world.events(type="RequestAnswered")]
-    same((kept, world.decided()), ([("request-accounts-", 1, 409, str), ("request-accounts-", 1, 200, str)], []))
+    same((kept, world.decided()), ([("request-accounts-", 1, 409, str)], []))
+
+
+@rule("routes")
+def an_answer_without_events_is_kept(world):
+    """Keep also an answer that rests on states and has no events."""
+    world.serve()
+    one, two = world.service(), world.service("two")
+    empty = one.request("empty", 4, otherwise="nothing")
+    world.publish(deposit(9))
+    same((empty[0], [it.request("empty", 4, otherwise="nothing") for it in (one, two)], world.decided()), ("Done", [empty] * 2, []))
+
+
+@rule("decide")
+def an_empty_decision_is_made_anew(world):
+    """Do not keep a decision that neither emits nor refuses: only its caller knows what it has answered."""
+    world.serve()
+    service = world.service()
+    same(service.request("empty", 4, otherwise="nothing"), ("Done", []))
+    world.publish(deposit(9))
+    service.request("empty", 4, otherwise="nothing")
+    same((world.decided(), world.events(type="RequestAnswered")), ([("Withdrawn", 4)], []))
 
 
 @rule()
@@ -222,3 +239,37 @@ def a_key_is_for_one_caller_and_one_content(world):
     kept = [it["data"]["request"] for it in world.events(type="RequestAnswered")]
     same([(it["caller"], it["key"], it["body"]["amount"]) for it in kept], [("a", "r", 1), ("b", "r", 3)])
     assert "sesame" not in str(world.events())
+
+
+@rule("waiting")
+def a_slow_request_gets_through_a_backlog(world):
+    """A decision that waits is not overtaken by your own handlers again and again."""
+    world.serve()
+    service, fed = world.service(), []
+
+    def feed():
+        if len(fed) < 256 + len(service.relay.all("completed")):
+            fed.extend(orders := [order(f"o-{len(fed) + n}") for n in range(256)])
+            world.publish(*orders)
+
+    feed()
+    world.decided(8)
+    waiting = service.begin_request("r", 0, pause=0.2)
+    until(lambda: feed() or waiting in service.all("n"), "the answer")
+    same(service.answer(waiting)[0], "Done")
+    assert len(service.all("pauses")) <= 6, service.all("pauses")
+
+
+@rule("waiting")
+def an_open_request_is_finished_at_sigterm(world):
+    """At SIGTERM, finish the decisions that are open."""
+    world.serve()
+    service = world.service()
+    service.begin_request("r", 0, gate=world.gate)
+    service.until(gate="enters")
+    pings = len(service.relay.all("ping"))
+    service.process.terminate()
+    service.relay.until("credit", credit=0)
+    service.relay.until("ping", pings + 2)
+    world.open_gate()
+    same((service.ended(), world.decided()), (0, [("Withdrawn", 0)]))

@@ -33,6 +33,8 @@ interface Order {
   unless?: string;
   otherwise?: string;
   greet?: true;
+  unguarded?: boolean;
+  pause?: number;
   gate?: string;
   how?: string;
   end?: string;
@@ -118,9 +120,13 @@ async function wait(gate: string, how: string | undefined, signal: AbortSignal):
 }
 
 async function carryOut(order: Order, step: Step<Account, Events>): Promise<void> {
-  const [{ balance, name }, { amount }] = [await step.state(order.account), order];
+  const [{ balance, name }, { amount }] = [await (order.unguarded ? accounts : step).state(order.account), order];
   if (order.needs && !(await step.state(order.needs)).balance) throw new Error("not yet");
   const isAllowed = !order.unless || !(await step.state(order.unless)).balance;
+  if (order.pause) {
+    say({ pauses: order.pause });
+    await sleep(order.pause * 1000);
+  }
   if (order.gate) await wait(order.gate, order.how, step.signal);
   if (order.greet) {
     step.emit("Greeted", "letters", { name });

@@ -78,7 +78,7 @@ fn the_client_for_typescript_meets_all_scenarios() {
 
 #[test]
 fn the_parts_of_both_clients_work_without_a_bus() {
-    let (Some(python), Some(built)) = (python_with(&["websockets", "pydantic"]), built()) else { return };
+    let (Some(python), Some(built)) = (python_with(&["websockets", "pydantic", "gevent"]), built()) else { return };
     let unittest = ["-B", "-m", "unittest", "tests/test_parts.py"];
     assert_prints(&printed(Command::new(python).args(unittest).current_dir(format!("{SOURCE}/python"))), 0, &["OK"]);
     let tests = format!("{built}/typescript/dist/tests/parts.test.js");

@@ -36,6 +36,8 @@ class Client:
         self.running: asyncio.Task[None] | None = None
         # How often the log was found without the latest event that was seen.
         self.replacements = 0
+        # How many calls the program has made. Each may have brought it values.
+        self.calls = 0
         self._latest: Mark | None = None
         self._resumed = asyncio.Event()
         self._pid, self._is_stopping = 0, False
@@ -73,6 +75,7 @@ class Client:
     async def in_time(self) -> AsyncIterator[None]:
         if not self.running or self._pid != os.getpid():
             raise BusError("this client was not started in this process; use `async with`, or call `start`")
+        self.calls += 1
         try:
             async with asyncio.timeout(seconds := self.settings.timeout) as limit:
                 yield
@@ -132,6 +135,10 @@ class Client:
         target = f"/v1/events?{urlencode(conditions, doseq=True)}"
         page = await self.repeated(lambda: self._get(target))
         return [self._event(event) for event in page["events"]], page["next_place"]
+
+    async def event(self, id: str) -> Event | None:
+        events, _ = await self.query({"id": id})
+        return events[0] if events else None
 
     async def follow(self, types: Sequence[str], after: Mark | None, live: bool) -> AsyncGenerator[Event, None]:
         has_waited = False

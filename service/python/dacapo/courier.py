@@ -49,6 +49,10 @@ class Courier(Instance[None]):
         self._attempts.pop(Mark.of(delivery.event), None)
 
     async def _answer(self, event: Event, step: Step[None]) -> None:
+        # In a log that was imported, calls have their answers and no completions.
+        answers = await self.read(event.key, event.version, [event.data["answer"]])
+        if any(answer.causation == event.id and answer.source == self.source for answer in answers.events):
+            return
         step.emit(event.data["answer"], event.key, calls.answered(event.data, await self._call(event, event.data["call"])))
 
     async def _call(self, event: Event, call: Frame) -> Outcome:

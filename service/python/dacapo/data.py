@@ -1,5 +1,6 @@
 """Python's types as the data of events, and back."""
 
+import contextlib
 import dataclasses
 import functools
 import json
@@ -14,6 +15,13 @@ from uuid import UUID
 _SCALARS = {str, int, float, bool, NoneType, Decimal}
 
 
+@dataclasses.dataclass
+class _StandIn:
+    """What the log has in the place of a forgotten value. It need not fit the value's type."""
+
+    value: Any
+
+
 def plain(value: Any) -> Any:
     """A copy that has only the types of JSON, and `Decimal`."""
     if type(value) in _SCALARS:
@@ -23,7 +31,7 @@ def plain(value: Any) -> Any:
             return {_name(name): plain(item) for name, item in value.items()}
         case list() | tuple():
             return [plain(item) for item in value]
-        case Enum():
+        case Enum() | _StandIn():
             return plain(value.value)
         case str() | int() | float() | Decimal():
             return value
@@ -44,17 +52,31 @@ def plain(value: Any) -> Any:
     raise TypeError(f"JSON has no {type(value).__name__}; use a dataclass, a pydantic model, or plain values")
 
 
+def with_stand_ins(value: Any, forgotten: Sequence[str]) -> Any:
+    """Marks these fields for `typed`. A dot leads into an object."""
+    if not forgotten:
+        return value
+    if "" in forgotten or not isinstance(value, dict):
+        return _StandIn(value)
+    paths = [field.partition(".") for field in forgotten]
+    return {name: with_stand_ins(item, [rest for first, _, rest in paths if first == name]) for name, item in value.items()}
+
+
 def typed(value: Any, kind: Any, place: str) -> Any:
     """The reverse of `plain`. Fields that a dataclass does not have are left out: a later release may have added them."""
     origin, arguments = get_origin(kind) or kind, get_args(kind)
+    if isinstance(value, _StandIn):
+        with contextlib.suppress(ValueError):
+            return typed(value.value, kind, place)
+        return None
     if kind in (Any, object) or type(value) is kind:
-        return value
+        return plain(value) if type(value) is dict else value
     if alias := getattr(kind, "__supertype__", None) or getattr(kind, "__value__", None):
         return typed(value, alias, place)
     if origin in (Union, UnionType):
         return _one_of(value, arguments, place)
     if hasattr(kind, "model_validate"):
-        return kind.model_validate(value, strict=False)
+        return _model(value, kind, place)
     if isinstance(value, dict):
         if dataclasses.is_dataclass(origin) or is_typeddict(origin):
             return _record(value, origin, place)
@@ -91,7 +113,7 @@ def _typed_name(name: str, kind: Any, place: str) -> Any:
 
 def _one_of(value: Any, kinds: tuple[Any, ...], place: str) -> Any:
     if type(value) in kinds:
-        return value
+        return typed(value, type(value), place)
     reasons = []
     for kind in kinds:
         try:
@@ -99,6 +121,26 @@ def _one_of(value: Any, kinds: tuple[Any, ...], place: str) -> Any:
         except ValueError as error:
             reasons.append(str(error))
     raise ValueError("; ".join(reasons))
+
+
+def _model(value: Any, kind: Any, place: str) -> Any:
+    """pydantic says which stand-ins do not fit, and gets `None` for them."""
+    try:
+        return kind.model_validate(plain(value), strict=False)
+    except ValueError as error:
+        found = (functools.reduce(_step_into, flaw["loc"], value) for flaw in getattr(error, "errors", list)())
+        unfit = [it for it in found if isinstance(it, _StandIn)]
+        if not unfit:
+            raise
+        if all(it.value is None for it in unfit):
+            raise ValueError(f"{place} has forgotten values; let the personal fields of {kind.__name__} allow None") from error
+    for stand_in in unfit:
+        stand_in.value = None
+    return _model(value, kind, place)
+
+
+def _step_into(value: Any, name: object) -> Any:
+    return value.get(name) if isinstance(value, dict) else value
 
 
 @functools.cache

@@ -1,7 +1,7 @@
 """Steps that no event has caused.
 
 The first event of a decision has an id that is made of the decision's. An id enters the log once, so of all copies of a request
-one takes effect, and the others find its events. A refusal, and a decision to do nothing, write an answer under that id.
+one takes effect, and the others find its events. A refusal writes an answer under that id.
 """
 
 import asyncio
@@ -11,7 +11,7 @@ from typing import Generic
 from . import exact, ids
 from .data import plain
 from .definition import Decision
-from .errors import Declined, Inconsistent, Refused, log
+from .errors import Declined, Inconsistent
 from .events import Event, NewEvent, Receipt, new_id
 from .instance import Instance
 from .step import S, Step
@@ -42,7 +42,6 @@ class Decisions(Generic[S]):
         self.open: list[asyncio.Event] = []
         # They are not those of the handlers: no request waits behind a backlog, and a handler may decide.
         self._turns = Turns()
-        self._has_warned = False
 
     async def decide(self, decision: Decision[S], id: str | None) -> list[Receipt]:
         self.open.append(ended := asyncio.Event())
@@ -75,7 +74,7 @@ class Decisions(Generic[S]):
             return receipts
 
     def turn(self) -> Turn[S]:
-        return Turn(self._turns, self.instance.states, self.instance.link)
+        return Turn(self._turns, self.instance.states, self.instance, self.instance.turns)
 
     def step(self) -> Step[S]:
         return Step(self.instance.source, self.instance.states.current, self.instance.definition.outsides)
@@ -102,7 +101,7 @@ class Decisions(Generic[S]):
                 await step._take(decision)
             except Declined as error:
                 declined, step._events = error, []
-            if not step._events and not id:
+            if not step._events and not (id and declined):
                 # Nothing is committed, so nothing has to hold.
                 step._read.clear()
             return step
@@ -117,53 +116,37 @@ class Decisions(Generic[S]):
                         if id and receipts[0].is_duplicate:
                             raise Anew()
                         return receipts, None
-                    if id:
+                    if id and declined:
                         await self._keep(step, declined, name, id)
+                    # It may have found nothing to do because another copy has done it.
+                    elif id and (await self._look_up(id))[1]:
+                        raise Anew()
                     return [], declined
                 except Inconsistent:
                     pass
 
-    async def _keep(self, step: Step[S], declined: Declined | None, name: str, id: str) -> None:
-        """Keeps an outcome without events, so that no late copy takes effect."""
-        request = Request(self.instance.source, "decision", id)
-        body = declined and plain({"error": declined.message, "data": declined.data})
-        answer = replace(request.answer(step, declined.status if declined else 200, body), id=f"{name}/0", expectation=None)
-        try:
-            if declined or step._read:
-                await self.commit([answer], step._read)
-                return
-        except Refused as refused:
-            if declined or refused.reason != "forbidden":
-                raise
-            if not self._has_warned:
-                log.warning("a decision that emits nothing is not remembered, so a late copy may take effect: %s", refused)
-            self._has_warned = True
-        if (await self._look_up(id))[1]:
-            raise Anew()
+    async def _keep(self, step: Step[S], declined: Declined, name: str, id: str) -> None:
+        body = plain({"error": declined.message, "data": declined.data})
+        answer = Request(self.instance.source, "decision", id).answer(step, declined.status, body)
+        await self.commit([replace(answer, id=f"{name}/0", expectation=None)], step._read)
 
     async def _look_up(self, id: str) -> tuple[str, Event | None]:
         """How the ids of a decision begin, and its first event if it was made."""
         service = self.instance.source
-        first = await self._event(f"{(name := ids.step_name(service, id))}/0")
+        first = await self.instance.event(f"{(name := ids.step_name(service, id))}/0")
         if first and (first.causation or first.source != service):
-            first = await self._event(f"{(name := ids.spare_name(service, 'decided', id))}/0")
+            first = await self.instance.event(f"{(name := ids.spare_name(service, 'decided', id))}/0")
         return name, first
 
     async def _outcome(self, name: str, first: Event) -> list[Receipt]:
         if first.type != REQUEST_ANSWERED:
             events = [first]
-            while event := await self._event(f"{name}/{len(events)}"):
+            while event := await self.instance.event(f"{name}/{len(events)}"):
                 events.append(event)
             return [Receipt(event.position, event.version, is_duplicate=True) for event in events]
         status, body, numbers = int(first.data["status"]), first.data["body"], self.instance.settings.numbers
-        if status < 400:
-            return []
         said = {"error": body} if "forgotten" in first.attributes else exact.loads(body, numbers)
         raise Declined(said["error"], exact.as_data(said.get("data"), numbers), status=status)
-
-    async def _event(self, id: str) -> Event | None:
-        events, _ = await self.instance.query({"id": id})
-        return events[0] if events else None
 
 
 class Anew(Exception):

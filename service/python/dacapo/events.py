@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Self, TypeVar, cast
 
-from .data import plain, typed
+from .data import plain, typed, with_stand_ins
 
 Frame = dict[str, Any]
 T = TypeVar("T")
@@ -59,8 +59,12 @@ class Event:
         return cls(**{name: frame[name] for name in cls.__dataclass_fields__ if name in frame})
 
     def data_as(self, kind: "builtins.type[T]") -> T:
-        """Its data as a dataclass, a pydantic model or another type. Raises `ValueError` if it does not fit."""
-        return cast(T, typed(self.data, kind, "data"))
+        """Its data as a dataclass, a pydantic model or another type. Raises `ValueError` if it does not fit.
+
+        A forgotten value whose stand-in does not fit its type, such as a date, is `None`.
+        """
+        forgotten = self.attributes["forgotten"].split(",") if "forgotten" in self.attributes else []
+        return cast(T, typed(with_stand_ins(self.data, forgotten), kind, "data"))
 
 
 class Mark(NamedTuple):

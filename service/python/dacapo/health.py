@@ -21,7 +21,8 @@ class Health:
         return self.is_healthy
 
 
-async def serve(address: str, health: Callable[[], Health]) -> asyncio.Server:
+async def serve(address: str, health: Callable[[], Health], *, is_shared: bool) -> asyncio.Server:
+    """Forked workers share the port, and any of them answers."""
     host, colon, port = address.rpartition(":")
     if not colon or not port.isdecimal() or int(port) > 65535:
         raise ValueError(f"{address!r} is no address to listen at; write one like 0.0.0.0:8080")
@@ -38,4 +39,4 @@ async def serve(address: str, health: Callable[[], Health]) -> asyncio.Server:
             head = f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\nContent-Type: application/json\r\nContent-Length: {len(body)}"
             writer.write(f"{head}\r\nConnection: close\r\n\r\n{'' if method == b'HEAD' else body}".encode())
 
-    return await asyncio.start_server(answer, host.strip("[]") or None, int(port))
+    return await asyncio.start_server(answer, host.strip("[]") or None, int(port), reuse_port=is_shared)

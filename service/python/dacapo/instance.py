@@ -40,7 +40,7 @@ class Instance(Client, Generic[S]):
         self.definition, self.options = definition, options
         self._skips, self._personal = Skips(self), Personal(self, definition.personal)
         self.states, self._states_at_events = States(definition, self, self._skips), States(definition, self, self._skips)
-        self._lanes, self._handlers, self._turns = Lanes(self, self._handle), Handlers(options.handling_max), Turns()
+        self._lanes, self._handlers, self.turns = Lanes(self, self._handle), Handlers(options.handling_max), Turns()
         self._welcomed = asyncio.Event()
         self._name, self._incarnation = "", 0
         self._takes_deliveries = self._reads_at_events = False
@@ -146,16 +146,22 @@ class Instance(Client, Generic[S]):
         event = delivery.event
         await self._fold(delivery)
         name = ids.step_name(self.source, event.id)
-        with Turn(self._turns, self.states, self.link) as turn:
+        with Turn(self.turns, self.states, self) as turn:
             while True:
                 step = await turn.step(lambda: self._run(event))
                 answer = await self._complete(delivery, step, name)
-                if answer.get("reason") in ids.TAKEN:
-                    answer = await self._complete(delivery, step, name := ids.spare_name(self.source, "produced", event.id))
+                if answer.get("reason") in ids.TAKEN and await self._is_of_another(name, event):
+                    name = ids.spare_name(self.source, "produced", event.id)
+                    continue
                 if answer["kind"] == "completed":
                     return
                 if answer["kind"] != "conflict":
                     raise Refused(answer.get("reason") or answer["code"], answer["message"])
+
+    async def _is_of_another(self, name: str, handled: Event) -> bool:
+        """Whether a decision has these ids. They may instead be of this very handling, in a log that was imported."""
+        first = await self.event(f"{name}/0") if name == ids.step_name(self.source, handled.id) else None
+        return first is not None and first.causation != handled.id
 
     async def _fold(self, delivery: Delivery) -> None:
         # After a forgetting it may still show values, and its `fenced` is on the way.

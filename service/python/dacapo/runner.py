@@ -1,16 +1,18 @@
 """An instance with all that runs beside it: its couriers, its timers and its health check."""
 
 import asyncio
+import os
 from typing import Any
 
 from . import health, timers
 from .courier import Courier
 from .decisions import Decisions
 from .definition import Definition
+from .errors import log
 from .health import Health
 from .instance import Instance, Options
 from .step import S
-from .wire import Settings
+from .wire import Settings, has_threads
 
 
 class Runner(Instance[S]):
@@ -30,10 +32,12 @@ class Runner(Instance[S]):
         if self.running:
             return await self.link.usable()
         self._couriers = [Courier(f"{self.source}.{name}", it, self.options, self.settings) for name, it in self.definition.outsides.items()]
+        if not has_threads():
+            log.warning("threads are greenlets here, so a handler of %s that blocks costs the connection", self.source)
         self.connect()
         try:
             if self._health_at:
-                self._server = await health.serve(self._health_at, self.health)
+                self._server = await health.serve(self._health_at, self.health, is_shared=self.options.pid != os.getpid())
             await super().start()
             for courier in self._couriers:
                 await courier.start()

@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Generic, Self
 
-from .link import Link
+from .client import Client
 from .states import States
 from .step import S, Step
 
@@ -27,6 +27,7 @@ class Turns:
 
     def __init__(self) -> None:
         self._queues: dict[str, list[_Ticket]] = {}
+        self._paused_for: set[_Ticket] = set()
 
     def join(self, uses: dict[str, int]) -> _Ticket:
         ticket = _Ticket(uses)
@@ -43,8 +44,19 @@ class Turns:
             if not queue:
                 del self._queues[key]
 
+    def pause(self, rival: _Ticket) -> None:
+        """Grants no further turn on the keys of a ticket of other queues."""
+        self._paused_for.add(rival)
+
+    def resume(self, rival: _Ticket) -> None:
+        self._paused_for.discard(rival)
+        for key in rival.uses:
+            self._grant(key, 0)
+
     def _grant(self, key: str, start: int) -> None:
-        queue = self._queues[key]
+        if any(key in rival.uses for rival in self._paused_for):
+            return
+        queue = self._queues.get(key, [])
         for place in range(start, len(queue)):
             ticket, ahead = queue[place], queue[place - 1]
             is_shared = key not in ahead.awaited and ahead.uses[key] == ticket.uses[key] != READS | WRITES
@@ -56,12 +68,15 @@ class Turns:
 
 
 class Turn(Generic[S]):
-    """The place of one delivery or decision, which it keeps over its runs until its commit is answered."""
+    """The place of one delivery or decision, which it keeps over its runs until its commit is answered.
 
-    def __init__(self, turns: Turns, states: States[S], link: Link) -> None:
-        self._turns, self._states, self._link = turns, states, link
+    `rivals` are other queues for the same keys. If it fails in its own turn, they pause for it.
+    """
+
+    def __init__(self, turns: Turns, states: States[S], client: Client, rivals: Turns | None = None) -> None:
+        self._turns, self._states, self._client, self._rivals = turns, states, client, rivals
         self._ticket: _Ticket | None = None
-        self._has_strayed, self._took = False, 0.0
+        self._has_strayed, self._took, self._runs_in_turn = False, 0.0, 0
 
     def __enter__(self) -> Self:
         return self
@@ -73,7 +88,11 @@ class Turn(Generic[S]):
         """Runs until a step has its turn, and nothing is known against it. Send that at once."""
         loop, states = asyncio.get_running_loop(), self._states
         while True:
-            generation, began = states.generation, loop.time()
+            generation, calls, began = states.generation, self._client.calls, loop.time()
+            if self._ticket:
+                self._runs_in_turn += 1
+                if self._rivals and self._runs_in_turn == 2:
+                    self._rivals.pause(self._ticket)
             lapse = self._ticket and loop.call_later(LAPSE_AFTER + 2 * self._took, self._leave)
             try:
                 step = await run()
@@ -81,9 +100,11 @@ class Turn(Generic[S]):
                 if lapse:
                     lapse.cancel()
             self._took = loop.time() - began
+            # It may also have read through its service, without a guard.
+            has_read = step._has_seen_states or bool(step._events) and calls != self._client.calls
             await self._queue_for(step)
-            await self._link.hear_notices()
-            is_void = step._has_seen_states and generation != states.generation
+            await self._client.link.hear_notices()
+            is_void = has_read and generation != states.generation
             if not is_void and not any(states.is_past(key, version) for key, version in step._read.items()):
                 return step
 
@@ -106,4 +127,6 @@ class Turn(Generic[S]):
     def _leave(self) -> None:
         if self._ticket:
             self._turns.leave(self._ticket)
-        self._ticket = None
+            if self._rivals:
+                self._rivals.resume(self._ticket)
+        self._ticket, self._runs_in_turn = None, 0

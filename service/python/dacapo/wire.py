@@ -37,6 +37,11 @@ class Settings:
     blocked_max: float = 300
 
 
+def has_threads() -> bool:
+    """gevent and eventlet put greenlets in their place, in which no second loop can run."""
+    return threading.get_ident.__module__ == "_thread"
+
+
 def is_loopback(address: str) -> bool:
     """Whether an address is of this machine, which no proxy can reach."""
     host = (urlsplit(address).hostname or "").rstrip(".")
@@ -57,7 +62,8 @@ class Wire:
 
     def __init__(self, address: str, settings: Settings, hello: Frame | None) -> None:
         self._address, self._settings = address, settings
-        self._home, self._loop = asyncio.get_running_loop(), asyncio.new_event_loop()
+        self._home = asyncio.get_running_loop()
+        self._loop = asyncio.new_event_loop() if has_threads() else self._home
         self._inbox: asyncio.Queue[list[Frame] | Exception] = asyncio.Queue()
         self._outbox: asyncio.Queue[str] = asyncio.Queue()
         if hello:
@@ -71,7 +77,13 @@ class Wire:
         # Counts of messages: all that have arrived, up to the latest notice, and those that the loop has taken.
         self._arrived = self._with_notice = self._taken = 0
         self._task = self._loop.create_task(self._connect())
-        threading.Thread(target=self._run, name="dacapo-socket", daemon=True).start()
+        self._task.add_done_callback(self._tell_end)
+        if self._loop is not self._home:
+            try:
+                threading.Thread(target=self._run, name="dacapo-socket", daemon=True).start()
+            except RuntimeError as error:
+                self._loop.close()
+                raise Lost(error) from error
 
     @property
     def has_unread_notice(self) -> bool:
@@ -103,15 +115,13 @@ class Wire:
             self._loop.call_soon_threadsafe(work)
 
     def _run(self) -> None:
-        why: Exception = Lost("it has closed the connection")
-        try:
-            self._loop.run_until_complete(self._task)
-        except asyncio.CancelledError:
-            pass
-        except Exception as error:
-            why = error
-        self._loop.run_until_complete(self._loop.shutdown_asyncgens())
-        self._loop.close()
+        with contextlib.closing(self._loop):
+            self._loop.run_until_complete(asyncio.wait([self._task]))
+            self._loop.run_until_complete(self._loop.shutdown_asyncgens())
+
+    def _tell_end(self, task: asyncio.Task[None]) -> None:
+        error = None if task.cancelled() else task.exception()
+        why = error if isinstance(error, Exception) else Lost("it has closed the connection")
         # The program may have closed its loop without stopping the client.
         with contextlib.suppress(RuntimeError):
             self._home.call_soon_threadsafe(self._inbox.put_nowait, why)

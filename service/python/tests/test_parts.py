@@ -6,8 +6,10 @@ import functools
 import gzip
 import logging
 import random
+import subprocess
+import sys
 import unittest
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from email.message import Message
@@ -95,6 +97,24 @@ class Data(unittest.TestCase):
             self.assertRaises(ValueError, stored(wrong).data_as, kind)
         self.assertRaisesRegex(TypeError, "JSON has no bytes", stored, [b""])
 
+    def test_a_forgotten_value_that_does_not_fit_its_type_is_none(self):
+        class Member(pydantic.BaseModel):
+            name: str
+            born: date | None
+
+        @dataclass
+        class Joined:
+            member: Member
+            line: Line | None
+            notes: dict
+
+        data = {"member": {"name": "(forgotten)", "born": "(forgotten)"}, "line": {}, "notes": {"age": 0}}
+        event = replace(stored(data), attributes={"forgotten": "member.name,member.born,line,notes.age"})
+        self.assertEqual(event.data_as(Joined), Joined(Member(name="(forgotten)", born=None), None, {"age": 0}))
+        self.assertRaises(ValueError, stored(data).data_as, Joined)
+        event = replace(stored({"id": UUID(int=1), "bornOn": "(forgotten)", "limit": 1}), attributes={"forgotten": "bornOn"})
+        self.assertRaisesRegex(ValueError, "allow None", event.data_as, Customer)
+
     def test_a_body_of_any_bytes_is_decoded_or_kept(self):
         draw = random.Random(1)
         for _ in range(2000):
@@ -109,6 +129,19 @@ class Data(unittest.TestCase):
 
 
 class Parts(unittest.IsolatedAsyncioTestCase):
+    def test_the_socket_does_without_a_thread_under_gevent(self):
+        program = """
+from gevent import monkey; monkey.patch_all()
+import asyncio, dacapo, websockets
+async def answer(socket):
+    async for message in socket:
+        await socket.send('{"kind":"events","request":1,"heads":[{"version":7}]}' if "read" in message else "[]")
+async def main():
+    async with websockets.serve(answer, "127.0.0.1", 0) as server, dacapo.Bus("%s:%d" % server.sockets[0].getsockname()) as bus:
+        print((await bus.read("k")).version)
+asyncio.run(main())"""
+        self.assertEqual(subprocess.check_output([sys.executable, "-B", "-c", program], timeout=120), b"7\n")
+
     def test_digests_are_those_of_the_core(self):
         self.assertEqual(int(ids.digest("request", 17, "acc-3", seeds=(1, 0))[:16], 16), 5_908_793_301_261_008_451)
 

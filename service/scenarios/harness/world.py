@@ -135,6 +135,11 @@ class World(contextlib.ExitStack):
             pass
         return found
 
+    def exported(self):
+        """The events of users, as they can be published to another log."""
+        fields = ("id", "type", "key", "data", "source", "correlation", "causation")
+        return [{name: it[name] for name in fields if name in it} for it in self.events() if not it["type"].startswith("$")]
+
     def decided(self, count=0, key="ann"):
         return [(it["type"], it["data"]["amount"]) for it in self.events(count, key=key, type="Withdrawn,Declined")]
 

@@ -31,6 +31,8 @@ export class Client {
   running?: Promise<void>;
   /** How often the log was found without the latest event that was seen. */
   replacements = 0;
+  /** How many calls the program has made. Each may have brought it values. */
+  calls = 0;
   private latest?: Mark;
   private resumed = new Latch();
 
@@ -56,6 +58,7 @@ export class Client {
   async inTime<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const [{ link }, { timeoutMs }] = [this, this.settings];
     if (!this.running) throw new BusError("this client was not started; call `start`");
+    this.calls++;
     return within(timeoutMs, () => new Unanswered(`no answer from the bus at ${link.address} in ${timeoutMs} ms: ${link.trouble}`), work);
   }
 
@@ -111,6 +114,11 @@ export class Client {
   async query(conditions: URLSearchParams, signal: AbortSignal): Promise<[Event[], string | null]> {
     const page = (await this.repeated(() => this.get(`/v1/events?${conditions.toString()}`), signal)) as { events: Event[]; next_place: string | null };
     return [page.events.map((event) => withNumbers(event, this.settings.numbers)), page.next_place];
+  }
+
+  async event(id: string, signal: AbortSignal): Promise<Event | undefined> {
+    const [events] = await this.query(new URLSearchParams({ id }), signal);
+    return events[0];
   }
 
   async *follow(types: readonly string[], after: Mark | undefined, live: boolean): AsyncGenerator<Event, void> {

@@ -32,6 +32,10 @@ export class Courier extends Instance<null> {
     super(new Definition(name, () => null, settings.warn), { ...options, ...own }, { ...settings, numbers: "native" });
     this.definition.handlers.set(CALL_REQUESTED + name, async (event, step) => {
       const requested = event.data as Requested;
+      // In a log that was imported, calls have their answers and no completions.
+      const answers = await this.read(event.key, event.version, [requested.answer], step.signal);
+      if (answers.events.some(({ causation, source }) => causation === event.id && source === name)) return;
+      step.signal.throwIfAborted();
       step.emit(requested.answer, event.key, answered(requested, await this.call({ ...event, data: requested }, step.signal)));
     });
   }

@@ -2,13 +2,13 @@
  * Steps that no event has caused.
  *
  * The first event of a decision has an id that is made of the decision's. An id enters the log once, so of all copies of a request
- * one takes effect, and the others find its events. A refusal, and a decision to do nothing, write an answer under that id.
+ * one takes effect, and the others find its events. A refusal writes an answer under that id.
  */
 
 import { setMaxListeners } from "node:events";
 
 import type { Decision } from "./definition.js";
-import { Declined, Inconsistent, Refused } from "./errors.js";
+import { Declined, Inconsistent } from "./errors.js";
 import { type Event, type NewEvent, type Receipt, newId } from "./events.js";
 import { asData, parse, stringify } from "./exact.js";
 import type { Head } from "./frames.js";
@@ -53,7 +53,6 @@ export class Decisions<State> {
   readonly open = new Set<Promise<unknown>>();
   // They are not those of the handlers: no request waits behind a backlog, and a handler may decide.
   private readonly turns = new Turns();
-  private hasWarned = false;
 
   constructor(readonly instance: Instance<State>) {}
 
@@ -64,7 +63,7 @@ export class Decisions<State> {
   }
 
   turn(): Turn<State> {
-    return new Turn(this.turns, this.instance.states, this.instance.link);
+    return new Turn(this.turns, this.instance.states, this.instance, this.instance.turns);
   }
 
   step(signal: AbortSignal): OpenStep<State> {
@@ -107,13 +106,15 @@ export class Decisions<State> {
         [declined, step.events] = [error, []];
       });
       // Nothing is committed, so nothing has to hold.
-      if (step.events.length === 0 && !asked.id) step.read.clear();
+      if (step.events.length === 0 && !(asked.id && declined)) step.read.clear();
       return step;
     };
     for (;;) {
       const step = await turn.step(run);
       try {
-        if (step.events.length === 0) return (await this.isKept(step, declined, asked)) || !(await this.lookUp(asked)) ? (declined ?? []) : undefined;
+        if (asked.id && declined) return await this.keep(step, declined, asked.id, asked);
+        // It may have found nothing to do because another copy has done it.
+        if (step.events.length === 0) return (await this.lookUp(asked)) ? undefined : (declined ?? []);
         const receipts = await this.commit(step.demands(asked.name), asked.signal);
         // The first copy may have had more events.
         return asked.id && receipts[0]?.isDuplicate ? undefined : receipts;
@@ -124,19 +125,10 @@ export class Decisions<State> {
     }
   }
 
-  /** Keeps an outcome without events, so that no late copy takes effect. */
-  private async isKept(step: OpenStep<State>, declined: Declined | undefined, { id, name, signal }: Asked): Promise<boolean> {
-    if (!id || (!declined && step.read.size === 0)) return false;
-    const answer = new Request(this.instance.source, "decision", id).answer(step, declined?.status, declined && { error: declined.message, data: declined.data });
-    try {
-      await this.commit({ ...step.demands(name), events: [{ ...answer, id: `${name}/0`, expectation: undefined }] }, signal);
-      return true;
-    } catch (error) {
-      if (declined || !(error instanceof Refused && error.reason === "forbidden")) throw error;
-      if (!this.hasWarned) this.instance.settings.warn(`a decision that emits nothing is not remembered, so a late copy may take effect: ${error.message}`);
-      this.hasWarned = true;
-      return false;
-    }
+  private async keep(step: OpenStep<State>, declined: Declined, id: string, { name, signal }: Asked): Promise<Declined> {
+    const answer = new Request(this.instance.source, "decision", id).answer(step, declined.status, { error: declined.message, data: declined.data });
+    await this.commit({ ...step.demands(name), events: [{ ...answer, id: `${name}/0`, expectation: undefined }] }, signal);
+    return declined;
   }
 
   /** The first event of a decision, if it was made. It also finds out the decision's name. */
@@ -157,13 +149,11 @@ export class Decisions<State> {
       return events.map(({ position, version }) => ({ position, version, isDuplicate: true }));
     }
     const [{ status, body }, { numbers }] = [first.data as { status: unknown; body: string }, this.instance.settings];
-    if (Number(status) < 400) return [];
     const said = (first.attributes?.forgotten ? { error: body } : parse(body, numbers)) as { error: string; data?: unknown };
     throw new Declined(said.error, { data: asData(said.data, numbers), status: Number(status) });
   }
 
-  private async event({ name, signal }: Asked, ordinal: number): Promise<Event | undefined> {
-    const [events] = await this.instance.query(new URLSearchParams({ id: `${name}/${ordinal}` }), signal);
-    return events[0];
+  private event({ name, signal }: Asked, ordinal: number): Promise<Event | undefined> {
+    return this.instance.event(`${name}/${ordinal}`, signal);
   }
 }

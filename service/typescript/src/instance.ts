@@ -31,12 +31,12 @@ export interface Options {
 
 export class Instance<State> extends Client {
   readonly states: States<State>;
+  readonly turns = new Turns();
   private readonly statesAtEvents: States<State>;
   private readonly skips = new Skips(this);
   private readonly personal = new Personal(this);
   private readonly lanes = new Lanes(this, (delivery) => this.handle(delivery));
   private readonly handlers: Handlers;
-  private readonly turns = new Turns();
   private readonly incarnation = randomInt(2 ** 48 - 1);
   private name: string;
   private welcomed = new Latch();
@@ -143,12 +143,13 @@ export class Instance<State> extends Client {
   protected async handle(delivery: Delivery): Promise<void> {
     await this.fold(delivery);
     let name = stepName(this.source, delivery.event.id);
-    await new Turn(this.turns, this.states, this.link).during(async (turn) => {
+    await new Turn(this.turns, this.states, this).during(async (turn) => {
       for (;;) {
         const step = await turn.step(() => this.run(delivery));
-        let answer = await this.complete(delivery, step, name);
-        if (answer?.kind === "rejected" && TAKEN.includes(answer.reason)) {
-          answer = await this.complete(delivery, step, (name = spareName(this.source, "produced", delivery.event.id)));
+        const answer = await this.complete(delivery, step, name);
+        if (answer?.kind === "rejected" && TAKEN.includes(answer.reason) && (await this.isOfAnother(name, delivery))) {
+          name = spareName(this.source, "produced", delivery.event.id);
+          continue;
         }
         delivery.dropped.signal.throwIfAborted();
         if (answer?.kind === "error") throw refusal(answer);
@@ -156,6 +157,12 @@ export class Instance<State> extends Client {
         if (answer?.kind === "completed") return;
       }
     });
+  }
+
+  /** Whether a decision has these ids. They may instead be of this very handling, in a log that was imported. */
+  private async isOfAnother(name: string, { event, dropped }: Delivery): Promise<boolean> {
+    const first = name === stepName(this.source, event.id) ? await this.event(`${name}/0`, dropped.signal) : undefined;
+    return first !== undefined && first.causation !== event.id;
   }
 
   private rename(): never {

@@ -5,7 +5,7 @@
  * has read is stale by its turn, it runs again while the others wait. Turns only save work: the bus judges every commit.
  */
 
-import type { Link } from "./link.js";
+import type { Client } from "./client.js";
 import type { States } from "./states.js";
 import type { OpenStep } from "./step.js";
 import { Latch, unlessAborted } from "./waiting.js";
@@ -23,13 +23,14 @@ export interface Ticket {
 /** A queue for each key. Neighbours that only read it, or only write it, have their turns together. */
 export class Turns {
   private readonly queues = new Map<string, Ticket[]>();
+  private readonly pausedFor = new Set<Ticket>();
 
   join(uses: Map<string, number>): Ticket {
     const ticket = { uses, awaited: new Set(uses.keys()), granted: new Latch() };
     for (const key of uses.keys()) {
       const queue = this.queues.get(key) ?? [];
       this.queues.set(key, queue);
-      grant(key, queue, queue.push(ticket) - 1);
+      this.grant(key, queue, queue.push(ticket) - 1);
     }
     return ticket;
   }
@@ -39,18 +40,28 @@ export class Turns {
       const queue = this.queues.get(key) as Ticket[];
       const place = queue.indexOf(ticket);
       queue.splice(place, 1);
-      grant(key, queue, place);
+      this.grant(key, queue, place);
       if (queue.length === 0) this.queues.delete(key);
     }
   }
-}
 
-function grant(key: string, queue: Ticket[], place: number): void {
-  for (let ticket; (ticket = queue[place]); place++) {
-    const [ahead, use] = [queue[place - 1], ticket.uses.get(key)];
-    const isFree = !ahead || (!ahead.awaited.has(key) && ahead.uses.get(key) === use && use !== (READS | WRITES));
-    if (!isFree || !ticket.awaited.delete(key)) return;
-    if (ticket.awaited.size === 0) ticket.granted.open();
+  /** Grants no further turn on the keys of a ticket of other queues. */
+  pause(rival: Ticket): void {
+    this.pausedFor.add(rival);
+  }
+
+  resume(rival: Ticket): void {
+    if (this.pausedFor.delete(rival)) for (const key of rival.uses.keys()) this.grant(key, this.queues.get(key) ?? [], 0);
+  }
+
+  private grant(key: string, queue: Ticket[], place: number): void {
+    if ([...this.pausedFor].some(({ uses }) => uses.has(key))) return;
+    for (let ticket; (ticket = queue[place]); place++) {
+      const [ahead, use] = [queue[place - 1], ticket.uses.get(key)];
+      const isFree = !ahead || (!ahead.awaited.has(key) && ahead.uses.get(key) === use && use !== (READS | WRITES));
+      if (!isFree || !ticket.awaited.delete(key)) return;
+      if (ticket.awaited.size === 0) ticket.granted.open();
+    }
   }
 }
 
@@ -59,8 +70,15 @@ export class Turn<State> {
   private ticket?: Ticket;
   private hasStrayed = false;
   private tookMs = 0;
+  private runsInTurn = 0;
 
-  constructor(private readonly turns: Turns, private readonly states: States<State>, private readonly link: Link) {}
+  /** `rivals` are other queues for the same keys. If it fails in its own turn, they pause for it. */
+  constructor(
+    private readonly turns: Turns,
+    private readonly states: States<State>,
+    private readonly client: Client,
+    private readonly rivals?: Turns,
+  ) {}
 
   /** Gives the place up when the work has ended. */
   during<T>(work: (turn: this) => Promise<T>): Promise<T> {
@@ -70,15 +88,18 @@ export class Turn<State> {
   /** Runs until a step has its turn, and nothing is known against it. Send that at once. */
   async step(run: () => Promise<OpenStep<State>>): Promise<OpenStep<State>> {
     for (const { states } = this; ; ) {
-      const [generation, began] = [states.generation, performance.now()];
+      const [generation, calls, began] = [states.generation, this.client.calls, performance.now()];
+      if (this.ticket && ++this.runsInTurn === 2) this.rivals?.pause(this.ticket);
       const lapse = this.ticket && setTimeout(() => this.leave(), LAPSE_AFTER_MS + 2 * this.tookMs);
       const step = await run().finally(() => clearTimeout(lapse));
       this.tookMs = performance.now() - began;
+      // It may also have read through its service, without a guard.
+      const hasRead = step.hasSeenStates || (step.events.length > 0 && calls !== this.client.calls);
       this.queueFor(step);
       if (this.ticket && !this.ticket.granted.isOpen) await unlessAborted(step.signal, this.ticket.granted.opened);
-      if (step.hasSeenStates || step.events.length > 0) this.link.hearArrived();
+      if (step.hasSeenStates || step.events.length > 0) this.client.link.hearArrived();
       step.signal.throwIfAborted();
-      const isVoid = step.hasSeenStates && generation !== states.generation;
+      const isVoid = hasRead && generation !== states.generation;
       if (!isVoid && ![...step.read].some(([key, version]) => states.isPast(key, version))) return step;
     }
   }
@@ -95,7 +116,9 @@ export class Turn<State> {
   }
 
   private leave(): void {
-    if (this.ticket) this.turns.leave(this.ticket);
-    this.ticket = undefined;
+    if (!this.ticket) return;
+    this.turns.leave(this.ticket);
+    this.rivals?.resume(this.ticket);
+    [this.ticket, this.runsInTurn] = [undefined, 0];
   }
 }
