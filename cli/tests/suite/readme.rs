@@ -8,7 +8,7 @@ mod client;
 mod compose;
 mod greeter;
 mod greeting;
-mod pages;
+pub(crate) mod pages;
 mod picture;
 #[expect(dead_code, reason = "that it compiles is what is tested")]
 mod program;
