@@ -36,7 +36,7 @@ pub extern "C" fn dacapo_begin() {
 #[cfg_attr(not(preload), expect(dead_code, reason = "only the library itself is executed"))]
 pub(crate) unsafe extern "C" fn executed(stack: *mut usize) -> ! {
     files::paths::set_loading(begin());
-    users::begin_program(fork::name());
+    users::begin_program(&fork::name());
     // SAFETY: the caller guarantees that a null ends the arguments, another the variables, and the kind 0 the facts.
     let entry = unsafe {
         let variables = stack.add(*stack + 2);
@@ -54,7 +54,7 @@ pub(crate) unsafe extern "C" fn executed(stack: *mut usize) -> ! {
                 abi::errno::EPERM => b"it needs a filter of system calls, which this machine does not allow",
                 _ => b"it is no program for this machine",
             };
-            for part in [b"cannot load ", own().program.get(), b": ", why, b"\n"] {
+            for part in [b"cannot load ", &*own().program.get(), b": ", why, b"\n"] {
                 raw::write(2, part);
             }
             process::exit(126)
@@ -92,7 +92,7 @@ fn begin_life(life: &Life) {
     let news = own().await_turn();
     life.real_users.set(Users::real());
     own().users.set(crate::linux::rules().user.map_or_else(Users::real, Users::of));
-    if !own().program.get().is_empty() {
+    if !own().program.is_empty() {
         life.skew_ns.set((threads::draw(life.page.seed.load(Relaxed), 3, 0) % 1_000_000) as i64);
     }
     files::machine::begin();

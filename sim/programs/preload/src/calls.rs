@@ -202,7 +202,7 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
             nr::EXIT_GROUP => process::exit(a as i32),
             nr::SET_TID_ADDRESS => births::set_end_word(a),
             // A function of the test has registered its first thread already, and glibc then insists on all others.
-            nr::RSEQ if own().program.get().is_empty() => 0,
+            nr::RSEQ if own().program.is_empty() => 0,
             nr::RSEQ => failed(errno::ENOSYS),
             nr::GETPID => own().number.get() as isize,
             nr::GETPPID => own().parent.get() as isize,

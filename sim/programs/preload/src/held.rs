@@ -1,6 +1,6 @@
 //! State that belongs to whoever has the turn.
 
-use core::cell::UnsafeCell;
+use core::{cell::UnsafeCell, ops::Deref};
 
 /// A value in a static, or in memory that the processes of a life share.
 ///
@@ -9,8 +9,9 @@ use core::cell::UnsafeCell;
 #[repr(transparent)]
 pub(crate) struct Held<T>(UnsafeCell<T>);
 
-// SAFETY: only the holder of the turn uses the value, as the type says, and no reference to it leaves a method.
-unsafe impl<T> Sync for Held<T> {}
+// SAFETY: only the holder of the turn uses the value, as the type says, and no reference to it leaves a safe method.
+// As in a mutex, the value passes from one holder to the next, which `Send` allows.
+unsafe impl<T: Send> Sync for Held<T> {}
 
 impl<T: Copy> Held<T> {
     pub(crate) const fn new(value: T) -> Self {
@@ -52,9 +53,22 @@ impl<const N: usize> HeldText<N> {
         Self { length: Held::new(0), bytes: Held::new([0; N]) }
     }
 
-    /// The caller does not keep it while the text is set.
-    pub(crate) fn get(&self) -> &[u8] {
-        // SAFETY: the length is cut to that of the array, and nobody sets the text while it is borrowed.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.length.get() == 0
+    }
+
+    /// Returns a copy of the text.
+    pub(crate) fn get(&self) -> TextCopy<N> {
+        // SAFETY: the borrow ends with the copy.
+        TextCopy::of(unsafe { self.as_bytes() })
+    }
+
+    /// Borrows the text, for callers that cannot afford a copy.
+    ///
+    /// # Safety
+    /// No process calls [`set`](Self::set) while the result is in use.
+    pub(crate) unsafe fn as_bytes(&self) -> &[u8] {
+        // SAFETY: the length is cut to that of the array, and the caller guarantees that the text stays as it is.
         unsafe { core::slice::from_raw_parts(self.bytes.0.get().cast(), self.length.get().min(N)) }
     }
 
@@ -63,5 +77,42 @@ impl<const N: usize> HeldText<N> {
         self.length.set(text.len().min(N));
         // SAFETY: no more than the array's length is copied, and the two may overlap.
         unsafe { self.bytes.0.get().cast::<u8>().copy_from(text.as_ptr(), self.length.get()) };
+    }
+}
+
+/// A text of at most `N` bytes that owns them.
+pub(crate) struct TextCopy<const N: usize> {
+    length: usize,
+    bytes: [u8; N],
+}
+
+impl<const N: usize> TextCopy<N> {
+    /// Copies as much of `text` as there is room for.
+    pub(crate) fn of(text: &[u8]) -> Self {
+        let mut copy = Self { length: text.len().min(N), bytes: [0; N] };
+        copy.bytes[..copy.length].copy_from_slice(&text[..copy.length]);
+        copy
+    }
+}
+
+impl<const N: usize> Deref for TextCopy<N> {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.bytes[..self.length]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_that_was_read_does_not_change_when_another_is_set() {
+        let held = HeldText::<4>::new();
+        held.set(b"one");
+        let first = held.get();
+        held.set(b"another");
+        assert_eq!([&*first, &*held.get()], [&b"one"[..], b"anot"]);
     }
 }

@@ -61,7 +61,7 @@ pub(crate) unsafe fn load(facts: &'static mut Facts) -> Result<usize, i32> {
     let page = fact(PAGE);
     processor::has_abilities(fact(MORE_ABILITIES));
     processor::hide_random_numbers();
-    let place = executable(abi::AT_FDCWD, own().program.get())?;
+    let place = executable(abi::AT_FDCWD, &own().program.get())?;
     own().program.set(place.real().to_bytes());
     let file = File::open(place.seen())?;
     check(&file)?;

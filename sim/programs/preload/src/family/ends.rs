@@ -46,7 +46,8 @@ fn leave(member: &Member, status: i32) {
     if matches!(status, abi::SIGILL | abi::SIGABRT | abi::SIGBUS | abi::SIGFPE | abi::SIGSEGV) {
         let (number, signal) = (&mut [0; 20], &mut [0; 20]);
         let (number, signal) = (decimal(member.number.get() as u64, number), decimal(status as u64, signal));
-        let name = if fork::name().is_empty() { b"a child" } else { fork::name() };
+        let name = fork::name();
+        let name = if name.is_empty() { b"a child" } else { &*name };
         process::say(&[b"crash of process ", number, b" (", name, b"): it died of signal ", signal]);
     }
     births::keep_only_running();

@@ -9,7 +9,7 @@ use crate::{
     descriptors,
     files::{
         paths::{self, Found, Last, PATH_MAX, Place},
-        system::{self, done},
+        system::{self, Mapping, done},
     },
     image::File,
     ipc,
@@ -45,19 +45,14 @@ pub(crate) unsafe fn exec(me: usize, [folder, path, arguments, variables, flags,
     let open = paths::link_of(folder as i32);
     let path = if path.is_empty() && flags as i32 & abi::AT_EMPTY_PATH != 0 { open.as_text() } else { path };
     // Each script puts two words before the arguments.
-    let memory = system::memory((2 * SCRIPTS_MAX + given.0.len() + 2) * size_of::<usize>()).ok_or(errno::ENOMEM)?;
+    let mut memory = Mapping::new((2 * SCRIPTS_MAX + given.0.len() + 2) * size_of::<usize>()).ok_or(errno::ENOMEM)?;
     // SAFETY: any bytes are a valid number, and `align_to_mut` sees to the alignment.
     let (_, list, _) = unsafe { memory.align_to_mut::<usize>() };
     list[2 * SCRIPTS_MAX..][..given.0.len()].copy_from_slice(given.0);
     let mut lines = [[0; LINE_BYTES]; SCRIPTS_MAX];
-    match program(folder as i32, path, list, &mut lines) {
-        // SAFETY: the list has the caller's arguments and words of `path` and `lines`, and zeros behind them.
-        Ok((place, first)) => unsafe { replace(me, &place, &list[first..], variables) },
-        Err(error) => {
-            system::give_back(memory);
-            Err(error)
-        }
-    }
+    let (place, first) = program(folder as i32, path, list, &mut lines)?;
+    // SAFETY: the list has the caller's arguments and words of `path` and `lines`, and zeros behind them.
+    unsafe { replace(me, &place, &list[first..], variables) }
 }
 
 /// The addresses of some texts, and the bytes that they take.

@@ -8,7 +8,7 @@ use core::sync::atomic::Ordering::Relaxed;
 use crate::{
     abi::{self, errno, nr},
     files::system,
-    held::Held,
+    held::{Held, TextCopy},
     ipc,
     life::{Member, life, news, own},
     process,
@@ -116,7 +116,7 @@ fn new_member() -> Option<&'static Member> {
     child.session.set(parent.session.get());
     child.users.set(parent.users.get());
     child.ignored.set(parent.ignored.get());
-    child.program.set(parent.program.get());
+    child.program.set(&parent.program.get());
     for zero in [&child.change, &child.bereavement] {
         zero.set(0);
     }
@@ -166,6 +166,6 @@ fn lend(me: usize, child: &Member, stack: usize) {
 }
 
 /// The name of this process's program, without its folder.
-pub(crate) fn name() -> &'static [u8] {
-    system::last_name(own().program.get())
+pub(crate) fn name() -> TextCopy<255> {
+    TextCopy::of(system::last_name(&own().program.get()))
 }

@@ -10,7 +10,7 @@ use core::ffi::CStr;
 use super::{
     marks,
     paths::{self, DELETED, Last, PATH_MAX, Place},
-    system::{self, done},
+    system::{self, Mapping, done},
 };
 use crate::{
     abi::{self, errno},
@@ -58,11 +58,11 @@ pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
     }
     let position = system::seek(fd, 0, 1).max(0) as usize;
     let (mut number, mut used, mut is_full) = (position, 0, false);
-    let (bookmark, mut last) = (&BOOKMARKS[fd as usize % BOOKMARKS.len()], [0; 256]);
+    let bookmark = &BOOKMARKS[fd as usize % BOOKMARKS.len()];
     let goes_on = position > 0 && bookmark.at.get() == (fd, position);
-    let last = &mut last[..if goes_on { bookmark.name.get().len() } else { 0 }];
-    last.copy_from_slice(&bookmark.name.get()[..last.len()]);
-    each(&mut place, last, if goes_on { 0 } else { position }, |kind, name, file| {
+    let last = bookmark.name.get();
+    let (after, skipped) = if goes_on { (&*last, 0) } else { (&[][..], position) };
+    each(&mut place, after, skipped, |kind, name, file| {
         let length = (NAME_AT + name.len() + 1).next_multiple_of(8);
         let Some(entry) = out.get_mut(used..used + length) else {
             is_full = true;
@@ -126,11 +126,8 @@ fn each(
     mut skipped: usize,
     mut work: impl FnMut(u8, &[u8], u64) -> bool,
 ) -> Result<(), i32> {
-    let bytes = system::memory(NAMES_BYTES).ok_or(errno::ENOMEM)?;
-    let Some(places) = system::memory(NAMES_MAX * size_of::<u32>()) else {
-        system::give_back(bytes);
-        return Err(errno::ENOMEM);
-    };
+    let mut bytes = Mapping::new(NAMES_BYTES).ok_or(errno::ENOMEM)?;
+    let mut places = Mapping::new(NAMES_MAX * size_of::<u32>()).ok_or(errno::ENOMEM)?;
     // SAFETY: any four bytes are a valid `u32`, and `align_to_mut` sees to the alignment.
     let (_, index, _) = unsafe { places.align_to_mut::<u32>() };
     let (mut used, mut count) = (0, 0);
@@ -184,8 +181,6 @@ fn each(
         }
     }
     raw::close(own as i32);
-    system::give_back(places);
-    system::give_back(bytes);
     Ok(())
 }
 

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     abi::{self, errno, nr},
-    held::{Held, HeldText},
+    held::{Held, HeldText, TextCopy},
     life::life,
     raw::{self, Arguments},
     threads,
@@ -37,14 +37,14 @@ pub(crate) struct Paths {
 impl Paths {
     /// Keeps a path, and returns what stands for its slot.
     fn keep(&self, path: &[u8]) -> [[u8; 2]; SLOT_BITS] {
-        let known = self.slots.iter().position(|slot| slot.get() == path);
+        let known = self.slots.iter().position(|slot| *slot.get() == *path);
         let slot = known.unwrap_or_else(|| self.bound.change(|bound| bound + 1) % self.slots.len());
         self.slots[slot].set(path);
         core::array::from_fn(|bit| if slot >> bit & 1 == 0 { *b"//" } else { *b"/." })
     }
 
     /// The path for which the kernel has this one.
-    fn of(&self, kernels: &[u8]) -> Option<&[u8]> {
+    fn of(&self, kernels: &[u8]) -> Option<TextCopy<PATH_MAX>> {
         let rest = kernels.strip_prefix(b"/proc/self/fd/")?;
         let (bits, name) = rest[rest.iter().position(|byte| *byte == b'/')?..].split_at_checked(2 * SLOT_BITS)?;
         let slot = bits.chunks(2).rev().fold(0, |slot, bit| slot << 1 | usize::from(bit == b"/."));
@@ -159,7 +159,7 @@ pub(crate) unsafe fn telling_name(out: usize, length: usize, call: impl FnOnce(u
         used -= PREFIX as u32;
     } else if let Some(path) = address[2..].split(|byte| *byte == 0).next().and_then(|it| life().socket_paths.of(it)) {
         address[2..].fill(0);
-        address[2..][..path.len()].copy_from_slice(path);
+        address[2..][..path.len()].copy_from_slice(&path);
         used = 3 + path.len() as u32;
     }
     // SAFETY: the caller guarantees the `u32` at `length` and that many bytes at `out`; no more are copied.

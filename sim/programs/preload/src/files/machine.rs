@@ -91,7 +91,7 @@ pub fn begin() {
         system::move_to(fd, JOURNAL_FD);
     }
     // An earlier life may have removed it. The process then starts at the root.
-    let _ = super::facts::change_folder(life().directory.get());
+    let _ = super::facts::change_folder(&life().directory.get());
 }
 
 /// Finds the machine's disk, where the shared page says that it is.

@@ -5,6 +5,7 @@ use core::sync::atomic::Ordering::Relaxed;
 use super::{random, system};
 use crate::{
     abi::{self, Timespec, nr},
+    held::TextCopy,
     life::own,
     linux, loader, names, output,
     process::decimal,
@@ -46,7 +47,7 @@ const FILES: &[(&str, Content)] = &[
         ),
     ),
     ("/proc/self/auxv", Content::Written(|fd| write(fd, &[loader::facts()]))),
-    ("/proc/self/comm", Content::Written(|fd| write(fd, &[program(), b"\n"]))),
+    ("/proc/self/comm", Content::Written(|fd| write(fd, &[&program(), b"\n"]))),
     ("/proc/self/maps", Content::Written(mappings)),
     ("/proc/self/mounts", MOUNTS),
     ("/proc/mounts", MOUNTS),
@@ -123,13 +124,13 @@ fn processors(fd: i32) {
 }
 
 /// The name that a process has in `/proc`.
-fn program() -> &'static [u8] {
+fn program() -> TextCopy<15> {
     let name = crate::family::fork::name();
-    if name.is_empty() { b"program" } else { &name[..name.len().min(15)] }
+    TextCopy::of(if name.is_empty() { b"program" } else { &name })
 }
 
 fn figures(fd: i32) {
-    write(fd, &[decimal(own().number.get() as u64, &mut [0; 20]), b" (", program(), b") R"]);
+    write(fd, &[decimal(own().number.get() as u64, &mut [0; 20]), b" (", &program(), b") R"]);
     for number in [&own().parent, &own().group, &own().session] {
         write(fd, &[b" ", decimal(number.get() as u64, &mut [0; 20])]);
     }
@@ -140,7 +141,7 @@ fn figures(fd: i32) {
 /// The real list, in which the C library finds the first thread's stack; without what differs from run to run: the numbers of
 /// files, and the host's folder.
 fn mappings(fd: i32) {
-    let Some(text) = system::memory(64 << 20) else { return };
+    let Some(mut text) = system::Mapping::new(64 << 20) else { return };
     let (real, mut length) = (system::open(c"/proc/self/maps", abi::CLOEXEC, 0) as i32, 0);
     while let count @ 1.. = system::read(real, &mut text[length..]) {
         length += count as usize;
@@ -152,7 +153,6 @@ fn mappings(fd: i32) {
         let file = if path.starts_with(b"/") { b"08:01 1 " } else { b"00:00 0 " };
         write(fd, &[&line[..kept], file, path.strip_prefix(super::paths::root()).unwrap_or(path)]);
     }
-    system::give_back(text);
 }
 
 /// The name of a thread, which the C library reads and writes there; what is written is not kept.
@@ -164,7 +164,7 @@ pub(super) fn open_thread_name(path: &[u8]) -> Option<isize> {
 
 fn status(fd: i32) {
     let (member, users) = (own(), own().users.get());
-    write(fd, &[b"Name:\t", program(), b"\nState:\tR (running)"]);
+    write(fd, &[b"Name:\t", &program(), b"\nState:\tR (running)"]);
     for (label, number) in
         [(&b"\nTgid:\t"[..], &member.number), (b"\nPid:\t", &member.number), (b"\nPPid:\t", &member.parent)]
     {

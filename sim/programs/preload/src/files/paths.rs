@@ -377,7 +377,8 @@ const PROGRAM: &CStr = c"/proc/self/exe";
 pub(super) fn read_system_link(path: &CStr, text: &mut [u8]) -> isize {
     let room = &mut [0; 20];
     let known = match path {
-        _ if path == PROGRAM => own().program.get(),
+        // SAFETY: the path is copied below, before anything else runs.
+        _ if path == PROGRAM => unsafe { own().program.as_bytes() },
         _ if path == c"/proc/self" => decimal(own().number.get() as u64, room),
         _ => &[],
     };
@@ -503,7 +504,8 @@ pub fn is_system(path: &[u8]) -> bool {
 
 /// Whether a path is in or above the folder where the run was started.
 fn leads_to_start(path: &[u8]) -> bool {
-    let start = life().start.get();
+    // SAFETY: the path is only compared, and nothing else runs meanwhile.
+    let start = unsafe { life().start.as_bytes() };
     !start.is_empty() && (is_in(path, start) || is_in(start, path))
 }
 
@@ -512,7 +514,9 @@ fn is_own_only(path: &[u8]) -> bool {
     if is_system(path) {
         return !is_visible(path);
     }
-    OWN_ONLY.iter().any(is_below) && !leads_to_start(path) && !is_in(own().program.get(), path) && !IS_LOADING.get()
+    // SAFETY: the path is only compared, and nothing else runs meanwhile.
+    let program = unsafe { own().program.as_bytes() };
+    OWN_ONLY.iter().any(is_below) && !leads_to_start(path) && !is_in(program, path) && !IS_LOADING.get()
 }
 
 /// Whether a folder appears that the real machine does not have: a container's image might have it.

@@ -1,6 +1,10 @@
 //! The system's own calls about files, as safe functions: a result, or an error number below zero.
 
-use core::ffi::CStr;
+use core::{
+    ffi::CStr,
+    ops::{Deref, DerefMut},
+    ptr::NonNull,
+};
 
 use crate::{
     abi::{self, Timespec, nr},
@@ -85,7 +89,7 @@ fn with(number: usize, folder: usize, path: &CStr, [c, d, e]: [usize; 3]) -> isi
 /// A call that takes numbers only.
 fn numbers(number: usize, arguments: raw::Arguments) -> isize {
     // SAFETY: the callers, all in this module, pass calls through which the kernel reads and writes no memory. `mmap`
-    // gets no fixed address; `munmap` relies on `give_back` being passed only what `memory` has returned.
+    // gets no fixed address.
     unsafe { raw::call(number, arguments) }
 }
 
@@ -219,18 +223,49 @@ pub fn read(fd: i32, out: &mut [u8]) -> isize {
     unsafe { raw::call(nr::READ, [fd as usize, out.as_mut_ptr() as usize, out.len(), 0, 0, 0]) }
 }
 
-/// Memory for a while; nothing if there is no more.
+/// Maps zeroed memory for the rest of the process; nothing if there is no more.
 pub fn memory(size: usize) -> Option<&'static mut [u8]> {
     const READ_AND_WRITE: usize = 3;
     // No room is set aside for what is never touched.
     const PRIVATE_WITHOUT_FILE: usize = 0x4022;
     let place = numbers(nr::MMAP, [0, size, READ_AND_WRITE, PRIVATE_WITHOUT_FILE, usize::MAX, 0]);
     // SAFETY: `mmap` has succeeded, so `place` is a new private mapping of `size` zeroed bytes with no other reference
-    // to it. It stays until `give_back` takes this slice.
+    // to it. Only a `Mapping` that has taken this slice unmaps it.
     (place > 0).then(|| unsafe { core::slice::from_raw_parts_mut(place as *mut u8, size) })
 }
 
-/// Gives such memory back.
-pub fn give_back(memory: &'static mut [u8]) {
-    numbers(nr::MUNMAP, [memory.as_mut_ptr() as usize, memory.len(), 0, 0, 0, 0]);
+/// Does nothing: a slice does not prove that it is a whole mapping.
+#[deprecated(note = "this has no effect; what `memory` returns stays mapped")]
+pub fn give_back(_: &'static mut [u8]) {}
+
+/// Zeroed anonymous memory, which is unmapped when this is dropped.
+pub(crate) struct Mapping(NonNull<[u8]>);
+
+impl Mapping {
+    pub(crate) fn new(size: usize) -> Option<Self> {
+        memory(size).map(|bytes| Self(bytes.into()))
+    }
+}
+
+impl Deref for Mapping {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        // SAFETY: `self` owns the memory, and is borrowed for as long as the result.
+        unsafe { self.0.as_ref() }
+    }
+}
+
+impl DerefMut for Mapping {
+    fn deref_mut(&mut self) -> &mut [u8] {
+        // SAFETY: `self` owns the memory, and is borrowed exclusively for as long as the result.
+        unsafe { self.0.as_mut() }
+    }
+}
+
+impl Drop for Mapping {
+    fn drop(&mut self) {
+        // SAFETY: this is the whole mapping that `new` has made, and every borrow of it has ended.
+        unsafe { raw::call(nr::MUNMAP, [self.0.addr().get(), self.0.len(), 0, 0, 0, 0]) };
+    }
 }

@@ -43,7 +43,7 @@ fn born(number: i32, mask: u64) -> Option<&'static Thread> {
 pub(crate) fn begin() {
     let Some(thread) = born(own().number.get(), own().mask.get()) else { raw::exit(71) };
     thread.state.set(State::Runs);
-    thread.set_name(crate::family::fork::name());
+    thread.set_name(&crate::family::fork::name());
 }
 
 /// `clone`, for a thread.

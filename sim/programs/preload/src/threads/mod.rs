@@ -6,7 +6,7 @@
 pub(crate) mod births;
 pub(crate) mod turns;
 
-use core::sync::atomic::Ordering::Relaxed;
+use core::{ptr::NonNull, sync::atomic::Ordering::Relaxed};
 
 pub use self::turns::{requeue, wait, wake, yields};
 #[expect(deprecated, reason = "released names")]
@@ -43,7 +43,7 @@ enum State {
     /// For a word of memory, with one of these bits.
     Futex { word: usize, bits: u32, is_lock: bool, is_shared: bool },
     /// For this array of file descriptors; without one, for anything that is written or arrives.
-    Files(*mut PollFd, usize),
+    Files(Option<PollArray>),
     /// For nothing but time.
     Sleeps,
     /// For that, whatever signals come.
@@ -51,6 +51,13 @@ enum State {
     /// For any other thread to have run.
     Spins,
 }
+
+/// The array that a blocked thread has lent to the scheduler.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct PollArray(NonNull<[PollFd]>);
+
+// SAFETY: it stands for a `&mut [PollFd]`, which is `Send`. Only threads of the same process see it, while its owner is blocked.
+unsafe impl Send for PollArray {}
 
 /// What has made a thread ready.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use core::sync::atomic::Ordering::Relaxed;
 
 use super::{
-    Cause, DEMOTED, MAY_BE_OUTRANKED, RUNNING, State, THREADS, TOUCHED, Thread, USED, Wait, Woken, all, births, now_ns,
-    touch,
+    Cause, DEMOTED, MAY_BE_OUTRANKED, PollArray, RUNNING, State, THREADS, TOUCHED, Thread, USED, Wait, Woken, all,
+    births, now_ns, touch,
 };
 use crate::{
     abi::CLOCK_MONOTONIC,
@@ -23,8 +23,8 @@ const YIELDS_MAX: u32 = 64;
 pub fn wait(me: usize, what: Wait<'_>, due_ns: Option<u64>) -> Woken {
     let state = match what {
         Wait::Futex(word, bits, is_lock) => State::Futex { word, bits, is_lock, is_shared: false },
-        Wait::Files(fds) => State::Files(fds.as_mut_ptr(), fds.len()),
-        Wait::Anything | Wait::End(_) => State::Files(core::ptr::null_mut(), 0),
+        Wait::Files(fds) => State::Files(Some(PollArray(fds.into()))),
+        Wait::Anything | Wait::End(_) => State::Files(None),
         Wait::Time => State::Sleeps,
     };
     wait_in(me, state, due_ns)
@@ -128,7 +128,7 @@ pub(crate) fn has_called(me: usize) {
 /// Whether anybody could end a loop of the running thread. Functions of a test do not count: each has a second thread, and
 /// their endless loops would pass for waits.
 pub(crate) fn has_company() -> bool {
-    !own().program.get().is_empty() && (all().count() > 1 || life().living().count() > 1)
+    !own().program.is_empty() && (all().count() > 1 || life().living().count() > 1)
 }
 
 /// A thread can get no further before another has run. Unless `is_new`, it has changed nothing since it last said so.
@@ -262,10 +262,10 @@ fn look_at_files() {
         return;
     }
     ready_all(|state| {
-        let State::Files(first, count) = state else { return false };
+        let State::Files(array) = state else { return false };
         // SAFETY: a thread is in this state only inside `wait`, which holds the exclusive borrow of the array. That thread
         // does not use it, or return, before it gets the turn again.
-        first.is_null() || raw::poll(unsafe { core::slice::from_raw_parts_mut(first, count) }) != 0
+        array.is_none_or(|mut array| raw::poll(unsafe { array.0.as_mut() }) != 0)
     });
 }
 
