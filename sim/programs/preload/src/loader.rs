@@ -43,7 +43,7 @@ pub(crate) fn check(file: &File) -> Result<(), i32> {
         ]);
         return Err(errno::EPERM);
     }
-    interpreter.map_or(Ok(()), |path| File::open(executable(abi::AT_FDCWD, path)?.seen())?.program().map(drop))
+    interpreter.map_or(Ok(()), |path| File::open(&executable(abi::AT_FDCWD, path)?.merged())?.program().map(drop))
 }
 
 fn is_of_glibc(interpreter: &[u8]) -> bool {
@@ -62,20 +62,20 @@ pub(crate) unsafe fn load(facts: &'static mut Facts) -> Result<usize, i32> {
     processor::has_abilities(fact(MORE_ABILITIES));
     processor::hide_random_numbers();
     let place = executable(abi::AT_FDCWD, &own().program.get())?;
-    own().program.set(place.real().to_bytes());
-    let file = File::open(place.seen())?;
+    own().program.set(place.name());
+    let file = File::open(&place.merged())?;
     check(&file)?;
     let (program, mut room) = (file.program()?, [0; 256]);
     let moved = program.map(page)?;
     let interpreter = program.interpreter(&mut room);
     let (loader, entry) = match interpreter {
-        Some(path) => load_interpreter(executable(abi::AT_FDCWD, path)?.seen(), page)?,
+        Some(path) => load_interpreter(&executable(abi::AT_FDCWD, path)?.merged(), page)?,
         None => (0, moved + program.header.entry),
     };
     if !interpreter.is_some_and(is_of_glibc) {
         paths::set_loading(false);
     }
-    PATH_TEXT.set(core::array::from_fn(|n| place.real().to_bytes().get(n).copied().unwrap_or(0)));
+    PATH_TEXT.set(core::array::from_fn(|n| place.name().get(n).copied().unwrap_or(0)));
     // For `ps` and `top` on the real machine.
     let name = crate::threads::running().name.get();
     // SAFETY: the kernel reads the local name, which ends with a zero.

@@ -85,7 +85,7 @@ fn program(
     let (mut place, mut name, mut first) =
         (executable(folder, path.to_bytes())?, path.as_ptr() as usize, 2 * SCRIPTS_MAX);
     for line in lines {
-        let file = File::open(place.seen())?;
+        let file = File::open(&place.merged())?;
         file.read_at(&mut line[..LINE_BYTES - 1], 0);
         let Some((interpreter, argument)) = split_line(line) else {
             loader::check(&file)?;
@@ -119,14 +119,14 @@ pub(crate) fn executable(folder: i32, path: &[u8]) -> Result<Place, i32> {
     if place.is_system() {
         // An open file, perhaps.
         let mut text = [0; PATH_MAX];
-        let length = done(system::read_link(place.real(), &mut text)).map_err(|_| errno::EACCES)? as usize;
+        let length = done(system::read_link(&place.lower(), &mut text)).map_err(|_| errno::EACCES)? as usize;
         let length = paths::without_root(&mut text[..length]);
         place = paths::find(abi::AT_FDCWD, &text[..length], Last::Followed, false)?;
     }
     if place.found == Found::Nothing {
         return Err(errno::ENOENT);
     }
-    let status = system::status(place.seen(), 0)?;
+    let status = system::status(&place.merged(), 0)?;
     if status.is(abi::S_IFREG) && status.mode() & 0o111 != 0 { Ok(place) } else { Err(errno::EACCES) }
 }
 
@@ -142,7 +142,7 @@ unsafe fn replace(me: usize, program: &Place, arguments: &[usize], variables: us
     fork::release_parent();
     own().mask.set(thread.mask.get());
     own().pending.set(signals::pending(thread));
-    own().program.set(program.real().to_bytes());
+    own().program.set(program.name());
     let call = [
         LIBRARY_FD as usize,
         c"".as_ptr() as usize,

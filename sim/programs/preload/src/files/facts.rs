@@ -27,12 +27,12 @@ pub unsafe fn status(folder: i32, path: &[u8], out: *mut Status, flags: i32) -> 
         found
     } else {
         let place = existing(folder, path, flags)?;
-        let status = system::status(place.seen(), flags & abi::AT_SYMLINK_NOFOLLOW)?;
+        let status = system::status(&place.merged(), flags & abi::AT_SYMLINK_NOFOLLOW)?;
         (place, status)
     };
     if place.found == Found::Own || marks::number(&status).is_some() {
         marks::told(&mut status, |read, changed| {
-            system::set_times(place.seen(), read, Some(changed));
+            system::set_times(&place.merged(), read, Some(changed));
         });
     }
     status.tell_owner();
@@ -105,12 +105,12 @@ pub unsafe fn extended(folder: i32, path: &[u8], flags: i32, mask: usize, out: *
         return Ok(0);
     }
     let place = existing(folder, path, flags)?;
-    ask(abi::AT_FDCWD, place.seen())?;
+    ask(abi::AT_FDCWD, &place.merged())?;
     // SAFETY: `statx` has succeeded for the path, so the kernel has filled all 256 bytes of an `Extended`. The caller
     // guarantees that `out` is aligned and not used by anything else.
     let out = unsafe { &mut *out };
     out.tell(place.found == Found::Own, |read, changed| {
-        system::set_times(place.seen(), read, Some(changed));
+        system::set_times(&place.merged(), read, Some(changed));
     });
     Ok(0)
 }
@@ -155,8 +155,9 @@ pub fn access(folder: i32, path: &[u8], what: i32) -> Result<isize, i32> {
     let place = existing(folder, path, 0)?;
     let is_real = place.found == Found::Real && !place.is_system();
     let what = if is_real { what & !abi::W_OK } else { what };
-    let arguments = [abi::AT_FDCWD as usize, place.seen().as_ptr() as usize, what as usize, 0, 0, 0];
-    // SAFETY: the only pointer of `faccessat` is the path, a C string inside `place`, which outlives the call.
+    let file = place.merged();
+    let arguments = [abi::AT_FDCWD as usize, file.as_ptr() as usize, what as usize, 0, 0, 0];
+    // SAFETY: the only pointer of `faccessat` is the path, a C string inside `file`, which outlives the call.
     done(unsafe { raw::call(nr::FACCESSAT, arguments) })
 }
 
@@ -164,10 +165,10 @@ pub fn access(folder: i32, path: &[u8], what: i32) -> Result<isize, i32> {
 pub fn read_link(folder: i32, path: &[u8], out: &mut [u8]) -> Result<isize, i32> {
     let place = existing(folder, path, abi::AT_SYMLINK_NOFOLLOW)?;
     if !place.is_system() {
-        return done(system::read_link(place.seen(), out));
+        return done(system::read_link(&place.merged(), out));
     }
     let mut text = [0; PATH_MAX];
-    let length = done(paths::read_system_link(place.real(), &mut text))? as usize;
+    let length = done(paths::read_system_link(&place.lower(), &mut text))? as usize;
     let length = paths::without_root(&mut text[..length]).min(out.len());
     out[..length].copy_from_slice(&text[..length]);
     Ok(length as isize)
@@ -187,17 +188,18 @@ pub fn current_folder(out: &mut [u8]) -> Result<isize, i32> {
 /// `chdir`
 pub fn change_folder(path: &[u8]) -> Result<isize, i32> {
     let place = existing(abi::AT_FDCWD, path, 0)?;
-    done(system::change_folder(place.seen()))
+    done(system::change_folder(&place.merged()))
 }
 
 /// `inotify_add_watch`: a folder is watched where the host changes it.
 pub fn watch(watcher: usize, path: &[u8], what: usize) -> Result<isize, i32> {
     let mut place = existing(abi::AT_FDCWD, path, 0)?;
-    if !place.is_system() && system::status(place.seen(), 0)?.is(abi::S_IFDIR) {
+    if !place.is_system() && system::status(&place.merged(), 0)?.is(abi::S_IFDIR) {
         open::own(&mut place)?;
     }
-    let arguments = [watcher, place.seen().as_ptr() as usize, what, 0, 0, 0];
-    // SAFETY: the only pointer of `inotify_add_watch` is the path, a C string inside `place`, which outlives the call.
+    let file = place.merged();
+    let arguments = [watcher, file.as_ptr() as usize, what, 0, 0, 0];
+    // SAFETY: the only pointer of `inotify_add_watch` is the path, a C string inside `file`, which outlives the call.
     done(unsafe { raw::call(nr::INOTIFY_ADD_WATCH, arguments) })
 }
 
@@ -208,8 +210,9 @@ pub fn watch(watcher: usize, path: &[u8], what: usize) -> Result<isize, i32> {
 pub unsafe fn room(path: &[u8], out: *mut [u64; 15]) -> Result<isize, i32> {
     let place = existing(abi::AT_FDCWD, path, 0)?;
     if place.is_system() {
-        // SAFETY: the path is a C string inside `place`, and the caller guarantees a writable `struct statfs` at `out`.
-        return done(unsafe { raw::call(nr::STATFS, [place.real().as_ptr() as usize, out as usize, 0, 0, 0, 0]) });
+        let file = place.lower();
+        // SAFETY: the path is a C string inside `file`, and the caller guarantees a writable `struct statfs` at `out`.
+        return done(unsafe { raw::call(nr::STATFS, [file.as_ptr() as usize, out as usize, 0, 0, 0, 0]) });
     }
     // SAFETY: the caller guarantees 120 writable bytes at `out`, the size of these 15 numbers.
     unsafe { out.write_unaligned(room_now()) };
@@ -256,7 +259,7 @@ pub(super) fn set_both_times(
     set_times(folder, path, times.map(|[_, changed]| changed), flags)?;
     if let Some(read) = meant(times.map(|[read, _]| read)) {
         let status = match path {
-            Some(path) => system::status(existing(folder, path, flags)?.seen(), abi::AT_SYMLINK_NOFOLLOW),
+            Some(path) => system::status(&existing(folder, path, flags)?.merged(), abi::AT_SYMLINK_NOFOLLOW),
             None => system::status_of(folder),
         };
         marks::was_read(&status?, read);
@@ -297,13 +300,13 @@ pub fn change(number: usize, folder: i32, path: &[u8], rest: [usize; 3], flags: 
     // The C library goes by way of an open file's path where links are not to be followed.
     if !place.is_system() {
         open::own(&mut place)?;
-    } else if system::status(place.real(), 0).ok().as_ref().and_then(marks::number).is_none() {
+    } else if system::status(&place.lower(), 0).ok().as_ref().and_then(marks::number).is_none() {
         return Err(errno::EPERM);
     }
-    let [c, d, e] = rest;
-    // SAFETY: the path is a C string inside `place`. The only caller, `of_paths`, passes `fchmodat` or `fchownat`,
+    let ([c, d, e], file) = (rest, place.merged());
+    // SAFETY: the path is a C string inside `file`. The only caller, `of_paths`, passes `fchmodat` or `fchownat`,
     // whose other arguments are numbers; the signature does not enforce that.
-    let result = unsafe { raw::call(number, [abi::AT_FDCWD as usize, place.seen().as_ptr() as usize, c, d, e, 0]) };
+    let result = unsafe { raw::call(number, [abi::AT_FDCWD as usize, file.as_ptr() as usize, c, d, e, 0]) };
     if number == nr::FCHMODAT && result == 0 {
         open::has_mode(&place, c as u32 & 0o7777);
     }

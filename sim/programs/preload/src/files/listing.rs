@@ -49,7 +49,7 @@ pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
     let place = paths::find(abi::AT_FDCWD, &path[..length], Last::Followed, false);
     let mut place = match place {
         // Listing opens files itself.
-        Ok(place) if place.real() != c"/proc/self/fd" => place,
+        Ok(place) if place.name() != b"/proc/self/fd" => place,
         Ok(_) => return descriptors(fd, out),
         _ => return done(system::entries(fd, out)),
     };
@@ -145,7 +145,7 @@ fn each(
     };
     each_of(place.own(), |kind, name, _| add(0, kind, name, 0));
     let shows_all = place.inside(b"-", Place::shows_real);
-    each_of(place.real(), |kind, name, file| add(1, kind, name, file));
+    each_of(&place.lower(), |kind, name, file| add(1, kind, name, file));
     let entry = |at: u32| {
         let at = at as usize;
         (&bytes[at + 11..at + HEAD], &bytes[at + HEAD..][..usize::from(bytes[at + 2])], bytes[at], bytes[at + 1])
@@ -224,7 +224,7 @@ pub(crate) fn each_in(fd: isize, mut work: impl FnMut(u8, &[u8], u64)) {
 /// Calls `work` with everything that the real machine has in a folder, if a host sees that.
 pub fn each_real(place: &mut Place, work: impl FnMut(&Place)) {
     if place.shows_real() {
-        let fd = system::open(place.real(), abi::O_DIRECTORY | abi::CLOEXEC, 0);
+        let fd = system::open(&place.lower(), abi::O_DIRECTORY | abi::CLOEXEC, 0);
         each_place(place, fd, work);
     }
 }

@@ -151,7 +151,14 @@ fn mappings(fd: i32) {
         let kept = line.split_inclusive(|byte| *byte == b' ').take(3).map(<[u8]>::len).sum();
         let path = &line[line.iter().position(|byte| matches!(byte, b'/' | b'[' | b'\n')).unwrap_or(0)..];
         let file = if path.starts_with(b"/") { b"08:01 1 " } else { b"00:00 0 " };
-        write(fd, &[&line[..kept], file, path.strip_prefix(super::paths::root()).unwrap_or(path)]);
+        write(
+            fd,
+            &[
+                &line[..kept],
+                file,
+                path.strip_prefix(super::paths::root()).unwrap_or_else(|| super::paths::name_of_lower(path)),
+            ],
+        );
     }
 }
 

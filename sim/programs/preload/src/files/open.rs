@@ -127,9 +127,9 @@ fn open_seen(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i
     let last = if has(abi::O_NOFOLLOW) || is_exclusive { Last::Kept } else { Last::Followed };
     let mut place = paths::find(folder, path, last, has(abi::O_CREAT))?;
     if place.found != Found::Own
-        && let Some(fd) = made_up::open(place.real().to_bytes(), flags)
+        && let Some(fd) = made_up::open(place.name(), flags)
     {
-        if fd >= 0 && made_up::is_random(place.real().to_bytes()) {
+        if fd >= 0 && made_up::is_random(place.name()) {
             set(fd as i32, RANDOM, 0);
         }
         return done(fd);
@@ -149,8 +149,8 @@ fn open_seen(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i
         Found::Nothing if has(abi::O_CREAT) => return create(&mut place, flags, mode),
         Found::Nothing => return Err(errno::ENOENT),
         Found::Real if is_exclusive => return Err(errno::EEXIST),
-        Found::Real if !writes => return done(system::open(place.real(), flags & !abi::O_CREAT, 0)),
-        Found::Real if has(abi::O_PATH) => return done(system::open(place.real(), flags, 0)),
+        Found::Real if !writes => return done(system::open(&place.lower(), flags & !abi::O_CREAT, 0)),
+        Found::Real if has(abi::O_PATH) => return done(system::open(&place.lower(), flags, 0)),
         Found::Real => own(&mut place)?,
         Found::Own => {}
     }
@@ -254,16 +254,16 @@ pub fn masked(mode: u32) -> u32 {
 /// A name means this file now.
 pub fn named(place: &Place, file: u32, mode: u32, flags: u64) {
     if is_journaled() {
-        journal::note(Record { mode, ..Record::of(What::Name, file, flags) }, place.real().to_bytes());
+        journal::note(Record { mode, ..Record::of(What::Name, file, flags) }, place.name());
     }
 }
 
 /// What belongs to the system is opened there. Only what concerns this process alone can be written to.
 fn open_system(place: &Place, flags: i32, mode: u32, writes: bool) -> Result<isize, i32> {
-    let path = place.real().to_bytes();
+    let path = place.name();
     if writes
         && let Some(real) =
-            real::behind(place.real(), &mut [0; paths::PATH_MAX]).filter(|_| paths::is_in(path, b"/proc"))
+            real::behind(&place.lower(), &mut [0; paths::PATH_MAX]).filter(|_| paths::is_in(path, b"/proc"))
     {
         return open(abi::AT_FDCWD, real, flags, mode);
     }
@@ -279,8 +279,8 @@ fn open_system(place: &Place, flags: i32, mode: u32, writes: bool) -> Result<isi
         return Err(errno::ENOENT);
     }
     let flags =
-        if writes && crate::output::is_at(place.real()) { flags & !abi::O_TRUNC | abi::O_APPEND } else { flags };
-    let fd = done(system::open(place.real(), flags & !(abi::O_CREAT | abi::O_EXCL), mode))?;
+        if writes && crate::output::is_at(&place.lower()) { flags & !abi::O_TRUNC | abi::O_APPEND } else { flags };
+    let fd = done(system::open(&place.lower(), flags & !(abi::O_CREAT | abi::O_EXCL), mode))?;
     // It may be one of the host's own files, open a second time.
     let status = system::status_of(fd as i32).unwrap_or_default();
     if marks::number(&status).is_some() {
@@ -308,7 +308,7 @@ fn make_folders(place: &mut Place) {
         if is_there(folder) {
             return;
         }
-        let real = system::status(folder.real(), 0).map_or(0o755, |status| status.mode() & 0o7777);
+        let real = system::status(&folder.lower(), 0).map_or(0o755, |status| status.mode() & 0o7777);
         make_folder(folder, real | 0o700);
     });
 }
@@ -328,14 +328,14 @@ pub fn own(place: &mut Place) -> Result<(), i32> {
         Found::Nothing => return Err(errno::ENOENT),
         Found::Real => {}
     }
-    let status = system::status(place.real(), abi::AT_SYMLINK_NOFOLLOW)?;
+    let status = system::status(&place.lower(), abi::AT_SYMLINK_NOFOLLOW)?;
     make_folders(place);
     match status.mode() & abi::S_IFMT {
         abi::S_IFDIR => make_folder(place, status.mode() & 0o7777 | 0o700),
         abi::S_IFREG => copy(place, &status)?,
         abi::S_IFLNK => {
             let mut text = [0; paths::PATH_MAX];
-            system::read_link(place.real(), &mut text[..paths::PATH_MAX - 1]);
+            system::read_link(&place.lower(), &mut text[..paths::PATH_MAX - 1]);
             link(place, CStr::from_bytes_until_nul(&text).unwrap_or_default(), DURABLE)?;
         }
         _ => return Err(errno::EACCES),
@@ -357,7 +357,7 @@ pub fn link(place: &Place, text: &CStr, flags: u64) -> Result<isize, i32> {
 }
 
 fn copy(place: &Place, status: &Status) -> Result<(), i32> {
-    let from = done(system::open(place.real(), abi::CLOEXEC, 0))? as i32;
+    let from = done(system::open(&place.lower(), abi::CLOEXEC, 0))? as i32;
     let flags = abi::O_WRONLY | abi::O_CREAT | abi::O_TRUNC | abi::CLOEXEC;
     let mode = status.mode() & 0o777 | 0o600;
     let to = done(system::open(place.own(), flags, mode)).inspect_err(|_| {
@@ -393,7 +393,7 @@ fn copy(place: &Place, status: &Status) -> Result<(), i32> {
 
 /// An own file has other permissions now.
 pub fn has_mode(place: &Place, mode: u32) {
-    let file = system::status(place.seen(), 0).ok().as_ref().and_then(marks::number);
+    let file = system::status(&place.merged(), 0).ok().as_ref().and_then(marks::number);
     if let Some(file) = file.filter(|_| is_journaled()) {
         journal::note(Record { mode, ..Record::of(What::Mode, file, 0) }, &[]);
     }

@@ -4,7 +4,7 @@
 //! Symbolic links are followed here, name by name, since each may lead from one of the two to the other. A real file
 //! that the host has deleted has a mark in its place: a symbolic link to [`DELETED`].
 
-use core::{ffi::CStr, sync::atomic::Ordering::Relaxed};
+use core::{ffi::CStr, ops::Deref, sync::atomic::Ordering::Relaxed};
 
 use super::{known, system, visible::is_visible};
 use crate::{
@@ -21,6 +21,9 @@ pub const PATH_MAX: usize = 4_096;
 
 /// Where the mark of a deleted file leads.
 pub const DELETED: &CStr = c"\x1edeleted";
+
+/// The directory below a host's own disk, as the lower directory of overlayfs, without a slash at its end. It is the real `/`.
+const LOWER_ROOT: &[u8] = b"";
 
 /// Symbolic links that are followed for one path.
 const LINKS_MAX: usize = 40;
@@ -68,6 +71,37 @@ impl Text {
     }
 }
 
+/// A path as the real kernel is to get it.
+#[expect(clippy::large_enum_variant, reason = "the library cannot allocate")]
+pub(crate) enum KernelPath<'a> {
+    Borrowed(&'a CStr),
+    Joined(Text),
+}
+
+impl<'a> KernelPath<'a> {
+    /// Puts a program's path below a root. `/proc`, `/sys` and `/dev` are the kernel's under any root.
+    #[inline]
+    fn below(root: &[u8], path: &'a CStr) -> Self {
+        if root.is_empty() || is_system(path.to_bytes()) {
+            return Self::Borrowed(path);
+        }
+        let mut text = Text::new();
+        // No file has a path that is too long, and none has the empty one.
+        text.push(root).and_then(|()| text.push(path.to_bytes())).map_or(Self::Borrowed(c""), |()| Self::Joined(text))
+    }
+}
+
+impl Deref for KernelPath<'_> {
+    type Target = CStr;
+
+    fn deref(&self) -> &CStr {
+        match self {
+            Self::Borrowed(path) => path,
+            Self::Joined(text) => text.from(0),
+        }
+    }
+}
+
 /// What there is at a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Found {
@@ -94,30 +128,47 @@ impl Place {
         self.path.from(0)
     }
 
-    /// As the program says it, without links; this is the real machine's file too.
+    /// Returns the absolute path by which the program knows the file, without links. It is for comparisons and records; the
+    /// kernel gets [`own`](Self::own), [`lower`](Self::lower) or [`merged`](Self::merged).
+    pub(crate) fn name(&self) -> &[u8] {
+        self.path.from(self.root).to_bytes()
+    }
+
+    /// Returns the path of the read-only file that the host sees there unless it has its own.
+    pub(crate) fn lower(&self) -> KernelPath<'_> {
+        KernelPath::below(LOWER_ROOT, self.path.from(self.root))
+    }
+
+    /// Returns the path of the file that the host sees there: its own, or else the lower one.
+    pub(crate) fn merged(&self) -> KernelPath<'_> {
+        if self.found == Found::Own { KernelPath::Borrowed(self.own()) } else { self.lower() }
+    }
+
+    /// Returns the path by which the program knows the file.
+    #[deprecated(note = "this names the real file only while the lower root is `/`")]
     pub fn real(&self) -> &CStr {
         self.path.from(self.root)
     }
 
-    /// What there is, wherever that is.
+    /// Returns the path of the host's own file if it has one, and else that by which the program knows it.
+    #[deprecated(note = "this names the real file only while the lower root is `/`")]
     pub fn seen(&self) -> &CStr {
-        if self.found == Found::Own { self.own() } else { self.real() }
+        self.path.from(if self.found == Found::Own { 0 } else { self.root })
     }
 
     /// Whether it belongs to the system: processes, devices.
     pub fn is_system(&self) -> bool {
-        is_system(self.real().to_bytes())
+        is_system(self.name())
     }
 
     /// Whether the real machine has something there that the host could see.
     pub fn has_real(&self) -> bool {
-        let path = self.real();
-        !is_own_only(path.to_bytes()) && system::read_link(path, &mut [0; 1]) != -(errno::ENOENT as isize)
+        self.shows_real() && system::read_link(&self.lower(), &mut [0; 1]) != -(errno::ENOENT as isize)
     }
 
     /// Whether the host sees the real machine's file there, as long as it has none of its own.
     pub fn shows_real(&self) -> bool {
-        !is_own_only(self.real().to_bytes())
+        !is_own_only(self.name())
     }
 
     /// Calls `work` with the folder that this is in and each one above it, from the top.
@@ -160,7 +211,7 @@ impl Place {
         }
         let is_below = path[0] != b'/' && !folder.is_empty();
         let entered = if is_below { self.path.push(b"/") } else { Ok(()) }.and_then(|()| self.path.push(folder));
-        let is_own = entered.ok().and_then(|()| known::is_own(self.real().to_bytes()));
+        let is_own = entered.ok().and_then(|()| known::is_own(self.name()));
         if is_own.is_none() {
             self.path.cut(length);
         }
@@ -175,7 +226,7 @@ impl Place {
 
     /// What there is now, and where it leads if it is a link: so many bytes of `text`.
     fn look(&self, may_be_own: bool, text: &mut [u8]) -> Result<(Found, Option<usize>), i32> {
-        let path = self.real().to_bytes();
+        let path = self.name();
         if may_be_own && !is_system(path) {
             match system::read_link(self.own(), text) {
                 length @ 0.. if text[..length as usize] == *DELETED.to_bytes() => return Ok((Found::Nothing, None)),
@@ -190,7 +241,7 @@ impl Place {
         if is_own_only(path) || path == ABSENT {
             return Ok((Found::Nothing, None));
         }
-        match read_system_link(self.real(), text) {
+        match read_system_link(&self.lower(), text) {
             length @ 0.. => Ok((Found::Real, Some(length as usize))),
             result => match -result as i32 {
                 errno::EINVAL => Ok((Found::Real, None)),
@@ -311,7 +362,7 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
             _ => {}
         }
         place.path.push(b"/")?;
-        let is_process = place.real().to_bytes() == b"/proc/"
+        let is_process = place.name() == b"/proc/"
             && (matches!(name, b"0" | b"thread-self") || name == decimal(own().number.get() as u64, &mut [0; 20]));
         place.path.push(if is_process { b"self" } else { name })?;
         if is_missing {
@@ -322,17 +373,17 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
         let (found, link) = place.look(may_be_own, &mut rest.bytes[..at])?;
         (place.found, is_known) = (found, true);
         // `/dev` is the system's, and `/dev/shm` in it the host's.
-        may_be_own = found == Found::Own || place.real() == c"/dev";
+        may_be_own = found == Found::Own || place.name() == b"/dev";
         // What the system has at the end of a link, such as a pipe, may have no path.
-        let has_path = !place.is_system() || place.real() == PROGRAM;
-        let is_kept = ahead == Ahead::Nothing && (last == Last::Kept || !has_path) || place.real() == c"/proc/self";
+        let has_path = !place.is_system() || place.name() == PROGRAM.to_bytes();
+        let is_kept = ahead == Ahead::Nothing && (last == Last::Kept || !has_path) || place.name() == b"/proc/self";
         if life().audit.notes_inputs.get()
             && found != Found::Own
             && !place.is_system()
             && (link.is_some() || found == Found::Nothing || ahead != Ahead::Names)
         {
             let mut line = process::Line::new();
-            line.extend(b"input ".iter().chain(place.real().to_bytes()).copied());
+            line.extend(b"input ".iter().chain(place.lower().to_bytes()).copied());
             line.say_quietly();
         }
         if let Some(length) = link.filter(|_| !is_kept) {
@@ -349,7 +400,7 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
             (may_be_own, is_known) = (true, false);
             rest.follow(length)?;
         } else if found == Found::Nothing && ahead == Ahead::Names {
-            if !(makes.is_some_and(|is_said| may_appear(place.real().to_bytes(), is_said))) {
+            if !(makes.is_some_and(|is_said| may_appear(place.name(), is_said))) {
                 return Err(errno::ENOENT);
             }
             is_missing = true;
@@ -361,12 +412,12 @@ fn walk(folder: i32, path: &[u8], last: Last, makes: Option<bool>) -> Result<Pla
         place.found = place.look(true, &mut [0; 1])?.0;
     } else if path.ends_with(b"/")
         && place.found != Found::Nothing
-        && !system::status(place.seen(), 0)?.is(abi::S_IFDIR)
+        && !system::status(&place.merged(), 0)?.is(abi::S_IFDIR)
     {
         return Err(errno::ENOTDIR);
     }
     if links == 0 && is_known && !is_missing && place.path.length == straight {
-        place.folder(|folder| known::remember(folder.real().to_bytes(), folder_is_own));
+        place.folder(|folder| known::remember(folder.name(), folder_is_own));
     }
     Ok(place)
 }
@@ -440,8 +491,8 @@ pub fn link_of(fd: i32) -> LinkOf {
     LinkOf(name)
 }
 
-/// Takes the host's folder off the beginning of a real path, or makes the kernel's number in that of the process 0;
-/// what is left of its length.
+/// Takes the host's folder or the lower root off the beginning of a real path, or makes the kernel's number in that of the
+/// process 0; what is left of its length.
 pub fn without_root(path: &mut [u8]) -> usize {
     const PROCESSES: &[u8] = b"/proc/";
     let digits =
@@ -451,7 +502,7 @@ pub fn without_root(path: &mut [u8]) -> usize {
         path.copy_within(PROCESSES.len() + digits.., PROCESSES.len() + 1);
         return path.len() + 1 - digits;
     }
-    let root = root();
+    let root = if is_in(path, root()) { root() } else { LOWER_ROOT };
     match path.strip_prefix(root) {
         _ if root.is_empty() => path.len(),
         Some([]) => {
@@ -463,6 +514,15 @@ pub fn without_root(path: &mut [u8]) -> usize {
             path.len() - root.len()
         }
         _ => path.len(),
+    }
+}
+
+/// Returns the path by which the program knows a real file that is not the host's own.
+pub(super) fn name_of_lower(path: &[u8]) -> &[u8] {
+    match path.strip_prefix(LOWER_ROOT) {
+        Some([]) => b"/",
+        Some(name @ [b'/', ..]) => name,
+        _ => path,
     }
 }
 
@@ -531,4 +591,17 @@ fn may_appear(path: &[u8], is_said: bool) -> bool {
         (false, _) => {}
     }
     !rules.has_strict_folders
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_are_below_the_lower_root_except_those_of_the_kernel() {
+        assert_eq!(&*KernelPath::below(b"", c"/etc/passwd"), c"/etc/passwd");
+        assert_eq!(&*KernelPath::below(b"/image", c"/etc/passwd"), c"/image/etc/passwd");
+        assert_eq!(&*KernelPath::below(b"/image", c"/dev/null"), c"/dev/null");
+        assert_eq!(&*KernelPath::below(&[b'/'; PATH_MAX - 2], c"/etc"), c"");
+    }
 }

@@ -54,13 +54,13 @@ pub fn link_also(folder: i32, path: &[u8], new_folder: i32, new: &[u8], flags: i
     let to = new_name(new_folder, new)?;
     let flags = if from.is_system() {
         // An open file that may have no name yet. A real one would become the host's.
-        marks::number(&system::status(from.real(), 0)?).ok_or(errno::EXDEV)?;
+        marks::number(&system::status(&from.lower(), 0)?).ok_or(errno::EXDEV)?;
         abi::AT_SYMLINK_FOLLOW
     } else {
         own(&mut from)?;
         0
     };
-    done(system::name_also(nr::LINKAT, from.seen(), to.own(), flags))?;
+    done(system::name_also(nr::LINKAT, &from.merged(), to.own(), flags))?;
     let status = system::status(to.own(), abi::AT_SYMLINK_NOFOLLOW)?;
     named(&to, marks::number(&status).unwrap_or(0), status.mode(), 0);
     Ok(0)
@@ -70,7 +70,7 @@ pub fn link_also(folder: i32, path: &[u8], new_folder: i32, new: &[u8], flags: i
 pub fn remove(folder: i32, path: &[u8], flags: i32) -> Result<isize, i32> {
     let mut place = existing(folder, path)?;
     let has_real = place.found == Found::Real || place.has_real();
-    let is_folder = system::status(place.seen(), abi::AT_SYMLINK_NOFOLLOW)?.is(abi::S_IFDIR);
+    let is_folder = system::status(&place.merged(), abi::AT_SYMLINK_NOFOLLOW)?.is(abi::S_IFDIR);
     match (is_folder, flags & abi::AT_REMOVEDIR != 0) {
         (true, false) => return Err(errno::EISDIR),
         (false, true) => return Err(errno::ENOTDIR),
@@ -103,7 +103,7 @@ pub fn rename(folder: i32, old: &[u8], new_folder: i32, new: &[u8], flags: i32) 
         return Err(errno::EEXIST);
     }
     let has_real = from.found == Found::Real || from.has_real();
-    let is_folder = system::status(from.seen(), abi::AT_SYMLINK_NOFOLLOW)?.is(abi::S_IFDIR);
+    let is_folder = system::status(&from.merged(), abi::AT_SYMLINK_NOFOLLOW)?.is(abi::S_IFDIR);
     // Programs then copy the files one by one, as with folders in layers of a container.
     if is_folder && has_real {
         return Err(errno::EXDEV);
@@ -120,7 +120,7 @@ pub fn rename(folder: i32, old: &[u8], new_folder: i32, new: &[u8], flags: i32) 
         Found::Nothing => prepare(&mut to),
         Found::Own if number(&to) == file => return Ok(0),
         Found::Own | Found::Real => {
-            let is_to_folder = system::status(to.seen(), abi::AT_SYMLINK_NOFOLLOW)?.is(abi::S_IFDIR);
+            let is_to_folder = system::status(&to.merged(), abi::AT_SYMLINK_NOFOLLOW)?.is(abi::S_IFDIR);
             match (is_folder, is_to_folder) {
                 (false, true) => return Err(errno::EISDIR),
                 (true, false) => return Err(errno::ENOTDIR),
