@@ -36,6 +36,15 @@ fn processes_do_what_they_do_on_linux_however_they_are_linked() {
 }
 
 #[test]
+fn a_bad_pointer_gives_efault_through_exports_as_through_the_trap() {
+    let trial = Trial::of("pointers");
+    for compiler in ["cc", "cc -static"] {
+        let Some(()) = trial.compile(compiler, "pointers", include_str!("programs/pointers.c")) else { return };
+        trial.prints_as_on_linux("./pointers");
+    }
+}
+
+#[test]
 fn shells_do_what_they_do_on_linux() {
     let trial = Trial::of("shell");
     trial.write("tree.sh", include_str!("programs/tree.sh"));

@@ -24,10 +24,10 @@ __attribute__((noinline, noclone)) static long nap(long ns, long mark) {
     return vector == mark && kept == mark && carry ? result : 1;
 }
 
-__attribute__((noinline, noclone)) static long await(long value) {
+__attribute__((noinline, noclone)) static long await(volatile int *address, long value) {
     long result;
     asm volatile("xor %%r10d, %%r10d; mov $202, %%eax; syscall"
-                 : "=a"(result) : "D"(&word), "S"(128L), "d"(value) : "rcx", "r10", "r11", "memory");
+                 : "=a"(result) : "D"(address), "S"(128L), "d"(value) : "rcx", "r10", "r11", "memory");
     return result;
 }
 
@@ -56,8 +56,9 @@ int main(int count, char **arguments) {
     printf("an interrupted sleep: %ld\n", nap(999000000, 7));
     printf("its handler is behind the call: %d\n", is_behind);
 
-    for (int n = 0; n < 300; n++) await(-1);
+    for (int n = 0; n < 300; n++) await(&word, -1);
+    printf("a wait at a bad address: %ld\n", await((int *)8, 0));
     setitimer(ITIMER_REAL, &soon, 0);
-    printf("a wait that is repeated after its handler: %ld\n", await(1));
+    printf("a wait that is repeated after its handler: %ld\n", await(&word, 1));
     if (count > 1) printf("the call begins with %x\n", sleep_site[0]);
 }

@@ -6,7 +6,7 @@ use crate::{
     abi::{self, Timespec, errno, nr, nr::Treatment},
     audit, commands, descriptors,
     family::{ends, exec, fork, groups, users},
-    files, ipc,
+    files, fixup, ipc,
     life::{life, own},
     linux, netlink, process, processor,
     raw::{self, Arguments, failed},
@@ -69,16 +69,25 @@ fn count(me: usize, number: usize) {
     variations::before(me, number);
 }
 
-/// Answers a system call of a program: as the table in [`nr`] says.
+/// Answers a system call of a program, as the table in [`nr`] says. Exports, the trap and patched call sites all lead here.
 ///
 /// # Safety
 /// Every pointer among `arguments` is valid and aligned for what system call `number` reads or writes through it, until
-/// this returns. Unlike the kernel, this function does not answer a bad pointer with `EFAULT`. Whatever else the call
-/// does, such as unmapping memory, is the caller's responsibility.
+/// this returns; or it faults, and the result is `EFAULT`. Whatever else the call does, such as unmapping memory, is the
+/// caller's responsibility.
 pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
-    // SAFETY: the kernel, `simulate` and `note` get the call unchanged, with the pointers that the caller guarantees.
+    // SAFETY: the call is passed on unchanged. A handler that owns something while it follows a pointer has a fixup of its own.
     unsafe {
         let Some(me) = threads::me() else { return raw::call(number, arguments) };
+        fixup::or_efault(|| dispatch(me, number, arguments))
+    }
+}
+
+/// # Safety
+/// As for [`answer`].
+unsafe fn dispatch(me: usize, number: usize, arguments: Arguments) -> isize {
+    // SAFETY: the kernel, `simulate` and `note` get the call unchanged, with the pointers that the caller guarantees.
+    unsafe {
         count(me, number);
         let result = match nr::call(number) {
             Some((_, Treatment::Simulated)) => simulate(me, number, arguments),

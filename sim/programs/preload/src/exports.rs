@@ -227,8 +227,7 @@ pub unsafe extern "C" fn timespec_get(time: *mut Timespec, base: c_int) -> c_int
 #[cfg_attr(preload, unsafe(no_mangle))]
 pub unsafe extern "C" fn getentropy(bytes: *mut u8, count: usize) -> c_int {
     // SAFETY: the caller guarantees `count` writable bytes at `bytes`, and `getrandom` fills no more.
-    unsafe { getrandom(bytes as usize, count, 0) };
-    0
+    unsafe { getrandom(bytes as usize, count, 0).min(0) as c_int }
 }
 
 /// `arc4random`

@@ -23,7 +23,7 @@
 //! | [`process`], `family`, `ipc` | what a process is told; `fork`, `exec`, `wait` and users; System V |
 //! | [`scheduling`] | priorities and limits |
 //! | [`commands`], [`interfaces`], `netlink` | `ioctl`, `fcntl` and `prctl`; the interfaces of a host |
-//! | [`calls`], `audit` | which of them answers a system call; a hash of all calls |
+//! | [`calls`], `fixup`, `audit` | which of them answers a system call; bad pointers; a hash of all calls |
 //! | [`filter`], `gate`, `patch` | which calls the kernel gets, by the table in [`abi::nr`]; what is done without a filter |
 //! | [`exports`], `locks`, [`trap`] | the two ways on which calls come here |
 //! | [`begin`], `loader`, `image` | where it all begins, and how a program is loaded |
@@ -63,6 +63,8 @@ mod family;
 pub mod files;
 #[cfg(target_os = "linux")]
 pub mod filter;
+#[cfg(target_os = "linux")]
+mod fixup;
 #[cfg(target_os = "linux")]
 mod former;
 #[cfg(target_os = "linux")]

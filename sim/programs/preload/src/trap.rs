@@ -10,8 +10,8 @@ use core::{ops::Range, sync::atomic::Ordering::Relaxed};
 pub use crate::former::{leave_thread, prepare_thread};
 pub use crate::signals::actions::action;
 use crate::{
-    abi::{self, errno, nr},
-    calls, filter, gate,
+    abi::{self, nr},
+    calls, filter, fixup, gate,
     held::Held,
     image::Image,
     life::{ASKS_FOR_PLACE, life},
@@ -77,15 +77,15 @@ extern "C" fn on_signal(signal: i32, _: usize, context: usize) -> ! {
         // SAFETY: this handler has nothing more to do.
         unsafe { frame.resume() }
     }
+    if fixup::apply(signal, frame) {
+        // SAFETY: this handler has nothing more to do.
+        unsafe { frame.resume() }
+    }
     let thread = threads::running();
-    // The library has faulted at an address that the program has given to it. What it was doing is given up.
-    if let Some(call) = thread.frame.get() {
-        if !thread.is_in_call.replace(false) {
-            process::say(&[b"a thread has overflowed its stack"]);
-            signals::die(abi::SIGSEGV);
-        }
-        call.set_result(raw::failed(errno::EFAULT));
-        resume(call);
+    // The library has faulted outside of a call, where it only writes the frame of a handler to the program's stack.
+    if thread.frame.get().is_some() {
+        process::say(&[b"a thread has overflowed its stack"]);
+        signals::die(abi::SIGSEGV);
     }
     // SAFETY: the thread has no frame, so nothing is on its stack in the library. `handle` gets the copy's context.
     unsafe {
@@ -107,14 +107,14 @@ extern "C" fn handle(signal: usize) -> i64 {
         abi::SIGSYS => {
             #[cfg(target_arch = "x86_64")]
             processor::shortcut::was_trapped(frame);
-            answer(me, frame);
+            answer(frame);
         }
         #[cfg(target_arch = "x86_64")]
         abi::SIGILL if processor::shortcut::returns(frame) => {}
         // SAFETY: the processor has fetched an instruction there, and none that it refuses is shorter.
         abi::SIGILL if unsafe { *(frame.place() as *const [u8; REFUSED_CALL.len()]) } == REFUSED_CALL => {
             frame.skip(REFUSED_CALL.len());
-            answer(me, frame);
+            answer(frame);
         }
         abi::SIGSEGV if frame.asks_processor(|| time::counter(me)) => {}
         abi::SIGTRAP if is_step => spin::step(me, frame),
@@ -124,17 +124,15 @@ extern "C" fn handle(signal: usize) -> i64 {
     resume(frame)
 }
 
-fn answer(me: usize, frame: Frame) {
+fn answer(frame: Frame) {
     let (number, arguments) = frame.call();
     if number == nr::RT_SIGRETURN {
         // SAFETY: a handler of the program has returned, to the stack that it was given.
         return unsafe { delivery::leave_handler(frame) };
     }
-    threads::get(me).is_in_call.set(true);
     // SAFETY: number and arguments are those of the system call that the program has just made, and its thread stays in
-    // that call until this returns. A bad pointer faults, and `on_signal` then answers with `EFAULT`.
+    // that call until this returns.
     let result = unsafe { calls::answer(number, arguments) };
-    threads::get(me).is_in_call.set(false);
     if result == RESTART { frame.repeat_call() } else { frame.set_result(result) }
 }
 

@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     abi::{self, errno},
+    fixup,
     held::{Held, HeldText},
     linux, raw, threads,
 };
@@ -57,7 +58,7 @@ pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
         return Err(errno::ENOTDIR);
     }
     let position = system::seek(fd, 0, 1).max(0) as usize;
-    let (mut number, mut used, mut is_full) = (position, 0, false);
+    let (mut number, mut used, mut error) = (position, 0, None);
     let bookmark = &BOOKMARKS[fd as usize % BOOKMARKS.len()];
     let goes_on = position > 0 && bookmark.at.get() == (fd, position);
     let last = bookmark.name.get();
@@ -65,11 +66,19 @@ pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
     each(&mut place, after, skipped, |kind, name, file| {
         let length = (NAME_AT + name.len() + 1).next_multiple_of(8);
         let Some(entry) = out.get_mut(used..used + length) else {
-            is_full = true;
+            error = Some(errno::EINVAL);
             return false;
         };
+        let clear = || {
+            entry.fill(0);
+            0
+        };
+        // SAFETY: `clear` owns nothing. A fault must end here, since `each` has mappings and a descriptor to release.
+        if unsafe { fixup::or_efault(clear) } < 0 {
+            error = Some(errno::EFAULT);
+            return false;
+        }
         number += 1;
-        entry.fill(0);
         entry[..8].copy_from_slice(&file.to_le_bytes());
         entry[8..16].copy_from_slice(&(number as u64).to_le_bytes());
         entry[16..18].copy_from_slice(&(length as u16).to_le_bytes());
@@ -80,8 +89,8 @@ pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
         bookmark.name.set(name);
         true
     })?;
-    if used == 0 && is_full {
-        return Err(errno::EINVAL);
+    if let Some(error) = error.filter(|_| used == 0) {
+        return Err(error);
     }
     system::seek(fd, number as i64, 0);
     Ok(used as isize)

@@ -128,6 +128,29 @@ pub(crate) unsafe extern "C" fn call_on(argument: usize, function: extern "C" fn
 }
 
 #[unsafe(naked)]
+pub(crate) unsafe extern "C" fn call_saved(
+    argument: usize,
+    function: unsafe extern "C" fn(usize) -> isize,
+    save: *mut usize,
+) -> isize {
+    naked_asm!(
+        "stp x29, x30, [sp, #-160]!; stp x19, x20, [sp, #16]; stp x21, x22, [sp, #32]; stp x23, x24, [sp, #48]",
+        "stp x25, x26, [sp, #64]; stp x27, x28, [sp, #80]; stp d8, d9, [sp, #96]; stp d10, d11, [sp, #112]",
+        "stp d12, d13, [sp, #128]; stp d14, d15, [sp, #144]",
+        "mov x29, sp; str x29, [x2]; blr x1; ldp x29, x30, [sp], #160; ret",
+    )
+}
+
+#[unsafe(naked)]
+pub(super) unsafe extern "C" fn return_to_saved() {
+    naked_asm!(
+        "ldp d14, d15, [sp, #144]; ldp d12, d13, [sp, #128]; ldp d10, d11, [sp, #112]; ldp d8, d9, [sp, #96]",
+        "ldp x27, x28, [sp, #80]; ldp x25, x26, [sp, #64]; ldp x23, x24, [sp, #48]; ldp x21, x22, [sp, #32]",
+        "ldp x19, x20, [sp, #16]; ldp x29, x30, [sp], #160; ret",
+    )
+}
+
+#[unsafe(naked)]
 pub(crate) unsafe extern "C" fn enter(place: usize, stack: *mut usize) -> ! {
     naked_asm!("mov sp, x1; mov x16, x0; mov x0, xzr; mov x29, xzr; mov x30, xzr; br x16")
 }

@@ -80,6 +80,18 @@ impl Frame {
         self.set(PLACE, self.place() - CALL.len());
     }
 
+    /// Makes the thread return `result` from the [`call_saved`] that has stored `stack`.
+    pub(crate) fn return_to(self, stack: usize, result: isize) {
+        self.set(PLACE, return_to_saved as *const () as usize);
+        self.set_stack(stack);
+        self.set_result(result);
+    }
+
+    /// Returns `si_addr`.
+    pub(crate) fn fault_address(self) -> usize {
+        self.read(INFO_AT + 16)
+    }
+
     pub(crate) fn info(self) -> Info {
         self.read(INFO_AT)
     }

@@ -137,6 +137,25 @@ pub(crate) unsafe extern "C" fn call_on(argument: usize, function: extern "C" fn
     naked_asm!("push rbp; mov rbp, rsp; mov rsp, rdx; call rsi; leave; ret")
 }
 
+/// Calls `function` with `argument`. Before that it pushes what a function must keep, and stores the stack pointer at `save`.
+#[unsafe(naked)]
+pub(crate) unsafe extern "C" fn call_saved(
+    argument: usize,
+    function: unsafe extern "C" fn(usize) -> isize,
+    save: *mut usize,
+) -> isize {
+    naked_asm!(
+        "push rbp; push rbx; push r12; push r13; push r14; push r15; push rax",
+        "mov [rdx], rsp; call rsi; add rsp, 56; ret",
+    )
+}
+
+/// Returns from the [`call_saved`] that has stored the present stack pointer.
+#[unsafe(naked)]
+pub(super) unsafe extern "C" fn return_to_saved() {
+    naked_asm!("pop rcx; pop r15; pop r14; pop r13; pop r12; pop rbx; pop rbp; ret")
+}
+
 /// Begins a program as the kernel does.
 #[unsafe(naked)]
 pub(crate) unsafe extern "C" fn enter(place: usize, stack: *mut usize) -> ! {

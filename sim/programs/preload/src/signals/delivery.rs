@@ -40,7 +40,7 @@ pub(crate) fn fault(frame: Frame, signal: i32) {
             return enter(frame, action, &info);
         }
         _ if signal != abi::SIGSEGV => {}
-        _ if frame.stack().abs_diff((info[5] as usize) << 32 | info[4] as u32 as usize) < NEAR => {
+        _ if frame.stack().abs_diff(frame.fault_address()) < NEAR => {
             process::say(&[b"a thread has overflowed its stack"]);
         }
         _ => process::say(&[b"touched memory that is not its own"]),

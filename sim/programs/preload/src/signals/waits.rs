@@ -3,6 +3,7 @@
 use super::{UNBLOCKABLE, actions, take_one};
 use crate::{
     abi::{Timespec, errno},
+    fixup,
     processor::Info,
     raw::{self, Arguments, failed},
     threads::{self, Wait, Woken},
@@ -18,8 +19,8 @@ pub fn pause(me: usize) -> isize {
 /// Waits with the signals at `mask` blocked, unless that is null. What interrupts the wait is handled under that mask.
 ///
 /// # Safety
-/// `mask` is null or points to a signal set.
-pub(crate) unsafe fn with_mask(me: usize, mask: usize, wait: impl FnOnce() -> isize) -> isize {
+/// `mask` is null or points to a signal set, and `wait` is fit for [`fixup::or_efault`].
+pub(crate) unsafe fn with_mask(me: usize, mask: usize, mut wait: impl FnMut() -> isize) -> isize {
     if mask == 0 {
         return wait();
     }
@@ -27,7 +28,8 @@ pub(crate) unsafe fn with_mask(me: usize, mask: usize, wait: impl FnOnce() -> is
     let usual = thread.mask.get();
     // SAFETY: the caller guarantees eight bytes.
     actions::set_mask(thread, unsafe { (mask as *const u64).read_unaligned() });
-    let result = wait();
+    // SAFETY: the caller guarantees that a fault may abandon the wait. The mask is restored then, too.
+    let result = unsafe { fixup::or_efault(wait) };
     if result == failed(errno::EINTR) {
         thread.usual_mask.set(Some(usual));
     } else {

@@ -26,12 +26,11 @@ fn born(number: i32, mask: u64) -> Option<&'static Thread> {
     for zero in [&thread.runs, &thread.rank, &thread.place, &thread.pending, &thread.directed] {
         zero.set(0);
     }
-    for zero in [&thread.saved, &thread.end_word] {
+    for zero in [&thread.saved, &thread.end_word, &thread.fixup] {
         zero.set(0);
     }
     thread.yields.set(0);
     thread.calls.set(0);
-    thread.is_in_call.set(false);
     thread.usual_mask.set(None);
     thread.overtaken.set(None);
     thread.signal_stack.set([0; 3]);

@@ -124,8 +124,8 @@ pub(crate) struct Thread {
     pub(crate) library_stack: Held<usize>,
     /// What it was doing when a real signal brought it to that stack.
     pub(crate) frame: Held<Option<Frame>>,
-    /// That signal is a system call, which is being answered.
-    pub(crate) is_in_call: Held<bool>,
+    /// The stack pointer with which it goes on after a fault at a bad pointer; 0 outside of a system call.
+    pub(crate) fixup: Held<usize>,
     pub(crate) name: Held<[u8; 16]>,
 
     /// The signals that it blocks.
@@ -156,7 +156,7 @@ impl Thread {
             end_word: Held::new(0),
             library_stack: Held::new(0),
             frame: Held::new(None),
-            is_in_call: Held::new(false),
+            fixup: Held::new(0),
             name: Held::new([0; 16]),
             mask: Held::new(0),
             usual_mask: Held::new(None),

@@ -1,0 +1,43 @@
+//! Turns a fault at a program's bad pointer into `EFAULT`, as the exception tables of Linux do.
+
+use crate::{
+    abi::{self, errno},
+    processor::{self, Frame},
+    raw::failed,
+    threads,
+};
+
+/// Returns the result of `work`, or `EFAULT` if it faults. Calls may be nested; the innermost one returns.
+///
+/// # Safety
+/// A fault abandons `work` as `longjmp` would. So wherever it follows a pointer of the program, it owns nothing that has to
+/// be dropped.
+pub(crate) unsafe fn or_efault<F: FnMut() -> isize>(mut work: F) -> isize {
+    unsafe extern "C" fn call<F: FnMut() -> isize>(work: usize) -> isize {
+        // SAFETY: the address is that of the local `work` below, which nothing else uses meanwhile.
+        unsafe { (*(work as *mut F))() }
+    }
+    let fixup = &threads::running().fixup;
+    let (outer, save) = (fixup.get(), core::ptr::from_ref(fixup).cast_mut().cast());
+    // SAFETY: `call` gets the address of an `F`. `Held` is laid out as its value, and only this thread uses its `fixup`.
+    let result = unsafe { processor::call_saved(&raw mut work as usize, call::<F>, save) };
+    fixup.set(outer);
+    result
+}
+
+/// If a signal is a fault within [`or_efault`], changes its frame to return from there. Returns whether it has.
+pub(crate) fn apply(signal: i32, frame: Frame) -> bool {
+    /// Compiled code touches its stack at least once a page.
+    const PAGE: usize = 4_096;
+    let fixup = &threads::running().fixup;
+    if !matches!(signal, abi::SIGSEGV | abi::SIGBUS) || fixup.get() == 0 {
+        return false;
+    }
+    // An export runs on the program's stack. Its overflow is a signal for the program, whose handler may never return.
+    if (frame.stack().saturating_sub(PAGE)..fixup.get()).contains(&frame.fault_address()) {
+        fixup.set(0);
+        return false;
+    }
+    frame.return_to(fixup.get(), failed(errno::EFAULT));
+    true
+}
