@@ -36,6 +36,14 @@ fn processes_do_what_they_do_on_linux_however_they_are_linked() {
 }
 
 #[test]
+fn each_kind_of_descriptor_is_duplicated_inherited_sent_and_closed_as_on_linux() {
+    let trial = Trial::of("descriptors");
+    let Some(()) = trial.compile("cc", "descriptors", include_str!("programs/descriptors.c")) else { return };
+    let text = trial.prints_as_on_linux("./descriptors");
+    assert!(!text.contains("BROKEN") && !text.contains("refused "), "{text}");
+}
+
+#[test]
 fn a_bad_pointer_gives_efault_through_exports_as_through_the_trap() {
     let trial = Trial::of("pointers");
     for compiler in ["cc", "cc -static"] {

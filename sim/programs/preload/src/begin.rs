@@ -110,7 +110,7 @@ fn go_on() {
     trap::catch_signals();
     signals::actions::inherit();
     files::machine::open();
-    descriptors::adopt_all();
+    descriptors::after_exec();
     signals::route();
 }
 

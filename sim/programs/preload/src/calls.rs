@@ -8,7 +8,7 @@ use crate::{
     family::{ends, exec, fork, groups, users},
     files, fixup, ipc,
     life::{life, own},
-    linux, netlink, process, processor,
+    linux, process, processor,
     raw::{self, Arguments, failed},
     scheduling, signals, sockets,
     threads::{self, births},
@@ -116,9 +116,10 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
     // SAFETY: each arm takes the arguments in the meaning that Linux gives them for `number`, and the caller guarantees
     // that their pointers are valid and aligned for that.
     unsafe {
+        if let Some(result) = descriptors::kind::answer(me, number, arguments) {
+            return result;
+        }
         match number {
-            _ if netlink::answers(number, a as i32) => netlink::answer(me, number, arguments),
-            nr::READ if signals::files::signals_of(a as i32).is_some() => signals::files::read(me, arguments),
             nr::READ | nr::WRITE | nr::READV | nr::WRITEV => match files::transfer::transfer(me, number, arguments) {
                 Some(result) => result,
                 None => waiting::transfer(me, number, arguments),
@@ -249,8 +250,6 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
                 (a as *mut u64).write_unaligned(signals::pending(threads::running()));
                 0
             }
-            nr::SIGNALFD => signals::files::open([a, b, c, 0, 0, 0]),
-            nr::SIGNALFD4 => signals::files::open(arguments),
             // No call is left to restart, and the trap itself answers the end of a handler.
             nr::RESTART_SYSCALL | nr::RT_SIGRETURN => failed(errno::EINTR),
             nr::GETTID => threads::number(me) as isize,
@@ -265,8 +264,6 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
             nr::SYSINFO => process::machine(me, arguments),
             nr::GETCPU => process::processor(arguments),
             nr::SENDMMSG | nr::RECVMMSG => waiting::messages(me, number, arguments),
-            nr::TIMERFD_CREATE => timers::create(arguments),
-            nr::TIMERFD_SETTIME | nr::TIMERFD_GETTIME => timers::set_or_get(number, arguments),
             nr::TIMER_CREATE => timers::create_posix(arguments),
             nr::TIMER_SETTIME | nr::TIMER_GETTIME | nr::TIMER_GETOVERRUN | nr::TIMER_DELETE => {
                 timers::of_posix(number, arguments)

@@ -1,4 +1,4 @@
-//! Names that a release had, from when each thread was one of the kernel. Code that uses them still compiles.
+//! Names that a release had. Code that uses them still compiles.
 
 use core::ffi::{c_int, c_void};
 
@@ -55,6 +55,12 @@ deprecated! { "the library keeps signals and processes by itself":
         signals::interruption(threads::running()).map_or(Woken::There, |restarts| Woken::Interrupted { restarts })
     }
     pub fn end(how: u32) { crate::family::ends::end((how as i32 & 0xff) << if how & ENDED == 0 { 0 } else { 8 }) }
+}
+
+deprecated! { "one table has all descriptors, whatever their kind":
+    pub fn closes(fd: i32) { crate::descriptors::remove(fd); }
+    pub fn closes_socket(_: usize, fd: i32) { crate::descriptors::remove(fd); }
+    pub fn duplicated(from: i32, to: isize) { crate::descriptors::duplicated(from, to); }
 }
 
 deprecated! { "use the C library's own":

@@ -17,12 +17,12 @@
 //! | [`linux`], `variations` | what Linux may do between two calls; where a fault waits for a call |
 //! | [`time`], [`timers`], `vdso` | clocks, sleeps, words of memory that are waited for |
 //! | [`signals`] | who gets a signal, and when |
-//! | [`waiting`], `descriptors` | reading, writing, polling; closing and handing on |
+//! | [`waiting`], `descriptors` | reading, writing, polling; the table of descriptors, and their kinds |
 //! | [`sockets`], [`datagrams`], [`names`] | TCP, UDP, and names of hosts |
 //! | [`files`] | files and random numbers |
 //! | [`process`], `family`, `ipc` | what a process is told; `fork`, `exec`, `wait` and users; System V |
 //! | [`scheduling`] | priorities and limits |
-//! | [`commands`], [`interfaces`], `netlink` | `ioctl`, `fcntl` and `prctl`; the interfaces of a host |
+//! | [`commands`], [`interfaces`] | `ioctl`, `fcntl` and `prctl`; the interfaces of a host |
 //! | [`calls`], `fixup`, `audit` | which of them answers a system call; bad pointers; a hash of all calls |
 //! | [`filter`], `gate`, `patch` | which calls the kernel gets, by the table in [`abi::nr`]; what is done without a filter |
 //! | [`exports`], `locks`, [`trap`] | the two ways on which calls come here |
@@ -89,8 +89,6 @@ mod loader;
 mod locks;
 #[cfg(target_os = "linux")]
 pub mod names;
-#[cfg(target_os = "linux")]
-mod netlink;
 #[cfg(target_os = "linux")]
 pub mod output;
 #[cfg(target_os = "linux")]

@@ -12,6 +12,7 @@ use crate::{
     abi,
     ahead::Ahead,
     audit::Audit,
+    descriptors::Descriptions,
     family::{fork::LentStack, users::Users},
     files::{local::Paths, marks::ReadTimes, paths::PATH_MAX},
     held::{Held, HeldText},
@@ -81,7 +82,7 @@ pub(crate) struct Member {
     /// Those whose action is to ignore them. They outlast `exec`, as does `mask`, that of the thread that calls it.
     pub(crate) ignored: Held<u64>,
     pub(crate) mask: Held<u64>,
-    pub(crate) alarm: Timer,
+    pub(crate) alarm: Held<Timer>,
     pub(crate) origins: [Held<Origin>; 64],
 
     /// The path of its program; empty for a function of the test.
@@ -177,6 +178,7 @@ pub struct Life {
     pub(crate) segments: Segments,
     pub(crate) semaphores: Semaphores,
     pub(crate) sockets: Sockets,
+    pub(crate) descriptions: Descriptions,
     pub(crate) members: [Member; MEMBERS_MAX],
 }
 

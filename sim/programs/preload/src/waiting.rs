@@ -1,15 +1,16 @@
 //! Reading, writing and polling: whatever would wait in the system waits for its turn instead.
 
-use core::sync::atomic::{AtomicU8, AtomicU32, Ordering::Relaxed};
+use core::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use crate::{
     abi::{self, IoVec, MMsgHdr, MsgHdr, POLLIN, POLLOUT, PollFd, Timespec, nr},
-    datagrams, descriptors,
+    datagrams,
+    descriptors::{descriptor, rights},
     files::{self, transfer::parts},
+    held::Held,
     life::life,
     linux,
     raw::{self, Arguments, WOULD_WAIT},
-    shared_page::FDS_MAX,
     signals, sockets, threads,
     threads::{Wait, Woken},
     time,
@@ -19,7 +20,7 @@ use crate::{
 /// What a file descriptor is, as far as waiting goes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-enum Kind {
+pub(crate) enum FileType {
     Unknown = 0,
     /// It never waits.
     File,
@@ -28,9 +29,6 @@ enum Kind {
     Other,
     Pipe,
 }
-
-/// By file descriptor; unknown after it was opened.
-static KINDS: [AtomicU8; FDS_MAX] = [const { AtomicU8::new(0) }; FDS_MAX];
 
 /// So many polls without a result and without a wait are made in a row before others get their turn.
 const IDLE_POLLS_MAX: u32 = 100;
@@ -41,44 +39,32 @@ const INTERRUPTED: isize = raw::failed(abi::errno::EINTR);
 
 /// This file descriptor now means something else.
 pub fn forget(fd: i32) {
-    if let Some(kind) = KINDS.get(fd as usize) {
-        kind.store(Kind::Unknown as u8, Relaxed);
-        FLAGS[fd as usize].store(0, Relaxed);
-    }
+    descriptor(fd).inspect(|known| known.invalidate());
 }
 
 /// This file descriptor is a file, which never waits.
 pub fn is_file(fd: i32) {
-    if let Some(kind) = KINDS.get(fd as usize) {
-        kind.store(Kind::File as u8, Relaxed);
-    }
+    descriptor(fd).inspect(|known| known.file_type.set(FileType::File));
 }
 
-fn kind(fd: i32) -> Kind {
-    let known = KINDS.get(fd as usize);
-    match known.map(|kind| kind.load(Relaxed)) {
-        Some(1) => return Kind::File,
-        Some(2) => return Kind::Socket,
-        Some(3) => return Kind::Other,
-        Some(4) => return Kind::Pipe,
-        _ => {}
+fn file_type(fd: i32) -> FileType {
+    let known = descriptor(fd).map(|known| &known.file_type);
+    if let Some(kind) = known.map(Held::get).filter(|kind| *kind != FileType::Unknown) {
+        return kind;
     }
-    let Ok(status) = files::system::status_of(fd) else { return Kind::File };
+    let Ok(status) = files::system::status_of(fd) else { return FileType::File };
     let kind = match status.mode() & abi::S_IFMT {
-        abi::S_IFSOCK => Kind::Socket,
-        abi::S_IFIFO => Kind::Pipe,
+        abi::S_IFSOCK => FileType::Socket,
+        abi::S_IFIFO => FileType::Pipe,
         // What has no type is a counter of events.
-        abi::S_IFCHR | 0 => Kind::Other,
-        _ => Kind::File,
+        abi::S_IFCHR | 0 => FileType::Other,
+        _ => FileType::File,
     };
     if let Some(known) = known {
-        known.store(kind as u8, Relaxed);
+        known.set(kind);
     }
     kind
 }
-
-/// By file descriptor: 0 until it is asked. Then the life's count of changes, plus one, and a bit for whether calls wait.
-static FLAGS: [AtomicU32; FDS_MAX] = [const { AtomicU32::new(0) }; FDS_MAX];
 
 /// The flags of a file have changed, and with them those of all its descriptors, in all processes.
 pub fn forget_flags() {
@@ -87,14 +73,15 @@ pub fn forget_flags() {
 
 /// Whether calls wait for this file descriptor.
 pub fn blocks(fd: i32) -> bool {
-    let (known, changes) = (FLAGS.get(fd as usize), life().counters.flag_changes.get() + 1);
-    if let Some(known) = known.map(|known| known.load(Relaxed)).filter(|known| known >> 1 == changes) {
+    // The cached answer is in the lowest bit, below the count of changes at which it was right.
+    let (known, changes) = (descriptor(fd).map(|known| &known.blocks), life().counters.flag_changes.get() + 1);
+    if let Some(known) = known.map(Held::get).filter(|known| known >> 1 == changes) {
         return known & 1 == 1;
     }
     let flags = raw::flags(fd);
     let blocks = flags >= 0 && flags as i32 & abi::NONBLOCK == 0;
     if let Some(known) = known.filter(|_| flags >= 0) {
-        known.store(changes << 1 | u32::from(blocks), Relaxed);
+        known.set(changes << 1 | u32::from(blocks));
     }
     blocks
 }
@@ -147,10 +134,10 @@ fn repeated(me: usize, fd: i32, events: i16, waits: bool, mut call: impl FnMut()
 pub unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> isize {
     let fd = arguments[0] as i32;
     let events = if matches!(number, nr::READ | nr::READV) { POLLIN } else { POLLOUT };
-    match kind(fd) {
+    match file_type(fd) {
         // SAFETY: the kernel gets the call unchanged, with the buffers that the caller guarantees for it.
-        Kind::File | Kind::Unknown => unsafe { raw::call(number, arguments) },
-        Kind::Socket => {
+        FileType::File | FileType::Unknown => unsafe { raw::call(number, arguments) },
+        FileType::Socket => {
             let [_, base, len, ..] = arguments;
             let mut part = IoVec { base: base as *mut u8, len };
             let is_single = matches!(number, nr::READ | nr::WRITE);
@@ -162,9 +149,9 @@ pub unsafe fn transfer(me: usize, number: usize, arguments: Arguments) -> isize 
             unsafe { send_or_receive(me, fd, events, &mut message, 0) }
         }
         // SAFETY: the call writes, so the caller guarantees that its buffers are readable.
-        Kind::Pipe if events == POLLOUT && blocks(fd) => unsafe { write_pipe(me, number, arguments) },
+        FileType::Pipe if events == POLLOUT && blocks(fd) => unsafe { write_pipe(me, number, arguments) },
         // SAFETY: the caller guarantees the buffers.
-        Kind::Pipe | Kind::Other => unsafe { when_ready(me, events, number, arguments) },
+        FileType::Pipe | FileType::Other => unsafe { when_ready(me, events, number, arguments) },
     }
 }
 
@@ -312,7 +299,13 @@ unsafe fn send_or_receive(me: usize, fd: i32, events: i16, message: &mut MsgHdr,
         });
         if result >= 0 && socket.is_none() {
             // SAFETY: the kernel has just taken or filled the message.
-            unsafe { descriptors::have_travelled(message, events == POLLIN) };
+            unsafe {
+                if events == POLLIN {
+                    rights::received(message, flags as i32);
+                } else {
+                    rights::sent(message);
+                }
+            }
         }
         if flags as i32 & abi::MSG_NOSIGNAL == 0 { signals::after_write(result) } else { result }
     };

@@ -136,8 +136,7 @@ unsafe fn replace(me: usize, program: &Place, arguments: &[usize], variables: us
     let thread = threads::running();
     births::keep_only_running();
     turns::delay(me, TAKES_NS);
-    descriptors::close_all(raw::closes_at_exec);
-    descriptors::hand_on_all();
+    descriptors::before_exec();
     ipc::memory::detach_all();
     fork::release_parent();
     own().mask.set(thread.mask.get());

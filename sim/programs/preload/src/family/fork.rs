@@ -7,6 +7,7 @@ use core::sync::atomic::Ordering::Relaxed;
 
 use crate::{
     abi::{self, errno, nr},
+    descriptors,
     files::system,
     held::{Held, TextCopy},
     ipc,
@@ -15,9 +16,9 @@ use crate::{
     processor::CLONE_WORD_AND_POINTER,
     raw::{self, Arguments, failed},
     shared_page::SHARED_PAGE_FD,
-    signals, sockets,
+    signals,
     threads::{self, Wait, births, turns},
-    timers,
+    timers::{self, Timer},
 };
 
 /// For the parent. So the child has set itself up before the parent goes on, as it mostly has with several processors.
@@ -96,7 +97,7 @@ pub(crate) unsafe fn clone(me: usize, arguments: Arguments) -> isize {
     }
     child.real.store(real as u32, Relaxed);
     child.number.set(number);
-    sockets::are_shared();
+    descriptors::after_fork_in_parent();
     ipc::memory::are_shared();
     if lends {
         lend(me, child, frame.stack());
@@ -126,7 +127,7 @@ fn new_member() -> Option<&'static Member> {
     child.is_stopped.set(false);
     child.is_orphan.set(false);
     child.locked.set(0);
-    child.alarm.set(0, 0);
+    child.alarm.set(Timer::default());
     child.lent.place.set(0);
     child.news.set(news::OTHER);
     Some(child)
@@ -140,7 +141,7 @@ fn begin(child: &Member) {
     let news = child.await_turn();
     births::are_forked();
     timers::are_forked();
-    signals::files::are_forked();
+    descriptors::after_fork_in_child();
     ipc::semaphores::are_forked();
     turns::hear(news);
 }

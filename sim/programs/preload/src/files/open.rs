@@ -14,8 +14,11 @@ use super::{
     real,
     system::{self, Status, done},
 };
+#[expect(deprecated, reason = "released names")]
+pub use crate::former::{closes, duplicated};
 use crate::{
     abi::{self, errno, nr},
+    descriptors::{self, Kind},
     raw,
     shared_page::FDS_MAX,
     signals,
@@ -54,46 +57,33 @@ impl Open {
     }
 }
 
-static OPEN: [Open; FDS_MAX] =
-    [const { Open { flags: AtomicU32::new(0), file: AtomicU32::new(0), changed_ns: AtomicU64::new(0) } }; FDS_MAX];
-
 /// An open file, if it is special.
 pub fn get(fd: i32) -> Option<&'static Open> {
-    OPEN.get(fd as usize).filter(|open| open.flags.load(Relaxed) != 0)
+    let description = descriptors::description(fd)?;
+    matches!(description.kind.get(), Kind::File).then_some(&description.file)
 }
 
-fn set(fd: i32, flags: u32, file: u32) {
-    if let Some(open) = OPEN.get(fd as usize) {
+/// Makes a new descriptor such a file. One beyond the table is left to the kernel.
+fn install(fd: i32, flags: u32, file: u32) -> Result<(), i32> {
+    if (fd as usize) < FDS_MAX {
+        let open = &descriptors::install(fd, Kind::File)?.file;
         open.file.store(file, Relaxed);
         open.flags.store(flags, Relaxed);
     }
-}
-
-/// A file descriptor is about to be closed: what was written through it has its time.
-pub fn closes(fd: i32) {
-    let Some(open) = get(fd) else { return };
-    keep_time(fd, open);
-    open.flags.store(0, Relaxed);
+    Ok(())
 }
 
 /// Gives a file the time at which it was last written to through this file descriptor.
-pub(super) fn keep_time(fd: i32, open: &Open) {
+pub(crate) fn keep_time(fd: i32, open: &Open) {
     if open.flags.fetch_and(!CHANGED, Relaxed) & CHANGED != 0 {
         system::set_times_of(fd, None, Some(marks::shifted(wall(open.changed_ns.load(Relaxed)))));
     }
 }
 
-/// Another file descriptor for the same.
-pub fn duplicated(from: i32, to: isize) {
-    let flags = get(from).map_or(0, |open| open.flags.load(Relaxed) & !CHANGED);
-    if to >= 0 && to != from as isize {
-        set(to as i32, flags, get(from).map_or(0, |open| open.file.load(Relaxed)));
-    }
-}
-
 /// When a file was last written to, if anything was since this was last asked.
 pub fn changed_ns(file: u32) -> Option<u64> {
-    let changed = OPEN[..FDS_MAX.min(1_024)].iter().filter(|open| open.is(CHANGED) && open.file.load(Relaxed) == file);
+    let files = descriptors::all().filter_map(|(fd, _)| get(fd));
+    let changed = files.filter(|open| open.is(CHANGED) && open.file.load(Relaxed) == file);
     changed.fold(None, |last, open| {
         open.flags.fetch_and(!CHANGED, Relaxed);
         last.max(Some(open.changed_ns.load(Relaxed)))
@@ -130,7 +120,7 @@ fn open_seen(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i
         && let Some(fd) = made_up::open(place.name(), flags)
     {
         if fd >= 0 && made_up::is_random(place.name()) {
-            set(fd as i32, RANDOM, 0);
+            install(fd as i32, RANDOM, 0)?;
         }
         return done(fd);
     }
@@ -141,7 +131,7 @@ fn open_seen(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i
     if has(abi::O_TMPFILE) {
         own(&mut place)?;
         let fd = done(system::open(place.own(), flags | abi::O_NOATIME, mode))?;
-        set(fd as i32, flags_of(flags), marks::mark_open(fd as i32));
+        install(fd as i32, flags_of(flags), marks::mark_open(fd as i32))?;
         return Ok(fd);
     }
     match place.found {
@@ -175,21 +165,22 @@ fn open_own(path: &CStr, flags: i32, mode: u32) -> Result<isize, i32> {
     let fd = done(system::open(path, flags | abi::O_NOATIME | abi::NONBLOCK, mode))?;
     machine::frees(freed);
     raw::set_flags(fd as i32, flags | abi::O_NOATIME);
-    opened(fd as i32, flags);
+    opened(fd as i32, flags)?;
     Ok(fd)
 }
 
-/// This process has got a file descriptor from another, or from its former program.
-pub(crate) fn adopt(fd: i32, status: &Status) {
+/// This process has got a file descriptor in a message.
+pub(crate) fn adopt(fd: i32) {
     /// `/dev/urandom`
     const RANDOM_DEVICE: u32 = 0x109;
-    match marks::number(status) {
-        Some(file) if status.is(abi::S_IFREG) || status.is(abi::S_IFDIR) => {
-            set(fd, flags_of(raw::flags(fd) as i32), file);
-        }
-        _ if status.is(abi::S_IFCHR) && status.itself() == RANDOM_DEVICE => set(fd, RANDOM, 0),
-        _ => set(fd, 0, 0),
-    }
+    let Ok(status) = system::status_of(fd) else { return };
+    let (flags, file) = match marks::number(&status) {
+        Some(file) if status.is(abi::S_IFREG) || status.is(abi::S_IFDIR) => (flags_of(raw::flags(fd) as i32), file),
+        _ if status.is(abi::S_IFCHR) && status.itself() == RANDOM_DEVICE => (RANDOM, 0),
+        _ => return,
+    };
+    // Without room the descriptor is dropped, as by Linux, and the trace names the limit.
+    let _ = install(fd, flags, file);
 }
 
 /// The short way, which is right for most files that are there.
@@ -199,18 +190,22 @@ fn open_guessed(folder: i32, path: &[u8], flags: i32) -> Option<isize> {
 }
 
 /// An own file was opened that was there.
-fn opened(fd: i32, flags: i32) {
+fn opened(fd: i32, flags: i32) -> Result<(), i32> {
     // Pipes and sockets are no files.
     let is_file = |status: &Status| status.is(abi::S_IFREG) || status.is(abi::S_IFDIR);
-    let Some(status) = system::status_of(fd).ok().filter(is_file) else { return threads::touch_all() };
+    let Some(status) = system::status_of(fd).ok().filter(is_file) else {
+        threads::touch_all();
+        return Ok(());
+    };
     let file = marks::number(&status).unwrap_or_else(|| marks::mark_open(fd));
-    set(fd, flags_of(flags), file);
+    install(fd, flags_of(flags), file)?;
     if status.is(abi::S_IFREG) {
         waiting::is_file(fd);
         if flags & abi::O_TRUNC != 0 {
             changes(fd, Record::of(What::Resize, file, 0), &[]);
         }
     }
+    Ok(())
 }
 
 const fn flags_of(flags: i32) -> u32 {
@@ -224,7 +219,7 @@ fn create(place: &mut Place, flags: i32, mode: u32) -> Result<isize, i32> {
     prepare(place);
     let fd = done(system::open(place.own(), flags, mode))? as i32;
     let file = marks::mark_open(fd);
-    set(fd, flags_of(flags), file);
+    install(fd, flags_of(flags), file)?;
     waiting::is_file(fd);
     named(place, file, abi::S_IFREG | masked(mode), 0);
     Ok(fd as isize)
@@ -284,7 +279,7 @@ fn open_system(place: &Place, flags: i32, mode: u32, writes: bool) -> Result<isi
     // It may be one of the host's own files, open a second time.
     let status = system::status_of(fd as i32).unwrap_or_default();
     if marks::number(&status).is_some() {
-        opened(fd as i32, flags);
+        opened(fd as i32, flags)?;
     }
     Ok(fd)
 }

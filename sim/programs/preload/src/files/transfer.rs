@@ -249,7 +249,7 @@ pub fn resize(fd: i32, size: usize) -> Result<isize, i32> {
 pub fn resize_path(path: &[u8], size: usize) -> Result<isize, i32> {
     let fd = open::open(abi::AT_FDCWD, path, abi::O_WRONLY | abi::CLOEXEC, 0)? as i32;
     let result = resize(fd, size);
-    open::closes(fd);
+    crate::descriptors::remove(fd);
     raw::close(fd);
     result
 }

@@ -60,7 +60,7 @@ pub(super) fn set(signal: i32, action: Action) {
     if matches!(effect(signal), Effect::Nothing) {
         own().pending.change(without);
         threads::all().for_each(|thread| _ = thread.pending.change(without));
-        super::files::show();
+        crate::descriptors::kind::signalfd::refresh_all();
     }
 }
 

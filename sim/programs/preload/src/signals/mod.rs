@@ -6,7 +6,6 @@
 
 pub(crate) mod actions;
 pub(crate) mod delivery;
-pub(crate) mod files;
 mod waits;
 
 use self::actions::{Action, Effect, effect};
@@ -16,6 +15,7 @@ pub use self::waits::{pause, suspend, wait_for};
 pub use crate::former::take;
 use crate::{
     abi::{self, errno},
+    descriptors::kind::signalfd,
     family::ends,
     life::{Member, life, news, own},
     processor::Info,
@@ -27,7 +27,7 @@ use crate::{
 pub(crate) const RESTART: isize = -512;
 
 /// What no thread can block.
-const UNBLOCKABLE: u64 = bit(abi::SIGKILL) | bit(abi::SIGSTOP);
+pub(crate) const UNBLOCKABLE: u64 = bit(abi::SIGKILL) | bit(abi::SIGSTOP);
 
 /// Those that stop a process.
 const STOPS: u64 = 0b1111 << (abi::SIGSTOP - 1);
@@ -97,7 +97,7 @@ pub(crate) fn direct(thread: &Thread, signal: i32) {
         thread.pending.change(|pending| pending | bit(signal));
         thread.directed.change(|directed| directed | bit(signal));
         threads::touch();
-        files::show();
+        signalfd::refresh_all();
     }
 }
 
@@ -121,7 +121,7 @@ pub(crate) fn route() {
     }
     if member.pending.get() != 0 {
         threads::touch();
-        files::show();
+        signalfd::refresh_all();
     }
 }
 
@@ -160,7 +160,7 @@ pub(crate) fn interruption(thread: &Thread) -> Option<bool> {
 }
 
 /// Takes the lowest of these signals that is pending for the running thread.
-fn take_one(among: u64) -> Option<(i32, Origin)> {
+pub(crate) fn take_one(among: u64) -> Option<(i32, Origin)> {
     const FOR_THREAD: i32 = -6;
     let thread = threads::running();
     let signal = each(pending(thread) & among).next()?;
@@ -168,7 +168,7 @@ fn take_one(among: u64) -> Option<(i32, Origin)> {
     if thread.pending.change(without) & bit(signal) == 0 {
         own().pending.change(without);
     }
-    files::show();
+    signalfd::refresh_all();
     let is_directed = thread.directed.change(without) & bit(signal) != 0;
     Some((signal, if is_directed { Origin::own(FOR_THREAD) } else { own().origins[signal as usize - 1].get() }))
 }

@@ -7,21 +7,24 @@ mod table;
 
 use core::sync::atomic::{AtomicU32, AtomicUsize, Ordering::Relaxed};
 
-pub(crate) use self::table::{Sockets, adopt, are_shared, has_any, mark, travels};
+pub(crate) use self::table::{SocketId, Sockets, flush};
 use self::{
     options::{ONLY_LONG, Options, REUSES_ADDRESS, SHARES_PORT},
-    table::{free_port, place, sockets},
+    table::{free_port, install, sockets},
 };
 pub use self::{
     options::{Tuning, option, set_option},
-    table::{closes, duplicated, socket},
+    table::socket,
 };
+#[expect(deprecated, reason = "released names")]
+pub use crate::former::{closes_socket as closes, duplicated};
 use crate::{
     abi::{self, POLLIN, POLLOUT, errno, nr},
     addresses::{LOOPBACK, Named, is_group, is_loopback, named, tell_name},
     datagrams,
+    descriptors::kind::netlink,
     held::Held,
-    linux, netlink,
+    linux,
     raw::{self, Arguments, WOULD_WAIT, failed},
     shared_page::{CONNECTED, CONTROL_SOCKET_FD, Caller, FDS_MAX, LONG, SHORT, TUNED, Tell, Told, WANTS_PORT},
     signals, threads,
@@ -51,10 +54,6 @@ pub enum State {
 
 /// A socket of the simulated network.
 pub struct Socket {
-    /// File descriptors for it, in all processes and on their way to one.
-    holders: Held<u32>,
-    /// The kernel's number for it, once it has been handed on.
-    inode: Held<u64>,
     /// In this life, from 1; 0: not a socket of ours.
     number: AtomicU32,
     state: AtomicU32,
@@ -92,8 +91,6 @@ impl Socket {
         self.accepted.set(0);
         self.number.store(number, Relaxed);
         self.domain.store(domain, Relaxed);
-        self.holders.set(1);
-        self.inode.set(0);
     }
 
     /// Whether it is in this state.
@@ -197,8 +194,7 @@ pub fn open(me: usize, arguments: Arguments) -> isize {
                 Err(error) => return failed(error),
             };
             let number = table::next_number();
-            let Some(socket) = place(fd, number, domain as u32) else {
-                raw::close(fd);
+            let Ok(socket) = install(fd, number, domain as u32) else {
                 raw::close(inner);
                 return failed(errno::EMFILE);
             };
@@ -462,8 +458,7 @@ pub unsafe fn accept(me: usize, arguments: Arguments, flags: i32) -> isize {
         match raw::receive_with(fd, caller.as_bytes_mut(), flags & abi::CLOEXEC != 0) {
             Ok((_, Some(new))) => {
                 listener.accepted.change(|accepted| accepted + 1);
-                let Some(socket) = place(new, caller.number, listener.domain()) else {
-                    raw::close(new);
+                let Ok(socket) = install(new, caller.number, listener.domain()) else {
                     return failed(errno::EMFILE);
                 };
                 if flags & abi::NONBLOCK != 0 {

@@ -8,9 +8,10 @@ use super::{
 };
 use crate::{
     abi::CLOCK_MONOTONIC,
+    descriptors,
     held::Held,
     life::{Member, life, news, own},
-    linux, processor, raw, signals, sockets, time, timers,
+    linux, processor, raw, signals, time, timers,
 };
 
 /// The longest pause of a thread that gives its turn away again and again.
@@ -282,7 +283,7 @@ fn leave_turn() {
         let due_ns = thread.due_ns.get();
         wake_ns = if due_ns == 0 { wake_ns } else { wake_ns.min(due_ns) };
         match thread.state.get() {
-            State::Files(..) if sockets::has_any() => wanted |= news::FILES | news::NETWORK,
+            State::Files(..) if descriptors::has_sockets() => wanted |= news::FILES | news::NETWORK,
             State::Files(..) => wanted |= news::FILES,
             State::Futex { word, is_shared: true, .. } => words |= kind_of(word),
             State::Futex { is_lock: true, .. } if due_ns == 0 => locked += 1,
@@ -314,6 +315,7 @@ pub(crate) fn hear(news: u32) {
     if let woken @ 1.. = own().woken_words.replace(0) {
         ready_all(|state| matches!(state, State::Futex { word, is_shared: true, .. } if kind_of(word) & woken != 0));
     }
+    descriptors::refresh();
     if news & news::TIME != 0 {
         let now = now_ns();
         all()

@@ -4,8 +4,8 @@
 
 use crate::{
     abi::{self, IoVec, MsgHdr, errno, nr},
+    descriptors::{Kind, install},
     files::transfer::parts,
-    held::Held,
     interfaces::Interface,
     life::own,
     process,
@@ -25,51 +25,41 @@ const GET_ADDRESSES: u16 = 22;
 /// `struct nlmsghdr`
 const HEAD: usize = 16;
 
-/// The file descriptors of such sockets, each plus one.
-static OPEN: [Held<i32>; 16] = [const { Held::new(0) }; 16];
-
 /// `socket`
 pub(crate) fn open(kind: i32, protocol: usize) -> isize {
-    let Some(place) = OPEN.iter().find(|place| place.get() == 0).filter(|_| protocol as i32 == 0) else {
+    if protocol as i32 != 0 {
         return failed(errno::EAFNOSUPPORT);
-    };
+    }
     let (mut address, mut length) = ([abi::AF_UNIX as u16; 8], 16_u32);
     let (kind, at) = (abi::SOCK_DGRAM | kind & !0xff, &raw mut address as usize);
     // SAFETY: the pointers are to the locals above, with their lengths. With a family alone, the kernel chooses a name.
     unsafe {
         let fd = raw::call(nr::SOCKET, [abi::AF_UNIX as usize, kind as usize, 0, 0, 0, 0]);
-        if fd >= 0 {
-            raw::call(nr::BIND, [fd as usize, at, 2, 0, 0, 0]);
-            raw::call(nr::GETSOCKNAME, [fd as usize, at, &raw mut length as usize, 0, 0, 0]);
-            raw::call(nr::CONNECT, [fd as usize, at, length as usize, 0, 0, 0]);
-            waiting::forget(fd as i32);
-            place.set(fd as i32 + 1);
+        if fd < 0 {
+            return fd;
         }
-        fd
+        raw::call(nr::BIND, [fd as usize, at, 2, 0, 0, 0]);
+        raw::call(nr::GETSOCKNAME, [fd as usize, at, &raw mut length as usize, 0, 0, 0]);
+        raw::call(nr::CONNECT, [fd as usize, at, length as usize, 0, 0, 0]);
+        install(fd as i32, Kind::Netlink).map_or_else(failed, |_| fd)
     }
 }
 
-pub(crate) fn closes(fd: i32) {
-    OPEN.iter().filter(|place| place.get() == fd.wrapping_add(1)).for_each(|place| place.set(0));
-}
-
-/// Whether a call on this file descriptor is one for [`answer`].
-pub(crate) fn answers(number: usize, fd: i32) -> bool {
-    matches!(
-        number,
-        nr::BIND | nr::GETSOCKNAME | nr::SETSOCKOPT | nr::SENDTO | nr::SENDMSG | nr::RECVFROM | nr::RECVMSG
-    ) && fd >= 0
-        && OPEN.iter().any(|place| place.get() - 1 == fd)
-}
-
+/// Answers a call on such a socket, unless the Unix socket does the right thing.
+///
 /// # Safety
 /// Every pointer among the arguments is valid and aligned for system call `number`.
-pub(crate) unsafe fn answer(me: usize, number: usize, [fd, second, third, flags, name, length]: Arguments) -> isize {
+pub(super) unsafe fn answer(
+    me: usize,
+    number: usize,
+    [fd, second, third, flags, name, length]: Arguments,
+) -> Option<isize> {
     // SAFETY: each arm takes the arguments as Linux does for that call, and the caller guarantees their pointers.
     unsafe {
-        match number {
+        Some(match number {
             nr::GETSOCKNAME => tell_name(own().number.get() as u32, second, third as *mut u32, 0),
-            nr::SENDTO => ask(fd as i32, &[IoVec { base: second as *mut u8, len: third }]),
+            nr::WRITEV => ask(fd as i32, parts(second, third)),
+            nr::SENDTO | nr::WRITE => ask(fd as i32, &[IoVec { base: second as *mut u8, len: third }]),
             nr::SENDMSG => {
                 let message = &*(second as *const MsgHdr);
                 ask(fd as i32, parts(message.iov as usize, message.iov_len))
@@ -84,8 +74,9 @@ pub(crate) unsafe fn answer(me: usize, number: usize, [fd, second, third, flags,
                 (message.flags, message.control_len) = (nameless.flags, 0);
                 tell_name(0, message.name as usize, &raw mut message.name_len, result)
             }
-            _ => 0,
-        }
+            nr::BIND | nr::SETSOCKOPT => 0,
+            _ => return None,
+        })
     }
 }
 

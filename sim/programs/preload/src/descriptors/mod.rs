@@ -1,12 +1,20 @@
-//! File descriptors as they are closed, duplicated, and handed to other programs and processes: what the library knows of each
-//! goes with it.
+//! File descriptors. Each is a real one. Where the library knows more of it than the kernel, the [`table`] leads to an open
+//! file description, which has a [`Kind`]. `dup`, `close`, `fork` and `exec` are written here, once for all kinds.
 
+pub(crate) mod kind;
+pub(crate) mod rights;
+mod table;
+
+pub(crate) use self::{
+    kind::Kind,
+    table::{Description, Descriptions, all, description, descriptor, has_sockets, install, kind_of},
+};
 use crate::{
-    abi::{self, MsgHdr, errno, nr},
+    abi::{self, errno, nr},
     files::{self, journal::JOURNAL_FD, system},
     raw::{self, Arguments, failed},
-    shared_page::SHARED_PAGE_FD,
-    signals, sockets, threads, timers, waiting,
+    shared_page::{FDS_MAX, SHARED_PAGE_FD},
+    threads,
 };
 
 /// Whether it is the simulation's own, which stays as it is, whatever a program tidies up.
@@ -25,16 +33,18 @@ pub(crate) fn close(fd: i32) -> isize {
 
 fn forget(fd: i32) {
     // Others wait for the end of a pipe or a local socket.
-    if files::open::get(fd).is_none() && sockets::socket(fd).is_none() {
-        threads::touch_all();
-    } else {
+    if matches!(kind_of(fd), Some(Kind::File | Kind::Socket(_))) {
         threads::touch();
+    } else {
+        threads::touch_all();
     }
-    sockets::closes(threads::running_place(), fd);
-    files::open::closes(fd);
-    timers::closes(fd);
-    crate::netlink::closes(fd);
-    signals::files::closes(fd);
+    remove(fd);
+}
+
+/// Takes a descriptor that is about to be closed out of the table.
+pub(crate) fn remove(fd: i32) {
+    description(fd).inspect(|description| description.on_close(fd));
+    table::set(fd, None);
 }
 
 /// `dup`, `dup2` and `dup3`
@@ -53,9 +63,7 @@ pub(crate) fn duplicate(number: usize, [from, to, flags, ..]: Arguments) -> isiz
 /// A call has returned `to` as another file descriptor for the same.
 pub(crate) fn duplicated(from: i32, to: isize) -> isize {
     if to >= 0 && to != from as isize {
-        sockets::duplicated(from, to);
-        files::open::duplicated(from, to);
-        signals::files::duplicated(from, to as i32);
+        table::set(to as i32, description(from));
     }
     to
 }
@@ -82,41 +90,42 @@ pub(crate) fn close_all(is_meant: impl Fn(i32) -> bool) {
 /// Calls `work` with each of the program's, in order.
 fn each(mut work: impl FnMut(i32)) {
     let folder = system::open(c"/proc/self/fd", abi::O_DIRECTORY | abi::CLOEXEC, 0);
+    if folder < 0 {
+        // The process has no free descriptor.
+        return (0..FDS_MAX as i32).filter(|fd| !is_ours(*fd) && raw::flags(*fd) >= 0).for_each(work);
+    }
     files::listing::each_in(folder, |_, name, _| {
         let fd = core::str::from_utf8(name).ok().and_then(|name| name.parse().ok());
         fd.filter(|fd| *fd != folder as i32 && !is_ours(*fd)).map(&mut work);
     });
 }
 
-/// The program is about to be replaced by one that finds out anew what its file descriptors are.
-pub(crate) fn hand_on_all() {
-    each(|fd| {
-        sockets::mark(fd);
-        files::open::closes(fd);
-    });
+/// Counts the descriptors of a new child. The parent does that, since it may close its own before the child runs.
+pub(crate) fn after_fork_in_parent() {
+    all().for_each(|(_, description)| description.acquire());
 }
 
-/// This is that program.
-pub(crate) fn adopt_all() {
-    each(adopt);
+pub(crate) fn after_fork_in_child() {
+    all().for_each(|(fd, description)| description.on_inherit(fd));
 }
 
-fn adopt(fd: i32) {
-    waiting::forget(fd);
-    let Ok(status) = system::status_of(fd) else { return };
-    if status.is(abi::S_IFSOCK) { sockets::adopt(fd, status.number) } else { files::open::adopt(fd, &status) }
+/// Closes the descriptors with `FD_CLOEXEC`, and saves the others. The process must keep the turn until [`after_exec`].
+pub(crate) fn before_exec() {
+    close_all(raw::closes_at_exec);
+    all().for_each(|(fd, description)| description.on_exec(fd));
+    table::save();
 }
 
-/// A message over a local socket was sent or received, perhaps with file descriptors.
-///
-/// # Safety
-/// The kernel has just taken or filled the message's control data.
-pub(crate) unsafe fn have_travelled(message: &MsgHdr, are_received: bool) {
-    // SAFETY: the caller guarantees the control data.
-    for (level, kind, data) in unsafe { sockets::ancillary::each(message) } {
-        if (level, kind) == (abi::SOL_SOCKET, abi::SCM_RIGHTS) {
-            let fds = data.as_chunks().0.iter().map(|bytes| i32::from_ne_bytes(*bytes));
-            fds.for_each(if are_received { adopt } else { sockets::travels });
-        }
-    }
+pub(crate) fn after_exec() {
+    table::restore();
+}
+
+/// Returns the earliest time at which a descriptor of this process becomes ready by itself.
+pub(crate) fn due_ns() -> Option<u64> {
+    table::eventfds().filter_map(|(_, description)| description.kind.get().due_ns()).min()
+}
+
+/// Makes the descriptors readable whose event has come while this process did not have the turn.
+pub(crate) fn refresh() {
+    table::eventfds().for_each(|(fd, description)| description.refresh(fd));
 }

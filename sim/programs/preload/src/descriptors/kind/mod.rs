@@ -1,0 +1,137 @@
+//! The kinds of open file descriptions, and all in which they differ. No match on a kind here has a wildcard, so the compiler
+//! names each decision that a new kind needs.
+
+pub(crate) mod netlink;
+pub(crate) mod signalfd;
+pub(crate) mod timerfd;
+
+use super::{Description, install, kind_of};
+use crate::{
+    abi::{self, PollFd, errno, nr},
+    files::{self, system},
+    raw::{self, Arguments, failed},
+    sockets::{self, SocketId},
+    timers::Timer,
+};
+
+/// What an open file description is, with its state. Zeros are a valid value, as everywhere in a life.
+#[derive(Clone, Copy)]
+#[repr(u32)]
+pub(crate) enum Kind {
+    /// A file or directory of the host's own disk, or the random device.
+    File,
+    /// A TCP or UDP socket.
+    Socket(SocketId),
+    Netlink,
+    Timerfd(Timer),
+    Signalfd {
+        mask: u64,
+    },
+}
+
+/// Answers a call that makes one of the kinds in this directory, or that concerns one.
+///
+/// # Safety
+/// As for [`calls::answer`](crate::calls::answer).
+#[inline]
+pub(crate) unsafe fn answer(me: usize, number: usize, arguments: Arguments) -> Option<isize> {
+    let [a, b, c, ..] = arguments;
+    // SAFETY: each arm takes the arguments as Linux does for `number`, and the caller guarantees their pointers.
+    unsafe {
+        Some(match number {
+            nr::TIMERFD_CREATE => timerfd::create(arguments),
+            nr::TIMERFD_SETTIME | nr::TIMERFD_GETTIME => timerfd::set_or_get(number, arguments),
+            nr::SIGNALFD => signalfd::open([a, b, c, 0, 0, 0]),
+            nr::SIGNALFD4 => signalfd::open(arguments),
+            _ => match (kind_of(a as i32)?, number) {
+                (Kind::Netlink, _) => netlink::answer(me, number, arguments)?,
+                (Kind::Signalfd { .. }, nr::READ) => signalfd::read(me, arguments),
+                (kind, nr::WRITE | nr::WRITEV) if kind.is_eventfd() => failed(errno::EINVAL),
+                (Kind::File | Kind::Socket(_) | Kind::Timerfd(_) | Kind::Signalfd { .. }, _) => return None,
+            },
+        })
+    }
+}
+
+impl Kind {
+    /// Returns whether the kernel has an `eventfd` in its place. The library makes that readable, so every way to poll works.
+    pub(super) const fn is_eventfd(self) -> bool {
+        match self {
+            Self::Timerfd(_) | Self::Signalfd { .. } => true,
+            Self::File | Self::Socket(_) | Self::Netlink => false,
+        }
+    }
+
+    /// Returns the time at which the processes that have it need a turn.
+    pub(super) fn due_ns(self) -> Option<u64> {
+        match self {
+            Self::Timerfd(timer) => timer.due_ns(),
+            Self::File | Self::Socket(_) | Self::Netlink | Self::Signalfd { .. } => None,
+        }
+    }
+
+    /// Frees what it owns, after its last descriptor is gone.
+    pub(super) fn on_release(self) {
+        match self {
+            Self::Socket(socket) => socket.free(),
+            Self::File | Self::Netlink | Self::Timerfd(_) | Self::Signalfd { .. } => {}
+        }
+    }
+}
+
+impl Description {
+    /// Runs before one of its descriptors is closed.
+    pub(super) fn on_close(&self, fd: i32) {
+        match self.kind.get() {
+            Kind::File => files::open::keep_time(fd, &self.file),
+            Kind::Socket(socket) => sockets::flush(fd, socket.get(), !self.is_shared()),
+            Kind::Netlink | Kind::Timerfd(_) | Kind::Signalfd { .. } => {}
+        }
+    }
+
+    /// Runs in a process that has got the descriptor from another, by `fork` or in a message.
+    pub(super) fn on_inherit(&self, fd: i32) {
+        match self.kind.get() {
+            Kind::Signalfd { mask } => signalfd::unshare(fd, mask),
+            Kind::File | Kind::Socket(_) | Kind::Netlink | Kind::Timerfd(_) => {}
+        }
+    }
+
+    /// Runs before an `execve` that leaves the descriptor open.
+    pub(super) fn on_exec(&self, fd: i32) {
+        match self.kind.get() {
+            Kind::File => files::open::keep_time(fd, &self.file),
+            Kind::Socket(_) | Kind::Netlink | Kind::Timerfd(_) | Kind::Signalfd { .. } => {}
+        }
+    }
+
+    /// Brings its `eventfd` up to date, after time has passed or other processes have run.
+    pub(super) fn refresh(&self, fd: i32) {
+        match self.kind.get() {
+            Kind::Timerfd(timer) => timerfd::update(fd, self, timer),
+            // A `signalfd` is refreshed whenever the pending signals change.
+            Kind::File | Kind::Socket(_) | Kind::Netlink | Kind::Signalfd { .. } => {}
+        }
+    }
+}
+
+/// Returns a new descriptor of a kind that is an `eventfd` to the kernel, or an error.
+fn open_eventfd(kind: Kind, flags: i32) -> isize {
+    match raw::counter(flags) {
+        error @ ..0 => error,
+        fd => install(fd as i32, kind).map_or_else(failed, |_| fd),
+    }
+}
+
+fn set_readable(fd: i32, is_readable: bool) {
+    match (is_readable, raw::poll(&mut [PollFd { fd, events: abi::POLLIN, revents: 0 }]) > 0) {
+        (true, false) => _ = raw::write(fd, &1_u64.to_ne_bytes()),
+        (false, true) => _ = system::read(fd, &mut [0; 8]),
+        _ => {}
+    }
+}
+
+/// Returns the error of a call for which `fd` is not of the right kind.
+fn wrong_kind(fd: i32) -> isize {
+    failed(if raw::flags(fd) < 0 { errno::EBADF } else { errno::EINVAL })
+}
