@@ -5,10 +5,12 @@
 #include <fcntl.h>
 #include <linux/rtnetlink.h>
 #include <poll.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/resource.h>
 #include <sys/signalfd.h>
 #include <sys/stat.h>
@@ -69,6 +71,12 @@ static int is_signalfd(int fd) {
            info.ssi_signo == SIGUSR1;
 }
 
+static pid_t target;
+static int pidfd_of(pid_t pid, int flags) { return syscall(SYS_pidfd_open, pid, flags); }
+static int send_signal(int fd, int signal) { return syscall(SYS_pidfd_send_signal, fd, signal, NULL, 0); }
+static int new_pidfd(void) { return pidfd_of(target, 0); }
+static int is_pidfd(int fd) { return !readable(fd, 0) && !send_signal(fd, SIGKILL) && readable(fd, -1) && read(fd, &(long){0}, 8) < 0; }
+
 static const struct kind { char *name; int (*make)(void), (*works)(int); } KINDS[] = {
     {"file", new_file, is_file},
     {"tcp", new_tcp, is_tcp},
@@ -76,6 +84,7 @@ static const struct kind { char *name; int (*make)(void), (*works)(int); } KINDS
     {"netlink", new_netlink, is_netlink},
     {"timerfd", new_timerfd, is_timerfd},
     {"signalfd", new_signalfd, is_signalfd},
+    {"pidfd", new_pidfd, is_pidfd},
     {NULL},
 }, *kind;
 
@@ -103,7 +112,7 @@ static int by_dup(int fd) { return outlives(fd, dup(fd)); }
 static int by_dup2(int fd) { return outlives(fd, dup2(fd, new_timerfd())); }
 static int by_fcntl(int fd) { return outlives(fd, fcntl(fd, F_DUPFD, 200)); }
 static int by_fork(int fd) { pid_t child = CHILD((usleep(1000), kind->works(fd))); return !close(fd) && succeeds(child); }
-static int by_exec(int fd) { return executes(fd, kind->name); }
+static int by_exec(int fd) { return !fcntl(fd, F_SETFD, 0) && executes(fd, kind->name); }
 static int after_exit(int fd) { return succeeds(CHILD(1)) && kind->works(fd); }
 static int by_message(int fd) {
     int ends[2];
@@ -142,6 +151,30 @@ static int truncate_leaves_nothing_behind(void) {
     return !close(fd) && !truncate("file", 0) && is_free(fd);
 }
 
+static int works_after(int (*operation)(int)) {
+    target = CHILD(pause());
+    int works = succeeds(CHILD(operation(kind->make())));
+    return kill(target, SIGKILL), succeeds(target), works;
+}
+
+static void waits_for_processes(void) {
+#define ERROR(call) printf("%s: %d\n", #call, (call) < 0 ? errno : 0)
+    enum { BY_PIDFD = 3 };
+    siginfo_t info;
+    pid_t child = CHILD(pause());
+    int fd = pidfd_of(child, O_NONBLOCK), poller = epoll_create1(0);
+    struct epoll_event event = {EPOLLIN | EPOLLET};
+    ERROR(pidfd_of(0, 0)), ERROR(pidfd_of(child, 1)), ERROR(send_signal(poller, 0)), ERROR(send_signal(fd, 99));
+    ERROR(waitid(BY_PIDFD, pidfd_of(getpid(), 0), NULL, WEXITED)), ERROR(waitid(BY_PIDFD, poller, &info, WEXITED));
+    ERROR(waitid(BY_PIDFD, fd, &info, WEXITED)), ERROR(waitid(BY_PIDFD, fd, &info, WEXITED | WNOHANG));
+    epoll_ctl(poller, EPOLL_CTL_ADD, fd, &event), send_signal(fd, SIGTERM);
+    SAY(epoll_wait(poller, &event, 1, -1) == 1 && readable(pidfd_of(child, 0), 0) && fcntl(fd, F_GETFD) == FD_CLOEXEC);
+    SAY(!waitid(BY_PIDFD, fd, &info, WEXITED) && info.si_pid == child && info.si_status == SIGTERM);
+    ERROR(send_signal(fd, 0)), ERROR(pidfd_of(child, 0)), ERROR(waitid(BY_PIDFD, fd, &info, WEXITED));
+    if (syscall(SYS_clone, CLONE_PIDFD | SIGCHLD, 0, &fd, 0, 0) == 0) _exit(7);
+    SAY(readable(fd, -1) && !waitid(BY_PIDFD, fd, &info, WEXITED) && info.si_status == 7);
+}
+
 int main(int count, char **words) {
     setbuf(stdout, NULL);
     if (count == 3) {
@@ -149,7 +182,7 @@ int main(int count, char **words) {
         return !(kind->name ? kind->works : is_free)(atoi(words[2]));
     }
     for (kind = KINDS; kind->name; kind++) {
-#define TRY(operation) printf("%s %s: %s\n", kind->name, #operation, succeeds(CHILD(operation(kind->make()))) ? "works" : "BROKEN")
+#define TRY(operation) printf("%s %s: %s\n", kind->name, #operation, works_after(operation) ? "works" : "BROKEN")
         TRY(by_dup), TRY(by_dup2), TRY(by_fcntl), TRY(by_fork), TRY(by_exec), TRY(after_exit), TRY(by_message);
         TRY(closed), TRY(closed_in_range), TRY(closed_by_exec), TRY(closed_in_range_at_the_limit);
     }
@@ -157,4 +190,5 @@ int main(int count, char **words) {
     SAY(a_timer_wakes_a_process_that_slept_before_it_was_armed());
     SAY(duplicates_share_the_mask_of_signals());
     SAY(truncate_leaves_nothing_behind());
+    waits_for_processes();
 }

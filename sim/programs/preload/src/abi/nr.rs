@@ -249,6 +249,8 @@ calls! {
         PWRITEV2 328, 287;
         STATX 332, 291;
         RSEQ 334, 293;
+        PIDFD_SEND_SIGNAL 424, 424;
+        PIDFD_OPEN 434, 434;
         CLOSE_RANGE 436, 436;
         FACCESSAT2 439, 439;
     }
@@ -309,7 +311,6 @@ calls! {
         PKEY_MPROTECT 329, 288;
         PKEY_ALLOC 330, 289;
         PKEY_FREE 331, 290;
-        PIDFD_OPEN 434, 434;
         CLONE3 435, 435;
         OPENAT2 437, 437;
         EPOLL_PWAIT2 441, 441;
@@ -404,7 +405,6 @@ calls! {
         SECCOMP 317, 277;
         USERFAULTFD 323, 282;
         IO_PGETEVENTS 333, 292;
-        PIDFD_SEND_SIGNAL 424, 424;
         IO_URING_SETUP 425, 425;
         IO_URING_ENTER 426, 426;
         IO_URING_REGISTER 427, 427;

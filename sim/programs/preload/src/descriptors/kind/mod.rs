@@ -2,6 +2,7 @@
 //! names each decision that a new kind needs.
 
 pub(crate) mod netlink;
+mod pidfd;
 pub(crate) mod signalfd;
 pub(crate) mod timerfd;
 
@@ -27,6 +28,9 @@ pub(crate) enum Kind {
     Signalfd {
         mask: u64,
     },
+    Pidfd {
+        pid: i32,
+    },
 }
 
 /// Answers a call that makes one of the kinds in this directory, or that concerns one.
@@ -43,11 +47,18 @@ pub(crate) unsafe fn answer(me: usize, number: usize, arguments: Arguments) -> O
             nr::TIMERFD_SETTIME | nr::TIMERFD_GETTIME => timerfd::set_or_get(number, arguments),
             nr::SIGNALFD => signalfd::open([a, b, c, 0, 0, 0]),
             nr::SIGNALFD4 => signalfd::open(arguments),
+            nr::PIDFD_OPEN => pidfd::open(arguments),
+            nr::PIDFD_SEND_SIGNAL => pidfd::send_signal(arguments),
+            nr::WAITID if a as u32 == pidfd::P_PIDFD => pidfd::wait(me, arguments),
+            nr::CLONE if a & pidfd::CLONE_PIDFD != 0 => pidfd::clone(me, arguments),
             _ => match (kind_of(a as i32)?, number) {
                 (Kind::Netlink, _) => netlink::answer(me, number, arguments)?,
                 (Kind::Signalfd { .. }, nr::READ) => signalfd::read(me, arguments),
+                (Kind::Pidfd { .. }, nr::READ | nr::READV) => failed(errno::EINVAL),
                 (kind, nr::WRITE | nr::WRITEV) if kind.is_eventfd() => failed(errno::EINVAL),
-                (Kind::File | Kind::Socket(_) | Kind::Timerfd(_) | Kind::Signalfd { .. }, _) => return None,
+                (Kind::File | Kind::Socket(_) | Kind::Timerfd(_) | Kind::Signalfd { .. } | Kind::Pidfd { .. }, _) => {
+                    return None;
+                }
             },
         })
     }
@@ -57,7 +68,7 @@ impl Kind {
     /// Returns whether the kernel has an `eventfd` in its place. The library makes that readable, so every way to poll works.
     pub(super) const fn is_eventfd(self) -> bool {
         match self {
-            Self::Timerfd(_) | Self::Signalfd { .. } => true,
+            Self::Timerfd(_) | Self::Signalfd { .. } | Self::Pidfd { .. } => true,
             Self::File | Self::Socket(_) | Self::Netlink => false,
         }
     }
@@ -66,7 +77,7 @@ impl Kind {
     pub(super) fn due_ns(self) -> Option<u64> {
         match self {
             Self::Timerfd(timer) => timer.due_ns(),
-            Self::File | Self::Socket(_) | Self::Netlink | Self::Signalfd { .. } => None,
+            Self::File | Self::Socket(_) | Self::Netlink | Self::Signalfd { .. } | Self::Pidfd { .. } => None,
         }
     }
 
@@ -74,7 +85,7 @@ impl Kind {
     pub(super) fn on_release(self) {
         match self {
             Self::Socket(socket) => socket.free(),
-            Self::File | Self::Netlink | Self::Timerfd(_) | Self::Signalfd { .. } => {}
+            Self::File | Self::Netlink | Self::Timerfd(_) | Self::Signalfd { .. } | Self::Pidfd { .. } => {}
         }
     }
 }
@@ -85,7 +96,7 @@ impl Description {
         match self.kind.get() {
             Kind::File => files::open::keep_time(fd, &self.file),
             Kind::Socket(socket) => sockets::flush(fd, socket.get(), !self.is_shared()),
-            Kind::Netlink | Kind::Timerfd(_) | Kind::Signalfd { .. } => {}
+            Kind::Netlink | Kind::Timerfd(_) | Kind::Signalfd { .. } | Kind::Pidfd { .. } => {}
         }
     }
 
@@ -93,7 +104,7 @@ impl Description {
     pub(super) fn on_inherit(&self, fd: i32) {
         match self.kind.get() {
             Kind::Signalfd { mask } => signalfd::unshare(fd, mask),
-            Kind::File | Kind::Socket(_) | Kind::Netlink | Kind::Timerfd(_) => {}
+            Kind::File | Kind::Socket(_) | Kind::Netlink | Kind::Timerfd(_) | Kind::Pidfd { .. } => {}
         }
     }
 
@@ -101,7 +112,7 @@ impl Description {
     pub(super) fn on_exec(&self, fd: i32) {
         match self.kind.get() {
             Kind::File => files::open::keep_time(fd, &self.file),
-            Kind::Socket(_) | Kind::Netlink | Kind::Timerfd(_) | Kind::Signalfd { .. } => {}
+            Kind::Socket(_) | Kind::Netlink | Kind::Timerfd(_) | Kind::Signalfd { .. } | Kind::Pidfd { .. } => {}
         }
     }
 
@@ -109,6 +120,7 @@ impl Description {
     pub(super) fn refresh(&self, fd: i32) {
         match self.kind.get() {
             Kind::Timerfd(timer) => timerfd::update(fd, self, timer),
+            Kind::Pidfd { pid } => pidfd::refresh(fd, pid),
             // A `signalfd` is refreshed whenever the pending signals change.
             Kind::File | Kind::Socket(_) | Kind::Netlink | Kind::Signalfd { .. } => {}
         }
