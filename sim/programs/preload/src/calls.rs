@@ -27,7 +27,7 @@ pub(crate) unsafe fn of_export(number: usize, arguments: Arguments) -> isize {
     }
     loop {
         // SAFETY: the caller guarantees the same.
-        let result = unsafe { answer(number, arguments) };
+        let result = unsafe { enter(number, &arguments) };
         run_handlers();
         if result != signals::RESTART {
             return result;
@@ -69,17 +69,28 @@ fn count(me: usize, number: usize) {
     variations::before(me, number);
 }
 
-/// Answers a system call of a program, as the table in [`nr`] says. Exports, the trap and patched call sites all lead here.
+/// Answers a system call of a program, as the table in [`nr`] says.
 ///
 /// # Safety
 /// Every pointer among `arguments` is valid and aligned for what system call `number` reads or writes through it, until
 /// this returns; or it faults, and the result is `EFAULT`. Whatever else the call does, such as unmapping memory, is the
 /// caller's responsibility.
 pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
+    // SAFETY: the call is passed on unchanged, with the pointers that the caller guarantees.
+    unsafe { enter(number, &arguments) }
+}
+
+/// Exports, the trap and patched call sites all lead here.
+///
+/// It borrows the arguments: an export has just stored them one by one, and copying them at once stalls the processor.
+///
+/// # Safety
+/// As for [`answer`].
+unsafe fn enter(number: usize, arguments: &Arguments) -> isize {
     // SAFETY: the call is passed on unchanged. A handler that owns something while it follows a pointer has a fixup of its own.
     unsafe {
-        let Some(me) = threads::me() else { return raw::call(number, arguments) };
-        fixup::or_efault(|| dispatch(me, number, arguments))
+        let Some(me) = threads::me() else { return raw::call(number, *arguments) };
+        fixup::or_efault(|| dispatch(me, number, *arguments))
     }
 }
 

@@ -33,6 +33,8 @@ struct Event {
 
 /// By their ids.
 static POSIX: [(Held<Timer>, Held<Option<Event>>); 32] = [const { (Held::new(Timer::new(0)), Held::new(None)) }; 32];
+/// All ids that were ever given out are below this.
+static POSIX_USED: Held<usize> = Held::new(0);
 
 impl Timer {
     pub(crate) const fn new(clock: i32) -> Self {
@@ -79,7 +81,7 @@ impl Timer {
 
 /// When the next one is due.
 pub fn due_ns() -> Option<u64> {
-    let timers = POSIX.iter().map(|(timer, _)| timer).chain([&own().alarm]);
+    let timers = POSIX[..POSIX_USED.get()].iter().map(|(timer, _)| timer).chain([&own().alarm]);
     timers.filter_map(|timer| timer.get().due_ns()).chain(descriptors::due_ns()).min()
 }
 
@@ -91,7 +93,7 @@ pub fn expire(now_ns: u64) {
         held.set(timer);
         count > 0
     };
-    for (id, (timer, event)) in POSIX.iter().enumerate() {
+    for (id, (timer, event)) in POSIX[..POSIX_USED.get()].iter().enumerate() {
         const OF_TIMER: i32 = -2;
         let Some(Event { signal: signal @ 1.., thread, value }) = event.get().filter(|_| expires(timer)) else {
             continue;
@@ -138,6 +140,7 @@ pub(crate) unsafe fn create_posix([clock, how, out, ..]: Arguments) -> isize {
         },
         Some(_) => return failed(errno::EINVAL),
     };
+    POSIX_USED.change(|used| used.max(id + 1));
     POSIX[id].0.set(Timer::new(clock as i32));
     POSIX[id].1.set(Some(event));
     // SAFETY: the caller guarantees an `int`.

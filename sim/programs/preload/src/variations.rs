@@ -152,8 +152,8 @@ fn may_switch(me: usize, number: usize, rules: Rules) {
     if !linux::allows(id) {
         return;
     }
-    let (name, own, ns) = (Name(number), threads::number(me), share(rules.switch_ns, drawn));
-    if is_change_point && may_delay(ns) {
+    let (name, own) = (Name(number), threads::number(me));
+    if let Some(ns) = is_change_point.then(|| share(rules.switch_ns, drawn)).filter(|ns| may_delay(*ns)) {
         say(id, format_args!("thread {own} lost the processor for {} µs after this {name}", Grouped(ns / 1_000)));
         return set_aside(me, id, number, || turns::stall(me, ns));
     }
