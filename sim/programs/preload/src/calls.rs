@@ -6,9 +6,9 @@ use crate::{
     abi::{self, Timespec, errno, nr, nr::Treatment},
     audit, commands, descriptors,
     family::{ends, exec, fork, groups, users},
-    files, ipc,
+    files, fixup, ipc,
     life::{life, own},
-    linux, netlink, process, processor,
+    linux, process, processor,
     raw::{self, Arguments, failed},
     scheduling, signals, sockets,
     threads::{self, births},
@@ -27,7 +27,7 @@ pub(crate) unsafe fn of_export(number: usize, arguments: Arguments) -> isize {
     }
     loop {
         // SAFETY: the caller guarantees the same.
-        let result = unsafe { answer(number, arguments) };
+        let result = unsafe { enter(number, &arguments) };
         run_handlers();
         if result != signals::RESTART {
             return result;
@@ -69,16 +69,36 @@ fn count(me: usize, number: usize) {
     variations::before(me, number);
 }
 
-/// Answers a system call of a program: as the table in [`nr`] says.
+/// Answers a system call of a program, as the table in [`nr`] says.
 ///
 /// # Safety
 /// Every pointer among `arguments` is valid and aligned for what system call `number` reads or writes through it, until
-/// this returns. Unlike the kernel, this function does not answer a bad pointer with `EFAULT`. Whatever else the call
-/// does, such as unmapping memory, is the caller's responsibility.
+/// this returns; or it faults, and the result is `EFAULT`. Whatever else the call does, such as unmapping memory, is the
+/// caller's responsibility.
 pub unsafe fn answer(number: usize, arguments: Arguments) -> isize {
+    // SAFETY: the call is passed on unchanged, with the pointers that the caller guarantees.
+    unsafe { enter(number, &arguments) }
+}
+
+/// Exports, the trap and patched call sites all lead here.
+///
+/// It borrows the arguments: an export has just stored them one by one, and copying them at once stalls the processor.
+///
+/// # Safety
+/// As for [`answer`].
+unsafe fn enter(number: usize, arguments: &Arguments) -> isize {
+    // SAFETY: the call is passed on unchanged. A handler that owns something while it follows a pointer has a fixup of its own.
+    unsafe {
+        let Some(me) = threads::me() else { return raw::call(number, *arguments) };
+        fixup::or_efault(|| dispatch(me, number, *arguments))
+    }
+}
+
+/// # Safety
+/// As for [`answer`].
+unsafe fn dispatch(me: usize, number: usize, arguments: Arguments) -> isize {
     // SAFETY: the kernel, `simulate` and `note` get the call unchanged, with the pointers that the caller guarantees.
     unsafe {
-        let Some(me) = threads::me() else { return raw::call(number, arguments) };
         count(me, number);
         let result = match nr::call(number) {
             Some((_, Treatment::Simulated)) => simulate(me, number, arguments),
@@ -107,9 +127,10 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
     // SAFETY: each arm takes the arguments in the meaning that Linux gives them for `number`, and the caller guarantees
     // that their pointers are valid and aligned for that.
     unsafe {
+        if let Some(result) = descriptors::kind::answer(me, number, arguments) {
+            return result;
+        }
         match number {
-            _ if netlink::answers(number, a as i32) => netlink::answer(me, number, arguments),
-            nr::READ if signals::files::signals_of(a as i32).is_some() => signals::files::read(me, arguments),
             nr::READ | nr::WRITE | nr::READV | nr::WRITEV => match files::transfer::transfer(me, number, arguments) {
                 Some(result) => result,
                 None => waiting::transfer(me, number, arguments),
@@ -202,7 +223,7 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
             nr::EXIT_GROUP => process::exit(a as i32),
             nr::SET_TID_ADDRESS => births::set_end_word(a),
             // A function of the test has registered its first thread already, and glibc then insists on all others.
-            nr::RSEQ if own().program.get().is_empty() => 0,
+            nr::RSEQ if own().program.is_empty() => 0,
             nr::RSEQ => failed(errno::ENOSYS),
             nr::GETPID => own().number.get() as isize,
             nr::GETPPID => own().parent.get() as isize,
@@ -240,8 +261,6 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
                 (a as *mut u64).write_unaligned(signals::pending(threads::running()));
                 0
             }
-            nr::SIGNALFD => signals::files::open([a, b, c, 0, 0, 0]),
-            nr::SIGNALFD4 => signals::files::open(arguments),
             // No call is left to restart, and the trap itself answers the end of a handler.
             nr::RESTART_SYSCALL | nr::RT_SIGRETURN => failed(errno::EINTR),
             nr::GETTID => threads::number(me) as isize,
@@ -256,8 +275,6 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
             nr::SYSINFO => process::machine(me, arguments),
             nr::GETCPU => process::processor(arguments),
             nr::SENDMMSG | nr::RECVMMSG => waiting::messages(me, number, arguments),
-            nr::TIMERFD_CREATE => timers::create(arguments),
-            nr::TIMERFD_SETTIME | nr::TIMERFD_GETTIME => timers::set_or_get(number, arguments),
             nr::TIMER_CREATE => timers::create_posix(arguments),
             nr::TIMER_SETTIME | nr::TIMER_GETTIME | nr::TIMER_GETOVERRUN | nr::TIMER_DELETE => {
                 timers::of_posix(number, arguments)

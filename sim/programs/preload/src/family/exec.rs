@@ -9,7 +9,7 @@ use crate::{
     descriptors,
     files::{
         paths::{self, Found, Last, PATH_MAX, Place},
-        system::{self, done},
+        system::{self, Mapping, done},
     },
     image::File,
     ipc,
@@ -45,19 +45,14 @@ pub(crate) unsafe fn exec(me: usize, [folder, path, arguments, variables, flags,
     let open = paths::link_of(folder as i32);
     let path = if path.is_empty() && flags as i32 & abi::AT_EMPTY_PATH != 0 { open.as_text() } else { path };
     // Each script puts two words before the arguments.
-    let memory = system::memory((2 * SCRIPTS_MAX + given.0.len() + 2) * size_of::<usize>()).ok_or(errno::ENOMEM)?;
+    let mut memory = Mapping::new((2 * SCRIPTS_MAX + given.0.len() + 2) * size_of::<usize>()).ok_or(errno::ENOMEM)?;
     // SAFETY: any bytes are a valid number, and `align_to_mut` sees to the alignment.
     let (_, list, _) = unsafe { memory.align_to_mut::<usize>() };
     list[2 * SCRIPTS_MAX..][..given.0.len()].copy_from_slice(given.0);
     let mut lines = [[0; LINE_BYTES]; SCRIPTS_MAX];
-    match program(folder as i32, path, list, &mut lines) {
-        // SAFETY: the list has the caller's arguments and words of `path` and `lines`, and zeros behind them.
-        Ok((place, first)) => unsafe { replace(me, &place, &list[first..], variables) },
-        Err(error) => {
-            system::give_back(memory);
-            Err(error)
-        }
-    }
+    let (place, first) = program(folder as i32, path, list, &mut lines)?;
+    // SAFETY: the list has the caller's arguments and words of `path` and `lines`, and zeros behind them.
+    unsafe { replace(me, &place, &list[first..], variables) }
 }
 
 /// The addresses of some texts, and the bytes that they take.
@@ -90,7 +85,7 @@ fn program(
     let (mut place, mut name, mut first) =
         (executable(folder, path.to_bytes())?, path.as_ptr() as usize, 2 * SCRIPTS_MAX);
     for line in lines {
-        let file = File::open(place.seen())?;
+        let file = File::open(&place.merged())?;
         file.read_at(&mut line[..LINE_BYTES - 1], 0);
         let Some((interpreter, argument)) = split_line(line) else {
             loader::check(&file)?;
@@ -124,14 +119,14 @@ pub(crate) fn executable(folder: i32, path: &[u8]) -> Result<Place, i32> {
     if place.is_system() {
         // An open file, perhaps.
         let mut text = [0; PATH_MAX];
-        let length = done(system::read_link(place.real(), &mut text)).map_err(|_| errno::EACCES)? as usize;
+        let length = done(system::read_link(&place.lower(), &mut text)).map_err(|_| errno::EACCES)? as usize;
         let length = paths::without_root(&mut text[..length]);
         place = paths::find(abi::AT_FDCWD, &text[..length], Last::Followed, false)?;
     }
     if place.found == Found::Nothing {
         return Err(errno::ENOENT);
     }
-    let status = system::status(place.seen(), 0)?;
+    let status = system::status(&place.merged(), 0)?;
     if status.is(abi::S_IFREG) && status.mode() & 0o111 != 0 { Ok(place) } else { Err(errno::EACCES) }
 }
 
@@ -141,13 +136,12 @@ unsafe fn replace(me: usize, program: &Place, arguments: &[usize], variables: us
     let thread = threads::running();
     births::keep_only_running();
     turns::delay(me, TAKES_NS);
-    descriptors::close_all(raw::closes_at_exec);
-    descriptors::hand_on_all();
+    descriptors::before_exec();
     ipc::memory::detach_all();
     fork::release_parent();
     own().mask.set(thread.mask.get());
     own().pending.set(signals::pending(thread));
-    own().program.set(program.real().to_bytes());
+    own().program.set(program.name());
     let call = [
         LIBRARY_FD as usize,
         c"".as_ptr() as usize,

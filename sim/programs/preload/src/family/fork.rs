@@ -7,17 +7,18 @@ use core::sync::atomic::Ordering::Relaxed;
 
 use crate::{
     abi::{self, errno, nr},
+    descriptors,
     files::system,
-    held::Held,
+    held::{Held, TextCopy},
     ipc,
     life::{Member, life, news, own},
     process,
     processor::CLONE_WORD_AND_POINTER,
     raw::{self, Arguments, failed},
     shared_page::SHARED_PAGE_FD,
-    signals, sockets,
+    signals,
     threads::{self, Wait, births, turns},
-    timers,
+    timers::{self, Timer},
 };
 
 /// For the parent. So the child has set itself up before the parent goes on, as it mostly has with several processors.
@@ -96,7 +97,7 @@ pub(crate) unsafe fn clone(me: usize, arguments: Arguments) -> isize {
     }
     child.real.store(real as u32, Relaxed);
     child.number.set(number);
-    sockets::are_shared();
+    descriptors::after_fork_in_parent();
     ipc::memory::are_shared();
     if lends {
         lend(me, child, frame.stack());
@@ -116,7 +117,7 @@ fn new_member() -> Option<&'static Member> {
     child.session.set(parent.session.get());
     child.users.set(parent.users.get());
     child.ignored.set(parent.ignored.get());
-    child.program.set(parent.program.get());
+    child.program.set(&parent.program.get());
     for zero in [&child.change, &child.bereavement] {
         zero.set(0);
     }
@@ -126,7 +127,7 @@ fn new_member() -> Option<&'static Member> {
     child.is_stopped.set(false);
     child.is_orphan.set(false);
     child.locked.set(0);
-    child.alarm.set(0, 0);
+    child.alarm.set(Timer::default());
     child.lent.place.set(0);
     child.news.set(news::OTHER);
     Some(child)
@@ -140,7 +141,7 @@ fn begin(child: &Member) {
     let news = child.await_turn();
     births::are_forked();
     timers::are_forked();
-    signals::files::are_forked();
+    descriptors::after_fork_in_child();
     ipc::semaphores::are_forked();
     turns::hear(news);
 }
@@ -166,6 +167,6 @@ fn lend(me: usize, child: &Member, stack: usize) {
 }
 
 /// The name of this process's program, without its folder.
-pub(crate) fn name() -> &'static [u8] {
-    system::last_name(own().program.get())
+pub(crate) fn name() -> TextCopy<255> {
+    TextCopy::of(system::last_name(&own().program.get()))
 }

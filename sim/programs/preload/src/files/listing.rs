@@ -10,10 +10,11 @@ use core::ffi::CStr;
 use super::{
     marks,
     paths::{self, DELETED, Last, PATH_MAX, Place},
-    system::{self, done},
+    system::{self, Mapping, done},
 };
 use crate::{
     abi::{self, errno},
+    fixup,
     held::{Held, HeldText},
     linux, raw, threads,
 };
@@ -49,7 +50,7 @@ pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
     let place = paths::find(abi::AT_FDCWD, &path[..length], Last::Followed, false);
     let mut place = match place {
         // Listing opens files itself.
-        Ok(place) if place.real() != c"/proc/self/fd" => place,
+        Ok(place) if place.name() != b"/proc/self/fd" => place,
         Ok(_) => return descriptors(fd, out),
         _ => return done(system::entries(fd, out)),
     };
@@ -57,19 +58,27 @@ pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
         return Err(errno::ENOTDIR);
     }
     let position = system::seek(fd, 0, 1).max(0) as usize;
-    let (mut number, mut used, mut is_full) = (position, 0, false);
-    let (bookmark, mut last) = (&BOOKMARKS[fd as usize % BOOKMARKS.len()], [0; 256]);
+    let (mut number, mut used, mut error) = (position, 0, None);
+    let bookmark = &BOOKMARKS[fd as usize % BOOKMARKS.len()];
     let goes_on = position > 0 && bookmark.at.get() == (fd, position);
-    let last = &mut last[..if goes_on { bookmark.name.get().len() } else { 0 }];
-    last.copy_from_slice(&bookmark.name.get()[..last.len()]);
-    each(&mut place, last, if goes_on { 0 } else { position }, |kind, name, file| {
+    let last = bookmark.name.get();
+    let (after, skipped) = if goes_on { (&*last, 0) } else { (&[][..], position) };
+    each(&mut place, after, skipped, |kind, name, file| {
         let length = (NAME_AT + name.len() + 1).next_multiple_of(8);
         let Some(entry) = out.get_mut(used..used + length) else {
-            is_full = true;
+            error = Some(errno::EINVAL);
             return false;
         };
+        let clear = || {
+            entry.fill(0);
+            0
+        };
+        // SAFETY: `clear` owns nothing. A fault must end here, since `each` has mappings and a descriptor to release.
+        if unsafe { fixup::or_efault(clear) } < 0 {
+            error = Some(errno::EFAULT);
+            return false;
+        }
         number += 1;
-        entry.fill(0);
         entry[..8].copy_from_slice(&file.to_le_bytes());
         entry[8..16].copy_from_slice(&(number as u64).to_le_bytes());
         entry[16..18].copy_from_slice(&(length as u16).to_le_bytes());
@@ -80,8 +89,8 @@ pub fn read(fd: i32, out: &mut [u8]) -> Result<isize, i32> {
         bookmark.name.set(name);
         true
     })?;
-    if used == 0 && is_full {
-        return Err(errno::EINVAL);
+    if let Some(error) = error.filter(|_| used == 0) {
+        return Err(error);
     }
     system::seek(fd, number as i64, 0);
     Ok(used as isize)
@@ -126,11 +135,8 @@ fn each(
     mut skipped: usize,
     mut work: impl FnMut(u8, &[u8], u64) -> bool,
 ) -> Result<(), i32> {
-    let bytes = system::memory(NAMES_BYTES).ok_or(errno::ENOMEM)?;
-    let Some(places) = system::memory(NAMES_MAX * size_of::<u32>()) else {
-        system::give_back(bytes);
-        return Err(errno::ENOMEM);
-    };
+    let mut bytes = Mapping::new(NAMES_BYTES).ok_or(errno::ENOMEM)?;
+    let mut places = Mapping::new(NAMES_MAX * size_of::<u32>()).ok_or(errno::ENOMEM)?;
     // SAFETY: any four bytes are a valid `u32`, and `align_to_mut` sees to the alignment.
     let (_, index, _) = unsafe { places.align_to_mut::<u32>() };
     let (mut used, mut count) = (0, 0);
@@ -148,7 +154,7 @@ fn each(
     };
     each_of(place.own(), |kind, name, _| add(0, kind, name, 0));
     let shows_all = place.inside(b"-", Place::shows_real);
-    each_of(place.real(), |kind, name, file| add(1, kind, name, file));
+    each_of(&place.lower(), |kind, name, file| add(1, kind, name, file));
     let entry = |at: u32| {
         let at = at as usize;
         (&bytes[at + 11..at + HEAD], &bytes[at + HEAD..][..usize::from(bytes[at + 2])], bytes[at], bytes[at + 1])
@@ -184,8 +190,6 @@ fn each(
         }
     }
     raw::close(own as i32);
-    system::give_back(places);
-    system::give_back(bytes);
     Ok(())
 }
 
@@ -229,7 +233,7 @@ pub(crate) fn each_in(fd: isize, mut work: impl FnMut(u8, &[u8], u64)) {
 /// Calls `work` with everything that the real machine has in a folder, if a host sees that.
 pub fn each_real(place: &mut Place, work: impl FnMut(&Place)) {
     if place.shows_real() {
-        let fd = system::open(place.real(), abi::O_DIRECTORY | abi::CLOEXEC, 0);
+        let fd = system::open(&place.lower(), abi::O_DIRECTORY | abi::CLOEXEC, 0);
         each_place(place, fd, work);
     }
 }

@@ -6,7 +6,7 @@
 pub(crate) mod births;
 pub(crate) mod turns;
 
-use core::sync::atomic::Ordering::Relaxed;
+use core::{ptr::NonNull, sync::atomic::Ordering::Relaxed};
 
 pub use self::turns::{requeue, wait, wake, yields};
 #[expect(deprecated, reason = "released names")]
@@ -43,7 +43,7 @@ enum State {
     /// For a word of memory, with one of these bits.
     Futex { word: usize, bits: u32, is_lock: bool, is_shared: bool },
     /// For this array of file descriptors; without one, for anything that is written or arrives.
-    Files(*mut PollFd, usize),
+    Files(Option<PollArray>),
     /// For nothing but time.
     Sleeps,
     /// For that, whatever signals come.
@@ -51,6 +51,13 @@ enum State {
     /// For any other thread to have run.
     Spins,
 }
+
+/// The array that a blocked thread has lent to the scheduler.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct PollArray(NonNull<[PollFd]>);
+
+// SAFETY: it stands for a `&mut [PollFd]`, which is `Send`. Only threads of the same process see it, while its owner is blocked.
+unsafe impl Send for PollArray {}
 
 /// What has made a thread ready.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -117,8 +124,8 @@ pub(crate) struct Thread {
     pub(crate) library_stack: Held<usize>,
     /// What it was doing when a real signal brought it to that stack.
     pub(crate) frame: Held<Option<Frame>>,
-    /// That signal is a system call, which is being answered.
-    pub(crate) is_in_call: Held<bool>,
+    /// The stack pointer with which it goes on after a fault at a bad pointer; 0 outside of a system call.
+    pub(crate) fixup: Held<usize>,
     pub(crate) name: Held<[u8; 16]>,
 
     /// The signals that it blocks.
@@ -149,7 +156,7 @@ impl Thread {
             end_word: Held::new(0),
             library_stack: Held::new(0),
             frame: Held::new(None),
-            is_in_call: Held::new(false),
+            fixup: Held::new(0),
             name: Held::new([0; 16]),
             mask: Held::new(0),
             usual_mask: Held::new(None),
