@@ -25,7 +25,7 @@ pub(crate) fn scratch(test: &str) -> Scratch {
 }
 
 /// Compiles the program in C; none if there is no compiler, or it cannot link in this way.
-fn compiled(directory: &Path, flags: &[&str]) -> Option<()> {
+pub(crate) fn compiled(directory: &Path, flags: &[&str]) -> Option<()> {
     let compiled = Command::new("cc").args(["-o", "notes", "notes.c"]).args(flags).current_dir(directory).status();
     let works = compiled.is_ok_and(|status| status.success());
     if !works {

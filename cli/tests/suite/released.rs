@@ -3,6 +3,8 @@
 //! The files below `released/` were made by the released binaries (`released/make`), and are never made again.
 //! docs/FORMATS.md tells when something is to be added.
 
+mod programs;
+
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -19,11 +21,48 @@ use dacapo_reporting::{log::Log, run::Run};
 
 use crate::support::{Running, Scratch, code, run, stderr, stdout};
 
-/// The commits that were released.
-const RELEASED: [&str; 1] = ["dd4c435"];
+/// The commits that were released, oldest first.
+const RELEASED: [&str; 3] = ["dd4c435", "0e327dde", "9983553f"];
 
 fn folder(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/released").join(release)
+}
+
+fn text(release: &str, name: &str) -> String {
+    fs::read_to_string(folder(release).join(name)).unwrap_or_else(|error| panic!("{release}/{name}: {error}"))
+}
+
+/// A file as plain JSON, which no type of this version has interpreted.
+fn json(release: &str, name: &str) -> serde_json::Value {
+    serde_json::from_str(&text(release, name)).expect("is JSON")
+}
+
+/// Puts the bug of a campaign into `bugs/`, under the name that it had. Returns its id.
+fn put_bug(campaign: &str, property: &str, directory: &Path) -> String {
+    let id = json(campaign, "run/run.json")["name"].as_str().expect("is named after its bug").to_owned();
+    fs::create_dir_all(directory.join("bugs")).expect("can be made");
+    put(campaign, "bug.json", &directory.join(format!("bugs/{property}-{id}.json")));
+    let listed = run(directory, &["bugs", "list", "--bugs", "bugs"]);
+    assert!(stdout(&listed).contains(&id), "{campaign}: {listed:?}");
+    id
+}
+
+/// Puts the recorded run of a campaign into `run/`, where it opens with every record and can be exported.
+fn open_run(campaign: &str, property: &str, directory: &Path) -> Run {
+    let path = directory.join("run");
+    fs::create_dir(&path).expect("can be made");
+    put(campaign, "run/run.json", &path.join("run.json"));
+    put(campaign, "run/trace.jsonl", &path.join("trace.jsonl"));
+    put(campaign, "run/log.store", &path.join("log.db"));
+    let (recorded, written) = (Run::open(&path).expect("is a recorded run"), json(campaign, "run/run.json"));
+    assert_eq!(recorded.records.len(), text(campaign, "run/trace.jsonl").lines().count(), "{campaign}");
+    assert_eq!(recorded.manifest.seed, written["seed"], "{campaign}");
+    let violation = recorded.manifest.violation.as_ref().expect("something broke");
+    assert_eq!(violation.property, property, "{campaign}");
+    assert_eq!(violation.step, written["violation"]["step"], "{campaign}");
+    let exported = run(directory, &["export", "run", "-o", "run.html"]);
+    assert_eq!(code(&exported), 0, "{campaign}: {exported:?}");
+    recorded
 }
 
 /// Puts a release's files where they are used, under the names that they had.
@@ -52,17 +91,18 @@ fn told(event: &Event) -> String {
 /// All that a store of these releases holds: two services, one of which failed at two events; a token that counts and
 /// one that was revoked; correlations of every kind; and what the last bus wrote before it was killed, which is in the
 /// log beside the file.
-fn holds_everything(reader: &mut SqliteReader) {
+fn holds_everything(release: &str, reader: &mut SqliteReader) {
+    let noted = json(release, "noted.json");
     let log = reader.query(&Query::default()).expect("can be read").events;
     let log_told: String = log.iter().map(|event| told(event)).collect();
-    assert_eq!(log_told, include_str!("released/log.txt"));
+    assert_eq!(log_told, text(release, "log.txt"));
     let note = log[11].attributes.get("note");
     assert_eq!(note, Some("für später"));
-    assert_eq!(log[23].time, WallTime(1_797_540_373_141_125));
+    assert_eq!(log[23].time.0, noted["time_of_m5"]);
     // It covers every field of every event.
     let chain = reader.verify_chain(None).expect("can be read");
     assert_eq!(chain.altered, None);
-    assert_eq!(chain.head.to_string(), "25:fc920fa613ae6a42c38b9b0fb1fe4d76ae3302bbb579ae4bba3009608adfa97f");
+    assert_eq!(chain.head.to_string(), noted["head"]);
     reader.check().expect("every row fits its checksum");
 
     let standing = reader.standing().expect("can be read");
@@ -74,7 +114,8 @@ fn holds_everything(reader: &mut SqliteReader) {
             (service.name.as_str(), types.join(" "), service.frontier.0)
         })
         .collect();
-    assert_eq!(services, [("ledger", "Entered Moved".to_owned(), 17), ("purses", "Moved".to_owned(), 21)]);
+    let service = |name, types: &str| (name, types.to_owned(), noted["frontiers"][name].as_u64().expect("is noted"));
+    assert_eq!(services, [service("ledger", "Entered Moved"), service("purses", "Moved")]);
     let [lane] = &standing.lanes[..] else { panic!("{:?}", standing.lanes) };
     assert_eq!(
         (lane.service.as_str(), lane.key.as_str(), lane.next_version, lane.failures),
@@ -106,11 +147,12 @@ fn a_store_of_every_release_opens_whole_and_goes_on() {
         let scratch = Scratch::new("released-store");
         let db = scratch.path().join("bus.db");
         put(release, "bus.store", &db);
-        holds_everything(&mut SqliteReader::open_read_only(&db).expect("can be read as it lies there"));
+        holds_everything(release, &mut SqliteReader::open_read_only(&db).expect("can be read as it lies there"));
 
         let mut store = SqliteStore::open(&db).expect("can be written to");
         let term = store.recover().expect("recovers").term;
         assert_eq!(term, Term(6));
+        let last = json(release, "noted.json")["time_of_m5"].as_u64().expect("is a time");
         let event = NewEvent::new(
             EventId::of("m-7"),
             EventType::of("Moved"),
@@ -120,7 +162,7 @@ fn a_store_of_every_release_opens_whole_and_goes_on() {
         .with_correlation(CorrelationId::of("Auftrag №7"))
         .with_source(Source::of("Schalter 1"))
         .with_causation(EventId::of("m-5"))
-        .accepted(Position(26), Version(4), WallTime(1_797_540_400_000_000));
+        .accepted(Position(26), Version(4), WallTime(last + 30_000_000));
         let completion = Completion {
             service: ServiceName::of("purses"),
             position: Position(24),
@@ -149,6 +191,25 @@ fn a_store_of_every_release_opens_whole_and_goes_on() {
         assert_eq!(store.completions(&[Position(24)]), Ok(vec![completion]));
         drop(store);
         assert!(!scratch.path().join("bus.db-wal").exists(), "it is one file");
+    }
+}
+
+#[test]
+fn personal_values_that_a_release_kept_are_read_and_can_be_forgotten() {
+    // The first release had none.
+    for release in &RELEASED[1..] {
+        let scratch = Scratch::new("released-personal");
+        put(release, "personal.store", &scratch.path().join("bus.db"));
+        let says = |arguments: &[&str]| {
+            let output = run(scratch.path(), &[arguments, &["--json", "--db", "bus.db"]].concat());
+            assert_eq!(code(&output), 0, "{release}: {output:?}");
+            stdout(&output)
+        };
+        let events = says(&["events"]);
+        assert!(events.contains("Grace Hopper") && events.contains("(forgotten)"), "{release}: {events}");
+        says(&["forget", "user-2"]);
+        assert!(!says(&["events"]).contains("Hopper"), "{release}");
+        says(&["verify"]);
     }
 }
 
@@ -236,19 +297,14 @@ fn whoever_signed_up_at_a_release_signs_in_and_finds_their_money() {
 fn plans_and_bugs_of_every_release_are_replayed() {
     for release in RELEASED {
         let scratch = Scratch::new("released-plan");
-        for directory in ["services", "bugs"] {
-            fs::create_dir(scratch.path().join(directory)).expect("can be made");
-        }
+        fs::create_dir(scratch.path().join("services")).expect("can be made");
         put_text("shop.lua", &scratch.path().join("services/shop.lua"));
         put_text("workload.lua", &scratch.path().join("workload.lua"));
         put(release, "plan.json", &scratch.path().join("plan.json"));
-        let bug = "bugs/no_shelf_holds_more_than_12-bug-6d4c03c4.json";
-        put(release, "bug.json", &scratch.path().join(bug));
-        let listed = run(scratch.path(), &["bugs", "list", "--bugs", "bugs"]);
-        assert!(stdout(&listed).contains("bug-6d4c03c4"), "{}{}", stdout(&listed), stderr(&listed));
-        for what in ["plan.json", "bug-6d4c03c4"] {
+        let bug = put_bug(release, "no_shelf_holds_more_than_12", scratch.path());
+        for what in ["plan.json", &bug] {
             let replayed = run(scratch.path(), &["replay", what, "--bugs", "bugs"]);
-            assert_eq!(code(&replayed), 1, "{what} still breaks what it broke: {}", stderr(&replayed));
+            assert_eq!(code(&replayed), 1, "{what} of {release} still breaks what it broke: {}", stderr(&replayed));
             assert!(stdout(&replayed).contains("no_shelf_holds_more_than_12"), "{}", stdout(&replayed));
         }
     }
@@ -260,7 +316,7 @@ fn what_a_release_called_turmoil_runs_on_the_engine_that_it_was() {
     fs::create_dir_all(scratch.path().join("services")).expect("can be made");
     put_text("shop.lua", &scratch.path().join("services/shop.lua"));
     put_text("workload.lua", &scratch.path().join("workload.lua"));
-    let kept = |name: &str| fs::read_to_string(folder("dd4c435").join(name)).expect("can be read");
+    let kept = |name: &str| text("dd4c435", name);
     let put = |name: &str, text: String| fs::write(scratch.path().join(name), text).expect("can be written");
     let on_turmoil = |text: String| text.replace("\"engine\": \"event\"", "\"engine\": \"turmoil\"");
     let engines = |arguments: &[&str]| {
@@ -299,15 +355,7 @@ fn what_a_release_called_turmoil_runs_on_the_engine_that_it_was() {
 fn a_run_that_a_release_recorded_can_be_looked_at() {
     for release in RELEASED {
         let scratch = Scratch::new("released-run");
-        let path = scratch.path().join("run");
-        fs::create_dir(&path).expect("can be made");
-        put(release, "run/run.json", &path.join("run.json"));
-        put(release, "run/trace.jsonl", &path.join("trace.jsonl"));
-        put(release, "run/log.store", &path.join("log.db"));
-        let recorded = Run::open(&path).expect("is a recorded run");
-        assert_eq!((recorded.manifest.seed, recorded.records.len()), (1, 95));
-        let violation = recorded.manifest.violation.as_ref().expect("something broke");
-        assert_eq!((violation.property.as_str(), violation.step), ("no_shelf_holds_more_than_12", 95));
+        let recorded = open_run(release, "no_shelf_holds_more_than_12", scratch.path());
         let replayed = run(scratch.path(), &["replay", "run"]);
         assert_eq!(code(&replayed), 2, "{replayed:?}");
         let how = format!("run is a recorded run, not a plan; to repeat it: {}", recorded.manifest.replay);
@@ -315,10 +363,9 @@ fn a_run_that_a_release_recorded_can_be_looked_at() {
         let exported = run(scratch.path(), &["export", "run", "id:nothing", "-o", "none.svg"]);
         assert!(code(&exported) == 0 && stderr(&exported).contains("no event matches"), "{exported:?}");
         let mut log = Log::of_run(&recorded).expect("its log is a store");
-        let newest = log.newest(2).expect("can be read");
-        assert_eq!(newest[0].data.as_str(), r#"{"count":10}"#);
-        assert_eq!(log.standing().expect("can be read").end, Position(17));
-        let exported = run(scratch.path(), &["export", "run", "-o", "run.html"]);
-        assert_eq!(code(&exported), 0, "{}", stderr(&exported));
+        let newest = log.newest(1).expect("can be read");
+        let noted = &json(release, "noted.json")["last_of_run"];
+        assert_eq!(newest[0].data.to::<serde_json::Value>().expect("is JSON"), noted["data"]);
+        assert_eq!(log.standing().expect("can be read").end.0, noted["position"]);
     }
 }

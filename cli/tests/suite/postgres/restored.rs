@@ -46,8 +46,13 @@ fn a_renamed_schema_is_a_log_of_its_own() {
 
 #[test]
 fn a_released_log_opens_whole_and_keeps_every_call_of_that_release() {
+    opens_whole_and_keeps_its_calls(include_str!("../released/0e327dde/postgres.sql"), true);
+    opens_whole_and_keeps_its_calls(include_str!("../released/9983553f/postgres.sql"), false);
+}
+
+fn opens_whole_and_keeps_its_calls(dump: &str, has_older_functions: bool) {
     let Some(server) = Server::start() else { return };
-    server.sql(include_str!("../released/0e327dde/postgres.sql"));
+    server.sql(dump);
     let says = |verb: &str| {
         let output = run(Path::new("."), &[verb, "--json", "--store", &server.url()]);
         assert_eq!(code(&output), 0, "{output:?}");
@@ -61,7 +66,8 @@ fn a_released_log_opens_whole_and_keeps_every_call_of_that_release() {
     };
     let (events, verified, released_calls) = (says("events"), says("verify"), calls());
     assert!(events.contains("Hopper") && events.contains("(forgotten)") && !events.contains("Lovelace"), "{events}");
-    assert!(doctor(&server.url()).contains("functions are of an older Dacapo"), "readers change nothing");
+    let is_older = doctor(&server.url()).contains("functions are of an older Dacapo");
+    assert_eq!(is_older, has_older_functions, "readers change nothing");
 
     let bus = leader(&server.url());
     assert!(!doctor(&server.url()).contains("older"));

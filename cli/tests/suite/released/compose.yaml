@@ -1,0 +1,7 @@
+services:
+  notes:
+    command: ./notes 8080 /data/notes unsynced
+    expose: [8080]
+    volumes: ["data:/data"]
+volumes:
+  data:
