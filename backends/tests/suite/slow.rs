@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dacapo_backends::server::ServerConfig;
-use dacapo_core::limits::{Limits, PAGE_BYTES_MAX};
+use dacapo_core::limits::Limits;
 use serde_json::json;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -24,18 +24,13 @@ async fn turned_away(server: &Server) -> u64 {
     line.and_then(|count| count.parse().ok()).expect("is counted")
 }
 
-/// How much comes until the server ends the connection.
-async fn read_to_end(stream: &mut TcpStream) -> usize {
-    let mut all = Vec::new();
-    // It may be reset, which is an end as well.
-    let _ = timeout(PATIENCE, stream.read_to_end(&mut all)).await.expect("ends in time");
-    all.len()
-}
-
 #[tokio::test]
 async fn whoever_asks_for_much_and_reads_nothing_does_not_keep_his_place() {
     let limits = Limits { connections_max: 3, ..Limits::default() };
-    let server = Server::with(ServerConfig { limits, write_deadline: SHORT, ..ServerConfig::default() }).await;
+    // No other deadline ends a connection while the test waits.
+    let config =
+        ServerConfig { limits, write_deadline: SHORT, header_deadline: PATIENCE * 10, ..ServerConfig::default() };
+    let server = Server::with(config).await;
     let payload = "x".repeat(900_000);
     for id in 0..32 {
         let event = json!({"id": format!("e-{id}"), "type": "T", "key": "k", "source": "s", "data": payload});
@@ -51,7 +46,15 @@ async fn whoever_asks_for_much_and_reads_nothing_does_not_keep_his_place() {
         stream.write_all(&question).await.expect("is sent");
         idle.push(stream);
     }
-    sleep(SHORT * 5).await;
+    for stream in &mut idle {
+        // Reading would let the server go on. A write fails once the server has closed the connection.
+        let cut = async {
+            while stream.write_all(b"\r\n").await.is_ok() {
+                sleep(SHORT / 10).await;
+            }
+        };
+        timeout(PATIENCE, cut).await.expect("a peer that reads nothing is disconnected");
+    }
     let mut others = Vec::new();
     for _ in 0..2 {
         let mut stream = TcpStream::connect(server.address).await.expect("connects");
@@ -60,10 +63,6 @@ async fn whoever_asks_for_much_and_reads_nothing_does_not_keep_his_place() {
         timeout(PATIENCE, stream.read_exact(&mut status)).await.expect("in time").expect("is answered");
         assert_eq!(&status, b"HTTP/1.1 200", "a place was given back");
         others.push(stream);
-    }
-    for mut stream in idle {
-        let read = read_to_end(&mut stream).await;
-        assert!(read < QUESTIONS * PAGE_BYTES_MAX / 2, "{read} bytes had been sent before the connection was cut");
     }
     drop(others);
     assert_eq!(turned_away(&server).await, 0);

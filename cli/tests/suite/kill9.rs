@@ -14,7 +14,7 @@ use crate::support::{
 };
 
 const ROUNDS: u64 = 3;
-/// A bus lives for so long at most before it is killed; some are killed before they have accepted anything.
+/// A bus is killed at most so long after its start, or in every other round after it has begun to work.
 const LIFE_MS_MAX: u64 = 400;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -25,6 +25,9 @@ async fn a_killed_bus_loses_nothing_it_has_accepted() {
     for round in 0..rounds {
         let server = Server::start(scratch.path());
         traffic.meet(&server);
+        if round % 2 == 0 {
+            traffic.flows().await;
+        }
         sleep(Duration::from_millis(digest_of(round, "life") % LIFE_MS_MAX)).await;
         drop(server);
         traffic.lose();

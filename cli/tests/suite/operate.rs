@@ -30,7 +30,7 @@ async fn a_bus_that_is_asked_to_end_and_started_again_delivers_nothing_twice() {
     for _ in 0..4 {
         let server = Server::start(scratch.path());
         traffic.meet(&server);
-        sleep(Duration::from_millis(350)).await;
+        traffic.flows().await;
         let ended = aside(move || server.end()).await.expect("does not panic");
         assert_eq!(ended, Some(0), "it ends by itself, and well");
         traffic.lose();
@@ -40,7 +40,6 @@ async fn a_bus_that_is_asked_to_end_and_started_again_delivers_nothing_twice() {
     let (accepted, auditor) = traffic.finish().await;
     drop(server);
     judge(&scratch.path().join("kill.db"), &accepted);
-    assert!(accepted.len() > 100, "there was traffic: {}", accepted.len());
     assert_eq!(auditor.delivered_again, 0, "what was delivered before the end was answered before it");
     assert_eq!(auditor.already, 0, "and every answer arrived");
 }
@@ -52,7 +51,7 @@ async fn a_backup_made_under_load_is_a_prefix_of_the_log_with_its_completions() 
     let mut traffic = Traffic::start();
     let server = Server::start(scratch.path());
     traffic.meet(&server);
-    sleep(Duration::from_millis(500)).await;
+    traffic.flows().await;
     let url = bus(&server);
     let directory = scratch.path().to_owned();
     let made = aside(move || {
@@ -63,7 +62,7 @@ async fn a_backup_made_under_load_is_a_prefix_of_the_log_with_its_completions() 
         (of_file, of_bus, again, never)
     });
     let (of_file, of_bus, again, never) = made.await.expect("does not panic");
-    sleep(Duration::from_millis(200)).await;
+    traffic.flows().await;
     let (accepted, _) = traffic.finish().await;
     drop(server);
     judge(&db, &accepted);

@@ -1,8 +1,10 @@
-//! How long pages take on a long log. `DACAPO_EVENTS=10000000 cargo test --release -p dacapo-reporting --test suite large --
-//! --nocapture` measures what docs/PERFORMANCE.md says; without it, the log is short and only the answers are looked
-//! at.
+//! What pages cost on a long log. The test counts the bytes that they read. It also prints their times, and judges
+//! none: docs/PERFORMANCE.md has them for `DACAPO_EVENTS=10000000`.
 
-use std::{env, fs, time::Duration};
+// Linux counts the reads of each thread.
+#![cfg(target_os = "linux")]
+
+use std::{env, fs, path::Path, time::Duration};
 
 use dacapo_backends::clock::SystemClock;
 use dacapo_core::hooks::Clock as _;
@@ -10,6 +12,9 @@ use serde_json::json;
 
 use crate::support::{Book, Scratch, page, site};
 
+/// Events of the log to compare with. Pages at its beginning, middle and end share no events, so none has cached
+/// those of another.
+const SHORT: u64 = 32_000;
 /// Events of one commit.
 const BATCH: u64 = 5_000;
 /// Events of an ordinary correlation.
@@ -19,8 +24,10 @@ const MIDDLING: u64 = 50;
 const LARGE: u64 = 10_000;
 /// Payments without a request, in the second half of the log.
 const FORGED: u64 = 10;
+/// What a page may read more of a long log, whose indexes have more pages.
+const SLACK_BYTES: u64 = 256 << 10;
 
-fn write(path: &std::path::Path, events: u64) {
+fn write(path: &Path, events: u64) {
     let mut book = Book::new(path);
     let types = ["PendingTransaction", "AcceptedTransaction", "ConfirmedDebit", "ConfirmedCredit", "Noticed"];
     let (mut written, mut root) = (0, 0);
@@ -47,7 +54,7 @@ fn write(path: &std::path::Path, events: u64) {
         }
         position
     };
-    for size in [MIDDLING, LARGE.min(events / 4)] {
+    for size in [MIDDLING, LARGE] {
         let first = event(&mut book, None);
         for number in 1..size {
             event(&mut book, Some(if number.is_multiple_of(9) { first } else { first + number / 3 }));
@@ -67,57 +74,69 @@ fn resident_kib() -> Option<u64> {
     status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?.trim().trim_end_matches(" kB").trim().parse().ok()
 }
 
-#[test]
-fn pages_take_the_same_however_long_the_log_is() {
-    let events: u64 = env::var("DACAPO_EVENTS").ok().and_then(|text| text.parse().ok()).unwrap_or(20_000);
-    let scratch = Scratch::new("large");
-    let path = env::var_os("DACAPO_STORE").map_or_else(|| scratch.path("large.db"), Into::into);
+/// The bytes that this thread has read from files. The search for forged payments has another thread.
+fn bytes_read() -> u64 {
+    let counters = fs::read_to_string("/proc/thread-self/io").expect("can be read");
+    counters.lines().find_map(|line| line.strip_prefix("rchar: ")?.parse().ok()).expect("is counted")
+}
+
+/// Visits each kind of page, and returns the bytes that each has read. The first includes opening the store.
+fn visit(path: &Path, events: u64) -> Vec<(String, u64)> {
     if !path.exists() {
-        write(&path, events);
+        write(path, events);
     }
+    println!("{events} events");
+    let middle = events / 2;
+    let pages = [
+        ("/", "Newest events"),
+        ("/correlation/c-1", ">50<"),
+        ("/events", "events"),
+        ("/events?at=oldest", "events"),
+        (&format!("/events?before={middle}"), "events"),
+        (&format!("/events?q=type:ConfirmedDebit&before={middle}"), "ConfirmedDebit"),
+        ("/events?q=key:acc-*+pence>9990", "events"),
+        ("/events?q=%22nobody+says+this%22", "events"),
+        ("/event/e-7", "Payload"),
+        ("/key/acc-71522", "acc-71522"),
+        ("/service/accounts", "Completed"),
+        (&format!("/correlation/c-{}", MIDDLING + 1), "Events"),
+        ("/", "Newest events"),
+    ];
     let clock = SystemClock::new();
     let began = clock.now().monotonic;
-    let mut site = site(&path);
-    let mut took = |target: &str, least: &str| -> Duration {
-        let began = clock.now().monotonic;
+    let (mut asked, mut before) = (began, bytes_read());
+    let mut site = site(path);
+    let mut costs = Vec::new();
+    for (target, least) in pages {
         let body = page(&mut site, target);
-        let took = clock.now().monotonic.since(began);
+        let (took, read) = (clock.now().monotonic.since(asked), bytes_read() - before);
         assert!(body.contains(least), "{target} says {least}");
-        println!("{:>8.1} ms  {:>9} bytes  {target}", took.as_secs_f64() * 1e3, body.len());
-        took
-    };
-    let overview = took("/", "Newest events");
-    println!(
-        "{:>8.1} ms  from opening the file to the first page",
-        clock.now().monotonic.since(began).as_secs_f64() * 1e3
-    );
-    let middling = took("/correlation/c-1", ">50<");
-    let middle = events / 2;
-    let tables = [
-        took("/events", "events"),
-        took("/events?at=oldest", "events"),
-        took(&format!("/events?before={middle}"), "events"),
-        took(&format!("/events?q=type:ConfirmedDebit&before={middle}"), "ConfirmedDebit"),
-        took("/events?q=key:acc-*+pence>9990", "events"),
-        took("/events?q=%22nobody+says+this%22", "events"),
-        took("/event/e-7", "Payload"),
-        took("/key/acc-71522", "acc-71522"),
-        took("/service/accounts", "Completed"),
-    ];
-    let large = took(&format!("/correlation/c-{}", MIDDLING + 1), "Events");
-    let again = took("/", "Newest events");
+        println!("{:>8.1} ms  {read:>9} bytes read  {:>9} sent  {target}", took.as_secs_f64() * 1e3, body.len());
+        costs.push((target.to_owned(), read));
+        (asked, before) = (clock.now().monotonic, bytes_read());
+    }
     while page(&mut site, "/forged").contains("searched so far") {
-        assert!(clock.now().monotonic.since(began) < Duration::from_secs(60 + events / 10_000), "the search ends");
         #[expect(clippy::disallowed_methods, reason = "the search has a real thread")]
         std::thread::sleep(Duration::from_millis(50));
     }
     println!("{:>8.1} s  until the log is searched", clock.now().monotonic.since(began).as_secs_f64());
     assert!(page(&mut site, "/").contains(&format!(">{FORGED} payments without a request")));
     println!("{:?} KiB resident after all of them", resident_kib());
-    // Wide bounds where the build is not optimised; the printed figures are what counts.
-    let slack = if cfg!(debug_assertions) { 20 } else { 1 };
-    assert!(overview.max(again) < Duration::from_millis(300 * slack), "{overview:?} {again:?}");
-    assert!(middling < Duration::from_millis(50 * slack), "{middling:?}");
-    assert!(tables.iter().all(|took| *took < Duration::from_millis(100 * slack)), "{tables:?}");
-    assert!(large < Duration::from_millis(2_000 * slack), "{large:?}");
+    costs
+}
+
+#[test]
+fn no_page_reads_the_whole_log() {
+    let scratch = Scratch::new("large");
+    if let Ok(events) = env::var("DACAPO_EVENTS") {
+        // A measurement only: the bounds below need all that is read to fit into the reader's cache.
+        let path = env::var_os("DACAPO_STORE").map_or_else(|| scratch.path("large.db"), Into::into);
+        visit(&path, events.parse().expect("DACAPO_EVENTS is a number"));
+        return;
+    }
+    let (long, short) = (visit(&scratch.path("long.db"), 2 * SHORT), visit(&scratch.path("short.db"), SHORT));
+    assert!(short[0].1 > SLACK_BYTES, "reads of the store are counted: {short:?}");
+    for ((target, long), (_, short)) in long.into_iter().zip(short) {
+        assert!(long < short + short / 2 + SLACK_BYTES, "{target} reads {long} bytes, and {short} of a short log");
+    }
 }

@@ -1,12 +1,22 @@
 //! What holds of the full stack on one runtime whose time jumps: the dead are dead, chance decides no order, and
 //! nothing is paid for while nothing happens.
 
-use std::time::Duration;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use dacapo_core::{NodeName, ServiceName, trace::What};
 use dacapo_sim::{
-    Engine, Family, Fault, Harm, Outcome, Plan, Profile, RunOptions, Trigger, plan::Survivors, recorder::Keep, run,
+    Engine, Family, Fault, Harm, Outcome, Plan, Profile, RunOptions, Trigger,
+    plan::Survivors,
+    recorder::{Keep, Tap},
+    run,
 };
+use tokio::runtime::Handle;
 
 use crate::support::{Flaw, Tally, short};
 
@@ -26,7 +36,11 @@ fn plan(profile: &Profile, faults: Vec<(u64, u64, Harm)>) -> Plan {
 }
 
 fn carry_out(plan: &Plan) -> Outcome {
-    let options = RunOptions { engine: Engine::Stack, keep: Keep::All, ..RunOptions::default() };
+    carry_out_tapped(plan, None)
+}
+
+fn carry_out_tapped(plan: &Plan, tap: Option<Tap>) -> Outcome {
+    let options = RunOptions { engine: Engine::Stack, keep: Keep::All, tap, ..RunOptions::default() };
     let outcome = run(&Tally(Flaw::None), plan, &options).expect("the plan is right");
     assert!(outcome.passed(), "{:?} {:#?}", outcome.end, outcome.violation);
     outcome
@@ -97,8 +111,7 @@ fn a_killed_process_refuses_and_a_machine_that_is_off_says_nothing() {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "how long it takes is the point")]
-fn an_idle_hour_takes_less_than_a_second() {
+fn an_idle_hour_passes_in_few_jumps_of_time() {
     let hour = Duration::from_secs(3_600);
     let mut plan = plan(&short(), Vec::new());
     let idle = Duration::from_secs(120);
@@ -106,11 +119,19 @@ fn an_idle_hour_takes_less_than_a_second() {
     plan.settings.duration_us = hour.as_micros() as u64;
     plan.settings.limits.heartbeat_deadline = idle;
     plan.settings.reconcile_every_us = idle.as_micros() as u64;
-    let began = std::time::Instant::now();
-    let outcome = carry_out(&plan);
-    let took = began.elapsed();
+    // The runtime parks for each jump of its clock. Ticks and polling leave no record, but they show here.
+    let parks = Arc::new(AtomicU64::new(0));
+    let counted = Arc::clone(&parks);
+    let tap: Tap = Arc::new(move |_| {
+        if let Ok(runtime) = Handle::try_current() {
+            counted.store(runtime.metrics().worker_park_count(0), Ordering::Relaxed);
+        }
+    });
+    let outcome = carry_out_tapped(&plan, Some(tap));
     assert!(outcome.simulated >= hour, "{:?}", outcome.simulated);
-    assert!(took < Duration::from_secs(1), "it took {took:?}");
+    let parks = parks.load(Ordering::Relaxed);
+    // Heartbeats need about 2,300.
+    assert!((1..2 * hour.as_secs()).contains(&parks), "the runtime parked {parks} times");
     let service = ServiceName::of("tallies");
     let told = |record: &&dacapo_core::trace::Record| record.node.as_str().starts_with(service.as_str());
     assert!(outcome.records.iter().filter(told).count() > 100, "its instances go on saying that they live");

@@ -34,6 +34,7 @@ use tokio_tungstenite::{
 };
 
 const KEYS: usize = 8;
+const CREDIT: u16 = 64;
 /// Longer than anything here takes; a test that hangs says less than one that fails.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -165,11 +166,17 @@ pub(crate) struct Auditor {
     pub(crate) delivered_again: usize,
     /// Positions that were delivered, over all lives of the bus.
     seen: BTreeSet<Position>,
+    /// Tells the test how many are done.
+    progress: watch::Sender<usize>,
 }
 
 /// Completes whatever is delivered, until so many are done.
-pub(crate) async fn instance(mut bus: Bus, until: watch::Receiver<Option<usize>>) -> Auditor {
-    let mut auditor = Auditor::default();
+pub(crate) async fn instance(
+    mut bus: Bus,
+    until: watch::Receiver<Option<usize>>,
+    progress: watch::Sender<usize>,
+) -> Auditor {
+    let mut auditor = Auditor { progress, ..Auditor::default() };
     loop {
         let mut socket = Socket::open(&mut bus).await;
         // The connection is gone, or all is done.
@@ -188,7 +195,7 @@ fn hello() -> Hello {
         incarnation: 1,
         types: vec![EventType::of("Paid")],
         start: Start::Beginning,
-        credit: 64,
+        credit: CREDIT.into(),
         bearer: None,
     }
 }
@@ -229,6 +236,7 @@ async fn serve_lanes(socket: &mut Socket, auditor: &mut Auditor, until: &watch::
                     auditor.already += usize::from(completed.already);
                     auditor.open.remove(&completed.position);
                     auditor.done.insert(completed.position);
+                    auditor.progress.send_replace(auditor.done.len());
                 }
                 // It was not committed, and comes again, or has come again already under another token.
                 FromBus::Fenced(fenced) => {
@@ -383,6 +391,7 @@ pub(crate) struct Traffic {
     bus: watch::Sender<Option<SocketAddr>>,
     stop: watch::Sender<bool>,
     until: watch::Sender<Option<usize>>,
+    done: watch::Receiver<usize>,
     publishing: JoinHandle<Accepted>,
     completing: JoinHandle<Auditor>,
 }
@@ -393,12 +402,20 @@ impl Traffic {
         let (stop, stop_seen) = watch::channel(false);
         let (until, until_seen) = watch::channel(None);
         let publishing = tokio::spawn(publisher(bus_seen.clone(), stop_seen));
-        let completing = tokio::spawn(instance(bus_seen, until_seen));
-        Self { bus, stop, until, publishing, completing }
+        let (progress, done) = watch::channel(0);
+        let completing = tokio::spawn(instance(bus_seen, until_seen, progress));
+        Self { bus, stop, until, done, publishing, completing }
     }
 
     pub(crate) fn meet(&mut self, server: &Server) {
         self.bus.send_replace(Some(server.address));
+    }
+
+    /// Waits for more completions than can be under way now, so the bus has committed some of them after this call.
+    pub(crate) async fn flows(&mut self) {
+        let wanted = *self.done.borrow() + 2 * usize::from(CREDIT);
+        let reached = timeout(PATIENCE, self.done.wait_for(|done| *done >= wanted)).await;
+        reached.expect("events are completed").expect("the instance goes on");
     }
 
     pub(crate) fn lose(&mut self) {
