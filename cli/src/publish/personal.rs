@@ -90,7 +90,7 @@ impl Personal {
             match change {
                 Change::Declared(rule) if self.book.covers(rule) => {}
                 Change::Declared(rule) => {
-                    _ = bus.call::<Value>(Method::Post, &["v1", "personal"], &json!(rule)).await?
+                    _ = bus.call::<Value>(Method::Post, &["v1", "personal"], &json!(rule)).await?;
                 }
                 _ if self.has_other_values(bus, imported).await? => return Ok(false),
                 // The export names the copies that its search has found.

@@ -48,7 +48,9 @@ pub(super) fn send_signal([fd, signal, info, flags, ..]: Arguments) -> isize {
 pub(super) unsafe fn wait(me: usize, [_, fd, out, options, usage, _]: Arguments) -> isize {
     const P_PID: usize = 1;
     const WNOHANG: usize = 1;
-    let Some(pid) = pid_of(fd) else { return failed(if (fd as i32) < 0 { errno::EINVAL } else { errno::EBADF }) };
+    let Some(pid) = pid_of(fd) else {
+        return failed(if (fd as i32).is_negative() { errno::EINVAL } else { errno::EBADF });
+    };
     let all_options = if waiting::blocks(fd as i32) { options } else { options | WNOHANG };
     let mut info: Info = [0; 32];
     // SAFETY: `info` is a local `siginfo_t`, and the caller guarantees `usage` and `out`.
