@@ -81,6 +81,7 @@ fn bytes_read() -> u64 {
 }
 
 /// Visits each kind of page, and returns the bytes that each has read. The first includes opening the store.
+#[expect(clippy::print_stdout, reason = "the times are for people")]
 fn visit(path: &Path, events: u64) -> Vec<(String, u64)> {
     if !path.exists() {
         write(path, events);
