@@ -176,7 +176,8 @@ struct Watched {
     exempt: Vec<String>,
     /// The hosts that run programs on a bus.
     programs: BTreeSet<NodeName>,
-    services: BTreeMap<NodeName, ServiceName>,
+    /// By host and connection: a program may run several services, such as one with its couriers.
+    services: BTreeMap<(NodeName, Option<u64>), ServiceName>,
     /// The types that each service takes: whether one was delivered.
     types: BTreeMap<ServiceName, BTreeMap<EventType, bool>>,
     asked: BTreeSet<(ServiceName, &'static str, &'static str)>,
@@ -247,7 +248,7 @@ impl Watched {
         }
         self.counter.observe(record);
         match &record.what {
-            What::FrameSent { frame: Frame::ToBus(frame), .. } => {
+            What::FrameSent { frame: Frame::ToBus(frame), connection } => {
                 let is_program = self.programs.contains(&record.node);
                 self.tested.uses_bus = self.tested.uses_bus.or(is_program.then_some(true));
                 // A hostile client names services, too.
@@ -258,16 +259,17 @@ impl Watched {
                     && (is_program || is_own(&hello.service))
                 {
                     self.note_instance(&record.node, false);
-                    self.services.insert(record.node.clone(), hello.service.clone());
+                    self.services.insert(self.instance(record, *connection), hello.service.clone());
                     let types = self.types.entry(hello.service.clone()).or_default();
                     for taken in hello.event_types() {
                         types.entry(taken.clone()).or_default();
                     }
                 }
             }
-            What::FrameReceived { frame: Frame::FromBus(frame), .. } => {
+            What::FrameReceived { frame: Frame::FromBus(frame), connection } => {
                 if let FromBus::Deliver(deliver) = &**frame
-                    && let Some(types) = self.services.get(&record.node).and_then(|it| self.types.get_mut(it))
+                    && let Some(service) = self.services.get(&self.instance(record, *connection))
+                    && let Some(types) = self.types.get_mut(service)
                     && let Some(called) = types.get_mut(&deliver.event.event_type)
                 {
                     *called = true;
@@ -305,6 +307,10 @@ impl Watched {
             What::Program(InProgram::History(entry)) => self.client_says(&record.node, entry),
             _ => {}
         }
+    }
+
+    fn instance(&self, record: &Record, connection: u64) -> (NodeName, Option<u64>) {
+        (record.node.clone(), self.programs.contains(&record.node).then_some(connection))
     }
 
     fn note_instance(&mut self, host: &NodeName, reports_folds: bool) {
