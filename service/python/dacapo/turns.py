@@ -49,9 +49,10 @@ class Turns:
         self._paused_for.add(rival)
 
     def resume(self, rival: _Ticket) -> None:
-        self._paused_for.discard(rival)
-        for key in rival.uses:
-            self._grant(key, 0)
+        if rival in self._paused_for:
+            self._paused_for.remove(rival)
+            for key in rival.uses:
+                self._grant(key, 0)
 
     def _grant(self, key: str, start: int) -> None:
         if any(key in rival.uses for rival in self._paused_for):
