@@ -46,6 +46,9 @@ const BACKGROUND: &Weights = &[
     (Family::ClockDrift, 1),
 ];
 
+/// The most faults of a run that has few.
+const FEW_MAX: usize = 3;
+
 /// A request is a few messages in a row, such as the statements of a transaction. So is a handshake.
 const MESSAGES_MAX: u64 = 4;
 
@@ -80,7 +83,7 @@ impl<'a> Incidents<'a> {
         if self.chance(600) {
             self.at_recovery(&first, &link);
         }
-        if self.faults.len() < 3 && self.chance(500) {
+        if self.faults.len() < FEW_MAX && self.chance(500) {
             self.background();
         }
     }
@@ -147,6 +150,22 @@ impl<'a> Incidents<'a> {
         }
     }
 
+    /// Often the wall clock of a server jumps, which costs a run nothing. It does so after that server's last restart, since a
+    /// restart would heal a program that waits for its clock. A run with few faults keeps to their number.
+    pub(super) fn clock_step(&mut self) {
+        if self.faults.len() == FEW_MAX || !self.chance(750) {
+            return;
+        }
+        let (server, (_, _, mut what)) = (self.drawing.instance(), self.drawing.fault(Family::ClockStep));
+        let back_us = self.faults.iter().filter(|it| stops(it, &server)).map(over_us).max().unwrap_or_default();
+        let latest_ms = self.drawing.settings.duration_us / MS / 20 * 19;
+        let us = self.drawing.ms((back_us / MS).min(latest_ms), latest_ms);
+        if let Harm::ClockStep { host, .. } = &mut what {
+            *host = server;
+        }
+        self.push(Family::ClockStep, Trigger::At { us }, 0, what);
+    }
+
     fn chance(&mut self, permille: u32) -> bool {
         self.drawing.stream.chance(permille)
     }
@@ -208,9 +227,8 @@ impl<'a> Incidents<'a> {
 
     /// A fault that meets the first steps after another: the new connection, or the start of the server.
     fn at_recovery(&mut self, before: &Fault, link: &Link) {
-        let over_us = points::earliest_us(&before.trigger) + before.duration_us;
-        let has_stopped = before.what.takes_down(&link.server) || before.family == Family::GracefulRestart;
-        if has_stopped && self.chance(200) {
+        let over_us = over_us(before);
+        if stops(before, &link.server) && self.chance(200) {
             let (family, soon_ms) = (self.kind(RESTARTS), 1 << self.drawing.stream.between(2, 9));
             let (us, (duration_us, what)) = (over_us + self.drawing.ms(1, soon_ms), self.harm(family, link));
             return self.push(family, Trigger::At { us }, duration_us, what);
@@ -272,4 +290,14 @@ impl<'a> Incidents<'a> {
     fn push(&mut self, family: Family, trigger: Trigger, duration_us: u64, what: Harm) {
         self.faults.push(Fault { id: self.id(family), family, trigger, duration_us, what });
     }
+}
+
+/// The earliest time at which a fault is over.
+pub(super) fn over_us(fault: &Fault) -> u64 {
+    points::earliest_us(&fault.trigger) + fault.duration_us
+}
+
+/// Whether a fault ends the program of this server.
+pub(super) fn stops(fault: &Fault, server: &NodeName) -> bool {
+    fault.what.takes_down(server) || matches!(&fault.what, Harm::Leave { host } if host == server)
 }

@@ -69,6 +69,7 @@ impl Style {
                 incidents.one_outage(settings.duration_us / 4, outage_us);
             }
         }
+        incidents.clock_step();
         incidents.into_faults()
     }
 }

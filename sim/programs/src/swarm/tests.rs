@@ -6,11 +6,14 @@ use dacapo_core::{NodeName, ServiceName};
 use dacapo_harness::{
     Settings,
     cast::{self, Cast},
-    fault::points::{self, Message},
+    fault::points::Message,
     simulation::Faults,
 };
 
-use super::*;
+use super::{
+    incidents::{over_us, stops},
+    *,
+};
 use crate::{Program, ProgramScenario, program};
 
 /// The longest of many partitions in a run that lasts so long, in seconds.
@@ -87,8 +90,7 @@ fn default_runs_have_few_faults_or_many_and_some_have_an_outage_of_up_to_two_min
         let long: Vec<_> = plan.faults.iter().filter(|it| it.duration_us >= 6_000 * MS).collect();
         assert!(long.iter().filter(|it| is_outage(&it.what)).count() >= 2, "{long:?}");
         for outage in long.iter().filter(|it| !matches!(it.family, Family::Refuse | Family::Lookup | Family::Hold)) {
-            let over_us = points::earliest_us(&outage.trigger) + outage.duration_us;
-            assert!(outage.duration_us <= 120_000 * MS && over_us + 3_000 * MS <= plan.settings.duration_us);
+            assert!(outage.duration_us <= 120_000 * MS && over_us(outage) + 3_000 * MS <= plan.settings.duration_us);
         }
     }
 }
@@ -97,6 +99,16 @@ fn default_runs_have_few_faults_or_many_and_some_have_an_outage_of_up_to_two_min
 fn a_server_that_calls_no_other_is_restarted_in_most_runs() {
     let restarts = |plan: &&Plan| plan.faults.iter().any(|it| it.what.takes_down(&NodeName::of("db-0")));
     assert!(plans(&shop()[..1], &Profile::swarm()).iter().filter(restarts).count() >= 140);
+}
+
+#[test]
+fn in_a_tenth_of_the_runs_a_clock_is_set_back_and_no_restart_follows() {
+    let db = NodeName::of("db-0");
+    let is_left_behind = |plan: &&Plan| {
+        let back_us = plan.faults.iter().filter(|it| stops(it, &db)).map(over_us).max().unwrap_or_default();
+        plan.faults.iter().any(|it| matches!(it.what, Harm::ClockStep { wall_us: ..0, .. }) && over_us(it) >= back_us)
+    };
+    assert!(plans(&shop()[..1], &Profile::swarm()).iter().filter(is_left_behind).count() >= 20);
 }
 
 #[test]
