@@ -8,11 +8,12 @@ use std::{
     fs,
     io::Read as _,
     path::Path,
-    process::{Child, Command, Stdio},
+    process::{Child, Stdio},
     thread,
     time::Duration,
 };
 
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use crate::support::{self, Scratch, code, run, stderr, stdout};
@@ -48,9 +49,12 @@ fn children(of: u32) -> Vec<u32> {
     text.split_whitespace().map(|pid| pid.parse().expect("is a number")).collect()
 }
 
-fn signal(name: &str, pid: u32) {
-    let status = Command::new("kill").args([name, &pid.to_string()]).status().expect("kill is there");
-    assert!(status.success(), "{pid} is there to be told");
+fn signal(signal: Signal, pid: u32) -> rustix::io::Result<()> {
+    kill_process(Pid::from_raw(pid as i32).expect("is not 0"), signal)
+}
+
+fn interrupt(pid: u32) {
+    signal(Signal::INT, pid).expect("it still runs");
 }
 
 fn is_gone(pid: u32) -> bool {
@@ -76,7 +80,7 @@ fn ctrl_c_ends_a_campaign_with_its_summary_and_leaves_no_worker_behind() {
     seeds_begun(scratch.path(), 4);
     let workers = children(campaign.id());
     assert_eq!(workers.len(), 2, "a worker for each job");
-    signal("-INT", campaign.id());
+    interrupt(campaign.id());
     let output = campaign.wait_with_output().expect("ends");
     assert_eq!(code(&output), 130, "{output:?}");
     let summary = summary(&stdout(&output));
@@ -113,7 +117,7 @@ fn runs_of_programs_are_spread_over_the_processors() {
         }
         thread::sleep(LOOK_EVERY);
     }
-    signal("-INT", campaign.id());
+    interrupt(campaign.id());
     campaign.wait().expect("ends");
     assert!(used.len() >= wanted, "runs were held to {used:?}");
 }
@@ -126,7 +130,7 @@ fn a_worker_that_dies_is_told_with_its_seed() {
     seeds_begun(scratch.path(), 2);
     while campaign.try_wait().expect("can be asked").is_none() {
         if let [worker] = children(campaign.id())[..] {
-            let _ = Command::new("kill").args(["-KILL", &worker.to_string()]).stderr(Stdio::null()).status();
+            let _ = signal(Signal::KILL, worker);
         }
         thread::sleep(LOOK_EVERY);
     }
@@ -152,7 +156,7 @@ fn a_worker_is_a_session_of_its_own() {
     for worker in children(campaign.id()) {
         assert_eq!(session(worker), worker, "it leads its own");
     }
-    signal("-INT", campaign.id());
+    interrupt(campaign.id());
     assert_eq!(campaign.wait().expect("ends").code(), Some(130));
 }
 
@@ -173,7 +177,7 @@ fn an_interrupted_campaign_tells_its_failures_without_shrinking_them_first() {
         .expect("starts");
     // Every seed fails, and the only worker has ended the first ones by then.
     seeds_begun(&shop, 4);
-    signal("-INT", campaign.id());
+    interrupt(campaign.id());
     let output = campaign.wait_with_output().expect("ends");
     assert_eq!(code(&output), 1, "{output:?}");
     assert!(stdout(&output).contains("VIOLATED no_shelf_is_below_zero"), "{output:?}");
@@ -192,7 +196,7 @@ fn interrupted_crash_runs_are_not_said_to_have_passed() {
         .expect("starts");
     let mut begun = [0];
     crash.stderr.as_mut().expect("is piped").read_exact(&mut begun).expect("says that it begins");
-    signal("-INT", crash.id());
+    interrupt(crash.id());
     let output = crash.wait_with_output().expect("ends");
     assert_eq!(code(&output), 130, "{output:?}");
     assert!(stdout(&output).ends_with("interrupted on the honest disk\n"), "{output:?}");
@@ -214,7 +218,7 @@ fn an_interrupted_search_for_the_smallest_plan_keeps_what_it_has() {
         .expect("starts");
     let mut begun = [0];
     shrink.stderr.as_mut().expect("is piped").read_exact(&mut begun).expect("says that it begins");
-    signal("-INT", shrink.id());
+    interrupt(shrink.id());
     let output = shrink.wait_with_output().expect("ends");
     assert_eq!(code(&output), 1, "{output:?}");
     assert_eq!(code(&run(&shop, &["replay", "small.json"])), 1, "the plan fails, however small it is by then");

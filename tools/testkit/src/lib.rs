@@ -2,6 +2,7 @@
 
 use std::{
     env,
+    fs::File,
     io::{self, Write as _},
     net::{Ipv4Addr, TcpListener, UdpSocket},
     ops::Deref,
@@ -15,6 +16,9 @@ use tempfile::TempDir;
 /// If this variable is set, a test that lacks a tool fails.
 const DEMAND: &str = "DACAPO_DEMAND_TOOLS";
 
+/// The file to which the reasons for skips are appended, one a line. `tools/test` sums it up.
+const SKIPPED: &str = "DACAPO_SKIPPED";
+
 /// Says that a test is skipped, and why. Panics if `DACAPO_DEMAND_TOOLS` is set, as it is in CI.
 #[track_caller]
 pub fn skip(why: &str) {
@@ -26,6 +30,12 @@ fn skip_unless(is_demanded: bool, why: &str) {
     assert!(!is_demanded, "{why}, and with {DEMAND} no test may be skipped");
     // Not `eprintln!`: the test harness hides what a passing test prints with it.
     let _ = writeln!(io::stderr(), "skipped: {why}");
+    if let Some(path) = env::var_os(SKIPPED) {
+        // One write, since other tests append at the same time.
+        let line = format!("{}\n", why.lines().next().unwrap_or_default());
+        let written = File::options().append(true).open(path).and_then(|mut file| file.write_all(line.as_bytes()));
+        written.expect("the list of skipped tests can be written");
+    }
 }
 
 /// A port on loopback that stays free while nobody listens there, so that a server can end and start again on it.

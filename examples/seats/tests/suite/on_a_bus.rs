@@ -82,7 +82,7 @@ async fn the_program_sells_seats_and_ends_in_order() {
         other => panic!("{other:?}"),
     }
 
-    let asked = Command::new("kill").arg(hall.0.id().to_string()).status().expect("runs");
+    let asked = Command::new("sh").args(["-c", &format!("kill {}", hall.0.id())]).status().expect("runs");
     assert!(asked.success());
     let ended = async {
         loop {
