@@ -206,7 +206,7 @@ pub(crate) struct SearchArguments {
     /// Failing handlers
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) nacks: u8,
-    /// Time-outs
+    /// Timeouts
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub(crate) timeouts: u8,
     /// Lost connections or crashed instances
@@ -215,7 +215,7 @@ pub(crate) struct SearchArguments {
     /// Events that are published twice
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) repeats: u8,
-    /// Answers to deliveries that were already answered or revoked
+    /// Responses to deliveries that already have one, or were revoked
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) late: u8,
     /// Commits that fail in the store, with unknown outcome

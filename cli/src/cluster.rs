@@ -97,6 +97,6 @@ pub(crate) fn accept_loss(terminal: &Terminal, arguments: &AcceptLossArguments) 
 }
 
 async fn in_time<T>(work: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {
-    let late = format!("the database did not answer within {DEADLINE:?}; a synchronous replica may be missing");
+    let late = format!("the database did not respond within {DEADLINE:?}; a synchronous replica may be missing");
     timeout(DEADLINE, work).await.unwrap_or(Err(StoreError::Io(late)))
 }

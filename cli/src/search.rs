@@ -129,7 +129,7 @@ fn describe(scope: &Scope) -> String {
         (u64::from(timeouts), "time-out", "time-outs"),
         (u64::from(drops), "broken connection", "broken connections"),
         (u64::from(repeats), "repeated publish", "repeated publishes"),
-        (u64::from(late), "late answer", "late answers"),
+        (u64::from(late), "late response", "late responses"),
         (u64::from(failed_commits), "failing commit", "failing commits"),
         (u64::from(retries), "retry or skip", "retries or skips"),
         (u64::from(rebuilds), "rebuild", "rebuilds"),

@@ -65,7 +65,7 @@ impl fmt::Display for Called {
         let request = format!("{method} {path} {body}");
         write!(f, "{outside} gets {} under the key {idempotency_key}", request.trim_end())?;
         match &self.served {
-            Served::Answered(status, body) => write!(f, ", and answers {status} {body}")?,
+            Served::Answered(status, body) => write!(f, ", and responds with {status} {body}")?,
             Served::Not => f.write_str(", and does nothing")?,
             Served::Objected(_) => f.write_str(", and objects")?,
         }

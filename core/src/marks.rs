@@ -43,7 +43,7 @@ marks! {
         RETRIED = "retried": "a parked lane might never go on";
         SKIPPED = "skipped": "a parked event might never be passed over";
         SYSTEM_EVENT_SKIPPED = "system_event_skipped": "a system event that cannot be handled might make further ones";
-        COMPLETED_ALREADY = "completed_already": "a completion whose answer was lost might take effect twice";
+        COMPLETED_ALREADY = "completed_already": "a completion whose response was lost might take effect twice";
         COMPLETION_FENCED = "completion_fenced": "a late owner might still write";
         COMPLETION_REJECTED = "completion_rejected": "a completion that breaks a rule might be accepted";
         CONFLICT = "conflict_answered": "a decision on stale data might be committed";
@@ -65,7 +65,7 @@ marks! {
         REFUSED = "refused": "what breaks a rule might enter the log";
         COMMIT_FULL = "commit_full": "a commit might grow without limit, or what does not fit into it might be lost";
         COMMIT_WAITED = "commit_waited": "a commit that waits for publishers might wait for ever";
-        LOOK_UP_OVERTAKEN = "look_up_overtaken": "an outdated answer of the store might be taken for the current one";
+        LOOK_UP_OVERTAKEN = "look_up_overtaken": "an outdated response of the store might be taken for the current one";
         HEAD_ASKED_OF_STORE = "head_asked_of_store": "a key whose head is no longer in memory might be taken for a key without events";
         REBUILD_BEGUN = "rebuild_begun": "no instance ever rebuilt its state";
         REBUILD_MEETS_LIVE = "rebuild_meets_live": "an event might be lost or repeated where a rebuild meets the live events";
@@ -82,7 +82,7 @@ marks! {
     /// Of a service instance.
     instance {
         GAP_SHOWN = "a delivery showed a gap in a state": "an event might be handled on a state that misses an earlier one";
-        COMPLETION_ASKED_AFTER_SESSION = "a completion of a former session was asked again": "a completion whose answer was lost with its connection might take effect twice, or never";
+        COMPLETION_ASKED_AFTER_SESSION = "a completion of a former session was asked again": "a completion whose response was lost with its connection might take effect twice, or never";
         COMPLETION_ASKED_AGAIN = "a completion that was not answered was asked again": "a completion that was lost on an open connection might block its lane for ever";
         CONFLICT_HANDLED_AGAIN = "a completion met a conflict and was handled again": "a decision on stale data might be sent again unchanged";
         FENCED_DROPPED = "a fenced delivery was dropped": "an owner that was replaced might go on handling";

@@ -75,7 +75,7 @@ fn words(what: &What) -> String {
             format!("asks {service} (operation {operation}, attempt {attempt}): {method} {path} {body}")
         }
         What::OperationAnswered { operation, status, body, .. } => {
-            format!("is answered (operation {operation}): {status} {body}")
+            format!("gets a response (operation {operation}): {status} {body}")
         }
         What::OperationUnknown { operation, error, .. } => {
             format!("does not learn the outcome of operation {operation}: {error}")

@@ -58,7 +58,7 @@ bugs! {
     ForeignLogBelieved = "foreign-log-believed": "positions of another log are believed after a restore";
     MoveForgetsLateEvents = "move-forgets-late-events": "a new version that comes after a consumer's move is delivered, though the old one was handled";
     OldReleaseGetsNewType = "old-release-gets-new-type": "a lane stays with an owner whose release does not take its next event";
-    ReadBackAcknowledged = "read-back-acknowledged": "a commit without an answer is acknowledged, since the primary shows it";
+    ReadBackAcknowledged = "read-back-acknowledged": "a commit without a response is acknowledged, since the primary shows it";
     WarningIgnored = "warning-ignored": "a commit counts although the database warns that it is not replicated";
     PrimaryBelieved = "primary-believed": "a standby shows all that the primary shows, also after its restart";
     RecoveryInOneStatement = "recovery-in-one-statement": "a takeover does not see the commit whose lock it has waited for";

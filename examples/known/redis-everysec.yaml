@@ -3,7 +3,7 @@
 services:
   redis:
     image: redis:7.0
-    # The first command mends a torn log, which is the matter of redis-torn-log.yaml.
+    # The first command fixes a torn log, which is the matter of redis-torn-log.yaml.
     command: sh -c 'echo y | redis-check-aof --fix appendonlydir/*.incr.aof; exec redis-server --appendonly yes ${CONTROL:+--appendfsync always}'
     healthcheck: { test: redis-cli ping | grep -q PONG }
 

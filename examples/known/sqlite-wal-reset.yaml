@@ -1,5 +1,5 @@
 # A checkpoint that begins while another process resets the log marks pages as copied that are not.
-# The control has the version that mends it. README.md says how to install both.
+# The control has the version that fixes it. README.md says how to install both.
 services:
   nobody: { command: sleep 999 }
 

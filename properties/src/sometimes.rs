@@ -35,7 +35,7 @@ situations! {
     LANE_PARKED = "lane parked": "a poison event might be delivered for ever";
     LANE_RETRIED = "lane retried": "a parked lane might never go on";
     EVENT_SKIPPED = "event skipped": "a skipped event might be delivered again, or hold its lane";
-    COMPLETED_ALREADY = "completed already": "a completion whose answer was lost might take effect twice";
+    COMPLETED_ALREADY = "completed already": "a completion whose response was lost might take effect twice";
     BUS_RECOVERED = "bus recovered": "what clients were shown might be lost in a crash of the bus";
     RECOVERED_WITH_LANES_BEHIND = "recovered with lanes behind": "a lane behind might be forgotten by a restart";
     HYDRATED = "hydrated": "a state that was read from the log might differ from the live one";
@@ -49,7 +49,7 @@ situations! {
     OUTCOME_UNKNOWN = "outcome unknown": "no customer had to repeat a request";
     BACKUP_RESTORED = "backup restored": "a backup that is never restored proves nothing";
     RESTORED_BEHIND_THE_LOG = "backup restored behind the log": "nothing was committed after a backup, so no backup differed from the log";
-    THROTTLED_BY_A_FULL_DISK = "throttled by a full disk": "a publish to a full disk might never be answered, or be reported as accepted";
+    THROTTLED_BY_A_FULL_DISK = "throttled by a full disk": "a publish to a full disk might get no response, or be reported as accepted";
     RECOVERED_FROM_A_FULL_DISK = "recovered from a full disk": "a bus might never recover from a full disk";
     ANSWERED_BEFORE_THE_END = "answered before the end": "a bus that is shut down might not wait for open deliveries";
     REFUSED_FOR_ITS_TOKEN = "refused for its token": "a client with a missing, wrong or revoked token might be accepted";

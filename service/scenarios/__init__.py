@@ -11,7 +11,7 @@ CAPABILITIES = {
     "routes": "requests come over HTTP routes of the instance",
     "rebuild": "an instance can be told to fold the whole log at its start",
     "decimals": "numbers of any length can be held",
-    "imports": "a courier looks for the answer of a call before it makes it",
+    "imports": "a courier looks for the response to a call before it makes it",
     "as-of": "a handler can see its key's state as of its event",
     "tick-time": "a timer is told when its interval began",
 }

@@ -34,7 +34,7 @@ def barrier(world):
 
 @rule()
 def a_call_and_its_answer_are_the_same_events_in_all_languages(world):
-    """A call and its one answer are [the events](#calls) that all languages use. The headers of the address enter no log."""
+    """A call and its one response are [the events](#calls) that all languages use. The headers of the address enter no log."""
     world.serve()
     outside = world.server(lambda _: reply(201, b"sent"))
     world.service(outside=f"{outside.address}/v2")
@@ -82,7 +82,7 @@ def a_call_that_cannot_be_made_fails_its_handler(world):
 
 @rule()
 def attempts_are_repeated_under_one_key_until_a_status_is_final(world):
-    """Repeat a call under the same `Idempotency-Key` after no answer, 408, 425, 429, `retry_on` and from 500 on. Any other status
+    """Repeat a call under the same `Idempotency-Key` after no response, 408, 425, 429, `retry_on` and from 500 on. Any other status
     is final; follow no redirect."""
 
     def answer(request):
@@ -125,7 +125,7 @@ def retry_after_is_obeyed(world):
 
 @rule()
 def after_the_deadline_the_answer_has_no_status(world):
-    """End an attempt at its time-out. When the deadline allows no other, answer without `status`, and name the last failure."""
+    """End an attempt at its timeout. When the deadline allows no other, respond without `status`, and name the last failure."""
     never = barrier(world)
     begin(world, lambda it: never.wait() and b"" if it.path == "/silent" else reply(503, retry_after=3600 if it.path == "/later" else None))
     found = outcomes(world, ["/down"], deadline=0.5, about=7) | outcomes(world, ["/later"], about=7)
@@ -163,7 +163,7 @@ def the_body_of_an_answer_is_text_or_base64_or_left_out(world):
 
 @rule()
 def calls_of_a_key_are_made_in_order_and_nothing_else_waits(world):
-    """Begin a call when the one before it of the same key has its answer. Nothing else waits for it, with up to 64 calls open."""
+    """Begin a call when the one before it of the same key has its response. Nothing else waits for it, with up to 64 calls open."""
     answered = barrier(world)
     _, outside = begin(world, lambda request: (request.path != "/first" or answered.wait()) and reply(200, request.path.encode()))
     calls = [{"path": "/first", "timeout": PATIENCE}, {"path": "/second"}]
@@ -210,7 +210,7 @@ def the_versions_of_a_public_event_share_their_fact_and_their_calls(world):
 
 @rule("imports")
 def an_imported_call_is_not_made_again(world):
-    """Complete a call whose answer is in the log already, and do not make it."""
+    """Complete a call whose response is in the log already, and do not make it."""
     seen = []
     begin(world, lambda request: seen.append(request) or reply(201, b"sent"))
     outcomes(world, ["/letters"])

@@ -7,7 +7,7 @@ from .harness import deposit, event, order, rule, same, told, until
 
 @rule()
 def a_failure_holds_up_its_own_key_only(world):
-    """Handle a key's deliveries in order. Answer a failure with `nack` and its reason, and drop the key's later deliveries. Other
+    """Handle a key's deliveries in order. Report a failure with `nack` and its reason, and drop the key's later deliveries. Other
     keys go on."""
     world.serve(failures_max=1000, backoff_max=200)
     service = world.service()
@@ -66,7 +66,7 @@ def lost_completions_and_lost_answers_take_effect_once(world):
 
 @rule()
 def an_unanswered_completion_is_not_sent_to_another_log(world):
-    """Send no unanswered completion to another log: its token may name another delivery there."""
+    """Send no pending completion to another log: its token may name another delivery there."""
     world.serve()
     relay = world.service().relay
     world.handled(world.publish(deposit(9)))
@@ -143,7 +143,7 @@ def a_completion_that_cannot_be_accepted_is_a_failure(world):
 
 @rule()
 def a_read_that_fails_leaves_no_delivery_open(world):
-    """If a `read` is answered with `unavailable`, ask again or fail the delivery."""
+    """If a `read` gets `unavailable`, ask again or fail the delivery."""
     world.serve()
     relay, failed = world.service().relay, []
 

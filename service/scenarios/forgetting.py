@@ -72,7 +72,7 @@ def a_read_that_was_under_way_does_not_bring_a_value_back(world):
 
 @rule()
 def a_forgetting_during_a_disconnect_is_noticed(world):
-    """A forgetting while you were disconnected counts, too. Send no unanswered completion or decision again that rests on the values."""
+    """A forgetting while you were disconnected counts, too. Send no pending completion or decision again that rests on the values."""
     service = begin(world)
     service.relay.hold("publish")
     waiting = service.begin_request("r", greet=True)
@@ -143,7 +143,7 @@ def a_kept_refusal_is_forgotten_and_stays_a_refusal(world):
 
 @rule()
 def a_forgotten_call_is_not_sent_again(world):
-    """Do not send a call again whose request was forgotten. Answer it without `status`."""
+    """Do not send a call again whose request was forgotten. Respond without `status`."""
     outside = world.server(lambda _: reply(503, retry_after=300))
     begin(world, outside=outside.address)
     world.publish(told("ann", calls=[{"path": "/", "json": {"to": NAME}}]))

@@ -82,7 +82,7 @@ def a_full_bus_delays_publishes_and_loses_none(world):
 
 @rule("client")
 def the_next_address_and_a_redirect_are_tried_and_no_bus_is_said(world):
-    """Try each address and follow redirects here, too. Without a bus, fail after a time-out."""
+    """Try each address and follow redirects here, too. Without a bus, fail after a timeout."""
     same(world.puppet(world.address, timeout=0.3).publish(event("Other", "k")), ("Unanswered", None))
     world.serve()
     standby = world.server(lambda request: reply(307, location=world.address + request.path))

@@ -35,7 +35,7 @@ def what_a_request_has_read_is_guarded(world):
 
 @rule()
 def a_refusal_is_kept(world):
-    """[Keep](#kept-answers) a refusal: a late copy must not succeed. Drop what was emitted beside it."""
+    """[Keep](#kept-responses) a refusal: a late copy must not succeed. Drop what was emitted beside it."""
     world.serve()
     one, two = world.service(), world.service("two")
     same(one.request("refused", 4), ("Declined", "has 0"))
@@ -47,7 +47,7 @@ def a_refusal_is_kept(world):
 
 @rule("routes")
 def an_answer_without_events_is_kept(world):
-    """Keep also an answer that rests on states and has no events."""
+    """Keep also a response that rests on states and has no events."""
     world.serve()
     one, two = world.service(), world.service("two")
     empty = one.request("empty", 4, otherwise="nothing")
@@ -57,7 +57,7 @@ def an_answer_without_events_is_kept(world):
 
 @rule("decide")
 def an_empty_decision_is_made_anew(world):
-    """Do not keep a decision that neither emits nor refuses: only its caller knows what it has answered."""
+    """Do not keep a decision that neither emits nor refuses: only its caller knows the response."""
     world.serve()
     service = world.service()
     same(service.request("empty", 4, otherwise="nothing"), ("Done", []))
@@ -128,7 +128,7 @@ def a_copy_that_fails_on_what_the_first_did_gets_its_outcome(world):
 
 @rule()
 def a_request_outlasts_a_lost_publish_and_a_lost_receipt(world):
-    """A request whose `publish` or `receipts` is lost takes effect once, and is answered."""
+    """A request whose `publish` or `receipts` is lost takes effect once, and gets a response."""
     world.serve()
     service = world.service()
     for round, kind in enumerate(["publish", "receipts"], 1):
@@ -158,7 +158,7 @@ def a_throttled_request_waits_for_resume(world):
 
 @rule()
 def a_decision_on_another_log_is_not_sent_again(world):
-    """Do not send an unanswered decision to another log. Decide again, or fail."""
+    """Do not send a pending decision to another log. Decide again, or fail."""
     world.serve()
     service = world.service()
     world.handled(world.publish(deposit(9)))

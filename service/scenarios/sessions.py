@@ -48,7 +48,7 @@ def an_idle_instance_pings_and_leaves_a_silent_bus(world):
 
 @rule()
 def an_instance_waits_for_its_bus_and_is_healthy_only_with_it(world):
-    """Connect without giving up, at the start and later. The health check answers 200 while you are connected, else 503."""
+    """Connect without giving up, at the start and later. The health check returns 200 while you are connected, else 503."""
     service = world.puppet(instance="one")
     for _ in range(2):
         enough = service.relay.turned_away + 3
@@ -143,7 +143,7 @@ def an_instance_waits_for_a_name_that_is_taken(world):
 
 @rule()
 def an_error_that_answers_nothing_is_logged(world):
-    """Drop no frame unread. Log an `error` that answers nothing of yours, and go on."""
+    """Drop no frame unread. Log an `error` that matches nothing of yours, and go on."""
     world.serve()
     service = world.service()
     service.relay.tell({"kind": "error", "code": "unavailable", "message": "the store is busy", "help": "try again"})

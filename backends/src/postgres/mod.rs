@@ -134,7 +134,7 @@ impl Log {
         tokio::time::timeout(OPENING_DEADLINE, Box::pin(opening)).await.unwrap_or_else(|_| {
             let address = &self.address;
             Err(StoreError::Io(format!(
-                "{address} did not answer within {OPENING_DEADLINE:?}; it may be waiting for a synchronous replica"
+                "{address} did not respond within {OPENING_DEADLINE:?}; it may be waiting for a synchronous replica"
             )))
         })
     }

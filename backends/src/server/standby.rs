@@ -103,7 +103,7 @@ async fn compare_tokens(shared: &Shared, node: &Node) {
     };
     tokio::select! {
         biased;
-        () = distrusting => tracing::warn!("this standby cannot ask the primary about tokens, and answers nobody until it can"),
+        () = distrusting => tracing::warn!("this standby cannot ask the primary about tokens, and serves nobody until it can"),
         () = comparing => {}
     }
 }

@@ -89,7 +89,7 @@ impl StorePort for ThreadedStore {
             let recovered = store.recover()?;
             drop(keeper.ask(move |reader| {
                 if let Err(error) = reader.warm_up(&|| !ending.load(Ordering::Relaxed)) {
-                    tracing::warn!(%error, "the store could not be read ahead; answers take a little longer");
+                    tracing::warn!(%error, "the store could not be read ahead; responses take a little longer");
                 }
                 Ok(())
             }));

@@ -275,7 +275,7 @@ fn slug(name: &str) -> String {
 
 fn unknown() -> Outcome {
     Outcome::Pending {
-        sentence: "The bank is not answering. Try again: the request cannot take effect twice.".to_owned(),
+        sentence: "The bank is not responding. Try again: the request cannot take effect twice.".to_owned(),
         payment: None,
     }
 }

@@ -70,7 +70,7 @@ pub(crate) async fn send(request: &ServiceRequest<'_>) -> Option<ServiceResponse
             None
         }
         Err(error) => {
-            tracing::warn!(%error, path = request.path, "no answer from a service");
+            tracing::warn!(%error, path = request.path, "no response from a service");
             None
         }
     }

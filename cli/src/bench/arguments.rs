@@ -121,7 +121,7 @@ impl BenchArguments {
 impl fmt::Display for BenchArguments {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let publishers = count(u64::from(self.publishers), "publisher", "publishers");
-        write!(f, "{publishers}, {} unanswered each", self.window)?;
+        write!(f, "{publishers}, {} in flight each", self.window)?;
         if self.batch > 1 {
             write!(f, ", batches of {}", self.batch)?;
         }

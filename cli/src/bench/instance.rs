@@ -45,7 +45,7 @@ pub(super) async fn start(
     connection.send().await?;
     let welcome = connection.receive().await?;
     if !matches!(welcome.first(), Some(FromBus::Welcome(_))) {
-        bail!("the bus answered a hello with {welcome:?}");
+        bail!("the bus responded to a hello with {welcome:?}");
     }
     let instance = Instance { connection, ledger: Rc::clone(ledger), service, open: BTreeMap::new() };
     Ok(instance.run())

@@ -148,7 +148,7 @@ impl Publisher {
 
     fn answered(&mut self, receipts: &Receipts) -> anyhow::Result<()> {
         let Some(open) = self.open.remove(&receipts.request) else {
-            bail!("the bus answered publish {} of {}, which has no question", receipts.request, self.name)
+            bail!("the bus responded to publish {} of {}, which is not pending", receipts.request, self.name)
         };
         let events = open.events.len() as u64;
         match receipts.receipts.first() {

@@ -109,7 +109,7 @@ impl Started {
         let started = Self { address: address.unwrap_or_default(), bus };
         ensure!(!started.address.is_empty(), "the bus that was started did not say where it listens");
         let waited = Stopwatch::start();
-        while !started.is_ready().context("the bus that was started does not answer")? {
+        while !started.is_ready().context("the bus that was started does not respond")? {
             ensure!(waited.elapsed() < READY_WITHIN, "the bus that was started is not ready; ask `dacapo doctor`");
             #[expect(clippy::disallowed_methods, reason = "another process can only be polled")]
             std::thread::sleep(READY_POLL);

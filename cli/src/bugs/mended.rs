@@ -33,9 +33,7 @@ pub(crate) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, change
              a library or a file of data",
             strong("passes")
         )),
-        Nearby::Passes(tried) => {
-            Ok(format!("{}: it passes with {tried} other timings, too; {changes}", good("mended")))
-        }
+        Nearby::Passes(tried) => Ok(format!("{}: it passes with {tried} other timings, too; {changes}", good("fixed"))),
         Nearby::Fails { plan, message, .. } => {
             let file = Path::new(DIRECTORY).join(format!("{}-retimed.json", bug.id));
             fs::create_dir_all(DIRECTORY)?;
@@ -43,7 +41,7 @@ pub(crate) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, change
             let engine = engine_flag(subject, bug.engine, Engines::Both.of(plan.seed));
             Ok(format!(
                 "{}: {changes}, and with another timing it still violates {}: {message}; see `{} replay {}{engine}`",
-                bad("not mended"),
+                bad("not fixed"),
                 bug.property,
                 program(),
                 word(file.display()),

@@ -20,12 +20,12 @@ pub(super) fn findings(address: &Address, settings: &Settings) -> anyhow::Result
     let primaries: Vec<_> = servers.iter().flatten().filter_map(|server| server.replication.as_ref()).collect();
     let mut findings: Vec<_> = servers.iter().map(|answer| server(answer, !primaries.is_empty())).collect();
     findings.push(match primaries[..] {
-        [] => Finding::new("replication", Health::Bad, "no primary answers; start it, or promote a replica"),
+        [] => Finding::new("replication", Health::Bad, "no primary responds; start it, or promote a replica"),
         [primary] => replication(primary, settings.cluster.allow_asynchronous),
         _ => Finding::new(
             "replication",
             Health::Mind,
-            "several hosts answer as the primary; unless they lead to one server, stop the former one",
+            "several hosts respond as the primary; unless they lead to one server, stop the former one",
         ),
     });
     if primaries.is_empty() {

@@ -112,7 +112,7 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
         terminal.line(format_args!("{} {place}", strong("not reached")));
     }
     if arguments.no_search {
-        let copies = "copies in calls, kept answers and errors that only the search finds";
+        let copies = "copies in calls, kept responses and errors that only the search finds";
         terminal.line(format_args!("{} {copies}", strong("not reached")));
     }
     Ok(Exit::Passed)

@@ -29,7 +29,7 @@ pub(crate) struct ProgramArguments {
     #[arg(long, value_name = "NAME=COMMAND")]
     pub(crate) program: Vec<String>,
     /// Add the real bus on a simulated disk, and judge its promises; programs find it in `DACAPO_BUS`, and --services run
-    /// beside them. With =bank, programs take the places of the bank's services of their names
+    /// beside them. With =bank, each program replaces the bank's service of the same name
     #[arg(long, value_name = "bank", num_args = 0..=1, require_equals = true, default_missing_value = "", requires = "hosts")]
     #[serde(skip)]
     pub(crate) with_bus: Option<String>,
@@ -54,35 +54,35 @@ pub(crate) struct ProgramArguments {
     /// Let all instances of a program work on the same files, as on one machine; repeatable
     #[arg(long, value_name = "NAME")]
     pub(crate) shared_files: Vec<String>,
-    /// Start a program in this directory [default: /, or the current one if an argument names a folder there];
+    /// Start a program in this directory [default: /, or the current one if an argument names a directory there];
     /// repeatable
     #[arg(long, value_name = "NAME:DIR")]
     pub(crate) directory: Vec<String>,
-    /// Copy the file or folder SOURCE to PATH on the disk of a program before each run; repeatable
+    /// Copy the file or directory SOURCE to PATH on the disk of a program before each run; repeatable
     #[arg(long, value_name = "NAME:PATH=SOURCE")]
     pub(crate) file: Vec<String>,
     /// Run this command once on the host of a program, such as db:"initdb -D /data", and begin every run from the disk
     /// that it leaves; repeatable
     #[arg(long, value_name = "NAME:COMMAND")]
     pub(crate) prepare: Vec<String>,
-    /// A program is ready when it answers a GET of this path, such as /health, with a 2xx; with NAME:setup, when its SDK for
-    /// assertions says so [default: when it listens]; repeatable
+    /// A program is ready when a GET of this path, such as /health, returns 2xx. With NAME:setup, it is ready when its
+    /// assertion SDK says so [default: when it listens]; repeatable
     #[arg(long, value_name = "NAME:PATH")]
     pub(crate) ready: Vec<String>,
-    /// Faults and requests wait for at most this long until the programs are ready; with 0s faults hit the first start
+    /// How long faults and requests wait for the programs to be ready; with 0s, faults hit the first start
     /// [default: 60s; 0s if the workload plans faults]
     #[arg(long, value_name = "DURATION")]
     pub(crate) ready_within: Option<String>,
-    /// How long a customer waits for an answer before it asks again [default: 1.5s while a fault is on, else 60s]
+    /// How long a customer waits for a response before it asks again [default: 1.5s while a fault is on, else 60s]
     #[arg(long, value_name = "DURATION")]
     pub(crate) patience: Option<String>,
-    /// This program is meant to end with an error now and then, also without a fault; repeatable
+    /// Allow this program to exit with an error, even without a fault; repeatable
     #[arg(long, value_name = "NAME")]
     pub(crate) may_exit: Vec<String>,
     /// Ask a program to end with this signal, such as db:INT [default: TERM]; repeatable
     #[arg(long, value_name = "NAME:SIGNAL")]
     pub(crate) stop_signal: Vec<String>,
-    /// Continue each run for this long after the last answer, for what programs do by themselves [default: 5s]
+    /// Continue each run for this long after the last response, so that background work can finish [default: 5s]
     #[arg(long, value_name = "DURATION")]
     pub(crate) settling: Option<String>,
     /// Leave out these kinds of faults in every form, such as power-cut,pause; with db:power-cut only for that program;
@@ -94,24 +94,24 @@ pub(crate) struct ProgramArguments {
     #[arg(long, value_name = "DURATION")]
     pub(crate) recover_within: Option<String>,
     /// Record the HTTP requests of this passing test, such as "pytest e2e", or take them from a .har file; then race and crash
-    /// each, and compare with calm runs. Seeds number these trials [default: all]. Finds the folder's compose files
+    /// each, and compare with calm runs. Seeds number these trials [default: all]. Uses this directory's compose files
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["client", "workload"])]
     pub(crate) test: Option<String>,
-    /// The test's requests of this route only read, such as "POST /report"; repeatable
+    /// Treat this route of the test as read-only, such as "POST /report"; repeatable
     #[arg(long, value_name = "ROUTE")]
     pub(crate) test_read: Vec<String>,
-    /// Leave this field of JSON, and other lines with this text, out when the test's answers are compared; repeatable
+    /// When comparing the test's responses, ignore this JSON field, and other lines that contain this text; repeatable
     #[arg(long, value_name = "FIELD")]
     pub(crate) test_ignore: Vec<String>,
     /// The date at which runs begin, such as 2030-06-01 or 2030-06-01T12:00:00Z. With `today`, certificates that were made
     /// today are valid [default: 2026-01-01]
     #[arg(long, value_name = "DATE", value_parser = fixed_date)]
     pub(crate) date: Option<String>,
-    /// Run the images of all services, also where an installed program would do. A saved plan gets today's images in the place
+    /// Run the images of all services, even where an installed program would do. A saved plan uses the current images instead
     /// of its own
     #[arg(long)]
     pub(crate) images: bool,
-    /// Take images from this file of `docker save`, OCI layout, or folder of those, before docker, podman or buildah is asked;
+    /// Take images from this `docker save` file, OCI layout, or directory of those, before trying docker, podman or buildah;
     /// repeatable
     #[arg(long, value_name = "PATH")]
     pub(crate) images_from: Vec<String>,

@@ -117,7 +117,7 @@ impl RunArguments {
             (Some(own), _) => own,
             (None, Some(name)) => Subject::named(name)?,
 (None, None) if self.programs.test.is_some() => project::of_compose_files().ok_or_else(|| {
-Usage::error("--test needs services to ask, and no compose file is in this folder or above it; add --compose FILE or --program NAME=COMMAND")
+Usage::error("--test needs services to ask, and no compose file is in this directory or above it; add --compose FILE or --program NAME=COMMAND")
 })?,
             (None, None) => project::here()?.unwrap_or_else(|| {
                 terminal
@@ -150,7 +150,7 @@ impl Jobs {
 #[derive(Debug, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
 pub(crate) struct SimArguments {
-    /// The scenario to simulate; see `dacapo list scenarios` [default: the project in a folder that `dacapo new` made,
+    /// The scenario to simulate; see `dacapo list scenarios` [default: the project in a directory that `dacapo new` made,
     /// elsewhere bank]
     pub(super) scenario: Option<String>,
     /// How many seeds to run [default: 100; 1 with --seed; at most 10000 with --until-covered]
@@ -174,14 +174,14 @@ pub(crate) struct SimArguments {
     #[arg(long)]
     pub(super) keep_going: bool,
     /// End as inconclusive instead of warning: if a handler or a route is never called, a request has no route, no two
-    /// requests overlap, or a program is not ready in time. A folder that a program has not made does not appear
+    /// requests overlap, or a program is not ready in time. Also, missing directories are not created for programs
     #[arg(long)]
     pub(super) strict: bool,
     /// Print all counters: faults by kind, checks by property, coverage marks
     #[arg(short, long = "stats", alias = "verbose")]
     pub(super) verbose: bool,
-    /// Write the campaign as a page (index.html) into this directory, with all counters, and of each failure its plans, its
-    /// recording, its picture and all files that are needed to run it elsewhere
+    /// Write the campaign as a page (index.html) into this directory, with all counters. Each failure comes with its plans,
+    /// recording and picture, and the files needed to run it elsewhere
     #[arg(long, value_name = "DIR")]
     pub(super) report: Option<PathBuf>,
     /// Put the container images of failures into the report, too, with any secrets that they hold
@@ -245,7 +245,7 @@ pub(crate) struct ReplayArguments {
     pub(super) verbose: bool,
     #[command(flatten)]
     pub(super) plan: PlanArguments,
-    /// What to do at the hold, instead of asking: `exec HOST COMMAND`, `copy HOST FOLDER` or `gdb HOST`
+    /// What to do at the hold, instead of asking: `exec HOST COMMAND`, `copy HOST DIR` or `gdb HOST`
     #[arg(last = true, requires = "hold", help_heading = None)]
     pub(super) action: Vec<String>,
 }

@@ -90,7 +90,7 @@ fn a_stall_is_told_with_the_last_error_the_open_message_and_the_blocked_calls() 
     let Some(trial) = system("stalls", "client 0", 1) else { return };
     let report = printed(&trial, &format!("replay 1 {SYSTEM}"), 1);
     let waits = ["app-0 waits: 1 thread in accept4", "1 thread in recvfrom for store-0 since"];
-    let last = ["its last error", "so the store is asked", "without an answer", "to store-0: fetch all"];
+    let last = ["its last error", "so the store is asked", "without a response", "to store-0: fetch all"];
     assert_in_order(&report, &[&waits[..], &last].concat());
 }
 

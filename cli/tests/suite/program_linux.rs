@@ -120,7 +120,7 @@ while True:
     let (warned, strict) =
         (run(trial.scratch.path(), &flags), run(trial.scratch.path(), &[&flags[..], &["--strict"]].concat()));
     assert!(
-        code(&warned) == 0 && words(&warned).contains("p-0 uses the folder /nobodys without making it"),
+        code(&warned) == 0 && words(&warned).contains("p-0 uses the directory /nobodys without making it"),
         "{warned:?}"
     );
     assert!(!words(&warned).contains("/made"), "{warned:?}");

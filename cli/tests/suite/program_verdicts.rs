@@ -102,7 +102,7 @@ fn requests_that_never_overlap_are_warned_of_and_no_strict_pass() {
     trial.sim("well", CALM, 0, &["WARNING", "no two requests ever overlapped", "customer = n % customers"]);
     trial.sim("well", &format!("{CALM} --strict"), 3, &["inconclusive", "0 of 8 requests met another"]);
     trial.write("w.lua", WRITES);
-    trial.sim("well", &format!("{CALM} --strict"), 0, &["answers app PUT /notes/* 200: 8", "6 of 8 requests met"]);
+    trial.sim("well", &format!("{CALM} --strict"), 0, &["responses app PUT /notes/* 200: 8", "6 of 8 requests met"]);
 }
 
 #[test]

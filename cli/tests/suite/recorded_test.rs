@@ -75,7 +75,7 @@ fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_passwor
     );
     assert_prints(&printed(&trial, &["replay", bug, "--test-ignore", "votes"]), 0, &[]);
     make_careful(&trial);
-    assert_prints(&printed(&trial, &["replay", bug]), 0, &["mended: it passes with 6 other timings"]);
+    assert_prints(&printed(&trial, &["replay", bug]), 0, &["fixed: it passes with 6 other timings"]);
     assert_prints(&printed(&trial, &["bugs", "promote", bug]), 0, &["promoted to regressions/as_if_in_turn"]);
     trial.write("club.py", &include_str!("programs/club.py").replace("/votes", "/ballots"));
     assert_prints(&printed(&trial, &["replay", bug]), 3, &["POST /votes is refused there too (404)"]);
@@ -92,7 +92,7 @@ fn neither_sessions_in_memory_nor_a_late_save_nor_an_expiry_hide_a_mistake() {
         "POST /holds (as_if_in_turn)",
         "PUT /logo (confirmed_is_done)",
         "stops: killed Left undone",
-        "no answer of the test has it",
+        "no response of the test has it",
     ];
     assert_prints(&sim(&trial, &["--seed", "2", "-n", "2", "--no-shrink", "--test-ignore", "voets"]), 1, &told);
 }

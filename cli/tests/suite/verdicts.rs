@@ -103,7 +103,7 @@ fn after_a_mistake_was_mended_the_next_is_a_new_bug() {
     for verb in ["replay", "bugs show", "bugs rerun"] {
         has(
             &project.says(&format!("{verb} {first}"), 0),
-            &["mended: it passes with", "scripts or programs have changed"],
+            &["fixed: it passes with", "scripts or programs have changed"],
         );
     }
     // The same line sends it, with the same words; only running the old plan tells them apart.
@@ -130,7 +130,7 @@ fn a_bug_that_has_only_lost_its_timing_is_not_mended() {
     });
     assert!(passes, "far enough apart, the second is refused");
     let text = project.says("bugs rerun", 1);
-    has(&text, &["not mended: nothing has changed"]);
+    has(&text, &["not fixed: nothing has changed"]);
     let command = text.split('`').nth(1).and_then(|command| command.split_once(' ')).expect("a command shows it").1;
     project.says(command, 1);
     project.says(&format!("bugs promote {id}"), 1);

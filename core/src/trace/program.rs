@@ -152,7 +152,7 @@ impl fmt::Display for InProgram {
             }
             Self::Trial { route, is_race: true, .. } => write!(f, "a trial begins, in which {route} is raced"),
             Self::Trial { route, .. } => write!(f, "a trial begins, in which {route} is struck"),
-            Self::Appeared { folder } => write!(f, "uses the folder {folder}, which nobody has made"),
+            Self::Appeared { folder } => write!(f, "uses the directory {folder}, which nobody has made"),
             Self::NoServerReached => f.write_str("the clients are done, and none has reached a server"),
             Self::History(entry) => entry.fmt(f),
             Self::Assertion(Assertion { kind, message, evaluation, .. }) => {

@@ -28,7 +28,7 @@ use crate::{
 /// What is promised.
 pub const PROMISE: Promise = Promise {
     name: "deadlines_are_kept",
-    sentence: "an owner that neither answers nor extends loses its delivery when the deadline has passed",
+    sentence: "an owner that neither responds nor extends loses its delivery when the deadline has passed",
     source: "ARCHITECTURE.md, promise 15",
 };
 

@@ -21,7 +21,7 @@ use crate::{
 /// What is promised.
 pub const PROMISE: Promise = Promise {
     name: "full_disk_is_answered",
-    sentence: "while the disk has no room for a bus to start, every publish is answered with `throttled`, nothing \
+    sentence: "while the disk has no room for a bus to start, every publish gets the response `throttled`, nothing \
                is delivered, and nothing enters the log",
     source: "ARCHITECTURE.md, promise 18",
 };

@@ -25,7 +25,7 @@ use crate::{
 /// What is promised.
 pub const PROMISE: Promise = Promise {
     name: "shown_is_durable",
-    sentence: "every event, receipt or answer was durable before anyone saw it, and keeps its position",
+    sentence: "every event, receipt or response was durable before anyone saw it, and keeps its position",
     source: "ARCHITECTURE.md, promise 1",
 };
 

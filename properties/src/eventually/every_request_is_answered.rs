@@ -20,7 +20,7 @@ use crate::{
 /// What is promised.
 pub const PROMISE: Promise = Promise {
     name: "every_request_is_answered",
-    sentence: "once the faults have stopped, every request gets its answer",
+    sentence: "once the faults have stopped, every request gets its response",
     source: "ARCHITECTURE.md, liveness",
 };
 

@@ -247,9 +247,9 @@ impl<'a> ByHost<'a> {
                 code { (whole(format!("{method} {path} {body}").trim_end())) }
             },
             What::OperationAnswered { attempt, status, body, .. } => html! {
-                "is answered" @if self.has_bus && *attempt > 1 { " at attempt " (attempt) } @if let Some(message) = message { " by " b { (message.from) } } ": " b { (status) } " " code { (whole(body)) }
+                "gets a response" @if self.has_bus && *attempt > 1 { " at attempt " (attempt) } @if let Some(message) = message { " from " b { (message.from) } } ": " b { (status) } " " code { (whole(body)) }
             },
-            What::OperationUnknown { error, .. } => html! { "gets no answer: " (whole(error)) },
+            What::OperationUnknown { error, .. } => html! { "gets no response: " (whole(error)) },
             What::FaultBegun { fault: id } => html! { b { "Fault begins: " } (fault(id)) },
             What::FaultEnded { fault: id } => html! { b { "Fault ends: " } (fault(id)) },
             What::Healed { .. } => html! { b { "All faults have ended." } " From here on, everything must recover." },
@@ -297,7 +297,7 @@ pub fn legend() -> Markup {
             span.line { (sign(html! { line.alive x1="13" x2="13" y1="0" y2="14" {} })) "running" }
             span.line { (sign(html! { line.dead x1="13" x2="13" y1="0" y2="14" {} })) "not running" }
             span.line { (sign(html! { path.message d="M1 7H20" {} path.head d="M25 7l-7 -4v8z" {} })) "message" }
-            span.line { (sign(html! { rect.open.operation x="10" y="0" width="6" height="14" {} })) "waits for an answer" }
+            span.line { (sign(html! { rect.open.operation x="10" y="0" width="6" height="14" {} })) "waits for a response" }
             span.line { (sign(html! { rect.struck x="3" y="0" width="20" height="14" {} })) "struck by a fault" }
             span.line { (sign(html! { rect.of-story x="0" y="0" width="26" height="14" {} })) "leads to the violation" }
         }

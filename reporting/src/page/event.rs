@@ -119,7 +119,7 @@ fn deliveries(context: &PageContext<'_>, event: &Event) -> Markup {
                 div.scroll { table {
                     thead { tr {
                         th scope="col" .number { "Step" } th scope="col" .number { "Time" } th scope="col" { "To" } th scope="col" .number { "Epoch" }
-                        th scope="col" .number { "Attempt" } th scope="col" { "Arrived" } th scope="col" { "Answer" }
+                        th scope="col" .number { "Attempt" } th scope="col" { "Arrived" } th scope="col" { "Response" }
                     } }
                     tbody { @for delivery in &found { tr {
                         td.number { (step(delivery.step)) }
@@ -129,7 +129,7 @@ fn deliveries(context: &PageContext<'_>, event: &Event) -> Markup {
                         td.number.mono { (delivery.token.attempt) }
                         td { @if delivery.arrived { "yes" } @else { span.chip.bad { "lost" } } }
                         td {
-                            @if delivery.answers.is_empty() { span.faint { "no answer" } }
+                            @if delivery.answers.is_empty() { span.faint { "no response" } }
                             @for (at, what) in &delivery.answers { (what) " at " (step(*at)) " " }
                         }
                     } } }

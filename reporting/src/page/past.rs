@@ -88,7 +88,7 @@ pub(super) fn request(context: &PageContext<'_>, event: &Event) -> Markup {
         dl.facts {
             dt { "Asked" } dd.mono { bdi { (asked) } " → " (status) }
             @if let Some(caller) = &asked.caller { dt { "Caller" } dd { bdi { (caller) } } }
-            dt { "Answer" } dd.mono { bdi { (body) } }
+            dt { "Response" } dd.mono { bdi { (body) } }
             @if !asked.read.is_empty() { dt { "Decided on" } dd.mono { @for (key, version) in &asked.read {
                 @if version.0 == 0 { (key) "@0" } @else { a href={ (context.link(&["key", key.as_str()])) "?at=v" (version) } { (key) "@" (version) } } " "
             } } }

@@ -23,7 +23,7 @@ pub enum ClientError {
     },
     /// There was no answer within the deadline, including all retries. If the call was to change something, its outcome
     /// is unknown.
-    #[error("no answer from {server}: {why}; {help}")]
+    #[error("no response from {server}: {why}; {help}")]
     Unanswered {
         /// The server, as `host:port`.
         server: String,
@@ -53,7 +53,7 @@ pub enum ClientError {
         message: String,
     },
     /// The server answered with an error.
-    #[error("{server} answered {status}: {detail}; {help}")]
+    #[error("{server} responded with {status}: {detail}; {help}")]
     Answered {
         /// The server, as `host:port`.
         server: String,
@@ -74,7 +74,7 @@ pub enum ClientError {
     },
     /// The connection was lost in the middle of an answer that cannot be resumed.
     #[error(
-        "the connection to {server} was lost before the end of the answer: {why}; discard what was received, and try again"
+        "the connection to {server} was lost before the end of the response: {why}; discard what was received, and try again"
     )]
     BrokeOff {
         /// The server, as `host:port`.
@@ -86,7 +86,7 @@ pub enum ClientError {
     #[error("cannot write the received data: {0}")]
     Write(#[source] io::Error),
     /// The server is not a bus.
-    #[error("{server} does not answer like a Dacapo bus: {why}; check the address")]
+    #[error("{server} does not respond like a Dacapo bus: {why}; check the address")]
     NotABus {
         /// The server, as `host:port`.
         server: String,

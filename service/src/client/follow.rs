@@ -212,11 +212,11 @@ async fn open(
                 let is_stream = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"text/event-stream"));
                 match streaming.response.status() {
                     StatusCode::OK if is_stream => return Ok((streaming, EventStream::default())),
-                    StatusCode::OK => return Err(client.not_a_bus(&"the answer is not a stream of events")),
+                    StatusCode::OK => return Err(client.not_a_bus(&"the response is not a stream of events")),
                     status if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS => {
                         let (from, body) = (Arc::clone(&streaming.from), streaming.rest().await);
                         http.heed(&from, status, &body).await;
-                        format!("it answered {}: {}", status.as_u16(), said(&body).0)
+                        format!("it responded with {}: {}", status.as_u16(), said(&body).0)
                     }
                     status => return Err(client.answered(status, &streaming.rest().await)),
                 }

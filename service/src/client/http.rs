@@ -151,7 +151,7 @@ impl Failure {
     }
 
     fn late(within: Duration, may_have_arrived: bool) -> Self {
-        let why = format!("no answer within {} s", within.as_secs());
+        let why = format!("no response within {} s", within.as_secs());
         Self::new(why, may_have_arrived)
     }
 }
@@ -255,7 +255,7 @@ impl Http {
                 let is_throttled = replied.as_ref().is_ok_and(|reply| reply.status == StatusCode::TOO_MANY_REQUESTS);
                 match replied {
                     Ok(reply) if !is_temporary(ask, &reply) => return Ok(reply),
-                    Ok(reply) => why = format!("it answered {}: {}", reply.status.as_u16(), said(&reply.body).0),
+                    Ok(reply) => why = format!("it responded with {}: {}", reply.status.as_u16(), said(&reply.body).0),
                     Err(failure) if !self.may_retry(ask, &failure) => return Err(self.error(ask, failure)),
                     Err(failure) => why = failure.why,
                 }
@@ -305,7 +305,7 @@ impl Http {
             body = Limited::new(body, BODY_BYTES_MAX).collect() => body.map_err(|error| error.to_string()),
             () = self.buses.replaced(&from) => Err(TAKEN_OVER.to_owned()),
         };
-        let body = body.map_err(|why| Failure::new(format!("the answer broke off: {why}"), true))?.to_bytes();
+        let body = body.map_err(|why| Failure::new(format!("the response broke off: {why}"), true))?.to_bytes();
         self.keep(connection);
         self.heed(&from, head.status, &body).await;
         Ok(Reply { status: head.status, headers: head.headers, body })

@@ -155,7 +155,7 @@ impl Client {
             }
             // For instance because its disk is full: then it can still be read.
             StatusCode::SERVICE_UNAVAILABLE => Ok(()),
-            status => Err(self.not_a_bus(&format!("it answered {} to /readyz", status.as_u16()))),
+            status => Err(self.not_a_bus(&format!("it responded to /readyz with {}", status.as_u16()))),
         }
     }
 
@@ -171,7 +171,7 @@ impl Client {
     /// enters the log once.
     pub async fn publish(&self, event: NewEvent) -> Result<Published, ClientError> {
         let published = self.publish_all(event).await?;
-        published.first().copied().ok_or_else(|| self.not_a_bus(&"the answer has no receipt"))
+        published.first().copied().ok_or_else(|| self.not_a_bus(&"the response has no receipt"))
     }
 
     /// Publishes several events, all or none.
@@ -260,7 +260,7 @@ impl Client {
         if status != StatusCode::OK {
             return Err(self.answered(status, &streaming.rest().await));
         }
-        let told = told.ok_or_else(|| self.not_a_bus(&"the answer does not describe the backup"))?;
+        let told = told.ok_or_else(|| self.not_a_bus(&"the response does not describe the backup"))?;
         let told = serde_json::from_slice(told.as_bytes()).map_err(|error| self.not_a_bus(&error))?;
         let broke_off = |why| ClientError::BrokeOff { server: self.http.server().to_owned(), why };
         while let Some(piece) = streaming.piece().await.map_err(broke_off)? {

@@ -145,7 +145,7 @@ impl LuaWorkload {
             None => Ok(workload),
             Some(call) => Err(ScriptError::Broken(format!(
                 "{} calls {call}, but programs are simulated without a bus, so there are no events and no services in \
-                 Lua; add --with-bus, or judge what programs answer with bus:invariant",
+                 Lua; add --with-bus, or judge the programs' responses with bus:invariant",
                 script.file()
             ))),
         }

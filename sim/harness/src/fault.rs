@@ -543,14 +543,14 @@ impl Harm {
             Self::OutsideSlow { extra_us } => format!("calls slower by {}", seconds(*extra_us)),
             Self::OutsideFails { share_permille, applied: false } => format!("{share_permille} in 1000 calls get 500"),
             Self::OutsideFails { share_permille, .. } => format!("{share_permille} in 1000 calls are done and get 500"),
-            Self::OutsideAnswerLost { share_permille } => format!("{share_permille} in 1000 answers to calls lost"),
+            Self::OutsideAnswerLost { share_permille } => format!("{share_permille} in 1000 responses to calls lost"),
             Self::OutsideTwice { share_permille } => format!("{share_permille} in 1000 calls arrive twice"),
             Self::Cluster {} => "three buses on a replicated database".to_owned(),
             Self::WritesLate { share_permille, delay_us } => {
                 format!("{share_permille} in 1000 writes to the database late by {}", seconds(*delay_us))
             }
             Self::DatabaseAnswersLost { share_permille } => {
-                format!("{share_permille} in 1000 answers of the database lost")
+                format!("{share_permille} in 1000 responses of the database lost")
             }
             Self::ReplicaDown {} => "synchronous replica down".to_owned(),
             Self::ReplicaLags {} => "replica of the standbys stalled".to_owned(),

@@ -153,7 +153,7 @@ pub const DAMAGE_SERVED: &str = "damage served";
 const ENGINE: &[Mark] = &[
     Mark {
         name: COMMIT_UNHEARD,
-        risk: "a commit whose answer was lost might be forgotten or repeated",
+        risk: "a commit whose response was lost might be forgotten or repeated",
         needs: Needs::OneOf(&[Family::CommitAnswerLost]),
     },
     Mark {

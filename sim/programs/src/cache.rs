@@ -22,7 +22,9 @@ pub(crate) fn of_kind(kind: &str, what: &str) -> io::Result<PathBuf> {
     let temporary = std::env::temp_dir().join(format!("dacapo-{kind}-{}", rustix::process::geteuid().as_raw()));
     let mut candidates = home.map(|home| home.join("dacapo").join(kind)).into_iter().chain([temporary]);
     candidates.find(|folder| make_private(folder).is_ok()).ok_or_else(|| {
-        io::Error::other(format!("there is no folder to keep {what} in; set XDG_CACHE_HOME to one that you can write"))
+        io::Error::other(format!(
+            "there is no directory to keep {what} in; set XDG_CACHE_HOME to one that you can write"
+        ))
     })
 }
 

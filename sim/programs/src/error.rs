@@ -55,8 +55,8 @@ pub enum FileError {
     },
     /// A script in a folder that simulated machines have for themselves.
     #[error(
-        "{0} cannot be read on a simulated machine, whose temporary folders are its own; start the run in \
-         the folder of the script, or move it elsewhere"
+        "{0} cannot be read on a simulated machine, whose temporary directories are its own; start the run in \
+         the directory of the script, or move it elsewhere"
     )]
     Hidden(PathBuf),
     /// The interpreter of a script is a script, and so on, more often than Linux allows.

@@ -18,7 +18,7 @@ use crate::{
 pub(crate) const KEEPS_RUNNING: (&str, &str) =
     ("keeps_running", "a program ends with an error only because of a fault, or if it is meant to");
 pub(crate) const STARTS_AGAIN: (&str, &str) = ("starts_again", "a program that was stopped can start again");
-pub(crate) const EVERYTHING_ENDS: (&str, &str) = ("everything_ends", "once faults stop, every request is answered");
+pub(crate) const EVERYTHING_ENDS: (&str, &str) = ("everything_ends", "once faults stop, every request gets a response");
 
 /// What is checked in every run of programs, besides the properties of its scenario: names and sentences.
 #[doc(hidden)]

@@ -53,12 +53,12 @@ impl Warning {
     pub const fn words(self) -> (&'static str, &'static str) {
         match self {
             Self::UncaughtException => ("no_uncaught_exception", "no fault ends a server by an uncaught exception"),
-            Self::ServerError => ("no_server_error", "no program answers with a 5xx before any fault"),
+            Self::ServerError => ("no_server_error", "no program responds with a 5xx before any fault"),
             Self::UnknownHost => ("no_unknown_host", "every name that a program looks up belongs to a host"),
             Self::ExcusedAssertion => {
                 ("no_excused_assertion", "no assertion of a client fails, even because of a fault")
             }
-            Self::ClientError => ("no_client_error", "no client ends with an error right after a good answer"),
+            Self::ClientError => ("no_client_error", "no client ends with an error right after a good response"),
             Self::CrashLoop => ("no_crash_loop", "no server still ends again and again when a run is over"),
             Self::EarlyRead => ("no_early_read", "the last read of a set or a queue comes after the faults"),
             Self::UnreadableAssertion => ("no_unreadable_assertion", "every assertion of a program can be read"),

@@ -105,9 +105,9 @@ impl fmt::Display for Step {
                 f.write_str("the store makes the commit durable but reports a failure")
             }
             Self::CommitFails { applied: false } => f.write_str("the store fails the commit"),
-            Self::LookedUp(when) => write!(f, "the store answers the look-up, {when}"),
-            Self::ReadDone(index, when) => write!(f, "the store answers read {}, {when}", index + 1),
-            Self::TimePasses => f.write_str("time passes until the next time-out"),
+            Self::LookedUp(when) => write!(f, "the store responds to the look-up, {when}"),
+            Self::ReadDone(index, when) => write!(f, "the store responds to read {}, {when}", index + 1),
+            Self::TimePasses => f.write_str("time passes until the next timeout"),
             Self::Retry(key) => write!(f, "an administrator retries the lane {key}"),
             Self::Skip(key) => write!(f, "an administrator skips the first event of the lane {key}"),
             Self::Rebuild => f.write_str("a reader asks for the whole log and follows it"),

@@ -67,7 +67,7 @@ impl Story {
                 AdminAnswer::Done(position) => format!("the bus to the administrator: done, at position {position}"),
                 AdminAnswer::Error(error) => format!("the bus to the administrator: {}", error.message),
                 AdminAnswer::Services(_) | AdminAnswer::Lanes(_) | AdminAnswer::Lane(_) | AdminAnswer::Types(_) => {
-                    "the bus answers the administrator".to_owned()
+                    "the bus responds to the administrator".to_owned()
                 }
             },
             Output::Close { conn } => format!("the bus closes the connection of {}", who(*conn)),

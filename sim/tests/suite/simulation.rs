@@ -294,7 +294,7 @@ fn a_broken_promise_panics_with_its_story() {
         board-9 has it twice: as 9 and as 9 (at step 9, 9.9s, of seed 9)
           step …
 
-          At 9.9s customer-9: POST /boards/9 → no answer yet
+          At 9.9s customer-9: POST /boards/9 → no response yet
 
         plan       9 operation, 9 faults; minimal, shrunk from 9 operations, 9 faults
 

@@ -73,7 +73,7 @@ impl Connection {
                     if plain.is_ok() && !WARNED.swap(true, Ordering::Relaxed) {
                         let cause = std::error::Error::source(&error).unwrap_or(&error);
                         tracing::warn!(
-                            "{host} is reached in plain text, since TLS failed: {cause}; mend its certificate, or say what \
+                            "{host} is reached in plain text, since TLS failed: {cause}; fix its certificate, or say what \
                              you want with sslmode=require or sslmode=disable"
                         );
                     }
@@ -84,7 +84,7 @@ impl Connection {
         });
         let (client, mut socket) = timeout(deadline, connecting)
             .await
-            .map_err(|_| StoreError::Io(format!("{host} did not answer within {deadline:?}")))?
+            .map_err(|_| StoreError::Io(format!("{host} did not respond within {deadline:?}")))?
             .map_err(|error| error::map(host, &error))?;
         let messages = stream::poll_fn(move |context| socket.poll_message(context)).boxed();
         let mut connection = Self { host: host.clone(), client, messages, tls };

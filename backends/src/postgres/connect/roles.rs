@@ -164,7 +164,7 @@ async fn ask(address: &Address, host: usize, kept: &mut Option<Connection>) -> R
         None => Connection::open(address, host).await?,
     };
     let role = timeout(DEADLINE, role(&mut connection, &address.schema())).await;
-    let role = role.map_err(|_| StoreError::Io(format!("{host} did not answer within {DEADLINE:?}")))??;
+    let role = role.map_err(|_| StoreError::Io(format!("{host} did not respond within {DEADLINE:?}")))??;
     *kept = Some(connection);
     Ok(role)
 }

@@ -98,7 +98,7 @@ async fn bring(collector: &Collector, batch: &[Span], exported: &Exported) -> u6
                 after = asked;
             }
             Ok(Err(error)) => tracing::warn!(%error, count, "spans cannot be sent for now; they are sent again"),
-            Err(_) => tracing::warn!(count, "the collector does not answer; the spans are sent again"),
+            Err(_) => tracing::warn!(count, "the collector does not respond; the spans are sent again"),
         }
         if exported.spans.is_closed() {
             return count;

@@ -153,8 +153,7 @@ pub(in crate::sqlite) fn apply_lists(
             read => read.map_err(|error| refusal(format!("cannot be read: {error}; check its path")))?,
         };
         for entry in list::read(&content) {
-            listed
-                .push(entry.map_err(|line| refusal(format!("has no entry in line {line}; mend or remove the line")))?);
+            listed.push(entry.map_err(|line| refusal(format!("has no entry in line {line}; fix or remove the line")))?);
         }
     }
     listed.retain(|entry| Some(entry.log) == log);

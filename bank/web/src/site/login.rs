@@ -49,7 +49,7 @@ impl LoginError {
 
 impl From<VaultError> for LoginError {
     fn from(error: VaultError) -> Self {
-        tracing::error!(%error, "the vault does not answer");
+        tracing::error!(%error, "the vault does not respond");
         let told = "The bank cannot look up its customers just now. Try again.";
         Self::because(StatusCode::SERVICE_UNAVAILABLE, told)
     }
@@ -133,7 +133,7 @@ async fn admit_new(site: &Site, visitor: &Visitor, fields: &Fields) -> Result<Pe
     if site.vault.person(&id).await?.is_some_and(|other| other.name != id.as_str()) {
         return Err(taken());
     }
-    let busy = || LoginError::because(StatusCode::SERVICE_UNAVAILABLE, "The bank is not answering. Try again.");
+    let busy = || LoginError::because(StatusCode::SERVICE_UNAVAILABLE, "The bank is not responding. Try again.");
     let number = site.new_id().await?.ok_or_else(busy)?;
     let person = site.vault.sign_up(&number, id.as_str(), password).await?.ok_or_else(taken)?;
     make(site, &person).await?;
@@ -198,7 +198,7 @@ async fn make(site: &Site, person: &Person) -> Result<(), LoginError> {
             Err(LoginError::because(StatusCode::CONFLICT, told))
         }
         None => {
-            let told = "The bank is not answering. Try again: the name stays yours.";
+            let told = "The bank is not responding. Try again: the name stays yours.";
             Err(LoginError::because(StatusCode::SERVICE_UNAVAILABLE, told))
         }
     }

@@ -13,7 +13,7 @@ FOLDER = os.path.abspath("notes")
 
 
 def sync(path: str) -> None:
-    """Waits until a file, or the names in a folder, are on the disk."""
+    """Waits until a file, or the names in a directory, are on the disk."""
     if SYNC:
         descriptor = os.open(path, os.O_RDONLY)
         try:

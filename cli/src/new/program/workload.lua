@@ -1,6 +1,6 @@
 -- For the simulator: the program, the requests that customers send, and an invariant that must hold whatever goes wrong.
 
--- In this folder, `dacapo sim` takes the flags of programs from lines that begin like the next one.
+-- In this directory, `dacapo sim` takes the flags of programs from lines that begin like the next one.
 -- sim: --program "NAME=PYTHON app.py 8080"
 
 -- Called once for each seed, which also seeds math.random. A customer sends one request at a time, so that only requests
@@ -27,7 +27,7 @@ bus:inspect(function(asked)
   return requests
 end)
 
--- Called for every answer, in order.
+-- Called for every response, in order.
 local confirmed = {}
 bus:invariant("confirmed_note_is_there", function(seen)
   if seen.type ~= "answer" then return end

@@ -108,7 +108,7 @@ fn a_bug_names_the_inputs_that_differ_and_keeps_no_value() {
     write(&project, "data", "");
     assert_prints(&said_with(&project, "bugs rerun", secret), 0, &["look for another cause"]);
     write(&project, "module.sh", "found=1");
-    assert_prints(&said_with(&project, "bugs rerun", secret), 0, &["mended: ", "(module.sh differs)"]);
+    assert_prints(&said_with(&project, "bugs rerun", secret), 0, &["fixed: ", "(module.sh differs)"]);
 }
 
 #[test]

@@ -138,7 +138,7 @@ x-dacapo: {{ clients: {{ client: {{ image: example.test/other, command: sleep 4 
         &["built by podman", "local runs the installed sleep"],
     );
     project.image("linux", &json!({}), "second");
-    assert_prints(&project.run("bugs rerun"), 0, &["mended", "the image of app differs"]);
+    assert_prints(&project.run("bugs rerun"), 0, &["fixed", "the image of app differs"]);
     project.trial.write("broken", "");
     assert_prints(&project.run(&format!("{replay} --images")), 2, &["`podman build` has failed | step 2 is wrong"]);
 }

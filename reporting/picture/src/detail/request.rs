@@ -47,7 +47,7 @@ impl Detail {
         for &Record { step, at, ref node, ref what } in records {
             let (operation, outcome, has_succeeded) = match what {
                 What::OperationSent { operation, method, path, body, .. } => {
-                    let (asked, outcome) = (with(format!("{method} {path}"), body), "no answer".to_owned());
+                    let (asked, outcome) = (with(format!("{method} {path}"), body), "no response".to_owned());
                     let request = Request { step, at, host: node.to_string(), asked, outcome, ..Request::default() };
                     all.entry(*first.entry(operation).or_insert(step)).or_insert(request);
                     continue;
@@ -55,7 +55,7 @@ impl Detail {
                 What::OperationAnswered { operation, status, body, .. } => {
                     (operation, with(status.to_string(), body), *status < 500)
                 }
-                What::OperationUnknown { operation, .. } => (operation, "no answer".to_owned(), false),
+                What::OperationUnknown { operation, .. } => (operation, "no response".to_owned(), false),
                 _ => continue,
             };
             if let Some(request) = first.get(operation).and_then(|step| all.get_mut(step)) {

@@ -98,7 +98,7 @@ pub fn stuck(pending: &PendingOperations, progress: &LogProgress) -> Violation {
     };
     Violation {
         property: "everything_ends",
-        sentence: "once faults stop, every operation is answered and every event is completed, skipped, parked or \
+        sentence: "once faults stop, every operation gets a response and every event is completed, skipped, parked or \
                    behind a parked one, within the bound",
         step: 0,
         message,

@@ -60,8 +60,8 @@ fn written(past: &Past<'_>, event: &Event) -> String {
         return format!("{source} asks for a call for {key}");
     }
     match answered(past, event).zip(data.to::<Outcome>().ok()) {
-        Some((call, Outcome { status: Some(status), .. })) => format!("{} is told the answer, {status}", call.source),
-        Some((call, _)) => format!("{} is told that the deadline has passed without a final answer", call.source),
+        Some((call, Outcome { status: Some(status), .. })) => format!("{} gets the response, {status}", call.source),
+        Some((call, _)) => format!("{} is told that the deadline has passed without a final response", call.source),
         None => past.writes.words(past.scenario, event),
     }
 }

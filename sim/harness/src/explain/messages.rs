@@ -291,7 +291,7 @@ impl<'a> Course<'a> {
             What::OperationAnswered { operation: looked @ INSPECTIONS_FROM.., status, body, .. } => {
                 self.past.records.iter().rev().find_map(|record| match &record.what {
                     What::OperationSent { operation, service, method, path, .. } if operation == looked => {
-                        Some(with(format!("{service} answers {method} {path} with {status}"), body))
+                        Some(with(format!("{service} responds to {method} {path} with {status}"), body))
                     }
                     _ => None,
                 })?
@@ -300,7 +300,7 @@ impl<'a> Course<'a> {
                 format!("{node} asks {service}{}: {method} {path}", if *attempt > 1 { " again" } else { "" }),
                 body,
             ),
-            What::OperationAnswered { status, body, .. } => with(format!("{node} is answered: {status}"), body),
+            What::OperationAnswered { status, body, .. } => with(format!("{node} gets a response: {status}"), body),
             What::CommitDurable { commit } => self.committed(commit)?,
             What::Recovered { recovered } => {
                 let bus = if record.node == crate::cast::bus() { "the bus" } else { record.node.as_str() };

@@ -243,9 +243,8 @@ impl Request<'_> {
         for record in &self.outcomes {
             let words = match &record.what {
                 What::OperationAnswered { status, body, .. } => format!("{status}{} at {}", spaced(body), record.at),
-                What::OperationUnknown { error, .. } => {
-                    asking::unsettled_status(error).map_or_else(|| "no answer".to_owned(), |status| status.to_string())
-                }
+                What::OperationUnknown { error, .. } => asking::unsettled_status(error)
+                    .map_or_else(|| "no response".to_owned(), |status| status.to_string()),
                 _ => continue,
             };
             match told.last_mut().filter(|(last, _)| *last == words) {
@@ -254,7 +253,7 @@ impl Request<'_> {
             }
         }
         if told.is_empty() {
-            return "no answer yet".to_owned();
+            return "no response yet".to_owned();
         }
         if told.len() > 3 {
             told.splice(1..told.len() - 1, [("…".to_owned(), 1)]);

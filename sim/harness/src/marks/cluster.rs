@@ -48,10 +48,14 @@ pub(super) const ALL: &[Mark] = &[
     Mark { name: COMMIT_DROPPED, risk: "no failover had anything to lose", needs: Needs::OneOf(&[Family::Failover]) },
     Mark {
         name: FORMER_PRIMARY,
-        risk: "an old answer might be taken for a loss",
+        risk: "an old response might be taken for a loss",
         needs: Needs::OneOf(&[Family::Failover]),
     },
-    Mark { name: STANDBY_QUERIED, risk: "a standby might answer no query", needs: Needs::OneOf(&[Family::Cluster]) },
+    Mark {
+        name: STANDBY_QUERIED,
+        risk: "a standby might respond to no query",
+        needs: Needs::OneOf(&[Family::Cluster]),
+    },
     Mark {
         name: STANDBY_FOLLOWED,
         risk: "a standby might leave its followers waiting",

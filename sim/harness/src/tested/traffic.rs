@@ -27,7 +27,7 @@ const ROUTES_MAX: usize = 500;
 /// So many routes that differ in one segment only are taken for one.
 const SIBLINGS: usize = 4;
 
-/// In the place of a status.
+/// In the place of a status. It is a key in stored JSON, and is printed as "no response".
 const NO_ANSWER: &str = "no answer";
 
 type Counts = BTreeMap<String, u64>;
@@ -96,7 +96,7 @@ impl Traffic {
     pub(super) fn appeared(&self) -> impl Iterator<Item = String> {
         self.appeared.iter().map(|(folder, host)| {
             readable(&format!(
-                "{host} uses the folder {folder} without making it, and on Linux it would not appear by itself; make it in \
+                "{host} uses the directory {folder} without making it, and on Linux it would not appear by itself; make it in \
                  the program, or give it (--directory, --file, `.directory(…)`)"
             ))
             .into()
@@ -139,11 +139,13 @@ impl Traffic {
         }
         let width = rows.iter().map(|(route, _)| route.chars().count()).max().unwrap_or(0);
         let row = |(route, statuses): &(String, Counts)| {
-            let statuses: Vec<String> =
-                statuses.iter().map(|(status, n)| format!("{status}: {}", grouped(*n))).collect();
+            let statuses: Vec<String> = statuses
+                .iter()
+                .map(|(status, n)| format!("{}: {}", status.replace(NO_ANSWER, "no response"), grouped(*n)))
+                .collect();
             format!("{route:<width$}  {}", statuses.join(" · "))
         };
-        print(out, "answers", rows.iter().map(row));
+        print(out, "responses", rows.iter().map(row));
         if self.requests > 0 {
             let requests = count(self.requests, "request", "requests");
             out.print(Layout::Status("overlap"), &format!("{} of {requests} met another", grouped(self.overlapped)));
@@ -348,7 +350,7 @@ mod tests {
         counted(&[&users, &["/v1/items/7"], &["/v1/items/a8"], &["/login"]]).print_answers(&plain);
         assert_eq!(
             plain.text(),
-            "answers    shop PUT /users/*/cart  201: 4\n           shop PUT /v1/items/*    201: 2\n           \
+            "responses  shop PUT /users/*/cart  201: 4\n           shop PUT /v1/items/*    201: 2\n           \
              shop PUT /login         201: 1\noverlap    4 of 7 requests met another"
         );
     }

@@ -65,7 +65,7 @@ pub(super) fn program(service: &Service, image: Arc<Image>, project: &mut Projec
     if service.context.is_some()
         && inside(&settings.working_dir).ancestors().chain([Path::new("/app")]).any(holds_output)
     {
-        project.notes.push(format!("the image of {} holds Dacapo's output, and so changes with each run; add .dacapo and any report's folder to .dockerignore", service.name));
+        project.notes.push(format!("the image of {} holds Dacapo's output, and so changes with each run; add .dacapo and any report's directory to .dockerignore", service.name));
     }
     let volumes: Vec<PathBuf> = settings.volumes.iter().map(|it| inside(it)).collect();
     (spec.root, spec.image) = (Some(image.root.clone()), Some(image));

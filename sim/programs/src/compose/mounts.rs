@@ -130,7 +130,7 @@ impl Mount {
         }
         spec.target = spec.target.components().collect();
         if !spec.target.has_root() || spec.target.parent().is_none() {
-            return Err(field.error("needs a folder below / as its target, such as ./data:/data"));
+            return Err(field.error("needs a directory below / as its target, such as ./data:/data"));
         }
         Ok(Self { spec, is_secret: false, field: field.clone() })
     }

@@ -98,7 +98,7 @@ fn check_targets(installed: &[Mounted<'_>], programs: &[Program]) -> Result<(), 
         if *source != mount.spec.source {
             return Err(mount.field.error(format!(
                 "mounts something else at {} than `{}` does; services that share a volume have one disk, so use another \
-                 folder",
+                 directory",
                 mount.target.display(),
                 programs[other].name()
             )));

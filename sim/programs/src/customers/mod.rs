@@ -278,10 +278,10 @@ impl Customers {
                  into a header"
             )))),
             Err(NoResponse::TooLarge) => note(Note::End(Ending::BeyondLimits(format!(
-                "the answer of {host} to {method} {path} has more than the {} MiB that a customer reads; ask for less",
+                "the response of {host} to {method} {path} has more than the {} MiB that a customer reads; ask for less",
                 http::BODY_BYTES_MAX >> 20
             )))),
-            Err(NoResponse::NotHttp(_)) => note(Note::NotHttp(to, "answers with something else".to_owned())),
+            Err(NoResponse::NotHttp(_)) => note(Note::NotHttp(to, "responds with something else".to_owned())),
             Err(NoResponse::Closed(_)) if is_after_faults => self.ask_anything(from, to, host).await,
             Err(NoResponse::Closed(_) | NoResponse::Other(_)) => {}
         }
@@ -298,7 +298,7 @@ impl Customers {
         match http::ask(Attempt { from, to, method: "OPTIONS", path: "/", headers, body: &[] }).await {
             Ok(_) => drop(self.speak_http.borrow_mut().insert(to)),
             Err(NoResponse::Closed(_) | NoResponse::NotHttp(_)) => {
-                note(Note::NotHttp(to, "closes each connection without an answer".to_owned()));
+                note(Note::NotHttp(to, "closes each connection without a response".to_owned()));
             }
             Err(_) => {}
         }

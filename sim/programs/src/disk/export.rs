@@ -22,7 +22,7 @@ impl Disk {
     /// Writes a host's own files, synced or not, to a folder that is new or empty.
     pub(crate) fn export(&self, view: &View, to: &Path) -> io::Result<()> {
         let failed =
-            |why: String| io::Error::other(format!("cannot copy to {}: {why}; name another folder", to.display()));
+            |why: String| io::Error::other(format!("cannot copy to {}: {why}; name another directory", to.display()));
         if fs::read_dir(to).is_ok_and(|mut entries| entries.next().is_some()) {
             return Err(failed("it is not empty".to_owned()));
         }

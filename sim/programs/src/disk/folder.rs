@@ -55,7 +55,7 @@ impl RunFolder {
         }
         let errors = errors.join("; ");
         Err(io::Error::other(format!(
-            "there is no folder for the simulated disks ({errors}); set TMPDIR to one that you can write"
+            "there is no directory for the simulated disks ({errors}); set TMPDIR to one that you can write"
         )))
     }
 

@@ -93,7 +93,9 @@ impl View {
     /// Adds a mount, and makes its mount point.
     pub(super) fn add(&mut self, disk: &mut Disk, mount: Mount) -> io::Result<()> {
         if self.mounts.len() == MOUNTS_MAX {
-            return Err(io::Error::other(format!("a host has at most {MOUNTS_MAX} mounts; mount a folder above them")));
+            return Err(io::Error::other(format!(
+                "a host has at most {MOUNTS_MAX} mounts; mount a directory above them"
+            )));
         }
         if [&mount.target, &mount.source].iter().any(|path| path.as_os_str().len() > PATH_BYTES_MAX) {
             return Err(io::Error::other(format!("the path has more than {PATH_BYTES_MAX} bytes; use a shorter one")));
@@ -108,7 +110,7 @@ impl View {
         let path = self.on_disk(name);
         let (own, lower) = (disk.metadata(&path), self.in_image(name));
         if own.as_ref().or(lower.as_ref()).is_some_and(|found| !found.is_symlink() && found.is_dir() != is_folder) {
-            let (is, wanted) = if is_folder { ("file", "folder") } else { ("folder", "file") };
+            let (is, wanted) = if is_folder { ("file", "directory") } else { ("directory", "file") };
             let name = name.display();
             return Err(io::Error::other(format!(
                 "{name} is a {is} there, and a {wanted} is needed; correct the path"

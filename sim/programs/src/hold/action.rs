@@ -7,7 +7,7 @@ use dacapo_core::duration;
 use crate::attendance::Target;
 
 pub(super) const HELP: &str = "  exec HOST [COMMAND…]       run a command or a shell inside the host
-  copy HOST FOLDER           copy the host's own files out
+  copy HOST DIR              copy the host's own files out
   gdb HOST|PID [ARGUMENT…]   attach gdb
   continue [TIME|STEP]       go on, and hold again there
   quit";

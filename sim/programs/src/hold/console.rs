@@ -141,7 +141,7 @@ impl Console {
                 say(format_args!("copied the files of {} to {}", held.hosts[n].name, folder.display()));
                 if is_in_project {
                     say(
-                        "note: programs may see this new folder, and then run differently; move it away before a replay",
+                        "note: programs may see this new directory, and then run differently; move it away before a replay",
                     );
                 }
                 Ok(next)

@@ -223,7 +223,7 @@ impl Sources {
             io::ErrorKind::FileTooLarge => "use a smaller image".to_owned(),
             io::ErrorKind::InvalidFilename => "give its files shorter names".to_owned(),
             _ if error.raw_os_error().is_some() => {
-                format!("check {}, or set XDG_CACHE_HOME to another folder", self.store.folder.display())
+                format!("check {}, or set XDG_CACHE_HOME to another directory", self.store.folder.display())
             }
             _ => "save or build it again".to_owned(),
         };

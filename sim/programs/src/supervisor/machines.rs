@@ -94,7 +94,7 @@ impl Machines {
         if errno == libc::EPERM as u32 {
             let parent = self.folder.parent().display();
             return io::Error::other(format!(
-                "{host} cannot execute a file of its disk, since the real {parent} forbids that; set TMPDIR to a folder \
+                "{host} cannot execute a file of its disk, since the real {parent} forbids that; set TMPDIR to a directory \
                  that is not mounted with noexec"
             ));
         }
@@ -109,7 +109,7 @@ impl Machines {
         }
         format!(
             "{error}; the simulated disks are in the real {}. Make room there, run fewer seeds at once, or set TMPDIR to a \
-             folder with more room",
+             directory with more room",
             self.folder.parent().display()
         )
     }

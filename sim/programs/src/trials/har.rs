@@ -87,8 +87,9 @@ pub(super) fn parse(text: &str, hosts: &[HostSpec]) -> Result<(Vec<Exchange>, Ve
         ));
     }
     let notes = [
-        (left_out > 0)
-            .then(|| format!("left out: {} for static files, or unanswered", count(left_out, "request", "requests"))),
+        (left_out > 0).then(|| {
+            format!("left out: {} for static files, or without a response", count(left_out, "request", "requests"))
+        }),
         (!sites.is_empty()).then(|| format!("left out: other sites, such as {sites}")),
     ];
     Ok((exchanges, notes.into_iter().flatten().collect()))

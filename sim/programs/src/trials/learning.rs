@@ -233,8 +233,8 @@ impl Learned {
                 "Record against services that have just started, from the log-in on, and save the file with its contents and \
                  sensitive data"
             } else {
-                "Only requests of HTTP are repeated, with the values that they copy from answers. What the test computes from \
-                 an answer, or writes to a database or a file, is not; put such data into a `prepare` step"
+                "Only requests of HTTP are repeated, with the values that they copy from responses. What the test computes from \
+                 a response, or writes to a database or a file, is not; put such data into a `prepare` step"
             };
             let secrets = flows::secrets_in(&self.whole.requests);
             let [line, said] = [&heard.line, &heard.answer.body].map(|text| clipped(&masked(text, &secrets), 300));

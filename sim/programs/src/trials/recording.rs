@@ -133,7 +133,7 @@ impl Recording {
         let mut notes: Vec<String> = self.others.iter().map(|(speech, whom)| speech.note(whom)).collect();
         if let Some(Exchange { request, .. }) = self.exchanges.iter().find(|it| it.answer.status == 0) {
             let path = request.target.split('?').next().unwrap_or_default();
-            notes.push(format!("requests without a whole answer are left out, such as {} {path}", request.method));
+            notes.push(format!("requests without a whole response are left out, such as {} {path}", request.method));
         }
         self.exchanges.retain(|exchange| exchange.answer.status != 0);
         let why = match self.others.first() {
@@ -144,7 +144,7 @@ impl Recording {
                   and pass the saved HAR file"
                 .to_owned(),
         };
-        Err(format!("the test has passed, but has sent no request of HTTP/1 that a service answered: {why}"))
+        Err(format!("the test has passed, but has sent no request of HTTP/1 that got a response: {why}"))
     }
 }
 

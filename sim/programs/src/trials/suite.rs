@@ -238,7 +238,7 @@ fn notes_on(test: &Test, exchanges: &[Exchange]) -> Vec<String> {
     let is_said = |name: &str| exchanges.iter().any(|it| String::from_utf8_lossy(&it.answer.body).contains(name));
     let unknown = test.ignored.iter().filter(|field| !field.split(['.', '[', ']']).all(is_said));
     let has_secret = secrets::find(&test.command).into_iter().any(|range| !test.command[range].contains('$'));
-    let notes = unknown.map(|field| format!("{field:?} is to be ignored, but no answer of the test has it"));
+    let notes = unknown.map(|field| format!("{field:?} is to be ignored, but no response of the test has it"));
     notes.chain(has_secret.then(|| SECRET.to_owned())).collect()
 }
 

@@ -246,7 +246,7 @@ impl World {
 
     fn responded(&mut self, id: u64, Response { status, body, .. }: Response) -> Verdict {
         let (operation, attempt) = (id / ATTEMPTS_MAX, id % ATTEMPTS_MAX);
-        self.story.say(|| format!("customer {} is answered {status}: {body}", operation + 1));
+        self.story.say(|| format!("customer {} gets the response {status}: {body}", operation + 1));
         let customer = &mut self.customers[operation as usize];
         customer.waits_for = None;
         if status != UNKNOWN {

@@ -108,7 +108,7 @@ fn calls(facts: &Facts<'_, '_>, own: &[&Action], failed: Option<&Request<'_>>) -
             (None, None) => "the connection is still open".to_owned(),
         };
         let again = if is_last(call) { ", and it never sent this again" } else { "" };
-        lines.push(format!("its last message without an answer, {}; {fate}{again}", told(call)));
+        lines.push(format!("its last message without a response, {}; {fate}{again}", told(call)));
     }
     let seconds = |all: &[&Action]| all.chunk_by(|one, next| one.at.0 / 1_000_000 == next.at.0 / 1_000_000).count();
     let has_ended = |all: &&Vec<&Action>| {

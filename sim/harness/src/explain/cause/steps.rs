@@ -165,7 +165,7 @@ fn who(action: &Action) -> String {
 
 pub(super) fn line(facts: &Facts<'_, '_>, action: &Action) -> String {
     let text = match action.kind {
-        Kind::Reply => format!("answers {}", action.brief(REPLY_CHARS_MAX)),
+        Kind::Reply => format!("responds with {}", action.brief(REPLY_CHARS_MAX)),
         _ => facts.exchange(action),
     };
     format!("{} {}: {text}", action.at, who(action))
@@ -174,7 +174,7 @@ pub(super) fn line(facts: &Facts<'_, '_>, action: &Action) -> String {
 /// What only a later step shows of an action.
 fn remark(facts: &Facts<'_, '_>, action: &Action, why: &Why<'_>) -> String {
     if let Some(at) = facts.answer_before_reply(action).and(facts.reply(action)).and_then(|reply| reply.read_at) {
-        return format!(" (read at {at}, after {} had answered)", action.host);
+        return format!(" (read at {at}, after {} had responded)", action.host);
     }
     let Why::Lost(cut) = why else { return String::new() };
     let later = facts.past.detail.actions.iter().filter(|it| it.id > action.id && it.step < cut.step);
