@@ -8,6 +8,10 @@ permissions:
 
 jobs:
   checks:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [api, models, bank, store, stacks, known, languages, mistakes, planted]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container: { image: "rust:1-bookworm", options: --privileged --init }
@@ -18,7 +22,7 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/install target/python
       # Each night has other seeds.
-      - run: tools/nightly "$((GITHUB_RUN_NUMBER * 20000))"
+      - run: tools/nightly "$((GITHUB_RUN_NUMBER * 20000))" ${{ matrix.part }}
       - if: failure()
         uses: actions/upload-artifact@v4
-        with: { name: reports, path: target/nightly }
+        with: { name: "reports-${{ matrix.part }}", path: target/nightly }
