@@ -1,6 +1,9 @@
 //! Clients: what each is told, the history that it prints, and when it is done.
 
-use std::{collections::BTreeMap, io};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+};
 
 use dacapo_core::{
     digest::digest_of,
@@ -35,10 +38,10 @@ pub(super) struct Client {
     ended_ns: u64,
     /// Since when it has had an operation under way, and none has ended.
     waits_since_ns: Option<u64>,
-    /// It has added to a set or a queue.
-    has_put: bool,
-    /// When it last began to read or empty something, in the time of the plan.
-    read_us: u64,
+    /// The keys of the sets and queues to which it has added.
+    filled: BTreeSet<Option<String>>,
+    /// When it last began to read or empty each key, in the time of the plan.
+    read_us: BTreeMap<Option<String>, u64>,
 }
 
 #[derive(Debug, Default)]
@@ -151,8 +154,12 @@ impl Run<'_> {
                 Ok(entry) => {
                     client.time(entry.entry_type, healed_for_ns, rest_max_ns);
                     match (entry.entry_type, entry.f.as_str()) {
-                        (EntryType::Invoke, "add" | "enqueue") => client.has_put = true,
-                        (EntryType::Invoke, "read" | "dequeue" | "drain") => client.read_us = now_us,
+                        (EntryType::Invoke, "add" | "enqueue") => {
+                            client.filled.insert(entry.key.clone());
+                        }
+                        (EntryType::Invoke, "read" | "dequeue" | "drain") => {
+                            client.read_us.insert(entry.key.clone(), now_us);
+                        }
                         _ => {}
                     }
                     if entry.entry_type == EntryType::Ok {
@@ -187,10 +194,12 @@ impl Run<'_> {
     /// All clients are done. One that waits for the faults of a usual run, and not for those of its own, has read too early.
     pub(super) fn warn_of_early_read(&mut self) -> io::Result<()> {
         let plan = &self.request.plan;
-        let last = self.clients.iter().max_by_key(|(_, client)| client.read_us);
-        let early = last.filter(|(_, client)| (USUAL_RUN_US..plan.settings.duration_us).contains(&client.read_us));
-        match early.filter(|_| is_lengthened(plan) && self.clients.values().any(|client| client.has_put)) {
-            Some((&n, _)) => {
+        let keys = self.clients.values().flat_map(|client| &client.filled);
+        let early = keys
+            .filter_map(|key| self.clients.iter().filter_map(|(n, client)| Some((*client.read_us.get(key)?, *n))).max())
+            .find(|(read_us, _)| (USUAL_RUN_US..plan.settings.duration_us).contains(read_us));
+        match early.filter(|_| is_lengthened(plan)) {
+            Some((_, n)) => {
                 let text = "read last before the faults were over, so losses went unjudged; wait for DACAPO_SECONDS";
                 self.warn(n, Warning::EarlyRead, text.to_owned())
             }

@@ -141,10 +141,10 @@ fn a_program_that_ends_during_an_outage_is_started_ever_more_slowly_and_at_once_
     assert_eq!(said(&outcome, "caller-0").iter().find(|(second, _)| *second > 2), Some(&(102, "works")));
 }
 
-/// Adds an element, and reads after the faults of a usual run, however long its own last.
+/// Reads the set `a` after the faults of a usual run, however long its own last. It reads `b` much later.
 fn hasty() {
-    for (f, result) in [("add", "1"), ("read", "[1]")] {
-        say(&format!(r#"{{"type":"invoke","f":"{f}","value":1}}"#));
+    for (f, key, result) in [("add", "a", "1"), ("read", "a", "[1]"), ("add", "b", "1"), ("read", "b", "[1]")] {
+        say(&format!(r#"{{"type":"invoke","f":"{f}","key":"{key}","value":1}}"#));
         let mut stream = TcpStream::connect("echo:7").expect("it listens");
         stream.write_all(&[0]).and_then(|()| stream.read_exact(&mut [0])).expect("it answers");
         say(&format!(r#"{{"type":"ok","f":"{f}","value":{result}}}"#));
