@@ -14,7 +14,7 @@ use crate::{
     exit::Usage,
     files,
     seed::Seed,
-    sim_command::{CampaignConfig, planted},
+    sim_command::{CampaignConfig, planted, repeat},
     subject::Subject,
     terminal::Terminal,
     view::export::found,
@@ -76,6 +76,7 @@ impl PlanArguments {
             return Ok(of(bugs::named(&BugBase::at(&self.bugs), &self.what)?));
         }
         if path.is_file() {
+            repeat::restore_times(path);
             return from_file(path);
         }
         Err(Usage::error(match recorded(path) {

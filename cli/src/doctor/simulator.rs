@@ -5,7 +5,12 @@ use crate::{programs, settings::Settings};
 
 pub(super) fn programs(_: &Settings) -> Finding {
     match programs::try_one() {
-        Ok(()) => Finding::new("programs", Health::Good, "a shell was simulated twice, and both runs were equal"),
+        Ok(true) => Finding::new("programs", Health::Good, "a shell was simulated twice, and both runs were equal"),
+        Ok(false) => Finding::new(
+            "programs",
+            Health::Mind,
+            "seccomp is refused here, so Go, static and musl programs cannot be simulated; allow seccomp filters",
+        ),
         Err(error) => Finding::new("programs", Health::Mind, format!("cannot be simulated: {error:#}")),
     }
 }
@@ -13,6 +18,9 @@ pub(super) fn programs(_: &Settings) -> Finding {
 pub(super) fn images(_: &Settings) -> Finding {
     match programs::container_tool() {
         Ok(tool) => Finding::new("images", Health::Good, format!("are pulled and built by {tool}")),
+        Err(why) if cfg!(not(target_os = "linux")) => {
+            Finding::new("images", Health::Mind, format!("cannot run, since {why}"))
+        }
         Err(why) => Finding::new("images", Health::Mind, format!("come only from --images-from, since {why}")),
     }
 }

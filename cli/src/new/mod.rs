@@ -30,6 +30,8 @@ const TYPESCRIPT_SERVICE: &[(&str, &str)] = &[
     ("service.ts", include_str!("typescript/service.ts")),
     ("service.test.ts", include_str!("typescript/service.test.ts")),
     ("package.json", include_str!("typescript/package.json")),
+    // The npm of Debian 12 would copy the client before it is built.
+    (".npmrc", "install-links=false\n"),
     ("tsconfig.json", include_str!("typescript/tsconfig.json")),
     ("workload.lua", concat!(include_str!("typescript/flags.lua"), include_str!("on_bus/workload.lua"))),
     ("README.md", concat!(include_str!("typescript/README.md"), include_str!("on_bus/README.md"))),

@@ -12,7 +12,7 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use dacapo_core::ServiceName;
-use dacapo_harness::{Plan, Profile, RunOptions, Runner};
+use dacapo_harness::{Plan, Profile, RunOptions, Runner, recorder::Keep};
 pub(crate) use dacapo_programs::{Attended, CARRIED_IMAGES, Suite, can_meet, container_tool};
 use dacapo_programs::{
     BUILT_IN_PROPERTIES, Checker, Compose, ComposeError, Program, ProgramRunner, ProgramScenario, TRIAL_PROPERTIES,
@@ -65,20 +65,21 @@ pub(crate) fn runner(named: &Programs) -> anyhow::Result<Box<dyn Runner>> {
     Ok(Box::new(if named.has_test() { runner.sharing(runs(named)?) } else { runner }))
 }
 
-/// Simulates a shell that starts a process and writes a file, twice. The error says why this machine cannot.
-pub(crate) fn try_one() -> anyhow::Result<()> {
+/// Simulates a shell that starts a process and writes a file, twice. Returns whether its system calls could be filtered. The
+/// error says why this machine cannot simulate it.
+pub(crate) fn try_one() -> anyhow::Result<bool> {
     let programs =
         [try_executable("shell", 1, "/bin/sh")?.argument("-c").argument("echo $(echo works) > /file").client()];
     let scenario = ProgramScenario::of("doctor", &programs, &[], None);
     let plan = dacapo_programs::draw(&scenario, 1, &Profile::calm()).context("no plan was drawn")?;
     let runner = ProgramRunner::start(scenario, &programs, Duration::ZERO)?;
-    let run = || runner.run(&plan, &RunOptions::default());
+    let run = || runner.run(&plan, &RunOptions { keep: Keep::All, ..RunOptions::default() });
     let (first, second) = (run()?, run()?);
     if let Some(violation) = first.violation {
         bail!("{}", violation.message);
     }
     ensure!(first.fingerprint == second.fingerprint, "two runs of a shell differ");
-    Ok(())
+    Ok(!first.records.iter().any(dacapo_programs::is_refused_filter))
 }
 
 /// The trials of their test. The first call records it, and gives `tell` labels and lines for people.

@@ -12,7 +12,7 @@ fn refused<T>() -> anyhow::Result<T> {
 }
 
 /// Simulates a shell.
-pub(crate) fn try_one() -> anyhow::Result<()> {
+pub(crate) fn try_one() -> anyhow::Result<bool> {
     refused()
 }
 

@@ -18,7 +18,7 @@ mod picture;
 mod pool;
 pub(crate) mod profile;
 mod project;
-mod repeat;
+pub(crate) mod repeat;
 pub(crate) mod replay;
 mod report;
 mod report_files;

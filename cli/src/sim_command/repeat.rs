@@ -32,13 +32,26 @@ struct Manifest {
     times: scenario_files::Times,
 }
 
+/// Gives the files beside the plan of a report their times back, which a download has lost.
+pub(crate) fn restore_times(plan: &Path) {
+    if let Some(manifest) = manifest_of(plan) {
+        manifest.times.restore(&plan.with_file_name(""));
+    }
+}
+
+/// None if the plan in this file belongs to no report.
+fn manifest_of(plan: &Path) -> Option<Manifest> {
+    let manifest: Manifest = serde_json::from_slice(&fs::read(plan.with_file_name(MANIFEST)).ok()?).ok()?;
+    manifest.violations.contains_key(plan.file_name()?.to_str()?).then_some(manifest)
+}
+
 /// Writes the folder: the plans of each bug, their files, and the commands.
 pub(super) fn write(directory: &Path, found: &[Found<'_>], info: &CampaignInfo<'_>) -> anyhow::Result<()> {
     fs::create_dir_all(directory)?;
     let copy = scenario_files::copy(info.subject, directory)?;
     let left = copy.left.iter().map(|file| inputs::name(file)).collect();
     let mut manifest = Manifest { inputs: inputs::of(info.subject), left, times: copy.times, ..Manifest::default() };
-    let version = env!("CARGO_PKG_VERSION");
+    let version = crate::arguments::VERSION;
     let mut how = format!("Found by dacapo {version}, {}.\nTo repeat it, run in this directory:\n", info.provenance);
     for bug in found.iter().filter_map(|(_, saved)| Some(&saved.as_ref()?.added.bug)) {
         writeln!(how, "\n{}:", bug.property)?;
@@ -91,11 +104,10 @@ pub(super) struct Elsewhere {
 }
 
 impl Elsewhere {
-    /// None if the plan in this file is of no such folder. Else the files there get their times back.
+    /// None if the plan in this file is of no such folder.
     pub(super) fn of(file: &Path, subject: &Subject) -> Option<Self> {
-        let mut manifest: Manifest = serde_json::from_slice(&fs::read(file.with_file_name(MANIFEST)).ok()?).ok()?;
+        let mut manifest = manifest_of(file)?;
         let (property, message) = manifest.violations.remove(file.file_name()?.to_str()?)?;
-        manifest.times.restore(&file.with_file_name(""));
         manifest.left.retain(|path| !Path::new(path).exists());
         Some(Self {
             property,

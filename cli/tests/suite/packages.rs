@@ -64,7 +64,14 @@ fn the_archive_holds_all_that_a_user_needs() {
     assert_eq!(entries.len(), 1, "everything is in one directory: {entries:?}");
     let root = entries[0].path();
     works(&root.join("bin/dacapo"), scratch.path());
-    for file in ["README.md", "LICENSE-MIT", "LICENSE-APACHE", "docs/OPERATING.md", "ops/dacapo.service"] {
+    for file in [
+        "README.md",
+        "LICENSE-MIT",
+        "LICENSE-APACHE",
+        "docs/OPERATING.md",
+        "ops/dacapo.service",
+        "examples/known/web/compose.yaml",
+    ] {
         assert!(root.join(file).is_file(), "{file} is missing");
     }
     assert!(unpacked(&root.join("share/man/man1/dacapo.1.gz")).contains(".SH \"DACAPO SERVE\""));

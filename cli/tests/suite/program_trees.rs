@@ -79,6 +79,11 @@ fn without_a_filter_glibc_is_simulated_with_a_warning_and_static_programs_are_re
     assert!(trial.prints_as_on_linux("./tree").contains("refused the filter of system calls"));
     let text = trial.simulated("./alone");
     assert!(text.contains("refused a program without glibc's loader") && !text.contains("exit 700"), "{text}");
+
+    let mut doctor = std::process::Command::new(trial.scratch.join("unfiltered"));
+    doctor.args([env!("CARGO_BIN_EXE_dacapo"), "doctor"]).env("DACAPO_CONTAINER_TOOL", "none");
+    let text = stdout(&doctor.current_dir(trial.scratch.path()).output().expect("starts"));
+    assert!(text.contains("seccomp is refused"), "{text}");
 }
 
 #[test]

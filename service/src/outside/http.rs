@@ -139,7 +139,8 @@ impl Shared {
         let own = request.headers.iter().map(|(name, value)| header(name, value));
         let mut headers: HeaderMap = own.collect::<Result<_, _>>()?;
         headers.extend(self.headers.clone());
-        headers.entry(USER_AGENT).or_insert(HeaderValue::from_static(concat!("dacapo/", env!("CARGO_PKG_VERSION"))));
+        let agent = HeaderValue::try_from(format!("dacapo/{}", dacapo_core::RELEASE));
+        headers.entry(USER_AGENT).or_insert(agent.expect("a version is ASCII"));
         headers.insert("idempotency-key", request.idempotency_key.parse().map_err(|_| "invalid idempotency key")?);
         // Some servers demand the length of an empty body, too.
         if matches!(request.method.as_str(), "POST" | "PUT" | "PATCH") {

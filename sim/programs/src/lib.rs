@@ -106,6 +106,8 @@ pub use dacapo_harness::{
 };
 pub use dacapo_properties::{self, Operation, scenario::Draw};
 
+#[cfg(all(target_os = "linux", not(elsewhere)))]
+pub use self::refusals::is_refused_filter;
 pub use self::{
     checkers::Checker,
     compose::{Compose, ComposeError, ComposeOptions},

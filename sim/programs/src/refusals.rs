@@ -1,5 +1,6 @@
 //! What the simulator has refused in a run, in words, and whether a failure of that run may be its doing.
 
+use dacapo_core::trace::{InProgram, Record, What};
 use dacapo_preload::message::Refusal;
 
 /// Says what was refused, as the object of a sentence.
@@ -19,6 +20,12 @@ pub(crate) fn describe(kind: Refusal, text: &str) -> String {
         }
         _ => text.to_owned(),
     }
+}
+
+/// Whether a record says that this machine allows no filter of system calls.
+#[doc(hidden)]
+pub fn is_refused_filter(record: &Record) -> bool {
+    matches!(&record.what, What::Program(InProgram::Refused { call }) if *call == describe(Refusal::Filter, ""))
 }
 
 /// Says what to do about a refusal that programs have no usual way around; none if libraries fall back by themselves.
