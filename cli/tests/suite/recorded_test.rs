@@ -134,7 +134,7 @@ fn a_test_that_shows_nothing_is_inconclusive_and_one_that_cannot_be_read_says_wh
     for (command, code, words) in [
         ("curl -s app/login; echo 1 | curl -sm1 telnet://app:80; true", 3, "also talks to app:80 directly"),
         ("curl -s app/login", 3, "has no request that changes something"),
-        ("curl -s app/login; echo; echo wrong total; exit 3", 2, "| wrong total It has to pass"),
+        ("curl -s app/login; echo; echo wrong total; exit 3", 2, "| wrong total The test has to pass"),
         ("curl -s localhost:81", 2, "No request has reached a service"),
         ("true", 2, "in its own process"),
         ("curl -sk https://localhost:8080", 2, "speaks TLS to app:80"),
@@ -168,4 +168,26 @@ fn a_compose_file_names_the_test_for_partitions_and_for_rust() {
     );
     let har = Test::new(&trial.scratch.join(".dacapo/test.har").to_string_lossy()).ignore("votes");
     assert!(matches!(simulation.test(har).try_check(seeds(1)), Err(CheckError::Inconclusive { .. })));
+}
+
+#[test]
+fn a_test_that_fails_by_itself_is_shown_with_what_its_service_printed() {
+    const BROKEN: &str = r#"
+import socket
+server = socket.create_server(("", 80))
+while True:
+    with server.accept()[0] as connection:
+        path = connection.recv(9999).split()[1]
+        if path != b"/silent":
+            connection.sendall(b"HTTP/1.0 %s x\r\nContent-Length: 0\r\n\r\n" % path[1:])
+        print("trouble with", path.decode(), flush=True)
+"#;
+    let Some(trial) = club("broken", "") else { return };
+    trial.write("club.py", BROKEN);
+    trial.write("test.sh", "curl -s localhost:8080/500; sleep 1; curl -s localhost:8080/200; false");
+    let refused = sim(&trial, &[]);
+    assert_prints(&refused, 2, &["GET /500 got 500 from app", "app | trouble with /500"]);
+    assert!(!refused.1.contains("/200"), "{}", refused.1);
+    trial.write("test.sh", "curl -s localhost:8080/silent");
+    assert_prints(&sim(&trial, &[]), 2, &["GET /silent got no response from app", "app | trouble with /silent"]);
 }

@@ -172,7 +172,7 @@ impl<S: Scenario> Engine<S> {
             match Line::decode(&line).map_err(io::Error::from)? {
                 Line::Record(Record { at, node, mut what, .. }) => {
                     if request.is_of_test() {
-                        run.observed.see(request, recorder.step() + 1, &node, &mut what, &secrets);
+                        run.observed.see(request, Moment { step: recorder.step() + 1, at }, &node, &mut what, &secrets);
                     }
                     run.now_us = at.0;
                     run.count(&what, node.as_str());

@@ -7,7 +7,7 @@ use dacapo_core::{
     trace::{InProgram, What},
 };
 use dacapo_harness::{Plan, RunOptions, engine::phases, plan::Trial, recorder::Recorder, verify::Calls};
-use dacapo_properties::{Judged, Scenario};
+use dacapo_properties::{Judged, Moment, Scenario};
 
 use super::{Engine, Run, unjudged};
 use crate::{
@@ -88,11 +88,11 @@ impl<S: Scenario> Engine<S> {
 }
 
 impl Observed {
-    /// Takes the record that gets this step, and masks the secrets in it.
+    /// Takes the record that gets this step and time, and masks the secrets in it.
     pub(super) fn see(
         &mut self,
         request: &RunRequest,
-        step: u64,
+        Moment { step, at }: Moment,
         node: &NodeName,
         what: &mut What,
         secrets: &BTreeSet<String>,
@@ -100,6 +100,11 @@ impl Observed {
         let is_of_test = request.system.hosts.last().is_some_and(|host| host.is_test && host.name == *node);
         match what {
             What::Said { text } if is_of_test => self.recording.hear(&masked(text, secrets)),
+            What::Said { text } if matches!(request.task, Task::Record) => {
+                if let Some(host) = request.system.hosts.iter().find(|host| host.name == *node) {
+                    self.recording.logs.hear(at.0, &host.service, &masked(text, secrets));
+                }
+            }
             What::Said { text }
             | What::Message { text, .. }
             | What::Program(InProgram::Warning { text, .. } | InProgram::Exited { said: text, .. }) => {

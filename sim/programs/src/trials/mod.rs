@@ -4,6 +4,7 @@
 //! | module | content |
 //! |---|---|
 //! | `exchange`, `recording`, `har` | requests with their answers: from the simulated network, or from a file |
+//! | `logs` | what services print while a test is recorded |
 //! | `places`, `flows` | the values that an answer offers, and those that later requests use |
 //! | `routes` | which requests only read, and which are alike |
 //! | `learning`, `sessions` | calm runs of the whole recording |
@@ -18,6 +19,7 @@ pub(crate) mod flows;
 mod har;
 pub(crate) mod judge;
 mod learning;
+mod logs;
 mod normal;
 pub(crate) mod places;
 pub(crate) mod recording;

@@ -7,6 +7,7 @@ use dacapo_core::ServiceName;
 use super::{
     Test,
     exchange::{BODY_BYTES_MAX, Exchange, check_size, split_url},
+    logs::Logs,
 };
 use crate::{
     authority,
@@ -29,6 +30,7 @@ pub(crate) struct Recording {
     others: BTreeSet<(Speech, String)>,
     bytes: usize,
     lines: VecDeque<String>,
+    pub(crate) logs: Logs,
 }
 
 #[derive(Debug)]
@@ -121,11 +123,12 @@ impl Recording {
                     .to_owned()
             }
             _ => {
-                "It has to pass against services that have just started, with only the data that `prepare` gives them."
+                "The test has to pass against services that have just started, with only the data that `prepare` gives them."
                     .to_owned()
             }
         };
-        format!("{}\n{advice}", self.lines.iter().map(String::as_str).collect::<String>())
+        let cause = self.logs.explain(&self.exchanges).map(|cause| cause + "\n").unwrap_or_default();
+        format!("{}\n{cause}{advice}", self.lines.iter().map(String::as_str).collect::<String>())
     }
 
     /// The exchanges of a test that has passed, and notes about what else it did.
