@@ -94,8 +94,11 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &RerunArgument
         return Ok(Exit::Inconclusive);
     }
     if failing == 0 {
-        let but = if accepted == 0 { String::new() } else { format!(", but for {accepted} accepted") };
-        terminal.line(format_args!("{}: none of {bugs} still fails{but}", good("passed")));
+        let verdict = match accepted {
+            0 => format!("none of {bugs} still fails"),
+            _ => format!("only accepted bugs still fail: {accepted} of {bugs}"),
+        };
+        terminal.line(format_args!("{}: {verdict}", good("passed")));
         return Ok(Exit::Passed);
     }
     terminal.line(format_args!(

@@ -43,13 +43,12 @@ pub(super) fn learn<'a>(
 
 /// Says so if not all trials were run.
 pub(super) fn tell_of_the_rest(terminal: &Terminal, suite: Option<&Suite>, tally: &Tally) {
-    match suite.filter(|_| !tally.is_part).map(Suite::count) {
-        Some(Some(all)) if all > tally.seeds => {
-            terminal.status("trials", format_args!("only {} of {all}", tally.seeds));
-        }
-        Some(None) => terminal.status("trials", "only a first race of some requests"),
-        _ => {}
-    }
+    let done = match suite.filter(|_| !tally.is_part).map(Suite::count) {
+        Some(Some(all)) if all > tally.seeds => format!("only {} of {all}", tally.seeds),
+        Some(None) => "only a first race of some requests, and no crash".to_owned(),
+        _ => return,
+    };
+    terminal.status("trials", format_args!("{done}; all of them run without --seed, --seeds and --time"));
 }
 
 /// The routes of a test, each with why it would have had no trial.

@@ -18,7 +18,7 @@ fn an_update_is_lost_until_the_rows_are_locked() {
     let tutorial = Page::of("docs/TUTORIAL.md");
     let commands = tutorial.commands();
     let [before, after] = [0, 1].map(|n| commands[n].of_dacapo().expect("is ours"));
-    let words = [&before[..], &["--no-shrink"]].concat();
+    let words = [&before[..], &["--seeds", "1", "--no-shrink"]].concat();
     let Some(found) = with_drivers(scratch.path(), &words, &[]) else { return };
     for line in Page::of("README.md").block("lost update").iter().skip(1).filter(|line| !line.starts_with('…')) {
         assert_prints(&found, 1, &[&line.replace('…', "").split_whitespace().collect::<Vec<_>>().join(" ")]);

@@ -21,7 +21,10 @@ use super::{
 };
 use crate::{
     hosted::Note,
-    protocols::secrets::{is_secret, masked},
+    protocols::{
+        multipart,
+        secrets::{is_secret, masked},
+    },
     run_request::RunRequest,
     trials::{
         exchange::{Answer, text_of},
@@ -136,7 +139,8 @@ impl Player {
         let instances: Vec<usize> = (0..self.hosts.len()).filter(|n| self.hosts[*n] == *service).collect();
         let (from, to) =
             (self.hosts.len(), instances[if self.trial.asks_one_instance { 0 } else { lane % instances.len() }]);
-        let (shown_path, shown_body, mut attempt) = (self.shown(&path), self.shown(&text_of(&body, false)), 0);
+        let (shown_path, shown_body, mut attempt) =
+            (self.shown(&path), self.shown(&multipart::describe(&body).unwrap_or_else(|| text_of(&body, false))), 0);
         let answer = loop {
             attempt += 1;
             let (began, is_patient) = (Instant::now(), !self.recovery.get().is_zero());

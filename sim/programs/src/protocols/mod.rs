@@ -6,6 +6,7 @@
 pub(crate) mod conversation;
 pub(crate) mod http;
 mod lines;
+pub(crate) mod multipart;
 mod mysql;
 mod postgres;
 mod redis;

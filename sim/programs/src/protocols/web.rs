@@ -33,7 +33,8 @@ impl Reader for Web {
 fn words(mut message: Message) -> Said {
     message.decompress(BODY_BYTES_MAX);
     let Message { method, target, status, headers, body, body_bytes } = &message;
-    let body = as_text(body).map_or_else(|| size(*body_bytes), str::to_owned);
+    let body = super::multipart::describe(body)
+        .unwrap_or_else(|| as_text(body).map_or_else(|| size(*body_bytes), str::to_owned));
     let secrets = headers.iter().filter(|(name, _)| is_secret(name)).map(|(_, value)| value.clone().into()).collect();
     if *status > 0 {
         let location = message.header("location").map(|to| format!(" to {to}")).unwrap_or_default();

@@ -166,11 +166,9 @@ impl Learned {
             None if name.starts_with(IN_TEXT) => name.rsplit_once(' ').map_or(&**name, |it| it.0).to_owned(),
             None => name.clone(),
         };
-        let mut lines = vec![
-            ("test", format!("{all}: {} reading, {changing} changing{alike}", reads.clone().count())),
-            ("flows", listed(requests.iter().flat_map(TrialRequest::pieces).filter_map(flow).collect())),
-            ("noise", listed(noise.iter().map(in_words).collect())),
-        ];
+        let mut lines = vec![("test", format!("{all}: {} reading, {changing} changing{alike}", reads.clone().count()))];
+        let flows = requests.iter().flat_map(TrialRequest::pieces).filter_map(flow).collect();
+        let noise = noise.iter().map(in_words).collect();
         let by_post = reads.filter(|it| it.method == "POST").map(|it| self.step(it.id).route.clone()).collect();
         let differing = self.steps.iter().filter(|it| it.status != it.recorded && it.recorded != 304);
         let differing =
@@ -178,7 +176,8 @@ impl Learned {
         let log_ins = self.whole.log_ins.iter().filter(|id| self.request(**id).method != "GET");
         let log_ins =
             log_ins.map(|id| format!("a restart ends them, so {} is repeated", self.step(*id).route)).collect();
-        let more: [(_, BTreeSet<String>); 3] = [("reads", by_post), ("differs", differing), ("sessions", log_ins)];
+        let more: [(_, BTreeSet<String>); 5] =
+            [("flows", flows), ("noise", noise), ("reads", by_post), ("differs", differing), ("sessions", log_ins)];
         lines.extend(
             more.into_iter().filter(|(_, items)| !items.is_empty()).map(|(label, items)| (label, listed(items))),
         );

@@ -114,13 +114,17 @@ impl Recording {
     }
 
     /// What helps to see why the test has failed.
-    pub(super) fn advice(&self) -> String {
+    pub(super) fn advice(&self, hosts: &[HostSpec]) -> String {
         let advice = match self.others.first() {
             Some((speech @ (Speech::Tls | Speech::Http2), whom)) => speech.note(whom),
             _ if self.exchanges.is_empty() => {
-                "No request has reached a service. The test finds services by their names, \
-                and at localhost by the `ports` of the compose file; a service has to listen at 0.0.0.0."
-                    .to_owned()
+                let ports: BTreeSet<u16> = hosts.iter().flat_map(|host| &host.published).map(|(port, _)| *port).collect();
+                let ports = ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
+                format!(
+                    "No request has reached a service. The test finds services by their names, and at localhost by the \
+                     `ports` of the compose file ({}); a service has to listen at 0.0.0.0.",
+                    if ports.is_empty() { "it has none" } else { &ports }
+                )
             }
             _ => {
                 "The test has to pass against services that have just started, with only the data that `prepare` gives them."

@@ -6,7 +6,7 @@ use super::{
     exchange::{Answer, Exchange},
     places::{self, decoded, is_token, leaves},
 };
-use crate::protocols::http::Message;
+use crate::protocols::{http::Message, multipart};
 
 const READING_METHODS: [&str; 7] = ["GET", "HEAD", "OPTIONS", "PROPFIND", "REPORT", "QUERY", "SEARCH"];
 
@@ -17,8 +17,8 @@ const READING_WORDS: [&str; 9] = ["search", "query", "lookup", "find", "preview"
 const CHANGING_WORDS: [&str; 9] =
     ["logout", "signout", "log-out", "sign-out", "sign_out", "exit", "delete", "remove", "toggle"];
 
-/// Fields of a query that choose the handler.
-const ACTIONS: [&str; 5] = ["controller", "action", "do", "op", "cmd"];
+/// Fields of a query or a form that choose the handler.
+const ACTIONS: [&str; 7] = ["controller", "action", "_action", ":action", "do", "op", "cmd"];
 
 /// The values of these fields often choose what a handler does.
 const KINDS: [&str; 6] = ["_method", "command", "event", "kind", "status", "type"];
@@ -96,7 +96,7 @@ pub(super) fn shape(Exchange { request, answer, .. }: &Exchange) -> (u16, BTreeS
         let chooses = ACTIONS.iter().chain(&KINDS).any(|it| *it == name.trim_start_matches('.')) && !is_token(&value);
         if chooses { format!("{name}={value}") } else { name.replace(char::is_numeric, "") }
     };
-    (answer.status, fields(request).into_iter().map(one).collect())
+    (answer.status, fields_with_uploads(request).into_iter().map(one).collect())
 }
 
 /// The names and values of its query, and of its form or JSON.
@@ -108,6 +108,12 @@ pub(super) fn fields(request: &Message) -> Vec<(String, String)> {
         all.extend(form(&String::from_utf8_lossy(&request.body)));
     }
     all
+}
+
+/// The same, with those of a form that can hold files.
+fn fields_with_uploads(request: &Message) -> Vec<(String, String)> {
+    let is_form = request.header("content-type").is_some_and(|kind| kind.contains("multipart/form-data"));
+    [fields(request), is_form.then(|| multipart::fields(&request.body)).flatten().unwrap_or_default()].concat()
 }
 
 pub(super) fn path(request: &Message) -> &str {
@@ -138,7 +144,7 @@ fn form(text: &str) -> Vec<(String, String)> {
 
 /// What a request calls where one path serves many procedures, and whether that reads.
 fn procedure(request: &Message) -> Option<(String, bool)> {
-    let fields = fields(request);
+    let fields = fields_with_uploads(request);
     let field = |name: &str| fields.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str());
     if let Some(query) = field(".query") {
         let query = query.lines().filter(|line| !line.trim_start().starts_with('#')).collect::<Vec<_>>().join(" ");

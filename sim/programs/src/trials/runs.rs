@@ -75,7 +75,7 @@ impl Runs {
         let plan = Plan { seed: RECORDING_SEED, ..blank.clone() };
         let run = self.engine.observe(plan, Task::Record, Some(recording::host(&self.test, &self.hosts)))?;
         match run.test_failure {
-            Some(how) => Err(format!("the test fails without any fault: {how}{}", run.recording.advice())),
+            Some(how) => Err(format!("the test fails without any fault: {how}{}", run.recording.advice(&self.hosts))),
             None => run.recording.finish(),
         }
     }

@@ -32,7 +32,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) ->
     let tried: Vec<&Heard> = [0, 1].into_iter().flat_map(|n| run.of(Part::Tried(n))).collect();
     let whole = |heard: &Heard| format!("{} {}", heard.line, heard.sent).trim_end().to_owned();
     let status = |heard: &&Heard| {
-        if heard.answer.status == 0 { "no answer".to_owned() } else { heard.answer.status.to_string() }
+        if heard.answer.status == 0 { "no response".to_owned() } else { heard.answer.status.to_string() }
     };
     let (got, is_copy) =
         (tried.iter().map(status).collect::<Vec<_>>().join(" and "), trial.tried.first() == trial.tried.get(1));
@@ -46,7 +46,9 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) ->
         ),
         (_, strike) => {
             let strike = strike.unwrap_or_default();
-            (format!("was sent, and {strike}"), format!("was sent, and {strike}. It got {got}."))
+            let refused = run.of(Part::Retry).last().filter(|retry| !retry.answer.is_good());
+            let retry = refused.map(|retry| format!(" Its retry got {}.", status(&retry))).unwrap_or_default();
+            (format!("was sent, and {strike}"), format!("was sent, and {strike}. It got {got}.{retry}"))
         }
     };
     let mut told: Vec<(Way, Vec<&Difference>)> = Vec::new();

@@ -267,3 +267,14 @@ fn each_action_of_a_route_is_tried_and_no_detour_is() {
     learned.choose_targets(&all);
     assert_eq!(learned.targets, [1, 2]);
 }
+
+#[test]
+fn uploads_to_one_path_are_told_apart_by_their_action() {
+    let exchanges = ["add", "remove"].map(|action| {
+        let form = format!("--x\r\nContent-Disposition: form-data; name=\":action\"\r\n\r\n{action}\r\n--x--\r\n");
+        let mut upload = exchange(&format!("POST / {form}"), "");
+        upload.request.headers.push(("content-type".into(), "multipart/form-data; boundary=x".into()));
+        upload
+    });
+    assert_eq!(super::routes::of(&exchanges), ["POST / (add)", "POST / (remove)"]);
+}

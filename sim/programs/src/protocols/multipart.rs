@@ -1,0 +1,51 @@
+//! The fields of a body of the type `multipart/form-data`, in which files are uploaded.
+
+use serde_json::Value;
+
+/// The name and value of each field. The value of a file is `(file NAME)`. None if the body is no such form.
+pub(crate) fn fields(body: &[u8]) -> Option<Vec<(String, String)>> {
+    let text = String::from_utf8_lossy(body.strip_prefix(b"--")?);
+    let (boundary, rest) = text.split_once("\r\n")?;
+    let (parts, _) = rest.rsplit_once(&format!("\r\n--{boundary}--"))?;
+    parts.split(&format!("\r\n--{boundary}\r\n")).map(field).collect()
+}
+
+/// The fields in the notation of JSON, which is short and in which secrets are recognised.
+pub(crate) fn describe(body: &[u8]) -> Option<String> {
+    let pair = |(name, value)| format!("{}: {}", Value::String(name), Value::String(value));
+    Some(format!("form {{{}}}", fields(body)?.into_iter().map(pair).collect::<Vec<_>>().join(", ")))
+}
+
+fn field(part: &str) -> Option<(String, String)> {
+    let (head, value) = part.split_once("\r\n\r\n")?;
+    let parameter = |name: &str| {
+        let mut all = head.split([';', '\n']);
+        Some(all.find_map(|it| it.trim().strip_prefix(name))?.trim_matches('"'))
+    };
+    let value = parameter("filename=").map_or_else(|| value.to_owned(), |file| format!("(file {file})"));
+    Some((parameter("name=")?.to_owned(), value))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::protocols::secrets::masked;
+
+    const FORM: &[u8] = b"--x\r\nContent-Disposition: form-data; name=password\r\n\r\nopen sesame\r\n\
+        --x\r\nContent-Disposition: form-data; filename=\"a.png\"; name=\"photo\"\r\nContent-Type: image/png\r\n\r\n\
+        \xff\r\n\r\n--y\r\n--x--";
+
+    #[test]
+    fn a_form_is_told_by_its_fields_and_the_names_of_its_files() {
+        let told = describe(FORM).expect("is a form");
+        assert_eq!(told, r#"form {"password": "open sesame", "photo": "(file a.png)"}"#);
+        assert!(!masked(&told, &BTreeSet::new()).contains("sesame"));
+    }
+
+    #[test]
+    fn a_form_that_is_cut_short_is_none() {
+        assert!((0..FORM.len()).all(|length| fields(&FORM[..length]).is_none()));
+    }
+}
