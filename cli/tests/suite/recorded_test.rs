@@ -181,14 +181,14 @@ while True:
         path = connection.recv(9999).split()[1]
         if path != b"/silent":
             connection.sendall(b"HTTP/1.0 %s x\r\nContent-Length: 0\r\n\r\n" % path[1:])
-        print("trouble with", path.decode(), flush=True)
+        print("trouble with", path.decode(), "for open-sesame", flush=True)
 "#;
     let Some(trial) = club("broken", "") else { return };
     trial.write("club.py", BROKEN);
-    trial.write("test.sh", "curl -s localhost:8080/500; sleep 1; curl -s localhost:8080/200; false");
+    trial.write("test.sh", "curl -su ann:open-sesame localhost:8080/500; sleep 1; curl -s localhost:8080/200; false");
     let refused = sim(&trial, &[]);
     assert_prints(&refused, 2, &["GET /500 got 500 from app", "app | trouble with /500"]);
-    assert!(!refused.1.contains("/200"), "{}", refused.1);
+    assert!(!refused.1.contains("/200") && !refused.1.contains(PASSWORD), "{}", refused.1);
     trial.write("test.sh", "curl -s localhost:8080/silent");
     assert_prints(&sim(&trial, &[]), 2, &["GET /silent got no response from app", "app | trouble with /silent"]);
 }

@@ -102,7 +102,7 @@ impl Observed {
             What::Said { text } if is_of_test => self.recording.hear(&masked(text, secrets)),
             What::Said { text } if matches!(request.task, Task::Record) => {
                 if let Some(host) = request.system.hosts.iter().find(|host| host.name == *node) {
-                    self.recording.logs.hear(at.0, &host.service, &masked(text, secrets));
+                    self.recording.logs.hear(at.0, &host.service, text);
                 }
             }
             What::Said { text }

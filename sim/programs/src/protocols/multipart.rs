@@ -2,6 +2,8 @@
 
 use serde_json::Value;
 
+use super::secrets::is_secret;
+
 /// The name and value of each field. The value of a file is `(file NAME)`. None if the body is no such form.
 pub(crate) fn fields(body: &[u8]) -> Option<Vec<(String, String)>> {
     let text = String::from_utf8_lossy(body.strip_prefix(b"--")?);
@@ -10,9 +12,13 @@ pub(crate) fn fields(body: &[u8]) -> Option<Vec<(String, String)>> {
     parts.split(&format!("\r\n--{boundary}\r\n")).map(field).collect()
 }
 
-/// The fields in the notation of JSON, which is short and in which secrets are recognised.
+/// The fields in short, and such that secrets can still be masked.
 pub(crate) fn describe(body: &[u8]) -> Option<String> {
-    let pair = |(name, value)| format!("{}: {}", Value::String(name), Value::String(value));
+    let pair = |(name, value): (String, String)| {
+        // A quotation mark would end the mask of a secret. In other values, escapes would hide the secrets that they hold.
+        let value = if is_secret(&name) { Value::String(value).to_string() } else { format!("\"{value}\"") };
+        format!("\"{name}\": {value}")
+    };
     Some(format!("form {{{}}}", fields(body)?.into_iter().map(pair).collect::<Vec<_>>().join(", ")))
 }
 
@@ -41,7 +47,15 @@ mod tests {
     fn a_form_is_told_by_its_fields_and_the_names_of_its_files() {
         let told = describe(FORM).expect("is a form");
         assert_eq!(told, r#"form {"password": "open sesame", "photo": "(file a.png)"}"#);
-        assert!(!masked(&told, &BTreeSet::new()).contains("sesame"));
+    }
+
+    #[test]
+    fn secrets_are_masked_as_fields_and_within_fields() {
+        for (name, value) in [("password", "a\"b 9182"), ("data", r#"{"pin": 9182}"#), ("text", "a\npwd=9182")] {
+            let form = format!("--x\r\nContent-Disposition: form-data; name={name}\r\n\r\n{value}\r\n--x--");
+            let told = masked(&describe(form.as_bytes()).expect("is a form"), &BTreeSet::new());
+            assert!(!told.contains("9182"), "{told}");
+        }
     }
 
     #[test]

@@ -149,28 +149,34 @@ pub(crate) fn fixed_ids(request: &TrialRequest) -> BTreeSet<u64> {
 
 /// The passwords, tokens and cookies that these requests send.
 pub(super) fn secrets_in(requests: &[TrialRequest]) -> BTreeSet<String> {
+    let of_one = |request: &TrialRequest| {
+        let headers: Vec<_> = request.headers.iter().map(|(name, value)| (name.clone(), plain(value))).collect();
+        secrets_of(&plain(&request.path), &plain(&request.body), &headers)
+    };
+    requests.iter().flat_map(of_one).collect()
+}
+
+/// The passwords, tokens and cookies of one request.
+pub(super) fn secrets_of(path: &str, body: &str, headers: &[(String, String)]) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
-    for request in requests {
-        for text in [&request.path, &request.body].map(|pieces| plain(pieces)) {
-            let values = secrets::find(&text).into_iter().map(|range| &text[range]);
-            all.extend(values.flat_map(|value| [value.to_owned(), decoded(&value.replace('+', " "))]));
+    for text in [path, body] {
+        let values = secrets::find(text).into_iter().map(|range| &text[range]);
+        all.extend(values.flat_map(|value| [value.to_owned(), decoded(&value.replace('+', " "))]));
+    }
+    for (name, value) in headers.iter().filter(|(name, _)| secrets::is_secret(name)) {
+        if name == "cookie" {
+            all.extend(
+                value
+                    .split(';')
+                    .filter_map(|pair| Some(pair.split_once('=')?.1.to_owned()))
+                    .filter(|it| it.len() >= LONG),
+            );
+            continue;
         }
-        for (name, value) in request.headers.iter().filter(|(name, _)| secrets::is_secret(name)) {
-            let value = plain(value);
-            if name == "cookie" {
-                all.extend(
-                    value
-                        .split(';')
-                        .filter_map(|pair| Some(pair.split_once('=')?.1.to_owned()))
-                        .filter(|it| it.len() >= LONG),
-                );
-                continue;
-            }
-            let basic =
-                value.strip_prefix("Basic ").and_then(|it| String::from_utf8(BASE64_STANDARD.decode(it).ok()?).ok());
-            all.extend(basic.and_then(|pair| Some(pair.split_once(':')?.1.to_owned())));
-            all.extend(value.rsplit(' ').next().map(str::to_owned));
-        }
+        let basic =
+            value.strip_prefix("Basic ").and_then(|it| String::from_utf8(BASE64_STANDARD.decode(it).ok()?).ok());
+        all.extend(basic.and_then(|pair| Some(pair.split_once(':')?.1.to_owned())));
+        all.extend(value.rsplit(' ').next().map(str::to_owned));
     }
     all.retain(|secret| secret.len() >= SECRET_BYTES_MIN);
     all

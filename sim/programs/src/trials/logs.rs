@@ -3,15 +3,18 @@
 use std::collections::VecDeque;
 
 use dacapo_core::ServiceName;
+use dacapo_picture::words::clipped;
 
-use super::exchange::Exchange;
+use super::{exchange::Exchange, flows::secrets_of, routes};
+use crate::protocols::secrets::masked;
 
 /// So many of the latest lines are kept, each up to so many characters.
 const KEPT_MAX: usize = 10_000;
-const LINE_CHARS_MAX: usize = 300;
+const KEPT_CHARS_MAX: usize = 4_000;
 
-/// So many lines are shown.
+/// So much is shown. Lines are cut to it after they were masked, so that no half of a secret stays.
 const SHOWN_MAX: usize = 30;
+const SHOWN_CHARS_MAX: usize = 300;
 
 /// Some servers log an error only after their response.
 const LATE_US: u64 = 100_000;
@@ -25,28 +28,30 @@ impl Logs {
         if self.0.len() == KEPT_MAX {
             self.0.pop_front();
         }
-        self.0.push_back((at_us, service.clone(), line.chars().take(LINE_CHARS_MAX).collect()));
+        self.0.push_back((at_us, service.clone(), clipped(line, KEPT_CHARS_MAX)));
     }
 
     /// Names the last request that got a 5xx or no response. It is followed by what its service had printed by then, and by what
     /// the others printed meanwhile.
     pub(super) fn explain(&self, exchanges: &[Exchange]) -> Option<String> {
         let failed = exchanges.iter().rfind(|it| matches!(it.answer.status, 0 | 500..))?;
+        let next = exchanges.iter().find(|it| it.sent_us > failed.sent_us);
         let (outcome, until_us) = match failed.answer.status {
-            0 => ("no response".to_owned(), u64::MAX),
+            0 => ("no response".to_owned(), next.map_or(u64::MAX, |next| next.sent_us + LATE_US)),
             status => (status.to_string(), failed.answered_us + LATE_US),
         };
-        let lines: Vec<String> = self
-            .0
-            .iter()
-            .filter(|(at_us, service, _)| {
-                *at_us <= until_us && (*service == failed.service || *at_us >= failed.sent_us)
-            })
-            .map(|(_, service, line)| format!("\n  {service} | {line}"))
-            .collect();
-        let (method, path) = (&failed.request.method, failed.request.target.split('?').next().unwrap_or_default());
+        let lines = self.0.iter().filter(|(at_us, service, _)| {
+            *at_us <= until_us && (*service == failed.service || *at_us >= failed.sent_us)
+        });
+        let requests = exchanges.iter().map(|it| &it.request);
+        let secrets =
+            requests.flat_map(|it| secrets_of(&it.target, &String::from_utf8_lossy(&it.body), &it.headers)).collect();
+        let shown = |text: &str| clipped(&masked(text, &secrets), SHOWN_CHARS_MAX);
+        let mut lines: Vec<String> =
+            lines.rev().take(SHOWN_MAX).map(|(_, service, line)| format!("\n  {service} | {}", shown(line))).collect();
+        lines.reverse();
+        let (method, path) = (&failed.request.method, shown(routes::path(&failed.request)));
         let printed = if lines.is_empty() { ", which printed nothing." } else { ". The services printed:" };
-        let shown = lines[lines.len().saturating_sub(SHOWN_MAX)..].concat();
-        Some(format!("{method} {path} got {outcome} from {}{printed}{shown}", failed.service))
+        Some(format!("{method} {path} got {outcome} from {}{printed}{}", failed.service, lines.concat()))
     }
 }

@@ -87,7 +87,9 @@ pub(super) fn is_read(Exchange { request, answer, .. }: &Exchange, route: &str) 
 pub(super) fn is_named(pattern: &str, request: &Message, route: &str) -> bool {
     let pattern = if pattern.starts_with('/') { format!("{} {pattern}", request.method) } else { pattern.to_owned() };
     let fits = |name: &str| pattern.strip_suffix('*').map_or(name == pattern, |begin| name.starts_with(begin));
-    fits(route) || fits(&format!("{} {}", request.method, path(request)))
+    fits(route)
+        || route.split_once(" (").is_some_and(|(without_procedure, _)| fits(without_procedure))
+        || fits(&format!("{} {}", request.method, path(request)))
 }
 
 /// Of the requests of a route, those with one shape probably run the same code.

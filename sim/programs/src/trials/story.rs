@@ -47,7 +47,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) ->
         (_, strike) => {
             let strike = strike.unwrap_or_default();
             let refused = run.of(Part::Retry).last().filter(|retry| !retry.answer.is_good());
-            let retry = refused.map(|retry| format!(" Its retry got {}.", status(&retry))).unwrap_or_default();
+            let retry = refused.map(|retry| format!(" Its retry failed with {}.", status(&retry))).unwrap_or_default();
             (format!("was sent, and {strike}"), format!("was sent, and {strike}. It got {got}.{retry}"))
         }
     };
