@@ -375,7 +375,16 @@ async fn a_full_disk_is_told_with_throttled_while_reads_go_on_and_ends_by_itself
     // Somebody makes room: what filled the disk beside the store goes.
     assert!(disk.join("kill.db").exists(), "the disk is seen from outside");
     let remount = std::process::Command::new("nsenter")
-        .args(["-t", &server.pid().to_string(), "-U", "-m", "mount", "-o", "remount,size=64m"])
+        .args([
+            "-t",
+            &server.pid().to_string(),
+            "-U",
+            "--preserve-credentials",
+            "-m",
+            "mount",
+            "-o",
+            "remount,size=64m",
+        ])
         .arg(scratch.path().join("disk"))
         .output()
         .expect("nsenter comes with unshare");
@@ -414,7 +423,16 @@ async fn reads_go_on_without_a_gap_however_often_a_disk_fills_up() {
             assert_eq!(read, 200, "after {number} events: {page}");
         }
         let remount = std::process::Command::new("nsenter")
-            .args(["-t", &server.pid().to_string(), "-U", "-m", "mount", "-o", &format!("remount,{room}")])
+            .args([
+                "-t",
+                &server.pid().to_string(),
+                "-U",
+                "--preserve-credentials",
+                "-m",
+                "mount",
+                "-o",
+                &format!("remount,{room}"),
+            ])
             .arg(scratch.path().join("disk"))
             .status()
             .expect("nsenter comes with unshare");

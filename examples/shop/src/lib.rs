@@ -18,7 +18,7 @@
 //! | variable | default | the mistake |
 //! |---|---|---|
 //! | `SHOP_SYNCHRONOUS` | `full` | `normal`: a commit does not wait for the disk, so a power cut can lose a confirmed order |
-//! | `SHOP_CHARGE_KEYS` | `on` | `off`: charges have no key, so an order whose first charge had no answer is charged twice |
+//! | `SHOP_CHARGE_KEYS` | `on` | `off`: charges have no key, so an order whose first charge had no response is charged twice |
 //! | `SHOP_STOCK` | `in-transaction` | `read-then-write`: the stock is read before the transaction that writes it, so two instances can sell the same piece |
 
 mod answer;

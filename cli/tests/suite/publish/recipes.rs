@@ -21,6 +21,9 @@ fn block(name: &str) -> Vec<String> {
 
 #[test]
 fn exports_of_other_systems_keep_their_order_their_data_and_their_times() {
+    if Command::new("jq").arg("--version").output().is_err() {
+        return crate::support::skip("jq is not installed");
+    }
     for (system, time) in
         [("kurrentdb", "2021-03-01T12:00:00.25"), ("kcat", "2026-12-28T00:02:16"), ("psql", "2021-03-01T12:00:00.25")]
     {
