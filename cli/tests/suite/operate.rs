@@ -329,6 +329,18 @@ fn on_a_small_disk(scratch: &Scratch) -> Option<(Server, std::path::PathBuf)> {
     Some((server, inside))
 }
 
+/// Gives that small file system another size.
+fn remount(server: &Server, scratch: &Scratch, size: &str) {
+    let output = std::process::Command::new("nsenter")
+        .args(["-t", &server.pid().to_string(), "-U", "--preserve-credentials", "-m"])
+        // Without the source, `mount` repeats the former options, whose user does not exist in the namespace.
+        .args(["mount", "-o", &format!("remount,{size}"), "tmpfs"])
+        .arg(scratch.path().join("disk"))
+        .output()
+        .expect("nsenter comes with unshare");
+    assert!(output.status.success(), "{}", stderr(&output));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_is_told_with_throttled_while_reads_go_on_and_ends_by_itself() {
     let scratch = Scratch::new("full");
@@ -374,21 +386,7 @@ async fn a_full_disk_is_told_with_throttled_while_reads_go_on_and_ends_by_itself
 
     // Somebody makes room: what filled the disk beside the store goes.
     assert!(disk.join("kill.db").exists(), "the disk is seen from outside");
-    let remount = std::process::Command::new("nsenter")
-        .args([
-            "-t",
-            &server.pid().to_string(),
-            "-U",
-            "--preserve-credentials",
-            "-m",
-            "mount",
-            "-o",
-            "remount,size=64m",
-        ])
-        .arg(scratch.path().join("disk"))
-        .output()
-        .expect("nsenter comes with unshare");
-    assert!(remount.status.success(), "{}", String::from_utf8_lossy(&remount.stderr));
+    remount(&server, &scratch, "size=64m");
     until("/readyz", "\"ready\"").await;
     let (status, body) = publish(accepted + 1, 10);
     assert_eq!(status, 200, "{body}");
@@ -422,21 +420,7 @@ async fn reads_go_on_without_a_gap_however_often_a_disk_fills_up() {
             let (read, page) = server.ask("GET", "/v1/events?limit=1", "");
             assert_eq!(read, 200, "after {number} events: {page}");
         }
-        let remount = std::process::Command::new("nsenter")
-            .args([
-                "-t",
-                &server.pid().to_string(),
-                "-U",
-                "--preserve-credentials",
-                "-m",
-                "mount",
-                "-o",
-                &format!("remount,{room}"),
-            ])
-            .arg(scratch.path().join("disk"))
-            .status()
-            .expect("nsenter comes with unshare");
-        assert!(remount.success());
+        remount(&server, &scratch, room);
         while server.ask("GET", "/readyz", "").0 != 200 {
             sleep(Duration::from_millis(20)).await;
         }
