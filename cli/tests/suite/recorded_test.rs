@@ -136,7 +136,7 @@ fn a_test_that_shows_nothing_is_inconclusive_and_one_that_cannot_be_read_says_wh
         ("curl -s app/login", 3, "has no request that changes something"),
         ("curl -s app/login; echo; echo wrong total; exit 3", 2, "| wrong total The test has to pass"),
         ("curl -s localhost:81", 2, "No request has reached a service"),
-        ("curl -s localhost:80", 2, "`ports` of the compose file (8080)"),
+        ("curl -s localhost:82", 2, "`ports` of the compose file (8080)"),
         ("true", 2, "in its own process"),
         ("curl -sk https://localhost:8080", 2, "speaks TLS to app:80"),
         ("none.har", 2, "none.har: No such file"),
