@@ -19,10 +19,18 @@ jobs:
       # `tools/semver` compares with former commits.
       - uses: actions/checkout@v4
         with: { fetch-depth: 0, persist-credentials: false }
+      - uses: actions/setup-node@v4
+        with: { node-version: 20 }
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/install target/python
-      # Each night has other seeds.
+      # Each night gives the bus and its store other seeds.
       - run: tools/nightly "$((GITHUB_RUN_NUMBER * 20000))" ${{ matrix.part }}
       - if: failure()
         uses: actions/upload-artifact@v4
-        with: { name: "reports-${{ matrix.part }}", path: target/nightly }
+        with:
+          name: reports-${{ matrix.part }}
+          include-hidden-files: true
+          path: |
+            .dacapo
+            target/dacapo
+            target/nightly

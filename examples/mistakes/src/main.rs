@@ -7,17 +7,26 @@ use std::{collections::BTreeSet, error::Error, fs, process::ExitCode, time::Dura
 use dacapo_example_mistakes::{MISTAKES, Mistake};
 use dacapo_programs::{Which, prelude::*};
 
-const USAGE: &str = "usage: mistakes [--save] [NAME…]; with --save, the plans are made anew instead of the table";
+const USAGE: &str = "usage: mistakes [--seeds N] [--save] [NAME…]; each twin runs N seeds; --save makes the plans anew instead of the table";
 
 const CAMPAIGNS: u64 = 3;
 
-/// Of a campaign, and of a twin.
+/// Of a campaign, and by default of a twin.
 const SEEDS: u64 = 100;
 
 const SHRINK_WITHIN: Duration = Duration::from_secs(60);
 
 fn main() -> ExitCode {
-    let (flags, names): (Vec<String>, Vec<String>) = std::env::args().skip(1).partition(|word| word == "--save");
+    let (flags, mut names): (Vec<String>, Vec<String>) = std::env::args().skip(1).partition(|word| word == "--save");
+    let mut twin_seeds = SEEDS as usize;
+    if let Some(at) = names.iter().position(|word| word == "--seeds") {
+        let Some(count @ 1..) = names.get(at + 1).and_then(|count| count.parse::<usize>().ok()) else {
+            eprintln!("--seeds needs a number above 0\n{USAGE}");
+            return ExitCode::from(2);
+        };
+        twin_seeds = count;
+        names.drain(at..at + 2);
+    }
     if let Some(name) = names.iter().find(|name| MISTAKES.iter().all(|mistake| mistake.name() != *name)) {
         let known: Vec<_> = MISTAKES.iter().map(Mistake::name).collect();
         eprintln!("there is no mistake {name}; name one of these: {}\n{USAGE}", known.join(", "));
@@ -28,7 +37,7 @@ fn main() -> ExitCode {
     }
     let mut code = ExitCode::SUCCESS;
     for mistake in MISTAKES.iter().filter(|it| names.is_empty() || names.iter().any(|name| name == it.name())) {
-        if let Err(error) = if flags.is_empty() { measure(mistake) } else { save(mistake) } {
+        if let Err(error) = if flags.is_empty() { measure(mistake, twin_seeds) } else { save(mistake) } {
             eprintln!("{}: {error}\n", mistake.file);
             code = ExitCode::FAILURE;
         }
@@ -36,14 +45,14 @@ fn main() -> ExitCode {
     code
 }
 
-fn measure(mistake: &Mistake) -> Result<(), Box<dyn Error>> {
+fn measure(mistake: &Mistake, twin_seeds: usize) -> Result<(), Box<dyn Error>> {
     let (simulation, mut needed, mut properties) = (mistake.simulation(true)?, Vec::new(), BTreeSet::new());
     for campaign in 0..CAMPAIGNS {
         let failure = find(&simulation, campaign)?;
         needed.push(failure.seed - campaign * SEEDS);
         properties.insert(format!("`{}`", failure.property));
     }
-    mistake.simulation(false)?.try_check(seeds(SEEDS as usize)).map_err(|error| format!("its twin fails:\n{error}"))?;
+    mistake.simulation(false)?.try_check(seeds(twin_seeds)).map_err(|error| format!("its twin fails:\n{error}"))?;
     needed.sort_unstable();
     let (file, properties) = (mistake.file, Vec::from_iter(properties).join(", "));
     println!(
