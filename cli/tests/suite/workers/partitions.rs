@@ -66,15 +66,22 @@ fn merged_partitions_have_the_fingerprint_and_the_verdict_of_one_run() {
 fn journals_of_the_first_version_merge_and_those_of_a_later_one_do_not() {
     let scratch = Scratch::new("partitions-versions");
     let at = scratch.path();
-    assert_eq!(said(at, "sim --profile calm --operations 1 --lasting 1s --seeds 1 --partition 1/1").0, 0);
-    let journal = dacapo_harness::partition::journals_below(&at.join(".dacapo")).unwrap().remove(0);
-    let text = fs::read_to_string(&journal).unwrap();
-    assert!(text.contains(concat!("\"dacapo\":\"", env!("CARGO_PKG_VERSION"))), "{text}");
-    let codes = ["0.1.0", "9.0.0"].map(|version| {
-        fs::write(&journal, text.replace(env!("CARGO_PKG_VERSION"), version)).unwrap();
-        code(&run(at, &["bugs", "merge", ".dacapo/partitions"]))
+    // 0e327dde wrote them, with `sim --profile calm --operations 1 --lasting 1s --seeds 2 --partition K/2`.
+    let journals = [
+        include_str!("../released/0e327dde/partition-1.jsonl"),
+        include_str!("../released/0e327dde/partition-2.jsonl"),
+    ];
+    let [first, later] = ["0.1.0", "9.0.0"].map(|version| {
+        for (number, text) in (1..).zip(journals) {
+            let directory = at.join(format!("{version}/partition-{number}-of-2"));
+            fs::create_dir_all(&directory).unwrap();
+            fs::write(directory.join("sim.journal.jsonl"), text.replace("0.1.0", version)).unwrap();
+        }
+        run(at, &["bugs", "merge", version])
     });
-    assert_eq!(codes, [0, 2]);
+    assert_eq!([code(&first), code(&later)], [0, 2], "{first:?} {later:?}");
+    assert!(stdout(&first).contains("fingerprint 5bad2cbbc9a16ed6"), "as that release merged them: {first:?}");
+    assert!(stderr(&later).contains("use dacapo 9.0.0"), "{later:?}");
 }
 
 #[test]
