@@ -31,8 +31,12 @@ fn main() -> io::Result<()> {
     Ok(())
 }
 
-/// None if the sources are in no repository of their own.
+/// None if the sources are in no repository of their own, and `DACAPO_COMMIT` does not name it.
 fn commit() -> Option<String> {
+    println!("cargo::rerun-if-env-changed=DACAPO_COMMIT");
+    if let Some(named) = env::var("DACAPO_COMMIT").ok().filter(|named| !named.is_empty()) {
+        return Some(format!("commit {named:.12}"));
+    }
     git(&["ls-files", "--error-unmatch", "build.rs"])?;
     for file in ["HEAD", "logs/HEAD"].into_iter().filter_map(|file| git(&["rev-parse", "--git-path", file])) {
         if Path::new(&file).exists() {

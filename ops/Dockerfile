@@ -1,4 +1,4 @@
-# docker build -f ops/Dockerfile -t dacapo .
+# docker build -f ops/Dockerfile --build-arg DACAPO_COMMIT=$(git rev-parse HEAD) -t dacapo .
 # docker run --rm -v dacapo:/var/lib/dacapo dacapo token new ops --administer --db /var/lib/dacapo/dacapo.db
 # docker run -v dacapo:/var/lib/dacapo -p 127.0.0.1:7171:7171 dacapo
 # Whoever publishes the port beyond this machine gives it TLS: --tls-cert and --tls-key, or a proxy.
@@ -6,6 +6,7 @@ FROM rust:1-slim-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends gcc make libc6-dev && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
+ARG DACAPO_COMMIT
 RUN cargo build --release --locked -p dacapo
 
 FROM debian:bookworm-slim
