@@ -73,7 +73,7 @@ impl<D: Database + ?Sized> Blocking<D> {
     pub fn call<T: Send + 'static>(&self, call: impl FnOnce(&D) -> Pending<T>) -> Result<T, StoreError> {
         self.call_without_deadline(|database| {
             let answer = timeout(DEADLINE, call(database));
-            let late = |_| StoreError::Io(format!("the database did not answer within {DEADLINE:?}"));
+            let late = |_| StoreError::Io(format!("the database did not respond within {DEADLINE:?}"));
             Box::pin(async move { answer.await.map_err(late)? })
         })
     }

@@ -299,7 +299,7 @@ impl Written {
 }
 
 pub(super) fn late(deadline: Duration) -> StoreError {
-    StoreError::Io(format!("the database did not answer within {deadline:?}"))
+    StoreError::Io(format!("the database did not respond within {deadline:?}"))
 }
 
 pub(super) fn is_locked(error: &StoreError) -> bool {

@@ -181,9 +181,11 @@ fn report(terminal: &Terminal, blame: &Blame, wall_s: f64) {
         terminal.item(format_args!("{mark}{}", record_line(record)));
     }
     terminal.line("");
-    terminal
-        .status("before", format_args!("{} of the continuations from step {} fail", blame.before, blame.before_step));
-    terminal.status("after", format_args!("{} of the continuations from step {} fail", blame.after, blame.step));
+    for (label, share, step) in [("before", blame.before, blame.before_step), ("after", blame.after, blame.step)] {
+        if share.of > 0 {
+            terminal.status(label, format_args!("{share} of the continuations from step {step} fail"));
+        }
+    }
     terminal.status("effort", format_args!("{}, {}", count(blame.runs, "run", "runs"), span(wall_s)));
     if blame.left_out > 0 {
         let faults = count(blame.left_out, "random fault", "random faults");
@@ -212,7 +214,7 @@ fn verdict(blame: &Blame) -> String {
             "at the start: the operations of the plan alone lead to the failure, not a single step".to_owned()
         }
         Certainty::TimeRanOut => format!(
-            "between steps {} and {} ({at}); the time ran out, use a longer --time",
+            "between steps {} and {} ({at}); the search stopped early, so give it more --time",
             blame.before_step, blame.step
         ),
     }

@@ -20,7 +20,7 @@ const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../service");
 pub(crate) fn built() -> Option<String> {
     let folder = std::env::var("DACAPO_CLIENTS").ok();
     if folder.is_none() {
-        skip("run `service/build-clients FOLDER`, and name the folder in DACAPO_CLIENTS");
+        skip("run `service/build-clients DIRECTORY`, and name that in DACAPO_CLIENTS");
     }
     folder
 }

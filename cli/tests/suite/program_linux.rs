@@ -124,7 +124,7 @@ while True:
         "{warned:?}"
     );
     assert!(!words(&warned).contains("/made"), "{warned:?}");
-    assert!(code(&strict) == 3 && words(&strict).contains("p-0 was refused the folder /nobodys"), "{strict:?}");
+    assert!(code(&strict) == 3 && words(&strict).contains("p-0 was refused the directory /nobodys"), "{strict:?}");
     assert!(words(&strict).contains("FileNotFoundError"), "{strict:?}");
 }
 

@@ -155,7 +155,7 @@ impl Search {
         }
         let event = left.as_ref().unwrap_or(whole);
         let within = match event.event_type.as_str() {
-            REQUEST_ANSWERED => "a kept request or answer, and the digest and ids that were derived from it",
+            REQUEST_ANSWERED => "a kept request or response, and the digest and ids that were derived from it",
             "$Parked" | "$Retried" | "$Skipped" => "an error text",
             name if name.starts_with(CALL_REQUESTED) => "a call to another system",
             _ => "the data, in a field that is not declared",

@@ -1,4 +1,4 @@
-"""It takes a connection that the store has closed for an answer."""
+"""It takes a connection that the store has closed for a response."""
 
 import socket
 

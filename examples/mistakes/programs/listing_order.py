@@ -1,4 +1,4 @@
-"""It takes the last name in a folder for the highest."""
+"""It takes the last name in a directory for the highest."""
 
 import os
 

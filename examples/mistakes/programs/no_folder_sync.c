@@ -1,4 +1,4 @@
-// It syncs a new file, and not the folder that has its name.
+// It syncs a new file, and not the directory that has its name.
 
 #include "serve.h"
 

@@ -1,4 +1,4 @@
-"""It waits for the store without a time-out. A machine that has lost its power never says so."""
+"""It waits for the store without a timeout. A machine that has lost its power never says so."""
 
 from serve import MISTAKE, forward, serve
 

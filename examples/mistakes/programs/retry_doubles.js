@@ -1,4 +1,4 @@
-// It adds a number again when a customer repeats a request whose answer was lost.
+// It adds a number again when a customer repeats a request whose response was lost.
 
 const { MISTAKE, load, queued, save, serve } = require("./serve.js");
 

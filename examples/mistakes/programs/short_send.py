@@ -1,4 +1,4 @@
-"""It sends a large answer with one `send`, and does not look at how much that took."""
+"""It sends a large response with one `send`, and does not look at how much that took."""
 
 import socket
 

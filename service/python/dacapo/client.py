@@ -82,7 +82,7 @@ class Client:
         except TimeoutError:
             if not limit.expired():
                 raise
-            raise Unanswered(f"no answer from the bus at {self.link.address} in {seconds} s: {self.link.trouble}") from None
+            raise Unanswered(f"no response from the bus at {self.link.address} in {seconds} s: {self.link.trouble}") from None
 
     async def repeated(self, attempt: Callable[[], Awaitable[T]]) -> T:
         """Makes an attempt over each connection, until one is answered."""

@@ -38,7 +38,7 @@ class LogReplaced(BusError):
 
 
 class Unreadable(Exception):
-    """A form cannot read an event, so its key has no state. Mend the form, or have an administrator skip the event."""
+    """A form cannot read an event, so its key has no state. Fix the form, or have an administrator skip the event."""
 
 
 class Declined(Exception):

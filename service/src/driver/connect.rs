@@ -151,7 +151,7 @@ async fn open_at<C: Connect>(connector: Arc<C>) -> Result<WebSocketStream<C::Io>
     };
     match tokio::time::timeout(CONNECT_DEADLINE, greet).await {
         Ok(result) => result,
-        Err(_) => Err(away(format!("no answer within {} s", CONNECT_DEADLINE.as_secs()))),
+        Err(_) => Err(away(format!("no response within {} s", CONNECT_DEADLINE.as_secs()))),
     }
 }
 

@@ -59,7 +59,7 @@ export class Client {
     const [{ link }, { timeoutMs }] = [this, this.settings];
     if (!this.running) throw new BusError("this client was not started; call `start`");
     this.calls++;
-    return within(timeoutMs, () => new Unanswered(`no answer from the bus at ${link.address} in ${timeoutMs} ms: ${link.trouble}`), work);
+    return within(timeoutMs, () => new Unanswered(`no response from the bus at ${link.address} in ${timeoutMs} ms: ${link.trouble}`), work);
   }
 
   /** Makes an attempt over each connection, until one is answered. */

@@ -8,7 +8,7 @@ pub(crate) fn describe(kind: Refusal, text: &str) -> String {
     match kind {
         Refusal::CloneFlags => format!("clone with the flags {text}"),
         Refusal::Process => "more than 1,024 processes on a host".to_owned(),
-        Refusal::Folder => format!("the folder {text}, which nobody has made"),
+        Refusal::Folder => format!("the directory {text}, which nobody has made"),
         Refusal::RealPath => format!("the real machine's {text}"),
         Refusal::LargeFile => "a file of more than a gigabyte on a machine whose power can be cut".to_owned(),
         Refusal::SocketOption => format!("the effect of socket option {text}"),

@@ -55,7 +55,7 @@ families! {
     CrashCustomer = "crash-customer",
     /// The bus crashes between two of its outputs.
     CrashAtPoint = "crash-at-point",
-    /// The store makes a commit durable, and the bus crashes before it gets the answer.
+    /// The store makes a commit durable, and the bus crashes before it gets the response.
     CommitAnswerLost = "commit-answer-lost",
     /// A host crashes again and again.
     CrashLoop = "crash-loop",
@@ -137,7 +137,7 @@ families! {
     BackupCutShort = "backup-cut-short",
     /// The power is cut while a store of an older schema is upgraded.
     MigrationCutShort = "migration-cut-short",
-    /// A hostile client floods the bus, forges answers, breaks the protocol, or does not read.
+    /// A hostile client floods the bus, forges responses, breaks the protocol, or does not read.
     HostileClient = "hostile-client",
     /// A backup replaces the store, while services and customers go on.
     Restore = "restore",
@@ -147,7 +147,7 @@ families! {
     OutsideSlow = "outside-slow",
     /// Other systems answer 500, before or after they have done what was asked.
     OutsideFails = "outside-fails",
-    /// Other systems do what was asked, and their answers are lost.
+    /// Other systems do what was asked, and their responses are lost.
     OutsideAnswerLost = "outside-answer-lost",
     /// Requests reach other systems twice.
     OutsideTwice = "outside-twice",
@@ -163,7 +163,7 @@ families! {
     BusesDown = "buses-down",
     /// Writes reach the database late, also after their bus has given up or died.
     WritesLate = "writes-late",
-    /// The database does what it was asked, and its answers are lost.
+    /// The database does what it was asked, and its responses are lost.
     DatabaseAnswersLost = "database-answers-lost",
     /// The synchronous replica is away: a commit hangs, and holds the lock of the row.
     ReplicaDown = "replica-down",
@@ -181,7 +181,7 @@ families! {
     LossyFailover = "lossy-failover",
     /// A power cut leaves noise in sectors that were being written, as some cheap disks do.
     SectorNoise = "sector-noise",
-    /// A power cut loses any new names whose folder was not synced, as POSIX allows and ext4 does not.
+    /// A power cut loses any new names whose directory was not synced, as POSIX allows and ext4 does not.
     UnorderedNames = "unordered-names",
 }
 

@@ -38,9 +38,9 @@ impl Before {
                 _ => find(&on_ext4.names, &path) == tree.find(&path),
             };
             let change = match left {
-                None => Some("is gone: its folder was not synced after it got this name".to_owned()),
+                None => Some("is gone: its directory was not synced after it got this name".to_owned()),
                 Some((other, _)) if other != inode => {
-                    Some("is an older file again: its folder was not synced after the rename".to_owned())
+                    Some("is an older file again: its directory was not synced after the rename".to_owned())
                 }
                 Some((_, node)) => content.and_then(|content| change(&content, node.content.view())),
             };
@@ -48,7 +48,7 @@ impl Before {
         }
         for (path, (inode, _)) in after {
             let is_as_on_ext4 = find(&on_ext4.names, &path) == Some(inode);
-            losses.push((path, "is back: its folder was not synced after it was removed".to_owned(), is_as_on_ext4));
+            losses.push((path, "is back: its directory was not synced after it was removed".to_owned(), is_as_on_ext4));
         }
         // Not all are told, so those that ext4 would not have had come first.
         losses.sort_by_key(|(.., is_as_on_ext4)| *is_as_on_ext4);

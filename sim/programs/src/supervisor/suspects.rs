@@ -79,7 +79,7 @@ impl Run<'_> {
             }
             _ if spec.may_exit || !self.has_had_fault => Ok(()),
             _ if spec.is_client && self.was_answered(n) => {
-                self.warn(n, Warning::ClientError, format!("ended with an error right after a good answer: {said}"))
+                self.warn(n, Warning::ClientError, format!("ended with an error right after a good response: {said}"))
             }
             Some(_) if !spec.is_client => self.warn(
                 n,

@@ -86,7 +86,7 @@ fn of_json(here: &Value, calm: &Value, path: &str, ids: &Renumbering, found: &mu
     let what = |verb: &str| {
         format!(
             "{} {verb}",
-            if path.is_empty() { "the answer" } else { path.trim_start_matches("[].").trim_start_matches('.') }
+            if path.is_empty() { "the response" } else { path.trim_start_matches("[].").trim_start_matches('.') }
         )
     };
     match (here, calm) {

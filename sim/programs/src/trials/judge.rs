@@ -31,7 +31,7 @@ const WORKS_AGAIN: Words = ("works_again", "after an interruption, a retry and l
 pub const TRIAL_PROPERTIES: [Words; 5] = [AS_IF_IN_TURN, CREATED_TWICE, CONFIRMED_IS_DONE, ALL_OR_NOTHING, WORKS_AGAIN];
 
 const MENDED_BY_RETRY: Words = ("mended_by_retry", "a request stays half done until it is sent again");
-const ANSWERS_ONLY: Words = ("answers_only", "racing requests get other answers than in turn, but no read differs");
+const ANSWERS_ONLY: Words = ("answers_only", "racing requests get other responses than in turn, but no read differs");
 const MENDS_LATE: Words = ("mends_late", "something is wrong after 4 seconds, and right after 2 minutes");
 pub(super) const FORGETS_AT_RESTART: Words =
     ("forgets_at_restart", "something is kept only in memory, so any restart loses it");

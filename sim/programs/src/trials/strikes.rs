@@ -87,7 +87,7 @@ pub(super) fn describe(strike: &Fault) -> String {
         other => name(other),
     };
     let moment = if point == ANSWER {
-        "right after the answer".to_owned()
+        "right after the response".to_owned()
     } else {
         format!("after its {} {call}", ordinal(*nth))
     };
