@@ -97,10 +97,9 @@ fn choose(mut arguments: impl Iterator<Item = String>) -> Result<Vec<Row>, Strin
     if rows.is_empty() {
         rows.extend(DEFAULT_ROWS);
     }
-    Ok(rows
-        .into_iter()
-        .map(|row| Row { seeds: seeds.unwrap_or(row.seeds), twice: row.twice && !once, ..row })
-        .collect())
+    // A row that must show a mistake stops at it, and fewer seeds might miss it.
+    let seeds_of = |row: &Row| seeds.filter(|&count| row.breaks.is_none() || count > row.seeds).unwrap_or(row.seeds);
+    Ok(rows.into_iter().map(|row| Row { seeds: seeds_of(&row), twice: row.twice && !once, ..row }).collect())
 }
 
 /// Prints the line of a row, and a report on standard error. Returns whether the row ended as it should.
