@@ -1,6 +1,10 @@
 //! What campaigns, shrinking and blame need, for those who are no test: a scenario of their own, and its programs.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    panic::{RefUnwindSafe, UnwindSafe},
+    sync::Arc,
+    time::Duration,
+};
 
 use dacapo_harness::{Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner, profile::Strength, verify::Calls};
 use dacapo_properties::Scenario;
@@ -32,6 +36,10 @@ pub fn can_meet(family: Family) -> bool {
 
 /// Carries out the plans of a scenario whose hosts are programs. Tests use [`Simulation`](crate::Simulation).
 pub struct ProgramRunner<S>(Engine<S>);
+
+// Released programs may rely on these. The scenario of the calm runs would take them away, although no run changes it.
+impl<S: UnwindSafe> UnwindSafe for ProgramRunner<S> {}
+impl<S: RefUnwindSafe> RefUnwindSafe for ProgramRunner<S> {}
 
 impl<S: Scenario> ProgramRunner<S> {
     /// Starts the process in which runs are made. When all operations of a run have ended, it goes on for as long as
