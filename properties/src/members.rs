@@ -20,6 +20,8 @@ struct Member {
     connection: Option<u64>,
     ready: bool,
     credit: u32,
+    /// It may own lanes, also after it has given up its credit.
+    is_welcomed: bool,
     /// A newer connection that says that it is this instance, and that the bus has not answered.
     greeting: Option<u64>,
 }
@@ -87,7 +89,13 @@ impl Members {
                 let FromBus::Welcome(welcome) = &**frame else { return None };
                 let credit = welcome.credit;
                 self.change(*connection, |member| {
-                    *member = Member { connection: Some(*connection), ready: false, credit, greeting: None };
+                    *member = Member {
+                        connection: Some(*connection),
+                        ready: false,
+                        credit,
+                        is_welcomed: true,
+                        greeting: None,
+                    };
                 })
             }
             What::Disconnected { connection } => self.disconnected(*connection),
@@ -140,7 +148,7 @@ impl Members {
             }
         }
         // A greeting that came to nothing leaves nobody behind.
-        members.retain(|_, member| member.connection.is_some() || member.greeting.is_some() || member.credit > 0);
+        members.retain(|_, member| member.is_welcomed || member.greeting.is_some());
         Some(service)
     }
 

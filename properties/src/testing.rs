@@ -296,6 +296,11 @@ impl Run {
         self.heard(connection, wire::Ready {});
     }
 
+    /// An instance changes its credit.
+    pub(crate) fn credit(&mut self, connection: u64, credit: u32) {
+        self.heard(connection, wire::Credit { request: None, credit });
+    }
+
     /// The bus hands the next commit to its store.
     pub(crate) fn submit(&mut self) {
         self.node("bus", What::CommitSubmitted { sequence: self.sequence + 1, events: 0, completions: 0 });

@@ -461,6 +461,25 @@ mod tests {
     }
 
     #[test]
+    fn an_instance_that_is_killed_while_it_drains_may_still_own_the_lane() {
+        let lost = |is_welcomed: bool| {
+            let mut run = caught_up(16);
+            if is_welcomed {
+                run.hello(8, "accounts", "accounts-2", 1);
+                run.ready(8);
+                run.credit(8, 0);
+            }
+            run.submit();
+            run.commit_events([event("b", "acc-2", 2, 1)]);
+            run.disconnected(8);
+            others(&mut run, 9);
+            run
+        };
+        lost(true).passes(observer());
+        lost(false).fails(observer(), "has not delivered event b");
+    }
+
+    #[test]
     fn the_second_event_of_a_lane_waits_for_the_first() {
         let mut run = caught_up(16);
         run.submit();
