@@ -70,6 +70,13 @@ pub(super) fn report(
     };
     if let Some(directory) = directory {
         terminal.status("report", directory.join(report_index::FILE).display());
+        if info.subject.has_test() && !found.is_empty() && is_in_sight(directory) {
+            terminal.aside(format_args!(
+                "note: your test runner may collect the copies of tests in {}; remove them after use, or use \
+                 --report .dacapo/report",
+                directory.join("repeat").display()
+            ));
+        }
     }
     summary_text::write_verdict(terminal, tally, seen.map(|violated| violated.message.as_str()), info);
     junit.map(|junit| junit.write(tally, &found, info)).transpose()?;
@@ -79,6 +86,12 @@ pub(super) fn report(
     }
     summary::write(terminal, tally, info);
     Ok(())
+}
+
+/// Whether a directory lies below the current one, and is not hidden.
+fn is_in_sight(directory: &Path) -> bool {
+    let below = std::env::current_dir().ok().and_then(|here| directory.strip_prefix(here).ok()).unwrap_or(directory);
+    below.is_relative() && below.iter().all(|name| name == "." || !name.as_encoded_bytes().starts_with(b"."))
 }
 
 /// Saves each failure, and puts those of one bug together. What cannot be done is an error beside the report: a full
@@ -154,4 +167,16 @@ fn examined(
 
 fn told<T>(terminal: &Terminal, result: anyhow::Result<T>) -> Option<T> {
     result.inspect_err(|error| terminal.error(error)).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn test_runners_see_neither_hidden_reports_nor_those_elsewhere() {
+        assert!(is_in_sight(&std::env::current_dir().unwrap().join("sim")));
+        let seen = ["sim", "./out/sim", ".dacapo/report", "../sim", "/reports"].map(|it| is_in_sight(Path::new(it)));
+        assert_eq!(seen, [true, true, false, false, false]);
+    }
 }

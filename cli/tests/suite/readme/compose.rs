@@ -18,17 +18,16 @@ fn an_update_is_lost_until_the_rows_are_locked() {
     let tutorial = Page::of("docs/TUTORIAL.md");
     let commands = tutorial.commands();
     let [before, after] = [0, 1].map(|n| commands[n].of_dacapo().expect("is ours"));
-    let words = [&before[..], &["--seeds", "1", "--no-shrink"]].concat();
+    let text = tutorial.text();
+    let in_ci = text.lines().find_map(|line| line.strip_prefix("- run: dacapo ")).expect("has a step for CI");
+    let words: Vec<&str> = in_ci.split(' ').chain(["--seeds", "1", "--no-shrink"]).collect();
+    assert!(words.starts_with(&before), "one run stands for the first command too");
     let Some(found) = with_drivers(scratch.path(), &words, &[]) else { return };
     for line in Page::of("README.md").block("lost update").iter().skip(1).filter(|line| !line.starts_with('…')) {
         assert_prints(&found, 1, &[&line.replace('…', "").split_whitespace().collect::<Vec<_>>().join(" ")]);
     }
-    let text = tutorial.text();
-    let in_ci = text.lines().find_map(|line| line.strip_prefix("- run: dacapo ")).expect("has a step for CI");
-    let words: Vec<&str> = in_ci.split(' ').chain(["--seeds", "1", "--no-shrink"]).collect();
-    assert_prints(&with_drivers(scratch.path(), &words, &[]).expect("it is installed"), 1, &["VIOLATED"]);
-    assert!(fs::read_to_string(scratch.join("sim/junit.xml")).expect("is written").contains("<failure"));
-    assert!(scratch.join("sim/repeat/how-to-repeat.txt").is_file());
+    assert!(fs::read_to_string(scratch.join("junit.xml")).expect("is written").contains("<failure"));
+    assert!(scratch.join(".dacapo/report/repeat/test_bank.py").is_file());
 
     let control = ["sim", "--test", ".dacapo/test.har", "--seed", "1"];
     let passed = with_drivers(scratch.path(), &control, &[("CONTROL", "1")]).expect("it is installed");
