@@ -135,7 +135,8 @@ impl LastingHasher {
 }
 
 impl Hasher for LastingHasher {
-    #[inline]
+    // Not inlined, so that an unoptimised crate digests large files with optimised code.
+    #[inline(never)]
     fn write(&mut self, bytes: &[u8]) {
         let (whole, rest) = bytes.as_chunks();
         for chunk in whole {

@@ -147,7 +147,7 @@ fn config_of(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<Ca
     // Finding out which faults are needed takes a run for each: too long for many failures, and for programs.
     let is_too_long = arguments.keep_going || is_of_programs;
     CampaignConfig {
-        telling: if is_too_long { Telling::Story } else { Telling::Attributed },
+        telling: if is_too_long || is_attribution_off() { Telling::Story } else { Telling::Attributed },
         strict_folders: is_of_programs && arguments.strict && !subject.has_test(),
         engines: if is_of_programs { Engines::Event } else { arguments.engine.engines() },
         ..CampaignConfig::new(
@@ -408,4 +408,9 @@ fn engines_words(subject: &Subject, engines: Engines) -> String {
         Engines::Stack => subject.engine_words(Engine::Stack),
         Engines::Turmoil => subject.engine_words(Engine::Turmoil),
     }
+}
+
+/// Our tests look for dozens of planted bugs, and need not know which faults each failure needs.
+fn is_attribution_off() -> bool {
+    dacapo_core::planted::BUILT_IN && std::env::var_os("DACAPO_NO_ATTRIBUTION").is_some()
 }

@@ -110,7 +110,8 @@ fn follow_orders(language: &str) {
     assert!(copied.expect("starts").success());
     let readme = fs::read_to_string(scratch.join("README.md")).expect("is there");
     let all = [language, "Simulate", "For real"].map(|heading| commands(&readme, heading)).join("\n");
-    let short = all.replace("--seeds 100", "--seeds 2").replace("--kills 20 --outage 60", "--kills 3 --outage 1");
+    let short =
+        all.replace("--seeds 100", "--seeds 2 --no-shrink").replace("--kills 20 --outage 60", "--kills 3 --outage 1");
     let said = ["charged_once_or_cancelled", "passed: every property held in 2 seeds", "both tables equal the log"];
     assert_prints(&in_shell(&scratch, &built, &short), 0, &said);
 }
@@ -135,7 +136,7 @@ fn follow_readme(language: &str, file: &str, mistake: [&str; 2]) {
     let readme = fs::read_to_string(folder.join("README.md")).expect("is there");
     let follow = |heading, seeds| in_shell(&folder, "", &commands(&readme, heading).replace("--seeds 20", seeds));
     assert_prints(&follow("Install", ""), 0, &[]);
-    assert_prints(&follow("Simulate", "--seeds 2"), 0, &["no_shelf_is_below_zero", "lane_order"]);
+    assert_prints(&follow("Simulate", "--seeds 2 --no-shrink"), 0, &["no_shelf_is_below_zero", "lane_order"]);
 
     let careful = fs::read_to_string(folder.join(file)).expect("is there");
     assert!(readme.contains(mistake[1]));

@@ -141,7 +141,7 @@ fn the_example_shop_keeps_its_promises_as_finished_programs() {
     let (output, last) = sim(scratch.path(), &flags);
     assert_eq!((code(&output), &last["passed"]), (0, &Value::Bool(true)), "{output:?}");
 
-    flags.extend(["--variable", "shop:SHOP_CHARGE_KEYS=off", "--keep-going", "--no-shrink"]);
+    flags.extend(["--variable", "shop:SHOP_CHARGE_KEYS=off", "--no-shrink"]);
     flags.retain(|flag| *flag != "5");
     flags.retain(|flag| *flag != "--seeds");
     flags.extend(["--seeds", "20"]);

@@ -104,6 +104,7 @@ fn the_failure_that_is_shown_names_the_promise_in_its_words() {
         // A campaign has little time for shrinking, and a busy machine may need more.
         let id = printed.split_whitespace().find(|word| word.starts_with("bug-")).expect("it is saved");
         let shrunk = run_here(scratch.path(), &["shrink", id, "--time", "10m"]);
+        assert!(stdout(&shrunk).contains("9 operations and 0 faults; minimal"), "{shrunk:?}");
         short.update("failure in short", FAILURE, &in_short(&stdout(&shrunk)));
         assert_eq!(short.block("failure in short")[1..].join("\n"), in_short(&stdout(&shrunk)));
         picture::is_of_the_bug_in(scratch.path());

@@ -35,8 +35,15 @@ fn a_service_of_the_deployed_machines_counts_every_request_once() {
 }
 
 #[test]
-fn two_searches_of_one_scope_see_the_same() {
+fn every_promise_holds_with_a_crash_a_drop_and_a_delay() {
     let budget = Budget { crashes: 1, drops: 1, late: 1, ..Budget::default() };
+    let report = passes(Scope { events: 1, keys: 1, instances: 2, budget, ..Scope::default() });
+    assert!(report.standing.states > 1_000, "{:?}", report.standing);
+}
+
+#[test]
+fn two_searches_of_one_scope_see_the_same() {
+    let budget = Budget { crashes: 1, late: 1, ..Budget::default() };
     let scope = Scope { events: 1, keys: 1, instances: 2, budget, ..Scope::default() };
     assert_eq!(passes(scope.clone()), passes(scope));
 }

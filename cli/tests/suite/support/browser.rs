@@ -24,7 +24,14 @@ use tokio_tungstenite::{WebSocketStream, client_async, tungstenite::Message};
 const DEADLINE: Duration = Duration::from_secs(60);
 /// Between two looks at the page.
 const LOOK_EVERY: Duration = Duration::from_millis(30);
-const NAMES: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "google-chrome-stable"];
+/// The first starts fastest. Debian's command of that name is a script, whose browser would outlive it.
+const NAMES: [&str; 5] = [
+    "/usr/lib/chromium/chromium-headless-shell",
+    "chromium",
+    "chromium-browser",
+    "google-chrome",
+    "google-chrome-stable",
+];
 
 /// A desktop and a phone, in pixels.
 pub(crate) const WIDTHS: [u32; 2] = [1_440, 390];
