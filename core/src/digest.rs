@@ -135,8 +135,9 @@ impl LastingHasher {
 }
 
 impl Hasher for LastingHasher {
-    // Not inlined, so that an unoptimised crate digests large files with optimised code.
-    #[inline(never)]
+    // In the build of the tests, an unoptimised crate must still digest large files with optimised code.
+    #[cfg_attr(debug_assertions, inline(never))]
+    #[cfg_attr(not(debug_assertions), inline)]
     fn write(&mut self, bytes: &[u8]) {
         let (whole, rest) = bytes.as_chunks();
         for chunk in whole {
