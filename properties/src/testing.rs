@@ -256,15 +256,8 @@ impl Run {
         self.hello_with_credit(connection, service, instance, incarnation, 16);
     }
 
-    /// A hello and its welcome; the session has the connection's number.
-    pub(crate) fn hello_with_credit(
-        &mut self,
-        connection: u64,
-        service: &str,
-        instance: &str,
-        incarnation: u64,
-        credit: u32,
-    ) {
+    /// A hello that the bus has not responded to.
+    pub(crate) fn greet(&mut self, connection: u64, service: &str, instance: &str, incarnation: u64, credit: u32) {
         self.heard(
             connection,
             wire::Hello {
@@ -277,6 +270,18 @@ impl Run {
                 bearer: None,
             },
         );
+    }
+
+    /// A hello and its welcome; the session has the connection's number.
+    pub(crate) fn hello_with_credit(
+        &mut self,
+        connection: u64,
+        service: &str,
+        instance: &str,
+        incarnation: u64,
+        credit: u32,
+    ) {
+        self.greet(connection, service, instance, incarnation, credit);
         let welcome = wire::Welcome {
             term: self.term,
             session: connection,

@@ -468,6 +468,8 @@ mod tests {
                 run.hello(8, "accounts", "accounts-2", 1);
                 run.ready(8);
                 run.credit(8, 0);
+            } else {
+                run.greet(8, "accounts", "accounts-2", 1, 16);
             }
             run.submit();
             run.commit_events([event("b", "acc-2", 2, 1)]);
