@@ -70,7 +70,7 @@ pub(super) fn report(
     };
     if let Some(directory) = directory {
         terminal.status("report", directory.join(report_index::FILE).display());
-        if info.subject.has_test() && !found.is_empty() && is_in_sight(directory) {
+        if info.subject.has_test() && found.iter().any(|(_, saved)| saved.is_some()) && is_in_sight(directory) {
             terminal.aside(format_args!(
                 "note: your test runner may collect the copies of tests in {}; remove them after use, or use \
                  --report .dacapo/report",

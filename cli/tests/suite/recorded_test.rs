@@ -60,6 +60,7 @@ fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_passwor
         "was sent twice at once, and got 201 and 201.",
         "GET /club: votes is 1, but 2 if they are sent in turn",
         "5 operations, 0 faults; minimal",
+        "your test runner may collect the copies of tests in report/repeat",
         "POST /pings 1 0 untested: no read shows its effect POST /votes 1 0 as_if_in_turn",
     ];
     assert_prints(&found, 1, &told);

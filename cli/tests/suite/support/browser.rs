@@ -1,7 +1,7 @@
 //! A real browser, driven over its debugging socket: pages opened, keys pressed, scripts evaluated, requests and errors
 //! seen.
 //!
-//! It wants a Chromium on the path (or in `DACAPO_BROWSER`). Where there is none, the test is skipped.
+//! It takes `DACAPO_BROWSER`, or else the first of [`NAMES`] that is installed. Without one, the test is skipped.
 
 use std::{
     env, fs,

@@ -152,7 +152,7 @@ impl<'a> FailureReport<'a> {
             None => (String::new(), &[][..]),
             Some((whole, Minimality::Minimal)) => (format!("; minimal, shrunk from {}", size(whole)), &[][..]),
             Some((whole, Minimality::TimeRanOut)) => (
-                format!("; shrunk from {}, and the time ran out, so it may not be minimal", size(whole)),
+                format!("; shrunk from {}, and shrinking stopped early, so it may not be minimal", size(whole)),
                 self.shrink_further,
             ),
         };
