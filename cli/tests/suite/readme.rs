@@ -41,10 +41,9 @@ fn the_table_of_planted_bugs_names_every_bug_and_how_it_was_measured() {
         assert!(row.contains(bug.story()), "{row}");
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
         let [_, _, median, p95, shrunk, caught_by, _] = cells[..] else { panic!("{row}") };
-        let (seeds, campaigns) = median.split_once(' ').unwrap_or((median, ""));
-        assert!(seeds.parse::<u64>().is_ok(), "half of the campaigns find {bug}: {median}");
-        assert_eq!(campaigns.contains("campaign"), p95 == "–", "a row of few campaigns says so, and has no p95: {row}");
-        assert!(!p95.is_empty() && shrunk.contains("operation") && caught_by.starts_with('`'), "{row}");
+        assert!(median.parse::<u64>().is_ok(), "half of the campaigns find {bug}: {median}");
+        assert!(p95.trim_start_matches("> ").parse::<u64>().is_ok(), "{row}");
+        assert!(shrunk.contains("operation") && caught_by.starts_with('`'), "{row}");
     }
     let (_, measured) = table.split_once("Measured by `dacapo bugs planted").expect("it says by what command");
     let (_, commit) = measured.split_once("at commit `").expect("it says of which commit");
