@@ -205,15 +205,16 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
         ended => terminal.status("stopped", ended.words()),
     }
     terminal.status("code", format_args!("{}, profile {}", info.provenance.short(), info.profile));
-    if is_quick_build() {
+    if is_unoptimised() {
         terminal.status("build", "unoptimised, and slow; the fast one is `cargo run --release -- sim`");
     }
     terminal.status("fingerprint", tally.fingerprint);
 }
 
 /// Cargo names the folder of a binary after its profile. Only a build script could learn more.
-fn is_quick_build() -> bool {
-    std::env::current_exe().is_ok_and(|binary| binary.parent().is_some_and(|folder| folder.ends_with("quick")))
+fn is_unoptimised() -> bool {
+    let binary = std::env::current_exe().unwrap_or_default();
+    binary.parent().is_some_and(|folder| folder.ends_with("debug") || folder.ends_with("quick"))
 }
 
 fn every_counter(terminal: &Terminal, tally: &Tally) {

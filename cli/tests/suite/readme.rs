@@ -194,7 +194,9 @@ fn names_what_there_is(command: &pages::Command) {
                 .filter_map(|path| path.file_name().map(|name| name.to_string_lossy().into_owned())),
         );
     }
-    for pair in command.words.windows(2) {
+    let mut words = command.words.clone();
+    words.retain(|word| word != "--all" && word != "--suite");
+    for pair in words.windows(2) {
         let there = match pair[0].as_str() {
             "-p" | "--package" => packages.contains(&pair[1]),
             "--test" => suites.contains(&pair[1]),
@@ -208,17 +210,16 @@ fn names_what_there_is(command: &pages::Command) {
 }
 
 #[test]
-fn only_the_quick_build_says_that_it_is_unoptimised() {
-    let built = Path::new(env!("CARGO_BIN_EXE_dacapo"));
-    let target = Scratch::below(Path::new(env!("CARGO_TARGET_TMPDIR")), "quick");
-    let quick = target.path().join("quick").join(built.file_name().expect("has a name"));
-    fs::create_dir(target.path().join("quick")).expect("can be made");
-    fs::hard_link(built, &quick).expect("can be linked");
-    let says_so = [&quick, built].map(|binary| {
+fn only_unoptimised_builds_say_that_they_are() {
+    let target = Scratch::below(Path::new(env!("CARGO_TARGET_TMPDIR")), "profiles");
+    let says_so = ["debug", "quick", "release"].map(|profile| {
+        let binary = target.join(profile).join("dacapo");
+        fs::create_dir(target.join(profile)).expect("can be made");
+        fs::hard_link(env!("CARGO_BIN_EXE_dacapo"), &binary).expect("can be linked");
         let output = std::process::Command::new(binary).args(["sim", "--seeds", "1"]).current_dir(&*target).output();
         stdout(&output.expect("starts")).contains("unoptimised, and slow; the fast one is `cargo run --release")
     });
-    assert_eq!(says_so, [true, false]);
+    assert_eq!(says_so, [true, true, false]);
 }
 
 /// How a command of the README is tried here.
@@ -240,7 +241,7 @@ fn every_command_of_the_readme_works() {
     const ANY: &str = "127.0.0.1:0";
     let with_the_bug = if dacapo_core::planted::BUILT_IN { 1 } else { 2 };
     let tried = [
-        ("cargo run --profile quick -- sim --seeds 10", Tried::ToItsEnd(&[], 0)),
+        ("cargo run --features as-tested -- sim --seeds 10", Tried::ToItsEnd(&[], 0)),
         ("tools/test", Tried::Testing),
         ("cargo install --locked --path cli --features planted-bugs", Tried::Installing),
         ("dacapo sim --test pytest", Tried::WithPython),

@@ -153,10 +153,11 @@ fn resolved(selection: &[&str]) -> BTreeSet<String> {
         .collect()
 }
 
-/// Any selection has at least the features of `dacapo-features`, and at most those of the workspace.
+/// Any selection has at least the features of the README's first command, and at most those of the workspace.
 #[test]
-fn every_selection_of_tests_has_the_features_of_the_whole_workspace() {
-    let (whole, least) = (resolved(&["--workspace"]), resolved(&["--package", "dacapo-features"]));
+fn the_first_campaign_and_every_selection_of_tests_have_the_features_of_the_whole_workspace() {
+    let whole = resolved(&["--workspace", "--features", "as-tested"]);
+    let least = resolved(&["--features", "as-tested", "--edges", "no-dev"]);
     let missing: Vec<&String> = whole.difference(&least).filter(|line| !line.starts_with("dacapo-tidy ")).collect();
     assert!(missing.is_empty(), "tools/features/Cargo.toml has to ask for these too: {missing:#?}");
     assert!(whole.iter().any(|line| line.starts_with("dacapo-core ") && line.contains("planted-bugs")));
@@ -164,7 +165,7 @@ fn every_selection_of_tests_has_the_features_of_the_whole_workspace() {
 
 #[test]
 fn the_binary_is_installed_without_planted_bugs() {
-    let installed = resolved(&["--package", "dacapo", "--edges", "normal"]);
+    let installed = resolved(&["--edges", "normal"]);
     let core = installed.iter().find(|line| line.starts_with("dacapo-core ")).expect("is a dependency");
     assert!(!core.ends_with("planted-bugs"), "{core}");
 }

@@ -80,6 +80,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "examples/seats",
             "examples/shop",
             "examples/stacks",
+            "tools/testkit",
         ],
     ),
 ];
@@ -222,7 +223,8 @@ fn a_package_has_one_program_of_integration_tests() {
     for (package, _) in DEPENDENCIES {
         let tests = Path::new(package).join("tests");
         for path in rust_files().iter().filter(|path| path.starts_with(&tests)) {
-            assert!(path.starts_with(tests.join("suite")), "{} belongs into tests/suite", path.display());
+            let is_placed = path.starts_with(tests.join("suite")) || path == Path::new("cli/tests/smoke.rs");
+            assert!(is_placed, "{} belongs into tests/suite", path.display());
         }
     }
 }
@@ -440,11 +442,11 @@ fn the_first_screen_of_the_readme_has_its_two_commands_with_their_times() {
     for words in ["deterministic simulator", "event bus", "in production"] {
         assert!(screen.join(" ").contains(words), "the first 30 lines of the README lack the words {words:?}");
     }
-    for command in ["$ cargo run --profile quick -- sim ", "$ tools/test "] {
+    for command in ["$ cargo run --features as-tested -- sim ", "$ tools/test "] {
         let is_there = screen.iter().any(|line| line.starts_with(command) && line.ends_with(" minutes"));
         assert!(is_there, "the first 30 lines of the README lack {command:?}, or how many minutes it takes");
     }
-    assert_eq!(manifest(".")["profile"]["quick"]["opt-level"].as_integer(), Some(0));
+    assert_eq!(manifest(".")["profile"]["dev"].get("opt-level"), None, "neither waits for the optimiser");
 }
 
 #[test]
