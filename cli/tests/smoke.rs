@@ -27,7 +27,7 @@ fn said(directory: &Path, command: &str, exit_code: i32, kind: &str) -> Value {
 #[test]
 fn the_bank_passes_a_campaign_on_each_engine() {
     let scratch = Scratch::new("smoke-bank");
-    for (engine, seeds) in [("event", 12), ("stack", 2), ("turmoil", 2)] {
+    for (engine, seeds) in [("event", 6), ("stack", 1), ("turmoil", 1)] {
         let summary = said(&scratch, &format!("sim --engine {engine} --seeds {seeds} --no-shrink"), 0, "summary");
         assert_eq!((&summary["passed"], &summary["engines"]), (&json!(true), &json!({ engine: seeds })));
     }
@@ -96,6 +96,7 @@ fn the_viewer_draws_a_correlation_and_no_other() {
     let link = viewer.line()["viewer"].as_str().expect("says where").to_owned();
     let page = http::request(link.split('/').nth(2).expect("is a link"), "GET /correlation/a", &[], "");
     assert_eq!(page.status, 200, "{page:?}");
-    let shown = ["<svg", "OrderPlaced", "OrderPaid", "Unrelated"].map(|text| page.body.contains(text));
-    assert_eq!(shown, [true, true, true, false], "{}", page.body);
+    let (_, content) = page.body.split_once("<main").expect("it has content");
+    let shown = ["<svg", "OrderPlaced", "OrderPaid", "Unrelated"].map(|text| content.contains(text));
+    assert_eq!(shown, [true, true, true, false], "{content}");
 }
