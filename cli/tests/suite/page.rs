@@ -140,7 +140,7 @@ async fn looks_right(ada: &mut Person) {
         assert!(widest.as_u64() <= Some(u64::from(width)), "{widest} at {width} with long sentences");
         ada.browser.keep(&format!("bank-{width}-{}", if dark { "dark" } else { "light" })).await;
     }
-    // Those of the README: `DACAPO_UPDATE_README=1 tools/test dacapo page::` makes them anew.
+    // Those of the README: `DACAPO_UPDATE_README=1 tools/test --all dacapo page::` makes them anew.
     ada.browser.eval("document.activeElement.blur()").await;
     ada.browser.press("1").await;
     ada.browser.press("p").await;

@@ -4,6 +4,7 @@
 //! docs/FORMATS.md tells when something is to be added.
 
 mod programs;
+mod trials;
 
 use std::{
     fs,
@@ -22,7 +23,7 @@ use dacapo_reporting::{log::Log, run::Run};
 use crate::support::{Running, Scratch, code, run, stderr, stdout};
 
 /// The commits that were released, oldest first.
-const RELEASED: [&str; 3] = ["dd4c435", "0e327dde", "9983553f"];
+const RELEASED: [&str; 4] = ["dd4c435", "0e327dde", "9983553f", "62377ee3"];
 
 fn folder(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/released").join(release)

@@ -2,7 +2,7 @@
 //!
 //! It is no match for a fuzzer that sees which branches were taken (`tools/fuzz/` has the same targets for cargo-fuzz, and
 //! docs/CONTRIBUTING.md says how they are run), but it runs everywhere. Each target gets a second;
-//! `DACAPO_FUZZ_SECONDS=600 tools/test dacapo fuzz::` gives it ten minutes. What fails is printed with its number, which
+//! `DACAPO_FUZZ_SECONDS=600 tools/test --all dacapo fuzz::` gives it ten minutes. What fails is printed with its number, which
 //! repeats it: `DACAPO_FUZZ_FROM=n`.
 
 #![expect(

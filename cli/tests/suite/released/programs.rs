@@ -75,3 +75,32 @@ fn a_script_beside_a_program_and_the_bus_fails_as_it_did() {
         }
     }
 }
+
+#[test]
+#[cfg(target_arch = "x86_64")]
+fn a_plan_finds_the_image_that_it_pins_and_takes_no_other() {
+    for release in &RELEASED[3..] {
+        let campaign = format!("{release}/image");
+        let scratch = scratch("released-image");
+        open_run(&campaign, PROPERTY, &scratch);
+        put_text("image.yaml", &scratch.join("compose.yaml"));
+        for file in ["plan.json", "notes.tar"] {
+            put(&campaign, file, &scratch.join(file));
+        }
+        let Some(()) = compiled(&scratch, &["-static"]) else { return };
+        let replay = |what: &str, cache: &str| {
+            let mut command = crate::support::dacapo(&scratch);
+            command.args(["replay", what, "--bugs", "bugs"]).env("XDG_CACHE_HOME", scratch.join(cache));
+            command.output().expect("starts")
+        };
+        for what in ["plan.json", &put_bug(&campaign, PROPERTY, &scratch)] {
+            let replayed = replay(what, "cache");
+            assert!(stdout(&replayed).contains(&format!("VIOLATED {PROPERTY}")), "{campaign}: {replayed:?}");
+        }
+
+        let image = fs::read_to_string(scratch.join("notes.tar")).expect("holds only text");
+        fs::write(scratch.join("notes.tar"), image.replace("/data/notes", "/data/other")).expect("can be written");
+        let refused = replay("plan.json", "empty cache");
+        assert!(code(&refused) == 2 && format!("{refused:?}").contains("notes needs notes"), "{campaign}: {refused:?}");
+    }
+}

@@ -1,7 +1,7 @@
 //! The bus machine against the reference model: random sequences of what clients, store, clock and crashes may do,
 //! judged after every output, healed at the end, shrunk when they fail.
 //!
-//! * `DACAPO_CASES=10000 tools/test properties bus_against_model::` runs more cases.
+//! * `DACAPO_CASES=10000 tools/test --all properties bus_against_model::` runs more cases.
 //! * A failure names its case as JSON. `DACAPO_CASE='…'` with the test `a_case_from_outside` tells its whole story.
 
 mod acts;

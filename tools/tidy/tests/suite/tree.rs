@@ -249,7 +249,9 @@ fn no_test_is_in_a_target_whose_tests_are_switched_off() {
     for (package, _) in DEPENDENCIES {
         let manifest = manifest(package);
         let is_off = |key| manifest.get("lib").and_then(|lib| lib.get(key)?.as_bool()) == Some(false);
-        let (test, doctest) = (is_off("test"), is_off("doctest"));
+        // `tools/test` looks for no unit tests in these.
+        let is_left_out = package.starts_with("examples/") || *package == "benches";
+        let (test, doctest) = (is_left_out || is_off("test"), is_off("doctest"));
         for path in rust_files().iter().filter(|path| path.starts_with(Path::new(package).join("src"))) {
             let text = read(path);
             let is_binary =
