@@ -90,6 +90,18 @@ pub const READINGS_MAX: usize = 1_000;
 /// Patterns of types that are retired: each event that is read is compared with all of them.
 pub const RETIREMENTS_MAX: usize = 256;
 
+/// The latest time of a timer: the end of the year 9999. A later one was given in the wrong unit.
+pub const TIMER_TIME_MAX: crate::WallTime = crate::WallTime(253_402_300_800_000_000);
+
+/// Timers that fire together. Publishes and completions wait behind no more than these.
+pub(crate) const TIMERS_AT_ONCE_MAX: usize = 256;
+
+/// The longest pause of a delivery. After it the event comes again, and its instance may pause it anew.
+pub const PAUSE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// Characters of a pause's reason that the bus keeps, for each paused lane.
+pub(crate) const PAUSE_REASON_CHARS_MAX: usize = 200;
+
 /// An event is a suspect once it was open at this share of [`disconnects_max`](Limits::disconnects_max) in a row:
 /// early, so that those beside it are soon out of danger, and late enough that a rolling restart slows nothing down.
 const SUSPECTS_SHARE: u32 = 8;

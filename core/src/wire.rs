@@ -5,6 +5,7 @@
 
 mod frequent;
 mod hello;
+mod nack;
 mod refused;
 
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use crate::{
 };
 
 pub use hello::Hello;
+pub use nack::{Nack, PAUSES_GRANTED};
 pub use refused::{Asked, Refused};
 
 /// The path of the WebSocket.
@@ -83,17 +85,6 @@ pub struct Complete {
     /// What the handling read.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub guards: Vec<Guard>,
-}
-
-/// The handling failed; the event comes again after a back-off. Withdraws later open deliveries of the lane.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Nack {
-    /// The delivered event.
-    pub position: Position,
-    /// As it was delivered.
-    pub token: Token,
-    /// For people.
-    pub reason: String,
 }
 
 /// The handling takes longer; its deadline is renewed.

@@ -23,7 +23,7 @@ pub(crate) struct Declared(BTreeMap<ServiceName, BTreeMap<InstanceName, BTreeMap
 impl Declared {
     pub(crate) fn hello(&mut self, hello: &Hello) {
         let lives = self.0.entry(hello.service.clone()).or_default().entry(hello.instance.clone()).or_default();
-        lives.insert(hello.incarnation, hello.clone().with_early_deliveries(false).types);
+        lives.insert(hello.incarnation, hello.clone().without_options().types);
     }
 
     pub(crate) fn by(&self, service: &ServiceName, instance: &InstanceName, incarnation: u64) -> Option<&[EventType]> {

@@ -279,6 +279,8 @@ pub(super) struct Lane {
     /// In a row, with the first event that is not done open.
     pub(super) disconnects: u32,
     pub(super) backoff: Option<Timestamp>,
+    /// Why its instance last paused the first event that is not done. While the pause lasts, `backoff` is its end.
+    pub(super) paused: Option<String>,
     pub(super) parked: Option<String>,
     /// It is on the list of lanes behind.
     pub(super) listed: bool,

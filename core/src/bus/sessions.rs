@@ -115,7 +115,7 @@ impl Bus {
         }
         // A `hello` that has waited for a move comes here again, without the entry.
         state.is_early |= hello.has_early_deliveries();
-        let mut hello = hello.with_early_deliveries(false);
+        let mut hello = hello.without_options();
         match self.settle_types(conn, &mut hello) {
             Ok(true) => {}
             Ok(false) => return,

@@ -11,6 +11,9 @@ use crate::{
 /// Stands among the types for `"early": true`, since a released struct cannot get a field. It is never written.
 const EARLY: &str = "$early";
 
+/// Stands there for `"pauses": true`.
+const PAUSES: &str = "$pauses";
+
 /// Introduces an instance. The first frame of its connection; a connection that only publishes sends none.
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
 #[serde(from = "Written", into = "Written")]
@@ -22,7 +25,7 @@ pub struct Hello {
     /// One life of it: drawn anew at each start, kept over reconnects.
     pub incarnation: u64,
     /// The types that this instance takes. Those that are new to its service are added, from now on.
-    /// [`Hello::with_early_deliveries`] adds an entry that is no type.
+    /// [`Hello::with_early_deliveries`] and [`Hello::with_pauses`] add entries that are no types.
     pub types: Vec<EventType>,
     /// Counts only when the service is registered by this hello.
     pub start: Start,
@@ -37,10 +40,7 @@ impl Hello {
     /// arrive before the `completed` that gave its credit back.
     #[must_use]
     pub fn with_early_deliveries(self, early: bool) -> Self {
-        let mut types = self.types;
-        types.retain(|entry| entry.as_str() != EARLY);
-        types.extend(early.then(|| EventType::of(EARLY)));
-        Self { types, ..self }
+        self.with_entry(EARLY, early)
     }
 
     /// Whether it asks for [early deliveries](Self::with_early_deliveries).
@@ -48,11 +48,34 @@ impl Hello {
         self.types.iter().any(|entry| entry.as_str() == EARLY)
     }
 
+    /// The same, asking whether it may [pause](super::Nack::pausing) deliveries. It then gets one delivery of a lane at a
+    /// time, since the others would only wait behind it.
+    #[must_use]
+    pub fn with_pauses(self, pauses: bool) -> Self {
+        self.with_entry(PAUSES, pauses)
+    }
+
+    /// Whether it asks for [pauses](Self::with_pauses).
+    pub fn has_pauses(&self) -> bool {
+        self.types.iter().any(|entry| entry.as_str() == PAUSES)
+    }
+
+    /// The same, asking neither for early deliveries nor for pauses.
+    #[must_use]
+    pub fn without_options(self) -> Self {
+        self.with_early_deliveries(false).with_pauses(false)
+    }
+
     /// Those entries of `types` that are types.
     pub fn event_types(&self) -> impl Iterator<Item = &EventType> {
-        self.types
-            .iter()
-            .filter(|entry| entry.as_str() != EARLY && crate::streams::Instead::from_entry(entry).is_none())
+        let is_option = |entry: &EventType| matches!(entry.as_str(), EARLY | PAUSES);
+        self.types.iter().filter(move |entry| !is_option(entry) && crate::streams::Instead::from_entry(entry).is_none())
+    }
+
+    fn with_entry(mut self, entry: &'static str, is_there: bool) -> Self {
+        self.types.retain(|other| other.as_str() != entry);
+        self.types.extend(is_there.then(|| EventType::of(entry)));
+        self
     }
 }
 
@@ -71,19 +94,23 @@ struct Written {
     bearer: Option<Secret>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     early: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pauses: bool,
 }
 
 impl From<Written> for Hello {
-    fn from(Written { service, instance, incarnation, types, start, credit, bearer, early }: Written) -> Self {
-        Self { service, instance, incarnation, types, start, credit, bearer }.with_early_deliveries(early)
+    fn from(Written { service, instance, incarnation, types, start, credit, bearer, early, pauses }: Written) -> Self {
+        Self { service, instance, incarnation, types, start, credit, bearer }
+            .with_early_deliveries(early)
+            .with_pauses(pauses)
     }
 }
 
 impl From<Hello> for Written {
     fn from(hello: Hello) -> Self {
-        let early = hello.has_early_deliveries();
-        let Hello { service, instance, incarnation, types, start, credit, bearer } = hello.with_early_deliveries(false);
-        Self { service, instance, incarnation, types, start, credit, bearer, early }
+        let (early, pauses) = (hello.has_early_deliveries(), hello.has_pauses());
+        let Hello { service, instance, incarnation, types, start, credit, bearer } = hello.without_options();
+        Self { service, instance, incarnation, types, start, credit, bearer, early, pauses }
     }
 }
 

@@ -119,7 +119,7 @@ impl Model {
         for (other, connection) in &mut self.connections {
             let same = connection.hello.as_ref().is_some_and(|own| own.incarnation == hello.incarnation);
             if *other == conn && connection.hello.is_none() {
-                connection.hello = Some(hello.clone().with_early_deliveries(false));
+                connection.hello = Some(hello.clone().without_options());
                 connection.is_early = hello.has_early_deliveries();
                 connection.since = since;
             } else if *other != conn && connection.is_of(hello) && (same || connection.gone) {

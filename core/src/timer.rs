@@ -1,0 +1,232 @@
+//! Timers for keys: everything about them that does not depend on a store.
+//!
+//! * A timer is known by its key, its name, and the source that set it. So services do not touch each other's timers.
+//! * An event of the type [`SET`] sets it, in place of a former one. One of the type [`CANCELLED`] ends it.
+//! * When the bus's wall clock has reached its time, the bus appends the event that it holds, which ends it too.
+//!
+//! So the waiting timers are a fold over the log. A store keeps that fold as an index:
+//!
+//! | a store with timers | with |
+//! |---|---|
+//! | changes its index in the commit of each event | [`Change::of`] |
+//! | answers which timers are next | [`NextTimers`] |
+//! | tells a bus that there are some | [`waiting_head`] among the heads that it recovers |
+
+use std::{sync::Arc, time::Duration};
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+
+use crate::{
+    access::hex,
+    event::{Data, Event, NewEvent},
+    limits::{NAME_BYTES_MAX, PAGE_EVENTS_MAX, TIMER_TIME_MAX},
+    names::{EventId, EventType, Key, Position, ServiceName, Source},
+    store::{KeyHead, Page, Read},
+    time::WallTime,
+};
+
+/// The type of the event that sets a timer for its key. Its data is a [`SetTimer`].
+pub const SET: &str = "$TimerSet";
+
+/// The type of the event that cancels a timer of its key. Its data is a [`CancelTimer`].
+pub const CANCELLED: &str = "$TimerCancelled";
+
+/// The type of the event that the bus appends if the log refuses a timer's own. Its data has `name` and `reason`.
+pub const FAILED: &str = "$TimerFailed";
+
+/// The attribute of a timer's event that has the timer's name.
+pub const NAME: &str = "timer";
+
+/// With this attribute, an event of the types [`SET`] and [`CANCELLED`] is history, and has no effect.
+pub const IMPORTED: &str = "imported";
+
+/// How the id of a timer's event begins. No publisher can use such an id.
+pub const ID_PREFIX: &str = "$timer/";
+
+/// Names the index, as a key among recovered heads and as a service in a read.
+const INDEX: &str = "$timers";
+
+/// The data of a [`SET`] event.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with `name`, `type`, `data`, and `at` or `after_ms`")]
+#[non_exhaustive]
+pub struct SetTimer {
+    /// A later event replaces or cancels the timer by this name.
+    pub name: String,
+    /// The type of its event.
+    #[serde(rename = "type")]
+    pub event_type: EventType,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    at: Option<WallTime>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    after_ms: Option<u64>,
+    /// The data of its event.
+    #[serde(default = "Data::null")]
+    pub data: Data,
+}
+
+impl SetTimer {
+    /// A timer that is due at this time; at once, if that has passed.
+    pub fn at(time: WallTime, name: &str, event_type: EventType, data: Data) -> Self {
+        Self { name: name.to_owned(), event_type, at: Some(time), after_ms: None, data }
+    }
+
+    /// A timer that is due so long after its commit.
+    pub fn after(delay: Duration, name: &str, event_type: EventType, data: Data) -> Self {
+        let after_ms = u64::try_from(delay.as_micros().div_ceil(1_000)).unwrap_or(u64::MAX);
+        Self { name: name.to_owned(), event_type, at: None, after_ms: Some(after_ms), data }
+    }
+
+    /// What an event of this type and data sets; none if it sets no timer.
+    pub fn read(event_type: &EventType, data: &Data) -> Option<Self> {
+        (event_type.as_str() == SET).then(|| data.to().ok()).flatten()
+    }
+
+    /// When it is due, if it was committed at this time.
+    pub fn due(&self, committed: WallTime) -> WallTime {
+        let delay_us = self.after_ms.unwrap_or_default().saturating_mul(1_000);
+        self.at.unwrap_or(WallTime(committed.0.saturating_add(delay_us)))
+    }
+
+    /// Says why a bus would refuse it.
+    pub fn check(&self) -> Result<(), String> {
+        check_name(&self.name)?;
+        if self.event_type.is_reserved() {
+            return Err(format!("the type {} begins with `$`, which is reserved for the bus", self.event_type));
+        }
+        if self.at.is_some() == self.after_ms.is_some() {
+            return Err("a timer needs either `at`, in microseconds since 1970, or `after_ms`".to_owned());
+        }
+        if self.due(WallTime(0)) > TIMER_TIME_MAX {
+            return Err("the timer would be due after the year 9999; check the unit of its time".to_owned());
+        }
+        Ok(())
+    }
+}
+
+/// The data of a [`CANCELLED`] event. Cancelling a timer that does not wait has no effect.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with `name`")]
+#[non_exhaustive]
+pub struct CancelTimer {
+    /// The timer's name.
+    pub name: String,
+}
+
+impl CancelTimer {
+    /// Cancels the timer of this name.
+    pub fn new(name: &str) -> Self {
+        Self { name: name.to_owned() }
+    }
+
+    /// Says why a bus would refuse it.
+    pub fn check(&self) -> Result<(), String> {
+        check_name(&self.name)
+    }
+}
+
+/// Whether events of this type set or cancel timers.
+pub fn is_request(event_type: &EventType) -> bool {
+    matches!(event_type.as_str(), SET | CANCELLED)
+}
+
+/// What tells one timer from all others.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub struct TimerId {
+    /// Its key.
+    pub key: Key,
+    /// Who set it.
+    pub source: Source,
+    /// Its name.
+    pub name: String,
+}
+
+/// What an event does to a timer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Change {
+    /// The timer.
+    pub timer: TimerId,
+    /// When it is due from now on; none if it has ended.
+    pub due: Option<WallTime>,
+}
+
+impl Change {
+    /// None for an event that has nothing to do with timers.
+    pub fn of(event: &Event) -> Option<Self> {
+        let (name, due) = if event.id.as_str().starts_with(ID_PREFIX) {
+            (event.attributes.get(NAME)?.to_owned(), None)
+        } else if !is_request(&event.event_type) || event.attributes.get(IMPORTED).is_some() {
+            return None;
+        } else if let Some(set) = SetTimer::read(&event.event_type, &event.data) {
+            let due = set.due(event.time);
+            (set.name, Some(due))
+        } else {
+            (event.data.to::<CancelTimer>().ok()?.name, None)
+        };
+        Some(Self { timer: TimerId { key: event.key.clone(), source: event.source.clone(), name }, due })
+    }
+}
+
+/// Asks a store for the timers that are next. It travels as a [`Read`], which is released and cannot grow.
+///
+/// The answer has the [`SET`] events of the waiting timers, ordered by their due times and then by position: all that are
+/// due by `until`, and one more. It has the limits of any page.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NextTimers {
+    /// Inclusive.
+    pub until: WallTime,
+    /// At most so many; never 0.
+    pub limit: usize,
+}
+
+impl NextTimers {
+    /// The read that asks this. A limit of 0 means the largest page.
+    pub fn read(until: WallTime, limit: usize) -> Read {
+        Read::Undone { service: ServiceName::of(INDEX), after: Position(until.0), types: Vec::new(), limit }
+    }
+
+    /// What a read asks, if it is about timers.
+    pub fn asked_in(read: &Read) -> Option<Self> {
+        let Read::Undone { service, after, limit, .. } = read else { return None };
+        let limit = if *limit == 0 { PAGE_EVENTS_MAX } else { PAGE_EVENTS_MAX.min(*limit) };
+        (service.as_str() == INDEX).then_some(Self { until: WallTime(after.0), limit })
+    }
+
+    /// The page that answers it, from a log that ends at `end`.
+    pub fn page(events: Vec<Arc<Event>>, end: Position) -> Page {
+        Page::Log { events, through: end, more: false }
+    }
+
+    /// The events of an answer; none if it is from a store that keeps no timers.
+    pub fn answered_by(page: Page) -> Option<Vec<Arc<Event>>> {
+        if let Page::Log { events, .. } = page { Some(events) } else { None }
+    }
+}
+
+/// A store in which timers wait has this last among [`Recovered::service_heads`](crate::store::Recovered::service_heads).
+pub fn waiting_head() -> (Key, KeyHead) {
+    (Key::of(INDEX), KeyHead::default())
+}
+
+/// The event of the timer that `request` has set. Its id follows from the request's, so it is the same after a restore.
+pub fn event_of(request: &Event) -> Option<NewEvent> {
+    let set = SetTimer::read(&request.event_type, &request.data)?;
+    let id = EventId::of(format!("{ID_PREFIX}{}", hex(&Sha256::digest(request.id.as_str())[..16])));
+    let mut event = NewEvent::new(id, set.event_type, request.key.clone(), set.data)
+        .with_source(request.source.clone())
+        .with_correlation(request.correlation.clone())
+        .with_causation(request.id.clone());
+    event.attributes = event.attributes.set(NAME, Some(&set.name));
+    Some(event)
+}
+
+fn check_name(name: &str) -> Result<(), String> {
+    if name.is_empty() || name.len() > NAME_BYTES_MAX || name.contains(char::is_control) {
+        return Err(format!("the name of a timer has 1 to {NAME_BYTES_MAX} bytes, and no control character"));
+    }
+    Ok(())
+}
