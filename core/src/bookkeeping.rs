@@ -1,12 +1,20 @@
 //! Events that an instance writes for itself, beside those of its service.
 
-use crate::names::EventType;
+use sha2::{Digest as _, Sha256};
+
+use crate::{
+    access::hex,
+    names::{EventId, EventType},
+};
 
 /// The type of the event that keeps a request's answer.
 pub const REQUEST_ANSWERED: &str = "RequestAnswered";
 
 /// How the type of a requested call begins. The service and the outside follow: `CallRequested.orders.payments`.
 pub const CALL_REQUESTED: &str = "CallRequested.";
+
+/// How the id begins of the response that the bus writes for a call that is given up.
+pub const GIVEN_UP_ID_PREFIX: &str = "$given-up/";
 
 /// The type of the event that keeps a number which `redis:incr` gave.
 pub const SCRIPT_COUNTED: &str = "ScriptCounted";
@@ -23,4 +31,9 @@ pub const SKIPS: [&str; 2] = ["$Skipped", UNREADABLE_SKIPPED];
 /// Whether the bus or an instance writes events of this type for itself. A call is a decision of its service.
 pub fn is_bookkeeping(event_type: &EventType) -> bool {
     event_type.is_reserved() || [REQUEST_ANSWERED, SCRIPT_COUNTED, SCRIPT_WROTE].contains(&event_type.as_str())
+}
+
+/// The id of the one event of a kind that the bus writes because of another. It is the same after a restore.
+pub(crate) fn id_following(prefix: &str, cause: &EventId) -> EventId {
+    EventId::of(format!("{prefix}{}", hex(&Sha256::digest(cause.as_str())[..16])))
 }

@@ -70,6 +70,10 @@ bugs! {
     LeaseByDatabaseClock = "lease-by-database-clock": "the lease runs by the database's clock, which a failover changes";
     BeatApart = "beat-apart": "beats go on beside a commit that hangs, so that nobody takes over";
     EarlyDeliveryOvertakes = "early-delivery-overtakes": "an early delivery does not wait for a commit that its own lane rests on";
+    OwnedLanesFirst = "owned-lanes-first": "lanes that have an owner get all credit, so that busy keys starve a new one";
+    LanesReadAhead = "lanes-read-ahead": "busy lanes read ahead of their service and keep its window full, so that it never comes to a new key";
+    TimerOutlivesCancel = "timer-outlives-cancel": "a timer fires although it was cancelled or replaced while it was read";
+    TimerFiresEarly = "timer-fires-early": "the first timer that is not due fires with those that are";
 }
 
 impl std::fmt::Display for Bug {

@@ -15,13 +15,12 @@
 use std::{sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
 
 use crate::{
-    access::hex,
+    bookkeeping::id_following,
     event::{Data, Event, NewEvent},
     limits::{NAME_BYTES_MAX, PAGE_EVENTS_MAX, TIMER_TIME_MAX},
-    names::{EventId, EventType, Key, Position, ServiceName, Source},
+    names::{EventType, Key, Position, ServiceName, Source},
     store::{KeyHead, Page, Read},
     time::WallTime,
 };
@@ -196,6 +195,18 @@ impl NextTimers {
         (service.as_str() == INDEX).then_some(Self { until: WallTime(after.0), limit })
     }
 
+    /// Of the waiting timers in their order, the positions of those that the answer has.
+    pub fn select(self, waiting: impl IntoIterator<Item = (WallTime, Position)>) -> Vec<Position> {
+        let mut positions = Vec::new();
+        for (due, position) in waiting.into_iter().take(self.limit) {
+            positions.push(position);
+            if due > self.until {
+                break;
+            }
+        }
+        positions
+    }
+
     /// The page that answers it, from a log that ends at `end`.
     pub fn page(events: Vec<Arc<Event>>, end: Position) -> Page {
         Page::Log { events, through: end, more: false }
@@ -207,7 +218,7 @@ impl NextTimers {
     }
 }
 
-/// A store in which timers wait has this last among [`Recovered::service_heads`](crate::store::Recovered::service_heads).
+/// A store in which timers may wait has this last among [`Recovered::service_heads`](crate::store::Recovered::service_heads).
 pub fn waiting_head() -> (Key, KeyHead) {
     (Key::of(INDEX), KeyHead::default())
 }
@@ -215,7 +226,7 @@ pub fn waiting_head() -> (Key, KeyHead) {
 /// The event of the timer that `request` has set. Its id follows from the request's, so it is the same after a restore.
 pub fn event_of(request: &Event) -> Option<NewEvent> {
     let set = SetTimer::read(&request.event_type, &request.data)?;
-    let id = EventId::of(format!("{ID_PREFIX}{}", hex(&Sha256::digest(request.id.as_str())[..16])));
+    let id = id_following(ID_PREFIX, &request.id);
     let mut event = NewEvent::new(id, set.event_type, request.key.clone(), set.data)
         .with_source(request.source.clone())
         .with_correlation(request.correlation.clone())

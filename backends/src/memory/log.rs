@@ -6,10 +6,11 @@ use std::{
 };
 
 use dacapo_core::{
-    Event, EventId, Key, Position, ServiceName, Term, Version,
+    Event, EventId, Key, Position, ServiceName, Term, Version, WallTime,
     digest::digest_of,
     personal::{self, Change},
     store::{Commit, Completion, KeyHead, LaneChange, LaneRecord, ServiceRecord, StoreError},
+    timer::{self, TimerId},
     unordered::Unordered,
 };
 
@@ -32,12 +33,15 @@ pub(super) struct MemoryLog {
     pub(super) completions: BTreeMap<(ServiceName, Position), Completion>,
     pub(super) services: BTreeMap<ServiceName, ServiceRecord>,
     pub(super) lanes: BTreeMap<(ServiceName, Key), LaneRecord>,
+    /// When each waiting timer is due, and the event that set it.
+    timers: BTreeMap<TimerId, (WallTime, Position)>,
+    pub(super) timers_by_due: BTreeSet<(WallTime, Position)>,
 }
 
 impl MemoryLog {
     /// A digest of everything; what follows from the events is left out.
     pub(super) fn digest(&self) -> u64 {
-        let Self { term, events, ids: _, keys: _, completions, services, lanes } = self;
+        let Self { term, events, ids: _, keys: _, completions, services, lanes, timers: _, timers_by_due: _ } = self;
         digest_of(0, &(term, events, completions, services, lanes))
     }
 
@@ -127,6 +131,7 @@ impl MemoryLog {
             chain.positions.push(event.position);
             self.ids.insert(event.id.clone(), event.position);
             self.events.push(Arc::clone(event));
+            self.index_timer(event);
             if let Some(Change::Forgotten(persons)) = Change::of(event) {
                 for earlier in &mut self.events {
                     if let Some(left) = personal::without(earlier, |person| persons.contains(person)) {
@@ -153,6 +158,17 @@ impl MemoryLog {
                     self.lanes.remove(&(service.clone(), key.clone()));
                 }
             }
+        }
+    }
+
+    fn index_timer(&mut self, event: &Event) {
+        let Some(change) = timer::Change::of(event) else { return };
+        if let Some(former) = self.timers.remove(&change.timer) {
+            self.timers_by_due.remove(&former);
+        }
+        if let Some(due) = change.due {
+            self.timers.insert(change.timer, (due, event.position));
+            self.timers_by_due.insert((due, event.position));
         }
     }
 

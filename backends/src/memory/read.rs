@@ -5,6 +5,7 @@ use std::{ops::Bound, sync::Arc};
 use dacapo_core::{
     Event, EventType, Key, Position, ServiceName, Version,
     store::{Completion, Found, LookUp, Page, Query, QueryPage, Read, Taken, UnhandledEvent},
+    timer::NextTimers,
     wire::Produced,
 };
 
@@ -45,6 +46,11 @@ impl MemoryLog {
     }
 
     pub(super) fn read(&self, read: &Read) -> Page {
+        if let Some(next) = NextTimers::asked_in(read) {
+            let positions = next.select(self.timers_by_due.iter().copied());
+            let events = Room::new(next.limit).fill(positions.into_iter().filter_map(|position| self.event(position)));
+            return NextTimers::page(events, self.end());
+        }
         match read {
             Read::Undone { service, after, types, limit } => {
                 self.undone(service, types, self.after(*after), self.end(), *limit)

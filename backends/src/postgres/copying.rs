@@ -72,6 +72,7 @@ impl NewLog {
                 INSERT INTO @.lead (one, term, holder, generation, copying) VALUES (1, {}, {}, {generation}, true);
                 TRUNCATE @.terms, @.events, @.heads, @.completions, @.services, @.lanes, @.personal_values,
                     @.personal_about;
+                IF to_regclass('@.timers') IS NOT NULL THEN TRUNCATE @.timers; END IF;
              END $$",
             seen.holder.cast_signed(),
             tenure.term,

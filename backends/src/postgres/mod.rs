@@ -24,6 +24,7 @@ mod read;
 mod replication;
 mod schema;
 mod sql;
+mod timers;
 mod verify;
 mod write;
 
@@ -66,6 +67,8 @@ struct Log {
     is_copying: bool,
     /// As of the opening.
     has_current_functions: AtomicBool,
+    /// The primary was seen to have the table of timers.
+    has_timers: AtomicBool,
 }
 
 impl Postgres {
@@ -122,7 +125,14 @@ impl Postgres {
 impl Log {
     fn new(address: &Address, is_copying: bool) -> Result<Self, StoreError> {
         let (hosts, written, has_current_functions) = (Hosts::new(address)?, Mutex::default(), AtomicBool::new(false));
-        Ok(Self { address: address.clone(), hosts, written, is_copying, has_current_functions })
+        Ok(Self {
+            address: address.clone(),
+            hosts,
+            written,
+            is_copying,
+            has_current_functions,
+            has_timers: AtomicBool::new(false),
+        })
     }
 
     async fn open(self) -> Result<Postgres, StoreError> {

@@ -8,6 +8,7 @@ use dacapo_core::{
         Completion, EVERY_TYPE, Found, KeyHead, LookUp, Page, Query, QueryPage, Read, Recovered, StoreError, Taken,
         UnhandledEvent,
     },
+    timer::{self, NextTimers},
 };
 
 use super::{
@@ -81,11 +82,13 @@ impl Log {
 
     pub(super) async fn recovered(&self) -> Result<Snapshot<Recovered>, StoreError> {
         let lines = self.ask(Sight::End, Purpose::LookUp, &reads::STANDING, &[&false]).await?;
+        let mut service_heads = lines.all(Kind::Head, Line::head)?;
+        service_heads.extend(self.finds_timers(Sight::End, Purpose::LookUp).await?.then(timer::waiting_head));
         Ok(lines.with(Recovered {
             term: lines.row.tenure.term,
             position: lines.end,
             services: lines.all(Kind::Service, Line::service)?,
-            service_heads: lines.all(Kind::Head, Line::head)?,
+            service_heads,
             lanes: lines.all(Kind::Lane, Line::lane)?,
         }))
     }
@@ -107,6 +110,11 @@ impl Log {
     }
 
     pub(super) async fn read(&self, sight: Sight, read: &Read) -> Result<Snapshot<Page>, StoreError> {
+        if let Some(next) = NextTimers::asked_in(read)
+            && let Some(page) = Box::pin(self.next_timers(sight, next)).await?
+        {
+            return Ok(page);
+        }
         match read {
             Read::Undone { service, after, types, limit } => {
                 self.undone(sight, service, None, after.0, types, *limit).await

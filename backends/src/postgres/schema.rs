@@ -13,10 +13,11 @@ use super::{
     connect::Request,
     line::column,
     sql::{self, MIGRATIONS, REVISION},
+    timers,
 };
 use crate::cluster::Sight;
 
-/// The schema of this build.
+/// The schema that every log is brought to. One with [timers] is a step further.
 const VERSION: usize = MIGRATIONS.len();
 
 /// As `server_version_num` counts.
@@ -36,14 +37,14 @@ impl Log {
     /// Only reads if the log is of this version, and its functions are.
     pub(super) async fn migrate(&self) -> Result<(), StoreError> {
         let found = self.version(Sight::End).await?;
-        if found != Some(VERSION)
+        if found < Some(VERSION)
             && let Err(error) = self.script(Sight::End, Purpose::Lead, &self.steps(found)).await
-            && self.version(Sight::End).await? != Some(VERSION)
+            && self.version(Sight::End).await? < Some(VERSION)
         {
             return Err(error);
         }
         if self.functions(Sight::End).await? != Functions::Current {
-            let made = self.script(Sight::End, Purpose::Lead, &self.steps(Some(VERSION))).await;
+            let made = self.script(Sight::End, Purpose::Lead, &self.steps(found.max(Some(VERSION)))).await;
             match (self.functions(Sight::End).await?, made) {
                 (Functions::Older, Err(error @ StoreError::NotAStore(_))) => {
                     tracing::warn!(%error, "the log keeps the functions of an older Dacapo");
@@ -74,14 +75,14 @@ impl Log {
     pub(super) async fn exists(&self) -> Result<bool, StoreError> {
         match self.version(Sight::Replica).await? {
             None | Some(0) => Ok(false),
-            Some(VERSION) if self.functions(Sight::Replica).await? == Functions::Renamed => {
+            Some(VERSION..) if self.functions(Sight::Replica).await? == Functions::Renamed => {
                 Err(StoreError::NotAStore(format!(
                     "the schema of {} was renamed, and its functions would read the log of its former name; `dacapo serve` \
                      makes them anew",
                     self.address
                 )))
             }
-            Some(VERSION) => self.lead(Sight::Replica).await.map(|_| true),
+            Some(VERSION..) => self.lead(Sight::Replica).await.map(|_| true),
             Some(older) => Err(StoreError::NotAStore(format!(
                 "{} has schema {older}, and this build reads {VERSION}; `dacapo serve` brings it forward",
                 self.address
@@ -106,6 +107,9 @@ impl Log {
         }
         script.push(sql::VALUES_AT.to_owned());
         script.extend(sql::functions().into_iter().map(sql::Function::definition));
+        if taken >= timers::VERSION {
+            script.extend(sql::timer_functions().map(sql::Function::definition));
+        }
         script.extend((taken == 0 && self.is_copying).then(|| "UPDATE @.lead SET copying = true;".to_owned()));
         script.join("\n")
     }
@@ -132,8 +136,10 @@ impl Log {
             return Ok(column::<bool>(rows.first(), 2)?.then_some(0));
         }
         match self.script(sight, Purpose::Lead, "SELECT max(version) FROM @.versions").await?.concat().parse() {
-            Ok(version) if version <= VERSION => Ok(Some(version)),
-            Ok(version) => refuse(format!("has schema {version}, and this build knows {VERSION}; use a newer Dacapo")),
+            Ok(version) if version <= timers::VERSION => Ok(Some(version)),
+            Ok(version) => {
+                refuse(format!("has schema {version}, and this build knows {}; use a newer Dacapo", timers::VERSION))
+            }
             Err(_) => refuse(format!("has something else than a log in the schema {schema}; name another log")),
         }
     }

@@ -22,6 +22,7 @@ use super::{
     line::Line,
     read::distinct,
     sql::{Argument, Function, writes},
+    timers::TimerRow,
 };
 use crate::{
     cluster::{Acknowledged, Row, Sight, Written},
@@ -35,6 +36,7 @@ impl Log {
         let Some(hash) = hash else { return Ok(Written::TooLate) };
         let heads = heads(seen.end.position, &commit.events)?;
         let stored: Vec<_> = commit.events.iter().map(|event| personal::stored(event)).collect();
+        let timers = Box::pin(self.timer_rows(commit)).await?;
         let mut arguments = Arguments::default();
         for row in [seen, &next] {
             arguments.one(numbers(row)).one(vec![row.leader.clone(), row.lost.as_ref().map(json)]);
@@ -43,8 +45,14 @@ impl Log {
         arguments.one(distinct(commit.events.iter().map(|event| &event.correlation)));
         arguments.events(&commit.events, &stored, hash).heads(&heads).completions(&commit.completions);
         arguments.services(commit).lanes(&commit.lanes).one(personal_rows(&commit.events));
+        let function: &Function = if timers.is_empty() {
+            &writes::WRITE
+        } else {
+            arguments.timers(&timers);
+            &writes::WRITE_WITH_TIMERS
+        };
         let borrowed: Vec<_> = arguments.0.iter().map(|argument| &**argument as Argument<'_>).collect();
-        self.change(&writes::WRITE, &borrowed).await
+        self.change(function, &borrowed).await
     }
 
     pub(super) async fn halt(&self, seen: &Row, lost: Acknowledged) -> Result<Written, StoreError> {
@@ -188,6 +196,14 @@ impl<'a> Arguments<'a> {
             .each(frontiers, |(service, _)| service.as_str())
             .each(services, |service| service.frontier.0 as i64)
             .each(frontiers, |(_, frontier)| frontier.0 as i64)
+    }
+
+    fn timers(&mut self, rows: &'a [TimerRow]) -> &mut Self {
+        self.each(rows, |row| row.timer.key.as_str())
+            .each(rows, |row| row.timer.source.as_str())
+            .each(rows, |row| row.timer.name.as_str())
+            .each(rows, |row| row.due.map(|due| due.0 as i64))
+            .each(rows, |row| row.position.0 as i64)
     }
 
     fn lanes(&mut self, changes: &'a [LaneChange]) -> &mut Self {

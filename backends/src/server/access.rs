@@ -171,9 +171,13 @@ impl Access {
         self.is_current(speaker) && speaker.may_read(world.clock.now().wall).is_ok()
     }
 
+    pub(super) fn holds_timers(&self) -> bool {
+        self.holds_timers.load(Ordering::Relaxed)
+    }
+
     /// Refuses the requests of timers on a fork that holds them.
     pub(super) fn judge_timers(&self, publish: &Publish) -> Judgement {
-        if !(self.holds_timers.load(Ordering::Relaxed) && publish.events.iter().any(is_of_a_timer)) {
+        if !(self.holds_timers() && publish.events.iter().any(is_of_a_timer)) {
             return Judgement::Pass;
         }
         let refused = Receipt::Refused { reason: Refusal::Forbidden, message: TIMERS_HELD.to_owned() };

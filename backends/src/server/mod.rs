@@ -260,6 +260,9 @@ async fn live(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(
         if shared.world.hooks.allows_commit_wait() {
             bus = bus.with_commit_wait();
         }
+        if shared.access.holds_timers() {
+            bus = bus.with_timers_held();
+        }
         shared.phase.set(Phase::Ready { term });
         match Driver::new(&shared, bus, term).run(&mut inbox, &mut shutdown).await {
             DriverEnd::Stopped { reason, .. } if shared.node().is_some() => {

@@ -113,6 +113,7 @@ impl Writer<'_> {
             hash = chain::follow(&hash, &stored);
             self.append_event(&mut insert, &stored, *correlation, &hash)?;
             super::personal::write(self.connection, event)?;
+            super::timers::write(self.connection, event)?;
         }
         self.heads.put(self.connection, commit)?;
         correlation::count(self.connection, begun)

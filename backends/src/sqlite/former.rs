@@ -11,7 +11,7 @@ use rusqlite::OpenFlags;
 use super::{Options, error, open, schema};
 
 /// The newest schema of this build.
-pub const SCHEMA: i32 = schema::PERSONAL;
+pub const SCHEMA: i32 = schema::TIMERS;
 
 /// Writes what is in a store, which is on the same file system, into a new file of a former schema.
 ///

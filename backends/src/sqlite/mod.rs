@@ -56,6 +56,7 @@ mod rows;
 mod schema;
 #[cfg(test)]
 mod tests;
+mod timers;
 mod transaction;
 mod unnamed;
 mod unwritable;

@@ -20,7 +20,7 @@ use super::{
     Db, Options, Synchronous, error,
     files::{self, directory_of},
     page_one::MAGIC,
-    schema::{self, APPLICATION_ID, PERSONAL, VERSION},
+    schema::{self, APPLICATION_ID, PERSONAL, TIMERS, VERSION},
     unwritable::Still,
     wal::{
         checkpoint,
@@ -271,11 +271,11 @@ fn marks(connection: &Connection, path: &Path) -> Result<Marks, StoreError> {
 }
 
 fn refuse_newer(path: &Path, version: i32) -> Result<(), StoreError> {
-    if version <= PERSONAL {
+    if version <= TIMERS {
         return Ok(());
     }
     not_a_store(format!(
-        "{} was written by a newer Dacapo (schema {version}, this one knows up to {PERSONAL}); \
+        "{} was written by a newer Dacapo (schema {version}, this one knows up to {TIMERS}); \
          open it with that version, or a later one",
         path.display()
     ))

@@ -42,6 +42,7 @@ impl Db {
                 service_heads.push((key, head));
             }
         }
+        service_heads.extend(super::timers::has_table(&transaction)?.then(dacapo_core::timer::waiting_head));
         let position = row::end(&transaction)?;
         if let Some(ids) = &self.ids {
             ids.recovered(&Snapshot { connection: &transaction, seen: &mut self.seen }, position)?;

@@ -159,9 +159,13 @@ const MIGRATIONS: &[&str] = &[
 /// yet; its row is computed, not written in SQL.
 pub(super) const CHAIN: i32 = 3;
 
-/// The newest schema. A file takes this step in the commit of its first personal field, so that older versions can open
+/// A file takes this step in the commit of its first personal field, so that older versions can open
 /// it until then; they would show hashes in the place of values.
 pub(super) const PERSONAL: i32 = VERSION + 1;
+
+/// The newest schema, from the commit of the first timer on: older versions would never fire it. Such a file may lack the
+/// tables of personal values.
+pub(super) const TIMERS: i32 = PERSONAL + 1;
 
 /// The schema that every file is brought to when it is opened.
 pub(super) const VERSION: i32 = MIGRATIONS.len() as i32;
@@ -197,4 +201,9 @@ pub(super) fn migrate_to(connection: &Connection, last: i32) -> Result<(), Store
 /// How many steps the file has taken.
 pub(super) fn version(connection: &Connection) -> Result<i32, StoreError> {
     connection.pragma_query_value(None, "user_version", |row| row.get(0)).map_err(error::map)
+}
+
+/// Marks the file as one that needs at least this schema.
+pub(super) fn raise_to(connection: &Connection, least: i32) -> Result<(), StoreError> {
+    connection.pragma_update(None, "user_version", version(connection)?.max(least)).map_err(error::map)
 }

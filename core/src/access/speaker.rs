@@ -5,8 +5,11 @@ use std::sync::Arc;
 use super::{AccessToken, Rights, SecretHash, TokenBook};
 use crate::{
     event::{NewEvent, Receipt, Refusal},
-    names::{ServiceName, TokenName},
+    names::{EventType, ServiceName, TokenName},
+    personal::Rule,
+    tick::TickFailed,
     time::WallTime,
+    timer::SetTimer,
     trace::What,
     wire::{Error, ErrorCode, FromBus, Hello, Receipts, Rejected, ToBus},
 };
@@ -144,15 +147,12 @@ impl Speaker {
     /// Whether it may publish these events.
     pub fn may_publish(&self, now: WallTime, events: &[NewEvent]) -> Result<(), Denied> {
         let Some((_, rights)) = self.rights(now)? else { return Ok(()) };
-        // Who may publish a type may say which of its fields are personal.
-        let allows = |event: &NewEvent| match crate::personal::Rule::published(event) {
-            Some(rule) => rights.publish.iter().any(|right| right.types.matches(rule.event_type.as_str())),
-            None => rights.may_publish(&event.event_type, &event.key),
-        };
-        match events.iter().find(|event| !allows(event)) {
-            Some(event) => self.demand(now, &format!("publishing {} on {}", event.event_type, event.key), |_| false),
-            None => Ok(()),
+        for event in events {
+            if let Some(event_type) = forbidden_type(rights, event) {
+                return self.demand(now, &format!("publishing {event_type} on {}", event.key), |_| false);
+            }
         }
+        Ok(())
     }
 
     /// Judges a frame before the machine hears of it. Who shows a token in a hello speaks with it from here on.
@@ -221,6 +221,23 @@ impl Speaker {
             Err(denied) => Judgement::Answer(denied.to_frame(Some(request)).into()),
         }
     }
+}
+
+/// The type for which these rights do not allow an event: its own, or that of the timer which it sets.
+fn forbidden_type(rights: &Rights, event: &NewEvent) -> Option<EventType> {
+    let is_allowed = if let Some(rule) = Rule::published(event) {
+        // Who may publish a type may say which of its fields are personal.
+        rights.publish.iter().any(|right| right.types.matches(rule.event_type.as_str()))
+    } else if let Some(reporter) = TickFailed::reporter(event) {
+        rights.may_be(&reporter)
+    } else {
+        rights.may_publish(&event.event_type, &event.key)
+    };
+    if !is_allowed {
+        return Some(event.event_type.clone());
+    }
+    let scheduled = SetTimer::read(&event.event_type, &event.data)?.event_type;
+    (!rights.may_publish(&scheduled, &event.key)).then_some(scheduled)
 }
 
 #[cfg(test)]
@@ -293,6 +310,19 @@ mod tests {
         assert_eq!(accounts.judge(&hello("accounts"), NOW), Judgement::Pass);
         assert_eq!(accounts.judge(&read(), NOW), Judgement::Pass);
         assert!(matches!(accounts.judge(&hello("users"), NOW), Judgement::End(_)));
+    }
+
+    #[test]
+    fn a_timer_needs_the_right_to_set_it_and_to_publish_its_event() {
+        let set = SetTimer::at(NOW, "renewal", EventType::of("Due"), Data::null());
+        let event = [NewEvent::new(EventId::of("e-1"), EventType::of(crate::timer::SET), Key::of("sub-1"), &set)];
+        let refusal = |rights: &[&str]| {
+            let publish = rights.iter().map(|right| right.parse().expect("is a right")).collect();
+            bearer(Rights { publish, ..Rights::default() }).may_publish(NOW, &event).map_err(|it| it.to_string())
+        };
+        assert_eq!(refusal(&["$Timer*@sub-*", "Due@sub-*"]), Ok(()));
+        assert!(refusal(&["Due@*"]).is_err_and(|why| why.contains("publishing $TimerSet on sub-1")));
+        assert!(refusal(&["$Timer*@*", "Due@other"]).is_err_and(|why| why.contains("publishing Due on sub-1")));
     }
 
     #[test]

@@ -15,9 +15,17 @@ use crate::{
     limits::PAGE_EVENTS_MAX,
     marks::bus as marks,
     names::{InstanceName, Key, ServiceName, TokenName, Version},
-    store::{LaneChange, Page, Read},
-    wire::{Error, ErrorCode},
+    store::{LaneChange, Page, Read, UnhandledEvent},
+    wire::{Error, ErrorCode, Produced},
 };
+
+/// How a parked lane goes on.
+#[derive(Clone, Copy)]
+pub(super) enum Release<'a> {
+    Retry,
+    /// With the events that the bus has written in the service's place.
+    Skip(&'a [Produced]),
+}
 
 impl Bus {
     pub(super) fn admin(&mut self, conn: ConnId, admin: Admin, by: Option<TokenName>) {
@@ -32,7 +40,10 @@ impl Bus {
                 None => no_such_service(&service),
             },
             Admin::Retry { service, key } => return self.read_parked(conn, service, key, false, by),
-            Admin::Skip { service, key } => return self.read_parked(conn, service, key, true, by),
+            Admin::Skip { service, key } => {
+                self.stop_calling(&service, &key);
+                return self.read_parked(conn, service, key, true, by);
+            }
             Admin::SkipUnreadable { service, .. } if !self.services.contains_key(&service) => no_such_service(&service),
             Admin::SkipUnreadable { service, key, position } => {
                 let mut data = serde_json::json!({ "service": service, "key": key, "position": position });
@@ -73,13 +84,31 @@ impl Bus {
         page: Page,
     ) {
         let Page::Undone { events, .. } = page else { panic!("a lane read was answered with {page:?}") };
+        let first = events.into_iter().next();
+        let how = match &first {
+            Some(call) if skip && self.give_up(conn, name, call, by) => return,
+            Some(_) if skip => Release::Skip(&[]),
+            // Since its types changed, nothing may be left to skip.
+            _ => Release::Retry,
+        };
+        self.release(conn, (name, key), first, how, by);
+    }
+
+    /// Lets a parked lane go on, and answers the administrator.
+    pub(super) fn release(
+        &mut self,
+        conn: ConnId,
+        (name, key): (&ServiceName, &Key),
+        first: Option<UnhandledEvent>,
+        how: Release<'_>,
+        by: Option<&TokenName>,
+    ) {
         let Some(service) = self.services.existing_mut(name) else { return };
         // Another administrator may have been faster.
         let Some(lane) = service.lanes.get_mut(key).filter(|lane| lane.parked.is_some()) else {
             return self.answer(conn, not_parked(name, key));
         };
-        let first = events.into_iter().next();
-        let skip = skip && first.is_some(); // Since its types changed, nothing may be left to skip.
+        let skip = matches!(how, Release::Skip(_));
         let failures = lane.failures;
         let reason = lane.parked.take();
         lane.failures = 0;
@@ -93,7 +122,7 @@ impl Bus {
         if !skip && let Some(first) = &first {
             self.match_retried(name, &first.event, reason.as_deref());
         }
-        if skip && let Some(first) = first {
+        if let (Release::Skip(produced), Some(first)) = (how, first) {
             let Some(service) = self.services.existing_mut(name) else { return };
             let Some(lane) = service.lanes.existing_mut(key) else { return };
             debug_assert!(lane.pending.is_empty(), "a parked lane holds nothing");
@@ -105,7 +134,7 @@ impl Bus {
                 matched: super::moves::Matched::Due,
             });
             service.pending += 1;
-            self.ended(name, key, position, Ending::skipped());
+            self.ended(name, key, position, Ending { produced, ..Ending::skipped() });
             self.mark(marks::SKIPPED);
         } else {
             let Some(lane) = self.lane_mut(name, key) else { return };
@@ -128,7 +157,7 @@ pub(super) fn no_such_service(name: &ServiceName) -> AdminAnswer {
     error(ErrorCode::NotFound, format!("there is no service {name}"), "GET /v1/services lists the services")
 }
 
-fn not_parked(name: &ServiceName, key: &Key) -> AdminAnswer {
+pub(super) fn not_parked(name: &ServiceName, key: &Key) -> AdminAnswer {
     error(
         ErrorCode::NotFound,
         format!("the lane {key} of {name} is not parked"),

@@ -194,16 +194,19 @@ impl Bus {
         self.send(conn, Conflict { position: complete.position, token: complete.token, heads });
     }
 
-    pub(super) fn nack(&mut self, conn: ConnId, nack: Nack) {
-        let Nack { position, token, reason } = nack;
+    pub(super) fn nack(&mut self, conn: ConnId, nack: &Nack) {
+        let Nack { position, token, .. } = *nack;
         let Some((service, key)) = self.answered(conn, position, token) else { return };
         if self.lane_mut(&service, &key).is_some_and(|lane| lane.pending[0].event.position != position) {
             let help = "nack the lane's first open delivery; the bus delivers the later ones again by itself";
             self.out_of_turn(conn, position, "an earlier delivery of this lane is open", help);
             return;
         }
+        if let Some(pause) = nack.pause() {
+            return self.pause_lane(&service, &key, nack.text(), pause);
+        }
         self.mark(marks::NACKED);
-        self.fail_lane(&service, &key, &reason);
+        self.fail_lane(&service, &key, nack.text());
     }
 
     pub(super) fn extend(&mut self, conn: ConnId, extend: &Extend) {

@@ -13,6 +13,8 @@ use crate::{
     names::{CorrelationId, EventId, Key, ServiceName, Source},
     planted::Bug,
     store::KeyHead,
+    tick::TickFailed,
+    timer,
     wire::Produced,
 };
 
@@ -43,6 +45,14 @@ pub(super) struct Origin<'a> {
     pub(super) handled: Option<Arc<Event>>,
     /// The bus itself, to which reserved names belong.
     pub(super) is_bus: bool,
+}
+
+impl Origin<'_> {
+    /// The bus, which writes an event because of this one.
+    pub(super) fn following(event: &Arc<Event>) -> Self {
+        let cause = Some((event.id.clone(), event.correlation.clone()));
+        Self { service: None, cause, handled: Some(Arc::clone(event)), is_bus: true }
+    }
 }
 
 /// What becomes of a batch.
@@ -112,7 +122,7 @@ impl Bus {
                 return Outcome::Stale { key: event.key.clone(), head: self.head_of(&event.key, facts) };
             }
             let known_type = head.by_type.binary_search_by(|(of, _)| of.cmp(&event.event_type)).is_ok();
-            if !known_type && head.by_type.len() >= TYPES_PER_KEY_MAX {
+            if !known_type && head.by_type.len() >= TYPES_PER_KEY_MAX && event.event_type.as_str() != timer::FAILED {
                 let message = format!(
                     "the key {} has {TYPES_PER_KEY_MAX} types of events, which is the limit; use another key",
                     event.key
@@ -149,6 +159,7 @@ impl Bus {
     /// Decides an event: from here on it counts, and nothing that rests on it is said before it is durable.
     pub(super) fn append(&mut self, event: Arc<Event>, before: super::group_commit::ByType, head: KeyHead) -> Produced {
         self.knowledge.decided(&event, head, self.gather.commit.sequence);
+        self.key_timers.decided(&event);
         let produced = Produced {
             id: event.id.clone(),
             key: event.key.clone(),
@@ -174,8 +185,7 @@ impl Bus {
         let mut earlier: BTreeMap<&EventId, usize> = BTreeMap::new();
         for (index, event) in events.iter().enumerate() {
             if (event.id.is_reserved() || event.key.is_reserved() || event.event_type.is_reserved())
-                && !self.changes_book(events, origin.is_bus, origin.service.is_some() && origin.cause.is_none())?
-                && !origin.is_bus
+                && !self.may_use_reserved_names(event, events, origin)?
             {
                 let message = format!(
                     "{} ({} on {}) has a name that begins with `$`, which is reserved for the bus; choose another",
@@ -262,6 +272,23 @@ impl Bus {
             settled.push((source, correlation, causation));
         }
         Ok(settled)
+    }
+
+    /// Whether an event with a reserved name is one of the few that its sender may publish.
+    fn may_use_reserved_names(
+        &self,
+        event: &NewEvent,
+        batch: &[NewEvent],
+        origin: &Origin<'_>,
+    ) -> Result<bool, (Refusal, String)> {
+        if timer::is_request(&event.event_type) && !event.id.is_reserved() && !event.key.is_reserved() {
+            return self.check_timer_request(event).map(|()| true);
+        }
+        if let Some(reporter) = TickFailed::reporter(event) {
+            return Ok(origin.service == Some(&reporter));
+        }
+        let is_service = origin.service.is_some() && origin.cause.is_none();
+        Ok(self.changes_book(batch, origin.is_bus, is_service)? || origin.is_bus)
     }
 
     fn known_event<'a>(&'a self, id: &EventId, facts: &'a Facts) -> Option<&'a Arc<Event>> {

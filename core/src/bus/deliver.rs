@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::{
     Bus, Output,
     existing::{Existing, existing},
+    line::Ticket,
     service::{Lane, Open, Service, Window},
     suspects::Turn,
     timers::Timer,
@@ -25,6 +26,8 @@ pub(super) enum Lost {
     Disconnected,
     /// The lane failed; that is counted elsewhere.
     Failed,
+    /// The owner gave them back in good order, or an administrator took them. Nothing is counted.
+    Returned,
 }
 
 /// How an event ended for a service.
@@ -53,8 +56,15 @@ impl Bus {
 
     /// Lets a lane that could deliver stand in line: with its owner, or among the unowned.
     pub(super) fn enqueue(&mut self, name: &ServiceName, key: &Key) {
+        self.enqueue_with(name, key, None);
+    }
+
+    /// A lane that has just got its owner keeps the ticket with which it has waited for one.
+    fn enqueue_with(&mut self, name: &ServiceName, key: &Key, kept: Option<Ticket>) {
         let window = Window::from(&self.config.limits);
-        let Some(Service { lanes, instances, unowned, suspects, wanted, .. }) = self.services.existing_mut(name) else {
+        let Some(Service { lanes, instances, unowned, tickets, suspects, wanted, .. }) =
+            self.services.existing_mut(name)
+        else {
             return;
         };
         // It is gone if its last event was just skipped.
@@ -70,8 +80,10 @@ impl Bus {
             return;
         }
         let owner = lane.owner.as_ref().and_then(|owner| instances.get_mut(owner));
-        if owner.is_none() {
-            lane.owner = None;
+        match &owner {
+            None => lane.owner = None,
+            Some(owner) if owner.has_enough_of(lane) => return,
+            Some(_) => {}
         }
         if let (Some(owner), Some(next)) = (&owner, lane.pending.get(lane.open.len()))
             && !owner.takes(&next.event.event_type)
@@ -85,13 +97,14 @@ impl Bus {
             return;
         }
         lane.queued = true;
+        let ticket = kept.unwrap_or_else(|| tickets.draw());
         match owner {
             // What is not in memory is read first.
             _ if lane.is_suspect(window) && !lane.pending.is_empty() => {
                 suspects.insert(key.clone());
             }
-            Some(owner) => owner.queue.push_back(key.clone()),
-            None => unowned.push_back(key.clone()),
+            Some(owner) => owner.queue.join(ticket, key.clone()),
+            None => unowned.join(ticket, key.clone()),
         }
     }
 
@@ -113,6 +126,14 @@ impl Bus {
         }
         self.try_suspects(name, Turn::BeforeOthers);
         self.find_takers(name);
+        self.serve_owners(name);
+        while self.give_an_owner(name) {
+            self.serve_owners(name);
+        }
+        self.try_suspects(name, Turn::BehindOthers);
+    }
+
+    fn serve_owners(&mut self, name: &ServiceName) {
         let mut served = None;
         while let Some(instance) =
             self.services.existing(name).and_then(|service| service.next_with_work(served.as_ref()))
@@ -120,27 +141,27 @@ impl Bus {
             self.deliver_to(name, &instance);
             served = Some(instance);
         }
-        while let Some(service) = self.services.existing_mut(name) {
-            if service.unowned.is_empty() {
-                break;
-            }
-            let Some(instance) = service.next_instance(|_| true) else { break };
-            let Some(key) = service.unowned.pop_front() else { break };
-            // An administrator may have skipped its last event since it stood in line.
-            let Some(lane) = service.lanes.get_mut(&key).filter(|lane| lane.wants.is_none()) else { continue };
-            lane.queued = false;
-            if lane.owner.is_none() {
-                service.epoch += 1;
-                lane.epoch = service.epoch;
-                lane.owner = Some(instance.clone());
-                service.turn = Some(instance.clone());
-            }
-            self.enqueue(name, &key);
-            self.deliver_to(name, &instance);
-        }
-        self.try_suspects(name, Turn::BehindOthers);
     }
 
+    /// Gives the first lane without an owner to the next instance with credit. False if either is lacking.
+    fn give_an_owner(&mut self, name: &ServiceName) -> bool {
+        let Some(service) = self.services.existing_mut(name).filter(|it| !it.unowned.is_empty()) else { return false };
+        let Some(instance) = service.next_instance(|_| true) else { return false };
+        let Some((ticket, key)) = service.unowned.pop() else { return false };
+        // An administrator may have skipped its last event since it stood in line.
+        let Some(lane) = service.lanes.get_mut(&key).filter(|lane| lane.wants.is_none()) else { return true };
+        lane.queued = false;
+        if lane.owner.is_none() {
+            service.epoch += 1;
+            lane.epoch = service.epoch;
+            lane.owner = Some(instance.clone());
+            service.turn = Some(instance);
+        }
+        self.enqueue_with(name, &key, Some(ticket));
+        true
+    }
+
+    /// Serves an instance's own lanes, until it has no credit or it is the turn of a lane without an owner.
     pub(super) fn deliver_to(&mut self, name: &ServiceName, instance: &InstanceName) {
         let window = Window::from(&self.config.limits);
         loop {
@@ -149,7 +170,10 @@ impl Bus {
             if !state.takes_work() || state.open >= state.credit {
                 return;
             }
-            let Some(key) = state.queue.pop_front() else { return };
+            if service.unowned.is_ahead_of(&state.queue) && !self.config.planted.is(Bug::OwnedLanesFirst) {
+                return;
+            }
+            let Some((_, key)) = state.queue.pop() else { return };
             // The same as for lanes without an owner.
             let Some(lane) = service.lanes.get_mut(&key) else { continue };
             lane.queued = false;
@@ -177,7 +201,7 @@ impl Bus {
             let Some(lane) = lanes.existing_mut(key) else { return };
             let Some(owner) = lane.owner.as_ref().and_then(|owner| instances.existing_mut(owner)) else { return };
             let Some(conn) = existing(owner.conn, "the connection of an owner") else { return };
-            if !lane.wants_delivery(window) {
+            if !lane.wants_delivery(window) || owner.has_enough_of(lane) {
                 return;
             }
             let index = lane.open.len();
@@ -347,9 +371,8 @@ impl Bus {
     /// The first event of a lane failed: a nack, a deadline, or a conflict without progress.
     pub(super) fn fail_lane(&mut self, name: &ServiceName, key: &Key, reason: &str) {
         self.withdraw(name, key, Lost::Failed);
-        let now = self.now.monotonic;
-        let Some(service) = self.services.existing_mut(name) else { return };
-        let Some(lane) = service.lanes.existing_mut(key) else { return };
+        let Some(lane) = self.lane_mut(name, key) else { return };
+        lane.paused = None;
         lane.failures += 1;
         let failures = lane.failures;
         let system = key.is_reserved();
@@ -361,11 +384,16 @@ impl Bus {
             }
             return;
         }
-        let backoff = self.backoff(failures);
-        let Some(lane) = self.lane_mut(name, key) else { return };
-        lane.backoff = Some(now + backoff);
-        self.timers.arm(now + backoff, Timer::Backoff(name.clone(), key.clone()));
         self.mark(marks::BACKED_OFF);
+        self.hold_back(name, key, self.backoff(failures));
+    }
+
+    /// Lets a lane wait in the log for so long.
+    pub(super) fn hold_back(&mut self, name: &ServiceName, key: &Key, time: Duration) {
+        let until = self.now.monotonic + time;
+        let Some(lane) = self.lane_mut(name, key) else { return };
+        lane.backoff = Some(until);
+        self.timers.arm(until, Timer::Backoff(name.clone(), key.clone()));
         self.spill(name, key);
     }
 
@@ -451,6 +479,7 @@ impl Bus {
         lane.next_version = first.event.version.next();
         lane.failures = 0;
         lane.disconnects = 0;
+        lane.paused = None;
         lane.attempts.remove(&first.event.version);
         self.open_keys.remove(&(name.clone(), position));
         let closed = lane.open.pop_front();

@@ -62,6 +62,7 @@ impl Bus {
             knowledge,
             inbox,
             personal,
+            key_timers,
             conns,
             throttled,
             streams,
@@ -88,6 +89,7 @@ impl Bus {
         (term, stopped, draining, session, system_events, throttled, dirty, apart).hash(to);
         (personal.book.version(), &personal.waiting).hash(to);
         moves.hash(to);
+        key_timers.digest(base.sequence, to);
         outbox_digest(outbox, &base, to);
         gather_digest(gather, &base, to);
         if let Some(wait) = commit_wait {
@@ -96,11 +98,11 @@ impl Bus {
         let tight = knowledge_digest(knowledge, &base, to);
         inbox_digest(inbox, tight, &base, to);
         for (id, conn) in conns {
-            let Conn { instance, heard, reads, is_early, told_by } = conn;
+            let Conn { instance, heard, reads, is_early, pauses, told_by } = conn;
             if *is_early {
                 told_by.unwrap_or(0).saturating_sub(knowledge.durable_sequence).hash(to);
             }
-            (id, instance, reads, base.now.since(*heard)).hash(to);
+            (id, instance, reads, pauses, base.now.since(*heard)).hash(to);
         }
         for ((conn, request), stream) in streams {
             (conn, request).hash(to);
@@ -221,12 +223,14 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
         instances,
         turn,
         unowned,
+        tickets: _, // Only the order counts.
         suspects,
         epoch,
         system_events_skipped: _,
         sizes_told: _, // For people.
     } = service;
-    (name, types, head, frontier, loaded, outstanding, pending, turn, unowned, suspects, epoch).hash(to);
+    (name, types, head, frontier, loaded, outstanding, pending, turn, unowned.ranked_in(unowned), suspects, epoch)
+        .hash(to);
     (last_change, widened_at, wanted).hash(to);
     reading.as_ref().map(|(read, arriving)| (base.rank(*read), arriving)).hash(to);
     for (key, lane) in lanes.sorted() {
@@ -235,10 +239,22 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
     }
     idle.digest(base.limits.idle_lanes_max, to);
     for (name, instance) in instances {
-        let Instance { incarnation, types, conn, session, ready, credit, open, queue, grace, ready_since, suspect } =
-            instance;
-        (name, incarnation, conn, session, ready, credit, open, queue, grace.map(|at| base.until(at))).hash(to);
-        (base.until(*ready_since + base.limits.backoff_first), suspect, types).hash(to);
+        let Instance {
+            incarnation,
+            types,
+            conn,
+            session,
+            ready,
+            credit,
+            open,
+            queue,
+            pauses,
+            grace,
+            ready_since,
+            suspect,
+        } = instance;
+        (name, incarnation, conn, session, ready, credit, open, pauses, grace.map(|at| base.until(at))).hash(to);
+        (base.until(*ready_since + base.limits.backoff_first), suspect, types, queue.ranked_in(unowned)).hash(to);
     }
 }
 
@@ -254,6 +270,7 @@ fn lane_digest(lane: &Lane, base: &Base<'_>, to: &mut StableHasher) {
         failures,
         disconnects,
         backoff,
+        paused,
         parked,
         listed,
         spilled,
@@ -261,7 +278,7 @@ fn lane_digest(lane: &Lane, base: &Base<'_>, to: &mut StableHasher) {
         queued,
         wants,
     } = lane;
-    (owner, epoch, next_version, attempts, failures, disconnects, wants).hash(to);
+    (owner, epoch, next_version, attempts, failures, disconnects, wants, paused).hash(to);
     (parked, listed, spilled, queued, deadline.map(|at| base.until(at)), backoff.map(|at| base.until(at))).hash(to);
     (pending, open.len()).hash(to);
     for open in open {

@@ -21,6 +21,7 @@ use crate::{
     event::Event,
     marks::bus as marks,
     names::{EventType, Key, Position, ServiceName, Version},
+    planted::Bug,
     store::{Commit, KeyHead, LaneChange, Page, Read, UnhandledEvent},
 };
 
@@ -212,17 +213,21 @@ impl Bus {
         if !lane.spilled || lane.reading.is_some() || !lane.pending.is_empty() || lane.is_blocked() {
             return;
         }
-        // A lane may go beyond the service's window: what it loads is bounded by its own limit, and it must not
-        // starve behind the others.
-        let read = Read::Lane {
-            service: name.clone(),
-            key: key.clone(),
-            after: lane.loaded_version(),
-            // Beyond `loaded`: after a restart the lane's first event, whose failures are counted, may stand there.
-            through: durable,
-            types: service.types.clone(),
-            limit: limits.lane_pending_max.min(limits.read_page_events),
+        // A lane may go beyond the service's window: what it loads is bounded by its own limit, and it must not starve
+        // behind the others. But it reads no further than the service has come, or busy lanes would keep the window full
+        // for ever. Only events that were delivered before may stand further on, as after a restart.
+        let page = limits.lane_pending_max.min(limits.read_page_events);
+        let (through, limit) = if lane.paused.is_some() {
+            (durable, 1)
+        } else if service.loaded == durable || self.config.planted.is(Bug::LanesReadAhead) {
+            (durable, page)
+        } else if lane.failures > 0 || !lane.attempts.is_empty() {
+            (durable, lane.attempts.len().clamp(1, page))
+        } else {
+            (service.loaded, page)
         };
+        let (after, types) = (lane.loaded_version(), service.types.clone());
+        let read = Read::Lane { service: name.clone(), key: key.clone(), after, through, types, limit };
         let id = self.begin_read(read, Purpose::Lane(name.clone(), key.clone()));
         if let Some(lane) = self.lane_mut(name, key) {
             lane.reading = Some(LaneReading { id, arriving: VecDeque::new(), overflown: false });

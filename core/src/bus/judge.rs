@@ -11,10 +11,12 @@ use std::{collections::VecDeque, sync::Arc};
 use super::{
     Bus, ConnId, Output,
     batch::{Facts, Origin, Outcome},
+    calls::GivingUp,
     existing::Existing,
+    key_timers::Firing,
 };
 use crate::{
-    event::Receipt,
+    event::{Guard, NewEvent, Receipt},
     marks::bus as marks,
     names::{InstanceName, ServiceName, Version},
     planted::Bug,
@@ -60,6 +62,21 @@ pub(super) enum Message {
         /// Its delivery was open when it came. A restored log may hand out its token again while it waits.
         was_open: bool,
     },
+    /// The event of a timer that is due.
+    Fire(Box<Firing>),
+    /// The response to a call that an administrator skips.
+    GiveUp(Box<GivingUp>),
+}
+
+impl Message {
+    fn batch(&self) -> (&[NewEvent], &[Guard]) {
+        match self {
+            Self::Publish { publish, .. } | Self::Audit { publish } => (&publish.events, &publish.guards),
+            Self::Complete { complete, .. } => (&complete.events, &complete.guards),
+            Self::Fire(firing) => (std::slice::from_ref(&firing.event), &[]),
+            Self::GiveUp(giving_up) => (std::slice::from_ref(&giving_up.response), &[]),
+        }
+    }
 }
 
 impl Inbox {
@@ -110,10 +127,8 @@ impl Bus {
     pub(super) fn wait_for_judgement(&mut self, conn: ConnId, message: Message, bytes: usize) {
         let mut facts = Facts::default();
         let mut wanted = false;
-        let (events, guards) = match &message {
-            Message::Publish { publish, .. } | Message::Audit { publish } => (&publish.events, &publish.guards),
-            Message::Complete { complete, .. } => (&complete.events, &complete.guards),
-        };
+        let (events, guards) = message.batch();
+        self.ask_for_timer_support(events);
         for id in events.iter().flat_map(|event| std::iter::once(&event.id).chain(&event.causation)) {
             if let Some(event) = self.knowledge.event(id) {
                 facts.ids.insert(id.clone(), Arc::clone(event));
@@ -178,15 +193,12 @@ impl Bus {
             overtaken |= waiting.since < durable;
             waiting.look_up = None;
             let facts = &mut waiting.facts;
-            let (events, guards) = match &waiting.message {
-                Message::Publish { publish, .. } | Message::Audit { publish } => (&publish.events, &publish.guards),
-                Message::Complete { service, complete, .. } => {
-                    if let Some(produced) = found.completions.get(&(service.clone(), complete.position)) {
-                        facts.completed = Some(produced.as_slice().into());
-                    }
-                    (&complete.events, &complete.guards)
-                }
-            };
+            if let Message::Complete { service, complete, .. } = &waiting.message
+                && let Some(produced) = found.completions.get(&(service.clone(), complete.position))
+            {
+                facts.completed = Some(produced.as_slice().into());
+            }
+            let (events, guards) = waiting.message.batch();
             for id in events.iter().flat_map(|event| std::iter::once(&event.id).chain(&event.causation)) {
                 if let Some(event) = found.ids.get(id) {
                     facts.ids.insert(id.clone(), Arc::clone(event));
@@ -206,12 +218,14 @@ impl Bus {
     /// Judges what can be judged now. Says whether it judged anything.
     pub(super) fn judge(&mut self) -> bool {
         let mut any = false;
-        while self.personal.waiting.is_none() && self.gather.commit.events.len() < self.config.limits.commit_events_max
-        {
+        let knows_enough = self.personal.waiting.is_none() && !self.key_timers.awaits_store();
+        while knows_enough && self.gather.commit.events.len() < self.config.limits.commit_events_max {
             let Some(Waiting { conn, message, facts, .. }) = self.inbox.pop_ready() else { break };
             any = true;
             match message {
                 Message::Publish { speaker, publish } => self.judge_publish(conn, speaker.as_ref(), &publish, &facts),
+                Message::Fire(firing) => self.judge_firing(*firing, &facts),
+                Message::GiveUp(giving_up) => self.judge_giving_up(conn, *giving_up, &facts),
                 Message::Audit { publish } => self.judge_audit(conn, &publish, &facts),
                 Message::Complete { service, instance, complete, was_open } => {
                     self.judge_complete(conn, &service, instance, &complete, was_open, &facts);

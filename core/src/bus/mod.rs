@@ -12,16 +12,18 @@
 //!
 //! An event passes through these modules: `judge` queues it, `batch` decides whether it enters the log, `group_commit`
 //! makes it durable together with others, for whom `commit_wait` may wait, `feed` brings it to the lanes of the services
-//! that take its type, `deliver` sends it to an instance, at once where `early` allows that, and
+//! that take its type, `deliver` sends it to an instance when `line` gives it its turn, at once where `early` allows that, and
 //! `answers` checks the completion. Beside them, `suspects` finds events that crash their
 //! instances, `reads` reads and replays the log, `sessions` keeps connections and instances, `admin` answers
 //! administrators, `types` changes what a service takes, `takers` moves lanes between releases, `moves` lets it
-//! take one type instead of another, and `knowledge` caches a bounded part of what the store knows.
+//! take one type instead of another, `key_timers` fires timers, `calls` pauses calls and gives them up, and
+//! `knowledge` caches a bounded part of what the store knows.
 
 mod admin;
 mod answers;
 mod audit;
 mod batch;
+mod calls;
 mod commit_wait;
 mod deliver;
 mod digest;
@@ -33,7 +35,9 @@ mod group_commit;
 mod invariants;
 mod io;
 mod judge;
+mod key_timers;
 mod knowledge;
+mod line;
 mod moves;
 mod numbered;
 mod reads;
@@ -73,6 +77,7 @@ use commit_wait::CommitWait;
 use existing::{Existing, existing};
 use group_commit::{GroupCommit, Outbox, QueuedOutput};
 use judge::Inbox;
+use key_timers::KeyTimers;
 use knowledge::Knowledge;
 use reads::{OpenRead, Stream};
 use service::{Lane, Service};
@@ -110,6 +115,7 @@ pub struct Bus {
     knowledge: Knowledge,
     inbox: Inbox,
     personal: forgetting::Personal,
+    key_timers: KeyTimers,
     conns: BTreeMap<ConnId, Conn>,
     /// Connections whose publishes are throttled until `resume`.
     throttled: BTreeSet<ConnId>,
@@ -156,6 +162,7 @@ impl Bus {
             knowledge: Knowledge::new(recovered.position),
             inbox: Inbox::default(),
             personal: forgetting::Personal::default(),
+            key_timers: KeyTimers::new(heads.contains_key(&crate::timer::waiting_head().0)),
             conns: BTreeMap::new(),
             throttled: BTreeSet::new(),
             streams: BTreeMap::new(),
@@ -234,7 +241,8 @@ impl Bus {
 
     /// When [`Input::Timeout`] is due; none if the bus waits for nothing.
     pub fn poll_timeout(&self) -> Option<Timestamp> {
-        if self.stopped { None } else { self.timers.next().into_iter().chain(self.commit_waits_until()).min() }
+        let times = [self.timers.next(), self.commit_waits_until(), self.next_round_at()];
+        if self.stopped { None } else { times.into_iter().flatten().min() }
     }
 
     /// The term that it writes under.
@@ -265,7 +273,7 @@ impl Bus {
             ToBus::Ready(_) => self.ready(conn),
             ToBus::Publish(publish) => self.publish(conn, publish),
             ToBus::Complete(complete) => self.complete(conn, complete),
-            ToBus::Nack(nack) => self.nack(conn, nack),
+            ToBus::Nack(nack) => self.nack(conn, &nack),
             ToBus::Extend(extend) => self.extend(conn, &extend),
             ToBus::Read(read) => self.read(conn, read),
             ToBus::Rebuild(rebuild) => self.rebuild(conn, rebuild),
@@ -318,6 +326,7 @@ impl Bus {
                 break;
             }
         }
+        self.begin_round_if_due();
         self.look_up();
         let since = self.reads.values().map(|read| read.since).chain(self.inbox.since()).min();
         let floor = since.unwrap_or(self.knowledge.durable_sequence);
@@ -366,6 +375,7 @@ impl Bus {
         outbox.release(sequence, |output| self.is_void_delivery(output));
         self.outbox = outbox;
         if !commit.events.is_empty() {
+            self.key_timers.committed(&commit);
             self.feed_commit(&commit, &before, durable_before);
             self.follow_commit(&commit, durable_before);
         }

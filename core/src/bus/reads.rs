@@ -41,6 +41,10 @@ pub(super) enum Purpose {
     Moves(ServiceName),
     /// The events that a service wants to move between.
     MoveCheck(ServiceName),
+    /// Whether the store keeps timers.
+    TimerSupport,
+    /// The timers that are due.
+    Timers,
 }
 
 #[derive(Debug, Clone)]
@@ -96,6 +100,8 @@ impl Bus {
         }
         let Some(OpenRead { purpose, .. }) = self.reads.remove(&id) else { panic!("read {id} is not open") };
         match purpose {
+            Purpose::TimerSupport => self.key_timers.support_read(page),
+            Purpose::Timers => self.timers_read(page),
             Purpose::Book => self.book_read(page),
             Purpose::Service(name) => self.service_read(&name, id, page),
             Purpose::LastChange(name) => self.last_change_read(&name, Some(page)),

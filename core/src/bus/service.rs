@@ -12,7 +12,14 @@ use std::{
 };
 
 use super::{
-    ConnId, existing::Existing, feed::Arriving, moves::Matched, numbered::Numbered, takers::Wanted, types::LastChange,
+    ConnId,
+    existing::Existing,
+    feed::Arriving,
+    line::{Line, Ticket},
+    moves::Matched,
+    numbered::Numbered,
+    takers::Wanted,
+    types::LastChange,
 };
 use crate::{
     event::Event,
@@ -55,7 +62,9 @@ pub(super) struct Service {
     /// Who got the last new lane.
     pub(super) turn: Option<InstanceName>,
     /// Lanes that want an owner, in the order in which they began to.
-    pub(super) unowned: VecDeque<Key>,
+    pub(super) unowned: Line,
+    /// The last ticket that a lane has drawn; see [`line`](super::line).
+    pub(super) tickets: Ticket,
     /// Suspects that want to deliver; see [`suspects`](super::suspects).
     pub(super) suspects: BTreeSet<Key>,
     /// The last epoch given to any lane: they only grow, so a forgotten lane never gets an old one again.
@@ -82,7 +91,8 @@ impl Service {
             pending: 0,
             instances: BTreeMap::new(),
             turn: None,
-            unowned: VecDeque::new(),
+            unowned: Line::default(),
+            tickets: Ticket::default(),
             suspects: BTreeSet::new(),
             epoch: 0,
             system_events_skipped: 0,
@@ -203,7 +213,9 @@ pub(super) struct Instance {
     /// Open deliveries.
     pub(super) open: u32,
     /// Lanes that stick to it and want to deliver, in order.
-    pub(super) queue: VecDeque<Key>,
+    pub(super) queue: Line,
+    /// It may pause deliveries, and so gets one of a lane at a time.
+    pub(super) pauses: bool,
     /// When its grace ends, if it is away.
     pub(super) grace: Option<Timestamp>,
     /// When it last became ready.
@@ -216,6 +228,11 @@ impl Instance {
     pub(super) fn takes(&self, event_type: &EventType) -> bool {
         self.types.binary_search(event_type).is_ok()
             || (!event_type.is_reserved() && self.types.iter().any(|it| it.as_str() == EVERY_TYPE))
+    }
+
+    /// Whether it has as much of this lane open as it wants.
+    pub(super) fn has_enough_of(&self, lane: &Lane) -> bool {
+        self.pauses && !lane.open.is_empty()
     }
 
     pub(super) fn takes_work(&self) -> bool {

@@ -4,6 +4,7 @@ use super::{
     Bus, ConnId, Output,
     deliver::Lost,
     existing::Existing,
+    line::Line,
     service::{Instance, Service, sorted},
     timers::Timer,
 };
@@ -28,6 +29,8 @@ pub(super) struct Conn {
     pub(super) reads: usize,
     /// Its instance has asked for [early](super::early) deliveries.
     pub(super) is_early: bool,
+    /// Its instance has asked for [pauses](super::calls).
+    pub(super) pauses: bool,
     /// The commit behind which a frame waits that no delivery may pass.
     pub(super) told_by: Option<u64>,
 }
@@ -113,8 +116,10 @@ impl Bus {
             self.error(conn, ErrorCode::OutOfTurn, "this connection has already sent `hello`", help, None);
             return;
         }
-        // A `hello` that has waited for a move comes here again, without the entry.
+        // A `hello` that has waited for a move comes here again, without the entries.
         state.is_early |= hello.has_early_deliveries();
+        state.pauses |= hello.has_pauses();
+        let pauses = state.pauses;
         let mut hello = hello.without_options();
         match self.settle_types(conn, &mut hello) {
             Ok(true) => {}
@@ -170,6 +175,7 @@ impl Bus {
             self.services.existing_mut(&name).and_then(|service| service.instances.existing_mut(&instance_name))
         {
             instance.types = sorted(types);
+            instance.pauses = pauses;
         }
         if let Some(state) = self.conns.existing_mut(&conn) {
             state.instance = Some((name, instance_name));
@@ -184,6 +190,9 @@ impl Bus {
             credit,
         };
         self.send(conn, welcome);
+        if pauses {
+            self.grant_pauses(conn);
+        }
         self.notify(conn);
     }
 
@@ -214,7 +223,8 @@ impl Bus {
             ready: false,
             credit,
             open: 0,
-            queue: std::collections::VecDeque::new(),
+            queue: Line::default(),
+            pauses: false,
             grace: None,
             ready_since: Timestamp::ZERO,
             suspect: None,
@@ -309,7 +319,7 @@ impl Bus {
     }
 
     /// The lanes with work that stick to an instance.
-    fn lanes_of(&self, service: &ServiceName, instance: &InstanceName) -> Vec<Key> {
+    pub(super) fn lanes_of(&self, service: &ServiceName, instance: &InstanceName) -> Vec<Key> {
         let Some(service) = self.services.existing(service) else { return Vec::new() };
         let owned = service.lanes.sorted_where(|_, lane| lane.owner.as_ref() == Some(instance));
         owned.into_iter().map(|(key, _)| key.clone()).collect()
@@ -327,7 +337,7 @@ impl Bus {
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(gone) = service.instances.remove_existing(instance_name) else { return };
         service.idle.forget_owner(instance_name);
-        for key in &gone.queue {
+        for key in gone.queue.keys() {
             if let Some(lane) = service.lanes.get_mut(key) {
                 lane.queued = false;
             }
@@ -339,7 +349,7 @@ impl Bus {
             }
         }
         // Lanes that stood in its queue although it had lost them go on as well.
-        for key in lanes.iter().chain(&gone.queue) {
+        for key in lanes.iter().chain(gone.queue.keys()) {
             self.enqueue(name, key);
         }
         if let Some(service) = self.services.existing_mut(name).filter(|service| service.instances.is_empty()) {
@@ -358,6 +368,7 @@ impl Bus {
 
     pub(super) fn bye(&mut self, conn: ConnId) {
         if let Some((service, instance)) = self.speaker(conn) {
+            self.return_calls(&service, &instance);
             self.remove_instance(&service, &instance, "it sent `bye`");
             if let Some(state) = self.conns.existing_mut(&conn) {
                 state.instance = None;

@@ -12,6 +12,7 @@ use crate::{
     limits::{FORGOTTEN_PERSONS_MAX, PERSONAL_RULES_MAX},
     names::{EventType, Key, Position, Version},
     store::{Query, Reader, StoreError},
+    timer::SetTimer,
 };
 
 /// Which fields are personal, and who is forgotten.
@@ -19,6 +20,8 @@ use crate::{
 pub struct Book {
     /// Those that added something, with their events.
     rules: Vec<(Rule, Arc<Event>)>,
+    /// Each declared field, and its path in an event that sets a timer.
+    in_timers: BTreeMap<String, String>,
     persons: BTreeMap<Key, Forgotten>,
     last_forgetting: Option<Arc<Event>>,
     version: Version,
@@ -55,7 +58,10 @@ impl Book {
         self.version = event.version;
         match &change {
             Change::Declared(rule) if self.covers(rule) => {}
-            Change::Declared(rule) => self.rules.push((rule.clone(), Arc::clone(event))),
+            Change::Declared(rule) => {
+                self.in_timers.extend(rule.fields.iter().map(|field| (field.clone(), format!("data.{field}"))));
+                self.rules.push((rule.clone(), Arc::clone(event)));
+            }
             Change::Forgotten(persons) => {
                 let forgotten = Forgotten { at: event.position, is_lifted: false };
                 self.persons.extend(persons.iter().map(|person| (person.clone(), forgotten)));
@@ -190,7 +196,13 @@ impl Book {
 
     /// Says why an event cannot be stored: it has personal fields, and who they are about cannot be read.
     pub(crate) fn flaw_of(&self, event: &NewEvent) -> Option<String> {
-        let (data, rules) = (event.data.as_str(), self.rules().filter(|rule| rule.event_type == event.event_type));
+        if self.is_empty() {
+            return None;
+        }
+        let timer = SetTimer::read(&event.event_type, &event.data);
+        let (event_type, data) =
+            timer.as_ref().map_or((&event.event_type, &event.data), |it| (&it.event_type, &it.data));
+        let (data, rules) = (data.as_str(), self.rules().filter(|rule| rule.event_type == *event_type));
         let mut rules = rules.filter(|rule| rule.fields.iter().any(|field| fields::find(data, field).is_some()));
         rules.find_map(|rule| rule.named_in(data).err())
     }
@@ -209,8 +221,16 @@ impl Book {
         events
     }
 
-    /// The declared fields of an event's type, each with its person.
+    /// The declared fields of an event's type, each with its person. A timer has those of the event that it holds.
     pub(super) fn fields_of(&self, event: &Event) -> Vec<(&str, Vec<Key>)> {
+        let Some(SetTimer { event_type, data, .. }) = SetTimer::read(&event.event_type, &event.data) else {
+            return self.own_fields_of(event);
+        };
+        let held = self.own_fields_of(&Event { event_type, data, ..event.clone() });
+        held.into_iter().map(|(field, persons)| (self.in_timers[field].as_str(), persons)).collect()
+    }
+
+    fn own_fields_of(&self, event: &Event) -> Vec<(&str, Vec<Key>)> {
         let mut fields = Vec::new();
         for rule in self.rules().filter(|rule| rule.event_type == event.event_type) {
             let persons = rule.persons(event);

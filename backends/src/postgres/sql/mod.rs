@@ -68,6 +68,11 @@ pub(super) fn functions() -> Vec<&'static Function> {
     reads::all().into_iter().chain([&*writes::WRITE, &*writes::HALT]).collect()
 }
 
+/// Those that only a log with timers has.
+pub(super) fn timer_functions() -> [&'static Function; 2] {
+    [&reads::TIMERS, &writes::WRITE_WITH_TIMERS]
+}
+
 impl Function {
     fn new(name: &'static str, volatility: &'static str, parameters: Vec<(&'static str, Type)>) -> Self {
         Self { name, parameters, statements: Vec::new(), volatility, body: Vec::new() }

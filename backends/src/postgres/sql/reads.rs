@@ -205,6 +205,26 @@ pub(in crate::postgres) static COMPLETIONS: LazyLock<Function> = LazyLock::new(|
         .lines("true", &completions)
 });
 
+/// The timers that are due by `_until`, and one more.
+pub(in crate::postgres) static TIMERS: LazyLock<Function> = LazyLock::new(|| {
+    let first = |condition: &str, limit: &str| {
+        format!(
+            "(SELECT due, position FROM @.timers WHERE {condition} AND position + 0 <= _end ORDER BY due, position LIMIT {limit})"
+        )
+    };
+    let timers = format!(
+        "SELECT {} FROM (
+            SELECT e.*, t.due, sum(e.size) OVER (ORDER BY t.due, t.position) - e.size AS bytes
+            FROM ({} UNION ALL {}) t, {}) e
+         WHERE e.bytes < {PAGE_BYTES_MAX} ORDER BY e.due, e.position",
+        event("0"),
+        first("due <= _until", "_limit"),
+        first("due > _until", "1"),
+        event_at("t.position"),
+    );
+    reading("read_timers", &[("_until", Type::INT8), ("_limit", Type::INT8)]).lines("true", &timers)
+});
+
 const IS_SEEN: &str = "e.position + 0 <= _end";
 const IS_OF_TYPES: &str = "(cardinality(_types) = 0 OR e.type = ANY(_types))";
 

@@ -16,7 +16,12 @@ const OR_TOO_LATE: &str = "… INTO _line; IF NOT FOUND THEN RETURN; END IF; RET
 const NUMBERS: Type = Type::INT8_ARRAY;
 const TEXTS: Type = Type::TEXT_ARRAY;
 
-pub(in crate::postgres) static WRITE: LazyLock<Function> = LazyLock::new(|| {
+pub(in crate::postgres) static WRITE: LazyLock<Function> = LazyLock::new(|| writing("write"));
+
+pub(in crate::postgres) static WRITE_WITH_TIMERS: LazyLock<Function> =
+    LazyLock::new(|| writing("write_with_timers").timers());
+
+fn writing(name: &'static str) -> Function {
     let parameters = vec![
         ("_seen", NUMBERS),
         ("_seen_texts", TEXTS),
@@ -37,7 +42,7 @@ pub(in crate::postgres) static WRITE: LazyLock<Function> = LazyLock::new(|| {
         first_of_correlation("c.name"),
         lead_line(),
     );
-    Function::new("write", "VOLATILE", parameters)
+    Function::new(name, "VOLATILE", parameters)
         .then(DURABLY)
         // Waiting for it would silence the leader.
         .then("IF _personal IS NOT NULL THEN LOCK TABLE @.personal_values, @.personal_about IN ROW EXCLUSIVE MODE NOWAIT; END IF;")
@@ -53,7 +58,7 @@ pub(in crate::postgres) static WRITE: LazyLock<Function> = LazyLock::new(|| {
         .services()
         .lanes()
         .personal()
-});
+}
 
 pub(in crate::postgres) static HALT: LazyLock<Function> = LazyLock::new(|| {
     let parameters = vec![("_seen", NUMBERS), ("_known", NUMBERS), ("_lost", Type::TEXT)];
@@ -178,6 +183,22 @@ impl Function {
                     DELETE FROM @.personal_values WHERE position = _place AND part = _index RETURNING salted)
                 UPDATE @.events SET size = greatest(size - coalesce((SELECT octet_length(salted) FROM gone), 0), 0)
                 WHERE position = _place",
+            )
+    }
+
+    /// A timer that is never due has ended.
+    fn timers(self) -> Self {
+        self.taking(&TEXTS, &["_t_key", "_t_source", "_t_name"])
+            .taking(&NUMBERS, &["_t_due", "_t_position"])
+            .within(
+                "FOR _index IN 1..cardinality(_t_key) LOOP IF _t_due[_index] IS NULL THEN …;",
+                "DELETE FROM @.timers WHERE key = _t_key[_index] AND source = _t_source[_index] AND name = _t_name[_index]",
+            )
+            .within(
+                "ELSE …; END IF; END LOOP;",
+                "INSERT INTO @.timers
+                 VALUES (_t_position[_index], _t_due[_index], _t_key[_index], _t_source[_index], _t_name[_index])
+                 ON CONFLICT (key, source, name) DO UPDATE SET position = excluded.position, due = excluded.due",
             )
     }
 

@@ -42,7 +42,7 @@ pub(super) fn write(connection: &Connection, event: &Event) -> Result<(), StoreE
     }
     if !has_tables(connection)? {
         connection.execute_batch(TABLES).map_err(error::map)?;
-        connection.pragma_update(None, "user_version", schema::PERSONAL).map_err(error::map)?;
+        schema::raise_to(connection, schema::PERSONAL)?;
     }
     write_rows(connection, event, change.as_ref()).map_err(error::map)
 }

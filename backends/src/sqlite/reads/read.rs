@@ -5,6 +5,7 @@ use std::{ops::ControlFlow, sync::Arc};
 use dacapo_core::{
     Event, EventType, Key, Position, ServiceName, Version,
     store::{Page, Read, StoreError, Taken, UnhandledEvent},
+    timer::NextTimers,
 };
 use rusqlite::{OptionalExtension, types::Value};
 
@@ -32,6 +33,9 @@ fn check_key<'a>(key: &Key, events: impl IntoIterator<Item = &'a Arc<Event>>) ->
 
 impl Snapshot<'_> {
     pub(in crate::sqlite) fn read(&mut self, read: &Read) -> Result<Page, StoreError> {
+        if let Some(next) = NextTimers::asked_in(read) {
+            return self.next_timers(next);
+        }
         match read {
             Read::Undone { service, after, types, limit } => {
                 let scan = Scan::log(Order::Oldest)

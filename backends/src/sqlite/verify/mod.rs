@@ -64,11 +64,15 @@ impl Db {
 impl Snapshot<'_> {
     fn verify_events(&mut self) -> Result<(), StoreError> {
         let end = self.end()?.0;
+        let mut timers = super::timers::Rebuilt::default();
         for first in (1..=end).step_by(WALK as usize) {
             let positions: Vec<_> = (first..=end.min(first + WALK - 1)).map(Position).collect();
-            self.events(&positions, |_| ControlFlow::Continue(()))?;
+            self.events(&positions, |event| {
+                timers.apply(&event);
+                ControlFlow::Continue(())
+            })?;
         }
-        Ok(())
+        timers.compare(self.connection)
     }
 
     /// Every key's row says what the log said a few events ago, and its head is where the log has it.

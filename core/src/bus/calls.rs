@@ -1,0 +1,155 @@
+//! What the bus does for calls to other systems, beyond delivering them.
+//!
+//! * A courier *pauses* a call between its attempts. The lane then waits in the log, and takes neither credit nor room from
+//!   other keys. A pause is no failure, so it never parks. It is not durable: after a start, the call comes at once.
+//! * A courier that says `bye` has not been crashed by its calls, so that counts against none of them.
+//! * To skip a call gives it up. Its lane is parked if it was not, and the bus writes the one response with the skip.
+
+use std::{sync::Arc, time::Duration};
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Bus, ConnId,
+    admin::{Release, error, not_parked},
+    batch::{Facts, Origin, Outcome},
+    deliver::Lost,
+    existing::Existing,
+    judge::Message,
+    service::Service,
+};
+use crate::{
+    bookkeeping::{CALL_REQUESTED, GIVEN_UP_ID_PREFIX, id_following},
+    event::{Data, Event, NewEvent},
+    limits::{PAUSE_MAX, PAUSE_REASON_CHARS_MAX},
+    names::{EventType, InstanceName, Key, ServiceName, TokenName},
+    store::UnhandledEvent,
+    wire::{ErrorCode, Events, Fenced, PAUSES_GRANTED},
+};
+
+const GIVEN_UP: &str = "an operator gave it up; an earlier attempt may have taken effect";
+
+/// A call that is given up once the head of its key is known.
+#[derive(Debug, Clone, Hash)]
+pub(super) struct GivingUp {
+    courier: ServiceName,
+    call: UnhandledEvent,
+    pub(super) response: NewEvent,
+    by: Option<TokenName>,
+}
+
+impl Bus {
+    pub(super) fn grant_pauses(&mut self, conn: ConnId) {
+        let position = self.knowledge.position;
+        self.send(
+            conn,
+            Events { request: PAUSES_GRANTED, events: Vec::new(), heads: Vec::new(), position, more: false },
+        );
+    }
+
+    pub(super) fn pause_lane(&mut self, name: &ServiceName, key: &Key, reason: &str, pause: Duration) {
+        self.withdraw(name, key, Lost::Returned);
+        let Some(lane) = self.lane_mut(name, key) else { return };
+        let reason = lane.pending.front().map(|first| crate::personal::redacted(reason, &first.event));
+        lane.paused = reason.map(|reason| reason.chars().take(PAUSE_REASON_CHARS_MAX).collect());
+        lane.disconnects = 0;
+        self.hold_back(name, key, pause.min(PAUSE_MAX));
+    }
+
+    /// Takes back what an instance that leaves in good order has open, if it is a courier.
+    pub(super) fn return_calls(&mut self, name: &ServiceName, instance: &InstanceName) {
+        if self.services.existing(name).is_some_and(makes_calls) {
+            for key in self.lanes_of(name, instance) {
+                self.withdraw(name, &key, Lost::Returned);
+            }
+        }
+    }
+
+    /// Parks a courier's lane, so that its first call can be skipped. One whose response has arrived is left alone.
+    pub(super) fn stop_calling(&mut self, name: &ServiceName, key: &Key) {
+        let Some(service) = self.services.get(name).filter(|service| makes_calls(service)) else { return };
+        let Some(lane) = service.lanes.get(key) else { return };
+        if lane.parked.is_some() || lane.wants.is_some() || lane.open.iter().any(|open| open.judging) {
+            return;
+        }
+        let conn = lane.owner.as_ref().and_then(|owner| service.instances.get(owner)?.conn);
+        let durable = Some(self.knowledge.durable_sequence);
+        let sent = lane.pending.iter().zip(&lane.open).filter(|(_, open)| open.held_by <= durable);
+        let fenced: Vec<_> = sent.map(|(pending, open)| (pending.event.position, open.token)).collect();
+        self.withdraw(name, key, Lost::Returned);
+        self.park(name, key, "an operator is giving up its first call");
+        let Some(conn) = conn else { return };
+        for (position, token) in fenced {
+            self.send(conn, Fenced { position, token, reason: GIVEN_UP.to_owned() });
+        }
+    }
+
+    /// Begins to give up the first event of a parked lane. False if that is no call, and so is merely skipped.
+    pub(super) fn give_up(
+        &mut self,
+        conn: ConnId,
+        name: &ServiceName,
+        call: &UnhandledEvent,
+        by: Option<&TokenName>,
+    ) -> bool {
+        let Some(response) = response_to(&call.event, name) else { return false };
+        let giving_up = GivingUp { courier: name.clone(), call: call.clone(), response, by: by.cloned() };
+        self.wait_for_judgement(conn, Message::GiveUp(Box::new(giving_up)), 0);
+        true
+    }
+
+    pub(super) fn judge_giving_up(&mut self, conn: ConnId, giving_up: GivingUp, facts: &Facts) {
+        let GivingUp { courier, call, response, by } = giving_up;
+        let event = self.personal.book.hidden(&call.event).map_or_else(|| Arc::clone(&call.event), Arc::new);
+        let lane = self.services.existing(&courier).and_then(|service| service.lanes.get(&event.key));
+        // Another administrator may have been faster.
+        if !lane.is_some_and(|lane| lane.parked.is_some() && lane.next_version <= event.version) {
+            return self.answer(conn, not_parked(&courier, &event.key));
+        }
+        // Somebody may have been forgotten meanwhile.
+        let response = response_to(&event, &courier).unwrap_or(response);
+        let origin = Origin { service: Some(&courier), ..Origin::following(&event) };
+        let produced = match self.admit_batch(&[response], &[], facts, &origin) {
+            Outcome::Accepted(produced) => produced,
+            // The lane must not stay parked for a response that no courier could write either.
+            Outcome::Refused(..) => Vec::new(),
+            Outcome::Known(_) | Outcome::Stale { .. } => {
+                let message = format!("the call {} was given up before", event.id);
+                return self.answer(conn, error(ErrorCode::OutOfTurn, message, "look at the lane again"));
+            }
+        };
+        self.release(conn, (&courier, &event.key), Some(call), Release::Skip(&produced), by.as_ref());
+    }
+}
+
+fn makes_calls(service: &Service) -> bool {
+    service.types.iter().any(|taken| is_call_of(&taken.event_type, &service.name))
+}
+
+fn is_call_of(event_type: &EventType, courier: &ServiceName) -> bool {
+    event_type.as_str().strip_prefix(CALL_REQUESTED) == Some(courier.as_str())
+}
+
+/// The response of a call that is given up; none if the event is no call of this courier.
+fn response_to(event: &Event, courier: &ServiceName) -> Option<NewEvent> {
+    #[derive(Deserialize)]
+    struct Requested {
+        call: Call,
+        answer: EventType,
+    }
+    #[derive(Deserialize)]
+    struct Call {
+        about: Option<Data>,
+    }
+    #[derive(Serialize)]
+    struct Response {
+        body: &'static str,
+        error: &'static str,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        about: Option<Data>,
+    }
+    let Requested { call, answer } = event.data.to().ok().filter(|_| is_call_of(&event.event_type, courier))?;
+    let response = Response { body: "", error: GIVEN_UP, about: call.about };
+    let id = id_following(GIVEN_UP_ID_PREFIX, &event.id);
+    (!answer.is_reserved()).then(|| NewEvent::new(id, answer, event.key.clone(), &response))
+}

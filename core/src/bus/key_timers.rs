@@ -1,0 +1,245 @@
+//! Firing the [timers of keys](crate::timer).
+//!
+//! The store has the waiting timers. The bus keeps only a time before which none is due. When its wall clock gets there,
+//! a *round* begins: it reads a page of due timers, and their events are judged in line with the publishes. The page cannot
+//! show what was not durable when it was asked for, so a timer that has changed since is left to a later round. That begins
+//! when this round is durable.
+//!
+//! The wall clock is compared at each input, so a jump is followed by the next check of the term at the latest.
+
+use std::{
+    collections::BTreeSet,
+    hash::{Hash, Hasher},
+    sync::Arc,
+    time::Duration,
+};
+
+use super::{
+    Bus, ConnId,
+    batch::{Facts, Origin, Outcome},
+    judge::Message,
+    reads::Purpose,
+};
+use crate::{
+    event::{Data, Event, NewEvent, Refusal},
+    limits::TIMERS_AT_ONCE_MAX,
+    names::{EventId, EventType},
+    planted::Bug,
+    store::{Commit, Page},
+    time::{Timestamp, WallTime},
+    timer::{self, CancelTimer, Change, NextTimers, SetTimer, TimerId},
+};
+
+/// Nobody is answered when a timer fires.
+const NOBODY: ConnId = ConnId(u64::MAX);
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct KeyTimers {
+    support: Support,
+    /// The log is a fork on which none fires.
+    are_held: bool,
+    /// Apart from those of the round, no durable timer is due before this; none if none waits.
+    next_due: Option<WallTime>,
+    round: Option<Round>,
+    /// The commit that the last round ended in.
+    last_commit: u64,
+}
+
+/// Whether the store keeps timers. One that is not Dacapo's own may not, and would lose them in silence.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
+enum Support {
+    #[default]
+    Unknown,
+    /// Nothing is judged until the store has answered.
+    Asked,
+    Keeps,
+    Lacks,
+}
+
+#[derive(Debug, Clone, Hash)]
+struct Round {
+    /// The timers whose changes its page may lack.
+    changed: BTreeSet<TimerId>,
+    /// Its events that wait to be judged.
+    open: usize,
+    /// The clock has gone back since its page came. The rest is put off, so that timers keep their order.
+    is_put_off: bool,
+}
+
+/// A timer that fires once the head of its key is known.
+#[derive(Debug, Clone, Hash)]
+pub(super) struct Firing {
+    timer: TimerId,
+    due: WallTime,
+    request: Arc<Event>,
+    pub(super) event: NewEvent,
+}
+
+impl KeyTimers {
+    pub(super) fn new(some_may_wait: bool) -> Self {
+        if some_may_wait {
+            Self { support: Support::Keeps, next_due: Some(WallTime(0)), ..Self::default() }
+        } else {
+            Self::default()
+        }
+    }
+
+    pub(super) fn awaits_store(&self) -> bool {
+        self.support == Support::Asked
+    }
+
+    pub(super) fn support_read(&mut self, page: Page) {
+        self.support = if NextTimers::answered_by(page).is_some() { Support::Keeps } else { Support::Lacks };
+    }
+
+    pub(super) fn decided(&mut self, event: &Event) {
+        if let Some(round) = &mut self.round {
+            round.changed.extend(Change::of(event).map(|change| change.timer));
+        }
+    }
+
+    pub(super) fn committed(&mut self, commit: &Commit) {
+        if self.support == Support::Keeps
+            && let Some(due) = commit.events.iter().filter_map(|event| Change::of(event)?.due).min()
+        {
+            self.look_again_by(due);
+        }
+    }
+
+    pub(super) fn digest(&self, durable_sequence: u64, to: &mut impl Hasher) {
+        let Self { support, are_held, next_due, round, last_commit } = self;
+        (support, are_held, next_due, round, last_commit.saturating_sub(durable_sequence)).hash(to);
+    }
+
+    fn look_again_by(&mut self, due: WallTime) {
+        self.next_due = Some(self.next_due.map_or(due, |next| next.min(due)));
+    }
+}
+
+impl Bus {
+    /// The same for a fork that [holds its timers](crate::origin::Origin::holds_timers): they are kept, and none fires.
+    #[must_use]
+    pub fn with_timers_held(mut self) -> Self {
+        self.key_timers.are_held = true;
+        self
+    }
+
+    /// Asks the store whether it keeps timers, if these are the first events that need it to.
+    pub(super) fn ask_for_timer_support(&mut self, events: &[NewEvent]) {
+        if self.key_timers.support == Support::Unknown && events.iter().any(|it| timer::is_request(&it.event_type)) {
+            self.key_timers.support = Support::Asked;
+            self.begin_read(NextTimers::read(WallTime(0), 1), Purpose::TimerSupport);
+        }
+    }
+
+    /// Says why an event that sets or cancels a timer is refused.
+    pub(super) fn check_timer_request(&self, event: &NewEvent) -> Result<(), (Refusal, String)> {
+        let unreadable = |error: serde_json::Error| error.to_string();
+        let checked = if self.key_timers.support == Support::Lacks {
+            Err("this store cannot keep timers; use SQLite, or PostgreSQL as the owner of the log's schema".to_owned())
+        } else if event.event_type.as_str() == timer::SET {
+            event.data.to::<SetTimer>().map_err(unreadable).and_then(|set| set.check())
+        } else {
+            event.data.to::<CancelTimer>().map_err(unreadable).and_then(|cancel| cancel.check())
+        };
+        // Serde would also take a list of the fields, in which personal ones could not be found.
+        let is_object = event.data.as_str().starts_with('{');
+        checked
+            .and_then(|()| if is_object { Ok(()) } else { Err("its data must be an object".to_owned()) })
+            .map_err(|why| (Refusal::Reserved, format!("{} ({} on {}): {why}", event.id, event.event_type, event.key)))
+    }
+
+    /// When the next round begins, if the wall clock keeps its pace.
+    pub(super) fn next_round_at(&self) -> Option<Timestamp> {
+        let KeyTimers { are_held, next_due, round, last_commit, .. } = &self.key_timers;
+        let left = Duration::from_micros((*next_due)?.0.saturating_sub(self.now.wall.0));
+        let is_free = round.is_none() && *last_commit <= self.knowledge.durable_sequence;
+        (is_free && !are_held && !self.draining).then(|| self.now.monotonic + left)
+    }
+
+    pub(super) fn begin_round_if_due(&mut self) {
+        if self.next_round_at().is_none_or(|at| at > self.now.monotonic) {
+            return;
+        }
+        let undurable = self.gather.undurable().flat_map(|(commit, _)| &commit.events);
+        let changed = undurable.filter_map(|event| Some(Change::of(event)?.timer)).collect();
+        self.key_timers.round = Some(Round { changed, open: 0, is_put_off: false });
+        self.key_timers.next_due = None;
+        let limits = &self.config.limits;
+        // They must not fill the line in which publishes wait.
+        let limit = TIMERS_AT_ONCE_MAX.min(limits.read_page_events).min(limits.publishes_waiting_max.div_ceil(4));
+        self.begin_read(NextTimers::read(self.now.wall, limit), Purpose::Timers);
+    }
+
+    pub(super) fn timers_read(&mut self, page: Page) {
+        let requests = NextTimers::answered_by(page).filter(|_| !self.key_timers.are_held).unwrap_or_default();
+        let mut firings: Vec<Firing> = requests.into_iter().filter_map(Firing::of).collect();
+        // Whatever stands behind the page is due no earlier than its last.
+        if let Some(last) = firings.last() {
+            self.key_timers.look_again_by(last.due);
+        }
+        if let Some(first) = firings.iter().position(|firing| !self.is_due(firing)) {
+            self.key_timers.look_again_by(firings[first].due);
+            firings.truncate(first);
+        }
+        self.leave_open(firings.len());
+        for firing in firings {
+            self.wait_for_judgement(NOBODY, Message::Fire(Box::new(firing)), 0);
+        }
+    }
+
+    pub(super) fn judge_firing(&mut self, firing: Firing, facts: &Facts) {
+        let is_due = self.is_due(&firing);
+        let Some(round) = &mut self.key_timers.round else { panic!("a timer fires outside of a round") };
+        let open = round.open - 1;
+        let has_changed = round.changed.contains(&firing.timer) && !self.config.planted.is(Bug::TimerOutlivesCancel);
+        round.is_put_off |= !is_due;
+        if round.is_put_off {
+            self.key_timers.look_again_by(firing.due);
+        } else if !has_changed {
+            self.fire(firing, facts);
+        }
+        self.leave_open(open);
+    }
+
+    fn is_due(&self, firing: &Firing) -> bool {
+        firing.due <= self.now.wall || self.config.planted.is(Bug::TimerFiresEarly)
+    }
+
+    /// The round has so many events left to judge.
+    fn leave_open(&mut self, open: usize) {
+        if let Some(round) = self.key_timers.round.as_mut().filter(|_| open > 0) {
+            round.open = open;
+        } else {
+            self.key_timers.round = None;
+            self.key_timers.last_commit = self.gather.barrier().unwrap_or_default();
+        }
+    }
+
+    /// Appends a timer's event. If the log refuses it, another event ends the timer and says why.
+    fn fire(&mut self, Firing { timer, request, event, .. }: Firing, facts: &Facts) {
+        let origin = Origin::following(&request);
+        let reason = match self.admit_batch(std::slice::from_ref(&event), &[], facts, &origin) {
+            Outcome::Accepted(_) => return,
+            Outcome::Refused(_, message) => message,
+            Outcome::Known(_) | Outcome::Stale { .. } => "its event is in the log already".to_owned(),
+        };
+        let failure = NewEvent {
+            id: EventId::of(format!("{}/failed", event.id)),
+            event_type: EventType::of(timer::FAILED),
+            data: Data::of(&serde_json::json!({ "name": timer.name, "reason": reason })),
+            ..event
+        };
+        let outcome = self.admit_batch(&[failure], &[], facts, &origin);
+        debug_assert!(matches!(outcome, Outcome::Accepted(_)), "no limit applies to the failure of a timer");
+    }
+}
+
+impl Firing {
+    fn of(request: Arc<Event>) -> Option<Self> {
+        let Change { timer, due } = Change::of(&request)?;
+        // Its origin names the cause, which need not be looked up then.
+        let event = NewEvent { causation: None, ..timer::event_of(&request)? };
+        Some(Self { timer, due: due?, request, event })
+    }
+}
