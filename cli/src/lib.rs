@@ -51,6 +51,7 @@ mod stopwatch;
 mod store;
 mod streams;
 mod subject;
+mod subscriptions;
 mod terminal;
 mod token;
 mod verify;

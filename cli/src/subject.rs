@@ -20,6 +20,7 @@ use crate::{
     programs::{self, Composed, ImageChoice, Pins, ProgramArguments, Programs},
     rolling_update,
     sim_command::word,
+    subscriptions,
     terminal::Terminal,
 };
 
@@ -263,6 +264,9 @@ fn built_in(name: &str) -> anyhow::Result<Box<dyn Scenario>> {
     }
     if name == rolling_update::NAME {
         return Ok(Box::new(rolling_update::scenario()));
+    }
+    if name == subscriptions::NAME {
+        return Ok(Box::new(subscriptions::scenario()));
     }
     let mut known = Vec::new();
     for scenario in listed() {

@@ -74,6 +74,8 @@ pub const PROMISES: &[&Promise] = &[
     &always::ending_is_orderly::PROMISE,
     &always::states_are_of_the_log::PROMISE,
     &always::releases_work_side_by_side::PROMISE,
+    &always::delivery_is_fair::PROMISE,
+    &always::timers_fire_once::PROMISE,
     &eventually::everything_is_done::PROMISE,
     &eventually::every_request_is_answered::PROMISE,
 ];
@@ -100,6 +102,8 @@ pub fn bus_observers(limits: &Limits) -> Vec<Box<dyn Observer>> {
         Box::new(always::EndingIsOrderly::default()),
         Box::new(always::StatesAreOfTheLog::default()),
         Box::new(always::ReleasesWorkSideBySide::default()),
+        Box::new(always::delivery_is_fair::DeliveryIsFair::new(limits)),
+        Box::new(always::timers_fire_once::TimersFireOnce::default()),
         Box::new(eventually::EverythingIsDone::default()),
         Box::new(eventually::EveryRequestIsAnswered::default()),
     ]
@@ -165,8 +169,8 @@ mod tests {
             bus_observers(&Limits::default()).iter().map(|observer| observer.promise().name).collect();
         assert_eq!(promised, observed, "in the order of their numbers");
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-        // 12 and 13 are the bank's.
-        let numbers: Vec<usize> = (1..=11).chain(14..=21).collect();
+        // 12 and 13 are the bank's, 22 to 25 a cluster's.
+        let numbers: Vec<usize> = (1..=11).chain(14..=21).chain(26..=27).collect();
         for (index, promise) in PROMISES.iter().enumerate() {
             let (folder, written) = match numbers.get(index) {
                 Some(number) => ("always", format!("ARCHITECTURE.md, promise {number}")),

@@ -39,6 +39,8 @@ pub const PROMISES: &[&Promise] = &[
     &always::full_disk_is_answered::PROMISE,
     &always::ending_is_orderly::PROMISE,
     &always::releases_work_side_by_side::PROMISE,
+    &always::delivery_is_fair::PROMISE,
+    &always::timers_fire_once::PROMISE,
     &everything_is_done::PROMISE,
     &HANDLERS_SUCCEED,
 ];
@@ -101,6 +103,9 @@ impl Observer for HandlersSucceed {
         else {
             return Ok(());
         };
+        if nack.pause().is_some() {
+            return Ok(());
+        }
         let failures = self.failures.entry((who.service.clone(), nack.position)).or_default();
         failures.push(record.into());
         let Some(entry) = known.log().at(nack.position).filter(|_| failures.len() > FAILURES_MAX) else {

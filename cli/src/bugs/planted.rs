@@ -171,6 +171,9 @@ fn hunt(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) -> anyhow
     let scenario = match (bug, arguments.scenario.as_str()) {
         (Bug::OldReleaseGetsNewType, "bank") => crate::rolling_update::NAME,
         (Bug::MoveForgetsLateEvents, "bank") => crate::moving_consumer::NAME,
+        (Bug::OwnedLanesFirst | Bug::LanesReadAhead | Bug::TimerOutlivesCancel | Bug::TimerFiresEarly, "bank") => {
+            crate::subscriptions::NAME
+        }
         (_, named) => named,
     };
     let needed = dacapo_harness::cluster::profile_for(bug).filter(|_| arguments.profile == "swarm");

@@ -52,6 +52,10 @@ fn campaign(bug: Bug, seeds: u32) -> (u64, u32) {
 const IN_SCENARIOS: &[(Bug, &str, &str)] = &[
     (Bug::OldReleaseGetsNewType, "rolling-update", "releases_work_side_by_side"),
     (Bug::MoveForgetsLateEvents, "moving-consumer", "each_order_has_one_mail"),
+    (Bug::OwnedLanesFirst, "subscriptions", "delivery_is_fair"),
+    (Bug::LanesReadAhead, "subscriptions", "delivery_is_fair"),
+    (Bug::TimerOutlivesCancel, "subscriptions", "timers_fire_once"),
+    (Bug::TimerFiresEarly, "subscriptions", "timers_fire_once"),
 ];
 
 #[test]

@@ -245,7 +245,9 @@ impl ExpectationsHold {
     fn committed(&mut self, log: &Log, record: &Record, events: &[Arc<Event>]) -> Verdict {
         let mut rest = events;
         while let Some(event) = rest.first() {
-            let taken = if event.source.is_reserved() || event.event_type.is_reserved() {
+            // A request about a timer has a reserved type, and is part of a batch like any other event.
+            let is_unasked = event.event_type.is_reserved() && !self.batches.contains_key(&event.id);
+            let taken = if event.source.is_reserved() || event.id.is_reserved() || is_unasked {
                 1
             } else {
                 self.explained(log, record, rest)?

@@ -5,6 +5,7 @@ pub mod bounded;
 pub mod cause_precedes_effect;
 pub mod completes_once;
 pub mod deadlines_are_kept;
+pub mod delivery_is_fair;
 pub mod ending_is_orderly;
 pub mod expectations_hold;
 pub mod full_disk_is_answered;
@@ -17,6 +18,7 @@ pub mod rebuild_equals_live;
 pub mod releases_work_side_by_side;
 pub mod shown_is_durable;
 pub mod states_are_of_the_log;
+pub mod timers_fire_once;
 pub mod tokens_are_obeyed;
 pub mod versions_are_gap_free;
 

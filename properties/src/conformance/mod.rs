@@ -20,10 +20,15 @@ mod queries;
 mod random;
 mod reads;
 mod services;
+mod timers;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use dacapo_core::store::{Cleaning, Store};
+use dacapo_core::{
+    WallTime,
+    store::{Cleaning, Store},
+    timer::NextTimers,
+};
 
 use fixture::Fixture;
 
@@ -50,6 +55,12 @@ pub fn check(make: &mut dyn FnMut() -> Box<dyn Store>) {
     // A store may do without forgetting; then it says so.
     if make().clean() != Err(Cleaning::unsupported()) {
         for (name, case) in forgetting::CASES {
+            named(name, || case(&mut Fixture::new(make())));
+        }
+    }
+    // It may do without timers, too; then a bus refuses to set one.
+    if make().read(&NextTimers::read(WallTime(0), 1)).ok().and_then(NextTimers::answered_by).is_some() {
+        for (name, case) in timers::CASES {
             named(name, || case(&mut Fixture::new(make())));
         }
     }

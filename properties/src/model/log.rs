@@ -4,12 +4,13 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_core::{
-    Event, EventId, Key, Position, ServiceName, Term, Version,
+    Event, EventId, Key, Position, ServiceName, Term, Version, WallTime,
     event::Receipt,
     store::{
         Commit, Completion, Found, KeyHead, LaneChange, LaneRecord, LookUp, Page, Read, Recovered, ServiceRecord,
         StoreError, Taken, UnhandledEvent, service_key,
     },
+    timer::{self, NextTimers},
     wire::Produced,
 };
 
@@ -144,7 +145,8 @@ impl Log {
             let head = self.key_head(&key);
             (key, head)
         });
-        let service_heads = heads.filter(|(_, head)| head.version > Version::ZERO).collect();
+        let timers = (!self.timers().is_empty()).then(timer::waiting_head);
+        let service_heads = heads.filter(|(_, head)| head.version > Version::ZERO).chain(timers).collect();
         Recovered {
             term: self.hand_out_term(),
             position: self.position(),
@@ -267,9 +269,24 @@ impl Log {
         Found { read_at: end, ids: ids.collect(), heads: heads.collect(), completions: completions.collect() }
     }
 
+    /// The waiting timers, in their order.
+    fn timers(&self) -> Vec<(WallTime, Position)> {
+        let mut last = BTreeMap::new();
+        for event in &self.events {
+            last.extend(timer::Change::of(event).map(|change| (change.timer, change.due.zip(Some(event.position)))));
+        }
+        let mut waiting: Vec<_> = last.into_values().flatten().collect();
+        waiting.sort();
+        waiting
+    }
+
     /// Answers a read.
     pub fn read(&self, read: &Read) -> Page {
         let end = self.position();
+        if let Some(next) = NextTimers::asked_in(read) {
+            let events = next.select(self.timers()).into_iter().map(|at| Arc::clone(&self.events[at.0 as usize - 1]));
+            return NextTimers::page(events.collect(), end);
+        }
         let undone = |service: &ServiceName, types: &[Taken], event: &Event| {
             takes(types, event) && self.ended(service, event.position).is_none()
         };

@@ -4,9 +4,11 @@
 //! back. The suite beside this one (`bus_against_model`) draws its stories by chance.
 
 mod again;
+mod calls;
 mod commit_wait;
 mod early;
 mod edges;
+mod fairness;
 mod lanes;
 mod limits;
 mod publishing;
@@ -14,5 +16,6 @@ mod readable;
 mod rebuilds;
 mod releases;
 mod suspects;
+mod timers;
 mod why;
 mod world;

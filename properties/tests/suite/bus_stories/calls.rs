@@ -1,0 +1,102 @@
+//! Calls that pause, are handed back, or are given up.
+
+use std::time::Duration;
+
+use dacapo_core::{
+    Data, EventType, InstanceName, Key, NewEvent, ServiceName,
+    bus::{Admin, AdminAnswer, ConnId},
+    wire::{Bye, Deliver, FromBus, Hello, Nack, PAUSES_GRANTED, Ready, Start},
+};
+use serde_json::{Value, json};
+
+use super::world::{World, event, produced};
+
+const COURIER: &str = "shop.bank";
+const CALL: &str = "CallRequested.shop.bank";
+const PAUSE: Duration = Duration::from_millis(50);
+
+fn courier(world: &mut World, credit: u32) -> ConnId {
+    let conn = world.connect();
+    let (service, instance, types) = (ServiceName::of(COURIER), InstanceName::of("one"), vec![EventType::of(CALL)]);
+    let hello = Hello { service, instance, incarnation: conn.0, types, start: Start::Beginning, credit, bearer: None };
+    world.say(conn, hello.with_pauses(true));
+    assert!(
+        matches!(&world.heard(conn)[..], [FromBus::Welcome(_), FromBus::Events(it)] if it.request == PAUSES_GRANTED)
+    );
+    world.say(conn, Ready {});
+    conn
+}
+
+fn call(id: &str, key: &str) -> NewEvent {
+    let data = Data::of(&json!({ "call": { "about": id }, "answer": "Answered" }));
+    NewEvent { event_type: EventType::of(CALL), data, ..event(id, key) }
+}
+
+#[track_caller]
+fn only(world: &mut World, conn: ConnId, id: &str) -> Deliver {
+    let mut delivered = world.delivered(conn);
+    assert_eq!(delivered.iter().map(|it| it.event.id.as_str()).collect::<Vec<_>>(), [id]);
+    delivered.remove(0)
+}
+
+fn pause(world: &mut World, conn: ConnId, deliver: &Deliver) {
+    let nack = Nack { position: deliver.event.position, token: deliver.token, reason: "status 503".to_owned() };
+    world.say(conn, nack.pausing(PAUSE));
+}
+
+#[test]
+fn a_paused_call_takes_no_place_keeps_its_order_and_is_never_parked() {
+    let mut world = World::with(|limits| (limits.failures_max, limits.service_pending_max) = (2, 2));
+    let conn = courier(&mut world, 2);
+    world.publish(vec![call("failing", "ann"), call("behind", "ann")]);
+    for attempt in 1..=5 {
+        let failing = only(&mut world, conn, "failing");
+        assert_eq!(failing.token.attempt, attempt);
+        pause(&mut world, conn, &failing);
+        world.publish(["bob", "cy"].map(|key| call(&format!("{key}-{attempt}"), key)).into());
+        let others = world.delivered(conn);
+        assert_eq!(others.len(), 2);
+        for other in &others {
+            world.complete(conn, other, Vec::new());
+        }
+        assert_eq!(world.delivered(conn), []);
+        world.pass(PAUSE);
+    }
+    let last = only(&mut world, conn, "failing");
+    world.complete(conn, &last, Vec::new());
+    only(&mut world, conn, "behind");
+}
+
+#[test]
+fn orderly_restarts_of_a_courier_park_nothing() {
+    let mut world = World::with(|limits| limits.disconnects_max = 2);
+    world.publish(vec![call("slow", "ann")]);
+    for _ in 0..5 {
+        let conn = courier(&mut world, 1);
+        only(&mut world, conn, "slow");
+        world.say(conn, Bye {});
+    }
+}
+
+#[test]
+fn a_call_that_is_given_up_has_one_response_and_the_next_one_follows() {
+    for is_paused in [true, false] {
+        let mut world = World::new();
+        let conn = courier(&mut world, 4);
+        world.publish(vec![call("hopeless", "ann"), call("next", "ann")]);
+        let hopeless = only(&mut world, conn, "hopeless");
+        if is_paused {
+            pause(&mut world, conn, &hopeless);
+        }
+        let answer = world.admin(Admin::Skip { service: ServiceName::of(COURIER), key: Key::of("ann") });
+        assert!(matches!(answer, AdminAnswer::Done(_)), "{answer:?}");
+        only(&mut world, conn, "next");
+        world.complete(conn, &hopeless, vec![produced("too late", "ann")]);
+
+        let responses: Vec<_> = world.log.events().iter().filter(|it| it.event_type.as_str() == "Answered").collect();
+        let [response] = responses[..] else { panic!("{responses:?}") };
+        let data: Value = response.data.to().expect("is JSON");
+        assert_eq!((&data["about"], &data["status"]), (&json!("hopeless"), &Value::Null));
+        assert_eq!((response.source.as_str(), response.causation.as_ref()), (COURIER, Some(&hopeless.event.id)));
+    }
+}
