@@ -41,6 +41,7 @@
 //! | to | use |
 //! |---|---|
 //! | write a service | [`Service`]: a fold (`apply`) and a decision (`handle`); [`prelude`] has all that it names |
+//! | schedule an event for a key | [`Context::schedule`] |
 //! | let it work at intervals, or call other systems | [`Timer`], [`outside`] |
 //! | read events of older releases; ask what a key held at some moment | [`form`], [`past`] |
 //! | run it | [`serve`], or [`ServiceRunner`] with HTTP, TLS, a token, … |
@@ -70,18 +71,22 @@ pub mod prelude;
 mod reach;
 #[cfg(feature = "net")]
 pub mod runner;
+mod schedule;
 pub mod service;
 mod timer;
 
 #[cfg(feature = "net")]
 pub use client::{Client, ClientError, ServiceClient};
 pub use dacapo_core::streams::Instead;
-pub use dacapo_core::{Data, Event, EventType, Key, Position, ServiceName, Version, bookkeeping, personal, system};
+pub use dacapo_core::{
+    Data, Event, EventType, Key, Position, ServiceName, Version, WallTime, bookkeeping, personal, system,
+};
 pub use instance::{Context, Input, Instance, InstanceConfig, Machine, Output, past};
 #[cfg(feature = "net")]
 pub use reach::{ReachError, TOKEN_VARIABLE};
 #[cfg(feature = "net")]
 pub use runner::{RunError, ServiceRunner, serve};
+pub use schedule::Due;
 pub use service::{
     Checkpoint, Contribution, HandlerFault, Inconsistent, Interrupt, Method, Request, Response, Route, Service,
 };

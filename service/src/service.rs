@@ -21,6 +21,7 @@ use crate::{
 /// | read events as older releases wrote them, and refuse what cannot be read | [`form`](Self::form) |
 /// | react to events | [`handle`](Self::handle) |
 /// | answer HTTP requests | [`routes`](Self::routes) and [`request`](Self::request) |
+/// | do something when a key is due | [`handle`](Self::handle), for an event of [`Context::schedule`] |
 /// | do something at intervals | [`timers`](Self::timers) and [`tick`](Self::tick) |
 /// | call other systems over HTTP | [`outsides`](Self::outsides); ask with [`Context::call`], or await with [`Context::flow`] |
 /// | answer questions over many keys | [`view_types`](Self::view_types) and [`contribute`](Self::contribute); read it with [`Context::view`] |

@@ -327,9 +327,10 @@ impl<S: Service> Instance<S> {
     }
 
     pub(super) fn rejected(&mut self, rejected: &Rejected) {
-        if self.is_decided(rejected.position, rejected.token) {
-            self.nack(rejected.position, rejected.token, &rejected.message);
-        }
+        let open = self.deliveries.get(rejected.position).filter(|open| open.token == rejected.token);
+        let Some(complete) = open.and_then(|open| open.decided.as_ref()) else { return };
+        let reason = crate::schedule::explained(rejected.reason, &rejected.message, &complete.events);
+        self.nack(rejected.position, rejected.token, &reason);
     }
 
     /// Tells the bus of deliveries that take longer than half their deadline, and asks again for answers that are

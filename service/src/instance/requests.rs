@@ -511,7 +511,8 @@ impl<S: Service> Instance<S> {
                 self.requests.throttled = true;
                 self.mark(marks::REQUEST_THROTTLED);
             }
-            Some(Receipt::Refused { message, .. }) => {
+            Some(Receipt::Refused { reason, message, .. }) => {
+                let message = crate::schedule::explained(*reason, message, &batch.events);
                 let sentence = format!("the bus refused the events: {message}");
                 self.respond(id, Response::error(500, &sentence));
             }

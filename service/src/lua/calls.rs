@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::PoisonError};
 
-use dacapo_core::{CorrelationId, Event, Key, NewEvent, WallTime, digest::digest_of, recorded::path_of};
+use dacapo_core::{CorrelationId, Event, Key, NewEvent, WallTime, digest::digest_of, recorded::path_of, timer};
 use mlua::{IntoLuaMulti as _, Lua, MultiValue, Value as LuaValue};
 use serde_json::{Value, json};
 
@@ -34,6 +34,11 @@ impl Left {
 }
 
 impl LuaService {
+    /// Whether a call of this service has sent the event. A scheduled one has the same source, but the bus appends it.
+    pub(super) fn has_sent(&self, event: &Event) -> bool {
+        event.source.as_str() == self.name.as_str() && !event.id.as_str().starts_with(timer::ID_PREFIX)
+    }
+
     /// Makes one call that is about an event.
     pub(super) fn call_about(
         &self,
@@ -77,7 +82,7 @@ impl LuaService {
     ) -> Result<Run, Interrupt> {
         let registered = &self.vm.registered;
         let listener = registered.listeners.get(&event.event_type).map(|handler| (handler, None));
-        let own = event.source.as_str() == self.name.as_str();
+        let own = self.has_sent(event);
         let receipt = registered.receipts.get(&event.event_type).filter(|_| own).map(|it| (it, Some("success")));
         // On the old platform a receipt came before its event.
         let in_order = if self.is_old { [receipt, listener] } else { [listener, receipt] };

@@ -18,7 +18,10 @@ use dacapo_core::{Data, Event, EventType, Key};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{Call, Outcome};
-use crate::service::{Context, Interrupt};
+use crate::{
+    schedule::Due,
+    service::{Context, Interrupt},
+};
 
 /// How often a handler may yield and wake itself.
 const POLLS_MAX: usize = 10_000;
@@ -116,9 +119,25 @@ impl<State: Clone + Default + Serialize + DeserializeOwned> Flow<'_, '_, State> 
 
     /// As [`Context::emit`]. It is committed with the next call, or when the handler ends.
     pub fn emit<T: Serialize + ?Sized>(&mut self, event_type: EventType, key: Key, data: &T) {
-        if self.taken == self.past.steps.len() {
+        if self.is_in_the_present() {
             self.context.emit(event_type, key, data);
         }
+    }
+
+    /// As [`Context::schedule`]. It is committed with the next call, or when the handler ends.
+    pub fn schedule<T: Serialize + ?Sized>(
+        &mut self,
+        event_type: EventType,
+        key: Key,
+        data: &T,
+        due: Due,
+    ) -> Result<(), Interrupt> {
+        if self.is_in_the_present() { self.context.schedule(event_type, key, data, due) } else { Ok(()) }
+    }
+
+    /// As [`Context::cancel`]. It is committed with the next call, or when the handler ends.
+    pub fn cancel(&mut self, key: Key, name: &str) -> Result<(), Interrupt> {
+        if self.is_in_the_present() { self.context.cancel(key, name) } else { Ok(()) }
     }
 
     /// Makes a call on the key of the event, and waits for its outcome. Other events of the key are handled meanwhile.
@@ -134,6 +153,11 @@ impl<State: Clone + Default + Serialize + DeserializeOwned> Flow<'_, '_, State> 
         self.context.call(self.past.event.key.clone(), call.about(&self.past), self.answers.clone())?;
         self.is_calling.set(true);
         pending().await
+    }
+
+    /// Whether it has come past its last call. What it did before that is committed already.
+    fn is_in_the_present(&self) -> bool {
+        self.taken == self.past.steps.len()
     }
 
     /// What it got when it took this step before, if it did.

@@ -6,9 +6,10 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_core::{
-    Event, Expectation, Key, Position, Version, WallTime,
+    Data, Event, Expectation, Key, Position, Version, WallTime,
     recorded::{Answered, Recorded},
     store::{Reader, StoreError},
+    timer::SetTimer,
 };
 
 use super::{
@@ -121,10 +122,18 @@ impl<S: Service> Replay<'_, S> {
 
     /// Events are compared in today's form: a new field that the form gives old events, too, is no difference.
     fn against_the_log(&mut self, case: &Case, ran: &HandlerRun) -> Vec<Difference> {
-        let formed =
-            |event: &Arc<Event>| self.instance.formed(event).map_or_else(|_| event.data.clone(), |it| it.data.clone());
-        let formed: Vec<_> = case.written.iter().map(formed).collect();
+        let formed: Vec<_> = case.written.iter().map(|event| self.in_todays_form(event)).collect();
         comparison::of_events(&case.written, &formed, &ran.emitted, case.event.position)
+    }
+
+    /// The data of an event in today's form, or as it is stored if it has none. A timer holds the data of another event.
+    fn in_todays_form(&mut self, event: &Event) -> Data {
+        let Some(mut set) = SetTimer::read(&event.event_type, &event.data) else {
+            return self.instance.formed(event).map_or_else(|_| event.data.clone(), |formed| formed.data.clone());
+        };
+        let scheduled = Event { event_type: set.event_type.clone(), data: set.data, ..event.clone() };
+        set.data = self.in_todays_form(&scheduled);
+        Data::of(&set)
     }
 
     /// Why a difference of this run may not be the code's.

@@ -243,6 +243,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         fail(lua, reason)
     })?;
     super::outside::install(lua, &bus, host)?;
+    super::schedule::install(lua, &bus, host)?;
     super::personal::install(lua, &bus, host)?;
     Ok(bus)
 }

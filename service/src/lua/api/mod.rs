@@ -10,16 +10,19 @@ mod patterns;
 mod personal;
 mod redis;
 mod sandbox;
+mod schedule;
 
 use std::sync::{Arc, Mutex};
 
+use dacapo_core::{Data, EventType, Key};
 use mlua::{Error, Function, Lua, MultiValue, Table, Value as LuaValue};
 use serde_json::Value;
 
 pub use self::bus::LATER;
 pub(super) use self::redis::{EVENTS_OF, KEYS_OF};
 use super::{
-    date::seconds_of, decimal, limits::LuaLimits, registered::Registered, script::Script, value, vm, vm::Shared,
+    date::seconds_of, decimal, limits::LuaLimits, registered::Registered, run::Sent, script::Script, value, vm,
+    vm::Shared,
 };
 
 /// What the functions of a state of Lua share.
@@ -83,6 +86,26 @@ pub(super) fn line(lua: &Lua) -> String {
 
 fn fail<T>(lua: &Lua, sentence: impl std::fmt::Display) -> mlua::Result<T> {
     Err(Error::RuntimeError(format!("{}: {sentence}", line(lua))))
+}
+
+/// Sends the event that asks for a call or a timer, or fails with the reason why there is none.
+fn send_request(
+    lua: &Lua,
+    host: &Host,
+    usage: &str,
+    key: Key,
+    request: Result<(EventType, Data), String>,
+) -> mlua::Result<()> {
+    let (event_type, data) = request.or_else(|why| fail(lua, format!("{usage}: {why}")))?;
+    if host.shared.lock().sends.len() >= host.limits.sends {
+        return fail(
+            lua,
+            format!("a handler sends at most {} events, calls and timers; send fewer", host.limits.sends),
+        );
+    }
+    let sent = Sent { event_type, key, implicit: false, correlation: None, data, line: line(lua) };
+    host.shared.lock().sends.push(sent);
+    Ok(())
 }
 
 /// The arguments of a call with a colon.

@@ -11,12 +11,9 @@ use mlua::{Lua, Table, Value as LuaValue};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Host, fail, line, method};
+use super::{Host, fail, line, method, send_request};
 use crate::{
-    lua::{
-        registered::Handler,
-        run::{Doing, Sent},
-    },
+    lua::{registered::Handler, run::Doing},
     outside::{Call, courier_name},
 };
 
@@ -81,13 +78,7 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
             return fail(lua, format!("this script has no outsides; write bus:outside({outside:?}) at its top"));
         };
         let requested = read(&outside, written).and_then(|(call, answer)| call.requested(&service, &outsides, answer));
-        let (event_type, data) = requested.or_else(|why| fail(lua, format!("{}: {why}", arguments.usage)))?;
-        if at.shared.lock().sends.len() >= at.limits.sends {
-            return fail(lua, format!("a handler sends at most {} events and calls; send fewer", at.limits.sends));
-        }
-        let sent = Sent { event_type, key, implicit: false, correlation: None, data, line: line(lua) };
-        at.shared.lock().sends.push(sent);
-        Ok(())
+        send_request(lua, &at, arguments.usage, key, requested)
     })
 }
 

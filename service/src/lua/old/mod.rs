@@ -61,7 +61,7 @@ impl LuaService {
         context.unguarded();
         context.must_have_seen(event.position);
         let registered = &self.vm.registered;
-        let is_own = event.source.as_str() == self.name.as_str();
+        let is_own = self.has_sent(event);
         let is_heard = registered.listeners.contains_key(&event.event_type)
             || (is_own && registered.receipts.contains_key(&event.event_type));
         // The call that sent an event has written what its rebuild handler would.

@@ -6,7 +6,11 @@ use crate::lua::registered::{Handler, Registered};
 
 /// What no old script can have called.
 const OF_TODAY: [(&str, &str, &[&str]); 3] = [
-    ("bus", ":", &["every", "guard", "query", "retry", "invariant", "idempotency_key", "call", "add_form"]),
+    (
+        "bus",
+        ":",
+        &["every", "guard", "query", "retry", "invariant", "idempotency_key", "call", "add_form", "schedule", "cancel"],
+    ),
     ("decimal", ".", &["parse", "text", "share"]),
     ("json", ".", &["list"]),
 ];

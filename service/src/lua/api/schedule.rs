@@ -1,0 +1,61 @@
+//! `bus:schedule` and `bus:cancel`: timers for keys.
+
+use std::time::Duration;
+
+use dacapo_core::{Data, EventType, Key, WallTime};
+use mlua::{Lua, Table};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::{Host, fail, method, send_request};
+use crate::schedule::{Due, cancelling, setting};
+
+/// The options of a timer, as a script writes them. Times are in seconds, as those of `os.time`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "options such as { after = 60 }")]
+struct Options {
+    name: Option<String>,
+    after: Option<f64>,
+    at: Option<f64>,
+}
+
+/// Adds both to the table.
+pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
+    let at = host.clone();
+    method(lua, bus, "bus:schedule(type, key, data, options)", move |lua, arguments| {
+        if !at.shared.lock().doing.may_send() {
+            return fail(lua, "bus:schedule works in listeners, routes and timers only");
+        }
+        let (event_type, key) = (arguments.name(EventType::new)?, arguments.name(Key::new)?);
+        let data = Data::of(&arguments.json()?);
+        let request = read(arguments.json()?).and_then(|due| setting(event_type, &key, data, due));
+        send_request(lua, &at, arguments.usage, key, request)
+    })?;
+    let at = host.clone();
+    method(lua, bus, "bus:cancel(key, name)", move |lua, arguments| {
+        if !at.shared.lock().doing.may_send() {
+            return fail(lua, "bus:cancel works in listeners, routes and timers only");
+        }
+        let key = arguments.name(Key::new)?;
+        let request = cancelling(&key, &arguments.text()?);
+        send_request(lua, &at, arguments.usage, key, request)
+    })
+}
+
+fn read(options: Value) -> Result<Due, String> {
+    let Options { name, after, at } = serde_json::from_value(options).map_err(|error| error.to_string())?;
+    let time = |seconds| Duration::try_from_secs_f64(seconds).map_err(|_| format!("{seconds} is no number of seconds"));
+    let due = match (after, at) {
+        (Some(seconds), None) => Due::after(time(seconds)?),
+        (None, Some(seconds)) => {
+            // A float is not exact to the microsecond at today's dates, so it is rounded.
+            let micros = (time(seconds)?.as_nanos() + 500) / 1_000;
+            Due::at(WallTime(u64::try_from(micros).unwrap_or(u64::MAX)))
+        }
+        _ => return Err("a timer needs either `after`, in seconds, or `at`, in seconds since 1970".to_owned()),
+    };
+    Ok(match name {
+        Some(name) => due.named(name),
+        None => due,
+    })
+}

@@ -1,0 +1,117 @@
+//! Timers for keys. A step asks for them by events, and the bus keeps and fires them.
+
+use std::time::Duration;
+
+use dacapo_core::{
+    Data, EventType, Key, NewEvent, Refusal, WallTime,
+    timer::{self, CancelTimer, SetTimer},
+};
+use serde::Serialize;
+
+use crate::service::{Context, Interrupt};
+
+/// When a [scheduled](Context::schedule) event enters the log, and the name of its timer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[must_use = "nothing is scheduled before `Context::schedule`"]
+pub struct Due {
+    time: Time,
+    name: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Time {
+    At(WallTime),
+    After(Duration),
+}
+
+impl Due {
+    /// At this time of the bus's clock; at once, if it has passed.
+    pub fn at(time: WallTime) -> Self {
+        Self { time: Time::At(time), name: None }
+    }
+
+    /// So long after the commit of the step.
+    pub fn after(delay: Duration) -> Self {
+        Self { time: Time::After(delay), name: None }
+    }
+
+    /// Names the timer. By default its name is the type of its event.
+    pub fn named(self, name: impl Into<String>) -> Self {
+        Self { name: Some(name.into()), ..self }
+    }
+}
+
+impl<State: Default> Context<'_, State> {
+    /// Schedules an event for a key, in the commit of this decision. When it is due, it enters the log once, in the same
+    /// correlation. It replaces this service's waiting timer of the same key and [name](Due::named).
+    ///
+    /// ```
+    /// use std::time::Duration;
+    ///
+    /// use dacapo_service::{Due, prelude::*};
+    ///
+    /// fn handle(event: &Event, context: &mut Context<'_, ()>) -> Result<(), Interrupt> {
+    ///     let (key, hour) = (event.key.clone(), Duration::from_secs(3_600));
+    ///     match event.event_type.as_str() {
+    ///         "Ordered" => context.schedule(EventType::of("PaymentDue"), key, &(), Due::after(hour)),
+    ///         "Paid" => context.cancel(key, "PaymentDue"),
+    ///         _ => Ok(()),
+    ///     }
+    /// }
+    /// ```
+    pub fn schedule<T: Serialize + ?Sized>(
+        &mut self,
+        event_type: EventType,
+        key: Key,
+        data: &T,
+        due: Due,
+    ) -> Result<(), Interrupt> {
+        let (request, data) = setting(event_type, &key, Data::of(data), due).map_err(Interrupt::Failed)?;
+        self.emit(request, key, &data);
+        Ok(())
+    }
+
+    /// Cancels this service's timer of a key, if it still waits. An event that has entered the log is handled all the
+    /// same, so its handler should look at the state.
+    pub fn cancel(&mut self, key: Key, name: &str) -> Result<(), Interrupt> {
+        let (request, data) = cancelling(&key, name).map_err(Interrupt::Failed)?;
+        self.emit(request, key, &data);
+        Ok(())
+    }
+}
+
+/// Type and data of the event that sets a timer.
+pub(crate) fn setting(event_type: EventType, key: &Key, data: Data, due: Due) -> Result<(EventType, Data), String> {
+    let name = due.name.unwrap_or_else(|| event_type.to_string());
+    let set = match due.time {
+        Time::At(time) => SetTimer::at(time, &name, event_type, data),
+        Time::After(delay) => SetTimer::after(delay, &name, event_type, data),
+    };
+    check_key(key).and(set.check()).map_err(|why| format!("{} cannot be scheduled: {why}", set.event_type))?;
+    Ok((EventType::of(timer::SET), Data::of(&set)))
+}
+
+/// Type and data of the event that cancels a timer.
+pub(crate) fn cancelling(key: &Key, name: &str) -> Result<(EventType, Data), String> {
+    let cancel = CancelTimer::new(name);
+    check_key(key).and(cancel.check()).map_err(|why| format!("the timer cannot be cancelled: {why}"))?;
+    Ok((EventType::of(timer::CANCELLED), Data::of(&cancel)))
+}
+
+/// Why the bus has refused these events. A bus without timers knows only that their types are reserved.
+pub(crate) fn explained(reason: Refusal, message: &str, events: &[NewEvent]) -> String {
+    let first_reserved = events.iter().find(|event| event.event_type.is_reserved() || event.key.is_reserved());
+    let is_about_a_timer = first_reserved.is_some_and(|event| timer::is_request(&event.event_type));
+    if reason == Refusal::Reserved && is_about_a_timer {
+        format!("timers for keys need a bus newer than 0.2.0, with a store that keeps them; this one says: {message}")
+    } else {
+        message.to_owned()
+    }
+}
+
+fn check_key(key: &Key) -> Result<(), String> {
+    if key.is_reserved() {
+        return Err(format!("the key {key} begins with `$`, which is reserved for the bus"));
+    }
+    Ok(())
+}
