@@ -31,6 +31,8 @@ impl Bus {
     pub(super) fn admin(&mut self, conn: ConnId, admin: Admin, by: Option<TokenName>) {
         let answer = match admin {
             Admin::Services => AdminAnswer::Services(self.services.values().map(service_status).collect()),
+            Admin::Waiting => AdminAnswer::Waiting(self.services.values().map(|it| self.service_facts(it)).collect()),
+            Admin::Call { service, key } => AdminAnswer::Call(self.call_facts(&service, &key)),
             Admin::Lanes { service, parked, after, limit } => match self.services.get(&service) {
                 Some(service) => AdminAnswer::Lanes(lanes(service, parked, after.as_ref(), limit)),
                 None => no_such_service(&service),
@@ -212,6 +214,8 @@ fn lane_status(service: &Service, key: &Key, lane: &Lane) -> LaneStatus {
             0 => format!("parked: {reason}"),
             failures => format!("parked after {failures} failures: {reason}"),
         }
+    } else if let (Some(reason), Some(_)) = (&lane.paused, lane.backoff) {
+        format!("pauses after {reason}")
     } else if lane.backoff.is_some() {
         format!("waits after {} failures before it is delivered again", lane.failures)
     } else if let (Some(owner), false) = (&lane.owner, lane.open.is_empty()) {

@@ -8,7 +8,7 @@ use crate::{
     names::{EventType, InstanceName, Key, Position, ServiceName, Term, TokenName, Version},
     store::{Commit, Found, LookUp, Page, Read, StoreError, SystemEvent, Taken},
     trace::What,
-    why::LaneFacts,
+    why::{LaneFacts, OpenCall, ServiceFacts},
     wire::{self, FromBus, Start, ToBus},
 };
 
@@ -51,6 +51,7 @@ pub enum Admin {
         key: Key,
     },
     /// Pass over a parked lane's first event for ever, and deliver what is behind it. Audited.
+    /// A courier's lane need not be parked: its first call is given up.
     Skip {
         /// The service.
         service: ServiceName,
@@ -88,6 +89,15 @@ pub enum Admin {
         service: ServiceName,
         /// What changes.
         edit: TypesEdit,
+    },
+    /// What waits for each service, as far as the bus knows it without reading.
+    Waiting,
+    /// The call that a lane stands at, for [`crate::why::explain_call`].
+    Call {
+        /// The courier.
+        service: ServiceName,
+        /// The lane's key.
+        key: Key,
     },
 }
 
@@ -147,6 +157,10 @@ pub enum AdminAnswer {
     Error(wire::Error),
     /// Of [`Admin::Types`].
     Types(TypesStatus),
+    /// Of [`Admin::Waiting`].
+    Waiting(Vec<ServiceFacts>),
+    /// Of [`Admin::Call`]; none unless the lane is delivered or has paused.
+    Call(Option<OpenCall>),
 }
 
 /// A service as the bus sees it.

@@ -1,10 +1,14 @@
-//! What only the bus knows about a lane. [`crate::why`] puts it into words.
+//! What only the bus knows about lanes and services. [`crate::why`] puts it into words.
 
-use super::{Bus, admin, service::Lane};
+use super::{
+    Bus, admin,
+    service::{Lane, Service},
+};
 use crate::{
+    limits::PAGE_EVENTS_MAX,
     names::{Key, ServiceName},
     time::Timestamp,
-    why::{LaneFacts, Live, OpenFacts, SuspectFacts},
+    why::{LaneFacts, Live, OpenCall, OpenFacts, ServiceFacts, SuspectFacts, WaitingEvent},
 };
 
 impl Bus {
@@ -33,6 +37,50 @@ impl Bus {
             failures: lane.map_or(0, |lane| lane.failures),
             parked: lane.and_then(|lane| lane.parked.clone()),
             live: Some(live),
+        })
+    }
+
+    /// What waits for a service. It takes a walk over its lanes.
+    pub(super) fn service_facts(&self, service: &Service) -> ServiceFacts {
+        let mut facts = ServiceFacts::of_records(service.record(), &[]);
+        facts.instances = Some(admin::instances(service));
+        facts.loaded = service.loaded;
+        let is_courier = facts.is_courier();
+        for (key, lane) in service.lanes.sorted() {
+            // A lane may have read further than its service.
+            facts.in_memory += lane.pending.partition_point(|pending| pending.event.position <= service.loaded);
+            if let Some(first) = lane.pending.front() {
+                WaitingEvent::keep_oldest(&mut facts.oldest, &first.event);
+            }
+            if lane.spilled {
+                let has_stopped = lane.is_blocked() || lane.paused.is_some() || lane.wants.is_some();
+                facts.add_spilled(key, lane.loaded_version(), has_stopped && lane.pending.is_empty());
+            }
+            if let Some(reason) = &lane.parked {
+                facts.add_parked(key, reason);
+            } else if is_courier || lane.paused.is_some() {
+                facts.paused_count += usize::from(lane.paused.is_some());
+                if facts.calls.len() < PAGE_EVENTS_MAX {
+                    facts.calls.extend(self.open_call(key, lane));
+                }
+            }
+        }
+        facts
+    }
+
+    pub(super) fn call_facts(&self, name: &ServiceName, key: &Key) -> Option<OpenCall> {
+        self.open_call(key, self.services.get(name)?.lanes.get(key)?)
+    }
+
+    fn open_call(&self, key: &Key, lane: &Lane) -> Option<OpenCall> {
+        if lane.parked.is_some() || (lane.paused.is_none() && lane.open.is_empty()) {
+            return None;
+        }
+        Some(OpenCall {
+            key: key.clone(),
+            since: lane.pending.front().map(|first| first.event.time),
+            last_status: lane.paused.clone(),
+            pause_ms: lane.backoff.map(|until| self.until_ms(until)),
         })
     }
 

@@ -5,6 +5,7 @@
 //! alone it also says what a file cannot know. Nothing is decided here: the causes are checked in the order in which
 //! the bus would meet them.
 
+mod service;
 mod words;
 
 use std::sync::Arc;
@@ -19,7 +20,8 @@ use crate::{
     wire::Head,
 };
 
-pub use words::{explain, explain_with_types};
+pub use service::{OpenCall, ServiceFacts, SpilledLane, WaitingEvent};
+pub use words::{explain, explain_call, explain_with_types};
 
 /// Events of a lane that are looked at: enough to tell a few from many.
 pub const WAITING_EVENTS_MAX: usize = 100;
@@ -121,7 +123,7 @@ pub enum Cause {
     Idle,
     /// Its first event failed too often.
     Parked,
-    /// Its first event failed, or may be what ends the service's instances, and comes again after a while.
+    /// Its first event failed, was paused, or may be what ends the service's instances, and comes again after a while.
     BackingOff,
     /// An instance has its first event, and has not answered.
     Delivered,

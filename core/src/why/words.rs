@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Cause, Ground, LaneFacts, Live, OpenFacts, SuspectFacts, Why};
+use super::{Cause, Ground, LaneFacts, Live, OpenCall, OpenFacts, SuspectFacts, Why, service::is_call_of};
 use crate::{
     bus::{InstanceStatus, TypesStatus},
     duration,
@@ -34,6 +34,30 @@ pub fn explain_with_types(facts: &LaneFacts, ground: &Ground, types: &TypesStatu
         );
     }
     put_together(&facts, ground, (cause, why, help))
+}
+
+/// Adds to an explanation what the bus knows of the lane's call.
+pub fn explain_call(mut why: Why, facts: &LaneFacts, ground: &Ground, call: &OpenCall) -> Why {
+    let LaneFacts { service, key, .. } = facts;
+    let Some(first) = ground.waiting.first() else { return why };
+    let pause_ms = facts.live.as_ref().and_then(|live| live.backoff_ms).filter(|_| why.cause == Cause::BackingOff);
+    match (&call.last_status, pause_ms) {
+        (Some(status), Some(left_ms)) => {
+            let sentence = format!(
+                "The lane {key} of {service} pauses: the last attempt of its call ended with {status}. The next one is in {}. \
+                 No other lane is held up by it.",
+                millis(left_ms)
+            );
+            let help = "See why the other system fails; the call goes on by itself once it does not.".to_owned();
+            why = put_together(facts, ground, (Cause::BackingOff, sentence, help));
+        }
+        (Some(status), None) => why.why = format!("{} The last attempt of that call ended with {status}.", why.why),
+        (None, _) => {}
+    }
+    if is_call_of(service, &first.event_type) {
+        why.help = format!("{} `dacapo skip` gives the call up; its response is then an error.", why.help);
+    }
+    why
 }
 
 fn put_together(facts: &LaneFacts, ground: &Ground, (cause, sentence, help): (Cause, String, String)) -> Why {

@@ -35,6 +35,8 @@ impl Model {
             Admin::Services
             | Admin::Lanes { .. }
             | Admin::Lane { .. }
+            | Admin::Waiting
+            | Admin::Call { .. }
             | Admin::Types { .. }
             | Admin::SkipUnreadable { .. }
             | Admin::Audit(_) => {}

@@ -66,9 +66,7 @@ impl Story {
             Output::Answer { answer, .. } => match answer {
                 AdminAnswer::Done(position) => format!("the bus to the administrator: done, at position {position}"),
                 AdminAnswer::Error(error) => format!("the bus to the administrator: {}", error.message),
-                AdminAnswer::Services(_) | AdminAnswer::Lanes(_) | AdminAnswer::Lane(_) | AdminAnswer::Types(_) => {
-                    "the bus responds to the administrator".to_owned()
-                }
+                _ => "the bus responds to the administrator".to_owned(),
             },
             Output::Close { conn } => format!("the bus closes the connection of {}", who(*conn)),
             Output::Commit(commit) => format!("the bus sends a commit to the store: {}", contents(commit)),

@@ -63,7 +63,7 @@ pub(super) async fn retry(
     ask(&shared, permit, Admin::Retry { service: name(service)?, key: name(key)? }, 0).await
 }
 
-/// Passes over a parked lane's first event for ever.
+/// Passes over a parked lane's first event for ever, or gives up the first call of a courier's lane.
 pub(super) async fn skip(
     State(shared): State<Arc<Shared>>,
     Extension(permit): Extension<Permit>,
@@ -165,7 +165,7 @@ async fn ask(shared: &Arc<Shared>, permit: Permit, admin: Admin, limit: usize) -
         }
         AdminAnswer::Done(position) => Ok(json(StatusCode::OK, &Done { position })),
         AdminAnswer::Types(types) => Ok(json(StatusCode::OK, &types)),
-        AdminAnswer::Lane(_) => Err(other_page()),
+        AdminAnswer::Lane(_) | AdminAnswer::Waiting(_) | AdminAnswer::Call(_) => Err(other_page()),
         AdminAnswer::Error(error) => Err(error.into()),
     }
 }

@@ -124,8 +124,6 @@ pub(super) async fn ask(shared: &Arc<Shared>, permit: Permit, event: SystemEvent
     match shared.admin(permit, Admin::Audit(event)).await? {
         AdminAnswer::Done(position) => Ok(json(StatusCode::OK, &Done { position })),
         AdminAnswer::Error(error) => Err(error.into()),
-        AdminAnswer::Services(_) | AdminAnswer::Lanes(_) | AdminAnswer::Lane(_) | AdminAnswer::Types(_) => {
-            Err(HttpError::unavailable("the bus answered with something else than was asked"))
-        }
+        _ => Err(HttpError::unavailable("the bus answered with something else than was asked")),
     }
 }
