@@ -260,7 +260,7 @@ impl Lines {
         })
     }
 
-    fn events(&self) -> Result<Vec<Arc<Event>>, StoreError> {
+    pub(super) fn events(&self) -> Result<Vec<Arc<Event>>, StoreError> {
         self.all(Kind::Event, Line::event)
     }
 

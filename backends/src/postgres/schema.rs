@@ -83,10 +83,6 @@ impl Log {
                 )))
             }
             Some(VERSION..) => self.lead(Sight::Replica).await.map(|_| true),
-            Some(older) => Err(StoreError::NotAStore(format!(
-                "{} has schema {older}, and this build reads {VERSION}; `dacapo serve` brings it forward",
-                self.address
-            ))),
         }
     }
 
