@@ -23,8 +23,8 @@ use crate::{
     plan::{FORMER_SCHEMAS, Plan, StoreKind},
 };
 
-/// The newest schema that an opening upgrades. The last step waits for a personal field.
-pub(crate) const NEWEST: i32 = former::SCHEMA - 2;
+/// The newest schema that an opening upgrades. The last two steps wait for a personal field and a timer.
+pub(crate) const NEWEST: i32 = former::SCHEMA - 3;
 const _: () = assert!(NEWEST == FORMER_SCHEMAS, "the store's schema has changed: change `FORMER_SCHEMAS`");
 
 /// Events in such a file.
