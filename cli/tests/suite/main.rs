@@ -55,6 +55,7 @@ mod saved;
 mod serve;
 mod streams;
 mod support;
+mod timers;
 mod verdicts;
 mod viewer;
 mod with_bus;

@@ -1,0 +1,131 @@
+//! Timers for keys on real stores, together with everything that moves a log.
+//!
+//! No test waits for a time. Timers are set in a fork that holds them, due at once, and fire where that log is taken to.
+
+use std::{fs, path::Path};
+
+use serde_json::{Value, json};
+
+use crate::support::{
+    Running, Scratch, code,
+    postgres::Server,
+    process::{self, Bus},
+    run, stderr, stdout,
+};
+
+#[track_caller]
+fn says(directory: &Path, line: &str) -> String {
+    let output = run(directory, &line.split(' ').collect::<Vec<_>>());
+    assert_eq!(code(&output), 0, "{line}: {output:?}");
+    stdout(&output) + &stderr(&output)
+}
+
+/// It is killed when it is dropped.
+fn serve(directory: &Path, store: &str) -> Bus {
+    process::ready(Running::start(directory, &["serve", "--db", store, "--listen", "127.0.0.1:0"]))
+}
+
+fn set(bus: &Bus, key: &str, email: &str) {
+    bus.publish("$TimerSet", &[key], &json!({ "name": "x", "type": "Due", "after_ms": 0, "data": { "email": email } }));
+}
+
+/// Key and email of all events of timers, once a further timer has fired behind them.
+fn fired(bus: &Bus, last: &str) -> Vec<String> {
+    set(bus, last, "");
+    bus.until(last, |events| events.len() == 2);
+    let (_, page) = bus.ask("GET", "/v1/events?type=Due", "");
+    let told = |event: &Value| format!("{} {}", event["key"], event["data"]["email"]).replace('"', "");
+    page["events"].as_array().expect("is a list").iter().map(told).filter(|it| it.starts_with("user-")).collect()
+}
+
+fn schema(file: &Path) -> i32 {
+    let store = rusqlite::Connection::open(file).expect("opens");
+    store.pragma_query_value(None, "user_version", |row| row.get(0)).expect("has one")
+}
+
+const FIRED: [&str; 2] = ["user-1 ada@example.test", "user-2 (forgotten)"];
+
+/// Leaves `due.db`, whose timers are those of [`FIRED`], and `empty.db`.
+fn with_due_timers(test: &str) -> Scratch {
+    let scratch = Scratch::new(test);
+    serve(&scratch, "empty.db").publish("$TimerCancelled", &["nobody"], &json!({ "name": "x" }));
+    says(&scratch, "fork empty.db held.db");
+    let bus = serve(&scratch, "held.db");
+    says(&scratch, &format!("personal Due email --bus {}", bus.url));
+    for (key, name) in [("user-1", "replaced"), ("user-1", "ada"), ("user-2", "hopper"), ("user-3", "cancelled")] {
+        set(&bus, key, &format!("{name}@example.test"));
+    }
+    bus.publish("$TimerCancelled", &["user-3"], &json!({ "name": "x" }));
+    says(&scratch, &format!("forget user-2 --bus {}", bus.url));
+    drop(bus);
+    says(&scratch, "fork held.db due.db --timers");
+    scratch
+}
+
+#[test]
+fn waiting_timers_fire_once_after_a_restore_a_copy_a_fork_and_a_join() {
+    let scratch = with_due_timers("timers-moved");
+    assert_eq!(["empty.db", "due.db"].map(|file| schema(&scratch.join(file))), [6, 8]);
+    assert!(!says(&scratch, "events --db held.db --json").contains("$timer/"), "a fork holds them");
+    for file in fs::read_dir(&scratch).expect("is there").flatten() {
+        let bytes = fs::read(file.path()).expect("can be read");
+        assert!(!String::from_utf8_lossy(&bytes).contains("hopper"), "{file:?} has a forgotten value");
+    }
+    says(&scratch, "backup --db due.db -o backup.db");
+    says(&scratch, "restore backup.db --db restored.db --forgotten held.db.forgotten");
+    says(&scratch, "copy --from due.db --to copied.db");
+    says(&scratch, "join empty.db due.db -o joined.db");
+    for store in ["restored.db", "copied.db", "joined.db", "due.db"] {
+        assert_eq!(fired(&serve(&scratch, store), store), FIRED, "{store}");
+    }
+    assert_eq!(fired(&serve(&scratch, "due.db"), "after-a-kill"), FIRED);
+    says(&scratch, "join restored.db due.db -o both.db");
+    assert_eq!(fired(&serve(&scratch, "both.db"), "both"), FIRED, "both have fired the same events");
+}
+
+#[test]
+fn an_imported_history_fires_nothing_anew() {
+    let scratch = with_due_timers("timers-imported");
+    assert_eq!(fired(&serve(&scratch, "due.db"), "first"), FIRED);
+    let exported = run(&scratch, &["events", "--db", "due.db", "--json"]);
+    fs::write(scratch.join("history.jsonl"), exported.stdout).expect("can be written");
+    let bus = serve(&scratch, "new.db");
+    let said = says(&scratch, &format!("publish history.jsonl --bus {}", bus.url));
+    assert!(said.contains("imported as history"), "{said}");
+    assert_eq!(fired(&bus, "second"), FIRED);
+}
+
+#[test]
+fn a_check_finds_an_index_that_does_not_follow_from_the_log() {
+    let scratch = with_due_timers("timers-damaged");
+    for damage in
+        ["DELETE FROM timers WHERE key = 'user-1'", "UPDATE timers SET due = due + 1", "UPDATE timers SET name = 'y'"]
+    {
+        let file = scratch.join("damaged.db");
+        fs::copy(scratch.join("due.db"), &file).expect("can be copied");
+        rusqlite::Connection::open(&file).expect("opens").execute(damage, []).expect("can be changed");
+        let checked = dacapo_backends::SqliteReader::open_read_only(&file).expect("opens").check();
+        assert!(checked.is_err_and(|error| error.to_string().contains("timers")), "{damage}");
+    }
+}
+
+#[test]
+fn timers_are_copied_to_postgres_and_fire_there_once() {
+    let Some(server) = Server::start() else { return };
+    let scratch = with_due_timers("timers-postgres");
+    says(&scratch, &format!("copy --from empty.db --to {}?log=empty", server.url()));
+    says(&scratch, &format!("copy --from due.db --to {}", server.url()));
+    assert_eq!(
+        ["empty", "main"].map(|log| server.sql(&format!("SELECT max(version) FROM dacapo_{log}.versions"))),
+        ["1", "2"]
+    );
+    assert_eq!(fired(&serve(&scratch, &server.url()), "first"), FIRED);
+    server.sql("ALTER SCHEMA dacapo_main RENAME TO dacapo_aside");
+    assert_eq!(fired(&serve(&scratch, &format!("{}?log=aside", server.url())), "second"), FIRED);
+}
+
+#[test]
+fn subscriptions_pass_under_overload_and_faults() {
+    let scratch = Scratch::new("timers-simulated");
+    says(&scratch, "sim subscriptions --seed 6 --seeds 5 --no-shrink");
+}
