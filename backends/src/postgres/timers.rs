@@ -97,7 +97,7 @@ impl Log {
     }
 
     async fn may_make_timers(&self, sight: Sight) -> Result<bool, StoreError> {
-        let sql = "SELECT has_schema_privilege('@', 'CREATE') AND pg_has_role(relowner, 'USAGE')
+        let sql = "SELECT has_schema_privilege(relnamespace, 'CREATE') AND pg_has_role(relowner, 'USAGE')
             FROM pg_class WHERE oid = '@.versions'::regclass";
         Ok(self.script(sight, Purpose::Page, sql).await? == ["t"])
     }

@@ -56,6 +56,19 @@ impl Bus {
         self.hold_back(name, key, pause.min(PAUSE_MAX));
     }
 
+    /// Delivers all paused calls again. They are not in memory, and any may have lost its values by a forgetting.
+    pub(super) fn end_pauses(&mut self) {
+        let mut paused = Vec::new();
+        for (name, service) in &self.services {
+            let lanes = service.lanes.sorted_where(|_, lane| lane.paused.is_some() && lane.backoff.is_some());
+            paused.extend(lanes.into_iter().map(|(key, _)| (name.clone(), key.clone())));
+        }
+        for (name, key) in paused {
+            self.cancel_backoff(&name, &key);
+            self.enqueue(&name, &key);
+        }
+    }
+
     /// Takes back what an instance that leaves in good order has open, if it is a courier.
     pub(super) fn return_calls(&mut self, name: &ServiceName, instance: &InstanceName) {
         if self.services.existing(name).is_some_and(makes_calls) {

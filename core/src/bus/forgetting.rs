@@ -102,6 +102,7 @@ impl Bus {
             Some(Change::Forgotten(_)) => {
                 self.fence_forgotten();
                 self.notify_all();
+                self.end_pauses();
             }
             Some(Change::Lifted(_)) | None => {}
         }
