@@ -466,6 +466,8 @@ pub enum Refusal {
     TooManyTypes,
     /// The sender's token does not allow it.
     Forbidden,
+    /// An event that sets or cancels a [timer](crate::timer) is malformed.
+    InvalidTimer,
 }
 
 impl Serialize for Refusal {

@@ -96,6 +96,9 @@ pub const TIMER_TIME_MAX: crate::WallTime = crate::WallTime(253_402_300_800_000_
 /// Timers that fire together. Publishes and completions wait behind no more than these.
 pub(crate) const TIMERS_AT_ONCE_MAX: usize = 256;
 
+/// A sixteenth more than `publishes_waiting_max` and its bytes is kept for connections that have nothing waiting.
+pub(crate) const PUBLISHES_RESERVE_SHARE: usize = 16;
+
 /// The longest pause of a delivery. After it the event comes again, and its instance may pause it anew.
 pub const PAUSE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 

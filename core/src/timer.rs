@@ -37,10 +37,10 @@ pub const FAILED: &str = "$TimerFailed";
 /// The attribute of a timer's event that has the timer's name.
 pub const NAME: &str = "timer";
 
-/// With this attribute, an event of the types [`SET`] and [`CANCELLED`] is history, and has no effect.
+/// With this attribute, an event is the history of another log. A [`SET`] then ends a timer of its name, and sets none.
 pub const IMPORTED: &str = "imported";
 
-/// How the id of a timer's event begins. No publisher can use such an id.
+/// How the id of a timer's event begins. A publisher can use such an id only for what is [`IMPORTED`].
 pub const ID_PREFIX: &str = "$timer/";
 
 /// Names the index, as a key among recovered heads and as a service in a read.
@@ -86,6 +86,17 @@ impl SetTimer {
     pub fn due(&self, committed: WallTime) -> WallTime {
         let delay_us = self.after_ms.unwrap_or_default().saturating_mul(1_000);
         self.at.unwrap_or(WallTime(committed.0.saturating_add(delay_us)))
+    }
+
+    /// Refuses a time that is of these years only if it is read as seconds or milliseconds. It would be due at once.
+    pub(crate) fn check_unit(&self, now: WallTime) -> Result<(), String> {
+        const YEAR_2001_SECONDS: u64 = 1_000_000_000;
+        match self.at {
+            Some(WallTime(at)) if (YEAR_2001_SECONDS..now.0 / 100).contains(&at) => {
+                Err(format!("`at` is {at}, which is in 1970; give it in microseconds"))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Says why a bus would refuse it.
@@ -155,13 +166,14 @@ pub struct Change {
 impl Change {
     /// None for an event that has nothing to do with timers.
     pub fn of(event: &Event) -> Option<Self> {
-        let (name, due) = if event.id.as_str().starts_with(ID_PREFIX) {
+        let is_own = || event.attributes.get(IMPORTED).is_none();
+        let (name, due) = if event.id.as_str().starts_with(ID_PREFIX) && is_own() {
             (event.attributes.get(NAME)?.to_owned(), None)
-        } else if !is_request(&event.event_type) || event.attributes.get(IMPORTED).is_some() {
+        } else if !is_request(&event.event_type) {
             return None;
         } else if let Some(set) = SetTimer::read(&event.event_type, &event.data) {
             let due = set.due(event.time);
-            (set.name, Some(due))
+            (set.name, is_own().then_some(due))
         } else {
             (event.data.to::<CancelTimer>().ok()?.name, None)
         };

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use dacapo_core::{
     Attributes, CorrelationId, Data, EventId, EventType, Expectation, Key, NewEvent, Position, Source, Version,
-    WallTime, bookkeeping::GIVEN_UP_ID_PREFIX, personal::Change, timer,
+    WallTime, personal::Change, timer,
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -94,11 +94,9 @@ impl Draft {
                 Content::Event(self.event(source, id, &mut warnings)?)
             }
             (Some((timer::SET | timer::CANCELLED, _)), Some(_)) => {
-                let mut event = self.event(source, id, &mut warnings)?;
-                event.attributes = event.attributes.with(timer::IMPORTED, "true").map_err(|error| error.to_string())?;
+                let event = self.event(source, id, &mut warnings)?;
                 if event.event_type.as_str() == timer::SET {
-                    let sentence =
-                        "this timer is imported as history, and will not fire; a backup keeps timers that wait";
+                    let sentence = "a timer that is new to this log is imported as history, and will not fire; a backup keeps timers that wait";
                     warnings.push(Warning { about: "imported timers", sentence: sentence.to_owned() });
                 }
                 Content::Event(event)
@@ -164,10 +162,6 @@ impl Draft {
         let mut event = NewEvent::new(id, event_type, key, self.data).with_expectation(self.expectation);
         event.source = Some(name("source", self.source)?.unwrap_or_else(|| source.clone()));
         event.causation = name("causation", self.causation)?;
-        if is_exported {
-            event.id = publishable(event.id);
-            event.causation = event.causation.map(publishable);
-        }
         // Otherwise it would get that of whatever line begins its batch.
         let own = event.causation.is_none().then(|| CorrelationId::of(event.id.clone()));
         event.correlation = name("correlation", self.correlation)?.or(own);
@@ -184,14 +178,11 @@ impl Draft {
             }
             _ => self.attributes,
         };
+        if is_exported && (event.id.is_reserved() || timer::is_request(&event.event_type)) {
+            event.attributes = event.attributes.with(timer::IMPORTED, "true").map_err(|error| error.to_string())?;
+        }
         Ok(event)
     }
-}
-
-/// An event that another bus has written for a service keeps its id, without the `$` that only a bus may use.
-fn publishable(id: EventId) -> EventId {
-    let is_for_a_service = [timer::ID_PREFIX, GIVEN_UP_ID_PREFIX].iter().any(|prefix| id.as_str().starts_with(prefix));
-    if is_for_a_service { EventId::of(id.as_str()[1..].to_owned()) } else { id }
 }
 
 /// The id of a line that has none. Those of a file ascend, which a store indexes fastest.

@@ -140,8 +140,8 @@ impl Personal {
         bus: &Client,
         imported: Option<RangeInclusive<Position>>,
     ) -> Result<bool, ClientError> {
-        let types: BTreeSet<_> = self.book.rules().map(|rule| &rule.event_type).collect();
-        for (event_type, newest_first) in types.into_iter().flat_map(|it| [(it, false), (it, true)]) {
+        let types: BTreeSet<_> = self.book.types();
+        for (event_type, newest_first) in types.iter().flat_map(|it| [(it, false), (it, true)]) {
             let query = Query { types: vec![event_type.clone()], newest_first, limit: 1, ..Query::default() };
             if let Some(outermost) = bus.query(&query).await?.events.first()
                 && imported.as_ref().is_none_or(|imported| !imported.contains(&outermost.position))

@@ -56,7 +56,8 @@ fn with_due_timers(test: &str) -> Scratch {
         set(&bus, key, &format!("{name}@example.test"));
     }
     bus.publish("$TimerCancelled", &["user-3"], &json!({ "name": "x" }));
-    says(&scratch, &format!("forget user-2 --bus {}", bus.url));
+    let said = says(&scratch, &format!("forget user-2 --bus {}", bus.url));
+    assert!(said.contains("1 value"), "the search knows what timers hold: {said}");
     drop(bus);
     says(&scratch, "fork held.db due.db --timers");
     scratch
@@ -93,6 +94,10 @@ fn an_imported_history_fires_nothing_anew() {
     let said = says(&scratch, &format!("publish history.jsonl --bus {}", bus.url));
     assert!(said.contains("imported as history"), "{said}");
     assert_eq!(fired(&bus, "second"), FIRED);
+
+    let own = serve(&scratch, "due.db");
+    says(&scratch, &format!("publish history.jsonl --bus {}", own.url));
+    assert_eq!(fired(&own, "third"), FIRED, "a log knows its own events");
 }
 
 #[test]

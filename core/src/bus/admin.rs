@@ -163,7 +163,7 @@ pub(super) fn not_parked(name: &ServiceName, key: &Key) -> AdminAnswer {
     error(
         ErrorCode::NotFound,
         format!("the lane {key} of {name} is not parked"),
-        "GET /v1/services/{service}/lanes?parked=true lists the parked lanes",
+        "GET /v1/services/{service}/lanes?parked=true lists the parked lanes; a call can also be skipped once an attempt has failed",
     )
 }
 

@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use super::Bus;
 use crate::{
     attributes::Attributes,
+    bookkeeping::{GIVEN_UP_ID_PREFIX, id_following},
     event::{Event, Expectation, Guard, NewEvent, Refusal},
     limits::{BATCH_EVENTS_MAX, BATCH_GUARDS_MAX, DATA_BYTES_MAX, TYPES_PER_KEY_MAX},
     names::{CorrelationId, EventId, Key, ServiceName, Source},
@@ -122,7 +123,8 @@ impl Bus {
                 return Outcome::Stale { key: event.key.clone(), head: self.head_of(&event.key, facts) };
             }
             let known_type = head.by_type.binary_search_by(|(of, _)| of.cmp(&event.event_type)).is_ok();
-            if !known_type && head.by_type.len() >= TYPES_PER_KEY_MAX && event.event_type.as_str() != timer::FAILED {
+            let ends_a_timer = matches!(event.event_type.as_str(), timer::FAILED | timer::CANCELLED);
+            if !known_type && head.by_type.len() >= TYPES_PER_KEY_MAX && !ends_a_timer {
                 let message = format!(
                     "the key {} has {TYPES_PER_KEY_MAX} types of events, which is the limit; use another key",
                     event.key
@@ -185,6 +187,7 @@ impl Bus {
         let mut earlier: BTreeMap<&EventId, usize> = BTreeMap::new();
         for (index, event) in events.iter().enumerate() {
             if (event.id.is_reserved() || event.key.is_reserved() || event.event_type.is_reserved())
+                && !self.is_imported(event, events, facts)?
                 && !self.may_use_reserved_names(event, events, origin)?
             {
                 let message = format!(
@@ -289,6 +292,27 @@ impl Bus {
         }
         let is_service = origin.service.is_some() && origin.cause.is_none();
         Ok(self.changes_book(batch, origin.is_bus, is_service)? || origin.is_bus)
+    }
+
+    /// Whether it is the copy of an event that another bus has written for a service. That keeps its reserved id, so that it
+    /// cannot enter a log twice.
+    fn is_imported(&self, event: &NewEvent, batch: &[NewEvent], facts: &Facts) -> Result<bool, (Refusal, String)> {
+        let is_marked = |attributes: &Attributes| attributes.get(timer::IMPORTED).is_some();
+        let is_copy = is_marked(&event.attributes) && !event.key.is_reserved() && !event.event_type.is_reserved();
+        let Some(cause) = event.causation.as_ref().filter(|_| is_copy) else { return Ok(false) };
+        if event.id != id_following(timer::ID_PREFIX, cause) {
+            return Ok(event.id == id_following(GIVEN_UP_ID_PREFIX, cause));
+        }
+        let in_batch = batch.iter().find(|it| it.id == *cause).map(|it| &it.attributes);
+        let request = self.known_event(cause, facts).map(|it| &it.attributes).or(in_batch);
+        if request.is_none_or(is_marked) || self.known_event(&event.id, facts).is_some() {
+            return Ok(true);
+        }
+        let message = format!(
+            "{cause} has set a timer in this log, so only this bus writes {}; wait until it has fired",
+            event.id
+        );
+        Err((Refusal::Reserved, message))
     }
 
     fn known_event<'a>(&'a self, id: &EventId, facts: &'a Facts) -> Option<&'a Arc<Event>> {

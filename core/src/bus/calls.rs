@@ -3,7 +3,8 @@
 //! * A courier *pauses* a call between its attempts. The lane then waits in the log, and takes neither credit nor room from
 //!   other keys. A pause is no failure, so it never parks. It is not durable: after a start, the call comes at once.
 //! * A courier that says `bye` has not been crashed by its calls, so that counts against none of them.
-//! * To skip a call gives it up. Its lane is parked if it was not, and the bus writes the one response with the skip.
+//! * To skip a call gives it up. The bus writes its one response with the skip. Only a call that is in trouble can be
+//!   skipped, so that a request which comes twice, or late, spares the next one.
 
 use std::{sync::Arc, time::Duration};
 
@@ -82,7 +83,14 @@ impl Bus {
     pub(super) fn stop_calling(&mut self, name: &ServiceName, key: &Key) {
         let Some(service) = self.services.get(name).filter(|service| makes_calls(service)) else { return };
         let Some(lane) = service.lanes.get(key) else { return };
-        if lane.parked.is_some() || lane.wants.is_some() || lane.open.iter().any(|open| open.judging) {
+        // The courier of an older release keeps a failing call open.
+        let is_kept = lane
+            .open
+            .front()
+            .is_some_and(|open| self.now.monotonic.since(open.since) > self.config.limits.delivery_deadline);
+        let is_in_trouble = lane.paused.is_some() || is_kept || service.instances.is_empty();
+        if !is_in_trouble || lane.parked.is_some() || lane.wants.is_some() || lane.open.iter().any(|open| open.judging)
+        {
             return;
         }
         let conn = lane.owner.as_ref().and_then(|owner| service.instances.get(owner)?.conn);
@@ -90,7 +98,11 @@ impl Bus {
         let sent = lane.pending.iter().zip(&lane.open).filter(|(_, open)| open.held_by <= durable);
         let fenced: Vec<_> = sent.map(|(pending, open)| (pending.event.position, open.token)).collect();
         self.withdraw(name, key, Lost::Returned);
-        self.park(name, key, "an operator is giving up its first call");
+        if let Some(lane) = self.lane_mut(name, key) {
+            lane.parked = Some("an operator is giving up its first call".to_owned());
+        }
+        self.cancel_backoff(name, key);
+        self.spill(name, key);
         let Some(conn) = conn else { return };
         for (position, token) in fenced {
             self.send(conn, Fenced { position, token, reason: GIVEN_UP.to_owned() });

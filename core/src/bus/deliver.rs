@@ -409,6 +409,7 @@ impl Bus {
         let Some(lane) = service.lanes.existing_mut(key) else { return };
         debug_assert!(lane.open.is_empty(), "open deliveries are withdrawn first");
         service.pending -= lane.pending.len();
+        service.resumed.remove(key);
         lane.next_version = lane.pending.front().map_or(lane.next_version, |first| first.event.version);
         let delivered = lane.pending.drain(..).filter(|pending| pending.attempts > 0);
         lane.attempts.extend(delivered.map(|pending| (pending.event.version, pending.attempts)));
@@ -480,6 +481,7 @@ impl Bus {
         lane.failures = 0;
         lane.disconnects = 0;
         lane.paused = None;
+        service.resumed.remove(key);
         lane.attempts.remove(&first.event.version);
         self.open_keys.remove(&(name.clone(), position));
         let closed = lane.open.pop_front();

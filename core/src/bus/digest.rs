@@ -220,6 +220,7 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
         lanes,
         idle,
         pending,
+        resumed: _, // Follows from the lanes.
         instances,
         turn,
         unowned,

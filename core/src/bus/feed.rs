@@ -79,7 +79,7 @@ impl Bus {
         }
         for (event, before) in commit.events.iter().zip(before) {
             let Some(service) = self.services.existing_mut(name) else { return };
-            if service.pending >= service.window(&self.config.limits) {
+            if service.room(&self.config.limits) == 0 {
                 self.mark(marks::SERVICE_WINDOW_FULL);
                 return; // The window is full: from here on it is behind.
             }
@@ -151,7 +151,7 @@ impl Bus {
             return;
         }
         let window = service.window(limits);
-        let room = window.saturating_sub(service.pending);
+        let room = service.room(limits);
         // Half of the window must be free, so that a full one is not refilled event by event.
         if room == 0 || room < window / 2 {
             return;
@@ -192,7 +192,7 @@ impl Bus {
                 if undone.event.position <= service.loaded {
                     continue;
                 }
-                if service.pending >= service.window(&self.config.limits) {
+                if service.room(&self.config.limits) == 0 {
                     break;
                 }
                 service.loaded = undone.event.position;
@@ -268,6 +268,9 @@ impl Bus {
         lane.spilled = !met;
         lane.attempts = attempts;
         service.pending += loaded.len();
+        if lane.paused.is_some() && !loaded.is_empty() {
+            service.resumed.insert(key.clone());
+        }
         lane.pending.extend(loaded);
         if lane.is_drained() {
             self.drained(name, key);

@@ -71,6 +71,8 @@ impl Bus {
             service.count_lanes(|lane| lane.wants.is_some()),
             "{name}: each lane that waits for a type stands in line once"
         );
+        let resumed = service.count_lanes(|lane| lane.paused.is_some() && !lane.pending.is_empty());
+        assert_eq!(service.resumed.len(), resumed, "{name}: the lanes that have resumed are counted");
         assert_eq!(service.pending, pending, "{name}: the count of pending events is right");
         assert!(
             service.outstanding.iter().map(|(position, key)| (*position, key)).eq(outstanding),

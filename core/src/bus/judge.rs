@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{
     event::{Guard, NewEvent, Receipt},
+    limits::{Limits, PUBLISHES_RESERVE_SHARE},
     marks::bus as marks,
     names::{InstanceName, ServiceName, Version},
     planted::Bug,
@@ -89,6 +90,17 @@ impl Inbox {
         self.waiting.front().map(|waiting| waiting.since)
     }
 
+    /// Beyond the limits, a reserve takes one publish of each connection that has none waiting. So a publisher that keeps
+    /// the line full does not lock the others out.
+    fn has_room(&self, conn: ConnId, bytes: usize, limits: &Limits) -> bool {
+        let (count_max, bytes_max) = (limits.publishes_waiting_max, limits.publishes_waiting_bytes_max);
+        let fits =
+            |count_max, bytes_max| self.len() < count_max && (self.len() == 0 || self.bytes + bytes <= bytes_max);
+        let with_reserve = |limit: usize| limit.saturating_add(limit / PUBLISHES_RESERVE_SHARE);
+        fits(count_max, bytes_max)
+            || (fits(with_reserve(count_max), with_reserve(bytes_max)) && self.waiting.iter().all(|it| it.conn != conn))
+    }
+
     fn push(&mut self, waiting: Waiting) {
         self.bytes += waiting.bytes;
         self.waiting.push_back(waiting);
@@ -106,13 +118,11 @@ impl Inbox {
 
 impl Bus {
     pub(super) fn publish(&mut self, conn: ConnId, publish: Publish) {
-        let limits = &self.config.limits;
         let bytes: usize =
             publish.events.iter().map(|event| event.data.as_str().len() + event.attributes.bytes() + 256).sum();
-        let full = self.inbox.len() >= limits.publishes_waiting_max
-            || (self.inbox.len() > 0 && self.inbox.bytes + bytes > limits.publishes_waiting_bytes_max);
+        let is_throttled = self.throttled.contains(&conn) || !self.inbox.has_room(conn, bytes, &self.config.limits);
         let Some(state) = self.conns.existing_mut(&conn) else { return };
-        if full || self.throttled.contains(&conn) {
+        if is_throttled {
             self.throttled.insert(conn);
             // An empty batch gets a receipt as well, or its sender would never know.
             let receipts = vec![Receipt::Throttled; publish.events.len().max(1)];

@@ -134,19 +134,26 @@ impl Bus {
 
     /// Says why an event that sets or cancels a timer is refused.
     pub(super) fn check_timer_request(&self, event: &NewEvent) -> Result<(), (Refusal, String)> {
+        if self.key_timers.support == Support::Lacks {
+            let why = "this store cannot keep timers; use SQLite, or PostgreSQL as the owner of the log's tables";
+            return Err((Refusal::Reserved, why.to_owned()));
+        }
         let unreadable = |error: serde_json::Error| error.to_string();
-        let checked = if self.key_timers.support == Support::Lacks {
-            Err("this store cannot keep timers; use SQLite, or PostgreSQL as the owner of the log's schema".to_owned())
+        let checked = if !event.data.as_str().starts_with('{') {
+            // Serde would also take a list of the fields, in which personal ones could not be found.
+            Err("its data must be an object".to_owned())
         } else if event.event_type.as_str() == timer::SET {
-            event.data.to::<SetTimer>().map_err(unreadable).and_then(|set| set.check())
+            event
+                .data
+                .to::<SetTimer>()
+                .map_err(unreadable)
+                .and_then(|set| set.check().and(set.check_unit(self.now.wall)))
         } else {
             event.data.to::<CancelTimer>().map_err(unreadable).and_then(|cancel| cancel.check())
         };
-        // Serde would also take a list of the fields, in which personal ones could not be found.
-        let is_object = event.data.as_str().starts_with('{');
-        checked
-            .and_then(|()| if is_object { Ok(()) } else { Err("its data must be an object".to_owned()) })
-            .map_err(|why| (Refusal::Reserved, format!("{} ({} on {}): {why}", event.id, event.event_type, event.key)))
+        checked.map_err(|why| {
+            (Refusal::InvalidTimer, format!("{} ({} on {}): {why}", event.id, event.event_type, event.key))
+        })
     }
 
     /// When the next round begins, if the wall clock keeps its pace.

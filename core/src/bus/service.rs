@@ -58,6 +58,8 @@ pub(super) struct Service {
     pub(super) idle: Idle,
     /// Events in the lanes' memory.
     pub(super) pending: usize,
+    /// The lanes that have read their one event again after a pause.
+    pub(super) resumed: BTreeSet<Key>,
     pub(super) instances: BTreeMap<InstanceName, Instance>,
     /// Who got the last new lane.
     pub(super) turn: Option<InstanceName>,
@@ -89,6 +91,7 @@ impl Service {
             lanes: Numbered::new(),
             idle: Idle::default(),
             pending: 0,
+            resumed: BTreeSet::new(),
             instances: BTreeMap::new(),
             turn: None,
             unowned: Line::default(),
@@ -150,6 +153,11 @@ impl Service {
     pub(super) fn window(&self, limits: &Limits) -> usize {
         let window = limits.service_pending_max;
         if self.instances.is_empty() { window.min(UNATTENDED_PENDING_MAX) } else { window }
+    }
+
+    /// What is left of its window. Events that come again after a pause take none of it: they may do so for ever.
+    pub(super) fn room(&self, limits: &Limits) -> usize {
+        (self.window(limits) + self.resumed.len()).saturating_sub(self.pending)
     }
 
     /// Its last instance has left: lets go of the events beyond its window, which are read again for the next one. What

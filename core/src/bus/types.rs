@@ -228,6 +228,7 @@ impl Bus {
             instance.queue.clear();
         }
         service.pending = 0;
+        service.resumed.clear();
         service.outstanding.clear();
         service.reading = None;
         if rewinds {

@@ -12,7 +12,7 @@ use crate::{
     limits::{FORGOTTEN_PERSONS_MAX, PERSONAL_RULES_MAX},
     names::{EventType, Key, Position, Version},
     store::{Query, Reader, StoreError},
-    timer::SetTimer,
+    timer::{self, SetTimer},
 };
 
 /// Which fields are personal, and who is forgotten.
@@ -116,9 +116,14 @@ impl Book {
         self.rules.iter().map(|(rule, _)| rule)
     }
 
-    /// Whether a type has personal fields.
+    /// Whether a type has personal fields. The one that sets a timer may have those of any other.
     pub fn declares(&self, event_type: &EventType) -> bool {
-        self.rules().any(|rule| rule.event_type == *event_type)
+        self.rules().any(|rule| rule.event_type == *event_type || event_type.as_str() == timer::SET)
+    }
+
+    /// All types that it [declares](Self::declares).
+    pub fn types(&self) -> BTreeSet<EventType> {
+        self.rules().flat_map(|rule| [rule.event_type.clone(), EventType::of(timer::SET)]).collect()
     }
 
     /// Whether all that a rule says is declared.

@@ -81,7 +81,7 @@ impl Search {
     /// For these persons, in the log of this book.
     pub fn new(book: Book, persons: &[Key]) -> Self {
         let persons: BTreeSet<Key> = persons.iter().cloned().collect();
-        let types: BTreeSet<EventType> = book.rules().map(|rule| rule.event_type.clone()).collect();
+        let types: BTreeSet<EventType> = book.types();
         let next = (!types.is_empty()).then(|| Query { types: types.into_iter().collect(), ..Query::default() });
         let findings = Findings { unknown: persons.clone(), ..Findings::default() };
         let (values, shared, correlations, doubtful) = Default::default();

@@ -97,10 +97,10 @@ impl TimersFireOnce {
     fn follow(&mut self, event: &Event) -> Option<Waiting> {
         let (name, due) = match event.event_type.as_str() {
             _ if is_fired(event) => (event.attributes.get("timer")?.to_owned(), None),
-            "$TimerSet" | "$TimerCancelled" if event.attributes.get("imported").is_none() => {
+            "$TimerSet" | "$TimerCancelled" => {
                 let data: Value = event.data.to().ok()?;
                 let after = data["after_ms"].as_u64().map(|millis| event.time.0 + millis * 1_000);
-                (data["name"].as_str()?.to_owned(), data["at"].as_u64().or(after))
+                (data["name"].as_str()?.to_owned(), data["at"].as_u64().or(after).filter(|_| is_own(event)))
             }
             _ => return None,
         };
@@ -152,5 +152,9 @@ impl TimersFireOnce {
 }
 
 fn is_fired(event: &Event) -> bool {
-    event.id.as_str().starts_with("$timer/")
+    event.id.as_str().starts_with("$timer/") && is_own(event)
+}
+
+fn is_own(event: &Event) -> bool {
+    event.attributes.get("imported").is_none()
 }

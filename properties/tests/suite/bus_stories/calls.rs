@@ -1,6 +1,6 @@
 //! Calls that pause, are handed back, or are given up.
 
-use std::time::Duration;
+use std::{collections::VecDeque, time::Duration};
 
 use dacapo_core::{
     Data, EventType, InstanceName, Key, NewEvent, ServiceName,
@@ -84,12 +84,15 @@ fn a_call_that_is_given_up_has_one_response_and_the_next_one_follows() {
         let mut world = World::new();
         let conn = courier(&mut world, 4);
         world.publish(vec![call("hopeless", "ann"), call("next", "ann")]);
-        let hopeless = only(&mut world, conn, "hopeless");
-        if is_paused {
-            pause(&mut world, conn, &hopeless);
+        let mut hopeless = only(&mut world, conn, "hopeless");
+        pause(&mut world, conn, &hopeless);
+        if !is_paused {
+            world.pass(PAUSE);
+            hopeless = only(&mut world, conn, "hopeless");
         }
-        let answer = world.admin(Admin::Skip { service: ServiceName::of(COURIER), key: Key::of("ann") });
-        assert!(matches!(answer, AdminAnswer::Done(_)), "{answer:?}");
+        let answers =
+            [(); 2].map(|()| world.admin(Admin::Skip { service: ServiceName::of(COURIER), key: Key::of("ann") }));
+        assert!(matches!(answers, [AdminAnswer::Done(_), AdminAnswer::Error(_)]), "the next is spared: {answers:?}");
         only(&mut world, conn, "next");
         world.complete(conn, &hopeless, vec![produced("too late", "ann")]);
 
@@ -99,4 +102,20 @@ fn a_call_that_is_given_up_has_one_response_and_the_next_one_follows() {
         assert_eq!((&data["about"], &data["status"]), (&json!("hopeless"), &Value::Null));
         assert_eq!((response.source.as_str(), response.causation.as_ref()), (COURIER, Some(&hopeless.event.id)));
     }
+}
+
+#[test]
+fn more_paused_calls_than_the_window_holds_starve_no_new_one() {
+    let mut world = World::with(|limits| limits.service_pending_max = 4);
+    let conn = courier(&mut world, 4);
+    world.publish((0..30).map(|n| call(&format!("call-{n}"), &format!("key-{n}"))).collect());
+    let (mut open, mut first_attempts) = (VecDeque::new(), 0);
+    for _ in 0..600 {
+        open.extend(world.delivered(conn));
+        let next = open.pop_front().expect("calls wait");
+        first_attempts += usize::from(next.token.attempt == 1);
+        pause(&mut world, conn, &next);
+        world.pass(PAUSE);
+    }
+    assert_eq!(first_attempts, 30);
 }

@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use dacapo_core::wire::Publish;
+
 use super::world::{World, event};
 
 /// Four keys stay behind, since each completion is followed by a new event. Returns how many of their later events are
@@ -34,4 +36,17 @@ fn a_key_without_an_owner_gets_its_turn_while_others_could_take_all_credit() {
 fn a_service_reads_on_while_busy_keys_could_fill_its_window() {
     let overtakers = overtakers(World::with(|limits| (limits.service_pending_max, limits.lane_pending_max) = (20, 4)));
     assert!(overtakers <= 4 * 4, "more than one turn of each: {overtakers}");
+}
+
+#[test]
+fn a_publisher_that_keeps_the_line_full_locks_no_other_out() {
+    let mut world = World::with(|limits| limits.publishes_waiting_max = 16);
+    world.hold_look_ups = true;
+    let (busy, quiet) = (world.connect(), world.connect());
+    for (request, conn) in (0..).zip([busy; 20].into_iter().chain([quiet])) {
+        world.say(conn, Publish { request, events: vec![event(&format!("e-{request}"), "key")], guards: Vec::new() });
+    }
+    world.release();
+    let ids: Vec<&str> = world.log.events().iter().map(|event| event.id.as_str()).collect();
+    assert_eq!(ids[15..], ["e-15", "e-20"]);
 }

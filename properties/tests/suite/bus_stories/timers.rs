@@ -95,7 +95,9 @@ fn a_timer_whose_event_is_refused_says_so_and_holds_up_no_other() {
 #[test]
 fn a_request_that_could_never_fire_is_refused_with_its_reason() {
     let mut world = World::new();
+    world.now.wall.0 = 1_800_000_000_000_000;
     for (data, words) in [
+        (json!({ "name": "x", "type": "Due", "at": 1_900_000_000_000_u64 }), "in microseconds"),
         (json!({ "name": "x", "type": "Due" }), "either `at`"),
         (json!({ "name": "x", "type": "Due", "at": 1, "after_ms": 1 }), "either `at`"),
         (json!({ "name": "x", "type": "Due", "after": 1 }), "unknown field `after`"),
@@ -125,4 +127,15 @@ fn a_store_that_keeps_no_timers_takes_none() {
     world.input(Input::ReadDone { id: 1, page: Ok(page) });
     let heard = format!("{:?}", world.heard(publisher));
     assert!(heard.contains("cannot keep timers") && world.log.events().is_empty(), "{heard}");
+}
+
+#[test]
+fn nobody_else_writes_the_event_of_a_timer_that_waits() {
+    let mut world = World::new();
+    world.publish(vec![set("s", "sub", 10)]);
+    let mut copy = timer::event_of(&world.log.events()[0]).expect("is a timer");
+    copy.attributes = copy.attributes.with(timer::IMPORTED, "true").expect("fits");
+    assert!(matches!(world.publish(vec![copy.clone()])[..], [Receipt::Refused { .. }]));
+    move_clock(&mut world, 10);
+    assert!(matches!(world.publish(vec![copy])[..], [Receipt::Duplicate { .. }]));
 }
