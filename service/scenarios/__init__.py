@@ -1,6 +1,19 @@
 """The scenarios, one file a topic. The docstring of each is its rule in docs/PROTOCOL.md."""
 
-TOPICS = ["sessions", "deliveries", "handlers", "states", "requests", "timers", "calls", "forgetting", "forms", "publishing", "following"]
+TOPICS = [
+    "sessions",
+    "deliveries",
+    "handlers",
+    "states",
+    "requests",
+    "timers",
+    "scheduling",
+    "calls",
+    "forgetting",
+    "forms",
+    "publishing",
+    "following",
+]
 
 CAPABILITIES = {
     "client": "a program can publish, read, query and follow without being a service",

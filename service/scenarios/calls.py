@@ -99,13 +99,58 @@ def attempts_are_repeated_under_one_key_until_a_status_is_final(world):
 
 @rule()
 def an_outage_parks_nothing(world):
-    """Let the pauses between attempts double, and `extend` the call's delivery. An outage is no failure, and parks nothing."""
-    service, outside = begin(world, lambda request: reply(503 if request.earlier < 5 else 200), failures_max=1, delivery_deadline=3000)
+    """Ask for `pauses` in `hello`. Between attempts, give the delivery back by a `nack` with the last failure and a `pause_ms` that
+    doubles. An outage is no failure, and parks nothing."""
+    service, outside = begin(world, lambda request: reply(503 if request.earlier < 3 else 200), failures_max=1)
+    same(outcomes(world, ["/"])["/"]["status"], 200)
+    pauses = service.relay.all("nack")
+    same(([it["reason"] for it in pauses], len(outside.requests)), (["status 503"] * 3, 4))
+    # Jitter takes up to half of a pause.
+    assert all(100 * 2**n <= it["pause_ms"] <= 200 * 2**n for n, it in enumerate(pauses)), pauses
+
+
+@rule()
+def without_pauses_the_courier_keeps_the_delivery(world):
+    """If the bus grants no pauses, as 0.2.0, keep the delivery between attempts, and `extend` it."""
+    world.serve(failures_max=1, delivery_deadline=3000)
+    outside, relay = world.server(lambda request: reply(503 if request.earlier < 5 else 200)), world.relay()
+    relay.change = lambda frame: frame | {"pauses": False} if frame["kind"] == "hello" else frame
+    world.service(relay=relay, outside=outside.address)
     same(outcomes(world, ["/"])["/"]["status"], 200)
     times = [it.time for it in outside.requests]
-    # Jitter takes up to half of a pause.
     assert all(times[n + 1] - times[n] >= 0.095 * 2**n for n in range(5)), times
-    same(service.relay.all("nack") + service.relay.redelivered(), [])
+    same(relay.all("nack") + relay.redelivered(), [])
+
+
+@rule()
+def calls_that_pause_hold_nobody_up(world):
+    """Calls that pause take no place from other keys, nor do the calls behind them. One that is given up gets its one response."""
+    service, outside = begin(world, lambda request: reply(503, retry_after=300) if request.path == "/down" else reply(200))
+    keys = service.relay.until("hello", service="accounts.mail")["credit"] + 1
+    world.publish(*(told(f"k-{n}", calls=[{"path": "/down"}, {"path": "/behind"}]) for n in range(keys)))
+    service.relay.until("nack", keys)
+    same(outcomes(world, ["/other"])["/other"]["status"], 200)
+    same([it.path for it in outside.requests], ["/down"] * keys + ["/other"])
+    world.ask("POST", "services/accounts.mail/lanes/k-0/skip")
+    same([it["data"].get("status") for it in world.events(2, type="Heard", key="k-0")], [None, 200])
+
+
+@rule()
+def no_attempt_begins_after_the_expiry(world):
+    """Begin no attempt later than `expiry_ms` after the commit, and end a pause by then. Respond without `status`, with an `error` that
+    begins with "expired". A call that is only past its deadline gets one attempt."""
+    answered = barrier(world)
+    _, outside = begin(world, lambda it: reply(503, retry_after=300) if it.path == "/down" else answered.wait() and reply(200))
+    calls = [{"path": "/first", "expiry": 600, "timeout": PATIENCE}, {"path": "/expired", "expiry": 0.1}, {"path": "/late", "deadline": 0.1}]
+    world.publish(told("k", calls=calls))
+    asked = world.events(3, type=REQUESTED)
+    same([it["data"]["call"].get("expiry_ms") for it in asked], [600_000, 100, None])
+    until(lambda: time.time() > asked[1]["time"] / 1e6 + 0.11)
+    answered.set()
+    first, expired, late = [it["data"] for it in world.events(3, type="Answered")]
+    same((first["status"], late["status"], [it.path for it in outside.requests]), (200, 200, ["/first", "/late"]))
+    for outcome in (expired, outcomes(world, ["/down"], expiry=0.5)["/down"]):
+        same((outcome.get("status"), outcome["error"][:7]), (None, "expired"))
 
 
 @rule()
@@ -178,7 +223,8 @@ def calls_of_a_key_are_made_in_order_and_nothing_else_waits(world):
 
 @rule()
 def a_call_is_made_after_its_commit_and_outlasts_its_instance(world):
-    """Make a call only after its commit. After a crash or SIGTERM, another instance repeats it under the same key."""
+    """Make a call only after its commit. After a crash or SIGTERM, another instance repeats it under the same key. At
+    SIGTERM a courier says `bye` too, also with an attempt under way."""
     never = barrier(world)
     one, outside = begin(world, lambda request: (request.earlier >= 2 or never.wait()) and reply(200), grace=0)
     one.relay.hold("complete")
@@ -190,7 +236,7 @@ def a_call_is_made_after_its_commit_and_outlasts_its_instance(world):
     one.kill()
     two = world.service("two", outside=outside.address)
     outside.until(2)
-    same(two.stop(), 0)
+    same((two.stop(), len(two.relay.all("bye"))), (0, 2))
     world.service("three", outside=outside.address)
     same([it["data"] for it in world.events(1, type="Answered")], [{"status": 200, "body": ""}])
     same(len({it.headers["idempotency-key"] for it in outside.requests}), 1)

@@ -1,7 +1,8 @@
 """Work at intervals."""
 
-from .harness import deposit, rule, same
+from .harness import deposit, event, rule, same, until
 from .harness.derived import wide
+from .harness.web import reply
 
 # Its second interval lasts from 2017 to 2065.
 LONG = 1_500_000_000
@@ -12,6 +13,13 @@ def intervals(world, count):
     events = world.events(2 * count, type="Ticked,RequestAnswered")[: 2 * count]
     same([it["type"] for it in events], ["Ticked", "RequestAnswered"] * count)
     return [(int(kept["data"]["request"]["key"]), tick) for tick, kept in zip(events[::2], events[1::2], strict=True)]
+
+
+def reported(world):
+    """The causes of the failures that the bus was told of."""
+    events = world.events(1, type="$TickFailed")
+    same({(it["key"], it["data"]["timer"]) for it in events}, {("$ticks/accounts", "sweep")})
+    return [it["data"]["cause"] for it in events]
 
 
 @rule()
@@ -59,24 +67,84 @@ def a_tick_is_repeated_until_the_present_log_has_it(world):
     world.serve()
     relay = world.relay()
     relay.hold("publish")
-    world.puppet(instance="one", relay=relay, timer=LONG)
+    service = world.puppet(instance="one", relay=relay, timer=LONG)
     relay.held()
     relay.cut()
     intervals(world, 1)
-    world.round_trip()
+    # The instance has been sent no event, so only its own tick can show it that the log is another.
+    relay.until("receipts")
+    service.state()
     world.replace_log()
     same(intervals(world, 1)[0][0], 1)
 
 
 @rule()
-def a_failing_tick_is_logged_and_the_next_one_comes(world):
-    """Log a tick that fails. The next interval comes all the same."""
+def a_restored_interval_has_the_same_ids(world):
+    """[Derive a tick's ids](#timers) from interval, type and key, and not from data or versions. So its calls keep their
+    `Idempotency-Key` over a restore."""
+    world.serve()
+    world.declare_names()
+    world.back_up()
+    outside = world.server(lambda _: reply(200))
+    world.service(timer=LONG, outside=outside.address)
+    world.events(1, type="Heard")
+    world.replace_log(event("Noted", "stopped"))
+    first, second = [it.headers["idempotency-key"] for it in outside.until(2)]
+    same(first, second)
+    for it in world.events(3, type="Ticked,CallRequested.accounts.mail,RequestAnswered"):
+        same(it["id"], "accounts-" + wide("tick", it["correlation"], it["type"], it["key"], 0))
+
+
+@rule()
+def a_failing_tick_is_told_and_the_next_one_comes(world):
+    """Log a tick that fails, and name it in the health check's `failing_timers` until one succeeds. Publish `$TickFailed`, at most once
+    a minute. The next interval comes all the same."""
     world.serve()
     world.publish(deposit(1, "stopped"))
-    world.service(timer=0.2).logs("the clock is stopped")
-    same(world.events(type="Ticked,RequestAnswered"), [])
+    service = world.service(timer=0.1)
+    until(lambda: sum("again in its next interval" in line for line in service.log[:]) >= 3, "three failed ticks")
+    service.logs("the clock is stopped")
+    same((world.events(type="Ticked,RequestAnswered"), list(service.failing_timers())), ([], ["sweep"]))
     world.publish(deposit(-1, "stopped"))
     intervals(world, 1)
+    until(lambda: service.failing_timers() is None)
+    same(reported(world), ["error"])
+
+
+@rule()
+def a_tick_that_keeps_starting_again_is_told(world):
+    """Tell in the same way of a tick that has started again eight times, and go on with it."""
+    world.serve()
+    relay = world.relay()
+
+    def overtake(frame):
+        if frame["kind"] == "publish" and frame.get("guards"):
+            world.publish(event("Noted", "stopped"))
+        return frame
+
+    relay.change = overtake
+    service = world.service(relay=relay, timer=LONG)
+    same((reported(world), list(service.failing_timers())), (["conflicts"], ["sweep"]))
+    relay.change = lambda frame: frame
+    intervals(world, 1)
+    until(lambda: service.failing_timers() is None)
+
+
+@rule()
+def a_refused_tick_is_told(world):
+    """So also of a tick that the bus refuses. Go on if it refuses `$TickFailed` too, as 0.2.0 does."""
+    world.serve()
+    relay = world.relay()
+
+    def unknown_to_the_bus(frame):
+        return frame | {"events": [it | {"type": "$Unknown"} for it in frame["events"]]} if frame["kind"] == "publish" else frame
+
+    relay.change = unknown_to_the_bus
+    service = world.service(relay=relay, timer=LONG)
+    same([it["data"] for it in relay.until("publish", 2)["events"]], [{"timer": "sweep", "cause": "refused"}])
+    relay.until("receipts", 2)
+    world.round_trip()
+    same((list(service.failing_timers()), len(relay.all("hello"))), (["sweep"], 1))
 
 
 @rule("tick-time")

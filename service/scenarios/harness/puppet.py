@@ -78,6 +78,11 @@ class Puppet:
         with contextlib.suppress(ConnectionError):
             return ask(self.port, "GET", path)[0]
 
+    def failing_timers(self):
+        status, body, _ = ask(self.port, "GET", "/healthz")
+        assert status == 200, body
+        return body.get("failing_timers")
+
     def ended(self):
         """Returns the exit code, when all that it has said is heard."""
         code = self.process.wait(PATIENCE)

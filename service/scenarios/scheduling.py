@@ -1,0 +1,49 @@
+"""Timers for keys."""
+
+from .harness import event, rule, same
+
+DAY = 24 * 3600
+# In 2001, in microseconds.
+PAST = 1_000_000_000_000_000
+
+
+def with_timers(key, *timers):
+    return event("Told", key, {"emit": [], "calls": [], "timers": timers})
+
+
+def echo(data, **when):
+    return {"type": "Echo", "data": data, **when}
+
+
+@rule()
+def timers_are_the_same_events_in_all_languages(world):
+    """Schedule with `$TimerSet` and cancel with `$TimerCancelled`, on the timer's key and in the step's commit. The name defaults to
+    the type. Handle the event that fires like any other, although it has your source."""
+    world.serve()
+    world.service()
+    timers = [echo(1, after=DAY), echo(2, name="gone", at=PAST), {"cancel": "gone"}, echo(3, after=0.05)]
+    completion = world.handled(world.publish(with_timers("k", *timers)))
+    asked = world.events(4, type="$TimerSet,$TimerCancelled", key="k")
+    same([it["position"] for it in asked], completion["produced"])
+    written = [echo(1, name="Echo", after_ms=DAY * 1000), timers[1], {"name": "gone"}, echo(3, name="Echo", after_ms=50)]
+    same([it["data"] for it in asked], written)
+    same([(it["data"], it["correlation"]) for it in world.events(1, type="Echoed")], [(3, asked[0]["correlation"])])
+
+
+@rule()
+def a_timer_that_cannot_be_set_fails_its_handler(world):
+    """Check a timer's name, type and time before you send it. If the bus still answers `reserved`, say that it must be newer than
+    0.2.0."""
+    world.serve(failures_max=1)
+    relay = world.service().relay
+    wrong = [echo(1, after=1, name=""), echo(1, after=1, type="$Parked"), echo(1, after=10**12), {"cancel": "a\nb"}]
+    world.publish(*(with_timers(f"k-{n}", timer) for n, timer in enumerate(wrong)))
+    relay.until("nack", len(wrong))
+    same(relay.all("complete"), [])
+
+    def unknown_to_the_bus(frame):
+        return frame | {"events": [it | {"type": "$Unknown"} for it in frame["events"]]} if frame["kind"] == "complete" else frame
+
+    relay.change = unknown_to_the_bus
+    reason = relay.until("nack", position=world.publish(with_timers("k", echo(1, after=1))))["reason"]
+    assert "newer than 0.2.0" in reason, reason
