@@ -132,6 +132,11 @@ def told(event: Event, step: Step[Line]) -> None:
         step.emit(it["type"], it["key"], "x" * it["size"] if "size" in it else it["data"])
     for call in map(dict, event.data["calls"]):
         step.call(call.pop("to", "mail"), event.key, answer="Answered", **call)
+    for timer in event.data.get("timers", ()):
+        if "cancel" in timer:
+            step.cancel(event.key, timer["cancel"])
+        else:
+            step.schedule(key=event.key, **timer)
 
 
 @accounts.on("Answered")
@@ -144,6 +149,8 @@ async def sweep(tick: Tick, step: Step[Line]) -> None:
     if (await step.state("stopped"))["balance"] > 0:
         raise ValueError("the clock is stopped")
     step.emit("Ticked", "clock", {"time": tick.time})
+    if "outside" in SETTINGS:
+        step.call("mail", "clock", "/swept", answer="Answered")
 
 
 def form(event: Event) -> Line:

@@ -22,7 +22,7 @@ _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What came of a call. Without a `status` its deadline has passed, and it may have taken effect all the same."""
+    """What came of a call. Without a `status` it has run out of time or was given up, and may have taken effect all the same."""
 
     status: int | None = None
     body: str = ""
@@ -110,6 +110,8 @@ def _flaw(call: Frame, answer: str) -> str | None:
         return "its body is no text; use `json` or `form`"
     if not (0 < call["timeout_ms"] <= WAIT_MS_MAX and 0 <= call["deadline_ms"] <= WAIT_MS_MAX):
         return "its timeout or deadline is out of range; choose between 1 ms and 30 days"
+    if not 0 < call.get("expiry_ms", WAIT_MS_MAX) <= WAIT_MS_MAX:
+        return "its expiry is out of range; choose between 1 ms and 30 days"
     if (size := len(exact.dumps(call.get("about"), ensure_ascii=False).encode())) > BODY_BYTES_MAX:
         return f"it keeps {size} bytes for its answer, the limit is {BODY_BYTES_MAX}; keep less"
     return flaw_of_headers(call["request"].get("headers", {}))

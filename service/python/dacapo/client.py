@@ -13,11 +13,15 @@ from urllib.parse import urlencode
 
 from . import exact
 from .errors import BusError, Inconsistent, LogReplaced, Lost, Refused, Unanswered, log
-from .events import Event, Frame, History, Mark, NewEvent, Receipt
+from .events import Event, Frame, History, Mark, NewEvent, Receipt, is_name
 from .link import FINAL, Busy, Link, answer, refusal
 from .wire import SILENCE_MAX, Settings, is_loopback
 
 T = TypeVar("T")
+
+# Half of what a bus allows by default. Further reads wait here in order; at the bus, later ones would take their places.
+READS_OPEN_MAX = 128
+BEYOND_ALL_VERSIONS = 1 << 62
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +44,7 @@ class Client:
         self.calls = 0
         self._latest: Mark | None = None
         self._resumed = asyncio.Event()
+        self._reads = asyncio.Semaphore(READS_OPEN_MAX)
         self._pid, self._is_stopping = 0, False
         self._openers: dict[bool, urllib.request.OpenerDirector] = {}
 
@@ -115,7 +120,13 @@ class Client:
 
     async def page(self, key: str, after: int, types: Sequence[str]) -> Page:
         """Reads over the present connection."""
-        page = await self.link.ask({"kind": "read", "what": {"key": {"key": key, "after": after, "types": types}}})
+        wire = self.link.wire
+        is_well_formed = type(after) is int and 0 <= after <= BEYOND_ALL_VERSIONS and all(map(is_name, (key, *types)))
+        async with self._reads:
+            if wire is not self.link.wire:
+                raise Lost()
+            frame = {"kind": "read", "what": {"key": {"key": key, "after": after, "types": types}}}
+            page = await self.link.ask(frame, is_well_formed=is_well_formed)
         head = next((head["version"] for head in page.get("heads", ())), 0)
         return Page([self.seen(event) for event in page.get("events", ())], head, page.get("more", False))
 
@@ -174,7 +185,7 @@ class Client:
 
     async def catch_up(self) -> None:
         """Waits until all has arrived that the bus sent before it read the last frame. A ping could overtake that."""
-        await self.page(self.source, 1 << 62, ())
+        await self.link.ask({"kind": "read", "what": {"key": {"key": self.source, "after": BEYOND_ALL_VERSIONS}}})
 
     def seen(self, frame: Frame) -> Event:
         """An event that came over the present connection."""

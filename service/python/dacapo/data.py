@@ -27,8 +27,9 @@ def plain(value: Any) -> Any:
     if type(value) in _SCALARS:
         return value
     match value:
-        case Mapping():
-            return {_name(name): plain(item) for name, item in value.items()}
+        # The test for a `dict` is much quicker.
+        case dict() | Mapping():
+            return {name if type(name) is str else _name(name): plain(item) for name, item in value.items()}
         case list() | tuple():
             return [plain(item) for item in value]
         case Enum() | _StandIn():

@@ -8,14 +8,14 @@ import asyncio
 from dataclasses import replace
 from typing import Generic
 
-from . import exact, ids
+from . import exact, ids, schedule
 from .data import plain
 from .definition import Decision
-from .errors import Declined, Inconsistent
+from .errors import Declined, Inconsistent, Refused
 from .events import Event, NewEvent, Receipt, new_id
 from .instance import Instance
 from .step import S, Step
-from .turns import Turn, Turns
+from .turns import Turn
 
 REQUEST_ANSWERED = "RequestAnswered"
 
@@ -40,8 +40,6 @@ class Decisions(Generic[S]):
     def __init__(self, instance: Instance[S]) -> None:
         self.instance = instance
         self.open: list[asyncio.Event] = []
-        # They are not those of the handlers: no request waits behind a backlog, and a handler may decide.
-        self._turns = Turns()
 
     async def decide(self, decision: Decision[S], id: str | None) -> list[Receipt]:
         self.open.append(ended := asyncio.Event())
@@ -74,7 +72,7 @@ class Decisions(Generic[S]):
             return receipts
 
     def turn(self) -> Turn[S]:
-        return Turn(self._turns, self.instance.states, self.instance, self.instance.turns)
+        return Turn(self.instance.turns_of_decisions, self.instance.states, self.instance, self.instance.turns)
 
     def step(self) -> Step[S]:
         return Step(self.instance.source, self.instance.states.current, self.instance.definition.outsides)
@@ -86,7 +84,10 @@ class Decisions(Generic[S]):
             if era != self.instance.era:
                 raise Anew()
 
-        receipts = await self.instance.publish(events, guards, check)
+        try:
+            receipts = await self.instance.publish(events, guards, check)
+        except Refused as error:
+            raise schedule.explained(error.reason, str(error), events) from None
         for event, receipt in zip(events, receipts):
             self.instance.states.moved(event.key, receipt.version)
         return receipts

@@ -1,7 +1,7 @@
 """What a service consists of, whether it runs on a bus or in a test."""
 
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any, Generic
 
 from .data import plain
@@ -45,9 +45,9 @@ class Definition(Generic[S]):
 
     def formed(self, event: Event) -> Event:
         """An event in today's form. Its data is a copy, since a fold may keep it in a state that the next one changes."""
-        event = replace(event, data=plain(event.data))
+        event = event._with_data(plain(event.data))
         try:
-            return replace(event, data=form(event)) if (form := self.forms.get(event.type)) else event
+            return event._with_data(form(event)) if (form := self.forms.get(event.type)) else event
         except Exception as error:
             raise Unreadable(
                 f"{event.type} at {event.position} cannot be read by {self.name}: {described(error)}; add its older form, or "

@@ -1,6 +1,8 @@
 """Events before and after they enter the log."""
 
 import builtins
+import operator
+import re
 import secrets
 import time
 from collections.abc import Mapping
@@ -11,6 +13,19 @@ from .data import plain, typed, with_stand_ins
 
 Frame = dict[str, Any]
 T = TypeVar("T")
+
+NAME_BYTES_MAX = 256
+NAME_RULE = f"use 1 to {NAME_BYTES_MAX} bytes without control characters"
+
+_NAME = re.compile(r"[^\x00-\x1f\x7f-\x9f\ud800-\udfff]+")
+# The fields that every event has, in the order of `Event`.
+_REQUIRED = ("position", "id", "type", "key", "version", "correlation", "time", "source")
+_required_of_frame, _required_of_event = operator.itemgetter(*_REQUIRED), operator.attrgetter(*_REQUIRED)
+
+
+def is_name(name: object) -> bool:
+    """Whether a bus takes it as a type, a key or an id."""
+    return isinstance(name, str) and _NAME.fullmatch(name) is not None and len(name.encode()) <= NAME_BYTES_MAX
 
 
 def new_id() -> str:
@@ -33,8 +48,17 @@ class NewEvent:
     attributes: Mapping[str, str] | None = None
 
     def to_frame(self, source: str | None) -> Frame:
-        given = {name: getattr(self, name) for name in ("id", "type", "key", "expectation", "correlation", "causation")}
-        given |= {"source": source, "data": plain(self.data), "attributes": dict(self.attributes) if self.attributes else None}
+        given = {
+            "id": self.id,
+            "type": self.type,
+            "key": self.key,
+            "expectation": self.expectation,
+            "correlation": self.correlation,
+            "causation": self.causation,
+            "source": source,
+            "data": plain(self.data),
+            "attributes": dict(self.attributes) if self.attributes else None,
+        }
         return {name: value for name, value in given.items() if value is not None}
 
 
@@ -56,7 +80,8 @@ class Event:
 
     @classmethod
     def of_frame(cls, frame: Frame) -> Self:
-        return cls(**{name: frame[name] for name in cls.__dataclass_fields__ if name in frame})
+        fields = (*_required_of_frame(frame), frame.get("data"), frame.get("causation"), frame.get("attributes", {}))
+        return cls(*fields)
 
     def data_as(self, kind: "builtins.type[T]") -> T:
         """Its data as a dataclass, a pydantic model or another type. Raises `ValueError` if it does not fit.
@@ -65,6 +90,11 @@ class Event:
         """
         forgotten = self.attributes["forgotten"].split(",") if "forgotten" in self.attributes else []
         return cast(T, typed(with_stand_ins(self.data, forgotten), kind, "data"))
+
+    def _with_data(self, data: Any) -> "Event":
+        """Each fold needs such a copy, and `dataclasses.replace` is slow."""
+        fields = (*_required_of_event(self), data, self.causation, self.attributes)
+        return Event(*fields)
 
 
 class Mark(NamedTuple):

@@ -26,7 +26,7 @@ def as_data(value: Any, numbers: Numbers) -> Any:
 
 def dumps(value: object, *, ensure_ascii: bool = True) -> str:
     try:
-        return json.dumps(value, allow_nan=False, ensure_ascii=ensure_ascii, separators=(",", ":"))
+        return _encoder(ensure_ascii).encode(value)
     except TypeError:
         each = functools.partial(dumps, ensure_ascii=ensure_ascii)
         match value:
@@ -37,6 +37,11 @@ def dumps(value: object, *, ensure_ascii: bool = True) -> str:
             case list() | tuple():
                 return "[" + ",".join(map(each, value)) + "]"
         raise
+
+
+@functools.cache
+def _encoder(ensure_ascii: bool) -> json.JSONEncoder:
+    return json.JSONEncoder(allow_nan=False, ensure_ascii=ensure_ascii, separators=(",", ":"))
 
 
 def _number(text: str) -> float | Decimal:

@@ -1,14 +1,28 @@
 """Tests of a service without a bus."""
 
+import hashlib
+from collections import Counter
 from collections.abc import Callable
-from typing import Any, Generic
+from datetime import timedelta
+from typing import Any, Generic, NamedTuple
 
-from . import calls, exact, ids
+from . import calls, exact, ids, schedule
 from .calls import Outcome
 from .definition import Decision, Tick
 from .events import Event, NewEvent
 from .service import Service
 from .step import Known, S, Step
+
+# A timer that fires so often at one time is scheduled in a circle.
+FIRINGS_AT_ONE_TIME_MAX = 100
+
+
+class _Waiting(NamedTuple):
+    """A timer of a key. They sort in the order in which they fire."""
+
+    due: int
+    position: int
+    request: Event
 
 
 class Fixture(Generic[S]):
@@ -23,6 +37,7 @@ class Fixture(Generic[S]):
         self.time = 0
         """The time of new events and of ticks, in microseconds since 1970."""
         self._definition, self._numbers = service._bus_client.definition, service._bus_client.settings.numbers
+        self._waiting: dict[tuple[str, str, str], _Waiting] = {}
 
     def given(self, *events: NewEvent) -> list[Event]:
         """Adds events to the log, without handling them."""
@@ -48,6 +63,23 @@ class Fixture(Generic[S]):
         if not (timer := self._definition.timers.get(name)):
             raise ValueError(f"{self._definition.name} has no timer {name}; name one of {list(self._definition.timers)}")
         return await self._step(lambda step: timer.handler(Tick(name, self.time - self.time % timer.every_us), step), None)
+
+    async def advance(self, by: float | timedelta) -> list[Event]:
+        """Lets so many seconds pass. Each scheduled event that falls due is appended at its time, and handled if it has a handler.
+
+        Returns these events and what their handlers have emitted. Timers at intervals run only by `tick`.
+        """
+        end, first, firings = self.time + schedule.microseconds(by), len(self.events), Counter[object]()
+        while self._waiting and (timer := min(self._waiting.values())).due <= end:
+            self.time = max(self.time, timer.due)
+            fired = self._fire(timer.request)
+            firings[firing := (self.time, _timer_of(timer.request))] += 1
+            if firings[firing] > FIRINGS_AT_ONE_TIME_MAX:
+                raise ValueError(f"{fired.type} of {fired.key} is due again and again, so no time passes; schedule it for a later time")
+            if fired.type in self._definition.handlers:
+                await self.handle(fired)
+        self.time = end
+        return self.events[first:]
 
     async def answer(self, call: Event, status: int | None, json: Any = None) -> list[Event]:
         """Answers the event that asks for a call, and handles the answer. Without a status, the call's deadline has passed."""
@@ -83,4 +115,22 @@ class Fixture(Generic[S]):
         frame |= {"correlation": cause.correlation, "causation": cause.id} if cause else {}
         place = {"position": len(self.events) + 1, "version": sum(it.key == event.key for it in self.events) + 1, "time": self.time}
         self.events.append(Event.of_frame(frame | place | {"data": exact.as_data(frame.get("data"), self._numbers)}))
+        self._note_timer(self.events[-1])
         return self.events[-1]
+
+    def _note_timer(self, event: Event) -> None:
+        if event.type == schedule.SET:
+            due = event.data["at"] if "at" in event.data else event.time + event.data["after_ms"] * 1000
+            self._waiting[_timer_of(event)] = _Waiting(int(due), event.position, event)
+        elif event.type == schedule.CANCELLED:
+            self._waiting.pop(_timer_of(event), None)
+
+    def _fire(self, request: Event) -> Event:
+        del self._waiting[_timer_of(request)]
+        id, timer = f"$timer/{hashlib.sha256(request.id.encode()).hexdigest()[:32]}", request.data
+        event = NewEvent(timer["type"], request.key, timer.get("data"), id, attributes={"timer": timer["name"]})
+        return self._append(event, request.source, request)
+
+
+def _timer_of(request: Event) -> tuple[str, str, str]:
+    return request.key, request.source, request.data["name"]

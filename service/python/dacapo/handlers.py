@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from collections import deque
 from collections.abc import Awaitable, Callable
 
 # When handlers have kept the loop for so many seconds, the others wait for its next turn.
@@ -14,6 +15,7 @@ class Handlers:
         # A handler stays here until it has ended, also if it ignores that it was cancelled.
         self._running: dict[str, asyncio.Task[None]] = {}
         self._slice_began: float | None = None
+        self._waiting: deque[object] = deque()
 
     async def run(self, key: str, handler: Callable[[], Awaitable[object]]) -> None:
         """Raises what the handler raises. If this is cancelled or late, it cancels the handler and does not wait for it."""
@@ -43,12 +45,19 @@ class Handlers:
             raise error
 
     async def pace(self) -> None:
-        """To be awaited before the user's code runs."""
-        while self._slice_began is not None and time.monotonic() > self._slice_began + SLICE:
-            await asyncio.sleep(0)
+        """To be awaited before the user's code runs. Those who wait go on in order, so that busy keys cannot take every slice."""
+        self._waiting.append(place := object())
+        try:
+            while self._waiting[0] is not place or self._is_slice_spent():
+                await asyncio.sleep(0)
+        finally:
+            self._waiting.remove(place)
         if self._slice_began is None:
             self._slice_began = time.monotonic()
             asyncio.get_running_loop().call_soon(self._end_slice)
+
+    def _is_slice_spent(self) -> bool:
+        return self._slice_began is not None and time.monotonic() > self._slice_began + SLICE
 
     def _end_slice(self) -> None:
         self._slice_began = None

@@ -3,8 +3,8 @@
 import asyncio
 import contextlib
 import json
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 from http import HTTPStatus
 
 REQUEST_WITHIN = 10
@@ -16,6 +16,8 @@ class Health:
 
     is_healthy: bool
     reason: str | None = None
+    failing_timers: Mapping[str, str] = field(default_factory=dict, compare=False)
+    """Why the latest tick of these timers has had no effect. That is no reason to restart an instance, so it stays healthy."""
 
     def __bool__(self) -> bool:
         return self.is_healthy
@@ -31,10 +33,14 @@ async def serve(address: str, health: Callable[[], Health], *, is_shared: bool) 
         with contextlib.closing(writer), contextlib.suppress(OSError, EOFError, ValueError, asyncio.LimitOverrunError):
             async with asyncio.timeout(REQUEST_WITHIN):
                 method, target, _ = (await reader.readuntil(b"\r\n\r\n")).split(b" ", 2)
+            said: dict[str, object]
             if target.partition(b"?")[0] not in (b"/healthz", b"/health_check"):
                 status, said = 404, {"error": "there is no such route; ask /healthz"}
             else:
-                status, said = (503, {"error": reason}) if (reason := health().reason) else (200, {"status": "ok"})
+                now = health()
+                status, said = (503, {"error": now.reason}) if now.reason else (200, {"status": "ok"})
+                if now.failing_timers:
+                    said["failing_timers"] = now.failing_timers
             body = json.dumps(said)
             head = f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\nContent-Type: application/json\r\nContent-Length: {len(body)}"
             writer.write(f"{head}\r\nConnection: close\r\n\r\n{'' if method == b'HEAD' else body}".encode())

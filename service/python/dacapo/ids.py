@@ -1,5 +1,6 @@
 """Names that are derived, so that every instance finds the same, in whichever language it is written."""
 
+import functools
 import hashlib
 import re
 from collections import Counter
@@ -34,13 +35,23 @@ def spare_name(service: str, kind: str, cause: str) -> str:
     return f"{service}-{digest(kind, service, cause)}"
 
 
+def of_tick(service: str, correlation: str, events: list[NewEvent]) -> list[NewEvent]:
+    """Names the events of a tick. After a restore each has its former id, even if other keys are due then."""
+    places, named = Counter[tuple[str, str]](), []
+    for event in events:
+        id = f"{service}-{digest('tick', correlation, event.type, event.key, places[event.type, event.key])}"
+        places[event.type, event.key] += 1
+        named.append(replace(event, id=id, correlation=correlation))
+    return named
+
+
 def with_facts(service: str, handled: Event, events: list[NewEvent]) -> list[NewEvent]:
     """Names the public events and the calls among what a handler has emitted."""
-    places = Counter[str]()
+    places: dict[str, int] = {}
 
     def named(event: NewEvent) -> NewEvent:
-        place, fact = places[event.type], None
-        places[event.type] += 1
+        place, fact = places.get(event.type, 0), None
+        places[event.type] = place + 1
         if event.type.startswith(CALL_REQUESTED):
             fact = digest("call", event.type, handled.attributes[FACT], place) if FACT in handled.attributes else None
         elif len(stream := _without_version(event.type)) < len(event.type):
@@ -50,6 +61,7 @@ def with_facts(service: str, handled: Event, events: list[NewEvent]) -> list[New
     return [named(event) for event in events]
 
 
+@functools.lru_cache(maxsize=1024)
 def _without_version(name: str) -> str:
     return ".".join(part for part in re.split("[-._/]", name) if not re.fullmatch("v[0-9]+", part))
 

@@ -8,7 +8,7 @@ import socket
 from dataclasses import dataclass, field
 from typing import Generic
 
-from . import fold_report, ids
+from . import fold_report, ids, schedule
 from .client import Client, guard_frames
 from .definition import Definition
 from .errors import BusError, Lost, Refused, Unreadable
@@ -18,7 +18,7 @@ from .lanes import Delivery, Lanes
 from .personal import Personal
 from .states import Skips, States
 from .step import Known, S, Step
-from .turns import Turn, Turns
+from .turns import DECISIONS_YIELD_AT, HANDLERS_YIELD_AT, Turn, Turns
 from .wire import Settings
 
 
@@ -40,7 +40,9 @@ class Instance(Client, Generic[S]):
         self.definition, self.options = definition, options
         self._skips, self._personal = Skips(self), Personal(self, definition.personal)
         self.states, self._states_at_events = States(definition, self, self._skips), States(definition, self, self._skips)
-        self._lanes, self._handlers, self.turns = Lanes(self, self._handle), Handlers(options.handling_max), Turns()
+        self._lanes, self._handlers = Lanes(self, self._handle), Handlers(options.handling_max)
+        # Decisions have queues of their own: no request waits behind a backlog, and a handler may decide.
+        self.turns, self.turns_of_decisions = Turns(HANDLERS_YIELD_AT), Turns(DECISIONS_YIELD_AT)
         self._welcomed = asyncio.Event()
         self._name, self._incarnation = "", 0
         self._takes_deliveries = self._reads_at_events = False
@@ -145,8 +147,10 @@ class Instance(Client, Generic[S]):
     async def _handle(self, delivery: Delivery) -> None:
         event = delivery.event
         await self._fold(delivery)
+        if event.type not in self.definition.handlers:
+            return await self._acknowledge(delivery)
         name = ids.step_name(self.source, event.id)
-        with Turn(self.turns, self.states, self) as turn:
+        with Turn(self.turns, self.states, self, self.turns_of_decisions) as turn:
             while True:
                 step = await turn.step(lambda: self._run(event))
                 answer = await self._complete(delivery, step, name)
@@ -156,7 +160,13 @@ class Instance(Client, Generic[S]):
                 if answer["kind"] == "completed":
                     return
                 if answer["kind"] != "conflict":
-                    raise Refused(answer.get("reason") or answer["code"], answer["message"])
+                    raise schedule.explained(answer.get("reason") or answer["code"], answer["message"], step._events)
+
+    async def _acknowledge(self, delivery: Delivery) -> None:
+        """Completes an event that is only folded. It needs no step and no turn."""
+        self.link.send(delivery.frame("complete"), is_well_formed=True)
+        if (answer := await delivery.answers.get())["kind"] != "completed":
+            raise Refused(answer.get("reason") or answer["code"], answer["message"])
 
     async def _is_of_another(self, name: str, handled: Event) -> bool:
         """Whether a decision has these ids. They may instead be of this very handling, in a log that was imported."""
@@ -210,5 +220,5 @@ class Instance(Client, Generic[S]):
     async def _complete(self, delivery: Delivery, step: Step[S], name: str) -> Frame:
         events, guards = step._demands(name)
         frames = [event.to_frame(None) for event in ids.with_facts(self.source, delivery.event, events)]
-        self.link.send(delivery.frame("complete") | {"events": frames, "guards": guard_frames(guards)})
+        self.link.send(delivery.frame("complete") | {"events": frames, "guards": guard_frames(guards)}, is_well_formed=step._has_valid_names())
         return await delivery.answers.get()

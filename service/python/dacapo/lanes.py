@@ -25,6 +25,13 @@ class Delivery:
         return {"kind": kind, "position": self.event.position, "token": self.token}
 
 
+class Pause(Exception):
+    """Gives a delivery back to the bus for a time. That is no failure, and its place is free meanwhile."""
+
+    def __init__(self, milliseconds: int, reason: str) -> None:
+        self.milliseconds, self.reason = milliseconds, reason
+
+
 @dataclass(slots=True)
 class _Lane:
     """The open deliveries of a key, in order, and the task that handles the first."""
@@ -66,6 +73,10 @@ class Lanes:
         elif not delivery.is_completed:
             self._drop(delivery)
 
+    def attempt(self, event: Event) -> int:
+        """How often the bus has delivered an event that is open."""
+        return int(self._open[event.position].token["attempt"])
+
     def drop_all(self) -> None:
         for lane in list(self._lanes.values()):
             self._drop(lane.deliveries[0])
@@ -102,6 +113,10 @@ class Lanes:
         try:
             await self._handle(delivery)
             return True
+        except Pause as pause:
+            # A bus that grants pauses has sent no delivery behind this one.
+            self._client.link.send(delivery.frame("nack") | {"reason": pause.reason, "pause_ms": pause.milliseconds})
+            return False
         except BaseException as error:
             if task.cancelling() or task.get_loop().is_closed():
                 raise

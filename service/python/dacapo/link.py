@@ -12,7 +12,7 @@ from websockets import InvalidStatus, WebSocketException
 from . import exact
 from .errors import BusError, Lost, Refused, log
 from .events import Frame
-from .wire import MESSAGE_BYTES_MAX, NOTICE, Settings, Wire
+from .wire import MESSAGE_BYTES_MAX, NOTICE, PAUSES_GRANTED, Settings, Wire
 
 REDIRECTS_MAX = 4
 # Only a person can help against these.
@@ -110,28 +110,28 @@ class Link:
         while self.wire and self.wire.has_unread_notice:
             await asyncio.sleep(0)
 
-    def send(self, frame: Frame) -> None:
-        """Sends a frame if there is a connection."""
+    def send(self, frame: Frame, *, is_well_formed: bool = False) -> None:
+        """Sends a frame if there is a connection. One that is known to be well-formed may share its message with others."""
         text = exact.dumps(frame)
         if len(text) > MESSAGE_BYTES_MAX:
             raise Refused("too_large", "a message has more than 4 MiB; send fewer or smaller events at once")
         if self.wire:
-            self.wire.send(text)
+            self.wire.send(text, is_well_formed)
 
-    def request(self, frame: Frame) -> tuple[int, Answers]:
+    def request(self, frame: Frame, *, is_well_formed: bool = False) -> tuple[int, Answers]:
         """Sends a request over the present connection. Returns its number, which is to be forgotten in the end, and its answers."""
         if not self.wire:
             raise Lost()
         number = next(self._numbers)
-        self.send(frame | {"request": number})
+        self.send(frame | {"request": number}, is_well_formed=is_well_formed)
         return number, self._answers.setdefault(number, asyncio.Queue())
 
     def forget(self, number: int) -> None:
         self._answers.pop(number, None)
 
-    async def ask(self, frame: Frame) -> Frame:
+    async def ask(self, frame: Frame, *, is_well_formed: bool = False) -> Frame:
         """The one answer to a request."""
-        number, answers = self.request(frame)
+        number, answers = self.request(frame, is_well_formed=is_well_formed)
         try:
             return await answer(answers)
         finally:
@@ -170,7 +170,7 @@ class Link:
     async def _read(self, wire: Wire) -> None:
         while True:
             for frame in await wire.receive():
-                if frame.get("request", NOTICE) == NOTICE:
+                if frame.get("request", NOTICE) in (NOTICE, PAUSES_GRANTED):
                     self._hear(frame)
                 # Otherwise whoever asked has given up.
                 elif answers := self._answers.get(frame["request"]):

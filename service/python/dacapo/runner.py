@@ -4,7 +4,7 @@ import asyncio
 import os
 from typing import Any
 
-from . import health, timers
+from . import health
 from .courier import Courier
 from .decisions import Decisions
 from .definition import Definition
@@ -12,6 +12,7 @@ from .errors import log
 from .health import Health
 from .instance import Instance, Options
 from .step import S
+from .timers import Ticker
 from .wire import Settings, has_threads
 
 
@@ -22,11 +23,12 @@ class Runner(Instance[S]):
         self._health_at = health_at
         self._server: asyncio.Server | None = None
         self._couriers: list[Courier] = []
+        self._tickers: list[Ticker[S]] = []
         self._timers: list[asyncio.Task[None]] = []
 
     def health(self) -> Health:
         reason = next(filter(None, (part.trouble() for part in self._parts())), None)
-        return Health(not reason, reason)
+        return Health(not reason, reason, {it.name: it.trouble for it in self._tickers if it.trouble})
 
     async def start(self) -> None:
         if self.running:
@@ -44,7 +46,8 @@ class Runner(Instance[S]):
         except BaseException:
             await self.stop()
             raise
-        self._timers = [asyncio.create_task(timers.keep(self.decisions, *timer)) for timer in self.definition.timers.items()]
+        self._tickers = [Ticker(self.decisions, name, timer) for name, timer in self.definition.timers.items()]
+        self._timers = [asyncio.create_task(ticker.run()) for ticker in self._tickers]
 
     async def stop(self) -> None:
         if self.is_inherited:

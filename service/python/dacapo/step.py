@@ -2,13 +2,14 @@
 
 import inspect
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
+from datetime import datetime, timedelta
 from typing import Any, Generic, Self, TypeVar
 
-from . import calls
+from . import calls, schedule
 from .data import plain
 from .errors import BusError, log
-from .events import NewEvent
+from .events import NewEvent, is_name
 from .ids import CALL_REQUESTED
 
 S = TypeVar("S")
@@ -62,6 +63,27 @@ class Step(Generic[S]):
         else:
             self._events.append(NewEvent(type, key, plain(data), id=""))
 
+    def schedule(
+        self,
+        type: str,
+        key: str,
+        data: Any = None,
+        *,
+        name: str | None = None,
+        after: float | timedelta | None = None,
+        at: datetime | int | None = None,
+    ) -> None:
+        """Has the bus append an event once, `after` so many seconds from the commit, or `at` a time.
+
+        `at` has a time zone, or is in microseconds since 1970 like `Event.time`. The timer replaces the one that this service has
+        under the same key and `name`, which is the type by default.
+        """
+        self.emit(schedule.SET, key, schedule.setting(type, key, data, type if name is None else name, after, at))
+
+    def cancel(self, key: str, name: str) -> None:
+        """Cancels a timer of this service, if it still waits. An event that it has already appended is handled all the same."""
+        self.emit(schedule.CANCELLED, key, schedule.cancelling(key, name))
+
     def call(
         self,
         outside: str,
@@ -78,6 +100,7 @@ class Step(Generic[S]):
         headers: Mapping[str, str] | None = None,
         idempotency_key: str | None = None,
         deadline: float = 600,
+        expiry: float | None = None,
         timeout: float = 10,
         retry_on: Iterable[int] = (),
         about: Any = None,
@@ -86,6 +109,8 @@ class Step(Generic[S]):
 
         Its `Outcome` comes once, as an event of the type `answer` on `key`, and brings `about` back. `segments` and `query` are
         encoded and added to the path. All of it is in the log, so give secrets to `Service.outside`.
+
+        It gets one attempt however late that is, unless it has an `expiry`: none begins later than so many seconds after the commit.
         """
         if outside not in self._outsides:
             raise ValueError(f"{self._service} calls {outside!r}, which is none of its outsides; name it by `Service.outside`")
@@ -102,6 +127,7 @@ class Step(Generic[S]):
             "request": {name: value for name, value in request.items() if value},
             "deadline_ms": round(deadline * 1000),
             "timeout_ms": round(timeout * 1000),
+            **({} if expiry is None else {"expiry_ms": round(expiry * 1000)}),
             **({"retry_on": statuses} if (statuses := list(retry_on)) else {}),
             "about": about,
         }
@@ -117,7 +143,11 @@ class Step(Generic[S]):
             self._has_ended = True
         return self
 
+    def _has_valid_names(self) -> bool:
+        """The keys that it has read need no check, since the bus has taken them before."""
+        return all(is_name(event.type) and is_name(event.key) for event in self._events)
+
     def _demands(self, name: str) -> tuple[list[NewEvent], dict[str, int]]:
         """Its events with their ids and expectations, and its guards."""
         guards = dict(self._read)
-        return [replace(it, id=f"{name}/{n}", expectation=guards.pop(it.key, None)) for n, it in enumerate(self._events)], guards
+        return [NewEvent(it.type, it.key, it.data, f"{name}/{n}", guards.pop(it.key, None)) for n, it in enumerate(self._events)], guards

@@ -2,55 +2,108 @@
 
 import asyncio
 import contextlib
+import itertools
+import math
 import time
-from dataclasses import replace
+from typing import Generic, Literal
 
+from . import ids
 from .decisions import Anew, Decisions, Request
 from .definition import Tick, Timer
-from .errors import Inconsistent, Refused, Unanswered, log
-from .events import new_id
-from .step import S
+from .errors import BusError, Inconsistent, Refused, Unanswered, described, log
+from .events import NewEvent
+from .step import S, Step
 
 # The wall clock may jump, so it is looked at so often.
 LOOK_EVERY = 1.0
 HELD = "timers have no effect"
+# A tick that has started again so often counts as failing, and goes on.
+RESTARTS_MAX = 8
+# Each report stays in the log, so a timer makes at most one in so many seconds.
+REPORT_EVERY = 60.0
 
 
-async def keep(decisions: Decisions[S], name: str, timer: Timer[S]) -> None:
-    """Runs a timer until it is cancelled."""
-    instance, done, was_held = decisions.instance, None, False
-    task = asyncio.current_task()
-    while task and not task.cancelling() and not instance.link.failure:
-        interval, passed_us = divmod(time.time_ns() // 1000, timer.every_us)
-        # What has taken effect in this interval may have gone with a former log.
-        due = interval, instance.replacements
-        if due == done or not instance.link.is_usable:
-            await asyncio.sleep(min((timer.every_us - passed_us) / 1e6, LOOK_EVERY))
-            continue
-        try:
-            async with asyncio.timeout(instance.options.handling_max):
-                await _tick(decisions, name, timer, interval)
-        except (Exception, asyncio.CancelledError) as error:
-            if task.cancelling():
-                raise
-            if isinstance(error, Unanswered | TimeoutError) and not instance.link.is_usable:
+class Ticker(Generic[S]):
+    """Runs one timer."""
+
+    def __init__(self, decisions: Decisions[S], name: str, timer: Timer[S]) -> None:
+        self.name = name
+        # Why its latest tick has had no effect.
+        self.trouble: str | None = None
+        self._decisions, self._instance, self._timer = decisions, decisions.instance, timer
+        self._was_held, self._reported_at = False, -math.inf
+
+    async def run(self) -> None:
+        """Ticks until it is cancelled."""
+        instance, every_us, done = self._instance, self._timer.every_us, None
+        task = asyncio.current_task()
+        while task and not task.cancelling() and not instance.link.failure:
+            interval, passed_us = divmod(time.time_ns() // 1000, every_us)
+            # What has taken effect in this interval may have gone with a former log.
+            due = interval, instance.replacements
+            if due == done or not instance.link.is_usable:
+                await asyncio.sleep(min((every_us - passed_us) / 1e6, LOOK_EVERY))
                 continue
-            if not (isinstance(error, Refused) and HELD in str(error)):
-                log.exception("the timer %s of %s fails; it is called again in its next interval", name, instance.source)
-            elif not was_held:
-                log.warning("%s", error)
-                was_held = True
-        done = due
+            try:
+                async with asyncio.timeout(instance.options.handling_max):
+                    await self._tick(interval)
+                self.trouble = None
+            except (Exception, asyncio.CancelledError) as error:
+                if task.cancelling():
+                    raise
+                if isinstance(error, Unanswered | TimeoutError) and not instance.link.is_usable:
+                    continue
+                await self._failed(error)
+            done = due
 
+    async def _tick(self, interval: int) -> None:
+        service, restarts = self._instance.source, itertools.count()
+        request, tick = Request(service, f"timer {self.name}", str(interval)), Tick(self.name, interval * self._timer.every_us)
 
-async def _tick(decisions: Decisions[S], name: str, timer: Timer[S], interval: int) -> None:
-    request, tick = Request(decisions.instance.source, f"timer {name}", str(interval)), Tick(name, interval * timer.every_us)
-    with decisions.turn() as turn:
-        while not (await decisions.instance.read(request.key)).version:
-            step = await turn.step(lambda: decisions.step()._take(lambda step: timer.handler(tick, step)))
-            if not step._events and not step._read:
-                return
-            events, guards = step._demands(new_id())
-            with contextlib.suppress(Inconsistent, Anew):
-                await decisions.commit([replace(it, correlation=request.correlation) for it in (*events, request.answer(step))], guards)
-                return
+        async def run() -> Step[S]:
+            if next(restarts) >= RESTARTS_MAX:
+                await self._keeps_starting_again()
+            return await self._decisions.step()._take(lambda step: self._timer.handler(tick, step))
+
+        with self._decisions.turn() as turn:
+            # The answer is read also after its commit: only an event that was read shows later that the log is another.
+            while not await self._is_answered(request):
+                step = await turn.step(run)
+                if not step._events and not step._read:
+                    return
+                events, guards = step._demands(request.correlation)
+                try:
+                    await self._decisions.commit(ids.of_tick(service, request.correlation, [*events, request.answer(step)]), guards)
+                except (Inconsistent, Anew):
+                    pass
+                except Refused as error:
+                    # Another instance may have been quicker, and have decided otherwise under the same ids.
+                    if error.reason not in ids.TAKEN or not await self._is_answered(request):
+                        raise
+
+    async def _is_answered(self, request: Request) -> bool:
+        return (await self._instance.read(request.key)).version > 0
+
+    async def _failed(self, error: BaseException) -> None:
+        if not (isinstance(error, Refused) and HELD in str(error)):
+            log.error("the timer %s of %s fails; it is called again in its next interval", self.name, self._instance.source, exc_info=error)
+            await self._report("refused" if isinstance(error, Refused) else "error", described(error))
+        elif not self._was_held:
+            log.warning("%s", error)
+            self._was_held = True
+
+    async def _keeps_starting_again(self) -> None:
+        why = "keeps starting again, since the keys that it reads keep changing; give each key a timer by `step.schedule`"
+        if self.trouble != why:
+            log.warning("the timer %s of %s %s", self.name, self._instance.source, why)
+        await self._report("conflicts", why)
+
+    async def _report(self, cause: Literal["error", "refused", "conflicts"], why: str) -> None:
+        """The bus is told only the cause, since an error's text may hold personal values."""
+        self.trouble = why
+        if (now := time.monotonic()) >= self._reported_at + REPORT_EVERY:
+            self._reported_at = now
+            report = NewEvent("$TickFailed", f"$ticks/{self._instance.source}", {"timer": self.name, "cause": cause})
+            # A bus of 0.2.0 refuses it.
+            with contextlib.suppress(BusError):
+                await self._instance.publish([report], {})

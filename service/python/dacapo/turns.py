@@ -15,6 +15,10 @@ from .step import S, Step
 READS, WRITES = 1, 2
 # A run that takes this much longer than twice the one before it loses its turn: it may hang, or wait for one who waits for it.
 LAPSE_AFTER = 1.0
+# The run in its turn from which a step has the other queues paused. Decisions yield later, since somebody waits for them.
+HANDLERS_YIELD_AT, DECISIONS_YIELD_AT = 2, 4
+# After so many runs a step queues anew. Other writers may keep it failing for ever, and it must not hold up its keys for so long.
+RUNS_IN_TURN_MAX = 8
 
 
 class _Ticket:
@@ -25,7 +29,8 @@ class _Ticket:
 class Turns:
     """A queue for each key. Neighbours that only read it, or only write it, have their turns together."""
 
-    def __init__(self) -> None:
+    def __init__(self, yields_at: int = HANDLERS_YIELD_AT) -> None:
+        self.yields_at = yields_at
         self._queues: dict[str, list[_Ticket]] = {}
         self._paused_for: set[_Ticket] = set()
 
@@ -71,10 +76,10 @@ class Turns:
 class Turn(Generic[S]):
     """The place of one delivery or decision, which it keeps over its runs until its commit is answered.
 
-    `rivals` are other queues for the same keys. If it fails in its own turn, they pause for it.
+    `rivals` are other queues for the same keys. If it keeps failing in its own turn, they pause for it.
     """
 
-    def __init__(self, turns: Turns, states: States[S], client: Client, rivals: Turns | None = None) -> None:
+    def __init__(self, turns: Turns, states: States[S], client: Client, rivals: Turns) -> None:
         self._turns, self._states, self._client, self._rivals = turns, states, client, rivals
         self._ticket: _Ticket | None = None
         self._has_strayed, self._took, self._runs_in_turn = False, 0.0, 0
@@ -90,9 +95,11 @@ class Turn(Generic[S]):
         loop, states = asyncio.get_running_loop(), self._states
         while True:
             generation, calls, began = states.generation, self._client.calls, loop.time()
+            if self._runs_in_turn == RUNS_IN_TURN_MAX:
+                self._leave()
             if self._ticket:
                 self._runs_in_turn += 1
-                if self._rivals and self._runs_in_turn == 2:
+                if self._runs_in_turn == self._rivals.yields_at:
                     self._rivals.pause(self._ticket)
             lapse = self._ticket and loop.call_later(LAPSE_AFTER + 2 * self._took, self._leave)
             try:
@@ -128,6 +135,5 @@ class Turn(Generic[S]):
     def _leave(self) -> None:
         if self._ticket:
             self._turns.leave(self._ticket)
-            if self._rivals:
-                self._rivals.resume(self._ticket)
+            self._rivals.resume(self._ticket)
         self._ticket, self._runs_in_turn = None, 0

@@ -6,6 +6,7 @@ import ipaddress
 import ssl
 import threading
 import time
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 from urllib.parse import urlsplit
@@ -23,6 +24,10 @@ PING_EVERY = 0.5
 SILENCE_MAX = 5.0
 # The `request` of the frames in which the bus tells of personal fields, unasked.
 NOTICE = (1 << 53) - 1
+# The `request` of the frame in which it says that deliveries may be paused.
+PAUSES_GRANTED = NOTICE - 1
+# Frames share a message up to this size. A larger one would save nothing more.
+SHARED_BYTES_MAX = 64 << 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +56,33 @@ def is_loopback(address: str) -> bool:
         return host.rpartition(".")[2] == "localhost"
 
 
+class Outbox:
+    """Frames that wait for the socket, in order. Any thread may put, and one takes.
+
+    The bus refuses a whole message if it cannot decode one frame. So only frames that are known to be well-formed share one.
+    """
+
+    def __init__(self) -> None:
+        self._frames: deque[tuple[str, bool]] = deque()
+
+    def put(self, text: str, is_well_formed: bool) -> None:
+        self._frames.append((text, is_well_formed))
+
+    def take(self) -> str | None:
+        """The next message."""
+        shared, size = [], 0
+        while self._frames:
+            text, is_well_formed = self._frames[0]
+            size += len(text)
+            if not is_well_formed or size > SHARED_BYTES_MAX:
+                break
+            shared.append(text)
+            self._frames.popleft()
+        if shared:
+            return shared[0] if len(shared) == 1 else f"[{','.join(shared)}]"
+        return self._frames.popleft()[0] if self._frames else None
+
+
 class _Connect(connect):
     def process_redirect(self, exc: Exception) -> Exception:
         # The link follows redirects itself, with its token.
@@ -65,9 +97,11 @@ class Wire:
         self._home = asyncio.get_running_loop()
         self._loop = asyncio.new_event_loop() if has_threads() else self._home
         self._inbox: asyncio.Queue[list[Frame] | Exception] = asyncio.Queue()
-        self._outbox: asyncio.Queue[str] = asyncio.Queue()
+        self._outbox, self._has_frames = Outbox(), asyncio.Event()
+        # Whether the writer is sure to look into the outbox again.
+        self._is_writer_woken = False
         if hello:
-            self._outbox.put_nowait(exact.dumps(hello))
+            self._send_own(hello)
         self._welcomed, self._ended = asyncio.Event(), asyncio.Event()
         # The tokens of open deliveries, by their positions.
         self._open: dict[int, Frame] = {}
@@ -97,8 +131,12 @@ class Wire:
         self._pulse, self._taken = time.monotonic(), self._taken + 1
         return frames
 
-    def send(self, text: str) -> None:
-        self._on_thread(lambda: self._outbox.put_nowait(text))
+    def send(self, text: str, is_well_formed: bool) -> None:
+        """Wakes the thread at once, since the caller's loop may block next. What is sent until the thread runs goes along."""
+        self._outbox.put(text, is_well_formed)
+        if not self._is_writer_woken:
+            self._is_writer_woken = True
+            self._on_thread(self._has_frames.set)
 
     def release(self, position: int, token: Frame) -> None:
         """Extends a delivery no more."""
@@ -184,13 +222,21 @@ class Wire:
         # The reader ends the connection, after the last frames of the bus.
         with contextlib.suppress(ConnectionClosed):
             while True:
-                await socket.send(await self._outbox.get())
+                await self._has_frames.wait()
+                self._has_frames.clear()
+                self._is_writer_woken = False
+                while message := self._outbox.take():
+                    await socket.send(message)
+
+    def _send_own(self, frame: Frame) -> None:
+        self._outbox.put(exact.dumps(frame), is_well_formed=False)
+        self._has_frames.set()
 
     async def _keep_alive(self) -> None:
         while (now := time.monotonic()) < self._heard + self._silence_max:
             if now > self._pulse + self._settings.blocked_max + self._silence_max:
                 raise Lost(f"this program's event loop was blocked for more than {self._settings.blocked_max} s")
-            self._outbox.put_nowait('{"kind":"ping","nonce":0}')
+            self._send_own({"kind": "ping", "nonce": 0})
             await asyncio.sleep(min(PING_EVERY, self._silence_max / 3))
         raise Lost("it has fallen silent")
 
@@ -199,4 +245,4 @@ class Wire:
         while True:
             await asyncio.sleep(self._extend_every)
             for position, token in self._open.items():
-                self._outbox.put_nowait(exact.dumps({"kind": "extend", "position": position, "token": token}))
+                self._send_own({"kind": "extend", "position": position, "token": token})

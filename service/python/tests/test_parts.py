@@ -1,27 +1,35 @@
 """The parts of the client that need no bus. `service/scenarios.py` judges the rest."""
 
+import asyncio
 import collections
 import enum
 import functools
 import gzip
 import logging
+import queue
 import random
 import subprocess
 import sys
+import threading
+import time
 import unittest
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from email.message import Message
 from typing import Literal, NamedTuple, NewType
+from unittest.mock import patch
 from uuid import UUID
 
 import pydantic
+from websockets.sync.server import serve
 
 from dacapo import Fixture, NewEvent, Service, Unreadable, ids
 from dacapo.fold_report import canonical
+from dacapo.handlers import SLICE, Handlers
 from dacapo.outside import decoded
 from dacapo.turns import READS, WRITES, Turns
+from dacapo.wire import SHARED_BYTES_MAX, Outbox, Settings, Wire
 
 Sku = NewType("Sku", str)
 
@@ -186,6 +194,7 @@ asyncio.run(main())"""
             ({"headers": {"Host": "elsewhere"}}, "leave it out"),
             ({"idempotency_key": "a\n"}, "control character"),
             ({"timeout": 0}, "out of range"),
+            ({"expiry": 0}, "expiry is out of range"),
             ({"answer": "$Sent"}, "type of its answer"),
             ({"json": 1, "body": ""}, "one body"),
             ({"about": "x" * (128 << 10)}, "keep less"),
@@ -201,3 +210,73 @@ asyncio.run(main())"""
             await Fixture(service).handle(NewEvent("Placed", "order", {}))
         with self.assertRaisesRegex(ValueError, "a bus would refuse ''"):
             await Fixture(service).handle(NewEvent("Placed", "order", {"shelf": ""}))
+
+    def test_only_well_formed_frames_share_a_message(self):
+        outbox, large = Outbox(), "9" * SHARED_BYTES_MAX
+        for text in ("1", "2", "doubtful", "3", large, "4", "5"):
+            outbox.put(text, text.isdecimal())
+        self.assertEqual(list(iter(outbox.take, None)), ["[1,2]", "doubtful", "3", large, "[4,5]"])
+
+    async def test_a_frame_leaves_although_the_loop_blocks_at_once(self):
+        heard = queue.Queue()
+
+        def listen(socket):
+            for _ in range(3):
+                heard.put(socket.recv())
+
+        # No ping comes that could take the frame along.
+        with serve(listen, "127.0.0.1", 0) as server, patch.multiple("dacapo.wire", PING_EVERY=600, SILENCE_MAX=6000):
+            threading.Thread(target=server.serve_forever, daemon=True).start()
+            wire = Wire("http://%s:%d" % server.socket.getsockname(), Settings([], {}, None, 60, "native"), None)
+            await wire.receive()
+            self.assertIn("ping", heard.get(timeout=60))
+            for text in ("1", "2"):
+                wire.send(text, is_well_formed=True)
+                self.assertEqual(heard.get(timeout=60), text)
+            await wire.close()
+
+    async def test_a_key_whose_handlers_block_does_not_take_every_slice(self):
+        handlers, order = Handlers(None), []
+
+        async def busy():
+            for _ in range(4):
+                await handlers.pace()
+                order.append("busy")
+                time.sleep(SLICE * 1.1)
+
+        async def quiet():
+            await asyncio.sleep(0)
+            await handlers.pace()
+            order.append("quiet")
+
+        await asyncio.gather(quiet(), busy())
+        self.assertLessEqual(order.index("quiet"), 2)
+
+
+class Timers(unittest.IsolatedAsyncioTestCase):
+    async def test_a_fixture_fires_timers_at_their_times_unless_they_are_replaced_or_cancelled(self):
+        month, service = timedelta(days=30), Service("shop", int, numbers="decimal")
+        service.on("Due")(lambda event, step: step.schedule("Due", event.key, "next", after=month))
+
+        def subscribe(step):
+            step.schedule("Due", "ann", "replaced", after=1)
+            step.schedule("Due", "ann", "first", after=month)
+            step.schedule("Reminded", "ann", "early", at=datetime.fromisoformat("1970-01-06T01:00+01:00"))
+            step.schedule("Reminded", "ann", "cancelled", after=1, name="other")
+            step.cancel("ann", "other")
+
+        asked, *_ = await (fixture := Fixture(service)).decide(subscribe)
+        self.assertEqual(await fixture.advance(4), [])
+        fired = [it for it in await fixture.advance(2 * month - timedelta(seconds=4)) if "timer" in it.attributes]
+        self.assertEqual([(it.data, it.time / 86_400e6) for it in fired], [("early", 5), ("first", 30), ("next", 60)])
+        self.assertEqual({(it.correlation, it.source) for it in fired}, {(asked.correlation, "shop")})
+
+    async def test_a_timer_without_a_proper_time_fails_its_step_and_one_in_a_circle_its_test(self):
+        fixture = Fixture(service := Service("shop", int))
+        service.on("Due")(lambda event, step: step.schedule("Due", event.key, at=event.time))
+        for due in ({}, {"after": 1, "at": 1}, {"after": -1}, {"after": float("nan")}, {"at": time.time()}, {"at": datetime.now()}):
+            with self.assertRaisesRegex(ValueError, "; give "):
+                await fixture.decide(lambda step: step.schedule("Due", "ann", **due))
+        await fixture.handle(NewEvent("Due", "ann"))
+        with self.assertRaisesRegex(ValueError, "again and again"):
+            await fixture.advance(1)

@@ -1,0 +1,63 @@
+"""Timers for keys: the data of the events by which a step asks the bus to set or cancel one."""
+
+from collections.abc import Iterable
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from typing import Any
+
+from .errors import Refused
+from .events import NAME_RULE, Frame, NewEvent, is_name
+
+SET, CANCELLED = "$TimerSet", "$TimerCancelled"
+# The end of the year 9999, in microseconds. A later time was given in the wrong unit.
+TIME_MAX = 253_402_300_800_000_000
+
+
+def setting(type: str, key: str, data: Any, name: str, after: float | timedelta | None, at: datetime | int | None) -> Frame:
+    """Raises `ValueError` if a bus would refuse it."""
+    _check_names(type=type, key=key, name=name)
+    if after is not None and at is None:
+        return {"name": name, "type": type, "after_ms": (microseconds(after) + 999) // 1000, "data": data}
+    if at is not None and after is None:
+        return {"name": name, "type": type, "at": _time(at), "data": data}
+    raise ValueError(f"the timer {name} needs one time; give either `after` or `at`")
+
+
+def cancelling(key: str, name: str) -> Frame:
+    _check_names(key=key, name=name)
+    return {"name": name}
+
+
+def microseconds(delay: float | timedelta) -> int:
+    seconds = delay.total_seconds() if isinstance(delay, timedelta) else float(delay)
+    if not 0 <= seconds <= TIME_MAX / 1e6:
+        raise ValueError(f"a delay of {seconds} s is out of range; give 0 or more seconds, to end before the year 10000")
+    return round(seconds * 1e6)
+
+
+def explained(reason: str, message: str, events: Iterable[NewEvent]) -> Refused:
+    """The refusal of a step's events. A bus without timers knows only that their types are reserved."""
+    if reason == "reserved":
+        reserved = [event.type for event in events if event.type.startswith("$") or event.key.startswith("$")]
+        if reserved and set(reserved) <= {SET, CANCELLED}:
+            message = f"timers for keys need a bus newer than 0.2.0, with a store that keeps them; this one says: {message}"
+    return Refused(reason, message)
+
+
+def _check_names(**names: str) -> None:
+    for what, name in names.items():
+        if not is_name(name):
+            raise ValueError(f"{name!r} cannot be the {what} of a timer; {NAME_RULE}")
+        if what != "name" and name.startswith("$"):
+            raise ValueError(f"{name!r} cannot be the {what} of a timer, since `$` is reserved for the bus; choose another")
+
+
+def _time(at: datetime | int) -> int:
+    if isinstance(at, datetime):
+        if at.utcoffset() is None:
+            raise ValueError("the time of a timer has no time zone; give it one, such as `datetime.UTC`")
+        at = (at - datetime.fromtimestamp(0, UTC)) // timedelta(microseconds=1)
+    # A float is most likely from `time.time()`, and would be due in 1970.
+    if not isinstance(at, int | Decimal) or not 0 <= at <= TIME_MAX:
+        raise ValueError(f"{at!r} is no time of a timer; give a `datetime`, or whole microseconds since 1970, before the year 10000")
+    return int(at)
