@@ -48,7 +48,8 @@ interface Events extends Record<"Declined" | "Greeted" | "Stated" | "Echo" | "Ec
   Ordered: Order;
   Told: {
     emit: { type: "Made"; key: string; data: unknown; size?: number }[];
-    calls: (Call & { to?: string; idempotency_key?: string; deadline?: number; timeout?: number; retry_on?: number[] })[];
+    calls: (Call & { to?: string; idempotency_key?: string; deadline?: number; timeout?: number; expiry?: number; retry_on?: number[] })[];
+    timers?: { type: "Echo"; data: unknown; name?: string; after: number; at?: number; cancel?: string }[];
   };
   Answered: Outcome;
 }
@@ -153,8 +154,12 @@ accounts
   .on("Echo", ({ key, data }, step) => step.emit("Echoed", key, data))
   .on("Told", ({ key, data }, step) => {
     for (const it of data.emit) step.emit(it.type, it.key, it.size ? "x".repeat(it.size) : it.data);
-    for (const { to = "mail", idempotency_key: idempotencyKey, deadline, timeout, retry_on: retryOn, ...call } of data.calls) {
-      step.call(to, key, { ...call, answer: "Answered", idempotencyKey, deadlineMs: ms(deadline), timeoutMs: ms(timeout), retryOn });
+    for (const { to = "mail", idempotency_key: idempotencyKey, deadline, timeout, expiry, retry_on: retryOn, ...call } of data.calls) {
+      step.call(to, key, { ...call, answer: "Answered", idempotencyKey, deadlineMs: ms(deadline), timeoutMs: ms(timeout), expiryMs: ms(expiry), retryOn });
+    }
+    for (const { type, data: carried, name, after, at, cancel } of data.timers ?? []) {
+      if (cancel !== undefined) step.cancel(key, cancel);
+      else step.schedule(type, key, carried, at ? { name, at: new Date(at / 1000) } : { name, afterMs: after * 1000 });
     }
   })
   .on("Answered", ({ key, data: { status, body } }, step) => step.emit("Heard", key, { status, body }));
@@ -165,6 +170,7 @@ if (settings.timer) {
   accounts.every(settings.timer * 1000, "sweep", async ({ time }, step) => {
     if ((await step.state("stopped")).balance > 0) throw new Error("the clock is stopped");
     step.emit("Ticked", "clock", { time });
+    if (settings.outside) step.call("mail", "clock", { path: "/swept", answer: "Answered" });
   });
 }
 if (settings.forms) {

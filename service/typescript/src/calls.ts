@@ -31,8 +31,10 @@ export interface Call<Answer extends string = string> {
   headers?: Readonly<Record<string, string>>;
   /** By default each call has its own. Give the same to calls that ask for the same effect. */
   idempotencyKey?: string;
-  /** For how long after the commit attempts begin. The default is 10 minutes. */
+  /** For how long after the commit it is repeated. It gets one attempt however late that is. The default is 10 minutes. */
   deadlineMs?: number;
+  /** No attempt begins later than this after the commit, not even the first. By default a call does not expire. */
+  expiryMs?: number;
   /** How long one attempt waits. The default is 10 s. */
   timeoutMs?: number;
   /** Statuses that are not final, besides 408, 425, 429 and those from 500 on. */
@@ -43,7 +45,7 @@ export interface Call<Answer extends string = string> {
 
 /** What came of a call: the data of its answer. */
 export interface Outcome<About = unknown> {
-  /** Without it the deadline has passed, and the call may have taken effect all the same. It is a `number` under all `numbers`. */
+  /** Without it the call has run out of time or was given up, and may have taken effect all the same. It is a `number` under all `numbers`. */
   readonly status?: number;
   readonly body: string;
   /** The body is no text, and stands in Base64. */
@@ -62,12 +64,12 @@ export interface Request {
 }
 
 export interface Requested {
-  call: { to: string; request: Request; deadline_ms: number; timeout_ms: number; retry_on?: readonly number[]; about: unknown };
+  call: { to: string; request: Request; deadline_ms: number; timeout_ms: number; expiry_ms?: number; retry_on?: readonly number[]; about: unknown };
   answer: string;
 }
 
 export function requested(to: string, given: Call): Requested {
-  const { answer, method = "POST", deadlineMs = 600_000, timeoutMs = 10_000, retryOn, about = null } = given;
+  const { answer, method = "POST", deadlineMs = 600_000, timeoutMs = 10_000, expiryMs, retryOn, about = null } = given;
   const [type, body] = contentOf(given);
   const headers = Object.entries({ ...(type && { "content-type": type }), ...given.headers });
   const request = {
@@ -77,7 +79,8 @@ export function requested(to: string, given: Call): Requested {
     idempotency_key: given.idempotencyKey || undefined,
     body: body || undefined,
   };
-  const call = { to, request, deadline_ms: Math.round(deadlineMs), timeout_ms: Math.round(timeoutMs), retry_on: retryOn?.length ? retryOn : undefined, about };
+  const times = { deadline_ms: Math.round(deadlineMs), timeout_ms: Math.round(timeoutMs), expiry_ms: expiryMs && Math.round(expiryMs) };
+  const call = { to, request, ...times, retry_on: retryOn?.length ? retryOn : undefined, about };
   check({ call, answer });
   return { call, answer };
 }
@@ -118,6 +121,8 @@ function flawOf({ call, answer }: Requested): string | undefined {
   if (!(call.timeout_ms > 0 && call.deadline_ms >= 0 && Math.max(call.timeout_ms, call.deadline_ms) <= WAIT_MS_MAX)) {
     return "its timeout or deadline is out of range; choose between 1 ms and 30 days";
   }
+  const { expiry_ms = WAIT_MS_MAX } = call;
+  if (!(expiry_ms > 0 && expiry_ms <= WAIT_MS_MAX)) return "its expiry is out of range; choose between 1 ms and 30 days";
   const size = Buffer.byteLength(stringify(call.about ?? null));
   return size > BODY_BYTES_MAX ? `it keeps ${size} bytes for its answer, the limit is ${BODY_BYTES_MAX}; keep less` : flawOfHeaders(headers);
 }

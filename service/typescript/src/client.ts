@@ -11,10 +11,13 @@ import { type Event, type History, type Mark, type NewEvent, type Receipt, markO
 import { parse } from "./exact.js";
 import { type Frame, type Head, type Page, type Receipts, SILENCE_MAX_MS } from "./frames.js";
 import { Link, type Settings, refusal } from "./link.js";
-import { Latch, within } from "./waiting.js";
+import { Latch, Semaphore, within } from "./waiting.js";
 
 // Only a person can help against these.
 const FINAL = ["unauthorized", "forbidden", "types_differ", "superseded", "reserved", "malformed"];
+
+// Half of what a bus allows by default. Further reads wait here in order; at the bus, later ones would take their places.
+const READS_OPEN_MAX = 128;
 
 // The global agents may lead to a proxy. The socket goes through none, so queries do not either.
 const AGENTS = { http: new http.Agent({ keepAlive: true, timeout: 4000 }), https: new https.Agent({ keepAlive: true, timeout: 4000 }) };
@@ -33,6 +36,7 @@ export class Client {
   replacements = 0;
   /** How many calls the program has made. Each may have brought it values. */
   calls = 0;
+  private readonly reads = new Semaphore(READS_OPEN_MAX);
   private latest?: Mark;
   private resumed = new Latch();
 
@@ -96,7 +100,11 @@ export class Client {
 
   /** Reads over the present connection. */
   async page(key: string, after: number, types: readonly string[]): Promise<KeyPage> {
-    const { events = [], heads = [], more = false } = await this.link.ask<Page>({ kind: "read", what: { key: { key, after, types } } });
+    const { port } = this.link;
+    const { events = [], heads = [], more = false } = await this.reads.run(() => {
+      if (port !== this.link.port) throw new Lost();
+      return this.link.ask<Page>({ kind: "read", what: { key: { key, after, types } } });
+    });
     return { events: events.map((event) => this.seen(event)), head: heads[0]?.version ?? 0, hasMore: more };
   }
 
@@ -152,7 +160,7 @@ export class Client {
 
   /** Waits until all has arrived that the bus sent before it read the last frame. A ping could overtake that. */
   async catchUp(): Promise<void> {
-    await this.page(this.source, Number.MAX_SAFE_INTEGER, []);
+    await this.link.ask({ kind: "read", what: { key: { key: this.source, after: Number.MAX_SAFE_INTEGER } } });
   }
 
   /** An event that came over the present connection. */

@@ -1,8 +1,9 @@
 /**
  * Makes the calls of one service to one outside.
  *
- * To the bus it is a service of its own, which keeps the delivery of a requested call until it has the outcome. So an outside that
- * is down fails no handler and parks no key.
+ * To the bus it is a service of its own, which completes the delivery of a requested call with the outcome. Between attempts it
+ * pauses the delivery at the bus. So an outside that is down fails no handler, parks no key, and takes no place from other keys.
+ * A bus of 0.2.0 has no pauses, and the courier then keeps the delivery.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -10,9 +11,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Outcome, type Requested, answered, check } from "./calls.js";
 import { Definition } from "./definition.js";
 import { type Event, markOf } from "./events.js";
+import { type Frame, PAUSES_GRANTED } from "./frames.js";
 import { CALL_REQUESTED, FACT, digest } from "./ids.js";
 import { Instance, type Options } from "./instance.js";
-import type { Delivery } from "./lanes.js";
+import { type Delivery, Pause } from "./lanes.js";
 import type { Settings } from "./link.js";
 import type { Outside, Reply } from "./outside.js";
 import { timerMs, unlessAborted } from "./waiting.js";
@@ -22,10 +24,40 @@ const [PAUSE_FIRST_MS, PAUSE_MAX_MS] = [200, 30_000];
 const DRAIN_MAX_MS = 2000;
 // The most credit that a bus gives by default.
 const ATTEMPTS_KEPT_MAX = 1024;
+// Beyond so many calls, the progress of one is derived from its next delivery, as after a restart.
+const PROGRESS_KEPT_MAX = 16_384;
+
+type CallEvent = Event<string, Requested>;
+
+/** How far a call has come. Times are on the monotonic clock. */
+class Progress {
+  failures = 0;
+  lastFailure = "";
+  /** What `Retry-After` has asked for. A bus that restarts ends a pause early. */
+  notBefore = -Infinity;
+
+  constructor(private readonly committed: number) {}
+
+  /** The time until a limit that counts from the commit. */
+  leftMs(limitMs: number): number {
+    return this.committed + limitMs - performance.now();
+  }
+
+  nextPauseMs(): number {
+    return Math.min(PAUSE_FIRST_MS * 2 ** (this.failures - 1), PAUSE_MAX_MS) * (0.5 + Math.random() / 2);
+  }
+
+  expired(): Outcome {
+    const last = this.lastFailure && `; last: ${this.lastFailure}`;
+    return { body: "", error: `expired, so it is not sent; an earlier attempt may have taken effect${last}` };
+  }
+}
 
 export class Courier extends Instance<null> {
   /** The latest attempt of each call outlasts its delivery, since the event may come again. */
   private readonly attempts = new Map<string, Promise<Reply>>();
+  private readonly progress = new Map<string, Progress>();
+  private mayPause = false;
 
   constructor(name: string, private readonly outside: Outside, options: Options, settings: Settings) {
     const own = { start: "beginning", rebuild: false, handlingMaxMs: Infinity, drainMaxMs: DRAIN_MAX_MS } as const;
@@ -46,17 +78,37 @@ export class Courier extends Instance<null> {
     this.attempts.clear();
   }
 
-  protected override async handle(delivery: Delivery): Promise<void> {
-    await super.handle(delivery);
-    this.attempts.delete(markOf(delivery.event).join());
+  protected override hello(): object {
+    return { ...super.hello(), pauses: true };
   }
 
-  private async call(event: Event<string, Requested>, signal: AbortSignal): Promise<Outcome> {
-    const [mark, { deadline_ms, retry_on = [] }] = [markOf(event).join(), event.data.call];
+  protected override hear(frame: Frame): void {
+    if (frame.kind === "events" && frame.request === PAUSES_GRANTED) this.mayPause = true;
+    else super.hear(frame);
+  }
+
+  protected override lose(): void {
+    super.lose();
+    this.mayPause = false;
+  }
+
+  protected override async handle(delivery: Delivery): Promise<void> {
+    await super.handle(delivery);
+    for (const kept of [this.attempts, this.progress]) kept.delete(markOf(delivery.event).join());
+  }
+
+  private async call(event: CallEvent, signal: AbortSignal): Promise<Outcome> {
+    const [mark, { expiry_ms = Infinity, retry_on = [] }] = [markOf(event).join(), event.data.call];
     const isForgotten = event.attributes?.forgotten?.split(",").some((field) => !field.startsWith("call.about"));
-    // The wall clock is asked once. If it is wrong, the deadline is still between now and its whole length.
-    const deadline = performance.now() + deadline_ms - Math.max(0, Date.now() - event.time / 1000);
-    for (let pause = PAUSE_FIRST_MS; this.attempts.has(mark) || !isForgotten; pause = Math.min(2 * pause, PAUSE_MAX_MS)) {
+    const progress = this.progressOf(event, mark);
+    while (this.attempts.has(mark) || !isForgotten) {
+      const earlyMs = progress.notBefore - performance.now();
+      if (earlyMs > 0) await this.pause(Math.ceil(earlyMs), progress.lastFailure, signal);
+      // Either clock counts: the monotonic one stands still while a machine sleeps.
+      if (!this.attempts.has(mark) && (progress.leftMs(expiry_ms) <= 0 || ageMs(event) >= expiry_ms)) {
+        this.settings.warn(`a call of ${this.source} for ${event.key} has expired`);
+        return progress.expired();
+      }
       const reply = await unlessAborted(signal, this.attempts.get(mark) ?? this.begin(event, mark));
       const { status, retryAfterMs } = reply;
       if (status && status < 500 && ![408, 425, 429, ...retry_on].includes(status)) {
@@ -64,23 +116,55 @@ export class Courier extends Instance<null> {
         return isForgotten ? { status, body: "", error: "its personal values were forgotten" } : reply;
       }
       this.attempts.delete(mark);
-      const [why, left, failed] = [status ? `status ${status}` : reply.error, deadline - performance.now(), `a call of ${this.source} for ${event.key} failed`];
-      if (left <= retryAfterMs) {
-        this.settings.warn(`${failed}, and its deadline allows no other attempt: ${why}`);
-        return { body: "", error: `no final answer before the deadline; last: ${why}` };
-      }
-      const wait = Math.ceil(Math.min(Math.max(pause * (0.5 + Math.random() / 2), retryAfterMs), left));
-      this.settings.warn(`${failed}, and is repeated in ${wait} ms: ${why}`);
-      await sleep(timerMs(wait), undefined, { signal });
+      progress.failures++;
+      progress.lastFailure = status ? `status ${status}` : String(reply.error);
+      const last = await this.waitToRepeat(event, progress, retryAfterMs, signal);
+      if (last) return last;
     }
     return { body: "", error: "its personal values were forgotten, so it is not sent; an earlier attempt may have taken effect" };
   }
 
-  private begin({ id, data, attributes }: Event<string, Requested>, mark: string): Promise<Reply> {
+  /** Returns the outcome instead, if there can be no other attempt. */
+  private async waitToRepeat(event: CallEvent, progress: Progress, atLeastMs: number, signal: AbortSignal): Promise<Outcome | undefined> {
+    const { deadline_ms, expiry_ms = Infinity } = event.data.call;
+    const [failed, why] = [`a call of ${this.source} for ${event.key} failed`, progress.lastFailure];
+    const [toDeadlineMs, toExpiryMs] = [progress.leftMs(deadline_ms), progress.leftMs(expiry_ms)];
+    if (toDeadlineMs <= atLeastMs && deadline_ms < expiry_ms) {
+      this.settings.warn(`${failed}, and its deadline allows no other attempt: ${why}`);
+      return { body: "", error: `no final answer before the deadline; last: ${why}` };
+    }
+    const waitMs = Math.ceil(Math.max(Math.min(progress.nextPauseMs(), toDeadlineMs), atLeastMs));
+    if (toExpiryMs <= waitMs) {
+      this.settings.warn(`${failed}, and expires before its next attempt: ${why}`);
+      return progress.expired();
+    }
+    this.settings.warn(`${failed}, and is repeated in ${waitMs} ms: ${why}`);
+    progress.notBefore = performance.now() + atLeastMs;
+    await this.pause(waitMs, why, signal);
+  }
+
+  private async pause(ms: number, why: string, signal: AbortSignal): Promise<void> {
+    if (this.mayPause) throw new Pause(ms, why);
+    await sleep(timerMs(ms), undefined, { signal });
+  }
+
+  private progressOf(event: Event, mark: string): Progress {
+    // The wall clock is asked once. If it is wrong, the deadline is still between now and its whole length.
+    const progress = this.progress.get(mark) ?? new Progress(performance.now() - ageMs(event));
+    if (this.progress.set(mark, progress).size > PROGRESS_KEPT_MAX) this.progress.delete(this.progress.keys().next().value as string);
+    if (this.mayPause) progress.failures = Math.max(progress.failures, this.lanes.attempt(event) - 1);
+    return progress;
+  }
+
+  private begin({ id, data, attributes }: CallEvent, mark: string): Promise<Reply> {
     check(data);
     const key = data.call.request.idempotency_key || attributes?.[FACT] || digest([id], [1n, 2n]);
     const attempt = this.outside.attempt({ ...data.call.request, idempotency_key: key }, data.call.timeout_ms);
     if (this.attempts.set(mark, attempt).size > ATTEMPTS_KEPT_MAX) this.attempts.delete(this.attempts.keys().next().value as string);
     return attempt;
   }
+}
+
+function ageMs({ time }: Event): number {
+  return Math.max(0, Date.now() - time / 1000);
 }

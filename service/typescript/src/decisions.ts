@@ -8,14 +8,15 @@
 import { setMaxListeners } from "node:events";
 
 import type { Decision } from "./definition.js";
-import { Declined, Inconsistent } from "./errors.js";
+import { Declined, Inconsistent, Refused } from "./errors.js";
 import { type Event, type NewEvent, type Receipt, newId } from "./events.js";
 import { asData, parse, stringify } from "./exact.js";
 import type { Head } from "./frames.js";
 import { digest, spareName, stepName } from "./ids.js";
 import type { Instance } from "./instance.js";
+import { explained } from "./schedule.js";
 import { OpenStep } from "./step.js";
-import { Turn, Turns } from "./turns.js";
+import { Turn } from "./turns.js";
 import { unlessAborted } from "./waiting.js";
 
 const REQUEST_ANSWERED = "RequestAnswered";
@@ -51,8 +52,6 @@ interface Asked {
 
 export class Decisions<State> {
   readonly open = new Set<Promise<unknown>>();
-  // They are not those of the handlers: no request waits behind a backlog, and a handler may decide.
-  private readonly turns = new Turns();
 
   constructor(readonly instance: Instance<State>) {}
 
@@ -63,7 +62,7 @@ export class Decisions<State> {
   }
 
   turn(): Turn<State> {
-    return new Turn(this.turns, this.instance.states, this.instance, this.instance.turns);
+    return new Turn(this.instance.turnsOfDecisions, this.instance.states, this.instance, this.instance.turns);
   }
 
   step(signal: AbortSignal): OpenStep<State> {
@@ -75,8 +74,11 @@ export class Decisions<State> {
 
   async commit({ events, guards }: { events: NewEvent[]; guards: Head[] }, signal: AbortSignal): Promise<Receipt[]> {
     const { era } = this.instance;
-    const receipts = await this.instance.publish(events, guards, signal, () => {
+    const check = () => {
       if (era !== this.instance.era) throw new Outdated();
+    };
+    const receipts = await this.instance.publish(events, guards, signal, check).catch((error: unknown) => {
+      throw error instanceof Refused ? explained(error, events) : error;
     });
     events.forEach(({ key }, n) => this.instance.states.moved(key, receipts[n]?.version ?? 0));
     return receipts;

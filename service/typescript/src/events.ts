@@ -61,6 +61,13 @@ export function markOf({ position, version, time, key, id }: Event): Mark {
   return [position, version, time, key, id];
 }
 
+export const NAME_RULE = "use 1 to 256 bytes without control characters";
+
+/** Whether a bus takes it as a type, a key or an id. */
+export function isName(name: unknown): boolean {
+  return typeof name === "string" && /^[^\p{Cc}\p{Cs}]+$/u.test(name) && Buffer.byteLength(name) <= 256;
+}
+
 /** One name is not taken for its letters. */
 export function listed(names: string | Iterable<string> = []): string[] {
   return typeof names === "string" ? [names] : [...names];

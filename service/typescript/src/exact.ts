@@ -23,9 +23,12 @@ export type Numbers = "native" | "bigint" | "decimal";
 const MARK = randomUUID();
 const MARKED = new RegExp(`"${MARK}([^"]*)"`, "g");
 const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+// `JSON` reads all numbers exactly but -0, fractions, exponents, and those from 9e15 on. A match within a string only costs time.
+const MAYBE_INEXACT = /(?:^|[\s:,[])(?:-0|-?\d+[.eE]|-?9\d{15}|-?\d{17})/;
 
 /** Small whole numbers stay a `number`, since versions and positions are among them; `asData` goes on from there. */
 export function parse(text: string, numbers: Numbers = "native"): unknown {
+  if (!MAYBE_INEXACT.test(text)) return JSON.parse(text);
   const stays = (token: string) => isExact(token) && (numbers === "native" || String(Number(token)) === token);
   const marked = text.replace(STRING_OR_NUMBER, (token) => (token[0] === '"' || stays(token) ? token : `"${MARK}${token}"`));
   return marked.length === text.length ? JSON.parse(text) : JSON.parse(marked, revive);

@@ -1,13 +1,25 @@
 /** Tests of a service without a bus. */
 
+import { createHash } from "node:crypto";
+
 import { CLIENT } from "./bus.js";
 import { type Requested, answered } from "./calls.js";
 import type { Decision, Definition } from "./definition.js";
-import { type AnyEvents, type Event, type NewEvent, type NewEventOf, withNumbers } from "./events.js";
+import { type AnyEvents, type Event, NAME_RULE, type NewEvent, type NewEventOf, isName, withNumbers } from "./events.js";
 import { type Numbers, parse, stringify } from "./exact.js";
 import { CALL_REQUESTED, stepName, withFacts } from "./ids.js";
+import { CANCELLED, SET, type SetTimer, checkedDelay } from "./schedule.js";
 import type { Service } from "./service.js";
-import { type DecisionStep, type Known, OpenStep } from "./step.js";
+import { type Known, OpenStep, type SchedulingStep } from "./step.js";
+
+// A timer that fires so often at one time is scheduled in a circle.
+const FIRINGS_AT_ONE_TIME_MAX = 100;
+
+/** A timer of a key. */
+interface Waiting {
+  due: number;
+  request: Event;
+}
 
 /**
  * A log in memory, on which a service's forms, folds, handlers and timers run one step at a time.
@@ -21,6 +33,8 @@ export class Fixture<State, Events = AnyEvents> {
   time = 0;
   private readonly definition: Definition<State>;
   private readonly numbers: Numbers;
+  /** In the order in which they were set. */
+  private readonly waiting = new Map<string, Waiting>();
 
   constructor(service: Service<State, Events>) {
     [this.definition, this.numbers] = [service[CLIENT].definition, service[CLIENT].settings.numbers];
@@ -45,7 +59,7 @@ export class Fixture<State, Events = AnyEvents> {
   }
 
   /** Makes a decision. What it throws is passed on. */
-  decide(decision: (step: DecisionStep<State, Events>) => unknown): Promise<Event[]> {
+  decide(decision: (step: SchedulingStep<State, Events>) => unknown): Promise<Event[]> {
     return this.step(decision);
   }
 
@@ -54,6 +68,26 @@ export class Fixture<State, Events = AnyEvents> {
     const timer = this.definition.timers.get(name);
     if (!timer) throw new TypeError(`${this.definition.name} has no timer ${name}; name one of [${[...this.definition.timers.keys()].join(", ")}]`);
     return this.step((step) => timer.handler({ timer: name, time: this.time - (this.time % timer.everyUs) }, step));
+  }
+
+  /**
+   * Lets so many milliseconds pass. Each scheduled event that falls due is appended at its time, and handled if it has a handler.
+   * Returns these events and what their handlers have emitted. Timers at intervals run only by `tick`.
+   */
+  async advance(ms: number): Promise<Event[]> {
+    const [end, first, firings] = [this.time + Math.round(checkedDelay(ms) * 1000), this.events.length, new Map<string, number>()];
+    for (let timer = this.nextTimer(); timer && timer.due <= end; timer = this.nextTimer()) {
+      this.time = Math.max(this.time, timer.due);
+      const [fired, firing] = [this.fire(timer.request), `${this.time} ${timerOf(timer.request)}`];
+      const count = (firings.get(firing) ?? 0) + 1;
+      firings.set(firing, count);
+      if (count > FIRINGS_AT_ONE_TIME_MAX) {
+        throw new RangeError(`${fired.type} of ${fired.key} is due again and again, so no time passes; schedule it for a later time`);
+      }
+      if (this.definition.handlers.has(fired.type)) await this.handle(fired);
+    }
+    this.time = end;
+    return this.events.slice(first);
   }
 
   /** Answers the event that asks for a call, and handles the answer. Without a status, the call's deadline has passed. */
@@ -86,14 +120,38 @@ export class Fixture<State, Events = AnyEvents> {
     const position = this.events.length + 1;
     const { type, key, data = null, id = `event-${position}`, correlation = id, causation, attributes } = added;
     for (const name of [type, key]) {
-      if (typeof name === "string" && /^\P{Cc}+$/u.test(name) && Buffer.byteLength(name) <= 256) continue;
-      throw new TypeError(`a bus would refuse "${name}" as a type or key; use 1 to 256 bytes without control characters`);
+      if (!isName(name)) throw new TypeError(`a bus would refuse "${name}" as a type or key; ${NAME_RULE}`);
     }
     const version = this.events.filter((it) => it.key === key).length + 1;
     const tie = cause ? { correlation: cause.correlation, causation: cause.id } : { correlation, causation };
     const text = stringify({ position, id, type, key, version, ...tie, time: this.time, source, data, attributes });
     const event = withNumbers(parse(text, this.numbers) as Event, this.numbers);
     this.events.push(event);
+    if (type === SET || type === CANCELLED) this.noteTimer(event);
     return event;
   }
+
+  private noteTimer(request: Event): void {
+    this.waiting.delete(timerOf(request));
+    if (request.type !== SET) return;
+    const { at, after_ms } = request.data as SetTimer;
+    this.waiting.set(timerOf(request), { due: at === undefined ? request.time + Number(after_ms) * 1000 : Number(at), request });
+  }
+
+  private nextTimer(): Waiting | undefined {
+    let next: Waiting | undefined;
+    for (const timer of this.waiting.values()) if (!next || timer.due < next.due) next = timer;
+    return next;
+  }
+
+  private fire(request: Event): Event {
+    this.waiting.delete(timerOf(request));
+    const { name, type, data } = request.data as SetTimer;
+    const id = `$timer/${createHash("sha256").update(request.id).digest("hex").slice(0, 32)}`;
+    return this.append({ id, type, key: request.key, data, attributes: { timer: name } }, request.source, request);
+  }
+}
+
+function timerOf({ key, source, data }: Event): string {
+  return [key, source, (data as SetTimer).name].join("\n");
 }

@@ -7,6 +7,8 @@ export const MESSAGE_BYTES_MAX = 4 << 20;
 export const SILENCE_MAX_MS = 5000;
 /** The `request` of the frames in which the bus tells of personal fields, unasked. */
 export const NOTICE = Number.MAX_SAFE_INTEGER;
+/** The `request` of the frame in which it says that deliveries may be paused. */
+export const PAUSES_GRANTED = NOTICE - 1;
 
 export interface Token {
   term: number;

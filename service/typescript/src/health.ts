@@ -7,6 +7,8 @@ export interface Health {
   readonly isHealthy: boolean;
   /** Why it is not. */
   readonly reason?: string;
+  /** Why the latest tick of these timers has had no effect. That is no reason to restart an instance, so it stays healthy. */
+  readonly failingTimers?: Readonly<Record<string, string>>;
 }
 
 /** Answers until the signal is aborted. */
@@ -14,10 +16,15 @@ export async function serve(address: string, health: () => Health, signal: Abort
   const [, host, port] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
   if (!port || Number(port) > 65535) throw new TypeError(`"${address}" is no address to listen at; write one like 0.0.0.0:8080`);
   const server = createServer(({ url = "" }, response) => {
-    const [status, error] = /^\/(healthz|health_check)(\?|$)/.test(url) ? [503, health().reason] : [404, "there is no such route; ask /healthz"];
-    response.writeHead(error ? status : 200, { "content-type": "application/json", connection: "close" });
-    response.end(JSON.stringify(error ? { error } : { status: "ok" }));
+    const isAsked = /^\/(healthz|health_check)(\?|$)/.test(url);
+    const [status, body] = isAsked ? responseOf(health()) : [404, { error: "there is no such route; ask /healthz" }];
+    response.writeHead(status, { "content-type": "application/json", connection: "close" });
+    response.end(JSON.stringify(body));
   });
   signal.addEventListener("abort", () => server.closeAllConnections());
   await once(server.listen({ host: host || undefined, port: Number(port), signal }), "listening", { signal });
+}
+
+function responseOf({ reason, failingTimers: failing_timers }: Health): [status: number, body: object] {
+  return reason ? [503, { error: reason, failing_timers }] : [200, { status: "ok", failing_timers }];
 }

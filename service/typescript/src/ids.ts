@@ -29,6 +29,17 @@ export function spareName(service: string, kind: string, cause: string): string 
   return `${service}-${digest([kind, service, cause])}`;
 }
 
+/** Names the events of a tick. After a restore each has its former id, even if other keys are due then. */
+export function ofTick(service: string, correlation: string, events: NewEvent[]): NewEvent[] {
+  const places = new Map<string, number>();
+  return events.map((event) => {
+    const kind = `${event.type}\n${event.key}`;
+    const place = places.get(kind) ?? 0;
+    places.set(kind, place + 1);
+    return { ...event, id: `${service}-${digest(["tick", correlation, event.type, event.key, place])}`, correlation };
+  });
+}
+
 /** Names the public events and the calls among what a handler has emitted. */
 export function withFacts(service: string, handled: Event, events: NewEvent[]): NewEvent[] {
   const [places, inherited] = [new Map<string, number>(), handled.attributes?.[FACT]];

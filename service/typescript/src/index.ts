@@ -10,5 +10,6 @@ export { Decimal, type Numbers } from "./exact.js";
 export { Fixture } from "./fixture.js";
 export type { Health } from "./health.js";
 export type { OutsideOptions } from "./outside.js";
+export type { Due } from "./schedule.js";
 export { Service, type ServiceOptions } from "./service.js";
-export type { DecisionStep, HandlerStep, Step } from "./step.js";
+export type { DecisionStep, HandlerStep, SchedulingStep, Step } from "./step.js";

@@ -15,9 +15,10 @@ import { TAKEN, spareName, stepName, withFacts } from "./ids.js";
 import { Delivery, Lanes } from "./lanes.js";
 import { type Settings, refusal } from "./link.js";
 import { Personal } from "./personal.js";
+import { explained } from "./schedule.js";
 import { Skips, States } from "./states.js";
 import { type Known, OpenStep } from "./step.js";
-import { Turn, Turns } from "./turns.js";
+import { DECISIONS_YIELD_AT, HANDLERS_YIELD_AT, Turn, Turns } from "./turns.js";
 import { Latch, within } from "./waiting.js";
 
 export interface Options {
@@ -31,11 +32,13 @@ export interface Options {
 
 export class Instance<State> extends Client {
   readonly states: States<State>;
-  readonly turns = new Turns();
+  readonly turns = new Turns(HANDLERS_YIELD_AT);
+  /** Decisions have queues of their own: no request waits behind a backlog, and a handler may decide. */
+  readonly turnsOfDecisions = new Turns(DECISIONS_YIELD_AT);
   private readonly statesAtEvents: States<State>;
   private readonly skips = new Skips(this);
   private readonly personal = new Personal(this);
-  private readonly lanes = new Lanes(this, (delivery) => this.handle(delivery));
+  protected readonly lanes: Lanes = new Lanes(this, (delivery) => this.handle(delivery));
   private readonly handlers: Handlers;
   private readonly incarnation = randomInt(2 ** 48 - 1);
   private name: string;
@@ -142,8 +145,9 @@ export class Instance<State> extends Client {
 
   protected async handle(delivery: Delivery): Promise<void> {
     await this.fold(delivery);
+    if (!this.definition.handlers.has(delivery.event.type)) return this.acknowledge(delivery);
     let name = stepName(this.source, delivery.event.id);
-    await new Turn(this.turns, this.states, this).during(async (turn) => {
+    await new Turn(this.turns, this.states, this, this.turnsOfDecisions).during(async (turn) => {
       for (;;) {
         const step = await turn.step(() => this.run(delivery));
         const answer = await this.complete(delivery, step, name);
@@ -153,10 +157,19 @@ export class Instance<State> extends Client {
         }
         delivery.dropped.signal.throwIfAborted();
         if (answer?.kind === "error") throw refusal(answer);
-        if (answer?.kind === "rejected") throw new Refused(answer.reason, answer.message);
+        if (answer?.kind === "rejected") throw explained(answer, step.events);
         if (answer?.kind === "completed") return;
       }
     });
+  }
+
+  /** Completes an event that is only folded. It needs no step and no turn. */
+  private async acknowledge(delivery: Delivery): Promise<void> {
+    delivery.dropped.signal.throwIfAborted();
+    this.link.send(delivery.frame("complete"));
+    const answer = await delivery.answers.take();
+    if (answer?.kind === "error") throw refusal(answer);
+    if (answer?.kind === "rejected") throw new Refused(answer.reason, answer.message);
   }
 
   /** Whether a decision has these ids. They may instead be of this very handling, in a log that was imported. */

@@ -21,6 +21,13 @@ export class Delivery {
   }
 }
 
+/** Gives a delivery back to the bus for a time. That is no failure, and its place is free meanwhile. */
+export class Pause extends Error {
+  constructor(readonly ms: number, reason: string) {
+    super(reason);
+  }
+}
+
 /** The open deliveries of a key, in order. */
 interface Lane {
   readonly deliveries: Delivery[];
@@ -58,6 +65,11 @@ export class Lanes {
     }
   }
 
+  /** How often the bus has delivered an event that is open. */
+  attempt({ position }: Event): number {
+    return this.open.get(position)?.token.attempt ?? 1;
+  }
+
   dropAll(): void {
     for (const { deliveries } of [...this.lanes.values()]) this.drop(deliveries[0]);
   }
@@ -91,6 +103,11 @@ export class Lanes {
         await this.handle(delivery);
       } catch (error) {
         if (delivery.dropped.signal.aborted) return;
+        if (error instanceof Pause) {
+          // A bus that grants pauses has sent no delivery behind this one.
+          this.client.link.send({ ...delivery.frame("nack"), reason: error.message, pause_ms: error.ms });
+          return this.drop(delivery);
+        }
         this.client.link.send({ ...delivery.frame("nack"), reason: described(error) });
         this.client.settings.warn(`${this.client.source} cannot handle ${delivery.event.type} of ${key}`, error);
         // Later deliveries of this key that are on their way are void too.

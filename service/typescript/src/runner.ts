@@ -6,12 +6,12 @@ import type { Definition } from "./definition.js";
 import { type Health, serve } from "./health.js";
 import { Instance, type Options } from "./instance.js";
 import type { Settings } from "./link.js";
-import { keep } from "./timers.js";
+import { Ticker } from "./timers.js";
 
 export class Runner<State> extends Instance<State> {
   readonly decisions: Decisions<State> = new Decisions(this);
   private readonly stopped = new AbortController();
-  private readonly timers: AbortController[] = [];
+  private readonly tickers: Ticker<State>[] = [];
   private couriers: Courier[] = [];
   private starting?: Promise<void>;
   private stopping?: Promise<void>;
@@ -22,7 +22,9 @@ export class Runner<State> extends Instance<State> {
 
   health(): Health {
     const reason = [this, ...this.couriers].map((part) => part.trouble()).find(Boolean);
-    return reason ? { isHealthy: false, reason } : { isHealthy: true };
+    const health = reason ? { isHealthy: false, reason } : { isHealthy: true };
+    const failing = this.tickers.flatMap(({ name, trouble }) => (trouble === undefined ? [] : [[name, trouble] as const]));
+    return failing.length > 0 ? { ...health, failingTimers: Object.fromEntries(failing) } : health;
   }
 
   override start(): Promise<void> {
@@ -33,7 +35,7 @@ export class Runner<State> extends Instance<State> {
   }
 
   override stop(): Promise<void> {
-    for (const timer of this.timers) timer.abort();
+    for (const ticker of this.tickers) ticker.stop();
     return (this.stopping ??= Promise.all([super.stop(), ...this.couriers.map((it) => it.stop())]).then(() => this.stopped.abort()));
   }
 
@@ -52,9 +54,9 @@ export class Runner<State> extends Instance<State> {
     await Promise.all([super.start(), this.healthAt && serve(this.healthAt, () => this.health(), this.stopped.signal)]);
     await Promise.all(this.couriers.map((courier) => courier.start()));
     for (const [name, timer] of this.stopping ? [] : this.definition.timers) {
-      const control = new AbortController();
-      this.timers.push(control);
-      void keep(this.decisions, name, timer, control.signal);
+      const ticker = new Ticker(this.decisions, name, timer);
+      this.tickers.push(ticker);
+      void ticker.run();
     }
   }
 }

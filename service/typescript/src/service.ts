@@ -9,7 +9,7 @@ import { type AnyEvents, type Event, type EventOf, type Receipt, listed } from "
 import type { Health } from "./health.js";
 import { Outside, type OutsideOptions } from "./outside.js";
 import { Runner } from "./runner.js";
-import type { DecisionStep, HandlerStep } from "./step.js";
+import type { HandlerStep, SchedulingStep } from "./step.js";
 import { Latch } from "./waiting.js";
 
 const NAME_BYTES_MAX = 64;
@@ -50,7 +50,10 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
   }
 
   /** Gives these types a handler. It may run more than once for an event; what it emits takes effect once. */
-  on<T extends keyof Events & string>(types: T | T[], handler: (event: EventOf<Events, T>, step: HandlerStep<State, Events>) => unknown): this {
+  on<T extends keyof Events & string>(
+    types: T | T[],
+    handler: (event: EventOf<Events, T>, step: HandlerStep<State, Events> & SchedulingStep<State, Events>) => unknown,
+  ): this {
     register(this[CLIENT], "handler", this[CLIENT].definition.handlers, types, handler as unknown as Handler<State>);
     return this;
   }
@@ -68,7 +71,7 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
    * Makes a step take effect once in each interval, however many instances run.
    * The log remembers intervals by the timer's name. One in which no instance ran is left out.
    */
-  every(intervalMs: number, name: string, handler: (tick: Tick, step: DecisionStep<State, Events>) => unknown): this {
+  every(intervalMs: number, name: string, handler: (tick: Tick, step: SchedulingStep<State, Events>) => unknown): this {
     const { timers } = whileStopped(this[CLIENT], "a timer");
     if (!Number.isFinite(intervalMs) || intervalMs < EVERY_MIN_MS) {
       throw new RangeError(`the timer ${name} has an interval of ${intervalMs} ms; give it ${EVERY_MIN_MS} ms or more`);
@@ -137,7 +140,7 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
    * All calls with the same `id`, such as an idempotency key, have the outcome of the first: its receipts, or its `Declined`.
    * Other errors are not remembered.
    */
-  decide(decision: (step: DecisionStep<State, Events>) => unknown, { id }: { id?: string } = {}): Promise<Receipt[]> {
+  decide(decision: (step: SchedulingStep<State, Events>) => unknown, { id }: { id?: string } = {}): Promise<Receipt[]> {
     const runner = this[CLIENT];
     if (id === "") runner.settings.warn("a decision with an empty id takes effect each time; give it an id, or leave it out");
     return runner.decisions.decide(decision, id ? String(id) : undefined);

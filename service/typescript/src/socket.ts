@@ -1,5 +1,7 @@
 /** One WebSocket, which pings and extends deliveries by itself. It speaks with its link through a port, on any thread. */
 
+import type { Duplex } from "node:stream";
+import { setImmediate } from "node:timers";
 import type { MessagePort } from "node:worker_threads";
 import WebSocket from "ws";
 
@@ -49,6 +51,7 @@ class Socket {
   // When the bus and the link last gave a sign of life.
   private heard = 0;
   private pulse = 0;
+  private stream?: Duplex;
   private pinging?: NodeJS.Timeout;
   private extending?: NodeJS.Timeout;
 
@@ -61,6 +64,7 @@ class Socket {
     socket.on("error", ({ message, code }: NodeJS.ErrnoException) => this.end({ why: message || String(code), code }));
     socket.on("close", () => this.end({ why: "it has closed the connection" }));
     socket.on("message", (message: Buffer) => this.hear(message.toString()));
+    socket.on("upgrade", (response) => (this.stream = response.socket));
     socket.on("open", () => {
       this.heard = this.pulse = performance.now();
       port.postMessage(true satisfies FromSocket);
@@ -71,8 +75,17 @@ class Socket {
 
   private obey(message: ToSocket): void {
     this.pulse = performance.now();
-    if (typeof message === "string") this.socket.send(message);
+    if (typeof message === "string") this.send(message);
     else if (message && isSame(message.token, this.open.get(message.position))) this.open.delete(message.position);
+  }
+
+  /** The messages of one turn share a system call. They stay apart, since one that is malformed would fail the others. */
+  private send(message: string): void {
+    if (this.stream?.writableCorked === 0) {
+      this.stream.cork();
+      setImmediate(() => this.stream?.uncork());
+    }
+    this.socket.send(message);
   }
 
   private hear(text: string): void {
@@ -107,6 +120,7 @@ class Socket {
     clearTimeout(this.pinging);
     clearInterval(this.extending);
     this.port.postMessage(end satisfies FromSocket);
+    this.stream?.uncork();
     this.socket.terminate();
   }
 }

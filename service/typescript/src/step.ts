@@ -7,6 +7,7 @@ import type { AnyEvents, NewEvent } from "./events.js";
 import { snapshot } from "./exact.js";
 import type { Head } from "./frames.js";
 import { CALL_REQUESTED } from "./ids.js";
+import { CANCELLED, type Due, SET, cancelling, setting } from "./schedule.js";
 
 /** One decision. Its events enter the log together, and only if no key that it has read has changed; else it is made again. */
 export interface Step<State, Events = AnyEvents> {
@@ -18,7 +19,7 @@ export interface Step<State, Events = AnyEvents> {
   readonly signal: AbortSignal;
 }
 
-/** The step that a decision or a timer gets. */
+/** A step that can make calls. */
 export interface DecisionStep<State, Events = AnyEvents> extends Step<State, Events> {
   /**
    * Asks for an HTTP call, which is made after the commit, and repeated under one idempotency key until its deadline.
@@ -27,7 +28,15 @@ export interface DecisionStep<State, Events = AnyEvents> extends Step<State, Eve
   call(outside: string, key: string, call: Call<keyof Events & string>): void;
 }
 
-/** The step that a handler gets. */
+/** The step that a decision or a timer gets. It is an interface of its own, so that a test's own `DecisionStep` needs no timers. */
+export interface SchedulingStep<State, Events = AnyEvents> extends DecisionStep<State, Events> {
+  /** Has the bus append an event once, when it is due. The timer replaces the one that this service has under the same key and name. */
+  schedule<T extends keyof Events & string>(type: T, key: string, data: Events[T], due: Due): void;
+  /** Cancels a timer of this service, if it still waits. An event that it has already appended is handled all the same. */
+  cancel(key: string, name: string): void;
+}
+
+/** A handler gets a step that is both this and a `SchedulingStep`. */
 export interface HandlerStep<State, Events = AnyEvents> extends DecisionStep<State, Events> {
   /**
    * The state of the handled event's key up to and with that event, however late it is handled. Do not change it.
@@ -42,7 +51,7 @@ export interface Known<State> {
   version: number;
 }
 
-export class OpenStep<State> implements HandlerStep<State> {
+export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State> {
   readonly read = new Map<string, number>();
   events: NewEvent[] = [];
   hasSeenStates = false;
@@ -71,6 +80,14 @@ export class OpenStep<State> implements HandlerStep<State> {
   emit(type: string, key: string, data: unknown): void {
     if (this.hasEnded) this.definition.warn(`${type} of ${key} is not published, since its step has ended; await all that emits`);
     else this.events.push({ type, key, data: snapshot(data) });
+  }
+
+  schedule(type: string, key: string, data: unknown, due: Due): void {
+    this.emit(SET, key, setting(type, key, data, due));
+  }
+
+  cancel(key: string, name: string): void {
+    this.emit(CANCELLED, key, cancelling(key, name));
   }
 
   call(outside: string, key: string, call: Call): void {

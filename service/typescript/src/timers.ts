@@ -4,55 +4,113 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Decisions, Outdated, Request } from "./decisions.js";
 import type { Timer } from "./definition.js";
-import { Inconsistent, Refused } from "./errors.js";
+import { Inconsistent, Refused, described } from "./errors.js";
 import { newId } from "./events.js";
+import { TAKEN, ofTick } from "./ids.js";
+import type { Instance } from "./instance.js";
 import { unlessAborted, within } from "./waiting.js";
 
 // The wall clock may jump, so it is looked at so often.
 const LOOK_EVERY_MS = 1000;
 const HELD = "timers have no effect";
+// A tick that has started again so often counts as failing, and goes on.
+const RESTARTS_MAX = 8;
+// Each report stays in the log, so a timer makes at most one in this time.
+const REPORT_EVERY_MS = 60_000;
 
-/** Runs a timer until the signal is aborted. */
-export async function keep<State>(decisions: Decisions<State>, name: string, timer: Timer<State>, stopped: AbortSignal): Promise<void> {
-  const { source, link, options, settings } = decisions.instance;
-  const late = () => new Error(`it has taken more than ${options.handlingMaxMs} ms`);
-  for (let [done, wasHeld] = ["", false]; !stopped.aborted && !link.failure; ) {
-    const nowUs = Date.now() * 1000;
-    const interval = Math.floor(nowUs / timer.everyUs);
-    // What has taken effect in this interval may have gone with a former log.
-    const due = `${interval} ${decisions.instance.replacements}`;
-    if (due === done || !link.isUsable) {
-      await sleep(Math.min((timer.everyUs - (nowUs % timer.everyUs)) / 1000, LOOK_EVERY_MS), undefined, { signal: stopped }).catch(() => {});
-      continue;
-    }
-    const ticking = new AbortController();
-    try {
-      await within(options.handlingMaxMs, late, () => unlessAborted(stopped, tick(decisions, name, timer, interval, ticking.signal)));
-    } catch (error) {
-      ticking.abort();
-      if (stopped.aborted || !link.isUsable) continue;
-      const isHeld = error instanceof Refused && error.message.includes(HELD);
-      if (!isHeld) settings.warn(`the timer ${name} of ${source} fails; it is called again in its next interval`, error);
-      else if (!wasHeld) settings.warn(error.message);
-      wasHeld ||= isHeld;
-    }
-    done = due;
+/** Runs one timer. */
+export class Ticker<State> {
+  /** Why its latest tick has had no effect. */
+  trouble?: string;
+  private readonly instance: Instance<State>;
+  private readonly stopped = new AbortController();
+  private wasHeld = false;
+  private reportedAt = -Infinity;
+
+  constructor(private readonly decisions: Decisions<State>, readonly name: string, private readonly timer: Timer<State>) {
+    this.instance = decisions.instance;
   }
-}
 
-function tick<State>(decisions: Decisions<State>, name: string, timer: Timer<State>, interval: number, signal: AbortSignal): Promise<void> {
-  const [request, time] = [new Request(decisions.instance.source, `timer ${name}`, String(interval)), interval * timer.everyUs];
-  return decisions.turn().during(async (turn) => {
-    while ((await decisions.instance.read(request.key, 0, [], signal)).version === 0) {
-      const step = await turn.step(async () => decisions.step(signal).take((step) => timer.handler({ timer: name, time }, step)));
-      if (step.events.length === 0 && step.read.size === 0) return;
-      const { events, guards } = step.demands(newId());
-      try {
-        await decisions.commit({ events: [...events, request.answer(step)].map((it) => ({ ...it, correlation: request.correlation })), guards }, signal);
-        return;
-      } catch (error) {
-        if (!(error instanceof Inconsistent || error instanceof Outdated)) throw error;
+  /** Ticks until it is stopped. */
+  async run(): Promise<void> {
+    const [{ link, options }, { everyUs }, stopped] = [this.instance, this.timer, this.stopped.signal];
+    const late = () => new Error(`it has taken more than ${options.handlingMaxMs} ms`);
+    for (let done = ""; !stopped.aborted && !link.failure; ) {
+      const nowUs = Date.now() * 1000;
+      const interval = Math.floor(nowUs / everyUs);
+      // What has taken effect in this interval may have gone with a former log.
+      const due = `${interval} ${this.instance.replacements}`;
+      if (due === done || !link.isUsable) {
+        await sleep(Math.min((everyUs - (nowUs % everyUs)) / 1000, LOOK_EVERY_MS), undefined, { signal: stopped }).catch(() => {});
+        continue;
       }
+      const ticking = new AbortController();
+      try {
+        await within(options.handlingMaxMs, late, () => unlessAborted(stopped, this.tick(interval, ticking.signal)));
+        this.trouble = undefined;
+      } catch (error) {
+        ticking.abort();
+        if (stopped.aborted || !link.isUsable) continue;
+        await this.failed(error);
+      }
+      done = due;
     }
-  });
+  }
+
+  stop(): void {
+    this.stopped.abort();
+  }
+
+  private tick(interval: number, signal: AbortSignal): Promise<void> {
+    const { decisions, instance, name, timer } = this;
+    const request = new Request(instance.source, `timer ${name}`, String(interval));
+    const isAnswered = async () => (await instance.read(request.key, 0, [], signal)).version > 0;
+    let restarts = 0;
+    const run = async () => {
+      if (restarts++ >= RESTARTS_MAX) await this.keepsStartingAgain();
+      return decisions.step(signal).take((step) => timer.handler({ timer: name, time: interval * timer.everyUs }, step));
+    };
+    return decisions.turn().during(async (turn) => {
+      // The answer is read also after its commit: only an event that was read shows later that the log is another.
+      while (!(await isAnswered())) {
+        const step = await turn.step(run);
+        if (step.events.length === 0 && step.read.size === 0) return;
+        const { events, guards } = step.demands(request.correlation);
+        try {
+          await decisions.commit({ events: ofTick(instance.source, request.correlation, [...events, request.answer(step)]), guards }, signal);
+        } catch (error) {
+          // Another instance may have been quicker, and have decided otherwise under the same ids.
+          if (error instanceof Refused && TAKEN.includes(error.reason) && (await isAnswered())) return;
+          if (!(error instanceof Inconsistent || error instanceof Outdated)) throw error;
+        }
+      }
+    });
+  }
+
+  private async failed(error: unknown): Promise<void> {
+    const { settings, source } = this.instance;
+    if (error instanceof Refused && error.message.includes(HELD)) {
+      if (!this.wasHeld) settings.warn(error.message);
+      this.wasHeld = true;
+    } else {
+      settings.warn(`the timer ${this.name} of ${source} fails; it is called again in its next interval`, error);
+      await this.report(error instanceof Refused ? "refused" : "error", described(error));
+    }
+  }
+
+  private keepsStartingAgain(): Promise<void> {
+    const why = "keeps starting again, since the keys that it reads keep changing; give each key a timer by `step.schedule`";
+    if (this.trouble !== why) this.instance.settings.warn(`the timer ${this.name} of ${this.instance.source} ${why}`);
+    return this.report("conflicts", why);
+  }
+
+  /** The bus is told only the cause, since an error's text may hold personal values. */
+  private async report(cause: "error" | "refused" | "conflicts", why: string): Promise<void> {
+    this.trouble = why;
+    if (performance.now() < this.reportedAt + REPORT_EVERY_MS) return;
+    this.reportedAt = performance.now();
+    const report = { id: newId(), type: "$TickFailed", key: `$ticks/${this.instance.source}`, data: { timer: this.name, cause } };
+    // A bus of 0.2.0 refuses it.
+    await this.instance.publish([report], [], this.stopped.signal).catch(() => {});
+  }
 }

@@ -13,6 +13,10 @@ import { Latch, unlessAborted } from "./waiting.js";
 export const [READS, WRITES] = [1, 2];
 // A run that takes this much longer than twice the one before it loses its turn: it may hang, or wait for one who waits for it.
 const LAPSE_AFTER_MS = 1000;
+/** The run in its turn from which a step has the other queues paused. Decisions yield later, since somebody waits for them. */
+export const [HANDLERS_YIELD_AT, DECISIONS_YIELD_AT] = [2, 4];
+// After so many runs a step queues anew. Other writers may keep it failing for ever, and it must not hold up its keys for so long.
+const RUNS_IN_TURN_MAX = 8;
 
 export interface Ticket {
   readonly uses: Map<string, number>;
@@ -24,6 +28,8 @@ export interface Ticket {
 export class Turns {
   private readonly queues = new Map<string, Ticket[]>();
   private readonly pausedFor = new Set<Ticket>();
+
+  constructor(readonly yieldsAt = HANDLERS_YIELD_AT) {}
 
   join(uses: Map<string, number>): Ticket {
     const ticket = { uses, awaited: new Set(uses.keys()), granted: new Latch() };
@@ -72,12 +78,12 @@ export class Turn<State> {
   private tookMs = 0;
   private runsInTurn = 0;
 
-  /** `rivals` are other queues for the same keys. If it fails in its own turn, they pause for it. */
+  /** `rivals` are other queues for the same keys. If it keeps failing in its own turn, they pause for it. */
   constructor(
     private readonly turns: Turns,
     private readonly states: States<State>,
     private readonly client: Client,
-    private readonly rivals?: Turns,
+    private readonly rivals: Turns,
   ) {}
 
   /** Gives the place up when the work has ended. */
@@ -89,7 +95,8 @@ export class Turn<State> {
   async step(run: () => Promise<OpenStep<State>>): Promise<OpenStep<State>> {
     for (const { states } = this; ; ) {
       const [generation, calls, began] = [states.generation, this.client.calls, performance.now()];
-      if (this.ticket && ++this.runsInTurn === 2) this.rivals?.pause(this.ticket);
+      if (this.runsInTurn === RUNS_IN_TURN_MAX) this.leave();
+      if (this.ticket && ++this.runsInTurn === this.rivals.yieldsAt) this.rivals.pause(this.ticket);
       const lapse = this.ticket && setTimeout(() => this.leave(), LAPSE_AFTER_MS + 2 * this.tookMs);
       const step = await run().finally(() => clearTimeout(lapse));
       this.tookMs = performance.now() - began;
@@ -118,7 +125,7 @@ export class Turn<State> {
   private leave(): void {
     if (!this.ticket) return;
     this.turns.leave(this.ticket);
-    this.rivals?.resume(this.ticket);
+    this.rivals.resume(this.ticket);
     [this.ticket, this.runsInTurn] = [undefined, 0];
   }
 }

@@ -5,7 +5,7 @@ import { test } from "node:test";
 
 import { canonical } from "../src/fold-report.js";
 import { digest } from "../src/ids.js";
-import { type Call, Decimal, Fixture, type Numbers, type Outcome, Service, type Step } from "../src/index.js";
+import { type Call, Decimal, type Due, Fixture, type Numbers, type Outcome, Service, type Step } from "../src/index.js";
 import { READS, type Ticket, Turns, WRITES } from "../src/turns.js";
 
 function stored(data: unknown, numbers?: Numbers): unknown {
@@ -75,6 +75,7 @@ await test("a call that cannot be made fails its step", async () => {
     [{ headers: { Host: "elsewhere" } }, /leave it out/],
     [{ idempotencyKey: "a\n" }, /control character/],
     [{ timeoutMs: NaN }, /out of range/],
+    [{ expiryMs: 0 }, /expiry is out of range/],
     [{ answer: "$Sent" }, /type of its answer/],
     [{ json: 1, body: "" }, /one body/],
     [{ about: "x".repeat(128 << 10) }, /keep less/],
@@ -87,4 +88,36 @@ await test("a handler for a plain step takes one of a test's own, and that of a 
   handler(null, { state: () => Promise.resolve(0), emit: (type) => emitted.push(type), signal: new AbortController().signal });
   const events = await new Fixture(new Service("shop", () => 0).on("Placed", handler)).handle({ type: "Placed", key: "order" });
   assert.deepEqual([emitted, events.map(({ type }) => type)], [["Taken"], ["Taken"]]);
+});
+
+await test("a fixture fires timers at their times, unless they are replaced or cancelled", async () => {
+  const MONTH_MS = 30 * 86_400_000;
+  const service = new Service("shop", () => 0, { numbers: "decimal" });
+  const fixture = new Fixture(service.on("Due", ({ key }, step) => step.schedule("Due", key, "next", { afterMs: MONTH_MS })));
+  const [asked] = await fixture.decide((step) => {
+    step.schedule("Due", "ann", "replaced", { afterMs: 1 });
+    step.schedule("Due", "ann", "first", { afterMs: MONTH_MS });
+    step.schedule("Reminded", "ann", "early", { at: new Date(5) });
+    step.schedule("Reminded", "ann", "cancelled", { afterMs: 1, name: "other" });
+    step.cancel("ann", "other");
+  });
+  assert.deepEqual(await fixture.advance(4), []);
+  const fired = (await fixture.advance(2 * MONTH_MS - 4)).filter(({ attributes }) => attributes?.timer);
+  assert.deepEqual(fired.map(({ data, time }) => [data, time / 1000]), [["early", 5], ["first", MONTH_MS], ["next", 2 * MONTH_MS]]);
+  assert.ok(fired.every(({ correlation, source }) => correlation === asked?.correlation && source === "shop"));
+});
+
+await test("a timer without a proper time fails its step, and one in a circle its test", async () => {
+  const fixture = new Fixture(new Service("shop", () => 0).on("Due", ({ key }, step) => step.schedule("Due", key, null, { afterMs: 0 })));
+  for (const due of [undefined, { after: 1 }, { afterMs: 1, at: new Date() }, { afterMs: -1 }, { afterMs: NaN }, { at: Date.now() }, { at: new Date(NaN) }]) {
+    await assert.rejects(fixture.decide((step) => step.schedule("Due", "ann", null, due as Due)), /; give /);
+  }
+  await fixture.handle({ type: "Due", key: "ann" });
+  await assert.rejects(fixture.advance(1), /again and again/);
+});
+
+await test("a lone number stays exact on either side of the safe ones", () => {
+  for (const it of [2 ** 53 - 1, 2n ** 53n + 1n, -(2n ** 53n) - 1n, 10n ** 16n + 1n, new Decimal("1e400"), new Decimal("-0.10000000000000000001")]) {
+    for (const data of [it, [it], [0, it]]) assert.deepEqual(stored(data), data);
+  }
 });

@@ -1,0 +1,59 @@
+/** Timers for keys: the data of the events by which a step asks the bus to set or cancel one. */
+
+import { Refused } from "./errors.js";
+import { NAME_RULE, type NewEvent, isName } from "./events.js";
+
+export const [SET, CANCELLED] = ["$TimerSet", "$TimerCancelled"];
+// The end of the year 9999. A later time was given in the wrong unit.
+const TIME_MAX_MS = 253_402_300_800_000;
+
+/** When a scheduled event is due: so long after the commit, or at a time. `name` is the event's type by default. */
+export type Due = { name?: string } & ({ afterMs: number; at?: never } | { at: Date; afterMs?: never });
+
+export interface SetTimer {
+  name: string;
+  type: string;
+  /** In microseconds since 1970. */
+  at?: bigint;
+  after_ms?: number;
+  data: unknown;
+}
+
+/** Throws if a bus would refuse it. */
+export function setting(type: string, key: string, data: unknown, { name = type, afterMs, at }: Partial<Due> = {}): SetTimer {
+  checkNames({ type, key, name });
+  if ((afterMs === undefined) === (at === undefined)) throw new TypeError(`the timer ${name} needs one time; give either \`afterMs\` or \`at\``);
+  if (afterMs !== undefined) return { name, type, after_ms: Math.ceil(checkedDelay(afterMs)), data: data ?? null };
+  if (!(at instanceof Date && isInRange(at.getTime()))) throw new RangeError(`${String(at)} is no time of a timer; give a \`Date\` from 1970 to 9999`);
+  return { name, type, at: BigInt(at.getTime()) * 1000n, data: data ?? null };
+}
+
+export function cancelling(key: string, name: string): { name: string } {
+  checkNames({ key, name });
+  return { name };
+}
+
+export function checkedDelay(ms: number): number {
+  if (!isInRange(ms)) throw new RangeError(`a delay of ${ms} ms is out of range; give a number of 0 or more, to end before the year 10000`);
+  return ms;
+}
+
+/** The refusal of a step's events. A bus without timers knows only that their types are reserved. */
+export function explained({ reason, message }: { reason: string; message: string }, events: NewEvent[]): Refused {
+  const reserved = reason === "reserved" ? events.filter(({ type, key }) => type.startsWith("$") || key.startsWith("$")) : [];
+  if (reserved.length === 0 || reserved.some(({ type }) => type !== SET && type !== CANCELLED)) return new Refused(reason, message);
+  return new Refused(reason, `timers for keys need a bus newer than 0.2.0, with a store that keeps them; this one says: ${message}`);
+}
+
+function checkNames(names: Record<string, string>): void {
+  for (const [what, name] of Object.entries(names)) {
+    if (!isName(name)) throw new TypeError(`"${name}" cannot be the ${what} of a timer; ${NAME_RULE}`);
+    if (what !== "name" && name.startsWith("$")) {
+      throw new TypeError(`"${name}" cannot be the ${what} of a timer, since \`$\` is reserved for the bus; choose another`);
+    }
+  }
+}
+
+function isInRange(ms: number): boolean {
+  return typeof ms === "number" && ms >= 0 && ms <= TIME_MAX_MS;
+}
