@@ -30,20 +30,12 @@ class OrderTable:
             PRAGMA journal_mode = WAL;
             PRAGMA synchronous = NORMAL;
             PRAGMA secure_delete = ON;
-            CREATE TABLE IF NOT EXISTS orders (key TEXT PRIMARY KEY, status TEXT, pence INTEGER, customer TEXT, name TEXT, placed INTEGER);
-            CREATE INDEX IF NOT EXISTS unpaid ON orders (placed) WHERE status = 'placed';
+            CREATE TABLE IF NOT EXISTS orders (key TEXT PRIMARY KEY, status TEXT, pence INTEGER, customer TEXT, name TEXT);
             CREATE TABLE IF NOT EXISTS progress AS SELECT '' AS checkpoint;
         """)
 
     def rows(self) -> list[dict[str, object]]:
         return [dict(row) for row in self._database.execute("SELECT key, status, pence, customer, name FROM orders ORDER BY key")]
-
-    def unpaid(self, now: int, waited: int, count: int) -> list[str]:
-        # The bus's clock may have been ahead. Such an order waits from now on, and not until that time has come.
-        with self._database as database:
-            database.execute("UPDATE orders SET placed = :now WHERE status = 'placed' AND placed > :now + 1000000", {"now": now})
-        query = "SELECT key FROM orders WHERE status = 'placed' AND placed <= ? ORDER BY placed LIMIT ?"
-        return [key for (key,) in self._database.execute(query, [now - waited, count])]
 
     async def follow(self, bus: Bus) -> None:
         (checkpoint,) = self._database.execute("SELECT checkpoint FROM progress").fetchone()
@@ -57,7 +49,7 @@ class OrderTable:
             match change:
                 case Appended(event) if event.type == "OrderPlaced":
                     it = Placed.of(event)
-                    database.execute("REPLACE INTO orders VALUES (?, 'placed', ?, ?, ?, ?)", [event.key, it.pence, it.customer, it.name, event.time])
+                    database.execute("REPLACE INTO orders VALUES (?, 'placed', ?, ?, ?)", [event.key, it.pence, it.customer, it.name])
                 case Appended(event):
                     database.execute("UPDATE orders SET status = ? WHERE key = ?", [STATUSES[event.type], event.key])
                 case Forgotten(persons):

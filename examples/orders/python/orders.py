@@ -3,14 +3,12 @@
 import os
 from dataclasses import dataclass, replace
 
-from order_table import STATUSES, OrderTable, Placed
+from order_table import STATUSES, Placed
 
-from dacapo import Declined, Event, Outcome, Service, Step, Tick
+from dacapo import Declined, Event, Outcome, Service, Step
 
-PAY_WITHIN_US = int(float(os.environ.get("PAY_WITHIN", "30")) * 1e6)
+PAY_WITHIN = float(os.environ.get("PAY_WITHIN", "30"))
 CHARGE_WITHIN = 30
-# A decision is one commit, of a limited size.
-CANCELLED_MAX = 50
 
 
 @dataclass(frozen=True)
@@ -19,7 +17,6 @@ class Order:
     pence: int = 0
 
 
-table = OrderTable(os.environ.get("DATABASE", "orders.db"))
 service = Service("orders", Order)
 service.outside("payments", os.environ.get("PAYMENTS", "http://127.0.0.1:8090"))
 service.personal("OrderPlaced", ["name"], about="customer")
@@ -35,6 +32,7 @@ async def place(key: str, placed: Placed, step: Step[Order]) -> None:
     if (await step.state(key)).status != "unknown":
         raise Declined("this order exists already")
     step.emit("OrderPlaced", key, placed)
+    step.schedule("PaymentOverdue", key, after=PAY_WITHIN)
 
 
 async def pay(key: str, step: Step[Order]) -> None:
@@ -42,6 +40,7 @@ async def pay(key: str, step: Step[Order]) -> None:
     if order.status != "placed":
         raise Declined(f"this order is {order.status}", status=404 if order.status == "unknown" else 409)
     step.emit("PaymentBegun", key, order.pence)
+    step.cancel(key, "PaymentOverdue")
     charge(key, order, step)
 
 
@@ -65,13 +64,12 @@ async def charged(answer: Event, step: Step[Order]) -> None:
         charge(answer.key, order, step)
 
 
-@service.every(1, "cancel")
-async def cancel(tick: Tick, step: Step[Order]) -> None:
-    for key in table.unpaid(tick.time, PAY_WITHIN_US, CANCELLED_MAX):
-        # The table may be behind a payment. The state is guarded.
-        if (await step.state(key)).status == "placed":
-            step.emit("OrderCancelled", key, "not paid in time")
-            void(key, step)
+@service.on("PaymentOverdue")
+async def overdue(event: Event, step: Step[Order]) -> None:
+    # The timer may have fired before it was cancelled, so the state decides.
+    if (await step.state(event.key)).status == "placed":
+        step.emit("OrderCancelled", event.key, "not paid in time")
+        void(event.key, step)
 
 
 def void(key: str, step: Step[Order]) -> None:

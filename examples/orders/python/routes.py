@@ -9,8 +9,8 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 
 import uvicorn
-from order_table import Placed
-from orders import Order, pay, place, service, table
+from order_table import OrderTable, Placed
+from orders import Order, pay, place, service
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import JSONResponse
@@ -19,6 +19,8 @@ from starlette.routing import Route
 from dacapo import Declined, Step, Unanswered
 
 ID = re.compile(r"[\w-]{1,64}", re.ASCII)
+
+table = OrderTable(os.environ.get("DATABASE", "orders.db"))
 
 
 def key_of(request: Request) -> str:

@@ -7,6 +7,7 @@ export interface Placed { pence: number; customer?: string; name?: string }
 
 export interface Events {
   OrderPlaced: Placed;
+  PaymentOverdue: null;
   PaymentBegun: number;
   OrderPaid: number;
   OrderCancelled: string;
@@ -35,21 +36,13 @@ export class OrderTable {
       PRAGMA journal_mode = WAL;
       PRAGMA synchronous = NORMAL;
       PRAGMA secure_delete = ON;
-      CREATE TABLE IF NOT EXISTS orders (key TEXT PRIMARY KEY, status TEXT, pence INTEGER, customer TEXT, name TEXT, placed INTEGER);
-      CREATE INDEX IF NOT EXISTS unpaid ON orders (placed) WHERE status = 'placed';
+      CREATE TABLE IF NOT EXISTS orders (key TEXT PRIMARY KEY, status TEXT, pence INTEGER, customer TEXT, name TEXT);
       CREATE TABLE IF NOT EXISTS progress AS SELECT '' AS checkpoint;
     `);
   }
 
   rows(): unknown[] {
     return this.database.prepare("SELECT key, status, pence, customer, name FROM orders ORDER BY key").all();
-  }
-
-  unpaid(now: number, waited: number, count: number): string[] {
-    // The bus's clock may have been ahead. Such an order waits from now on, and not until that time has come.
-    this.run("UPDATE orders SET placed = ? WHERE status = 'placed' AND placed > ? + 1000000", now, now);
-    const query = this.database.prepare("SELECT key FROM orders WHERE status = 'placed' AND placed <= ? ORDER BY placed LIMIT ?");
-    return (query.all(now - waited, count) as { key: string }[]).map(({ key }) => key);
   }
 
   async follow(bus: Bus<Events>): Promise<void> {
@@ -75,7 +68,7 @@ export class OrderTable {
   private append(event: Event): void {
     if (event.type !== "OrderPlaced") return this.run("UPDATE orders SET status = ? WHERE key = ?", STATUSES[event.type as Move], event.key);
     const { pence, customer = null, name = null } = placedOf(event);
-    this.run("REPLACE INTO orders VALUES (?, 'placed', ?, ?, ?, ?)", event.key, pence, customer, name, event.time);
+    this.run("REPLACE INTO orders VALUES (?, 'placed', ?, ?, ?)", event.key, pence, customer, name);
   }
 
   /** Older pages in it still have the names that were deleted. */

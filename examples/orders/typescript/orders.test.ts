@@ -5,19 +5,17 @@ import { test } from "node:test";
 
 import { Fixture } from "dacapo";
 
-import { PAY_WITHIN_US, pay, service, table } from "./orders.js";
+import { PAY_WITHIN_MS, pay, place, service } from "./orders.js";
 
-function withAnOrder() {
+async function withAnOrder() {
   const fixture = new Fixture(service);
-  for (const event of fixture.given({ type: "OrderPlaced", key: "order-1", data: { pence: 900, customer: "7", name: "Ann" } })) {
-    table.take({ kind: "appended", event, checkpoint: "" });
-  }
+  await fixture.decide((step) => place("order-1", { pence: 900, customer: "7", name: "Ann" }, step));
   return fixture;
 }
 
 await test("a charge without an answer is repeated under its key", async () => {
-  const fixture = withAnOrder();
-  const [, call] = await fixture.decide((step) => pay("order-1", step));
+  const fixture = await withAnOrder();
+  const [, , call] = await fixture.decide((step) => pay("order-1", step));
   const [again] = await fixture.answer(call, undefined);
   for (const it of [call, again]) assert.match(JSON.stringify(it?.data), /"idempotency_key":"order-1"/);
   await fixture.answer(again, 201);
@@ -25,20 +23,16 @@ await test("a charge without an answer is repeated under its key", async () => {
 });
 
 await test("an order that is not paid in time cannot be paid", async () => {
-  const fixture = withAnOrder();
-  assert.deepEqual(await fixture.tick("cancel"), []);
-  fixture.time += PAY_WITHIN_US;
-  await fixture.tick("cancel");
+  const fixture = await withAnOrder();
+  assert.deepEqual(await fixture.advance(PAY_WITHIN_MS - 1), []);
+  await fixture.advance(1);
   await assert.rejects(fixture.decide((step) => pay("order-1", step)), /cancelled/);
 });
 
-await test("an order from a clock that was ahead waits no longer", async () => {
-  const fixture = withAnOrder();
-  fixture.time -= 100 * PAY_WITHIN_US;
-  assert.deepEqual(await fixture.tick("cancel"), []);
-  fixture.time += PAY_WITHIN_US;
-  await fixture.tick("cancel");
-  assert.equal(fixture.state("order-1").status, "cancelled");
+await test("a payment cancels the timer", async () => {
+  const fixture = await withAnOrder();
+  await fixture.decide((step) => pay("order-1", step));
+  assert.deepEqual(await fixture.advance(PAY_WITHIN_MS), []);
 });
 
 await test("an amount alone is an order", () => {

@@ -1,18 +1,15 @@
 /** The order service: orders are placed, and then charged by a payment provider or cancelled by a timer. */
 
-import { type DecisionStep, Declined, Service } from "dacapo";
+import { Declined, type SchedulingStep, Service } from "dacapo";
 
-import { type Events, MOVES, OrderTable, type Placed, STATUSES, placedOf } from "./order-table.js";
+import { type Events, MOVES, type Placed, STATUSES, placedOf } from "./order-table.js";
 
-export const PAY_WITHIN_US = Number(process.env.PAY_WITHIN ?? 30) * 1e6;
+export const PAY_WITHIN_MS = Number(process.env.PAY_WITHIN ?? 30) * 1000;
 const CHARGE_WITHIN_MS = 30_000;
-// A decision is one commit, of a limited size.
-const CANCELLED_MAX = 50;
 
 interface Order { status: string; pence: number }
-export type OrderStep = DecisionStep<Order, Events>;
+export type OrderStep = SchedulingStep<Order, Events>;
 
-export const table = new OrderTable(process.env.DATABASE ?? "orders.db");
 export const service = new Service<Order, Events>("orders", () => ({ status: "unknown", pence: 0 }))
   .outside("payments", process.env.PAYMENTS ?? "http://127.0.0.1:8090")
   .personal("OrderPlaced", ["name"], { about: "customer" })
@@ -22,12 +19,14 @@ export const service = new Service<Order, Events>("orders", () => ({ status: "un
 export async function place(key: string, placed: Placed, step: OrderStep): Promise<void> {
   if ((await step.state(key)).status !== "unknown") throw new Declined("this order exists already");
   step.emit("OrderPlaced", key, placed);
+  step.schedule("PaymentOverdue", key, null, { afterMs: PAY_WITHIN_MS });
 }
 
 export async function pay(key: string, step: OrderStep): Promise<void> {
   const order = await step.state(key);
   if (order.status !== "placed") throw new Declined(`this order is ${order.status}`, { status: order.status === "unknown" ? 404 : 409 });
   step.emit("PaymentBegun", key, order.pence);
+  step.cancel(key, "PaymentOverdue");
   charge(key, order, step);
 }
 
@@ -46,13 +45,11 @@ service.on("ChargeAnswered", async ({ key, data: { status } }, step) => {
   else step.emit("OrderCancelled", key, "declined");
 });
 
-service.every(1000, "cancel", async (tick, step) => {
-  for (const key of table.unpaid(tick.time, PAY_WITHIN_US, CANCELLED_MAX)) {
-    // The table may be behind a payment. The state is guarded.
-    if ((await step.state(key)).status !== "placed") continue;
-    step.emit("OrderCancelled", key, "not paid in time");
-    voidCharge(key, step);
-  }
+service.on("PaymentOverdue", async ({ key }, step) => {
+  // The timer may have fired before it was cancelled, so the state decides.
+  if ((await step.state(key)).status !== "placed") return;
+  step.emit("OrderCancelled", key, "not paid in time");
+  voidCharge(key, step);
 });
 
 function voidCharge(key: string, step: OrderStep): void {

@@ -3,9 +3,12 @@
 import { Declined, Unanswered } from "dacapo";
 import express, { type ErrorRequestHandler, type Request } from "express";
 
-import { type OrderStep, pay, place, service, table } from "./orders.js";
+import { OrderTable } from "./order-table.js";
+import { type OrderStep, pay, place, service } from "./orders.js";
 
 const ID = /^[\w-]{1,64}$/;
+
+const table = new OrderTable(process.env.DATABASE ?? "orders.db");
 
 async function decide(request: Request<{ id: string }>, decision: (key: string, step: OrderStep) => Promise<void>): Promise<void> {
   const [{ id }, key] = [request.params, request.get("Idempotency-Key")];
