@@ -230,3 +230,14 @@ def an_imported_effect_is_not_written_twice(world):
     world.replace_log(*world.exported())
     service.relay.until("nack")
     same(world.decided(), [("Withdrawn", 4)])
+
+
+@rule()
+def a_malformed_frame_fails_no_other(world):
+    """A frame that may be malformed shares its message with no other, since the bus would refuse them all."""
+    world.serve(failures_max=1)
+    keys = ["out", "", "out", "a\x85", "out", "é" * 129] * 5
+    world.publish(*(told(f"k-{n}", [event("Made", key)]) for n, key in enumerate(keys)))
+    relay = world.service().relay
+    until(lambda: len(relay.all("nack") + relay.all("completed")) >= len(keys))
+    same(len(world.events(type="Made")), keys.count("out"))

@@ -1,6 +1,7 @@
 """Decisions that no event has caused, and their idempotency keys."""
 
 import hashlib
+import itertools
 
 from .harness import deposit, event, order, rule, same, until
 from .harness.web import ask
@@ -258,6 +259,52 @@ def a_slow_request_gets_through_a_backlog(world):
     until(lambda: feed() or waiting in service.all("n"), "the answer")
     same(service.answer(waiting)[0], "Done")
     assert len(service.all("pauses")) <= 6, service.all("pauses")
+
+
+@rule("waiting")
+def a_handler_is_not_starved_by_requests(world):
+    """Nor is a handler that waits overtaken by your own decisions again and again."""
+    world.serve()
+    service = world.service()
+    world.publish(order("o", 7, pause=0.1))
+    for n in itertools.count():
+        service.request(f"r-{n}", 0)
+        assert len(service.all("pauses")) <= 8, service.all("pauses")
+        if world.events(type="Declined"):
+            break
+
+
+@rule("waiting")
+def a_step_that_keeps_failing_lets_others_by(world):
+    """A step that other writers make start again and again lets the steps that share its keys go in between."""
+    world.serve()
+    service = world.service()
+
+    def overtake(frame):
+        if frame["kind"] == "publish" and frame.get("guards"):
+            world.publish(event("Noted", "busy"))
+        return frame
+
+    service.relay.change = overtake
+    service.begin_request("unlucky", 0, unless="busy")
+    service.relay.until("receipts", 3)
+    world.handled(world.publish(order("o")))
+    same(service.request("other", 0)[0], "Done")
+    service.relay.change = lambda frame: frame
+
+
+@rule("decide")
+def many_reads_wait_in_order(world):
+    """Keep fewer reads open than a bus allows, and let the others wait in order. After `limit_reached`, later ones would overtake."""
+    world.serve()
+    service = world.service()
+    service.relay.hold("read")
+    asked = [service.begin("state", key=f"k-{n}") for n in range(300)]
+    service.relay.until("read", 100)
+    service.relay.until("ping", len(service.relay.all("ping")) + 1)
+    assert len(service.relay.all("read")) < 256
+    service.relay.release()
+    same([service.outcome(n)["balance"] for n in asked], [0] * 300)
 
 
 @rule("waiting")
