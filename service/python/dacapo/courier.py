@@ -113,7 +113,7 @@ class Courier(Instance[None]):
             self._attempts.pop(mark, None)
             progress.failures += 1
             progress.last_failure = f"status {outcome.status}" if outcome.status else str(outcome.error)
-            if last := await self._wait_to_repeat(event, progress, at_least):
+            if not is_forgotten and (last := await self._wait_to_repeat(event, progress, at_least)):
                 return last
         return Outcome(error="its personal values were forgotten, so it is not sent; an earlier attempt may have taken effect")
 

@@ -118,7 +118,7 @@ export class Courier extends Instance<null> {
       this.attempts.delete(mark);
       progress.failures++;
       progress.lastFailure = status ? `status ${status}` : String(reply.error);
-      const last = await this.waitToRepeat(event, progress, retryAfterMs, signal);
+      const last = isForgotten ? undefined : await this.waitToRepeat(event, progress, retryAfterMs, signal);
       if (last) return last;
     }
     return { body: "", error: "its personal values were forgotten, so it is not sent; an earlier attempt may have taken effect" };
