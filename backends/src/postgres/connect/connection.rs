@@ -1,9 +1,6 @@
 //! One connection. It has no task of its own: the call that uses it drives it, and closes it by dropping it.
 
-use std::{
-    sync::atomic::{AtomicBool, Ordering},
-    time::Duration,
-};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use dacapo_core::store::StoreError;
 use futures_util::{FutureExt as _, StreamExt as _, stream, stream::BoxStream};
@@ -18,12 +15,10 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::{
     address::{Address, Host},
+    cancel::cancel,
     password, tls,
 };
 use crate::postgres::error;
-
-/// How long a host has to take a cancellation.
-const CANCEL_DEADLINE: Duration = Duration::from_secs(1);
 
 /// Whether the log says that a connection has fallen back to plain text.
 static WARNED: AtomicBool = AtomicBool::new(false);
@@ -133,7 +128,7 @@ impl Connection {
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(async move {
                 let token = self.client.cancel_token();
-                let _ = timeout(CANCEL_DEADLINE, token.cancel_query(self.tls.clone())).await;
+                cancel(&self.host, token, self.tls.clone()).await;
                 drop(self);
             });
         }

@@ -1,6 +1,7 @@
 //! From an address to a connection with the right host.
 
 mod address;
+mod cancel;
 mod connection;
 mod forms;
 mod hosts;
