@@ -97,6 +97,10 @@ fn without_the_bus(events: &mut [Event], services: &[ServiceRecord]) {
                 Data::of(&json!({ "service": skip["service"], "key": skip["key"], "position": skip["position"] }));
         } else {
             (event.event_type, event.key, event.data) = (EventType::of("$LeftOut"), Key::of("$was"), Data::null());
+            // A service declares its personal fields again in the run, under the same id, which must be free for that.
+            if !event.id.is_reserved() {
+                event.id = EventId::of(format!("$was/at/{}", event.position));
+            }
         }
         let head = heads.entry(event.key.clone()).or_default();
         *head = head.next();

@@ -78,3 +78,24 @@ fn personal_values_stay_out_of_simulations_and_forgotten_ones_cannot_be_rehearse
     assert_eq!(names(" --with-personal"), [false, true]);
     has(&said(directory, "rehearse bank:users --db bus.db", 3), "2 POST /users: personal values were forgotten");
 }
+
+#[test]
+fn a_service_that_declares_personal_fields_works_on_its_recorded_log() {
+    const SCRIPT: &str = r#"
+bus:register("club")
+bus:personal("Joined", { "name" })
+bus:add_route("/members/{id}", PUT, function(_, _, path, member)
+  bus:send("Joined", path.id, true, nil, member)
+  return 201, {}
+end)
+"#;
+    let scratch = Scratch::new("past-declared");
+    let (directory, bus) = (scratch.path(), bus(scratch.path()));
+    fs::create_dir(directory.join("services")).expect("can be made");
+    fs::write(directory.join("services/club.lua"), SCRIPT).expect("can be written");
+    let club = service(directory, &bus, "services/club.lua", &["--state", "memory"]);
+    for id in ["a", "b"] {
+        assert_eq!(club.ask_once(id, "PUT", &format!("/members/{id}"), r#"{"name":"Zelda"}"#).0, 201);
+    }
+    said(directory, "sim --services services --from bus.db --requests 1 --seed 1 --profile calm --no-shrink", 0);
+}
