@@ -21,8 +21,8 @@ pub(crate) struct ReadersArguments {
     /// The types, such as 'orders.v1.*'
     #[arg(value_parser = |text: &str| Glob::new(text))]
     types: Glob,
-    /// The address of the bus
-    #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:7171")]
+    /// The address of the bus, or several with commas; `DACAPO_BUS` sets the default
+    #[arg(long, value_name = "URL", default_value_t = crate::client::default_bus("http"))]
     bus: String,
     #[command(flatten)]
     client: ClientArguments,

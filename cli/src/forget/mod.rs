@@ -106,7 +106,11 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
         &json!({"persons": persons, "position": outcome.position, "not_reached": outcome.not_reached}),
     );
     let who = if let [person] = &persons[..] { person.to_string() } else { format!("{} persons", persons.len()) };
-    let but = if found.is_some_and(|found| !found.places.is_empty()) { ", except in the places above" } else { "" };
+    let but = match &found {
+        Some(found) if !found.places.is_empty() => ", except in the places above",
+        Some(found) if found.values == 0 && found.copies.is_empty() => ", but this log had no value to delete",
+        _ => "",
+    };
     terminal.line(format_args!("{} {who}{but}", good("forgotten  ")));
     for place in &outcome.not_reached {
         terminal.line(format_args!("{} {place}", strong("not reached")));

@@ -30,8 +30,8 @@ use crate::{administer::told, client::ClientArguments, exit::Usage, store};
 
 #[derive(Debug, Args)]
 pub(super) struct TargetArguments {
-    /// The address of the bus
-    #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:7171")]
+    /// The address of the bus, or several with commas; `DACAPO_BUS` sets the default
+    #[arg(long, value_name = "URL", default_value_t = crate::client::default_bus("http"))]
     bus: String,
     /// Instead of a bus, a store's file that no bus is using
     #[arg(long, value_name = "FILE", conflicts_with = "bus")]

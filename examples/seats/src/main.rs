@@ -13,7 +13,8 @@ use dacapo_service::ServiceRunner;
 async fn main() -> anyhow::Result<()> {
     tracing_subscriber::fmt().with_writer(std::io::stderr).init();
     let mut arguments = std::env::args().skip(1);
-    let bus = arguments.next().unwrap_or_else(|| "ws://127.0.0.1:7171".to_owned());
+    let bus = arguments.next().or_else(|| std::env::var("DACAPO_BUS").ok());
+    let bus = bus.unwrap_or_else(|| "ws://127.0.0.1:7171".to_owned());
     let http = arguments.next().unwrap_or_else(|| "127.0.0.1:8080".to_owned());
     let seats = ServiceRunner::new(Seats::default(), &bus).listen(http).run();
     let payments = dacapo_service::serve(Payments, &bus);
