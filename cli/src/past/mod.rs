@@ -22,6 +22,16 @@ const MOMENTS: &str = "\
 A MOMENT is a time with its zone (2026-03-01T12:00Z), a position (4711), or a
 version of a key (acc-3@7).";
 
+/// For `--help`, and for whoever names a program in another language.
+const LANGUAGES: &str = "\
+`state` and `rehearse` take a service in Lua; one in Rust calls them as a
+library. They cannot run Python or TypeScript. For such a service,
+`dacapo events --db STORE key:KEY` lists what a state is folded from, and
+`dacapo fork` makes a store up to a moment, on which new code can run.";
+
+/// The endings of programs that are no scripts in Lua.
+const OTHER_LANGUAGES: [&str; 8] = ["py", "ts", "mts", "cts", "js", "mjs", "cjs", "rs"];
+
 /// What `state` and `rehearse` share.
 #[derive(Debug, Args)]
 struct PastArguments {
@@ -41,6 +51,11 @@ impl PastArguments {
                 usage(format!("the bank has no service {name:?}; use bank:accounts, bank:users or bank:transactions"))
             };
             return bank().into_iter().find(|code| code.name().as_str() == name).ok_or_else(unknown);
+        }
+        let ending = service.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
+        // The name of a service, a folder or a command line is no script either.
+        if OTHER_LANGUAGES.contains(&ending) || (ending != "lua" && (service.is_dir() || !service.exists())) {
+            return Err(usage(format!("{} is no script in Lua. {}", service.display(), LANGUAGES.replace('\n', " "))));
         }
         let script = Script::read(service).map_err(usage)?;
         let script = if self.old { script.with_meaning(Meaning::old("--old was given")) } else { script };

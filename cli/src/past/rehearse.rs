@@ -9,7 +9,7 @@ use clap::Args;
 use dacapo_core::moment::Moment;
 use dacapo_service::past::{Accepted, Rehearsed, Verdict};
 
-use super::{MOMENTS, PastArguments, open, told, usage};
+use super::{LANGUAGES, MOMENTS, PastArguments, open, told, usage};
 use crate::{
     exit::Exit,
     files,
@@ -18,9 +18,9 @@ use crate::{
 
 /// `rehearse`
 #[derive(Debug, Args)]
-#[command(after_help = format!("{MOMENTS}\n\nExit codes: 0 the same, 5 different, 3 cannot tell."))]
+#[command(after_help = format!("{MOMENTS}\n\n{LANGUAGES}\n\nExit codes: 0 the same, 5 different, 3 cannot tell."))]
 pub(crate) struct RehearseArguments {
-    /// The new script; or bank:accounts, bank:users, bank:transactions
+    /// The new Lua script; or bank:accounts, bank:users, bank:transactions
     #[arg(value_name = "FILE.lua")]
     service: PathBuf,
     /// Only what came after this moment, such as the last release

@@ -8,7 +8,7 @@ use dacapo_reporting::calendar;
 use dacapo_service::past::{EachStep, StateAt, changes};
 use serde_json::{Value, json};
 
-use super::{MOMENTS, PastArguments, open, told, usage};
+use super::{LANGUAGES, MOMENTS, PastArguments, open, told, usage};
 use crate::{
     exit::Exit,
     terminal::{Terminal, faint, strong},
@@ -16,12 +16,12 @@ use crate::{
 
 /// `state`
 #[derive(Debug, Args)]
-#[command(after_help = MOMENTS)]
+#[command(after_help = format!("{MOMENTS}\n\n{LANGUAGES}"))]
 pub(crate) struct StateArguments {
     /// The key
     #[arg(value_parser = |name: &str| Key::new(name))]
     key: Key,
-    /// The script that folds it; or bank:accounts, bank:users, bank:transactions
+    /// The Lua script that folds it; or bank:accounts, bank:users, bank:transactions
     #[arg(long, value_name = "FILE.lua")]
     service: PathBuf,
     /// The moment; v7 is a version of this key

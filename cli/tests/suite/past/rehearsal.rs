@@ -102,3 +102,11 @@ bus:every(3600, "hourly", function() bus:send("Struck", "clock", true, nil, { at
     has(&changed, "3 POST /tickets: no longer exists");
     has(&changed, "Struck: at ");
 }
+
+#[test]
+fn a_user_of_another_language_is_told_what_state_and_rehearse_take() {
+    let scratch = Scratch::new("past-python");
+    for line in ["rehearse service.py", "state k --service service.py", "state k --service orders"] {
+        has(&said(scratch.path(), line, 2), "Python");
+    }
+}
