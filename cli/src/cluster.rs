@@ -93,6 +93,11 @@ pub(crate) fn accept_loss(terminal: &Terminal, arguments: &AcceptLossArguments) 
             loss.end.position
         )),
     }
+    if loss.is_some() {
+        terminal.aside(
+            "warning: personal values that were forgotten in the lost part may be back; run `dacapo forget` for those persons again",
+        );
+    }
     Ok(Exit::Passed)
 }
 

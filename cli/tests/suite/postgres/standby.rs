@@ -143,6 +143,7 @@ fn a_loss_halts_all_buses_until_it_is_accepted() {
 
     let accepted = run(Path::new("."), &["accept-loss", "--store", &store]);
     assert!(stdout(&accepted).contains("had reached position 2"), "{accepted:?}");
+    assert!(crate::support::stderr(&accepted).contains("personal values that were forgotten"), "{accepted:?}");
     accept(&first, "new");
     assert_eq!(ids(&first.get("/v1/events").json()), ["kept", "new"]);
 }
