@@ -95,7 +95,7 @@ services:
   prometheus:
     image: prom/prometheus:v3.5.0
     restart: unless-stopped
-    volumes: ["./compose/prometheus.yaml:/etc/prometheus/prometheus.yml:ro", "tokens:/tokens:ro"]
+    volumes: ["./compose/prometheus.yaml:/etc/prometheus/prometheus.yml:ro", "./alerts.yaml:/etc/prometheus/alerts.yaml:ro", "tokens:/tokens:ro"]
     depends_on:
       tokens: { condition: service_completed_successfully }
 

@@ -42,6 +42,7 @@ pub mod copy;
 pub mod forks;
 pub mod location;
 pub mod memory;
+pub mod overview;
 mod page;
 pub mod personal;
 pub mod port;

@@ -124,6 +124,7 @@ async fn every_answer_fits_what_is_said_of_it() {
         asked("GET", "/v1/services", "/v1/services", 200),
         asked("GET", "/v1/services/accounts/lanes", "/v1/services/{service}/lanes", 200),
         asked("GET", "/v1/services/none/lanes", "/v1/services/{service}/lanes", 404),
+        asked("GET", "/v1/why", "/v1/why", 200),
         asked("GET", "/v1/services/accounts/lanes/acc-3/why", "/v1/services/{service}/lanes/{key}/why", 200),
         asked("POST", "/v1/services/accounts/lanes/acc-3/retry", "/v1/services/{service}/lanes/{key}/retry", 404),
         asked("POST", "/v1/services/accounts/lanes/acc-3/skip", "/v1/services/{service}/lanes/{key}/skip", 404),

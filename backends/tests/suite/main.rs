@@ -18,3 +18,4 @@ mod sqlite;
 mod sqlite_files;
 mod streams;
 mod tracing;
+mod waiting;

@@ -12,6 +12,7 @@ use crate::common::Server;
 const MANUAL: &str = include_str!("../../../docs/OPERATING.md");
 /// Names the metrics that only a bus on PostgreSQL has.
 const CLUSTER: &str = include_str!("../../../docs/CLUSTER.md");
+const ALERTS: &str = include_str!("../../../ops/alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../ops/grafana-dashboard.json");
 
 /// Samples by name and labels.
@@ -104,6 +105,7 @@ async fn metrics_say_what_happened_and_how_services_stand() {
     is(&service("deliveries_open"), 1.0);
     is(&service("instances_ready"), 1.0);
     is(&service("lag_events"), 1.0);
+    is(&service("backlog_events"), 1.0);
     is(&service("lanes_parked"), 0.0);
     let (count, all) = (
         samples["dacapo_commit_duration_seconds_count"],
@@ -125,6 +127,9 @@ async fn the_manual_names_every_metric_and_the_dashboard_no_other() {
     // A store in memory has no size on disk, and other systems than Linux do not tell the memory.
     exist.insert("dacapo_store_bytes".to_owned());
     exist.insert("process_resident_memory_bytes".to_owned());
+    // No tick has failed.
+    exist.insert("dacapo_tick_failed_timestamp_seconds".to_owned());
+    assert_eq!(named_in(ALERTS).difference(&exist).next(), None, "an alert asks for a metric that does not exist");
     assert_eq!(named_in(MANUAL), exist, "docs/OPERATING.md on the left, what the bus tells on the right");
 
     let dashboard: serde_json::Value = serde_json::from_str(DASHBOARD).expect("the dashboard is JSON");

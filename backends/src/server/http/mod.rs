@@ -78,6 +78,7 @@ const ROUTES: &[&str] = &[
     "GET /v1/backup",
     "GET /v1/keys",
     "GET /v1/keys/{key}",
+    "GET /v1/why",
     "GET /v1/services",
     "GET /v1/services/{service}/lanes",
     "GET /v1/services/{service}/lanes/{key}/why",
@@ -111,6 +112,7 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .route("/v1/backup", get(backup::send))
         .route("/v1/keys", get(keys::list))
         .route("/v1/keys/{key}", get(keys::one))
+        .route("/v1/why", get(why::overview))
         .route("/v1/services", get(services::list))
         .route("/v1/services/{service}/lanes", get(services::lanes))
         .route("/v1/services/{service}/lanes/{key}/why", get(why::why))

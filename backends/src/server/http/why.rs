@@ -1,4 +1,4 @@
-//! `GET /v1/services/{service}/lanes/{key}/why`: why a lane does not go on.
+//! `GET /v1/why`: what waits. `GET /v1/services/{service}/lanes/{key}/why`: why a lane does not go on.
 //!
 //! The bus is asked first and the store after it, so that the store's answer is at least as new. What changes in
 //! between makes an answer that is true a moment later.
@@ -13,13 +13,42 @@ use axum::{
 };
 use dacapo_core::{
     bus::{Admin, AdminAnswer},
-    names::Key,
-    store::{LookUp, Page},
+    names::{Key, ServiceName},
+    store::{KeyHead, LookUp, Page},
     why::{self, Ground},
 };
 
 use super::{HttpError, Permit, fields::Fields, json, keys::other_page, name, path};
-use crate::server::shared::Shared;
+use crate::{
+    overview::{KeyOverview, Log, Overview, timers_of_key},
+    server::shared::Shared,
+};
+
+/// Services whose oldest event an overview explains. Each takes three questions to the bus and two to the store.
+const EXPLAINED_MAX: usize = 64;
+
+pub(super) async fn overview(
+    State(shared): State<Arc<Shared>>,
+    Extension(permit): Extension<Permit>,
+    uri: Uri,
+) -> Result<Response, HttpError> {
+    Fields::of(&uri, &[])?;
+    let AdminAnswer::Waiting(facts) = ask(&shared, &permit, Admin::Waiting).await? else { return Err(other_page()) };
+    let (end, now) = (shared.position.get(), shared.world.clock.now().wall);
+    let mut overview = Overview::read(&mut Log::Port(&*shared.port), facts, end, now).await?;
+    let mut explained = 0;
+    for service in &mut overview.services {
+        if explained < EXPLAINED_MAX
+            && let Some(oldest) = &service.oldest
+        {
+            let (key, _) = explain(&shared, &permit, service.name.clone(), &oldest.key).await?;
+            // On a busy bus the event is often done by now.
+            service.why = (key.lane.waiting > 0).then_some(key.lane);
+            explained += 1;
+        }
+    }
+    Ok(json(StatusCode::OK, &overview))
+}
 
 pub(super) async fn why(
     State(shared): State<Arc<Shared>>,
@@ -30,22 +59,45 @@ pub(super) async fn why(
     Fields::of(&uri, &[])?;
     let (service, key) = path(lane)?;
     let key: Key = name(key)?;
-    let facts = match shared.admin(permit.clone(), Admin::Lane { service: name(service)?, key: key.clone() }).await? {
-        AdminAnswer::Lane(facts) => facts,
-        AdminAnswer::Error(error) => return Err(error.into()),
-        _ => return Err(other_page()),
-    };
-    let types = match shared.admin(permit, Admin::Types { service: facts.service.clone() }).await? {
-        AdminAnswer::Types(types) => types,
-        AdminAnswer::Error(error) => return Err(error.into()),
-        _ => return Err(other_page()),
+    let (mut overview, head) = explain(&shared, &permit, name(service)?, &key).await?;
+    overview.timers = timers_of_key(&mut Log::Port(&*shared.port), &key, &head).await?;
+    Ok(json(StatusCode::OK, &overview))
+}
+
+/// The explanation without the key's timers, and the key's head.
+async fn explain(
+    shared: &Arc<Shared>,
+    permit: &Permit,
+    service: ServiceName,
+    key: &Key,
+) -> Result<(KeyOverview, KeyHead), HttpError> {
+    let answers = (
+        ask(shared, permit, Admin::Lane { service: service.clone(), key: key.clone() }).await?,
+        ask(shared, permit, Admin::Call { service: service.clone(), key: key.clone() }).await?,
+        ask(shared, permit, Admin::Types { service }).await?,
+    );
+    let (AdminAnswer::Lane(facts), AdminAnswer::Call(call), AdminAnswer::Types(types)) = answers else {
+        return Err(other_page());
     };
     let look_up = LookUp { heads: vec![key.clone()], ..LookUp::default() };
     let mut found = shared.port.look_up(Arc::new(look_up)).await?;
-    let head = found.heads.remove(&key).unwrap_or_default();
+    let head = found.heads.remove(key).unwrap_or_default();
     let page = shared.port.read(Arc::new(facts.read(&head))).await?;
     if !matches!(page, Page::Undone { .. }) {
         return Err(other_page());
     }
-    Ok(json(StatusCode::OK, &why::explain_with_types(&facts, &Ground::of(head, found.read_at, page), &types)))
+    let ground = Ground::of(head, found.read_at, page);
+    let mut lane = why::explain_with_types(&facts, &ground, &types);
+    if let Some(call) = &call {
+        lane = why::explain_call(lane, &facts, &ground, call);
+    }
+    let last_status = call.and_then(|call| call.last_status);
+    Ok((KeyOverview { lane, last_status, timers: Vec::new() }, ground.head))
+}
+
+async fn ask(shared: &Arc<Shared>, permit: &Permit, admin: Admin) -> Result<AdminAnswer, HttpError> {
+    match shared.admin(permit.clone(), admin).await? {
+        AdminAnswer::Error(error) => Err(error.into()),
+        answer => Ok(answer),
+    }
 }

@@ -6,6 +6,7 @@
 mod histogram;
 mod page;
 mod text;
+mod waiting;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -71,6 +72,7 @@ pub(super) struct Metrics {
     conflicts: Counter,
     fenced: Counter,
     nacks: Counter,
+    pauses: Counter,
     rebuilds: Counter,
     rebuilds_done: Counter,
     receipts_accepted: Counter,
@@ -106,6 +108,7 @@ impl Default for Metrics {
             conflicts: Counter::default(),
             fenced: Counter::default(),
             nacks: Counter::default(),
+            pauses: Counter::default(),
             rebuilds: Counter::default(),
             rebuilds_done: Counter::default(),
             receipts_accepted: Counter::default(),
@@ -146,6 +149,7 @@ impl Metrics {
         self.frames_received.add(1);
         match frame {
             ToBus::Publish(_) => self.publishes.add(1),
+            ToBus::Nack(nack) if nack.pause().is_some() => self.pauses.add(1),
             ToBus::Nack(_) => self.nacks.add(1),
             ToBus::Rebuild(_) => self.rebuilds.add(1),
             _ => {}

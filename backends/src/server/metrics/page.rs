@@ -27,8 +27,17 @@ impl MetricsPage {
 
     /// A line with one label, whose value may be any text.
     pub(super) fn labelled(&mut self, name: &str, label: &str, of: &str, value: u64) {
-        let of = of.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-        let _ = writeln!(self.0, "{name}{{{label}=\"{of}\"}} {value}");
+        self.with_labels(name, &[(label, of)], value);
+    }
+
+    /// A line with several such labels.
+    pub(super) fn with_labels(&mut self, name: &str, labels: &[(&str, &str)], value: u64) {
+        let mut pairs = Vec::new();
+        for (label, of) in labels {
+            let of = of.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+            pairs.push(format!("{label}=\"{of}\""));
+        }
+        let _ = writeln!(self.0, "{name}{{{}}} {value}", pairs.join(","));
     }
 
     pub(super) fn gauge(&mut self, name: &str, help: &str, value: u64) {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use dacapo_core::bus::{Admin, AdminAnswer, ServiceStatus};
 
-use super::{Metrics, SYSTEM_EVENTS, page::MetricsPage};
+use super::{Metrics, SYSTEM_EVENTS, page::MetricsPage, waiting};
 use crate::cluster::{Node, Role};
 use crate::server::{
     permit::Permit,
@@ -14,12 +14,12 @@ use crate::server::{
 
 /// All metrics as text. While the bus recovers, the services are left out, since nothing is known about them.
 pub(in crate::server) async fn text(shared: &Arc<Shared>, permit: Permit) -> String {
-    let services = match shared.phase() {
-        Phase::Ready { .. } | Phase::Draining => match shared.admin(permit, Admin::Services).await {
-            Ok(AdminAnswer::Services(services)) => services,
-            _ => Vec::new(),
+    let (services, overview) = match shared.phase() {
+        Phase::Ready { .. } | Phase::Draining => match shared.admin(permit.clone(), Admin::Services).await {
+            Ok(AdminAnswer::Services(services)) => (services, waiting::read(shared, permit).await),
+            _ => (Vec::new(), None),
         },
-        Phase::Recovering | Phase::Standby | Phase::Full | Phase::Closing | Phase::Dead => Vec::new(),
+        Phase::Recovering | Phase::Standby | Phase::Full | Phase::Closing | Phase::Dead => (Vec::new(), None),
     };
     let mut page = MetricsPage::new();
     of_process(shared, &mut page);
@@ -31,6 +31,9 @@ pub(in crate::server) async fn text(shared: &Arc<Shared>, permit: Permit) -> Str
     let help = "Spans that are lost: too many waited for the collector, or it refused them.";
     page.counter("dacapo_spans_dropped_total", help, spans_lost);
     of_services(shared, &services, &mut page);
+    if let Some(overview) = &overview {
+        waiting::write(overview, &mut page);
+    }
     page.into_text()
 }
 
@@ -95,6 +98,7 @@ fn of_bus(metrics: &Metrics, page: &mut MetricsPage) {
         ("dacapo_deliveries_total", "Events that were handed to an owner.", &metrics.deliveries),
         ("dacapo_redeliveries_total", "Of these, not for the first time.", &metrics.redeliveries),
         ("dacapo_nacks_total", "Deliveries that their owner said had failed.", &metrics.nacks),
+        ("dacapo_pauses_total", "Deliveries that their owner gave back for a pause.", &metrics.pauses),
         ("dacapo_conflicts_total", "Completions whose expectations or guards did not hold.", &metrics.conflicts),
         ("dacapo_fenced_total", "Answers to deliveries that were no longer their sender's.", &metrics.fenced),
         ("dacapo_rebuilds_total", "Rebuilds that were asked for.", &metrics.rebuilds),

@@ -1,0 +1,198 @@
+//! What waits, since when and why: for `dacapo why`, the viewer and the metrics.
+//!
+//! A running bus tells what it has in memory ([`ServiceFacts`]), and the rest is read from the store. What is read has a
+//! limit, so a figure may be a lower bound, and then says so. Nothing is decided by these figures.
+
+mod backlog;
+mod log;
+mod timers;
+
+use std::{fmt, time::Duration};
+
+use dacapo_core::{
+    InstanceName, Key, Position, ServiceName, WallTime,
+    bus::InstanceStatus,
+    limits::PAGE_EVENTS_MAX,
+    store::{Reader, StoreError},
+    why::{self, LaneFacts, OpenCall, ServiceFacts, WaitingEvent, Why},
+};
+use serde::{Deserialize, Serialize};
+
+pub use self::timers::{FailedTick, FailedTimer, WaitingTimer};
+use self::{backlog::Backlog, log::at_once};
+pub(crate) use self::{log::Log, timers::timers_of_key};
+use crate::Standing;
+
+/// What waits in a whole log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Overview {
+    /// When it was made.
+    pub time: WallTime,
+    /// By name.
+    pub services: Vec<ServiceOverview>,
+    /// Timers for keys that should have fired seconds ago: at most a page, the earliest first.
+    pub overdue_timers: Vec<WaitingTimer>,
+    /// The log is a fork on which timers do not fire, so none is overdue.
+    pub timers_held: bool,
+    /// Timers for keys whose event the log has refused in the last two days, the latest first.
+    pub failed_timers: Vec<FailedTimer>,
+    /// Timers at intervals with a failed tick in the last two days, the latest first.
+    pub failed_ticks: Vec<FailedTick>,
+}
+
+/// What waits for one service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ServiceOverview {
+    /// Its name.
+    pub name: ServiceName,
+    /// Those that are connected; none if a store tells.
+    pub instances: Option<Vec<ConnectedInstance>>,
+    /// Events that it takes and is not done with.
+    pub backlog: usize,
+    /// Counting has stopped at its limit, so there may be more events, and older ones.
+    pub capped: bool,
+    /// The first of them.
+    pub oldest: Option<WaitingEvent>,
+    /// Why that one waits, if a bus tells.
+    pub why: Option<Why>,
+    /// How many keys are parked.
+    pub keys_parked: usize,
+    /// At most a page of them.
+    pub parked: Vec<ParkedKey>,
+    /// How many calls have paused and have no response; 0 if a store tells.
+    pub calls_paused: usize,
+    /// At most a page of calls, one for a key. A bus names those that were tried, a store those that wait.
+    pub calls: Vec<OpenCall>,
+}
+
+/// An instance of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ConnectedInstance {
+    /// Its name.
+    pub name: InstanceName,
+    /// It takes deliveries.
+    pub ready: bool,
+    /// Deliveries that it has not answered.
+    pub open: usize,
+    /// How many it takes at once.
+    pub credit: u32,
+}
+
+/// A key that waits for `retry` or `skip`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ParkedKey {
+    /// The key.
+    pub key: Key,
+    /// When the event that it is parked at entered the log, if that was read.
+    pub since: Option<WallTime>,
+    /// Why.
+    pub reason: String,
+}
+
+/// What waits on one key of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct KeyOverview {
+    /// Why its lane stands where it stands.
+    #[serde(flatten)]
+    pub lane: Why,
+    /// How the last attempt of its first call ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_status: Option<String>,
+    /// Its timers, whoever has set them, the earliest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub timers: Vec<WaitingTimer>,
+}
+
+impl Overview {
+    /// What a store tells at this time.
+    pub fn of_store(store: &mut dyn Reader, standing: &Standing, now: WallTime) -> Result<Self, StoreError> {
+        let facts = standing.services.iter().map(|service| ServiceFacts::of_records(service.clone(), &standing.lanes));
+        at_once(Self::read(&mut Log::Store(store), facts.collect(), standing.end, now))
+    }
+
+    /// How long before the overview that was.
+    pub fn age(&self, time: WallTime) -> Duration {
+        Duration::from_micros(self.time.0.saturating_sub(time.0))
+    }
+
+    /// Leaves out what concerns other services than this one and its couriers.
+    pub fn keep_only(&mut self, service: &ServiceName) {
+        let couriers = format!("{service}.");
+        self.services.retain(|it| it.name == *service || it.name.as_str().starts_with(&couriers));
+        self.overdue_timers.retain(|timer| timer.source.as_str() == service.as_str());
+        self.failed_timers.retain(|timer| timer.source.as_str() == service.as_str());
+        self.failed_ticks.retain(|tick| tick.service == *service);
+    }
+
+    /// Completes the facts from a log that ends at `end`.
+    pub(crate) async fn read(
+        log: &mut Log<'_>,
+        facts: Vec<ServiceFacts>,
+        end: Position,
+        now: WallTime,
+    ) -> Result<Self, StoreError> {
+        let backlogs = backlog::count(log, &facts, end, backlog::BUDGET).await?;
+        let timers_held = timers::are_held(log).await?;
+        let overdue_timers = if timers_held { Vec::new() } else { timers::overdue(log, now).await? };
+        let failed_timers = timers::failed(log, now).await?;
+        let failed_ticks = timers::failed_ticks(log, now).await?;
+        let services = facts.into_iter().zip(backlogs).map(|(facts, backlog)| ServiceOverview::of(facts, backlog));
+        Ok(Self { time: now, services: services.collect(), overdue_timers, timers_held, failed_timers, failed_ticks })
+    }
+}
+
+impl ServiceOverview {
+    fn of(mut facts: ServiceFacts, backlog: Backlog) -> Self {
+        if facts.instances.is_none() && facts.is_courier() {
+            let first = backlog.since.iter().take(PAGE_EVENTS_MAX);
+            facts.calls = first.map(|(key, since)| OpenCall::requested(key.clone(), *since)).collect();
+        }
+        for call in &mut facts.calls {
+            call.since = call.since.or(backlog.since.get(&call.key).copied());
+        }
+        let mut parked = Vec::new();
+        for (key, reason) in facts.parked {
+            parked.push(ParkedKey { since: backlog.since.get(&key).copied(), key, reason });
+        }
+        Self {
+            name: facts.name,
+            instances: facts.instances.map(ConnectedInstance::among),
+            backlog: backlog.events,
+            capped: backlog.capped,
+            oldest: backlog.oldest,
+            why: None,
+            keys_parked: facts.parked_count,
+            parked,
+            calls_paused: facts.paused_count,
+            calls: facts.calls,
+        }
+    }
+}
+
+impl ConnectedInstance {
+    fn among(all: Vec<InstanceStatus>) -> Vec<Self> {
+        let connected = all.into_iter().filter(|it| it.connected);
+        connected.map(|it| Self { name: it.name, ready: it.ready, open: it.open, credit: it.credit }).collect()
+    }
+}
+
+impl fmt::Display for ConnectedInstance {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { name, ready, open, credit } = self;
+        if *ready { write!(f, "{name} ({open} of {credit} open)") } else { write!(f, "{name} (not ready)") }
+    }
+}
+
+impl KeyOverview {
+    /// What a store tells.
+    pub fn of_store(store: &mut dyn Reader, facts: &LaneFacts) -> Result<Self, StoreError> {
+        let ground = facts.ground(store)?;
+        let timers = at_once(timers_of_key(&mut Log::Store(store), &facts.key, &ground.head))?;
+        Ok(Self { lane: why::explain(facts, &ground), last_status: None, timers })
+    }
+}

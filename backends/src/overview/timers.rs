@@ -1,0 +1,161 @@
+//! Timers that wait, are overdue or have failed, as the log tells them.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use dacapo_core::{
+    Event, EventType, Key, ServiceName, Source, WallTime,
+    origin::Origin,
+    store::{KeyHead, LookUp, Query, StoreError},
+    tick::{self, TickFailed},
+    timer::{self, Change, NextTimers, SetTimer},
+};
+use serde::{Deserialize, Serialize};
+
+use super::Log;
+
+/// A timer that is later than this is overdue. Less is normal while many fire together, or a standby takes over.
+const OVERDUE_AFTER_US: u64 = 5_000_000;
+
+/// How long a failure is shown: long enough that a daily timer which keeps failing never looks well.
+const FAILURES_SHOWN_US: u64 = 2 * 24 * 60 * 60 * 1_000_000;
+
+/// A timer for a key that has not fired.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WaitingTimer {
+    /// Its key.
+    pub key: Key,
+    /// Who has set it.
+    pub source: Source,
+    /// Its name.
+    pub name: String,
+    /// The type of its event.
+    #[serde(rename = "type")]
+    pub event_type: EventType,
+    /// When it is due.
+    pub due: WallTime,
+}
+
+/// A timer for a key whose event the log has refused.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FailedTimer {
+    /// Its key.
+    pub key: Key,
+    /// Who has set it.
+    pub source: Source,
+    /// Its name.
+    pub name: String,
+    /// Why.
+    pub reason: String,
+    /// When.
+    pub time: WallTime,
+}
+
+/// The last reported failure of a timer at intervals. Later ticks may have succeeded.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FailedTick {
+    /// Its service.
+    pub service: ServiceName,
+    /// The timer's name.
+    pub timer: String,
+    /// Why.
+    pub cause: tick::Cause,
+    /// When.
+    pub time: WallTime,
+}
+
+impl WaitingTimer {
+    fn set_by(request: &Event) -> Option<Self> {
+        let set = SetTimer::read(&request.event_type, &request.data)?;
+        let (key, source) = (request.key.clone(), request.source.clone());
+        Some(Self { key, source, due: set.due(request.time), name: set.name, event_type: set.event_type })
+    }
+}
+
+/// The waiting timers of a key, as far as the latest page of its requests has set them.
+pub(crate) async fn timers_of_key(
+    log: &mut Log<'_>,
+    key: &Key,
+    head: &KeyHead,
+) -> Result<Vec<WaitingTimer>, StoreError> {
+    if !head.by_type.iter().any(|(event_type, _)| timer::is_request(event_type)) {
+        return Ok(Vec::new());
+    }
+    let types = [timer::CANCELLED, timer::FAILED, timer::SET].map(EventType::of).into();
+    let requests = log.query(Query { key: Some(key.clone()), types, newest_first: true, ..Query::default() }).await?;
+    let (mut seen, mut ids, mut set) = (BTreeSet::new(), Vec::new(), Vec::new());
+    for request in &requests.events {
+        let is_latest = Change::of(request).is_some_and(|change| seen.insert(change.timer));
+        if is_latest && let Some(event) = timer::event_of(request) {
+            ids.push(event.id.clone());
+            set.push((event.id, request));
+        }
+    }
+    let fired = log.look_up(LookUp { ids, ..LookUp::default() }).await?.ids;
+    set.retain(|(id, _)| !fired.contains_key(id));
+    let mut timers: Vec<_> = set.iter().filter_map(|(_, request)| WaitingTimer::set_by(request)).collect();
+    timers.sort_by_key(|timer| timer.due);
+    Ok(timers)
+}
+
+pub(super) async fn are_held(log: &mut Log<'_>) -> Result<bool, StoreError> {
+    let latest = log.query(Origin::query()).await?.events.pop();
+    Ok(latest.as_deref().and_then(Origin::of).is_some_and(|origin| origin.holds_timers))
+}
+
+pub(super) async fn overdue(log: &mut Log<'_>, now: WallTime) -> Result<Vec<WaitingTimer>, StoreError> {
+    let until = WallTime(now.0.saturating_sub(OVERDUE_AFTER_US));
+    let requests = NextTimers::answered_by(log.read(NextTimers::read(until, 0)).await?).unwrap_or_default();
+    let next = requests.iter().filter_map(|request| WaitingTimer::set_by(request));
+    Ok(next.filter(|timer| timer.due <= until).collect())
+}
+
+pub(super) async fn failed(log: &mut Log<'_>, now: WallTime) -> Result<Vec<FailedTimer>, StoreError> {
+    #[derive(Deserialize)]
+    struct Failure {
+        name: String,
+        reason: String,
+    }
+    let mut timers = Vec::new();
+    for event in recent(log, timer::FAILED, now).await? {
+        if let Ok(Failure { name, reason }) = event.data.to() {
+            timers.push(FailedTimer {
+                key: event.key.clone(),
+                source: event.source.clone(),
+                name,
+                reason,
+                time: event.time,
+            });
+        }
+    }
+    Ok(timers)
+}
+
+pub(super) async fn failed_ticks(log: &mut Log<'_>, now: WallTime) -> Result<Vec<FailedTick>, StoreError> {
+    let (mut seen, mut ticks) = (BTreeSet::new(), Vec::new());
+    for event in recent(log, tick::FAILED, now).await? {
+        if let Ok(TickFailed { timer, cause, .. }) = event.data.to()
+            && let Some((_, service)) = event.key.as_str().split_once('/')
+            && let Ok(service) = ServiceName::new(service)
+            && seen.insert((service.clone(), timer.clone()))
+        {
+            ticks.push(FailedTick { service, timer, cause, time: event.time });
+        }
+    }
+    Ok(ticks)
+}
+
+/// At most a page of the failures that are still shown, the latest first. A query by time would walk over all older ones.
+async fn recent(log: &mut Log<'_>, event_type: &str, now: WallTime) -> Result<Vec<Arc<Event>>, StoreError> {
+    let from = WallTime(now.0.saturating_sub(FAILURES_SHOWN_US));
+    let query = Query { types: vec![EventType::of(event_type)], newest_first: true, ..Query::default() };
+    let latest = log.query(Query { limit: 1, ..query.clone() }).await?.events.pop();
+    if latest.is_none_or(|event| event.time < from) {
+        return Ok(Vec::new());
+    }
+    let mut events = log.query(query).await?.events;
+    events.retain(|event| event.time >= from);
+    Ok(events)
+}

@@ -1,0 +1,59 @@
+//! The metrics of what waits: backlogs and their age, paused calls, and timers.
+
+use std::{sync::Arc, time::Duration};
+
+use dacapo_core::bus::{Admin, AdminAnswer};
+use tokio::time::timeout;
+
+use super::page::MetricsPage;
+use crate::{
+    overview::{Log, Overview, ServiceOverview},
+    server::{permit::Permit, shared::Shared},
+};
+
+/// Half of Prometheus's default for a scrape: a store that hangs must not take the other metrics with it.
+const DEADLINE: Duration = Duration::from_secs(5);
+
+/// What is told of each service.
+type Figure<'a> = &'a dyn Fn(&ServiceOverview) -> u64;
+
+/// The overview; none if the bus or its store does not answer in time.
+pub(super) async fn read(shared: &Arc<Shared>, permit: Permit) -> Option<Overview> {
+    let reading = async {
+        let Ok(AdminAnswer::Waiting(facts)) = shared.admin(permit, Admin::Waiting).await else { return None };
+        let (end, now) = (shared.position.get(), shared.world.clock.now().wall);
+        Overview::read(&mut Log::Port(&*shared.port), facts, end, now).await.ok()
+    };
+    timeout(DEADLINE, reading).await.ok()?
+}
+
+pub(super) fn write(overview: &Overview, page: &mut MetricsPage) {
+    let age = |service: &ServiceOverview| service.oldest.as_ref().map_or(0, |it| overview.age(it.since).as_secs());
+    let figures: [(&str, &str, Figure<'_>); 4] = [
+        ("dacapo_service_backlog_events", "Events that the service takes and is not done with.", &|it| {
+            it.backlog as u64
+        }),
+        ("dacapo_service_backlog_age_seconds", "How long the oldest of them has been in the log.", &age),
+        ("dacapo_service_backlog_capped", "1 if backlog and age are lower bounds.", &|it| u64::from(it.capped)),
+        ("dacapo_service_calls_paused", "Calls that have paused and have no response.", &|it| it.calls_paused as u64),
+    ];
+    for (name, help, figure) in figures {
+        page.header(name, help, "gauge");
+        for service in &overview.services {
+            page.labelled(name, "service", service.name.as_str(), figure(service));
+        }
+    }
+
+    let help = "Timers for keys that are more than 5 s late; at most 1,000 are counted.";
+    page.gauge("dacapo_timers_overdue", help, overview.overdue_timers.len() as u64);
+    let late = overview.overdue_timers.first().map_or(0, |timer| overview.age(timer.due).as_secs());
+    page.gauge("dacapo_timers_overdue_seconds", "How late the earliest of them is.", late);
+    let help = "Timers for keys whose event was refused in the last two days; at most 1,000 are counted.";
+    page.gauge("dacapo_timers_failed", help, overview.failed_timers.len() as u64);
+
+    let name = "dacapo_tick_failed_timestamp_seconds";
+    page.header(name, "When a tick of this timer last failed, if that was in the last two days.", "gauge");
+    for tick in &overview.failed_ticks {
+        page.with_labels(name, &[("service", tick.service.as_str()), ("timer", &tick.timer)], tick.time.0 / 1_000_000);
+    }
+}

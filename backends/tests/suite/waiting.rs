@@ -1,0 +1,134 @@
+//! What waits, as the overview, a key's explanation and the metrics tell it.
+
+use std::time::Duration;
+
+use dacapo_backends::{SqliteReader, SqliteStore, overview::Overview, server::ServerConfig};
+use dacapo_core::{WallTime, hooks::NoHooks, wire::FromBus};
+use serde_json::{Value, json};
+
+use crate::common::{Server, Socket, schema::misfits};
+
+const CALL: &str = "CallRequested.shop.pay";
+
+/// In the year 2200.
+const FAR_US: u64 = 7_260_000_000_000_000;
+
+fn config() -> ServerConfig {
+    ServerConfig { drain_deadline: Duration::ZERO, ..ServerConfig::default() }
+}
+
+async fn instance(server: &Server, service: &str, event_type: &str) -> Socket {
+    let mut socket = server.socket().await;
+    let hello = json!({"kind": "hello", "service": service, "instance": "one", "incarnation": 1, "types": [event_type], "credit": 4, "pauses": event_type == CALL});
+    socket.text(hello.to_string()).await;
+    assert!(matches!(socket.next().await, Some(FromBus::Welcome(_))));
+    socket
+}
+
+fn event(id: usize, event_type: &str, key: &str, data: &Value) -> Value {
+    json!({"id": format!("{event_type}-{id}").replace('$', ""), "type": event_type, "key": key, "source": "shop", "data": data})
+}
+
+async fn publish(server: &Server, events: impl IntoIterator<Item = Value>) {
+    let (status, answer) = server.post("/v1/events", &Value::from_iter(events).to_string()).await;
+    assert_eq!(status, 200, "{answer}");
+}
+
+/// Publishes on an instance's session. With the receipt, the bus has seen all of its earlier frames.
+async fn publish_on(socket: &mut Socket, event: Value) {
+    socket.text(json!({"kind": "publish", "request": 1, "events": [event]}).to_string()).await;
+    while !matches!(socket.next().await.expect("the bus is there"), FromBus::Receipts(_)) {}
+}
+
+/// The answer, which fits this schema of the OpenAPI document.
+async fn described(server: &Server, path: &str, schema: &str) -> Value {
+    let (document, answer) = (server.get("/openapi.json").await.1, server.get(path).await.1);
+    assert_eq!(misfits(&document, &document["components"]["schemas"][schema], &answer, path), [""; 0]);
+    answer
+}
+
+async fn assert_metrics(server: &Server, lines: &[&str]) {
+    let page = server.get("/metrics").await.1;
+    for line in lines {
+        assert!(page.as_str().expect("is text").contains(line), "{line} is not in {page}");
+    }
+}
+
+#[tokio::test]
+async fn a_backlog_counts_the_taken_events_in_memory_in_spilled_lanes_and_beyond() {
+    let mut config = config();
+    (config.limits.lane_pending_max, config.limits.service_pending_max) = (4, 16);
+    let server = Server::with(config).await;
+    let _not_ready = instance(&server, "shop", "Paid").await;
+    publish(&server, (0..20).map(|id| event(id, "Paid", "hot", &Value::Null))).await;
+    publish(&server, (0..7).map(|id| event(id, "Other", "hot", &Value::Null))).await;
+    publish(&server, (20..50).map(|id| event(id, "Paid", &format!("k{id}"), &Value::Null))).await;
+
+    let shop = described(&server, "/v1/why", "Overview").await["services"][0].take();
+    assert_eq!(
+        json!([shop["backlog"], shop["capped"], shop["oldest"]["position"], shop["why"]["cause"]]),
+        json!([50, false, 2, "rebuilding"])
+    );
+    assert_metrics(&server, &["dacapo_service_backlog_events{service=\"shop\"} 50\n"]).await;
+}
+
+#[tokio::test]
+async fn a_hundred_paused_calls_are_named_with_their_status_and_are_no_nacks() {
+    let server = Server::with(config()).await;
+    let mut courier = instance(&server, "shop.pay", CALL).await;
+    courier.text(json!({"kind": "ready"}).to_string()).await;
+    publish(&server, (0..100).map(|id| event(id, CALL, &format!("k{id}"), &Value::Null))).await;
+    let mut paused = 0;
+    while paused < 100 {
+        let FromBus::Deliver(call) = courier.next().await.expect("the bus is there") else { continue };
+        let pause = json!({"kind": "nack", "position": call.event.position, "token": call.token, "reason": "status 503", "pause_ms": 3_600_000});
+        courier.text(pause.to_string()).await;
+        paused += 1;
+    }
+    publish_on(&mut courier, event(0, "Other", "other", &Value::Null)).await;
+
+    let pay = described(&server, "/v1/why", "Overview").await["services"][0].take();
+    let calls = pay["calls"].as_array().expect("is a list");
+    assert_eq!(json!([pay["backlog"], pay["calls_paused"], calls.len()]), json!([100, 100, 100]));
+    assert!(calls.iter().all(|call| call["last_status"] == "status 503" && call["since"].is_u64()), "{pay}");
+    let key = described(&server, "/v1/services/shop.pay/lanes/k7/why", "Why").await;
+    assert!(key["why"].to_string().contains("pauses: the last attempt of its call ended with status 503"), "{key}");
+    let paused = "dacapo_service_calls_paused{service=\"shop.pay\"} 100\n";
+    assert_metrics(&server, &[paused, "dacapo_pauses_total 100\n", "dacapo_nacks_total 0\n"]).await;
+}
+
+#[tokio::test]
+async fn timers_that_wait_are_overdue_or_have_failed_are_named() {
+    let scratch = dacapo_testkit::Scratch::new("waiting");
+    let path = scratch.join("bus.db");
+    let server = Server::on(SqliteStore::open(&path).expect("opens"), config(), std::sync::Arc::new(NoHooks)).await;
+    let mut shop = instance(&server, "shop", "Due").await;
+    shop.text(json!({"kind": "ready"}).to_string()).await;
+    publish_on(&mut shop, event(0, "$TickFailed", "$ticks/shop", &json!({"timer": "daily", "cause": "error"}))).await;
+    let set =
+        |id, key, name: &str, at: u64| event(id, "$TimerSet", key, &json!({"name": name, "type": "Due", "at": at}));
+    // This key has as many types as it may, so the log refuses its timer's event.
+    let types =
+        (1..dacapo_core::limits::TYPES_PER_KEY_MAX).map(|id| event(id, &format!("T{id}"), "full", &Value::Null));
+    publish(&server, types.chain([set(0, "full", "refused", 1)])).await;
+    let cancel = event(0, "$TimerCancelled", "k", &json!({"name": "cancelled"}));
+    let later = [set(1, "k", "moved", FAR_US + 1), set(2, "k", "moved", FAR_US), set(3, "k", "cancelled", FAR_US)];
+    publish(&server, later.into_iter().chain([cancel, set(4, "k", "fired", 2)])).await;
+    while !matches!(shop.next().await.expect("the bus is there"), FromBus::Deliver(_)) {}
+
+    let key = described(&server, "/v1/services/shop/lanes/k/why", "Why").await;
+    assert_eq!(key["timers"], json!([{"key": "k", "source": "shop", "name": "moved", "type": "Due", "due": FAR_US}]));
+    assert_eq!(server.get("/v1/services/shop/lanes/full/why").await.1["timers"], Value::Null);
+    let now = described(&server, "/v1/why", "Overview").await;
+    let told = json!([now["overdue_timers"], now["failed_timers"][0]["name"], now["failed_ticks"][0]["timer"]]);
+    assert_eq!(told, json!([[], "refused", "daily"]));
+    let tick = "dacapo_tick_failed_timestamp_seconds{service=\"shop\",timer=\"daily\"}";
+    assert_metrics(&server, &[tick, "dacapo_timers_failed 1\n", "dacapo_timers_overdue 0\n"]).await;
+
+    let mut store = SqliteReader::open_read_only(&path).expect("opens");
+    let standing = store.standing().expect("can be read");
+    for (late_us, overdue) in [(1_000_000, 0), (6_000_000, 1)] {
+        let then = Overview::of_store(&mut store, &standing, WallTime(FAR_US + late_us)).expect("can be read");
+        assert_eq!((then.overdue_timers.len(), then.failed_timers.len(), then.failed_ticks.len()), (overdue, 0, 0));
+    }
+}

@@ -1,0 +1,61 @@
+# Alerting rules for Prometheus: name this file under `rule_files`. Adjust the thresholds to your services.
+# Only the leader reports what waits, so the rules leave `instance` out, and one `job` stands for one log.
+groups:
+  - name: dacapo
+    rules:
+      - alert: DacapoNotReady
+        expr: max without (instance) (dacapo_ready) == 0 or absent(dacapo_ready)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "No bus accepts events. See /readyz and the log of each bus."
+      - alert: DacapoRestarted
+        expr: increase(dacapo_restarts_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The bus stopped and recovered. Its log says why."
+      - alert: DacapoBacklogOld
+        expr: max without (instance) (dacapo_service_backlog_age_seconds) > 300
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "An event has waited for {{ $labels.service }} for {{ $value | humanizeDuration }}. Run `dacapo why`."
+      - alert: DacapoBacklogLarge
+        expr: max without (instance) (dacapo_service_backlog_events) > 5000
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "At least {{ $value }} events wait for {{ $labels.service }}. Run `dacapo why`."
+      - alert: DacapoBacklogUnknown
+        expr: dacapo_ready == 1 unless dacapo_timers_overdue
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The store is too slow to count what waits."
+      - alert: DacapoKeysParked
+        expr: max without (instance) (dacapo_service_lanes_parked) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Keys of {{ $labels.service }} wait for `dacapo retry` or `dacapo skip`."
+      - alert: DacapoCallsPaused
+        expr: max without (instance) (dacapo_service_calls_paused) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Calls of {{ $labels.service }} keep failing. `dacapo why` has their last status."
+      - alert: DacapoTimersOverdue
+        expr: max without (instance) (dacapo_timers_overdue_seconds) > 60
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Timers are up to {{ $value | humanizeDuration }} late."
+      - alert: DacapoTimerFailed
+        expr: max without (instance) (dacapo_timers_failed) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "The log refused the event of a timer. `dacapo why` names its key."
+      - alert: DacapoTickFailed
+        expr: time() - max without (instance) (dacapo_tick_failed_timestamp_seconds) < 900
+        labels: { severity: warning }
+        annotations:
+          summary: "A tick of {{ $labels.timer }} in {{ $labels.service }} has failed. See the log of that service."
