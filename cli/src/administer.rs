@@ -3,6 +3,7 @@
 use clap::Args;
 use dacapo_core::{
     EventType, Key, NameError, Position, ServiceName,
+    bookkeeping::CALL_REQUESTED,
     bus::{TypeStatus, TypesEdit, TypesStatus},
 };
 use dacapo_service::{Client, ClientError, Method};
@@ -60,10 +61,15 @@ pub(crate) struct RetryArguments {
 
 /// `skip`
 #[derive(Debug, Args)]
+#[command(after_help = "\
+To give up a call, name its courier and its key, as `dacapo why` lists them:
+  dacapo skip orders.payments order-7
+The key need not be parked. Its first call gets an error as its one response.
+An attempt that was already sent may still take effect.")]
 pub(crate) struct SkipArguments {
     #[command(flatten)]
     target: TargetArguments,
-    /// The parked keys
+    /// The parked keys, or the keys of calls
     #[arg(value_name = "KEY", value_parser = key, required = true)]
     keys: Vec<Key>,
     /// Skip the key's event at this position instead, which the service cannot read; the key need not be parked
@@ -109,11 +115,16 @@ pub(crate) fn retry(terminal: &Terminal, arguments: RetryArguments) -> anyhow::R
     bus.unpark(terminal, &keys, "retry", "is delivered again")
 }
 
-/// Passes over the first event of parked keys.
+/// Passes over the first event of parked keys, or gives up calls.
 pub(crate) fn skip(terminal: &Terminal, arguments: &SkipArguments) -> anyhow::Result<Exit> {
     let bus = Target::of(&arguments.target)?;
     let Some(unreadable) = arguments.unreadable else {
-        return bus.unpark(terminal, &arguments.keys, "skip", "goes on without the event that failed");
+        let outcome = if bus.is_courier() {
+            "goes on; its first call is given up"
+        } else {
+            "goes on without the event that failed"
+        };
+        return bus.unpark(terminal, &arguments.keys, "skip", outcome);
     };
     let ([key], service) = (&arguments.keys[..], bus.service) else {
         return Err(Usage::error("--unreadable names one event; name its key, and no other"));
@@ -170,6 +181,16 @@ impl<'a> Target<'a> {
     fn call<T: DeserializeOwned>(&self, method: Method, below: &[&str], body: &Value) -> anyhow::Result<T> {
         let path = [&["v1", "services", self.service.as_str()], below].concat();
         self.runtime.block_on(self.client.call(method, &path, body)).map_err(told)
+    }
+
+    /// Only the wording depends on it, so a token that may not read is no error.
+    fn is_courier(&self) -> bool {
+        if !self.service.as_str().contains('.') {
+            return false;
+        }
+        let calls = format!("{CALL_REQUESTED}{}", self.service);
+        let Ok(status) = self.call::<TypesStatus>(Method::Get, &["types"], &Value::Null) else { return false };
+        status.types.iter().any(|taken| taken.event_type.as_str() == calls)
     }
 
     fn unpark(&self, terminal: &Terminal, keys: &[Key], verb: &str, outcome: &str) -> anyhow::Result<Exit> {

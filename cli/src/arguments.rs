@@ -84,7 +84,7 @@ pub(crate) enum Verb {
     State(crate::past::state::StateArguments),
     /// Take the decisions in a log again with new code, and compare
     Rehearse(crate::past::rehearse::RehearseArguments),
-    /// Explain why a lane makes no progress, and what to do
+    /// Show what waits, since when and why, and what to do
     Why(WhyArguments),
     /// List or change the types of events that a service takes
     Types(TypesArguments),
@@ -98,7 +98,7 @@ pub(crate) enum Verb {
     Retire(crate::streams::RetireArguments),
     /// Deliver parked keys of a service again
     Retry(RetryArguments),
-    /// Pass over the event at which a key is parked, for ever
+    /// Pass over a parked key's event for ever, or give up a call
     Skip(SkipArguments),
     /// Back up a store, also while a bus is using it
     Backup(BackupArguments),
@@ -380,24 +380,18 @@ pub(crate) struct BackupArguments {
 /// `why`
 #[derive(Debug, Args)]
 pub(crate) struct WhyArguments {
-    /// The service of the lane
+    /// Only this service and its calls [default: all services]
     #[arg(long, value_name = "NAME")]
-    pub(crate) service: String,
-    /// The key of the lane
-    #[arg(long, value_name = "KEY")]
-    pub(crate) key: String,
-    /// Read this store directly; it does not know owners and open deliveries
-    #[arg(
-        long,
-        visible_alias = "store",
-        value_name = "FILE|URL",
-        conflicts_with = "bus",
-        required_unless_present = "bus"
-    )]
+    pub(crate) service: Option<String>,
+    /// Explain this key's lane, and list its timers [default: an overview]
+    #[arg(long, value_name = "KEY", requires = "service")]
+    pub(crate) key: Option<String>,
+    /// Read this store directly; it does not know instances, open deliveries and the last status of calls
+    #[arg(long, visible_alias = "store", value_name = "FILE|URL", conflicts_with = "bus")]
     pub(crate) db: Option<PathBuf>,
-    /// Ask this running bus, such as `http://127.0.0.1:7171`
-    #[arg(long, value_name = "URL")]
-    pub(crate) bus: Option<String>,
+    /// The address of the bus, or several with commas; `DACAPO_BUS` sets the default
+    #[arg(long, value_name = "URL", default_value_t = crate::client::default_bus("http"))]
+    pub(crate) bus: String,
     /// How to reach it
     #[command(flatten)]
     pub(crate) client: ClientArguments,
@@ -422,6 +416,12 @@ pub(crate) struct ViewArguments {
     /// Which events move money, as JSON [default: those of the demonstration bank]
     #[arg(long, value_name = "FILE")]
     pub(crate) money: Option<PathBuf>,
+    /// Ask the store's running bus for instances and the last status of calls
+    #[arg(long, value_name = "URL")]
+    pub(crate) bus: Option<String>,
+    /// How to reach it
+    #[command(flatten)]
+    pub(crate) client: ClientArguments,
 }
 
 /// How a picture is drawn.

@@ -34,7 +34,7 @@ use crate::{
     ask::Ask,
     code::Services,
     forgery::Scan,
-    site::{Live, Reply, Shown, Site},
+    site::{Live, Reply, RunningBus, Shown, Site},
 };
 
 /// Threads that make pages, so that a slow page does not block others.
@@ -79,12 +79,23 @@ pub fn router(shown: Shown, hosts: Vec<String>) -> Result<Router, ViewError> {
 
 /// The same, showing what keys held in these services.
 pub fn router_with(shown: Shown, services: &Services, hosts: Vec<String>) -> Result<Router, ViewError> {
+    router_with_bus(shown, services, None, hosts)
+}
+
+/// Makes the routes as [`router_with`] does. The page of what waits asks this bus.
+pub fn router_with_bus(
+    shown: Shown,
+    services: &Services,
+    bus: Option<&Arc<dyn RunningBus>>,
+    hosts: Vec<String>,
+) -> Result<Router, ViewError> {
     let shown = Arc::new(shown);
     let (jobs, queue) = mpsc::channel::<Job>();
     let queue = Arc::new(Mutex::new(queue));
     let scan = Scan::default();
     for number in 0..THREADS {
-        let mut site = Site::open(Arc::clone(&shown))?.with_services(services.clone()).sharing(&scan);
+        let mut site =
+            Site::open(Arc::clone(&shown))?.with_services(services.clone()).with_bus(bus.cloned()).sharing(&scan);
         let queue = Arc::clone(&queue);
         thread::Builder::new().name(format!("viewer-{number}")).spawn(move || work(&mut site, &queue))?;
     }

@@ -9,6 +9,7 @@ use std::{
     sync::Arc,
 };
 
+use dacapo_backends::overview::Overview;
 use dacapo_core::{CorrelationId, Event, Position, store::StoreError};
 use maud::{Markup, html};
 
@@ -38,6 +39,12 @@ pub struct Shown {
     pub first: Option<String>,
     /// What payloads mean.
     pub declared: Option<Declared>,
+}
+
+/// The bus that runs on the store that is shown. It knows instances, and how the attempts of calls ended.
+pub trait RunningBus: std::fmt::Debug + Send + Sync {
+    /// What waits now, or why it cannot tell. It may block.
+    fn overview(&self) -> Result<Overview, String>;
 }
 
 /// What kind of answer it is.
@@ -136,6 +143,7 @@ pub struct Site {
     log: Option<Log>,
     runs: BTreeMap<String, Opened>,
     services: Services,
+    bus: Option<Arc<dyn RunningBus>>,
 }
 
 impl Site {
@@ -145,13 +153,18 @@ impl Site {
             Some(path) => Some(Log::open(path)?),
             None => None,
         };
-        Ok(Self { shown, log, runs: BTreeMap::new(), services: Services::new() })
+        Ok(Self { shown, log, runs: BTreeMap::new(), services: Services::new(), bus: None })
     }
 
     /// The same, showing what keys held in these services.
     #[must_use]
     pub fn with_services(self, services: Services) -> Self {
         Self { services, ..self }
+    }
+
+    /// Lets it ask this bus what waits.
+    pub(crate) fn with_bus(self, bus: Option<Arc<dyn RunningBus>>) -> Self {
+        Self { bus, ..self }
     }
 
     /// The same, sharing the search for forged payments with other sites. It begins now.
@@ -196,6 +209,10 @@ impl Site {
                 let readable = self.list()?;
                 let body = html! { (page::runs::list(&readable)) (page::runs::unreadable(&unreadable)) };
                 Ok(Reply::page(frame::alone("Runs", &body)))
+            }
+            ["waiting"] => {
+                let bus = self.bus.clone();
+                Ok(Reply::page(page::waiting::show(&mut self.context()?, bus.as_deref())?))
             }
             ["compare"] => self.compare(ask),
             ["run", id] => self.run_page(id, ask),
@@ -318,6 +335,7 @@ fn of_log(context: &mut PageContext<'_>, services: &Services, path: &[&str], ask
         ["forms", name] => page::past::forms(context, name)?,
         ["rehearsal", name] => page::past::rehearsal(context, services, name)?,
         ["service", name] => page::service::with_code(context, services, name)?,
+        ["waiting"] => page::waiting::show(context, None)?,
         ["map"] => page::map::show(context)?,
         ["forged"] => page::forged::card(context),
         ["trace-money"] if ask.get("as") == Some("html") => {

@@ -1,5 +1,6 @@
 //! `dacapo view`: the viewer in a browser.
 
+mod bus;
 pub(crate) mod diff;
 pub(crate) mod export;
 mod money;
@@ -8,6 +9,7 @@ pub(crate) mod record;
 use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use anyhow::Context as _;
@@ -17,9 +19,11 @@ use dacapo_reporting::{
     declared::Declared,
     run::{self, Run},
     server::{self, ViewError},
-    site::Shown,
+    site::{RunningBus, Shown},
 };
+use dacapo_service::Client;
 use serde::Serialize;
+use tokio::runtime::Handle;
 
 pub(crate) use money::bank;
 
@@ -61,19 +65,24 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Res
     let declared = declared(arguments.money.as_deref())?;
     let (shown, of) = shown(arguments.what.as_deref(), declared)?;
     let services = arguments.services.as_deref().map(viewed::read).transpose()?.unwrap_or_default();
-    serve(terminal, shown, &services, &of, arguments.listen, arguments.host.clone())
+    let bus = arguments.bus.as_deref().map(|url| arguments.client.bus(url)).transpose()?;
+    if bus.is_some() && shown.store.is_none() {
+        return Err(Usage::error("--bus needs that bus's store; name its file or address"));
+    }
+    serve(terminal, shown, &services, bus, &of, arguments.listen, arguments.host.clone())
 }
 
 /// Shows a recorded run until Ctrl-C.
 pub(crate) fn show_run(terminal: &Terminal, path: &Path) -> anyhow::Result<Exit> {
     let (shown, of) = shown(Some(path), bank())?;
-    serve(terminal, shown, &Services::new(), &of, LISTEN, Vec::new())
+    serve(terminal, shown, &Services::new(), None, &of, LISTEN, Vec::new())
 }
 
 fn serve(
     terminal: &Terminal,
     shown: Shown,
     services: &Services,
+    bus: Option<Client>,
     of: &str,
     listen: SocketAddr,
     hosts: Vec<String>,
@@ -82,7 +91,9 @@ fn serve(
     production::runtime()?.block_on(async {
         let listener = production::listen(listen).await?;
         let address = listener.local_addr()?;
-        let routes = server::router_with(shown, services, hosts).map_err(told)?;
+        let bus = bus
+            .map(|client| -> Arc<dyn RunningBus> { Arc::new(bus::ViewedBus { client, runtime: Handle::current() }) });
+        let routes = server::router_with_bus(shown, services, bus.as_ref(), hosts).map_err(told)?;
         terminal.object("viewing", &Viewing { viewer: format!("http://{address}/"), of });
         terminal.line(format_args!("{} http://{address}/  shows {of}  (Ctrl-C stops it)", strong("viewer")));
         tokio::select! {

@@ -58,6 +58,7 @@ mod support;
 mod timers;
 mod verdicts;
 mod viewer;
+mod why;
 mod with_bus;
 mod with_bus_reports;
 mod workers;

@@ -29,6 +29,7 @@ pub mod service;
 mod streams;
 mod summary;
 mod trail;
+pub(crate) mod waiting;
 
 use std::sync::Arc;
 

@@ -81,6 +81,7 @@ fn the_bank_runs_on_it_and_its_log_reads_the_same_wherever_it_is_copied() {
     {
         assert_eq!(typed(0, &line.replace('…', &format!("{url}?log=back"))), typed(0, &line.replace('…', "one.db")));
     }
+    assert!(typed(0, &format!("why --db {url}")).contains("none is overdue"));
     assert!(typed(2, &format!("backup --db {url} -o b.db")).contains("pg_basebackup"));
     assert!(typed(2, &format!("restore one.db --db {url}")).contains("pg_basebackup"));
 

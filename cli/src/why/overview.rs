@@ -1,0 +1,112 @@
+//! The overview for people. Keys that wait for the same reason share a paragraph, so that hundreds fit a screen.
+
+use std::collections::BTreeMap;
+
+use dacapo_backends::overview::{FailedTick, Overview, ServiceOverview};
+use dacapo_core::{Key, WallTime, duration, limits::PAGE_EVENTS_MAX, readable::readable, why::WaitingEvent};
+
+use crate::terminal::{Terminal, count, grouped, strong};
+
+/// Keys by the reason for which they wait.
+#[derive(Default)]
+struct Groups<'a>(BTreeMap<String, Group<'a>>);
+
+#[derive(Default)]
+struct Group<'a> {
+    keys: Vec<&'a str>,
+    earliest: Option<WallTime>,
+}
+
+pub(super) fn print(terminal: &Terminal, overview: &Overview) {
+    if overview.services.is_empty() {
+        terminal.line("No service is registered.");
+    }
+    for service in &overview.services {
+        print_service(terminal, overview, service);
+        print_keys(terminal, overview, service);
+        terminal.line("");
+    }
+    print_timers(terminal, overview);
+}
+
+fn print_service(terminal: &Terminal, overview: &Overview, service: &ServiceOverview) {
+    let events = count(service.backlog as u64, "event waits", "events wait");
+    let backlog = match (service.backlog, service.capped) {
+        (_, true) => format!("at least {events}"),
+        (0, false) => "nothing waits".to_owned(),
+        (_, false) => events,
+    };
+    terminal.line(format_args!("{}: {backlog}", strong(&service.name)));
+    if let Some(instances) = &service.instances {
+        let names: Vec<String> = instances.iter().map(ToString::to_string).collect();
+        terminal.status("instances", if names.is_empty() { "none is connected".to_owned() } else { names.join(", ") });
+    }
+    if let Some(WaitingEvent { key, event_type, position, since, .. }) = &service.oldest {
+        let age = duration::show(overview.age(*since));
+        terminal.status("oldest", format_args!("{event_type} of {key} at position {position}, for {age}"));
+    }
+    if let Some(why) = &service.why {
+        terminal.status("why", readable(&why.why));
+        terminal.status("to do", &why.help);
+    }
+}
+
+fn print_keys(terminal: &Terminal, overview: &Overview, service: &ServiceOverview) {
+    let mut parked = Groups::default();
+    for key in &service.parked {
+        parked.add(key.reason.clone(), &key.key, key.since);
+    }
+    parked.print(terminal, overview, "parked");
+    if service.keys_parked > service.parked.len() {
+        terminal.status("", format_args!("{} keys are parked in all", grouped(service.keys_parked as u64)));
+    }
+    let mut calls = Groups::default();
+    for call in &service.calls {
+        calls.add(call.last_status.as_deref().unwrap_or("no response yet").to_owned(), &call.key, call.since);
+    }
+    calls.print(terminal, overview, "calls");
+    if service.calls_paused > service.calls.iter().filter(|call| call.last_status.is_some()).count() {
+        terminal.status("", format_args!("{} calls have paused in all", grouped(service.calls_paused as u64)));
+    }
+}
+
+fn print_timers(terminal: &Terminal, overview: &Overview) {
+    let state = match overview.overdue_timers.len() {
+        _ if overview.timers_held => "none fires on this fork".to_owned(),
+        0 => "none is overdue".to_owned(),
+        PAGE_EVENTS_MAX => format!("at least {} are overdue", grouped(PAGE_EVENTS_MAX as u64)),
+        overdue => count(overdue as u64, "is overdue", "are overdue"),
+    };
+    terminal.line(format_args!("{}: {state}", strong("Timers")));
+    let mut overdue = Groups::default();
+    for timer in &overview.overdue_timers {
+        overdue.add(format!("{} of {}", timer.name, timer.source), &timer.key, Some(timer.due));
+    }
+    overdue.print(terminal, overview, "overdue");
+    let mut failed = Groups::default();
+    for timer in &overview.failed_timers {
+        failed.add(format!("{} of {}: {}", timer.name, timer.source, timer.reason), &timer.key, Some(timer.time));
+    }
+    failed.print(terminal, overview, "failed");
+    for FailedTick { service, timer, cause, time, .. } in &overview.failed_ticks {
+        let (timer, age) = (readable(timer), duration::show(overview.age(*time)));
+        terminal.status("failed", format_args!("{timer} of {service}, {age} ago: the tick {}", cause.words()));
+    }
+}
+
+impl<'a> Groups<'a> {
+    fn add(&mut self, reason: String, key: &'a Key, since: Option<WallTime>) {
+        let group = self.0.entry(reason).or_default();
+        group.keys.push(key.as_str());
+        group.earliest = group.earliest.into_iter().chain(since).min();
+    }
+
+    fn print(&self, terminal: &Terminal, overview: &Overview, label: &str) {
+        for (reason, Group { keys, earliest }) in &self.0 {
+            let number = count(keys.len() as u64, "key", "keys");
+            let age = earliest.map(|since| format!(", for up to {}", duration::show(overview.age(since))));
+            let text = format!("{reason} ({number}{}): {}", age.unwrap_or_default(), keys.join(", "));
+            terminal.status(label, readable(&text));
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! The overview of what waits, on the command line and in the viewer, and the bus that commands ask by default.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::support::{
+    Running, Scratch, code, dacapo, http,
+    process::{impatient_bus, service},
+    run, stderr, stdout,
+};
+
+const SCRIPT: &str = r#"
+bus:register("mails")
+bus:add_event_listener("Ordered", function() error("no template") end)
+"#;
+
+#[test]
+fn bus_store_and_viewer_show_the_backlog_behind_a_parked_key() {
+    let scratch = Scratch::new("overview");
+    let (here, bus) = (scratch.path(), impatient_bus(scratch.path()));
+    fs::write(here.join("mails.lua"), SCRIPT).expect("can be written");
+    let _mails = service(here, &bus, "mails.lua", &[]);
+    bus.publish("Ordered", &["order-7"; 3], &json!({}));
+    bus.parked("mails");
+
+    for (flag, place) in [("--bus", bus.url.as_str()), ("--db", "bus.db")] {
+        let text = stdout(&run(here, &["why", flag, place]));
+        assert!(text.contains("mails: 3 events wait") && text.contains("Ordered of order-7"), "{text}");
+        assert_eq!(text.contains("mails-1"), flag == "--bus", "{text}");
+        let overview: Value =
+            serde_json::from_slice(&run(here, &["why", flag, place, "--json"]).stdout).expect("is JSON");
+        assert_eq!(overview["services"][0]["parked"][0]["key"], "order-7");
+        assert_eq!(code(&run(here, &["why", flag, place, "--service", "mail"])), 2);
+    }
+
+    let mut viewer = Running::start(here, &["view", "bus.db", "--bus", &bus.url, "--listen", "127.0.0.1:0"]);
+    let link = viewer.line();
+    let host = link["viewer"].as_str().and_then(|link| link.split('/').nth(2)).expect("says where");
+    let page = http::request(host, "GET /waiting", &[], "").body;
+    assert!(["mails-1", "Parked keys of mails: 1", "no template"].iter().all(|part| page.contains(part)), "{page}");
+}
+
+#[test]
+fn every_command_with_a_default_bus_obeys_the_variable() {
+    let scratch = Scratch::new("default-bus");
+    for verb in ["why", "service", "types", "retry", "skip", "readers", "retire", "personal", "forget"] {
+        // The help shows the default, so a command that ignores the variable reaches no bus of this machine.
+        let mut command = dacapo(scratch.path());
+        command.env("DACAPO_BUS", "http://elsewhere:1").args([verb, "--help"]);
+        let help = command.output().expect("starts");
+        assert!(stdout(&help).contains("http://elsewhere:1"), "{verb}: {}{}", stdout(&help), stderr(&help));
+    }
+}
