@@ -62,6 +62,13 @@ bus:add_event_listener("Told", function(_, key, _, told)
     call.to, call.answer = nil, "Answered"
     bus:call(to, key, call)
   end
+  for _, timer in ipairs(told.timers or {}) do
+    if timer.cancel then
+      bus:cancel(key, timer.cancel)
+    else
+      bus:schedule(timer.type, key, timer.data, { name = timer.name, after = timer.after, at = timer.at and timer.at // 1000000 })
+    end
+  end
 end)
 
 bus:add_event_listener("Answered", function(_, key, _, outcome)
@@ -83,6 +90,7 @@ if settings.timer then
   bus:every(settings.timer, "sweep", function()
     if guarded("stopped").balance > 0 then error("the clock is stopped") end
     bus:send("Ticked", "clock", true, nil, {})
+    if settings.outside then bus:call("mail", "clock", { path = "/swept", answer = "Answered" }) end
   end)
 end
 

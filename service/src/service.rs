@@ -88,7 +88,9 @@ pub trait Service: Clone + Send + Sync + 'static {
     }
 
     /// Does the work of a timer's interval: reads states and views, may emit events. Each instance may call it, and what
-    /// one of them emits takes effect. An error is logged, and the next interval comes all the same.
+    /// one of them emits takes effect. An error is logged and reported, and the next interval comes all the same.
+    ///
+    /// A tick is one commit. For work that is due for many keys, use [`Context::schedule`].
     fn tick(&self, tick: &Tick<'_>, context: &mut Context<'_, Self::State>) -> Result<(), Interrupt> {
         let _ = context;
         Err(Interrupt::Failed(format!("the timer {} has nothing to call; implement `tick`", tick.timer)))

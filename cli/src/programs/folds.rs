@@ -111,6 +111,10 @@ impl Machine for Reporting {
         self.machine.logs_replaced()
     }
 
+    fn failing_timers(&self) -> Vec<(&'static str, String)> {
+        self.machine.failing_timers()
+    }
+
     fn undeclared(&self) -> Option<&str> {
         self.machine.undeclared()
     }

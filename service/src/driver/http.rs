@@ -19,6 +19,7 @@ use axum::{
     response::Response as HttpResponse,
 };
 use dacapo_core::{Position, limits, text_file};
+use serde_json::{Value, json};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::{
@@ -65,19 +66,29 @@ pub(super) struct Health {
     pub(super) obstacle: Option<Obstacle>,
     /// Whoever waits for the instance must not publish yet: personal values would stay in the log for ever.
     pub(super) undeclared: Option<String>,
+    /// They change no status, since a restart would not mend them.
+    pub(super) failing_timers: Vec<(&'static str, String)>,
 }
 
 impl Health {
     fn answer(&self) -> Response {
         let away = "the instance has no connection to the bus; it goes on trying";
         let sentence = match (&self.obstacle, &self.undeclared) {
-            (_, None) if self.welcomed => return Response::json(200, "connected"),
+            (_, None) if self.welcomed && self.failing_timers.is_empty() => return Response::json(200, "connected"),
+            (_, None) if self.welcomed => return self.with_timers(200, json!({ "status": "ok" })),
             (Some(Obstacle::Away(why)), _) => format!("{away}: {why}"),
             (Some(refused), _) => refused.to_string(),
             (None, Some(why)) => why.clone(),
             (None, None) => away.to_owned(),
         };
-        Response::error(503, &sentence)
+        self.with_timers(503, json!({ "error": sentence }))
+    }
+
+    fn with_timers(&self, status: u16, mut body: Value) -> Response {
+        for (timer, why) in &self.failing_timers {
+            body["failing_timers"][*timer] = why.as_str().into();
+        }
+        Response::json(status, &body)
     }
 }
 

@@ -46,6 +46,9 @@ const DEADLINES: Deadlines = Deadlines { headers: Duration::from_secs(10), readi
 /// Frames taken in a row before requests and timers get their turn: a bus that never pauses starves nobody.
 const FRAMES_IN_A_ROW_MAX: u32 = 64;
 
+/// Inputs that may overtake a time-out that is due. Requests that never pause would keep it out for good.
+const OVERTAKING_MAX: u32 = 256;
+
 /// While none of several buses can be reached, that is logged about every five seconds.
 const ROUNDS_PER_NOTE: u32 = 25;
 
@@ -136,6 +139,7 @@ where
         exit: false,
         welcomed: false,
         frames_in_a_row: 0,
+        overtaking: 0,
         logs_replaced: 0,
         obstacles: Obstacles::default(),
         gives_up,
@@ -226,6 +230,8 @@ struct Driver<'a, C: Connect> {
     exit: bool,
     welcomed: bool,
     frames_in_a_row: u32,
+    /// Inputs that were taken since the time-out became due.
+    overtaking: u32,
     /// As the machine said last.
     logs_replaced: u64,
     obstacles: Obstacles,
@@ -276,6 +282,11 @@ impl<C: Connect> Driver<'_, C> {
             }
         }
         let left = self.time_left();
+        self.overtaking = if left == Some(Duration::ZERO) { self.overtaking + 1 } else { 0 };
+        if self.overtaking > OVERTAKING_MAX {
+            self.overtaking = 0;
+            return Happened::Timeout;
+        }
         let happened = tokio::select! {
             biased;
             () = asked_to_end(shutdown), if !told => Happened::Shutdown,
@@ -399,6 +410,7 @@ impl<C: Connect> Driver<'_, C> {
     fn show_health(&self) {
         let mut health = self.http_state.health();
         health.welcomed = self.welcomed;
+        health.failing_timers = self.machine.failing_timers();
         health.undeclared = self.machine.undeclared().map(str::to_owned);
     }
 

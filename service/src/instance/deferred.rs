@@ -1,14 +1,51 @@
-//! Deliveries whose handler waits for something outside of the instance. They are extended like any other.
+//! Deliveries whose handler waits for something outside of the instance. They are extended like any other, or paused at the bus.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use dacapo_core::{Event, Position};
 
-use super::{Instance, Waiter};
+use super::{Instance, Waiter, handling::nack_of, session::Link};
 use crate::service::Service;
 
 impl<S: Service> Instance<S> {
-    /// Their events.
+    /// Says whether its `hello` asks for pauses.
+    pub(crate) fn ask_for_pauses(&mut self, wants_pauses: bool) {
+        self.connection.wants_pauses = wants_pauses;
+    }
+
+    pub(super) fn pauses_granted(&mut self) {
+        if let Link::Up(session) = &mut self.connection.link {
+            session.may_pause = true;
+        }
+    }
+
+    /// How often the event was delivered before, if the bus takes pauses. Otherwise deliveries say nothing about attempts.
+    pub(crate) fn former_deliveries(&self, position: Position) -> u32 {
+        let open = self.deliveries.get(position).filter(|_| self.may_pause());
+        open.map_or(0, |open| open.token.attempt.saturating_sub(1))
+    }
+
+    /// Gives a deferred delivery back, to get it again after the pause. Returns false if the bus takes no pauses, or the
+    /// delivery has ended.
+    pub(crate) fn pause(&mut self, event: &Event, pause: Duration, reason: &str) -> bool {
+        let position = event.position;
+        let may_pause = self.may_pause() && self.deliveries.deferred.contains(&position);
+        let Some(open) = self.deliveries.get(position).filter(|open| may_pause && open.event.id == event.id) else {
+            return false;
+        };
+        let nack = nack_of(position, open.token, reason);
+        self.send(nack.pausing(pause));
+        self.drop_delivery(position);
+        self.work();
+        self.forget_surplus_states();
+        true
+    }
+
+    fn may_pause(&self) -> bool {
+        self.connection.session().is_some_and(|session| session.may_pause)
+    }
+
+    /// The events of the deferred deliveries.
     pub(crate) fn deferred(&self) -> impl Iterator<Item = &Arc<Event>> {
         self.deliveries.deferred.iter().filter_map(|position| Some(&self.deliveries.get(*position)?.event))
     }

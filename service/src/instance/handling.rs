@@ -202,12 +202,12 @@ impl<S: Service> Instance<S> {
     }
 
     fn nack(&mut self, position: Position, token: Token, reason: &str) {
-        self.send(Nack { position, token, reason: reason.chars().take(REASON_CHARS_MAX).collect() });
+        self.send(nack_of(position, token, reason));
         self.drop_delivery(position);
     }
 
     /// Ends a delivery that did not succeed, with what was delivered behind it.
-    fn drop_delivery(&mut self, position: Position) {
+    pub(super) fn drop_delivery(&mut self, position: Position) {
         if let Some(ended) = self.deliveries.end(position) {
             self.deliveries.withdraw_behind(&ended);
             self.wake_lane(&ended.event.key);
@@ -361,4 +361,13 @@ impl<S: Service> Instance<S> {
             self.send(Extend { position, token });
         }
     }
+}
+
+/// The frame of a failure. A pause travels behind a control character in the reason, and an error may quote any text.
+pub(super) fn nack_of(position: Position, token: Token, reason: &str) -> Nack {
+    let mut nack = Nack { position, token, reason: reason.chars().take(REASON_CHARS_MAX).collect() };
+    if nack.pause().is_some() {
+        nack.reason = nack.reason.replace(char::is_control, " ");
+    }
+    nack
 }

@@ -5,7 +5,7 @@
 //! digits are two digests of the same content with different seeds; 128 bits make an accidental meeting of two ids
 //! less likely than a broken disk.
 
-use std::hash::Hash;
+use std::{collections::BTreeMap, hash::Hash};
 
 use dacapo_core::{CorrelationId, Data, EventId, Key, ServiceName, digest::digest_of};
 
@@ -37,6 +37,11 @@ pub(super) fn produced(service: &ServiceName, handled: &EventId, ordinal: usize)
 /// The id under which a service declares personal fields.
 pub(super) fn declared(service: &ServiceName, rule: &Data) -> EventId {
     EventId::of(derived(service, wide(&("declared", service, rule))))
+}
+
+/// The id of the report of a failed tick. No other report has the same `occasion`.
+pub(super) fn reported(service: &ServiceName, occasion: &impl Hash) -> EventId {
+    EventId::of(derived(service, wide(&("reported", service, occasion))))
 }
 
 /// The digest of what a request asks.
@@ -89,6 +94,18 @@ impl RequestIdentity {
     pub(super) fn batch_of(&self, service: &ServiceName, own: &impl Hash, count: usize) -> Vec<EventId> {
         let content = wide(own);
         (0..count).map(|ordinal| EventId::of(derived(service, wide(&("batch", self.wide, content, ordinal))))).collect()
+    }
+
+    /// The ids of a tick's batch. They depend neither on data nor on what else is due, so after a restore each event has its
+    /// former id, and each call its former idempotency key.
+    pub(super) fn batch_of_tick(&self, service: &ServiceName, emitted: &[Emitted]) -> Vec<EventId> {
+        let (mut places, mut ids) = (BTreeMap::new(), Vec::new());
+        for Emitted { event_type, key, .. } in emitted {
+            let place: &mut usize = places.entry((event_type, key)).or_default();
+            ids.push(EventId::of(derived(service, wide(&("tick", &self.correlation, event_type, key, *place)))));
+            *place += 1;
+        }
+        ids
     }
 }
 

@@ -90,6 +90,10 @@ pub trait Machine: Send {
     fn undeclared(&self) -> Option<&str> {
         None
     }
+    /// The names of its timers whose ticks do not get their work done, each with the reason.
+    fn failing_timers(&self) -> Vec<(&'static str, String)> {
+        Vec::new()
+    }
     /// Lets it ask the bus for [early deliveries](dacapo_core::wire::Hello::with_early_deliveries), if it can take them.
     /// Drivers call this before [`Input::Started`].
     fn allow_early_deliveries(&mut self) {}

@@ -21,7 +21,7 @@
 //! | `requests`, `record` | routes: idempotent publishing, answers; what is kept of a request |
 //! | [`past`] | the same folds and handlers on a recorded log, without a bus |
 //! | `turns`, `queues` | runs that write the same key, one after the other; who waits for which key |
-//! | `timers` | requests that the instance sends to itself |
+//! | `timers`, `tick_health` | requests that the instance sends to itself; which of them fail |
 //! | `deferred` | deliveries that wait for something outside of the instance |
 //! | `views`, `rebuild`, `reconcile` | following the log, playing the past, comparing all heads |
 //!
@@ -52,6 +52,7 @@ mod session;
 mod states;
 #[cfg(test)]
 mod tests;
+mod tick_health;
 mod timers;
 mod turns;
 mod views;
@@ -59,13 +60,13 @@ mod views;
 use std::collections::{BTreeSet, VecDeque};
 
 use dacapo_core::{
-    Event, EventType, Key, Now, ServiceName, Timestamp,
+    Event, EventType, Key, Now, Receipt, ServiceName, Timestamp,
     digest::{StableHasher, digest_of},
     marks::Mark,
     sizes::SizesTold,
     trace::{How, What},
     underway::{self, Doing},
-    wire::{Events, FromBus, ToBus},
+    wire::{Events, FromBus, PAUSES_GRANTED, ToBus},
 };
 
 #[cfg(feature = "net")]
@@ -258,6 +259,7 @@ impl<S: Service> Instance<S> {
             FromBus::Fenced(fenced) => self.fenced(&fenced),
             FromBus::Rejected(rejected) => self.rejected(&rejected),
             FromBus::Events(page) if page.request == dacapo_core::personal::NOTICE => self.noticed(&page),
+            FromBus::Events(page) if page.request == PAUSES_GRANTED => self.pauses_granted(),
             FromBus::Events(page) => self.events(page),
             FromBus::Rebuilt(rebuilt) => match self.questions.purpose(rebuilt.request) {
                 Some(Purpose::View | Purpose::Probe) => self.view_met_present(rebuilt.request, rebuilt.position),
@@ -272,6 +274,9 @@ impl<S: Service> Instance<S> {
                 } else if let Some(&Purpose::Declaration(index)) = self.questions.purpose(receipts.request) {
                     self.questions.end(receipts.request);
                     self.declared(index, &receipts.receipts);
+                } else if let Some(&Purpose::TickReport(timer)) = self.questions.purpose(receipts.request) {
+                    self.questions.end(receipts.request);
+                    self.timers.report_answered(timer, receipts.receipts.contains(&Receipt::Throttled));
                 }
             }
             FromBus::Resume(_) => self.resumed(),
@@ -304,7 +309,7 @@ impl<S: Service> Instance<S> {
             Purpose::Skips(asked_at) => self.skips_read(asked_at, &page),
             Purpose::Heads => self.heads_page(page),
             Purpose::Proof => self.proved(&page),
-            Purpose::Identity | Purpose::Publish(_) | Purpose::Declaration(_) => {}
+            Purpose::Identity | Purpose::Publish(_) | Purpose::Declaration(_) | Purpose::TickReport(_) => {}
         }
     }
 
@@ -331,7 +336,7 @@ impl<S: Service> Instance<S> {
         let all = [
             ("instance deliveries", self.deliveries.unanswered(), handling::OPEN_PER_CREDIT as u64 * credit),
             ("instance reads", self.fetches.asked(), fetches::READS_OPEN_MAX as u64),
-            ("instance requests", self.requests.len(), self.config.requests_max as u64),
+            ("instance requests", self.requests_from_outside(), self.config.requests_max as u64),
             ("instance states", self.states.len(), states_max as u64),
         ];
         let mut sizes = Vec::new();
@@ -462,6 +467,10 @@ impl<S: Service> Machine for Instance<S> {
         self.personal.undeclared.as_deref()
     }
 
+    fn failing_timers(&self) -> Vec<(&'static str, String)> {
+        self.timers.failing()
+    }
+
     fn logs_replaced(&self) -> u64 {
         self.identity.replaced
     }
@@ -502,7 +511,7 @@ impl<S: Service> Instance<S> {
         self.deliveries.check_invariants();
         assert!(self.runnable.is_empty(), "work was left lying");
         self.requests.check_invariants();
-        assert!(self.requests.len() <= self.config.requests_max, "more requests are open than may be");
+        assert!(self.requests_from_outside() <= self.config.requests_max, "more requests are open than may be");
         let surplus = self.states.len().saturating_sub(self.config.states_max);
         assert!(surplus == 0 || surplus <= self.needed().len(), "{surplus} states too many are in memory");
         if let Some(session) = self.connection.session() {

@@ -22,6 +22,8 @@ pub(super) const EVENTS_MAX: usize = 10_000;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Query {
+    /// The input at which it was first wanted. Keys are read in this order, whatever their names.
+    wanted_at: u64,
     asked: bool,
     /// Everything is there, or as much as may be.
     pub(super) done: bool,
@@ -65,7 +67,11 @@ impl Queries {
 impl<S: Service> Instance<S> {
     /// Wants the events of a key read.
     pub(super) fn query(&mut self, key: &Key, waiter: Waiter) {
-        let query = self.queries.by_key.entry(key.clone()).or_default();
+        let query = self
+            .queries
+            .by_key
+            .entry(key.clone())
+            .or_insert_with(|| Query { wanted_at: self.input, ..Query::default() });
         query.waiters.insert(waiter);
         self.ask_queries();
     }
@@ -86,8 +92,9 @@ impl<S: Service> Instance<S> {
         }
         let under_way = self.queries.by_key.values().filter(|query| query.asked && !query.done).count();
         let room = QUERIES_OPEN_MAX.saturating_sub(under_way);
-        let waiting = self.queries.by_key.iter().filter(|(_, query)| !query.asked);
-        let next: Vec<Key> = waiting.take(room).map(|(key, _)| key.clone()).collect();
+        let mut waiting: Vec<_> = self.queries.by_key.iter().filter(|(_, query)| !query.asked).collect();
+        waiting.sort_by_key(|(_, query)| query.wanted_at);
+        let next: Vec<Key> = waiting.into_iter().take(room).map(|(key, _)| key.clone()).collect();
         for key in next {
             self.ask_query(&key);
         }
@@ -125,7 +132,9 @@ impl<S: Service> Instance<S> {
             return self.ask_query(key);
         }
         query.done = true;
-        let waiters = std::mem::take(&mut query.waiters);
+        // The first run uses the events up, and the others ask again. So the oldest goes first.
+        let mut waiters: Vec<Waiter> = std::mem::take(&mut query.waiters).into_iter().collect();
+        waiters.sort_by_key(|waiter| self.work_of(*waiter).map(|(ticket, ..)| ticket));
         self.runnable.extend(waiters);
         self.ask_queries();
     }

@@ -26,6 +26,8 @@ pub(super) enum Purpose {
     Skips(u64),
     /// The service's personal fields, by the place of their rule.
     Declaration(usize),
+    /// The report of a failed tick, by the place of its timer.
+    TickReport(usize),
     /// A page of `reconcile`.
     Heads,
     /// The stream that feeds the view.

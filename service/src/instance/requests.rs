@@ -20,7 +20,7 @@ use std::{
 
 pub use dacapo_core::bookkeeping::REQUEST_ANSWERED;
 use dacapo_core::{
-    Event, EventType, Key, NewEvent, Position, Receipt, Timestamp, Version,
+    Event, EventType, Key, NewEvent, Position, Receipt, Refusal, Timestamp, Version,
     marks::instance as marks,
     planted::Bug,
     recorded::Recorded,
@@ -120,8 +120,8 @@ pub(super) struct Requests {
     throttled: bool,
     /// Look-ups that are asked.
     look_ups: usize,
-    /// Requests whose look-up waits for its turn.
-    queue: BTreeSet<u64>,
+    /// Requests whose look-up waits for its turn, each after the input at which it came. Ids say nothing of that order.
+    queue: BTreeSet<(u64, u64)>,
     /// Those that have ended or begun anew since the last run: their keys are free for others.
     pub(super) released: Vec<Waiter>,
 }
@@ -135,15 +135,20 @@ impl Requests {
         self.open.contains_key(&id)
     }
 
+    fn waits_to_publish(&self, id: u64) -> bool {
+        self.open.get(&id).is_some_and(|open| matches!(open.phase, Phase::Publish { sent: false, .. }))
+    }
+
     fn end(&mut self, id: u64) {
-        self.open.remove(&id);
-        self.queue.remove(&id);
+        if let Some(open) = self.open.remove(&id) {
+            self.queue.remove(&(open.came.input, id));
+        }
         self.released.push(Waiter::Request(id));
     }
 
     pub(super) fn check_invariants(&self) {
         assert!(self.look_ups <= LOOK_UPS_OPEN_MAX, "{} look-ups are open", self.look_ups);
-        assert!(self.queue.iter().all(|id| self.open.contains_key(id)), "a request that has ended waits its turn");
+        assert!(self.queue.iter().all(|(_, id)| self.open.contains_key(id)), "a request that has ended waits its turn");
         assert!(
             self.queue.is_empty() || self.look_ups > 0,
             "look-ups wait, and none is open whose end would wake them"
@@ -209,9 +214,18 @@ impl Requests {
 impl<S: Service> Instance<S> {
     pub(super) fn requested(&mut self, id: u64, request: Request) {
         assert!(!self.requests.contains(id), "request {id} came twice");
-        if self.requests.len() >= self.config.requests_max {
+        if self.requests_from_outside() >= self.config.requests_max {
             return self.respond(id, Response::error(503, "too many requests are open; repeat the request later"));
         }
+        self.open_request(id, request);
+    }
+
+    /// Each timer has a place beside these, so that no load keeps its tick out.
+    pub(super) fn requests_from_outside(&self) -> usize {
+        self.requests.len() - self.timers.asked().filter(|id| self.requests.contains(*id)).count()
+    }
+
+    pub(super) fn open_request(&mut self, id: u64, request: Request) {
         // A GET has no effect to look up.
         let identity = if request.method == Method::Get { None } else { RequestIdentity::of(&self.name, &request) };
         let (phase, request) = (Phase::first(identity.as_ref()), Arc::new(request));
@@ -253,6 +267,12 @@ impl<S: Service> Instance<S> {
         }
     }
 
+    /// Answers a request whose events cannot enter the log.
+    pub(super) fn answer_refusal(&mut self, id: u64, sentence: &str) {
+        self.timers.note_refusal(id);
+        self.answer_error(id, 500, sentence);
+    }
+
     /// Refuses a request that came before this input and wants what is beyond the log's end.
     pub(super) fn refuse_position(&mut self, id: u64, end: Position, input: u64) {
         let Some(open) = self.requests.open.get(&id).filter(|open| open.came.input < input) else { return };
@@ -280,7 +300,7 @@ impl<S: Service> Instance<S> {
         let Some(open) = self.requests.open.get_mut(&id) else { return };
         match (&mut open.phase, &open.identity) {
             (Phase::LookUp { asked: false }, _) if self.requests.look_ups >= LOOK_UPS_OPEN_MAX => {
-                self.requests.queue.insert(id);
+                self.requests.queue.insert((open.came.input, id));
             }
             (Phase::LookUp { asked }, Some(identity)) if up && !*asked => {
                 *asked = true;
@@ -421,7 +441,9 @@ impl<S: Service> Instance<S> {
             first: true,
             as_said: None,
         });
-        let ids = if self.personal.book.is_empty() {
+        let ids = if self.timers.tick(id, &open.request).is_some() {
+            identity.batch_of_tick(&self.name, &ran.emitted)
+        } else if self.personal.book.is_empty() {
             identity.batch(&self.name, &ran.emitted, &response, ran.emitted.len())
         } else {
             // An id of the content would outlive a forgetting, and confirm a guess at the values.
@@ -430,7 +452,7 @@ impl<S: Service> Instance<S> {
         };
         let mut batch = match Batch::of(&ran, ids, self.config.planted).that_fits() {
             Ok(batch) => batch,
-            Err(sentence) => return self.respond(id, Response::error(500, &sentence)),
+            Err(sentence) => return self.answer_refusal(id, &sentence),
         };
         for event in &mut batch.events {
             event.correlation.get_or_insert_with(|| identity.correlation.clone());
@@ -455,7 +477,7 @@ impl<S: Service> Instance<S> {
     /// What stands on a request's key: its answer, if it was answered before.
     pub(super) fn looked_up(&mut self, id: u64, page: &Events) {
         self.requests.look_ups -= 1;
-        self.runnable.extend(self.requests.queue.pop_first().map(Waiter::Request));
+        self.runnable.extend(self.requests.queue.pop_first().map(|(_, id)| Waiter::Request(id)));
         let Some(open) = self.requests.open.get(&id) else { return };
         let (Some(identity), Phase::LookUp { .. }) = (&open.identity, &open.phase) else { return };
         let Some(event) = page.events.first() else { return self.set_phase(id, Phase::Run) };
@@ -504,6 +526,7 @@ impl<S: Service> Instance<S> {
                 open.heads = vec![Head { key: key.clone(), version: *head }];
                 open.phase = Phase::LookUp { asked: false };
                 self.runnable.push_back(Waiter::Request(id));
+                self.timers.note_conflict(id);
                 self.mark(marks::REQUEST_RUN_AGAIN);
             }
             Some(Receipt::Throttled) => {
@@ -511,10 +534,18 @@ impl<S: Service> Instance<S> {
                 self.requests.throttled = true;
                 self.mark(marks::REQUEST_THROTTLED);
             }
+            // Another instance may have been quicker, and have decided otherwise under the same ids. The log tells.
+            Some(Receipt::Refused { reason: Refusal::BatchPartlyKnown | Refusal::IdHasOtherContent, .. })
+                if self.timers.is_unrefused_tick(id) =>
+            {
+                open.begin_anew();
+                self.timers.note_refusal(id);
+                self.queues.release(Waiter::Request(id));
+                self.runnable.push_back(Waiter::Request(id));
+            }
             Some(Receipt::Refused { reason, message, .. }) => {
                 let message = crate::schedule::explained(*reason, message, &batch.events);
-                let sentence = format!("the bus refused the events: {message}");
-                self.respond(id, Response::error(500, &sentence));
+                self.answer_refusal(id, &format!("the bus refused the events: {message}"));
             }
             None => self.respond(id, Response::error(500, "the bus gave no receipt; repeat the request")),
         }
@@ -550,6 +581,8 @@ impl<S: Service> Instance<S> {
 
     pub(super) fn resumed(&mut self) {
         self.requests.throttled = false;
+        // The bus may take only the first few, and the ids of ticks would always put them last.
+        self.runnable.extend(self.timers.asked().filter(|id| self.requests.waits_to_publish(*id)).map(Waiter::Request));
         self.resume_requests();
     }
 

@@ -48,6 +48,8 @@ pub(super) struct Session {
     /// It is known which log this is: what the instance knows and has under way counts again.
     pub(super) resumed: bool,
     pub(super) ready: bool,
+    /// The bus has said that it takes pauses.
+    pub(super) may_pause: bool,
 }
 
 impl Session {
@@ -80,6 +82,8 @@ impl Session {
 pub(super) struct Connection {
     /// Its `hello` asks for early deliveries.
     pub(super) is_early: bool,
+    /// Its `hello` asks for pauses.
+    pub(super) wants_pauses: bool,
     pub(super) link: Link,
     pub(super) attempts: u32,
     nonce: u64,
@@ -87,7 +91,7 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) fn new() -> Self {
-        Self { is_early: false, link: Link::Idle, attempts: 0, nonce: 0 }
+        Self { is_early: false, wants_pauses: false, link: Link::Idle, attempts: 0, nonce: 0 }
     }
 
     pub(super) fn session(&self) -> Option<&Session> {
@@ -146,7 +150,7 @@ impl<S: Service> Instance<S> {
             credit: self.config.credit,
             bearer: self.config.bearer.clone(),
         };
-        self.send(hello.with_early_deliveries(self.connection.is_early));
+        self.send(hello.with_early_deliveries(self.connection.is_early).with_pauses(self.connection.wants_pauses));
     }
 
     pub(super) fn disconnected(&mut self) {
@@ -212,8 +216,8 @@ impl<S: Service> Instance<S> {
 
     fn welcomed(&mut self, welcome: Welcome) {
         let now = self.now.monotonic;
-        let (resumed, ready) = (false, false);
-        let mut session = Session { welcome, heard_at: now, said_at: now, ping_at: now, resumed, ready };
+        let (resumed, ready, may_pause) = (false, false, false);
+        let mut session = Session { welcome, heard_at: now, said_at: now, ping_at: now, resumed, ready, may_pause };
         session.ping_at = now + session.heartbeat_deadline() / 3;
         self.connection.link = Link::Up(session);
         self.connection.attempts = 0;
@@ -250,13 +254,13 @@ impl<S: Service> Instance<S> {
         let passing = matches!(error.code, ErrorCode::Unavailable | ErrorCode::LimitReached);
         match error.request.map(|number| (number, self.questions.purpose(number).cloned())) {
             Some((_, None)) => {}
+            Some((number, Some(super::Purpose::TickReport(timer)))) => {
+                self.questions.end(number);
+                self.timers.report_answered(timer, passing);
+            }
             Some((number, Some(super::Purpose::Publish(id)))) if !passing => {
                 self.questions.end(number);
-                self.answer_error(
-                    id,
-                    500,
-                    &format!("the bus did not take the events: {}; {}", error.message, error.help),
-                );
+                self.answer_refusal(id, &format!("the bus did not take the events: {}; {}", error.message, error.help));
             }
             _ if error.code == ErrorCode::NotFound => {}
             _ => self.hang_up(is_lasting(error.code)),

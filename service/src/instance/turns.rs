@@ -98,7 +98,7 @@ impl<S: Service> Instance<S> {
     }
 
     /// When an open delivery or request came, what it runs, and which states it has needed.
-    fn work_of(&self, waiter: Waiter) -> Option<(Ticket, Handler, &BTreeSet<Key>)> {
+    pub(super) fn work_of(&self, waiter: Waiter) -> Option<(Ticket, Handler, &BTreeSet<Key>)> {
         match waiter {
             Waiter::Request(id) => self.requests.work_of(id),
             Waiter::Delivery(position) => {

@@ -73,6 +73,10 @@ impl Machine for LuaMachine {
         self.instance.allow_early_deliveries();
     }
 
+    fn failing_timers(&self) -> Vec<(&'static str, String)> {
+        self.instance.failing_timers()
+    }
+
     fn undeclared(&self) -> Option<&str> {
         self.instance.undeclared()
     }

@@ -317,3 +317,17 @@ fn noted(key: &Key, version: u64) -> Event {
         .with_source(Source::of("test"))
         .accepted(Position(version), Version(version), WallTime(0))
 }
+
+#[test]
+fn a_timer_for_a_key_is_checked_where_it_is_asked_for() {
+    assert_eq!(
+        evaluated("bus:schedule('Due', 'k', nil, { at = os.time() + 1 }) bus:cancel('k', 'Due')"),
+        Ok(Value::Null)
+    );
+    refused("bus:schedule('Due', 'k', {})", "options such as { after = 60 }");
+    refused("bus:schedule('Due', 'k', {}, { at = 1, after = 1 })", "either `after`");
+    refused("bus:schedule('Due', 'k', {}, { aftr = 1 })", "unknown field `aftr`");
+    refused("bus:schedule('Due', 'k', {}, { at = os.time() * 1000 })", "check the unit");
+    refused("bus:schedule('$Due', 'k', {}, { after = 1 })", "reserved for the bus");
+    refused("bus:cancel('$k', 'Due')", "reserved for the bus");
+}

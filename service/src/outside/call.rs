@@ -31,6 +31,8 @@ pub struct Call {
     pub(super) request: CallRequest,
     pub(super) deadline_ms: u64,
     pub(super) timeout_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) expiry_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     retry_on: Vec<u16>,
     #[serde(default)]
@@ -52,6 +54,7 @@ impl Call {
             request: CallRequest { method: method.to_ascii_uppercase(), path: path.into(), ..CallRequest::default() },
             deadline_ms: 600_000,
             timeout_ms: 10_000,
+            expiry_ms: None,
             retry_on: Vec::new(),
             about: Data::null(),
         }
@@ -111,9 +114,16 @@ impl Call {
         self
     }
 
-    /// For how long after its commit the call is repeated; the default is 10 minutes. One attempt is always made.
+    /// For how long after its commit the call is repeated; the default is 10 minutes. One attempt is made however
+    /// late, unless the call has an [`expiry`](Self::expiry).
     pub fn deadline(self, deadline: Duration) -> Self {
         Self { deadline_ms: u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX), ..self }
+    }
+
+    /// No attempt begins later than this after the commit, not even the first. The outcome then has no status, and its
+    /// `error` begins with "expired". By default a call does not expire.
+    pub fn expiry(self, expiry: Duration) -> Self {
+        Self { expiry_ms: Some(u64::try_from(expiry.as_millis()).unwrap_or(u64::MAX)), ..self }
     }
 
     /// How long one attempt waits for its answer; the default is 10 seconds.
@@ -177,6 +187,9 @@ impl Call {
         if self.timeout_ms == 0 || self.timeout_ms.max(self.deadline_ms) > WAIT_MS_MAX {
             return Err("its timeout or deadline is out of range; choose between 1 ms and 30 days".to_owned());
         }
+        if self.expiry_ms.is_some_and(|expiry_ms| !(1..=WAIT_MS_MAX).contains(&expiry_ms)) {
+            return Err("its expiry is out of range; choose between 1 ms and 30 days".to_owned());
+        }
         match self.about.as_str().len() {
             0..=BODY_BYTES_MAX => Ok(()),
             bytes => Err(format!("it keeps {bytes} bytes for its answer, the limit is {BODY_BYTES_MAX}; keep less")),
@@ -188,8 +201,8 @@ impl Call {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Outcome {
-    /// The status of the final answer. None if there was none before the deadline: the call may have taken effect all
-    /// the same.
+    /// The status of the final answer. None if there was none before the deadline or the expiry, or the call was given
+    /// up: it may have taken effect all the same.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<u16>,
     /// The body of that answer: its text, or in Base64 if it is none.
@@ -283,6 +296,7 @@ mod tests {
             (to("/").header("Host", "elsewhere"), "leave it out"),
             (to("/").idempotency_key("a\n"), "control character"),
             (to("/").deadline(Duration::MAX), "out of range"),
+            (to("/").expiry(Duration::ZERO), "out of range"),
             (to("/").about(&"x".repeat(BODY_BYTES_MAX)), "keep less"),
         ] {
             let requested = call.requested(&ServiceName::of("shop"), &[ServiceName::of("mail")], EventType::of("Sent"));

@@ -3,29 +3,35 @@
 //! To the bus it is a service of its own, which takes the requested calls. It keeps each delivery while it calls, and
 //! completes it with the outcome. So lanes give calls their order, their one owner and their way through crashes, and
 //! an outside that is down holds up neither the service nor its other outsides.
+//!
+//! Between two attempts it gives the delivery back as a pause, so that a call that waits takes no credit from other keys.
+//! With a bus that takes no pauses, it keeps the delivery.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    sync::Arc,
+    time::Duration,
+};
 
 use dacapo_core::{
     Event, EventId, EventType, Key, Now, Position, ServiceName, Timestamp, call::CallRequest, digest::digest_of,
     personal::FORGOTTEN, trace::What, wire::FromBus,
 };
 
-use super::call::{Call, Outcome, Requested, type_of};
+use super::{
+    call::{Outcome, Requested, type_of},
+    open::{Next, Open, Progress},
+};
 use crate::{
-    instance::{Context, Input, Instance, InstanceConfig, Machine, Output, facts::FACT},
+    instance::{Context, Input, Instance, InstanceConfig, Machine, Output},
     service::{Interrupt, Route, Service},
 };
-
-/// The first and the longest pause between two attempts. The second half of each is jitter.
-const PAUSE_FIRST: Duration = Duration::from_millis(200);
-const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// How long a courier that is asked to end waits for answers, so that a release seldom repeats a call.
 const DRAIN_DEADLINE: Duration = Duration::from_secs(2);
 
-/// Attempts that a call has left once its transport [hurries](Transport::hurries).
-const HURRIED_ATTEMPTS_MAX: u32 = 8;
+/// Paused calls whose progress is remembered. Others go on from the wall clock and the count of their deliveries.
+const PAUSED_MAX: usize = 16_384;
 
 /// Outcomes that are kept for events that are delivered again: the most credit that a bus gives by default.
 const OUTCOMES_MAX: usize = 1_024;
@@ -63,6 +69,10 @@ pub trait Transport: Clone + Send + 'static {
     /// Whether calls are to end soon, whatever their deadlines: a simulated run is nearly over.
     fn hurries(&self) -> bool {
         false
+    }
+    /// How soon it will [hurry](Self::hurries), if that is known. A pause at the bus cannot be cut short, so it ends by then.
+    fn hurries_in(&self) -> Option<Duration> {
+        None
     }
 }
 
@@ -127,26 +137,12 @@ pub struct Courier<T> {
     instance: Instance<Answering>,
     transport: T,
     open: BTreeMap<Position, Open>,
+    /// Calls that were given back to the bus, with the ids of their events.
+    paused: BTreeMap<Position, (EventId, Progress)>,
     attempts: u64,
     records: Vec<What>,
     /// It was asked to end, and does so by then.
     ends_at: Option<Timestamp>,
-}
-
-/// A call that is being made.
-#[derive(Debug, Clone)]
-struct Open {
-    event: Arc<Event>,
-    call: Call,
-    deadline: Timestamp,
-    attempts: u32,
-    hurried_attempts: u32,
-    /// The attempt under way.
-    attempt: Option<u64>,
-    /// Its status and the pause that it asks for, once they are in.
-    status: Option<(u16, Duration)>,
-    /// When that is given up, or else when the next begins.
-    due: Timestamp,
 }
 
 impl<T: Transport> Courier<T> {
@@ -157,8 +153,18 @@ impl<T: Transport> Courier<T> {
     pub fn new(service: &ServiceName, outside: &ServiceName, transport: T, config: InstanceConfig) -> Self {
         let name = courier_name(service, outside).unwrap_or_else(|error| panic!("{error}"));
         let answering = Answering { name, takes: type_of(service, outside), outcomes: BTreeMap::new() };
-        let instance = Instance::new(answering, config);
-        Self { instance, transport, open: BTreeMap::new(), attempts: 0, records: Vec::new(), ends_at: None }
+        let mut instance = Instance::new(answering, config);
+        instance.ask_for_pauses(true);
+        let (open, paused) = (BTreeMap::new(), BTreeMap::new());
+        Self { instance, transport, open, paused, attempts: 0, records: Vec::new(), ends_at: None }
+    }
+
+    /// The same, keeping its deliveries between attempts whatever the bus takes. Older plans of the simulator run so.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_pauses(mut self) -> Self {
+        self.instance.ask_for_pauses(false);
+        self
     }
 
     /// Calls begin and end with their deliveries. An attempt under way is waited for, since its event may come again.
@@ -166,7 +172,19 @@ impl<T: Transport> Courier<T> {
         let deferred: BTreeMap<Position, &Arc<Event>> = self.instance.deferred().map(|it| (it.position, it)).collect();
         self.open.retain(|at, open| deferred.get(at).map_or(open.attempt.is_some(), |event| event.id == open.event.id));
         for (position, event) in deferred {
-            self.open.entry(position).or_insert_with(|| Open::of(event, now));
+            let Entry::Vacant(place) = self.open.entry(position) else { continue };
+            let open = place.insert(Open::of(event, self.instance.former_deliveries(position), now));
+            if let Some((_, progress)) = self.paused.remove(&position).filter(|(id, _)| *id == event.id) {
+                open.progress = progress;
+            }
+        }
+    }
+
+    fn expire(&mut self, now: Now) {
+        while let Some(open) = self.open.values().find(|open| open.has_expired(now)) {
+            let (position, outcome) = (open.event.position, open.expired());
+            self.finish(position, outcome);
+            self.follow_deliveries(now);
         }
     }
 
@@ -205,14 +223,36 @@ impl<T: Transport> Courier<T> {
 
     fn ended(&mut self, now: Now, attempt: u64, body: Body) {
         let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) else { return };
-        let Some(outcome) = open.ended(now.monotonic, body) else { return };
-        let (position, id) = (open.event.position, open.event.id.clone());
-        self.open.remove(&position);
+        let position = open.event.position;
+        match open.ended(now.monotonic, body) {
+            Next::Finish(outcome) => self.finish(position, outcome),
+            Next::Pause(_) if self.transport.hurries() => {}
+            Next::Pause(pause) => self.pause(position, pause),
+        }
+    }
+
+    /// Gives a call back to the bus until its next attempt. If the bus does not take it, it stays open.
+    fn pause(&mut self, position: Position, pause: Duration) {
+        let Entry::Occupied(open) = self.open.entry(position) else { return };
+        let pause = pause.min(self.transport.hurries_in().unwrap_or(Duration::MAX));
+        let reason = open.get().progress.last_failure.as_deref().unwrap_or_default();
+        if !self.instance.pause(&open.get().event, pause, reason) {
+            return;
+        }
+        if self.paused.len() >= PAUSED_MAX {
+            self.paused.pop_first();
+        }
+        let Open { event, progress, .. } = open.remove();
+        self.paused.insert(position, (event.id.clone(), progress));
+    }
+
+    fn finish(&mut self, position: Position, outcome: Outcome) {
+        let Some(open) = self.open.remove(&position) else { return };
         let outcomes = &mut self.instance.service_mut().outcomes;
         if outcomes.len() >= OUTCOMES_MAX {
             outcomes.pop_first();
         }
-        outcomes.insert(position, (id, outcome));
+        outcomes.insert(position, (open.event.id.clone(), outcome));
         self.instance.go_on(position);
     }
 
@@ -220,62 +260,8 @@ impl<T: Transport> Courier<T> {
         let hurries = self.transport.hurries();
         for open in self.open.values_mut().filter(|it| it.attempt.is_none() && (hurries || it.due <= now.monotonic)) {
             self.attempts += 1;
-            open.attempts += 1;
-            open.hurried_attempts += u32::from(hurries);
-            let timeout = Duration::from_millis(open.call.timeout_ms);
-            (open.attempt, open.due) = (Some(self.attempts), now.monotonic + timeout);
-            let (event, request) = (Arc::clone(&open.event), open.call.request.clone());
-            self.transport.send(now, Attempt { id: self.attempts, number: open.attempts, event, request, timeout });
+            self.transport.send(now, open.begin(self.attempts, now.monotonic, hurries));
         }
-    }
-}
-
-impl Open {
-    fn of(event: &Arc<Event>, now: Now) -> Self {
-        let Requested { mut call, .. } = event.data.to().expect("it was read before it was deferred");
-        if call.request.idempotency_key.is_empty() {
-            // Providers allow 45 characters or more; an id may have 256.
-            let own = || format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
-            call.request.idempotency_key = event.attributes.get(FACT).map_or_else(own, str::to_owned);
-        }
-        // The wall clock is asked once. If it is wrong, the deadline is still between now and its whole length.
-        let passed = Duration::from_micros(now.wall.0.saturating_sub(event.time.0));
-        let deadline = now.monotonic + Duration::from_millis(call.deadline_ms).saturating_sub(passed);
-        let event = Arc::clone(event);
-        Self {
-            event,
-            call,
-            deadline,
-            attempts: 0,
-            hurried_attempts: 0,
-            attempt: None,
-            status: None,
-            due: now.monotonic,
-        }
-    }
-
-    /// Takes the end of an attempt; the outcome, unless there is to be another.
-    fn ended(&mut self, now: Timestamp, body: Body) -> Option<Outcome> {
-        self.attempt = None;
-        let outcome = |status, body| Some(Outcome::of(status, body, self.call.about.clone()));
-        let (why, at_least) = match (self.status.take(), body) {
-            (Some((status, _)), body) if self.call.is_final(status) => return outcome(Some(status), body),
-            (Some((status, retry_after)), _) => (format!("status {status}"), retry_after),
-            (None, Body::Missing(why)) => (why, Duration::ZERO),
-            (None, _) => ("a body without a status".to_owned(), Duration::ZERO),
-        };
-        let half = PAUSE_FIRST.saturating_mul(1 << (self.attempts - 1).min(20)).min(PAUSE_MAX) / 2;
-        let jitter_ms = digest_of(0, &(&self.event.key, self.attempts)) % (half.as_millis() as u64 + 1);
-        let (pause, left) = (half + Duration::from_millis(jitter_ms), self.deadline.since(now));
-        let (outside, key, attempt) = (self.call.to.as_str(), self.event.key.as_str(), self.attempts);
-        if left <= at_least || self.hurried_attempts >= HURRIED_ATTEMPTS_MAX {
-            tracing::error!(outside, key, attempt, "a call failed, and its deadline allows no other attempt: {why}");
-            return outcome(None, Body::Missing(format!("no final answer before the deadline; last: {why}")));
-        }
-        let pause = pause.clamp(at_least, left);
-        tracing::warn!(outside, key, attempt, "a call failed, and is repeated in {} ms: {why}", pause.as_millis());
-        self.due = now + pause;
-        None
     }
 }
 
@@ -291,6 +277,7 @@ impl<T: Transport> Machine for Courier<T> {
         }
         self.hear(now);
         self.follow_deliveries(now);
+        self.expire(now);
         let Some(ends_at) = self.ends_at else { return self.begin_attempts(now) };
         self.open.retain(|_, open| open.attempt.is_some() && now.monotonic < ends_at);
         if self.open.is_empty() {
@@ -327,7 +314,7 @@ impl<T: Transport> Machine for Courier<T> {
     }
 
     fn digest(&self) -> u64 {
-        let open = self.open.iter().map(|(position, open)| (position, open.attempts, open.attempt.is_some()));
+        let open = self.open.iter().map(|(position, open)| (position, open.progress.attempts, open.attempt.is_some()));
         digest_of(self.instance.digest(), &open.collect::<Vec<_>>())
     }
 

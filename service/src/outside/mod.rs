@@ -28,6 +28,9 @@ mod courier;
 mod flow;
 #[cfg(feature = "net")]
 mod http;
+mod open;
+#[cfg(test)]
+mod tests;
 
 pub use dacapo_core::call::CallRequest;
 

@@ -88,6 +88,11 @@ impl Seen {
     }
 
     fn nacked(&mut self, nack: &Nack) {
+        // The courier has logged why it pauses.
+        if nack.pause().is_some() {
+            self.delivered.remove(&nack.position);
+            return;
+        }
         tracing::warn!(
             position = %nack.position,
             "a handler failed on {} in attempt {}: {}; the key waits, and the event is retried after a back-off, or parked if \
@@ -147,6 +152,10 @@ impl Machine for Logged {
 
     fn allow_early_deliveries(&mut self) {
         self.machine.allow_early_deliveries();
+    }
+
+    fn failing_timers(&self) -> Vec<(&'static str, String)> {
+        self.machine.failing_timers()
     }
 
     fn undeclared(&self) -> Option<&str> {

@@ -147,6 +147,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
             _ => fail(lua, "the faults are no list; write { { at = 5, crash = \"shop-0\" } }"),
         }),
     )?;
+    method(lua, &bus, "bus:time_passes(at, seconds)", registering(time_passes))?;
     method(
         lua,
         &bus,
@@ -285,6 +286,19 @@ fn named(lua: &Lua, arguments: &mut Arguments<'_>, handlers: &mut BTreeMap<Strin
             fail(lua, format!("there is a function {name} already, set at {}; choose another name", former.line))
         }
     }
+}
+
+/// The simulator reads it with the faults, as all that a workload plans for a certain time.
+fn time_passes(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
+    let (at, seconds) = (arguments.json()?, arguments.json()?);
+    if !(at.is_number() || at == "after_faults") || !seconds.is_number() {
+        return fail(
+            lua,
+            format!("{} needs a second of the run or \"after_faults\", and a number of seconds", arguments.usage),
+        );
+    }
+    registered.faults.push(serde_json::json!({ "at": at, "time_passes": seconds }));
+    Ok(())
 }
 
 fn take_instead(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {

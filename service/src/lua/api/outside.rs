@@ -35,6 +35,7 @@ struct Written {
     body: Option<String>,
     idempotency_key: Option<Value>,
     deadline: Option<f64>,
+    expiry: Option<f64>,
     timeout: Option<f64>,
     #[serde(default)]
     retry_on: Vec<u16>,
@@ -110,6 +111,9 @@ fn read(outside: &str, mut written: Value) -> Result<(Call, EventType), String> 
     }
     if let Some(seconds) = it.deadline {
         call = call.deadline(time(seconds)?);
+    }
+    if let Some(seconds) = it.expiry {
+        call = call.expiry(time(seconds)?);
     }
     if let Some(seconds) = it.timeout {
         call = call.timeout(time(seconds)?);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dacapo_service::{
-    Tick, Timer,
+    Due, Tick, Timer, WallTime,
     outside::{Call, Outcome},
     personal::Rule,
     prelude::*,
@@ -92,6 +92,9 @@ impl Service for Accounts {
                 for it in items(&told["calls"]) {
                     context.call(key.clone(), call(it), EventType::of("Answered"))?;
                 }
+                for it in items(&told["timers"]) {
+                    set_or_cancel(it, key.clone(), context)?;
+                }
             }
             "Answered" => {
                 let Outcome { status, body, .. } = event.data.to()?;
@@ -123,6 +126,9 @@ impl Service for Accounts {
             return Err(Interrupt::Failed("the clock is stopped".to_owned()));
         }
         context.emit(EventType::of("Ticked"), Key::of("clock"), &json!({ "time": tick.time.0 }));
+        if self.0.outside.is_some() {
+            context.call(Key::of("clock"), Call::post("mail", "/swept"), EventType::of("Answered"))?;
+        }
         Ok(())
     }
 
@@ -160,6 +166,20 @@ fn carry_out(order: Order, context: &mut Context<'_, Account>) -> Result<Option<
     }
 }
 
+fn set_or_cancel(timer: &Value, key: Key, context: &mut Context<'_, Account>) -> Result<(), Interrupt> {
+    if let Some(name) = timer["cancel"].as_str() {
+        return context.cancel(key, name);
+    }
+    let mut due = match timer["after"].as_f64() {
+        Some(seconds) => Due::after(Duration::try_from_secs_f64(seconds).map_err(|error| Interrupt::failed(&error))?),
+        None => Due::at(WallTime(u64::deserialize(&timer["at"])?)),
+    };
+    if let Some(name) = timer["name"].as_str() {
+        due = due.named(name);
+    }
+    context.schedule(EventType::new(text(&timer["type"]))?, key, &timer["data"], due)
+}
+
 fn call(asked: &Value) -> Call {
     let (to, method) = (asked["to"].as_str().unwrap_or("mail"), asked["method"].as_str().unwrap_or("POST"));
     let seconds = |value: &Value| Duration::from_secs_f64(value.as_f64().expect("is a number"));
@@ -173,6 +193,7 @@ fn call(asked: &Value) -> Call {
         "body" => call.body("text/plain; charset=utf-8", text(value)),
         "idempotency_key" => call.idempotency_key(text(value)),
         "deadline" => call.deadline(seconds(value)),
+        "expiry" => call.expiry(seconds(value)),
         "timeout" => call.timeout(seconds(value)),
         "retry_on" => items(value).filter_map(Value::as_u64).fold(call, |call, status| call.retry_on(status as u16)),
         "about" => call.about(value),

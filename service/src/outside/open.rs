@@ -1,0 +1,137 @@
+//! One call that a courier is making: when it is attempted again, and when it ends.
+
+use std::{sync::Arc, time::Duration};
+
+use dacapo_core::{Event, Now, Timestamp, digest::digest_of};
+
+use super::{
+    Attempt, Body,
+    call::{Call, Outcome, Requested},
+};
+use crate::instance::facts::FACT;
+
+/// The first and the longest pause between two attempts. The second half of each is jitter.
+const PAUSE_FIRST: Duration = Duration::from_millis(200);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// Attempts that a call has left once its transport [hurries](super::Transport::hurries).
+const HURRIED_ATTEMPTS_MAX: u32 = 8;
+
+/// A call that is being made.
+#[derive(Debug, Clone)]
+pub(super) struct Open {
+    pub(super) event: Arc<Event>,
+    pub(super) call: Call,
+    pub(super) progress: Progress,
+    hurried_attempts: u32,
+    /// The attempt under way.
+    pub(super) attempt: Option<u64>,
+    /// Its status and the pause that it asks for, once they are in.
+    pub(super) status: Option<(u16, Duration)>,
+    /// When that is given up, or else when the next begins.
+    pub(super) due: Timestamp,
+}
+
+/// What outlasts a pause at the bus. Without it, a wall clock that is behind would renew the deadline with each delivery.
+#[derive(Debug, Clone)]
+pub(super) struct Progress {
+    deadline: Timestamp,
+    expiry: Option<Timestamp>,
+    pub(super) attempts: u32,
+    pub(super) last_failure: Option<String>,
+}
+
+/// What follows an attempt.
+pub(super) enum Next {
+    Finish(Outcome),
+    Pause(Duration),
+}
+
+impl Open {
+    pub(super) fn of(event: &Arc<Event>, attempts: u32, now: Now) -> Self {
+        let Requested { mut call, .. } = event.data.to().expect("it was read before it was deferred");
+        if call.request.idempotency_key.is_empty() {
+            // Providers allow 45 characters or more; an id may have 256.
+            let own = || format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
+            call.request.idempotency_key = event.attributes.get(FACT).map_or_else(own, str::to_owned);
+        }
+        // If the wall clock is wrong, each end is still between now and its whole length.
+        let end_of = |length_ms| now.monotonic + Duration::from_millis(length_ms).saturating_sub(age_of(event, now));
+        let (deadline, expiry) = (end_of(call.deadline_ms), call.expiry_ms.map(end_of));
+        let progress = Progress { deadline, expiry, attempts, last_failure: None };
+        let event = Arc::clone(event);
+        Self { event, call, progress, hurried_attempts: 0, attempt: None, status: None, due: now.monotonic }
+    }
+
+    /// Whether no attempt is under way, and none may begin. Either clock suffices, since the monotonic one stands still
+    /// while a machine is suspended.
+    pub(super) fn has_expired(&self, now: Now) -> bool {
+        let (Some(expiry), Some(expiry_ms)) = (self.progress.expiry, self.call.expiry_ms) else { return false };
+        self.attempt.is_none()
+            && (expiry <= now.monotonic || Duration::from_millis(expiry_ms) <= age_of(&self.event, now))
+    }
+
+    /// The outcome of a call that has expired.
+    pub(super) fn expired(&self) -> Outcome {
+        let why = match &self.progress.last_failure {
+            Some(failure) => format!("expired without a final answer; last: {failure}"),
+            None => "expired, so it is not sent; an earlier attempt may have taken effect".to_owned(),
+        };
+        tracing::error!(outside = self.call.to.as_str(), key = self.event.key.as_str(), "a call has {why}");
+        self.outcome(None, Body::Missing(why))
+    }
+
+    pub(super) fn begin(&mut self, id: u64, now: Timestamp, is_hurried: bool) -> Attempt {
+        self.progress.attempts = self.progress.attempts.saturating_add(1);
+        self.hurried_attempts += u32::from(is_hurried);
+        let timeout = Duration::from_millis(self.call.timeout_ms);
+        (self.attempt, self.due) = (Some(id), now + timeout);
+        let (event, request) = (Arc::clone(&self.event), self.call.request.clone());
+        Attempt { id, number: self.progress.attempts, event, request, timeout }
+    }
+
+    /// Takes the end of an attempt.
+    pub(super) fn ended(&mut self, now: Timestamp, body: Body) -> Next {
+        self.attempt = None;
+        let (why, at_least) = match (self.status.take(), body) {
+            (Some((status, _)), body) if self.call.is_final(status) => {
+                return Next::Finish(self.outcome(Some(status), body));
+            }
+            (Some((status, retry_after)), _) => (format!("status {status}"), retry_after),
+            (None, Body::Missing(why)) => (why, Duration::ZERO),
+            (None, _) => ("a body without a status".to_owned(), Duration::ZERO),
+        };
+        self.progress.last_failure = Some(why.clone());
+        let until_expiry = self.progress.expiry.map(|expiry| expiry.since(now));
+        if until_expiry.is_some_and(|left| left.is_zero()) {
+            return Next::Finish(self.expired());
+        }
+        let left = self.progress.deadline.since(now);
+        let (outside, key, attempt) = (self.call.to.as_str(), self.event.key.as_str(), self.progress.attempts);
+        if left <= at_least || self.hurried_attempts >= HURRIED_ATTEMPTS_MAX {
+            tracing::error!(outside, key, attempt, "a call failed, and its deadline allows no other attempt: {why}");
+            let why = format!("no final answer before the deadline; last: {why}");
+            return Next::Finish(self.outcome(None, Body::Missing(why)));
+        }
+        let pause = self.back_off().clamp(at_least, left).min(until_expiry.unwrap_or(Duration::MAX));
+        let next = if Some(pause) == until_expiry { "expires" } else { "is repeated" };
+        tracing::warn!(outside, key, attempt, "a call failed, and {next} in {} ms: {why}", pause.as_millis());
+        self.due = now + pause;
+        Next::Pause(pause)
+    }
+
+    fn back_off(&self) -> Duration {
+        let attempts = self.progress.attempts;
+        let half = PAUSE_FIRST.saturating_mul(1 << (attempts - 1).min(20)).min(PAUSE_MAX) / 2;
+        let jitter_ms = digest_of(0, &(&self.event.key, attempts)) % (half.as_millis() as u64 + 1);
+        half + Duration::from_millis(jitter_ms)
+    }
+
+    fn outcome(&self, status: Option<u16>, body: Body) -> Outcome {
+        Outcome::of(status, body, self.call.about.clone())
+    }
+}
+
+fn age_of(event: &Event, now: Now) -> Duration {
+    Duration::from_micros(now.wall.0.saturating_sub(event.time.0))
+}

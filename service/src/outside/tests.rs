@@ -1,0 +1,147 @@
+//! A courier frame by frame, with an outside that always responds with 503.
+
+use std::{sync::Arc, time::Duration};
+
+use dacapo_core::{
+    Attributes, CorrelationId, Event, EventId, EventType, InstanceName, Key, Now, Position, ServiceName, Source, Term,
+    Timestamp, Version, WallTime,
+    wire::{Deliver, Events, FromBus, PAUSES_GRANTED, ToBus, Token, Welcome},
+};
+
+use super::{Attempt, Call, Courier, Heard, Outcome, Reply, Transport};
+use crate::{Input, InstanceConfig, Machine as _, Output};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Default)]
+struct Unavailable(Option<u64>);
+
+impl Transport for Unavailable {
+    fn send(&mut self, _: Now, attempt: Attempt) {
+        self.0 = Some(attempt.id);
+    }
+
+    fn poll(&mut self, _: Now) -> Option<Heard> {
+        Some(Heard::Ended(self.0.take()?, Ok(Reply { status: 503, body: String::new(), retry_after: 2 * SECOND })))
+    }
+}
+
+struct Rig {
+    courier: Courier<Unavailable>,
+    event: Arc<Event>,
+    now: Now,
+}
+
+impl Rig {
+    fn new(call: Call, bus_takes_pauses: bool) -> Self {
+        let (shop, outsides) = (ServiceName::of("shop"), [ServiceName::of("mail")]);
+        let (event_type, data) = call.requested(&shop, &outsides, EventType::of("Sent")).expect("is valid");
+        let event = Arc::new(Event {
+            position: Position(1),
+            id: EventId::of("call"),
+            event_type,
+            key: Key::of("ann"),
+            version: Version(1),
+            correlation: CorrelationId::of("c"),
+            causation: None,
+            time: WallTime(0),
+            source: Source::of("shop"),
+            data,
+            attributes: Attributes::default(),
+        });
+        let config = InstanceConfig { reconcile_every: None, ..InstanceConfig::new(InstanceName::of("shop-1"), 1) };
+        let courier = Courier::new(&shop, &outsides[0], Unavailable::default(), config);
+        let mut rig = Self { courier, event, now: Now::default() };
+        rig.input(Input::Started);
+        assert!(matches!(rig.input(Input::Connected), Some(ToBus::Hello(hello)) if hello.has_pauses()));
+        let (term, position, hour_ms) = (Term(1), Position(1), 3_600_000);
+        rig.frame(Welcome {
+            term,
+            session: 1,
+            position,
+            heartbeat_deadline_ms: hour_ms,
+            delivery_deadline_ms: hour_ms,
+            credit: 1,
+        });
+        if bus_takes_pauses {
+            rig.frame(Events { request: PAUSES_GRANTED, events: Vec::new(), heads: Vec::new(), position, more: false });
+        }
+        rig
+    }
+
+    /// Returns the last frame that the courier sends.
+    fn input(&mut self, input: Input) -> Option<ToBus> {
+        self.courier.handle_input(self.now, input);
+        self.courier.check_invariants();
+        let mut sent = None;
+        while let Some(output) = self.courier.poll_output() {
+            if let Output::Send(frame) = output {
+                sent = Some(frame);
+            }
+        }
+        sent
+    }
+
+    fn frame(&mut self, frame: impl Into<FromBus>) -> Option<ToBus> {
+        self.input(Input::Frame(frame.into()))
+    }
+
+    /// Delivers the call, and lets its attempt end.
+    fn deliver(&mut self, attempt: u32) -> Option<ToBus> {
+        let token = Token { term: Term(1), session: 1, epoch: 1, attempt };
+        let deliver = Deliver { token, previous: Version::ZERO, event: Arc::clone(&self.event) };
+        self.frame(deliver).or_else(|| self.input(Input::Timeout))
+    }
+}
+
+fn call() -> Call {
+    Call::post("mail", "/")
+}
+
+#[track_caller]
+fn pause_of(frame: Option<ToBus>) -> Duration {
+    let Some(ToBus::Nack(nack)) = frame else { panic!("no nack: {frame:?}") };
+    assert_eq!(nack.text(), "status 503");
+    nack.pause().expect("is a pause")
+}
+
+#[track_caller]
+fn error_of(frame: Option<ToBus>) -> String {
+    let Some(ToBus::Complete(complete)) = frame else { panic!("no completion: {frame:?}") };
+    complete.events[0].data.to::<Outcome>().expect("is one").error.expect("has one")
+}
+
+#[test]
+fn pauses_go_on_growing_at_another_courier() {
+    assert_eq!(pause_of(Rig::new(call(), true).deliver(1)), 2 * SECOND);
+    assert!(pause_of(Rig::new(call(), true).deliver(12)) >= 15 * SECOND);
+}
+
+#[test]
+fn a_bus_without_pauses_gets_no_nack() {
+    let mut rig = Rig::new(call().expiry(SECOND), false);
+    assert_eq!((rig.deliver(1), rig.courier.poll_timeout()), (None, Some(Timestamp::ZERO + SECOND)));
+    rig.now.monotonic = Timestamp::ZERO + SECOND;
+    assert_eq!(error_of(rig.input(Input::Timeout)), "expired without a final answer; last: status 503");
+}
+
+#[test]
+fn a_paused_call_ends_although_the_wall_clock_is_behind() {
+    for (call, pause, error) in
+        [(call().deadline(3 * SECOND), 2 * SECOND, "no final answer"), (call().expiry(SECOND), SECOND, "expired")]
+    {
+        let mut rig = Rig::new(call, true);
+        assert_eq!(pause_of(rig.deliver(1)), pause);
+        rig.now.monotonic = Timestamp::ZERO + pause;
+        assert!(error_of(rig.deliver(2)).starts_with(error));
+    }
+}
+
+#[test]
+fn a_late_call_is_attempted_once_unless_it_has_expired() {
+    for (call, is_attempted) in [(call().deadline(SECOND), true), (call().expiry(SECOND), false)] {
+        let mut rig = Rig::new(call, true);
+        rig.now.wall = WallTime(5_000_000);
+        assert_eq!(error_of(rig.deliver(1)).contains("status 503"), is_attempted);
+    }
+}
