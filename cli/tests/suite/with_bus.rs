@@ -79,3 +79,22 @@ fn a_promise_in_rust_sees_the_events_of_the_bus() {
         .try_check(seeds(1));
     assert!(checked.as_ref().is_err_and(|error| error.to_string().contains("k is asked")), "{checked:?}");
 }
+
+#[test]
+fn a_month_passes_for_programs_and_a_failing_tick_is_a_warning() {
+    const SCRIPT: &str = r#"bus:register("later")
+bus:add_event_listener("Asked", function(_, key) bus:schedule("Due", key, {}, { after = 29 * 86400 }) end)
+bus:every(86400, "sweep", function() error("it fails") end)"#;
+    const MONTH: &str = r#"
+bus:time_passes(5, 30 * 86400)
+bus:sometimes("due", function(event) return event.type == "Due" end)"#;
+    let trial = Trial::of("bus-month");
+    std::fs::create_dir(trial.scratch.join("services")).expect("can be made");
+    trial.write("services/later.lua", SCRIPT);
+    trial.write("w.lua", &[WORKLOAD, MONTH].concat());
+    let own =
+        ["sim", "--with-bus", "--program", "idle=/bin/sleep 999", "--services", "services", "--workload", "w.lua"];
+    let plan = ["--operations", "3", "--lasting", "3s", "--profile", "calm", "--seeds", "1"];
+    let passed = printed(&trial, &[own, plan].concat());
+    assert_prints(&passed, 0, &["WARNING", "a tick of the timer sweep of later failed in its handler"]);
+}

@@ -15,7 +15,7 @@ use dacapo_core::{
 };
 use dacapo_service::driver::CONNECT_DEADLINE;
 
-use crate::plan::Settings;
+use crate::{engine::waiting_timers::WaitingTimers, plan::Settings};
 
 /// How long after the healing everything must be done, in microseconds:
 ///
@@ -55,6 +55,7 @@ pub struct LogProgress {
     services: BTreeMap<ServiceName, Work>,
     may_be_skipped: BTreeSet<(ServiceName, EventType)>,
     obsolete: Vec<(ServiceName, EventType)>,
+    pub(crate) timers: WaitingTimers,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -146,6 +147,7 @@ impl LogProgress {
 
     fn add(&mut self, event: &Event) {
         self.position = event.position;
+        self.timers.observe(event);
         self.events.push((event.event_type.clone(), event.key.clone()));
         for work in self.services.values_mut() {
             if work.takes(&event.event_type, event.position) {
@@ -188,6 +190,7 @@ impl LogProgress {
         services.iter().all(|service| self.services.contains_key(service))
             && self.services.values().all(|work| work.open.is_empty() && work.parked.is_empty())
             && self.to_give_up().next().is_none()
+            && self.timers.owed().next().is_none()
     }
 
     /// What is not done, in a sentence, for at most `count` items.
@@ -202,6 +205,9 @@ impl LogProgress {
             sentences.push(format!("the lane {key} of {service} is still parked, although it was retried"));
         }
         sentences.extend(self.to_give_up().map(|(service, it)| format!("{service} has not given up {it}")));
+        let owed = self.timers.owed().take(count);
+        sentences
+            .extend(owed.map(|timer| format!("the timer {} of {} is due, and has not fired", timer.name, timer.key)));
         if sentences.is_empty() {
             sentences.push("a service never registered".to_owned());
         }

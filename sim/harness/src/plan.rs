@@ -10,6 +10,7 @@ mod details;
 mod image;
 mod linux;
 mod requests;
+mod time_jump;
 mod trial;
 
 use std::{
@@ -27,6 +28,7 @@ pub use self::{
     details::PlanDetails,
     image::ImagePin,
     linux::Linux,
+    time_jump::TimeJump,
     trial::{Piece, Trial, TrialRequest},
 };
 use crate::{
@@ -40,7 +42,7 @@ use crate::{
 
 /// The version of the plan's JSON form. Older plans run as they did: the version tells on which
 /// [engine](crate::Engines::of_plan), whether [programs are waited for](Plan::ready_within), and how the simulator behaves.
-pub const VERSION: u32 = 4;
+pub const VERSION: u32 = 5;
 
 /// Schemas that a store had before the present one, numbered from 1: a run may begin with a file of each.
 pub const FORMER_SCHEMAS: i32 = 5;

@@ -3,6 +3,7 @@
 mod clients;
 mod parked;
 mod routes;
+mod ticks;
 mod traffic;
 mod warned;
 
@@ -32,6 +33,7 @@ pub use self::routes::Routes;
 use self::{
     clients::{Clients, Judges},
     parked::{Finder, Parked},
+    ticks::FailedTicks,
     traffic::{Counter, Traffic},
     warned::Warned,
 };
@@ -81,6 +83,8 @@ pub struct Tested {
     parked: Parked,
     #[serde(default, skip_serializing_if = "Warned::is_empty")]
     warned: Warned,
+    #[serde(default, skip_serializing_if = "FailedTicks::is_empty")]
+    failed_ticks: FailedTicks,
     /// What trials have done and found.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Routes::is_empty")]
@@ -111,6 +115,7 @@ impl Tested {
         self.parked.add(&other.parked);
         self.routes.add(&other.routes);
         self.warned.add(&other.warned);
+        self.failed_ticks.add(&other.failed_ticks);
         self.calls_differ = self.calls_differ.take().or_else(|| other.calls_differ.clone());
     }
 
@@ -118,12 +123,13 @@ impl Tested {
     pub(crate) fn set_seed(&mut self, seed: u64) {
         self.parked.set_seed(seed);
         self.warned.set_seed(seed);
+        self.failed_ticks.set_seed(seed);
     }
 
-    /// What programs did that is probably a mistake: a text of some lines for each kind.
+    /// What programs and services did that is probably a mistake: a text of some lines for each kind.
     #[doc(hidden)]
     pub fn suspicious(&self) -> Vec<String> {
-        self.warned.texts().into_iter().chain(self.clients.doubts()).collect()
+        self.warned.texts().into_iter().chain(self.clients.doubts()).chain(self.failed_ticks.sentences()).collect()
     }
 
     /// The keys that the simulator has retried and production would have left parked, in sentences.
@@ -375,6 +381,7 @@ impl Watched {
             }
             What::Forgotten { .. } => self.note_instance(&record.node, true),
             What::CommitDurable { commit } => {
+                commit.events.iter().for_each(|event| self.tested.failed_ticks.observe(event));
                 if let Some(parked) = &mut self.parked {
                     commit.events.iter().for_each(|event| parked.observe(event));
                 }

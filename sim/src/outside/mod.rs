@@ -42,8 +42,10 @@ fn connect(mut services: Vec<ServiceSpec>, calls: &[(ServiceName, ServiceName)],
         let name = courier_name(&service, &outside).unwrap_or_else(|error| panic!("{error}"));
         let instances = services.iter().find(|spec| spec.name == service).map_or(1, |spec| spec.instances);
         let transport = Simulated::new(to.clone(), outside.clone());
+        let pauses = to.calls_pause();
         let make = move |config: InstanceConfig| -> Box<dyn Machine> {
-            Box::new(Courier::new(&service, &outside, transport.clone(), config))
+            let courier = Courier::new(&service, &outside, transport.clone(), config);
+            Box::new(if pauses { courier } else { courier.without_pauses() })
         };
         services.retain(|spec| spec.name != name);
         services.push(ServiceSpec { name, instances, make: Arc::new(make) });

@@ -34,6 +34,10 @@ struct Shared {
     faults: Vec<Fault>,
     active: BTreeSet<u32>,
     is_healed: bool,
+    calls_pause: bool,
+    /// The time of the last record, and that of the healing.
+    now: Timestamp,
+    heals_at: Timestamp,
 }
 
 impl Outsides {
@@ -48,6 +52,8 @@ impl Outsides {
             chance: Chance::new(plan.seed, branch),
             latency_us: plan.settings.latency_us,
             faults: plan.faults.clone(),
+            calls_pause: plan.behaviour().calls_pause,
+            heals_at: Timestamp(plan.settings.duration_us),
             ..Shared::empty()
         })))
     }
@@ -55,12 +61,17 @@ impl Outsides {
     pub(super) fn observe(&self, record: &Record) {
         let mut shared = self.lock();
         shared.chance.set_step(record.step);
+        shared.now = record.at;
         match record.what {
             What::FaultBegun { fault } => drop(shared.active.insert(fault)),
             What::FaultEnded { fault } => drop(shared.active.remove(&fault)),
             What::Healed { .. } => shared.is_healed = true,
             _ => {}
         }
+    }
+
+    pub(super) fn calls_pause(&self) -> bool {
+        self.lock().calls_pause
     }
 
     fn lock(&self) -> MutexGuard<'_, Shared> {
@@ -70,8 +81,18 @@ impl Outsides {
 
 impl Shared {
     fn empty() -> Self {
-        let (stand_ins, latency_us, faults, active, is_healed) = Default::default();
-        Self { stand_ins, chance: Chance::new(0, None), latency_us, faults, active, is_healed }
+        let (stand_ins, latency_us, faults, active, is_healed, calls_pause, now, heals_at) = Default::default();
+        Self {
+            stand_ins,
+            chance: Chance::new(0, None),
+            latency_us,
+            faults,
+            active,
+            is_healed,
+            calls_pause,
+            now,
+            heals_at,
+        }
     }
 
     /// How long each way of an attempt takes, and what becomes of it and of its copies.
@@ -186,5 +207,10 @@ impl Transport for Simulated {
 
     fn hurries(&self) -> bool {
         self.outsides.lock().is_healed
+    }
+
+    fn hurries_in(&self) -> Option<Duration> {
+        let shared = self.outsides.lock();
+        Some(shared.heals_at.since(shared.now))
     }
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use dacapo_service::{
-    Tick, Timer,
+    Due, Tick, Timer,
     outside::{Call, Outcome},
 };
 use dacapo_sim::{fault::Harm, prelude::*};
@@ -149,6 +149,7 @@ fn an_async_handler_does_each_step_once_under_every_fault() {
                 let echoed: String = flow.call(Call::get("echo", &path)).await?.json().unwrap_or(path.clone());
                 assert_eq!(echoed, path);
                 flow.emit(EventType::of(step), asked.key.clone(), &asked.id);
+                flow.schedule(EventType::of("Later"), asked.key.clone(), &(), Due::after(Duration::from_secs(9)))?;
             }
             Ok(())
         })
@@ -156,6 +157,7 @@ fn an_async_handler_does_each_step_once_under_every_fault() {
     let each_once = in_the_end(|_, log| {
         let steps = |asked: &Event, step| of_type(log, step).filter(|it| it.data == Data::of(&asked.id)).count();
         of_type(log, "Asked").all(|asked| steps(asked, "First") == 1 && steps(asked, "Second") == 1)
+            && of_type(log, "$TimerSet").count() == 2 * of_type(log, "Asked").count()
     });
     alone(Desk(handle, None)).outside(echo()).eventually(each_once).check(seeds(30));
 }

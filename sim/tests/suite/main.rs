@@ -19,4 +19,5 @@ mod shrink;
 mod simulation;
 mod support;
 mod surgery;
+mod timers;
 mod verdicts;

@@ -103,3 +103,28 @@ bus:sometimes('a_debit', function(event) return event.type == 'Moved' and event.
         assert!(code(&simulated) == exit && stdout(&simulated).contains(words), "{receipt}: {simulated:?}");
     }
 }
+
+#[test]
+fn a_member_is_renewed_each_month_until_they_leave() {
+    const WORKLOAD: &str = r#"
+bus:publisher("desk")
+bus:workload(function()
+  local function told(at, event_type, key) return { at = at, event = { type = event_type, key = key, data = {} } } end
+  return { told(0, "Joined", "ann"), told(0, "Joined", "bob"), told(5, "Left", "bob") }
+end)
+for month = 1, 4 do bus:time_passes(2 * month, 30 * 86400) end
+bus:at_the_end("renewed", function(events)
+  local months = { ann = 0, bob = 0 }
+  for _, event in ipairs(events) do
+    if event.type == "Renewed" then months[event.key] = months[event.key] + 1 end
+  end
+  return months.ann == 4 and months.bob == 2, json.encode(months)
+end)"#;
+    let scratch = Scratch::new("recipe-renewals");
+    let services = scratch.path().join("services");
+    fs::create_dir(&services).expect("can be made");
+    save(&services, &[&recipe("Renew every month")[0]]);
+    fs::write(scratch.path().join("workload.lua"), WORKLOAD).expect("can be written");
+    let simulated = run(scratch.path(), &["sim", "--profile", "calm", "--seeds", "1"]);
+    assert_eq!(code(&simulated), 0, "{}", stdout(&simulated));
+}

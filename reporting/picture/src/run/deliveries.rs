@@ -23,7 +23,7 @@ pub struct Delivery {
     pub token: Token,
     /// Whether it arrived.
     pub arrived: bool,
-    /// What came of it, each with its step: `complete`, `nack`, `conflict`, `fenced`, `completed`.
+    /// What came of it, each with its step: `complete`, `nack`, `pause`, `conflict`, `fenced`, `completed`.
     pub answers: Vec<(u64, String)>,
 }
 
@@ -55,7 +55,8 @@ pub fn deliveries(records: &[Record], position: Position) -> Vec<Delivery> {
                     answer(&mut found, complete.token, record.step, "complete".to_owned());
                 }
                 ToBus::Nack(nack) if nack.position == position => {
-                    answer(&mut found, nack.token, record.step, format!("nack: {}", nack.reason));
+                    let kind = if nack.pause().is_some() { "pause" } else { "nack" };
+                    answer(&mut found, nack.token, record.step, format!("{kind}: {}", nack.text()));
                 }
                 _ => {}
             },

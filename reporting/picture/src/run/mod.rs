@@ -43,8 +43,8 @@ pub(crate) use rows::service_of;
 pub use rows::{Life, Open, Row, RowKind, Rows, lanes};
 
 /// The version of a recorded run. In version 1 the engine `stack` was called `turmoil`; version 3 has more kinds of
-/// records, and 4 has plans of that version.
-pub const VERSION: u32 = 4;
+/// records, and later ones have plans of their version.
+pub const VERSION: u32 = 5;
 /// The manifest's file.
 pub const MANIFEST: &str = "run.json";
 /// The trace's file.

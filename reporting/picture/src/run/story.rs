@@ -115,12 +115,15 @@ impl<'a> Story<'a> {
         }
     }
 
-    /// Notes who writes what, and returns the words for a handler that failed.
+    /// Notes who writes what, and returns the words for a delivery that failed or paused.
     fn sent(&mut self, record: &'a Record, frame: &'a ToBus) -> Option<String> {
         let (events, guards) = match frame {
             ToBus::Publish(publish) => (&publish.events, &publish.guards),
             ToBus::Complete(complete) => (&complete.events, &complete.guards),
-            ToBus::Nack(nack) => return Some(format!("fails at {}: {}", self.event(nack.position), nack.reason)),
+            ToBus::Nack(nack) => {
+                let does = if nack.pause().is_some() { "pauses" } else { "fails at" };
+                return Some(format!("{does} {}: {}", self.event(nack.position), nack.text()));
+            }
             _ => return None,
         };
         let own: Vec<NewEvent> = events.iter().filter(|event| !is_bookkeeping(&event.event_type)).cloned().collect();

@@ -4,7 +4,7 @@
 //! cannot end another one.
 
 use dacapo_core::{
-    NodeName, ServiceName, Timestamp,
+    NodeName, ServiceName, Timestamp, WallTime,
     hooks::{Identity, Point},
     store::Commit,
 };
@@ -16,8 +16,10 @@ use crate::{
         disk_faults::{self, DiskFaults},
         identity::{self, Identities},
         releases::turns,
+        wall_clocks::WallClocks,
     },
     fault::{Fault, Harm, Trigger},
+    plan::Plan,
 };
 
 /// Where a backup cannot be made, such as while the bus is away, it is tried again so much later.
@@ -97,6 +99,7 @@ pub struct FaultTable {
     /// The active faults, by index, with when they began: asked for with every message, and made anew with every
     /// change.
     active: Vec<(usize, u64)>,
+    wall_clocks: WallClocks,
     healed: bool,
     /// Rises with every change, so that what is derived can be derived again only then.
     changes: u64,
@@ -119,9 +122,36 @@ impl FaultTable {
                 matches!(fault.what, Harm::ClockOffset { .. } | Harm::ClockDrift { .. } | Harm::ClockStep { .. })
             }),
             active: Vec::new(),
+            wall_clocks: WallClocks::default(),
             healed: false,
             changes: 0,
         }
+    }
+
+    /// The same with the time that the plan lets pass. Wall clocks begin at `epoch_us`.
+    pub fn of_plan(chance: Chance, plan: &Plan, epoch_us: u64) -> Self {
+        Self { wall_clocks: WallClocks::of(plan, epoch_us), ..Self::new(chance, &plan.faults) }
+    }
+
+    /// The time of the plan begins so long after the clocks have.
+    pub fn begin_after(&mut self, delay_us: u64) {
+        self.wall_clocks.begin_after(delay_us);
+    }
+
+    /// What the wall clock of the bus shows; in a cluster, the one that is furthest behind.
+    pub fn bus_time(&self, now_us: u64) -> WallTime {
+        let shown = |bus| self.wall_clocks.shown(now_us, self.clocks(bus, now_us));
+        self.wall_clocks.buses.iter().map(shown).min().unwrap_or_default()
+    }
+
+    /// The wall clock of the bus shows this from now on.
+    pub fn stop_bus_time(&mut self, at: WallTime) {
+        self.wall_clocks.stopped_at = Some(at);
+    }
+
+    /// Whether it was stopped. What [`clocks`](Self::clocks) says then holds only for an instant.
+    pub fn is_bus_time_stopped(&self) -> bool {
+        self.wall_clocks.stopped_at.is_some()
     }
 
     /// Takes a durable commit.
@@ -151,7 +181,8 @@ impl FaultTable {
                 begun.push(fault.id);
             }
         }
-        self.changed(begun.len());
+        let jumps = self.wall_clocks.jump(now_us);
+        self.changed(begun.len() + jumps);
         begun
     }
 
@@ -213,6 +244,7 @@ impl FaultTable {
     /// Ends everything for good: the faults that end now, and those that never began.
     pub fn heal(&mut self, now_us: u64) -> (Vec<u32>, Vec<u32>) {
         self.healed = true;
+        self.wall_clocks.jump(u64::MAX);
         let (mut ended, mut never) = (Vec::new(), Vec::new());
         for (fault, state) in self.faults.iter().zip(&mut self.states) {
             match state.begun_us {
@@ -242,7 +274,7 @@ impl FaultTable {
                 Some(within_us(&fault.what, (begun, end), now_us).map_or(end, |within| within.min(end)))
             }
         };
-        self.faults.iter().zip(&self.states).filter_map(next).min()
+        self.faults.iter().zip(&self.states).filter_map(next).chain(self.wall_clocks.next_jump_us()).min()
     }
 
     /// Whether some fault has yet to begin at a point.
@@ -413,7 +445,7 @@ impl FaultTable {
                 _ => {}
             }
         }
-        off
+        self.wall_clocks.moved(name, now_us, off)
     }
 
     /// Whether the host reads what is sent to it.

@@ -15,6 +15,7 @@
 //! | [`trouble`] | what is wrong with a disk |
 //! | [`wanted_state`] | when a host has to be down |
 //! | [`clock`] | the clocks of hosts |
+//! | [`waiting_timers`] | which timers for keys a run waits for |
 //! | [`identity`] | what random draws depend on |
 
 pub mod asking;
@@ -30,6 +31,8 @@ pub mod phases;
 pub mod releases;
 pub mod times;
 pub mod trouble;
+pub mod waiting_timers;
+mod wall_clocks;
 pub mod wanted_state;
 
 /// The former name of [`pending_operations`].

@@ -4,7 +4,7 @@ use dacapo_core::{NodeName, ServiceName, trace::What};
 use dacapo_properties::{Judge, Operation, Scenario, Violation};
 
 use crate::{
-    engine::pending_operations::PendingOperations,
+    engine::{faults::FaultTable, pending_operations::PendingOperations},
     liveness::{self, LogProgress},
     plan::{Plan, Settings},
 };
@@ -48,6 +48,19 @@ pub enum Phase {
     },
 }
 
+impl Phase {
+    /// The same phase with another end.
+    #[must_use]
+    pub fn until(self, until_us: u64) -> Self {
+        match self {
+            Self::Faults => self,
+            Self::Healed { .. } => Self::Healed { until_us },
+            Self::Settling { .. } => Self::Settling { until_us },
+            Self::Inspecting { .. } => Self::Inspecting { until_us },
+        }
+    }
+}
+
 /// Records the end of all faults: those that ended now, and those that never began. The bound within which everything
 /// must be done, in microseconds.
 pub fn heal(
@@ -63,11 +76,35 @@ pub fn heal(
     for fault in never {
         record(What::FaultNeverFired { fault });
     }
-    // An operation that is still open may cause a few events, each handled by a few services.
-    let backlog = progress.backlog() + pending.open() * 8;
-    let bound_us = liveness::bound_us(settings, backlog);
+    let bound_us = bound_us(settings, progress, pending);
     record(What::Healed { bound_us });
     bound_us
+}
+
+/// Ends all faults, for [`heal`]. The timers that are due by now become work of the run.
+pub fn end_faults(faults: &mut FaultTable, progress: &mut LogProgress, now_us: u64) -> (Vec<u32>, Vec<u32>) {
+    let ended = faults.heal(now_us);
+    progress.timers.heal(faults.bus_time(now_us));
+    ended
+}
+
+/// The bound is over. If timers have kept making new work, they are stopped, and this returns when the rest must be done.
+pub fn stop_timers(
+    settings: &Settings,
+    faults: &mut FaultTable,
+    progress: &mut LogProgress,
+    pending: &PendingOperations,
+    now_us: u64,
+) -> Option<u64> {
+    let stopped_at = progress.timers.stop(faults.bus_time(now_us))?;
+    faults.stop_bus_time(stopped_at);
+    Some(now_us + bound_us(settings, progress, pending))
+}
+
+fn bound_us(settings: &Settings, progress: &LogProgress, pending: &PendingOperations) -> u64 {
+    // An open operation or a due timer may cause a few events, each handled by a few services.
+    let causes = pending.open() + progress.timers.owed().count() as u64;
+    liveness::bound_us(settings, progress.backlog() + causes * 8)
 }
 
 /// Whether every operation and every event has ended.

@@ -4,6 +4,7 @@ use dacapo_core::{
     Event, Key,
     bookkeeping::CALL_REQUESTED,
     call::Called,
+    timer::{self, Change},
     trace::{Record, What},
 };
 use dacapo_service::outside::Outcome;
@@ -59,8 +60,18 @@ fn written(past: &Past<'_>, event: &Event) -> String {
     if is_call(event) {
         return format!("{source} asks for a call for {key}");
     }
+    if let Some(Change { timer, due, .. }) = Change::of(event).filter(|_| timer::is_request(&event.event_type)) {
+        return format!(
+            "{source} {} the timer {} of {key}",
+            if due.is_some() { "sets" } else { "cancels" },
+            timer.name
+        );
+    }
     match answered(past, event).zip(data.to::<Outcome>().ok()) {
         Some((call, Outcome { status: Some(status), .. })) => format!("{} gets the response, {status}", call.source),
+        Some((call, Outcome { error: Some(error), .. })) if error.starts_with("expired") => {
+            format!("{} is told that the call has expired", call.source)
+        }
         Some((call, _)) => format!("{} is told that the deadline has passed without a final response", call.source),
         None => past.writes.words(past.scenario, event),
     }

@@ -356,7 +356,12 @@ impl<'a> Course<'a> {
                 format!("{client} completes {} in {}{with}", self.event(complete.position), epoch(complete.token))
             }
             ToBus::Rebuild(rebuild) => format!("{client} asks for all events after position {}", rebuild.after),
-            ToBus::Nack(nack) => format!("{client} fails to handle {}: {}", self.event(nack.position), nack.reason),
+            ToBus::Nack(nack) => match (self.event(nack.position), nack.pause()) {
+                (event, Some(pause)) => {
+                    format!("{client} pauses {event} for {} ms: {}", pause.as_millis(), nack.text())
+                }
+                (event, None) => format!("{client} fails to handle {event}: {}", nack.text()),
+            },
             _ => return None,
         })
     }
@@ -376,7 +381,7 @@ impl<'a> Course<'a> {
             FromBus::Fenced(it) => {
                 format!("the bus tells {client} that {} is no longer its to complete", self.event(it.position))
             }
-            FromBus::Events(page) => {
+            FromBus::Events(page) if page.request != dacapo_core::wire::PAUSES_GRANTED => {
                 format!("the bus sends {client} {} events, as all up to position {}", page.events.len(), page.position)
             }
             FromBus::Receipts(receipts) => match receipts.receipts.first()? {

@@ -116,11 +116,13 @@ pub(crate) fn explain_with(
     // An answer demands no version, and races with nothing.
     let is_decision = |event: &&Event| calls::answered(&past, event).is_none();
     let is_race = history.as_ref().is_some_and(|it| it.race().is_some() && it.told().last().is_some_and(is_decision));
-    let sentences = match (calls::key_of(&past).filter(|_| is_of_service && !is_race), history) {
+    let mut sentences = match (calls::key_of(&past).filter(|_| is_of_service && !is_race), history) {
         (Some(key), _) => calls::sentences(&past, plan, key),
         (None, Some(history)) => [history.sentences(), messages::mishaps(&past, plan, &history.told())].concat(),
         (None, None) => messages::sentences(&past, plan),
     };
+    let end_us = past.records.last().map_or(0, |record| record.at.0);
+    sentences.extend(plan.tell_time_jumps(end_us));
     in_plain_text(&sentences)
 }
 

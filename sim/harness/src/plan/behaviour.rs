@@ -71,6 +71,9 @@ pub struct Behaviour {
     pub pending_folders: bool,
     /// The names of a large folder are gathered once for a listing.
     pub kept_listings: bool,
+
+    /// The couriers of services in Rust and Lua give a call back to the bus between two attempts.
+    pub calls_pause: bool,
 }
 
 impl Plan {
@@ -113,6 +116,7 @@ impl Plan {
             kept_times: version_4,
             pending_folders: version_4,
             kept_listings: version_4,
+            calls_pause: self.version >= 5,
         }
     }
 }

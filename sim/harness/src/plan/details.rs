@@ -11,7 +11,7 @@ use dacapo_picture::words::count;
 use dacapo_properties::{Operation, Scenario};
 use serde::{Deserialize, Serialize};
 
-use super::{Linux, Plan, PlanError, Settings, Trial};
+use super::{Linux, Plan, PlanError, Settings, TimeJump, Trial};
 use crate::{
     cast::Cast,
     fault::{Family, Fault},
@@ -38,6 +38,9 @@ pub struct PlanDetails {
     /// What the wall clocks of programs show when the run begins, since 1970; by default the beginning of 2026.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub date_us: Option<u64>,
+    /// When all wall clocks jump ahead together.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub time_jumps: Vec<TimeJump>,
     /// After a power cut of a program's machine, each sector of a torn write is old or new. Otherwise it may be noise.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub whole_sectors: bool,
@@ -141,6 +144,7 @@ impl Plan {
         if let Some(value) = self.details().date_us.filter(|us| !super::date::DATES_US.contains(us)) {
             return Err(PlanError::Setting { setting: "date_us", value, range: "in the years 1980 to 2199" });
         }
+        self.check_time_jumps()?;
         trial.map(|trial| trial.check(scenario)).transpose()?;
         linux.as_ref().map(Linux::check).transpose()?;
         for (setting, value, least, range) in [

@@ -59,7 +59,8 @@ pub(super) fn with_one_lowered(plan: &Plan) -> Vec<Plan> {
             lower.extend(with(plan, changed).filter(|changed| changed.settings != plan.settings));
         }
     }
-    let durations = lower_numbers(plan.settings.duration_us, DURATION_LEAST_US).into_iter();
+    let least_us = DURATION_LEAST_US.max(plan.details().last_time_jump_us());
+    let durations = lower_numbers(plan.settings.duration_us, least_us).into_iter();
     lower.extend(durations.map(|duration_us| {
         let mut plan = plan.clone();
         plan.settings.duration_us = duration_us;

@@ -20,7 +20,7 @@ use serde_json::Value;
 use crate::{
     cast,
     fault::{Family, Fault, Harm, Trigger},
-    plan::{Plan, StoreKind},
+    plan::{Plan, StoreKind, TimeJump},
 };
 
 /// Planned faults are numbered from here on. Those that are drawn have smaller ids.
@@ -45,13 +45,33 @@ pub struct When {
     duration_us: u64,
 }
 
-/// A fault at a certain time.
+/// A fault, or time that passes, at a certain time.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Planned(Fault);
+pub struct Planned(Item);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Item {
+    Fault(Fault),
+    TimeJump(TimeJump),
+}
+
+impl Planned {
+    /// So much [time passes](When::time_passes) when the faults end. The run then waits for the timers that are due.
+    pub fn time_passes_after_faults(time: Duration) -> Self {
+        Self::time_jump(None, time)
+    }
+
+    fn time_jump(at_us: Option<u64>, time: Duration) -> Self {
+        Self(Item::TimeJump(TimeJump { at_us, by_us: u64::try_from(time.as_micros()).unwrap_or(u64::MAX) }))
+    }
+}
 
 impl fmt::Display for Planned {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.describe())
+        f.write_str(&match &self.0 {
+            Item::Fault(fault) => fault.describe(),
+            Item::TimeJump(jump) => jump.describe(),
+        })
     }
 }
 
@@ -102,10 +122,17 @@ impl When {
         self.harm(Harm::SlowPair { a, b, extra_us: by.as_micros() as u64 })
     }
 
+    /// So much time passes at once: the wall clocks of all hosts jump ahead, and the timers that are due then fire. This
+    /// is no fault, and shrinking keeps it.
+    pub fn time_passes(self, time: Duration) -> Planned {
+        Planned::time_jump(Some(self.at_us), time)
+    }
+
     /// Any other fault.
     pub fn harm(self, what: Harm) -> Planned {
         let family = family_of(&what);
-        Planned(Fault { id: 0, family, trigger: Trigger::At { us: self.at_us }, duration_us: self.duration_us, what })
+        let trigger = Trigger::At { us: self.at_us };
+        Planned(Item::Fault(Fault { id: 0, family, trigger, duration_us: self.duration_us, what }))
     }
 }
 
@@ -137,10 +164,15 @@ struct Written {
     slow: Option<[NodeName; 2]>,
     by: Option<f64>,
     harm: Option<Harm>,
+    time_passes: Option<f64>,
 }
 
 /// Reads a planned fault of a workload in Lua, such as `{ at = 5, lasting = 1, crash = "shop-0" }`.
 pub fn read(value: &Value) -> Result<Planned, String> {
+    let passing = |time| Duration::try_from_secs_f64(time).map_err(|_| format!("{time} is no number of seconds"));
+    if let Some(time) = value["time_passes"].as_f64().filter(|_| value["at"] == "after_faults") {
+        return passing(time).map(Planned::time_passes_after_faults);
+    }
     let written = Written::deserialize(value).map_err(|error| error.to_string())?;
     let seconds = |name: &str, seconds: f64| {
         let duration = (0.0..=SECONDS_MAX).contains(&seconds).then(|| Duration::from_secs_f64(seconds));
@@ -159,6 +191,7 @@ pub fn read(value: &Value) -> Result<Planned, String> {
         written.cut.map(|[a, b]| when.cut(a.as_str(), b.as_str())),
         written.slow.map(|[a, b]| by().map(|by| when.slow(a.as_str(), b.as_str(), by))).transpose()?,
         written.harm.map(|harm| when.harm(harm)),
+        written.time_passes.map(passing).transpose()?.map(|time| when.time_passes(time)),
     ];
     let mut faults = faults.into_iter().flatten();
     match (faults.next(), faults.next()) {
@@ -174,16 +207,30 @@ pub fn check(written: &[Value]) -> Result<(), String> {
 
 /// Adds them to a plan, after those that were drawn. The run gets the time and the disk that they need.
 pub fn add<'a>(plan: &mut Plan, planned: impl IntoIterator<Item = &'a Planned>) {
-    for (id, Planned(fault)) in (PLANNED_FROM..).zip(planned) {
-        if let Trigger::At { us } = fault.trigger {
-            plan.settings.duration_us = plan.settings.duration_us.max(us.saturating_add(fault.duration_us));
+    for (id, Planned(item)) in (PLANNED_FROM..).zip(planned) {
+        match item {
+            Item::Fault(fault) => add_fault(plan, Fault { id, ..fault.clone() }),
+            Item::TimeJump(jump) => add_time_jump(plan, *jump),
         }
-        if fault.family.is_of_disk() {
-            plan.settings.store = StoreKind::Disk;
-        }
-        plan.faults.push(Fault { id, ..fault.clone() });
     }
     crate::cluster::fit(plan);
+}
+
+fn add_fault(plan: &mut Plan, fault: Fault) {
+    if let Trigger::At { us } = fault.trigger {
+        plan.settings.duration_us = plan.settings.duration_us.max(us.saturating_add(fault.duration_us));
+    }
+    if fault.family.is_of_disk() {
+        plan.settings.store = StoreKind::Disk;
+    }
+    plan.faults.push(fault);
+}
+
+fn add_time_jump(plan: &mut Plan, jump: TimeJump) {
+    plan.settings.duration_us = plan.settings.duration_us.max(jump.at_us.unwrap_or(0));
+    let mut details = plan.details();
+    details.time_jumps.push(jump);
+    plan.set_details(&details);
 }
 
 /// Whether a fault of a plan was planned, and not drawn.
@@ -217,6 +264,7 @@ mod tests {
             (json!({ "at": 1, "crash": "a", "pause": "b" }), "exactly one of"),
             (json!({ "at": 1, "crash": "a", "lastng": 2 }), "unknown field `lastng`"),
             (json!({ "at": -1, "crash": "shop-0" }), "at = -1 is no number of seconds"),
+            (json!({ "at": 1, "time_passes": -5 }), "-5 is no number of seconds"),
             (json!({ "at": 1, "crash": 7 }), "invalid type"),
             (json!({ "at": 1, "slow": ["a", "b"] }), "add by = SECONDS"),
             (json!({ "at": 1, "harm": { "kind": "rain" } }), "unknown variant"),
@@ -227,7 +275,10 @@ mod tests {
 
     #[test]
     fn each_belongs_to_a_family() {
-        let family = |planned: Planned| planned.0.family;
+        let family = |planned: Planned| match planned.0 {
+            Item::Fault(fault) => fault.family,
+            Item::TimeJump(_) => panic!("it is no fault"),
+        };
         assert_eq!(family(at(Duration::ZERO).cut("a", "b")), Family::Partition);
         assert_eq!(family(at(Duration::ZERO).restart("a")), Family::GracefulRestart);
         assert_eq!(family(at(Duration::ZERO).pause("a")), Family::Pause);

@@ -13,6 +13,7 @@ use dacapo_core::{
     Timestamp,
     trace::{self, Frame, Record, What},
 };
+use dacapo_harness::engine::waiting_timers::WaitingTimers;
 use dacapo_preload::output::ASSERTIONS;
 use dacapo_properties::{Known, of_programs::oldest_work};
 
@@ -27,6 +28,9 @@ use crate::{
 /// An event has so long to be handled once the faults are over: three deadlines of a delivery.
 const HANDLED_WITHIN_US: u64 = 90_000_000;
 
+/// Timers for keys are stopped when services have been busy for so long. One delivery's deadline or a call's pause is shorter.
+const TIMERS_STOP_AFTER_US: u64 = 45_000_000;
+
 /// The variable that tells programs where to report their folds.
 const FOLDS: (&str, &str) = ("DACAPO_FOLDS", ASSERTIONS);
 
@@ -40,6 +44,7 @@ pub(super) struct Bus {
     /// By the numbers that the bus has given its connections.
     peers: BTreeMap<u64, Peer>,
     known: Known,
+    timers: WaitingTimers,
     /// The caches of states that programs have reported, each with its host.
     pub(super) caches: BTreeSet<(usize, u64)>,
     /// Since when the run waits without a break for services to handle everything.
@@ -125,7 +130,8 @@ impl Run<'_> {
             // Lives are recorded as those of all programs.
             What::Started { .. } | What::Stopped { .. } => return Ok(()),
             What::Recovered { .. } => bus.doubtful = None,
-            What::CommitDurable { .. } => {
+            What::CommitDurable { commit } => {
+                commit.events.iter().for_each(|event| bus.timers.observe(event));
                 bus.known.observe(&Record { step: self.step + 1, at, node: node.clone(), what: what.clone() });
             }
             What::FrameSent { connection, frame } => {
@@ -169,6 +175,14 @@ impl Run<'_> {
         records.into_iter().try_for_each(|(node, what)| self.record(&node, what))
     }
 
+    /// The faults have ended. The timers that are due by now become work of the run.
+    pub(super) fn note_due_timers(&mut self) {
+        let bus_time = self.faults.bus_time(self.plan_us());
+        if let Some(bus) = &mut self.bus {
+            bus.timers.heal(bus_time);
+        }
+    }
+
     /// Whether services have events to handle that are not overdue. The run ends only at a moment when they have none.
     pub(super) fn has_work_on_bus(&mut self) -> bool {
         let (now_us, healed_us) = (self.plan_us(), self.request.plan.settings.duration_us);
@@ -176,11 +190,18 @@ impl Run<'_> {
         let Some(bus) = &mut self.bus else { return false };
         // What is doubtful may hold more work.
         let oldest = oldest_work(bus.known.log()).or(bus.doubtful.as_ref().map(|_| Timestamp(now_us)));
+        let oldest = oldest.or_else(|| bus.timers.owed().next().map(|_| Timestamp(healed_us)));
         let Some(oldest) = oldest.filter(|oldest| now_us < oldest.0.max(healed_us) + within_us) else {
             bus.busy_since_us = None;
             return false;
         };
-        if now_us > *bus.busy_since_us.get_or_insert(now_us) + 2 * within_us {
+        let busy_us = now_us - *bus.busy_since_us.get_or_insert(now_us);
+        if busy_us > TIMERS_STOP_AFTER_US
+            && let Some(stopped_at) = bus.timers.stop(self.faults.bus_time(now_us))
+        {
+            self.faults.stop_bus_time(stopped_at);
+        }
+        if busy_us > 2 * within_us {
             let (seconds, oldest) = (2 * within_us / (US_NS * US_NS), oldest);
             self.end(Ending::BeyondLimits(format!(
                 "services have had events to handle for {seconds} s without a break, the oldest from {oldest}; a run ends \

@@ -29,6 +29,7 @@ impl Run<'_> {
         let specs = self.specs;
         specs.get(n).is_some_and(|spec| specs.iter().filter(|other| other.shares_power(spec)).count() == 1)
             && self.behaviour.runs_ahead
+            && !self.faults.is_bus_time_stopped()
             && !self.request.prepares()
             && !(if self.request.is_of_test() { self.is_trying() } else { self.faults.waits_for_points() })
             && !self.starts.iter().any(Start::is_failing)

@@ -49,7 +49,10 @@ impl Run<'_> {
                 None if self.may_start(n) => self.start(n)?,
                 None => {}
             }
-            if has_changed && let Some(process) = &self.hosts[n].process {
+            // A clock that was stopped is set back at every step.
+            if (has_changed || self.faults.is_bus_time_stopped())
+                && let Some(process) = &self.hosts[n].process
+            {
                 host::set_clocks(
                     &process.page,
                     self.details.epoch_us(),

@@ -208,7 +208,7 @@ impl<'a> Run<'a> {
             details: request.plan.details(),
             behaviour: request.plan.behaviour(),
             out: BufWriter::new(socket),
-            faults: FaultTable::new(chance.clone(), &request.plan.faults),
+            faults: FaultTable::of_plan(chance.clone(), &request.plan, request.plan.details().epoch_us()),
             aims: aims::Aim::all(&request.plan, &names),
             grace_ns: recovery::grace_ns(&request.plan),
             chance,

@@ -65,6 +65,7 @@ impl Run<'_> {
         }
         self.starts.iter_mut().for_each(|start| start.awaits_probe = false);
         self.origin_ns = Some(self.now_ns);
+        self.faults.begin_after(self.now_ns / US_NS);
         self.enter(Phase::Faults, self.request.plan.settings.duration_us * US_NS);
         match &self.request.task {
             Task::Workload => self.start_customers(&self.request.plan.operations),
@@ -157,6 +158,7 @@ impl Run<'_> {
             Phase::Faults if self.request.is_of_test() => self.look_at_task(),
             Phase::Faults if is_late => {
                 let (ended, never) = self.faults.heal(self.plan_us());
+                self.note_due_timers();
                 ended.into_iter().try_for_each(|fault| self.end_fault(fault))?;
                 for fault in never {
                     self.record(&simulator(), What::FaultNeverFired { fault })?;

@@ -140,8 +140,10 @@ pub(crate) fn draw(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profi
         leave_out(&mut plan, hosts);
         return Ok(plan);
     };
-    // Planned faults and late requests count on the end of the faults.
-    let is_free = plan.faults.is_empty() && plan.operations.iter().all(|operation| operation.at_us < USUAL_RUN_US);
+    // Planned faults, jumps of the time and late requests count on the end of the faults.
+    let is_free = plan.faults.is_empty()
+        && details.time_jumps.iter().all(|jump| jump.at_us.is_none())
+        && plan.operations.iter().all(|operation| operation.at_us < USUAL_RUN_US);
     let may_lengthen = is_free && profile.duration_us == USUAL_RUN_US && !profile.name.contains(LASTING);
     let in_style = |style: Style| {
         let mut plan = plan.clone();

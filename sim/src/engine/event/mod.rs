@@ -269,7 +269,7 @@ impl RunLoop {
                 self.look_whether_done();
             }
             Phase::Settling { until_us } if until_us <= now_us => self.inspect(scenario),
-            Phase::Healed { until_us } | Phase::Inspecting { until_us } if until_us <= now_us => self.give_up(),
+            Phase::Healed { until_us } | Phase::Inspecting { until_us } if until_us <= now_us => self.end_bound(),
             // The end of an earlier phase that was over before.
             Phase::Healed { .. } | Phase::Settling { .. } | Phase::Inspecting { .. } => {}
         }
@@ -279,7 +279,8 @@ impl RunLoop {
         self.run_state.healed.store(true, Ordering::Relaxed);
         let mut told = Vec::new();
         let RunState { plan, now_us, faults, progress, pending, .. } = &mut self.run_state;
-        let bound_us = phases::heal(&plan.settings, faults.heal(*now_us), progress, pending, |what| told.push(what));
+        let ended = phases::end_faults(faults, progress, *now_us);
+        let bound_us = phases::heal(&plan.settings, ended, progress, pending, |what| told.push(what));
         for what in told {
             self.run_state.record_own(what);
         }
@@ -297,6 +298,16 @@ impl RunLoop {
         self.phase = Phase::Inspecting { until_us };
         run_state.queue.put(until_us, Event::Phase);
         self.hosts.wake_customers(run_state);
+        self.look_whether_done();
+    }
+
+    fn end_bound(&mut self) {
+        let RunState { plan, now_us, faults, progress, pending, queue, .. } = &mut self.run_state;
+        let Some(until_us) = phases::stop_timers(&plan.settings, faults, progress, pending, *now_us) else {
+            return self.give_up();
+        };
+        queue.put(until_us, Event::Phase);
+        self.phase = self.phase.until(until_us);
         self.look_whether_done();
     }
 

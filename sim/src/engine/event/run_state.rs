@@ -165,7 +165,7 @@ impl RunState {
         Self {
             queue: Queue::default(),
             recorder,
-            faults: FaultTable::new(chance.clone(), &plan.faults),
+            faults: FaultTable::of_plan(chance.clone(), &plan, clock::EPOCH_US),
             store: RunStore::drawing_from(&plan, &chance),
             backups: Backups::default(),
             answers: StoreAnswers::default(),
@@ -254,6 +254,9 @@ impl RunState {
 
     fn clocks(&mut self, host: HostId) -> ClocksOff {
         let now_us = self.now_us;
+        if self.faults.is_bus_time_stopped() {
+            return self.faults.clocks(&self.names[host], now_us);
+        }
         let View { clocks, at_us, .. } = *self.view(host);
         let gained_us = ((now_us - at_us) as i64).saturating_mul(clocks.ppm) / 1_000_000;
         ClocksOff { monotonic_us: clocks.monotonic_us + gained_us, ..clocks }

@@ -203,8 +203,12 @@ impl<'a, M: Machines> RunLoop<'a, M> {
                 return None;
             }
             Phase::Healed { until_us } | Phase::Inspecting { until_us } if now_us >= until_us => {
-                self.give_up();
-                return None;
+                let Some(until_us) = self.stop_timers() else {
+                    self.give_up();
+                    return None;
+                };
+                run_state.note_work();
+                (self.phase.until(until_us), until_us)
             }
             Phase::Healed { until_us } | Phase::Settling { until_us } | Phase::Inspecting { until_us } => {
                 (self.phase, until_us)
@@ -252,10 +256,17 @@ impl<'a, M: Machines> RunLoop<'a, M> {
     fn heal(&self) -> u64 {
         let run_state = &self.ended.run_state;
         run_state.healed.store(true, Ordering::Relaxed);
-        let (mut faults, progress, pending) = (run_state.faults(), run_state.progress(), run_state.pending());
-        phases::heal(&run_state.plan.settings, faults.heal(self.ended.now_us), &progress, &pending, |what| {
+        let (mut faults, mut progress, pending) = (run_state.faults(), run_state.progress(), run_state.pending());
+        let ended = phases::end_faults(&mut faults, &mut progress, self.ended.now_us);
+        phases::heal(&run_state.plan.settings, ended, &progress, &pending, |what| {
             run_state.record(&simulator(), what);
         })
+    }
+
+    fn stop_timers(&self) -> Option<u64> {
+        let run_state = &self.ended.run_state;
+        let (mut faults, mut progress, pending) = (run_state.faults(), run_state.progress(), run_state.pending());
+        phases::stop_timers(&run_state.plan.settings, &mut faults, &mut progress, &pending, self.ended.now_us)
     }
 
     /// The bound is over: the properties say what is missing, and if they see nothing, the engine does.

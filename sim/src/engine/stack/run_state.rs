@@ -143,7 +143,7 @@ impl RunState {
             began: Instant::now(),
             told_us: AtomicU64::new(u64::MAX),
             recorder: Mutex::new(Some(recorder)),
-            faults: Mutex::new(FaultTable::new(chance.clone(), &plan.faults)),
+            faults: Mutex::new(FaultTable::of_plan(chance.clone(), &plan, crate::engine::EPOCH_US)),
             store: Mutex::new(RunStore::new(&plan)),
             cluster: plan.is_of_cluster().then(|| Mutex::new(Cluster::new(&plan, &progress))),
             backups: Mutex::default(),
@@ -274,7 +274,7 @@ impl RunState {
         self.note_work();
     }
 
-    fn note_work(&self) {
+    pub(super) fn note_work(&self) {
         self.work_changed.store(true, Ordering::Relaxed);
         if self.healed.load(Ordering::Relaxed) {
             self.administrator.notify_one();

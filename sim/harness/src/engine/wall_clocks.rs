@@ -1,0 +1,60 @@
+//! What moves wall clocks besides faults: time that the workload lets pass, and the stop at the end of a busy run.
+
+use dacapo_core::{NodeName, WallTime};
+
+use super::faults::ClocksOff;
+use crate::{
+    cast, cluster,
+    plan::{Plan, TimeJump},
+};
+
+#[derive(Debug, Default)]
+pub(super) struct WallClocks {
+    epoch_us: u64,
+    pub(super) buses: Vec<NodeName>,
+    /// The jumps that are to come, the next one last.
+    jumps: Vec<TimeJump>,
+    passed_us: u64,
+    /// The wall clocks of the buses show this for the rest of the run.
+    pub(super) stopped_at: Option<WallTime>,
+}
+
+impl WallClocks {
+    pub(super) fn of(plan: &Plan, epoch_us: u64) -> Self {
+        let mut jumps = plan.details().time_jumps;
+        jumps.sort_by_key(|jump| std::cmp::Reverse(jump.at_us.unwrap_or(u64::MAX)));
+        let buses = if plan.is_of_cluster() { cluster::buses().into() } else { vec![cast::bus()] };
+        Self { epoch_us, buses, jumps, passed_us: 0, stopped_at: None }
+    }
+
+    pub(super) fn next_jump_us(&self) -> Option<u64> {
+        self.jumps.last()?.at_us
+    }
+
+    /// Makes the jumps that are due, and returns their number. Those after the faults are due at `u64::MAX`.
+    pub(super) fn jump(&mut self, now_us: u64) -> usize {
+        let before = self.jumps.len();
+        while let Some(jump) = self.jumps.pop_if(|jump| jump.at_us.unwrap_or(u64::MAX) <= now_us) {
+            self.passed_us += jump.by_us;
+        }
+        before - self.jumps.len()
+    }
+
+    /// Adds this to what faults have done to the clocks of a host.
+    pub(super) fn moved(&self, host: &NodeName, now_us: u64, mut off: ClocksOff) -> ClocksOff {
+        off.wall_us += self.passed_us as i64;
+        if let Some(stopped_at) = self.stopped_at.filter(|_| self.buses.contains(host)) {
+            off.wall_us += stopped_at.0 as i64 - self.shown(now_us, off).0 as i64;
+        }
+        off
+    }
+
+    pub(super) fn shown(&self, now_us: u64, off: ClocksOff) -> WallTime {
+        WallTime((self.epoch_us + now_us).saturating_add_signed(off.monotonic_us + off.wall_us))
+    }
+
+    /// The time of the plan begins so long after the clocks have.
+    pub(super) fn begin_after(&mut self, delay_us: u64) {
+        self.epoch_us += delay_us;
+    }
+}

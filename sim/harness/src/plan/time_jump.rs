@@ -1,0 +1,70 @@
+//! Time that a workload lets pass at once.
+//!
+//! It is no fault. A property may count on the months that have passed, so shrinking and blame leave it as it is.
+
+use dacapo_core::{Timestamp, calendar::DAY_SECONDS};
+use dacapo_picture::words::{count, span};
+use serde::{Deserialize, Serialize};
+
+use super::{Plan, PlanDetails, PlanError};
+
+const DAY_US: u64 = DAY_SECONDS * 1_000_000;
+
+/// All jumps of a plan together. From the latest date of a run, clocks of 63 bits of nanoseconds last for 62 years.
+const PASSED_MAX_US: u64 = 50 * 366 * DAY_US;
+
+/// The wall clocks of all hosts jump ahead. Monotonic clocks do not, so no connection or delivery times out.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct TimeJump {
+    /// When, in microseconds of the run; none: when its faults end.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at_us: Option<u64>,
+    /// By how many microseconds.
+    pub by_us: u64,
+}
+
+impl TimeJump {
+    pub(crate) fn describe(self) -> String {
+        let when = self.at_us.map_or_else(|| "after the faults".to_owned(), |us| format!("at {}", Timestamp(us)));
+        format!("all wall clocks jump ahead by {} {when}", length(self.by_us))
+    }
+}
+
+impl PlanDetails {
+    /// The faults of a run cannot end before this time.
+    pub(crate) fn last_time_jump_us(&self) -> u64 {
+        self.time_jumps.iter().filter_map(|jump| jump.at_us).max().unwrap_or(0)
+    }
+}
+
+impl Plan {
+    /// A sentence on the jumps up to a time of the run, if there were any.
+    pub(crate) fn tell_time_jumps(&self, until_us: u64) -> Option<String> {
+        let at_us = |jump: &TimeJump| jump.at_us.unwrap_or(self.settings.duration_us);
+        let mut made = self.details().time_jumps;
+        made.retain(|jump| at_us(jump) <= until_us);
+        let last_us = made.iter().map(at_us).max()?;
+        let passed = length(made.iter().map(|jump| jump.by_us).sum());
+        Some(format!("The workload had let {passed} pass by then, with its last jump at {}.", Timestamp(last_us)))
+    }
+
+    pub(super) fn check_time_jumps(&self) -> Result<(), PlanError> {
+        let details = self.details();
+        let passed_us = details.time_jumps.iter().map(|jump| jump.by_us).fold(0, u64::saturating_add);
+        if passed_us > PASSED_MAX_US {
+            let why = format!("{} pass in this run, the limit is 50 years; check the unit", length(passed_us));
+            return Err(PlanError::Malformed(why));
+        }
+        if details.last_time_jump_us() > self.settings.duration_us {
+            let (value, range) = (self.settings.duration_us, "at least the `at_us` of the last of `time_jumps`");
+            return Err(PlanError::Setting { setting: "duration_us", value, range });
+        }
+        Ok(())
+    }
+}
+
+fn length(us: u64) -> String {
+    if us < DAY_US { span(us) } else { count(us / DAY_US, "day", "days") }
+}

@@ -1,0 +1,56 @@
+//! The timers at intervals whose ticks have failed, as their instances have told the bus. They fail no campaign.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::{
+    Event,
+    readable::readable,
+    tick::{self, TickFailed},
+};
+use dacapo_picture::words::count;
+use serde::{Deserialize, Serialize};
+
+/// By what has happened to which timer, in words.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct FailedTicks(BTreeMap<String, Runs>);
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Runs {
+    count: u64,
+    lowest_seed: Option<u64>,
+}
+
+impl FailedTicks {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Takes an event of its one run.
+    pub(super) fn observe(&mut self, event: &Event) {
+        if event.event_type.as_str() == tick::FAILED
+            && let Ok(TickFailed { timer, cause, .. }) = event.data.to()
+        {
+            let what = format!("a tick of the timer {} of {} {}", readable(&timer), event.source, cause.words());
+            self.0.entry(what).or_default().count = 1;
+        }
+    }
+
+    pub(super) fn set_seed(&mut self, seed: u64) {
+        self.0.values_mut().for_each(|runs| runs.lowest_seed = Some(seed));
+    }
+
+    pub(super) fn add(&mut self, other: &Self) {
+        for (what, more) in &other.0 {
+            let runs = self.0.entry(what.clone()).or_default();
+            runs.count += more.count;
+            runs.lowest_seed = runs.lowest_seed.into_iter().chain(more.lowest_seed).min();
+        }
+    }
+
+    pub(super) fn sentences(&self) -> impl Iterator<Item = String> {
+        self.0.iter().map(|(what, runs)| {
+            let seed = runs.lowest_seed.map(|seed| format!(", first in seed {seed}")).unwrap_or_default();
+            format!("{what} ({}{seed})", count(runs.count, "run", "runs"))
+        })
+    }
+}
