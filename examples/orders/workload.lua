@@ -16,6 +16,9 @@ bus:workload(function(customers, operations, seconds)
   return list
 end)
 
+-- Faults may set the clock of the bus back. After this, every order's time to pay is over all the same.
+bus:time_passes("after_faults", 86400)
+
 bus:inspect(function()
   return { { service = "orders", path = "/orders" }, { service = "payments", path = "/charges" } }
 end)

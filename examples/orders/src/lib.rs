@@ -1,20 +1,17 @@
 //! An order service with a timer and a call to the outside.
 //!
 //! `PUT /orders/{id}` with an amount in pence places an order. `POST /orders/{id}/pay` has it charged by a payment
-//! provider. A timer cancels orders that nobody pays for. `docs/CALLS.md` walks through it.
+//! provider. Each order has a timer that cancels it if nobody pays. `docs/CALLS.md` walks through it.
 
 use std::time::Duration;
 
 use dacapo_service::{
-    Tick, Timer,
+    Due,
     outside::{Call, Outcome},
     prelude::*,
 };
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-
-/// Orders that one interval cancels: a decision is one commit, of a limited size.
-const CANCELLED_MAX: usize = 50;
 
 /// The service.
 #[derive(Debug, Clone)]
@@ -80,7 +77,9 @@ impl Service for Orders {
     }
 
     fn types(&self) -> Vec<EventType> {
-        ["OrderPlaced", "PaymentBegun", "ChargeAnswered", "OrderPaid", "OrderCancelled"].map(EventType::of).into()
+        ["OrderPlaced", "PaymentOverdue", "PaymentBegun", "ChargeAnswered", "OrderPaid", "OrderCancelled"]
+            .map(EventType::of)
+            .into()
     }
 
     fn outsides(&self) -> Vec<ServiceName> {
@@ -98,7 +97,18 @@ impl Service for Orders {
     }
 
     fn handle(&self, event: &Event, context: &mut Context<'_, Order>) -> Result<(), Interrupt> {
-        if event.event_type.as_str() == "ChargeAnswered" { self.charged(event, context) } else { Ok(()) }
+        let (order, overdue) = (event.key.clone(), EventType::of("PaymentOverdue"));
+        match event.event_type.as_str() {
+            "OrderPlaced" => context.schedule(overdue, order, &(), Due::after(self.pay_within))?,
+            "PaymentBegun" => context.cancel(order, overdue.as_str())?,
+            // The timer may have fired before it was cancelled, so the state decides.
+            "PaymentOverdue" if matches!(context.state(&order)?, Order::Placed(_)) => {
+                context.emit(EventType::of("OrderCancelled"), order, "not paid in time");
+            }
+            "ChargeAnswered" => self.charged(event, context)?,
+            _ => {}
+        }
+        Ok(())
     }
 
     fn routes(&self) -> Vec<Route> {
@@ -127,30 +137,5 @@ impl Service for Orders {
             (Method::Get, state) => Response::json(200, &state),
             (_, state) => Response::json(409, &state),
         })
-    }
-
-    fn view_types(&self) -> Vec<EventType> {
-        ["OrderPlaced", "PaymentBegun", "OrderCancelled"].map(EventType::of).into()
-    }
-
-    /// Orders by their last event, each with its time.
-    fn contribute(&self, event: &Event) -> Option<Contribution> {
-        Some(Contribution { gather: Key::of(event.event_type.as_str()), value: event.time.0.to_string() })
-    }
-
-    fn timers(&self) -> Vec<Timer> {
-        vec![Timer::every(Duration::from_secs(1), "cancel")]
-    }
-
-    fn tick(&self, tick: &Tick<'_>, context: &mut Context<'_, Order>) -> Result<(), Interrupt> {
-        let is_late = |placed_us: u64| Duration::from_micros(tick.time.0.saturating_sub(placed_us)) >= self.pay_within;
-        let placed = context.view(&Key::of("OrderPlaced")).into_iter();
-        for (order, _) in placed.filter(|(_, at)| at.parse().is_ok_and(is_late)).take(CANCELLED_MAX) {
-            // The view may be behind a payment. The state is guarded.
-            if let Order::Placed(_) = context.state(&order)? {
-                context.emit(EventType::of("OrderCancelled"), order, "not paid in time");
-            }
-        }
-        Ok(())
     }
 }
