@@ -33,7 +33,11 @@ def answer(event, step):
 asyncio.run(service.run())"#;
 
 fn simulated(trial: &Trial, flags: &[&str]) -> Option<(i32, String)> {
-    trial.write("w.lua", WORKLOAD);
+    simulated_with(trial, WORKLOAD, flags)
+}
+
+fn simulated_with(trial: &Trial, workload: &str, flags: &[&str]) -> Option<(i32, String)> {
+    trial.write("w.lua", workload);
     trial.write("answers.py", SERVICE);
     let program = format!("answers={} -B answers.py", python_with(&["websockets"])?);
     let client = concat!("answers:PYTHONPATH=", env!("CARGO_MANIFEST_DIR"), "/../service/python");
@@ -91,10 +95,7 @@ bus:sometimes("due", function(event) return event.type == "Due" end)"#;
     let trial = Trial::of("bus-month");
     std::fs::create_dir(trial.scratch.join("services")).expect("can be made");
     trial.write("services/later.lua", SCRIPT);
-    trial.write("w.lua", &[WORKLOAD, MONTH].concat());
-    let own =
-        ["sim", "--with-bus", "--program", "idle=/bin/sleep 999", "--services", "services", "--workload", "w.lua"];
-    let plan = ["--operations", "3", "--lasting", "3s", "--profile", "calm", "--seeds", "1"];
-    let passed = printed(&trial, &[own, plan].concat());
+    let flags = ["--services", "services", "--profile", "calm", "--seeds", "1"];
+    let Some(passed) = simulated_with(&trial, &[WORKLOAD, MONTH].concat(), &flags) else { return };
     assert_prints(&passed, 0, &["WARNING", "a tick of the timer sweep of later failed in its handler"]);
 }
