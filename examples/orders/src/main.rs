@@ -11,7 +11,8 @@ use dacapo_service::{ServiceRunner, outside::Address};
 async fn main() -> anyhow::Result<()> {
     tracing_subscriber::fmt().with_writer(std::io::stderr).init();
     let mut arguments = std::env::args().skip(1);
-    let bus = arguments.next().unwrap_or_else(|| "ws://127.0.0.1:7171".to_owned());
+    let bus = arguments.next().or_else(|| std::env::var("DACAPO_BUS").ok());
+    let bus = bus.unwrap_or_else(|| "ws://127.0.0.1:7171".to_owned());
     let payments = Address::new(&arguments.next().unwrap_or_else(|| "http://127.0.0.1:8081".to_owned()));
     Ok(ServiceRunner::new(Orders::default(), &bus).listen("127.0.0.1:8080").outside("payments", payments).run().await?)
 }

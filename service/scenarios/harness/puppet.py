@@ -81,7 +81,7 @@ class Puppet:
     def failing_timers(self):
         status, body, _ = ask(self.port, "GET", "/healthz")
         assert status == 200, body
-        return body.get("failing_timers")
+        return body.get("failing_timers") if isinstance(body, dict) else None
 
     def ended(self):
         """Returns the exit code, when all that it has said is heard."""
