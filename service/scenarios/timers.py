@@ -105,6 +105,7 @@ def a_failing_tick_is_told_and_the_next_one_comes(world):
     until(lambda: sum("again in its next interval" in line for line in service.log[:]) >= 3, "three failed ticks")
     service.logs("the clock is stopped")
     same((world.events(type="Ticked,RequestAnswered"), list(service.failing_timers())), ([], ["sweep"]))
+    assert service.failing_timers()["sweep"].endswith("failed in its handler"), "the error's text is only logged"
     world.publish(deposit(-1, "stopped"))
     intervals(world, 1)
     until(lambda: service.failing_timers() is None)

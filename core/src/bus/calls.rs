@@ -4,7 +4,7 @@
 //!   other keys. A pause is no failure, so it never parks. It is not durable: after a start, the call comes at once.
 //! * A courier that says `bye` has not been crashed by its calls, so that counts against none of them.
 //! * To skip a call gives it up. The bus writes its one response with the skip. Only a call that is in trouble can be
-//!   skipped, so that a request which comes twice, or late, spares the next one.
+//!   skipped, so that a request which comes twice, or late, spares the next one. Without a courier, all are in trouble.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Bus, ConnId,
-    admin::{Release, error, not_parked},
+    admin::{Release, not_parked},
     batch::{Facts, Origin, Outcome},
     deliver::Lost,
     existing::Existing,
@@ -21,11 +21,11 @@ use super::{
 };
 use crate::{
     bookkeeping::{CALL_REQUESTED, GIVEN_UP_ID_PREFIX, id_following},
-    event::{Data, Event, NewEvent},
+    event::{Data, Event, NewEvent, Refusal},
     limits::{PAUSE_MAX, PAUSE_REASON_CHARS_MAX},
     names::{EventType, InstanceName, Key, ServiceName, TokenName},
     store::UnhandledEvent,
-    wire::{ErrorCode, Events, Fenced, PAUSES_GRANTED},
+    wire::{Events, Fenced, PAUSES_GRANTED},
 };
 
 const GIVEN_UP: &str = "an operator gave it up; an earlier attempt may have taken effect";
@@ -134,15 +134,14 @@ impl Bus {
         // Somebody may have been forgotten meanwhile.
         let response = response_to(&event, &courier).unwrap_or(response);
         let origin = Origin { service: Some(&courier), ..Origin::following(&event) };
-        let produced = match self.admit_batch(&[response], &[], facts, &origin) {
-            Outcome::Accepted(produced) => produced,
-            // The lane must not stay parked for a response that no courier could write either.
-            Outcome::Refused(..) => Vec::new(),
-            Outcome::Known(_) | Outcome::Stale { .. } => {
-                let message = format!("the call {} was given up before", event.id);
-                return self.answer(conn, error(ErrorCode::OutOfTurn, message, "look at the lane again"));
-            }
-        };
+        let mut outcome = self.admit_batch(std::slice::from_ref(&response), &[], facts, &origin);
+        // An import may have taken its id.
+        if matches!(outcome, Outcome::Refused(Refusal::IdHasOtherContent, _)) {
+            let renamed = NewEvent { id: self.system_event_id(), ..response };
+            outcome = self.admit_batch(&[renamed], &[], facts, &origin);
+        }
+        // Otherwise the log has the response already, or no courier could write one either. The lane must go on.
+        let produced = if let Outcome::Accepted(produced) = outcome { produced } else { Vec::new() };
         self.release(conn, (&courier, &event.key), Some(call), Release::Skip(&produced), by.as_ref());
     }
 }

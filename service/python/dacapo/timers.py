@@ -10,7 +10,7 @@ from typing import Generic, Literal
 from . import ids
 from .decisions import Anew, Decisions, Request
 from .definition import Tick, Timer
-from .errors import BusError, Inconsistent, Refused, Unanswered, described, log
+from .errors import BusError, Inconsistent, Refused, Unanswered, log
 from .events import NewEvent
 from .step import S, Step
 
@@ -87,7 +87,9 @@ class Ticker(Generic[S]):
     async def _failed(self, error: BaseException) -> None:
         if not (isinstance(error, Refused) and HELD in str(error)):
             log.error("the timer %s of %s fails; it is called again in its next interval", self.name, self._instance.source, exc_info=error)
-            await self._report("refused" if isinstance(error, Refused) else "error", described(error))
+            # The health check needs no token, and an error's text may hold personal values.
+            cause, why = ("refused", "was refused by the bus") if isinstance(error, Refused) else ("error", "failed in its handler")
+            await self._report(cause, why)
         elif not self._was_held:
             log.warning("%s", error)
             self._was_held = True

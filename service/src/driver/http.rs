@@ -75,7 +75,7 @@ impl Health {
         let away = "the instance has no connection to the bus; it goes on trying";
         let sentence = match (&self.obstacle, &self.undeclared) {
             (_, None) if self.welcomed && self.failing_timers.is_empty() => return Response::json(200, "connected"),
-            (_, None) if self.welcomed => return self.with_timers(200, json!({ "status": "ok" })),
+            (_, None) if self.welcomed => return self.with_timers(200, json!({ "status": "connected" })),
             (Some(Obstacle::Away(why)), _) => format!("{away}: {why}"),
             (Some(refused), _) => refused.to_string(),
             (None, Some(why)) => why.clone(),

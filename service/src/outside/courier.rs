@@ -171,12 +171,20 @@ impl<T: Transport> Courier<T> {
     fn follow_deliveries(&mut self, now: Now) {
         let deferred: BTreeMap<Position, &Arc<Event>> = self.instance.deferred().map(|it| (it.position, it)).collect();
         self.open.retain(|at, open| deferred.get(at).map_or(open.attempt.is_some(), |event| event.id == open.event.id));
+        let mut too_early = Vec::new();
         for (position, event) in deferred {
             let Entry::Vacant(place) = self.open.entry(position) else { continue };
             let open = place.insert(Open::of(event, self.instance.former_deliveries(position), now));
             if let Some((_, progress)) = self.paused.remove(&position).filter(|(id, _)| *id == event.id) {
+                if progress.not_before > now.monotonic && !self.transport.hurries() {
+                    open.due = progress.not_before;
+                    too_early.push((position, open.due.since(now.monotonic)));
+                }
                 open.progress = progress;
             }
+        }
+        for (position, left) in too_early {
+            self.pause(position, left);
         }
     }
 

@@ -37,6 +37,8 @@ pub(super) struct Open {
 pub(super) struct Progress {
     deadline: Timestamp,
     expiry: Option<Timestamp>,
+    /// What `Retry-After` has asked for. The bus may end a pause sooner.
+    pub(super) not_before: Timestamp,
     pub(super) attempts: u32,
     pub(super) last_failure: Option<String>,
 }
@@ -58,7 +60,7 @@ impl Open {
         // If the wall clock is wrong, each end is still between now and its whole length.
         let end_of = |length_ms| now.monotonic + Duration::from_millis(length_ms).saturating_sub(age_of(event, now));
         let (deadline, expiry) = (end_of(call.deadline_ms), call.expiry_ms.map(end_of));
-        let progress = Progress { deadline, expiry, attempts, last_failure: None };
+        let progress = Progress { deadline, expiry, not_before: Timestamp::ZERO, attempts, last_failure: None };
         let event = Arc::clone(event);
         Self { event, call, progress, hurried_attempts: 0, attempt: None, status: None, due: now.monotonic }
     }
@@ -117,6 +119,7 @@ impl Open {
         let next = if Some(pause) == until_expiry { "expires" } else { "is repeated" };
         tracing::warn!(outside, key, attempt, "a call failed, and {next} in {} ms: {why}", pause.as_millis());
         self.due = now + pause;
+        self.progress.not_before = now + at_least.min(pause);
         Next::Pause(pause)
     }
 

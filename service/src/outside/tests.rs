@@ -145,3 +145,11 @@ fn a_late_call_is_attempted_once_unless_it_has_expired() {
         assert_eq!(error_of(rig.deliver(1)).contains("status 503"), is_attempted);
     }
 }
+
+#[test]
+fn retry_after_holds_although_the_bus_ends_a_pause_early() {
+    let mut rig = Rig::new(call(), true);
+    assert_eq!(pause_of(rig.deliver(1)), 2 * SECOND);
+    rig.now.monotonic = rig.now.monotonic + SECOND;
+    assert_eq!(pause_of(rig.deliver(2)), SECOND, "an attempt would pause for two more");
+}

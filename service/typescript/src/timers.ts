@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Decisions, Outdated, Request } from "./decisions.js";
 import type { Timer } from "./definition.js";
-import { Inconsistent, Refused, described } from "./errors.js";
+import { Inconsistent, Refused } from "./errors.js";
 import { newId } from "./events.js";
 import { TAKEN, ofTick } from "./ids.js";
 import type { Instance } from "./instance.js";
@@ -94,7 +94,9 @@ export class Ticker<State> {
       this.wasHeld = true;
     } else {
       settings.warn(`the timer ${this.name} of ${source} fails; it is called again in its next interval`, error);
-      await this.report(error instanceof Refused ? "refused" : "error", described(error));
+      // The health check needs no token, and an error's text may hold personal values.
+      if (error instanceof Refused) await this.report("refused", "was refused by the bus");
+      else await this.report("error", "failed in its handler");
     }
   }
 

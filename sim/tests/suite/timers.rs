@@ -66,7 +66,7 @@ fn a_year(renewals: u32) -> Simulation {
         None => Ok(()),
     };
     let in_order = promise("each_month_once", "each month has one renewal").at_the_end(Months::new(), gather, judge);
-    subscriptions(3, |month| since_the_start(MONTH * month - MONTH / 2))
+    subscriptions(3, |month| since_the_start(MONTH / 2 * (2 * month - 1)))
         .lasting(Duration::from_secs(6))
         .planned((1..=11).map(|month| at(Duration::from_millis(500 * month)).time_passes(MONTH)))
         .planned([Planned::time_passes_after_faults(MONTH)])
