@@ -88,8 +88,10 @@ class Ticker(Generic[S]):
         if not (isinstance(error, Refused) and HELD in str(error)):
             log.error("the timer %s of %s fails; it is called again in its next interval", self.name, self._instance.source, exc_info=error)
             # The health check needs no token, and an error's text may hold personal values.
-            cause, why = ("refused", "was refused by the bus") if isinstance(error, Refused) else ("error", "failed in its handler")
-            await self._report(cause, why)
+            if isinstance(error, Refused):
+                await self._report("refused", "was refused by the bus")
+            else:
+                await self._report("error", "failed in its handler")
         elif not self._was_held:
             log.warning("%s", error)
             self._was_held = True
