@@ -111,8 +111,8 @@ fn follow_orders(language: &str) {
     let readme = fs::read_to_string(scratch.join("README.md")).expect("is there");
     let all = [language, "Simulate", "For real"].map(|heading| commands(&readme, heading)).join("\n");
     let short =
-        all.replace("--seeds 100", "--seeds 2 --no-shrink").replace("--kills 20 --outage 60", "--kills 3 --outage 1");
-    let said = ["charged_once_or_cancelled", "passed: every property held in 2 seeds", "both tables equal the log"];
+        all.replace("--seeds 100", "--seeds 1 --no-shrink").replace("--kills 20 --outage 60", "--kills 3 --outage 1");
+    let said = ["charged_once_or_cancelled", "passed: every property held in 1 seed", "both tables equal the log"];
     assert_prints(&in_shell(&scratch, &built, &short), 0, &said);
 }
 

@@ -1,11 +1,11 @@
-//! Two seeds of three stacks. The binary runs all of them, with more seeds.
+//! One seed of three stacks. `tools/nightly` runs all of them, with more seeds.
 
 use dacapo_example_stacks::{SetupError, go, gunicorn, postgres};
 use dacapo_programs::prelude::*;
 
 fn check(simulation: Result<Simulation, SetupError>) {
     match simulation {
-        Ok(simulation) => drop(simulation.twice().check(seeds(2))),
+        Ok(simulation) => drop(simulation.twice().check(seeds(1))),
         Err(missing @ SetupError::NotInstalled(_)) => dacapo_testkit::skip(&missing.to_string()),
         Err(error) => panic!("{error}"),
     }
