@@ -4,6 +4,7 @@
 //! generating it again. Random draws *during* a run depend on the plan's seed and on identities only
 //! ([`stateless`](crate::draw::stateless)), so that removing an item changes no timing of others.
 
+mod aim;
 mod behaviour;
 mod date;
 mod details;
@@ -23,6 +24,7 @@ use dacapo_properties::{Operation, Scenario};
 use serde::{Deserialize, Serialize};
 
 pub use self::{
+    aim::{Aim, Hold, Step},
     behaviour::{Behaviour, REVISION},
     date::{parse_date, show_date},
     details::PlanDetails,

@@ -8,7 +8,7 @@ use dacapo_core::ServiceName;
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
-use super::{Linux, Plan, PlanError};
+use super::{Aim, Linux, Plan, PlanError};
 
 /// How races are timed: `switch_every`, `switch_us` and `file_call_us` of [`Linux`], and [`Trial::gap_us`].
 const SCHEDULES: [(u32, u32, u32, i32); Trial::SCHEDULES] = [
@@ -28,7 +28,11 @@ const PAUSE_MAX_US: u64 = 3_600_000_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the stored format")]
 pub struct Trial {
+    /// 0 in the trials of version 0.2, which keep their requests and timing, and are judged by their responses alone.
+    #[serde(skip_serializing_if = "is_default")]
+    pub revision: u32,
     /// Such as `POST /orders/{id}/pay`. Findings are grouped by it.
     pub route: String,
     /// The seed of its runs. That of the plan only numbers it, so that trials share their calm runs.
@@ -39,6 +43,9 @@ pub struct Trial {
     pub tried: Vec<u32>,
     /// How much later than the first racer the second is sent.
     pub gap_us: i32,
+    /// What is done to the tried requests, if it is neither a timing nor a fault of the plan.
+    #[serde(skip_serializing_if = "is_default")]
+    pub aim: Option<Aim>,
     /// Both racers go to one instance, although their service has several.
     pub asks_one_instance: bool,
     /// Of the first requests, these are repeated after a strike, since a restart ends sessions.
@@ -49,6 +56,12 @@ pub struct Trial {
     pub after: Vec<u32>,
     /// The fields that differ between calm runs.
     pub noise: BTreeSet<String>,
+    /// The tables that some request reads, and that no refused request changes. All others are bookkeeping.
+    #[serde(skip_serializing_if = "is_default")]
+    pub state_tables: BTreeSet<String>,
+    /// It is of a strict campaign, in which more findings are violations.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_strict: bool,
     /// Why it can show little, if that is so.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub untested: Option<String>,
@@ -78,6 +91,12 @@ pub struct TrialRequest {
     /// How long the test waited before it.
     pub pause_us: u64,
     pub is_read: bool,
+    /// Such as `GET /orders/{id}`. Empty in revision 0.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub route: String,
+    /// For how long after its response its background work goes on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub work_us: u64,
 }
 
 /// A part of a path, a header or a body.
@@ -103,7 +122,14 @@ pub enum Piece {
     },
 }
 
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
 impl Trial {
+    /// The revision of new trials.
+    pub const REVISION: u32 = 1;
+
     /// In how many ways a race is timed.
     pub const SCHEDULES: usize = 6;
 
@@ -134,6 +160,9 @@ impl Trial {
 
     pub(super) fn check(&self, scenario: &dyn Scenario) -> Result<(), PlanError> {
         let wrong = |why: String| Err(PlanError::Malformed(format!("the trial of this plan {why}")));
+        if self.revision > Self::REVISION {
+            return wrong("is of a later version of Dacapo; replay it with that".to_owned());
+        }
         if !(1..=2).contains(&self.tried.len()) {
             return wrong("needs one or two requests under `tried`".to_owned());
         }
@@ -141,8 +170,8 @@ impl Trial {
             return wrong(format!("sends request {id}, which it does not have"));
         }
         let cast = scenario.cast();
-        for TrialRequest { id, service, pause_us, .. } in &self.requests {
-            if u64::from(*id) >= Self::IDS || *pause_us > PAUSE_MAX_US {
+        for TrialRequest { id, service, pause_us, work_us, .. } in &self.requests {
+            if u64::from(*id) >= Self::IDS || *pause_us.max(work_us) > PAUSE_MAX_US {
                 return wrong(format!(
                     "has request {id}; use an id below {} and a pause of at most an hour",
                     Self::IDS
@@ -160,7 +189,19 @@ impl TrialRequest {
     /// A request that is still empty.
     pub fn new(id: u32, service: ServiceName, port: u16, method: String) -> Self {
         let (path, headers, body) = Default::default();
-        Self { id, service, port, method, path, headers, body, pause_us: 0, is_read: false }
+        Self {
+            id,
+            service,
+            port,
+            method,
+            path,
+            headers,
+            body,
+            pause_us: 0,
+            is_read: false,
+            route: String::new(),
+            work_us: 0,
+        }
     }
 
     pub fn pieces(&self) -> impl Iterator<Item = &Piece> {

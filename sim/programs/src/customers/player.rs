@@ -117,10 +117,12 @@ impl Player {
                     note(Note::Heard(both.0));
                     note(Note::Heard(both.1));
                 }
+                Move::Meet(_) | Move::Aim(_) | Move::Trace => {}
                 Move::Rest(us) => sleep(Duration::from_micros(us)).await,
                 Move::Reach(stage) => note(Note::Stage(stage)),
                 Move::UnlessConfirmed(_) if self.is_confirmed.get() => {}
                 Move::UnlessConfirmed(ref moves) => Box::pin(self.play(moves)).await,
+                Move::ReadTables(_) => {}
             }
         }
     }

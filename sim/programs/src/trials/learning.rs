@@ -1,6 +1,6 @@
 //! What calm runs of a whole recording show: that it can be repeated, which values flow, and what is noise.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use dacapo_harness::{
     Plan,
@@ -11,12 +11,12 @@ use dacapo_picture::words::{clipped, count};
 use super::{
     exchange::{Answer, Exchange},
     flows,
+    footprint::Footprint,
     normal::{self, IN_TEXT, WHOLE},
     places::{COOKIE, decoded},
     routes,
     runs::{Runs, calm},
     script::{Heard, Move, Part, Played, Script},
-    slice::SHORT,
 };
 use crate::protocols::secrets::masked;
 
@@ -54,6 +54,8 @@ pub(super) struct Step {
     pub(super) unrepeatable: Option<String>,
     /// The texts in its fields, and the segments of its path that are not those of its route.
     pub(super) names: BTreeSet<String>,
+    /// In the replay of the whole test.
+    pub(super) footprint: Footprint,
 }
 
 impl Step {
@@ -111,7 +113,9 @@ impl Learned {
         };
         let (reads, mut whole): (Vec<bool>, _) = (pairs().map(is_read).collect(), Trial::default());
         (whole.seed, whole.requests) = (SEED, flows::requests(exchanges, &reads));
+        whole.revision = Trial::REVISION;
         for (n, request) in whole.requests.iter_mut().enumerate() {
+            request.route.clone_from(&routes[n]);
             let before = n.checked_sub(1);
             let waited_us = exchanges[n].sent_us.saturating_sub(before.map_or(0, |it| exchanges[it].answered_us));
             let least_us = if before.is_some_and(|before| reads[before]) { 0 } else { PAUSE_US };
@@ -134,6 +138,7 @@ impl Learned {
                 has_content: false,
                 unrepeatable: None,
                 names,
+                footprint: Footprint::default(),
             }
         };
         Ok(Self { steps: pairs().zip(reads).map(step).collect(), whole, targets: Vec::new() })
@@ -186,7 +191,7 @@ impl Learned {
 
     /// Folders that appear by themselves would hide what a crash has left undone. So `blank` does without them, if the test can.
     fn replay(&self, runs: &Runs, blank: &mut Plan) -> Result<Played, String> {
-        let play = |plan: &Plan| runs.play(&calm(plan, &self.whole), self.script(0));
+        let play = |plan: &Plan| runs.play(&calm(plan, &self.whole), self.script(0).traced());
         let (mut strict, mut details) = (blank.clone(), blank.details());
         details.strict_folders = true;
         strict.set_details(&details);
@@ -217,6 +222,7 @@ impl Learned {
     fn take_replay(&mut self, replay: &Played, is_har: bool) -> Result<(), String> {
         for (step, heard) in self.steps.iter_mut().zip(&replay.heard) {
             (step.status, step.has_content) = (heard.answer.status, heard.answer.has_content());
+            step.footprint = Footprint::of(replay, Part::Before, heard.id);
             if step.changes && (step.status != step.recorded || !heard.answer.is_good()) {
                 let got = if step.status == step.recorded { "an error".to_owned() } else { step.status.to_string() };
                 (step.changes, step.unrepeatable) =
@@ -245,23 +251,6 @@ impl Learned {
         flows::drop_constants(&mut self.whole.requests, replay);
         flows::take_fallbacks(&mut self.whole.requests, replay);
         Ok(())
-    }
-
-    /// In a long recording, one that a read follows stands for its kind. Each route comes once before any comes again.
-    pub(super) fn choose_targets(&mut self, exchanges: &[Exchange]) {
-        let mut kinds: BTreeMap<_, Vec<u32>> = BTreeMap::new();
-        for (id, exchange) in (1..).zip(exchanges).filter(|(id, _)| self.step(*id).changes) {
-            kinds.entry((&self.step(id).route, routes::shape(exchange))).or_default().push(id);
-        }
-        let is_read_back =
-            |id: &&u32| exchanges.len() > SHORT && self.whole.request(**id + 1).is_some_and(|next| next.is_read);
-        let chosen: BTreeSet<u32> =
-            kinds.values().map(|ids| *ids.iter().find(is_read_back).unwrap_or(&ids[0])).collect();
-        let mut targets = Vec::from_iter(chosen.clone());
-        targets.sort_by_cached_key(|id| {
-            chosen.range(..id).filter(|it| self.step(**it).route == self.step(*id).route).count()
-        });
-        self.targets = targets;
     }
 }
 

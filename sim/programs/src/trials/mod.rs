@@ -14,8 +14,10 @@
 //! | `judge`, `story` | the verdict, and its words |
 
 mod difference;
+pub(crate) mod evidence;
 pub(crate) mod exchange;
 pub(crate) mod flows;
+pub(crate) mod footprint;
 mod har;
 pub(crate) mod judge;
 mod learning;
@@ -33,6 +35,7 @@ mod slice;
 pub(crate) mod story;
 pub(crate) mod strikes;
 mod suite;
+mod targets;
 #[cfg(test)]
 mod tests;
 

@@ -138,6 +138,7 @@ pub(super) fn calm(plan: &Plan, trial: &Trial) -> Plan {
     let (mut details, mut bare) = (plan.details(), Trial::default());
     (bare.seed, bare.keeps_cookies, bare.asks_one_instance) =
         (trial.seed, trial.keeps_cookies, trial.asks_one_instance);
+    bare.revision = trial.revision;
     bare.requests.clone_from(&trial.requests);
     (details.trial, details.linux) = (Some(bare), Some(Linux::default()));
     let mut calm = Plan { settings: plan.settings.clone(), ..blank("") };

@@ -3,13 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::NodeName;
-use dacapo_harness::plan::{Piece, Trial};
+use dacapo_harness::plan::{Aim, Piece, Trial};
 use serde::{Deserialize, Serialize};
 
-use super::exchange::Answer;
+use super::{
+    evidence::{Call, Hit, Reading},
+    exchange::Answer,
+    footprint::Access,
+};
 
 /// The rest between the tried request and the look.
 pub(crate) const REST_US: u64 = 4_000_000;
+
+/// Within this rest, leases end, sweepers come by, and timeouts pass.
+pub(crate) const LONG_REST_US: u64 = 120_000_000;
+
+/// The least pause after a change, for background work that leaves no trace.
+pub(super) const SETTLE_US: u64 = 500_000;
 
 #[derive(Debug, Clone, Default, Hash, Serialize, Deserialize)]
 pub(crate) struct Script(pub(crate) Vec<Move>);
@@ -20,6 +30,13 @@ pub(crate) enum Move {
     Send(Part, u32),
     /// Two at once, the second so many microseconds later.
     Together([(Part, u32); 2], i32),
+    /// The first, and the second while the first one's step is held; after its response if that step never comes.
+    Meet([(Part, u32); 2]),
+    /// The supervisor holds or fails a step of the next request.
+    Aim(Aim),
+    /// From here on, the accesses of programs are told.
+    Trace,
+    ReadTables(Part),
     Rest(u64),
     Reach(Stage),
     UnlessConfirmed(Vec<Move>),
@@ -54,8 +71,10 @@ pub(crate) enum Stage {
 pub(crate) enum Way {
     /// Two are sent at once, or one is sent.
     AsTried,
-    /// The racers at these places are sent one after the other.
+    /// The tried requests at these places are sent one after the other, and nothing is done to them.
     InTurn(&'static [usize]),
+    /// The second racer comes after the first one's response, and before all of its background work.
+    BeforeWork,
     /// It is carried out, its answer is lost, and it is retried.
     Unanswered,
     /// It is lost on its way, and retried.
@@ -97,6 +116,11 @@ pub(crate) struct Played {
     pub(crate) heard: Vec<Heard>,
     /// Only of a run without faults.
     pub(crate) moments: Vec<Moment>,
+    /// Only of a run that is traced.
+    pub(crate) accesses: Vec<Access>,
+    pub(crate) readings: Vec<Reading>,
+    pub(crate) calls: Vec<Call>,
+    pub(crate) hit: Option<Hit>,
     /// The steps of the records of each operation.
     pub(crate) steps: BTreeMap<u64, Vec<u64>>,
     /// The step at which the fault began.
@@ -106,41 +130,131 @@ pub(crate) struct Played {
 impl Script {
     /// The script of a trial, or of a calm run beside it.
     pub(crate) fn of(trial: &Trial, way: Way, rest_us: u64) -> Self {
-        let all = |part, ids: &[u32]| ids.iter().map(|id| Move::Send(part, *id)).collect::<Vec<_>>();
-        let (mut moves, first) = (all(Part::Before, &trial.before), trial.tried[0]);
-        moves.push(Move::Rest(trial.request(first).map_or(0, |request| request.pause_us)));
-        if let [_, second] = trial.tried[..] {
-            // Otherwise one racer would be done before the other has its thread, or its connection to the database.
-            let can_be_formed = |id: &&u32| {
-                let pieces = trial.request(**id).into_iter().flat_map(|read| &read.path);
-                pieces.filter_map(Piece::source).all(|source| trial.before.contains(&source))
-            };
-            let read = trial.look.iter().find(can_be_formed).or(trial.look.first());
-            moves.extend(read.map(|read| Move::Together([(Part::Unheard, *read); 2], 0)));
-            match way {
-                Way::InTurn(order) => moves.extend(order.iter().map(|n| Move::Send(Part::Tried(*n), trial.tried[*n]))),
-                _ => moves.push(Move::Together([(Part::Tried(0), first), (Part::Tried(1), second)], trial.gap_us)),
-            }
-            moves.push(Move::Rest(rest_us));
-            moves.extend(all(Part::Look, &trial.look));
+        let mut writer = Writer { trial, moves: Vec::new() };
+        writer.send_all(Part::Before, &trial.before);
+        writer.rest(trial.request(trial.tried[0]).map_or(0, |request| request.pause_us));
+        if let [first, second] = trial.tried[..] {
+            writer.pair([first, second], way, rest_us);
         } else {
-            moves.push(Move::Reach(Stage::Sent));
-            match way {
-                Way::AsTried => moves.push(Move::Send(Part::Tried(0), first)),
-                Way::Unanswered => moves.push(Move::Send(Part::Unheard, first)),
-                _ => {}
-            }
-            moves.extend([Move::Reach(Stage::Answered), Move::Rest(rest_us - REST_US / 2), Move::Reach(Stage::Idle)]);
-            moves.push(Move::Rest(REST_US / 2));
-            moves.extend(
-                trial.before.iter().filter(|id| trial.log_ins.contains(id)).map(|id| Move::Send(Part::LogIn, *id)),
-            );
-            moves.extend(all(Part::Look, &trial.look));
-            let retry = [vec![Move::Send(Part::Retry, first), Move::Rest(REST_US)], all(Part::LookAgain, &trial.look)];
-            moves.extend((way != Way::Omitted).then(|| Move::UnlessConfirmed(retry.concat())));
+            writer.single(trial.tried[0], way, rest_us);
         }
-        moves.extend(all(Part::After, &trial.after));
-        Self(moves)
+        writer.later_requests();
+        Self(writer.moves)
+    }
+
+    /// This script, in a run that tells its accesses.
+    pub(super) fn traced(mut self) -> Self {
+        self.0.insert(0, Move::Trace);
+        self
+    }
+}
+
+/// Writes the script of a trial.
+struct Writer<'a> {
+    trial: &'a Trial,
+    moves: Vec<Move>,
+}
+
+impl Writer<'_> {
+    /// Two requests, and the look.
+    fn pair(&mut self, ids: [u32; 2], way: Way, rest_us: u64) {
+        let racers = [(Part::Tried(0), ids[0]), (Part::Tried(1), ids[1])];
+        if self.trial.aim.is_none() {
+            self.warm_up();
+        }
+        match (way, &self.trial.aim) {
+            (Way::InTurn(order), _) => self.in_turn(order),
+            (_, Some(Aim::Twice { .. })) => self.in_turn(&[0, 1]),
+            (_, Some(Aim::Swapped { .. })) => self.in_turn(&[1, 0]),
+            (_, Some(Aim::Hold(hold))) => {
+                let mut hold = hold.clone();
+                if way == Way::BeforeWork {
+                    (hold.step, hold.lead_us) = (hold.start_of_work.clone().unwrap_or(hold.step), 0);
+                }
+                self.moves.extend([Move::Aim(Aim::Hold(hold)), Move::Reach(Stage::Sent), Move::Meet(racers)]);
+            }
+            _ => self.moves.push(Move::Together(racers, self.trial.gap_us)),
+        }
+        self.rest(rest_us + self.work_us(ids[0]) + self.work_us(ids[1]));
+        self.look(Part::Look);
+    }
+
+    /// Otherwise one racer would be done before the other has its thread, or its connection to the database.
+    fn warm_up(&mut self) {
+        let trial = self.trial;
+        let can_be_formed = |id: &&u32| {
+            let pieces = trial.request(**id).into_iter().flat_map(|read| &read.path);
+            pieces.filter_map(Piece::source).all(|source| trial.before.contains(&source))
+        };
+        let read = trial.look.iter().find(can_be_formed).or(trial.look.first());
+        self.moves.extend(read.map(|read| Move::Together([(Part::Unheard, *read); 2], 0)));
+    }
+
+    fn in_turn(&mut self, order: &[usize]) {
+        for (turn, place) in order.iter().enumerate() {
+            if turn > 0 && self.is_current() {
+                self.rest(REST_US + self.work_us(self.trial.tried[order[0]]));
+            }
+            self.moves.push(Move::Send(Part::Tried(*place), self.trial.tried[*place]));
+        }
+    }
+
+    /// One request, the look, and a retry with another look.
+    fn single(&mut self, id: u32, way: Way, rest_us: u64) {
+        let trial = self.trial;
+        self.moves.extend(trial.aim.clone().filter(|_| way == Way::AsTried).map(Move::Aim));
+        self.moves.push(Move::Reach(Stage::Sent));
+        match way {
+            Way::AsTried | Way::InTurn(_) => self.moves.push(Move::Send(Part::Tried(0), id)),
+            Way::Unanswered => self.moves.push(Move::Send(Part::Unheard, id)),
+            _ => {}
+        }
+        let rest_us = if matches!(trial.aim, Some(Aim::Silence(_))) { LONG_REST_US } else { rest_us };
+        self.moves.push(Move::Reach(Stage::Answered));
+        self.rest(rest_us - REST_US / 2 + self.work_us(id));
+        self.moves.push(Move::Reach(Stage::Idle));
+        // Work that was struck at its end may begin anew.
+        self.rest(REST_US / 2 + self.work_us(id));
+        let log_ins: Vec<u32> = trial.before.iter().copied().filter(|id| trial.log_ins.contains(id)).collect();
+        self.send_all(Part::LogIn, &log_ins);
+        self.look(Part::Look);
+        if way != Way::Omitted {
+            let mut retry = Self { trial, moves: vec![Move::Send(Part::Retry, id)] };
+            retry.rest(REST_US + self.work_us(id));
+            retry.look(Part::LookAgain);
+            self.moves.push(Move::UnlessConfirmed(retry.moves));
+        }
+    }
+
+    fn later_requests(&mut self) {
+        self.send_all(Part::After, &self.trial.after);
+        if let Some(last) = self.trial.after.last().filter(|_| self.is_current()) {
+            self.rest(SETTLE_US + self.work_us(*last));
+            self.moves.push(Move::ReadTables(Part::After));
+        }
+    }
+
+    fn look(&mut self, part: Part) {
+        self.send_all(part, &self.trial.look);
+        if self.is_current() {
+            self.moves.push(Move::ReadTables(part));
+        }
+    }
+
+    fn send_all(&mut self, part: Part, ids: &[u32]) {
+        self.moves.extend(ids.iter().map(|id| Move::Send(part, *id)));
+    }
+
+    fn rest(&mut self, us: u64) {
+        self.moves.push(Move::Rest(us));
+    }
+
+    fn work_us(&self, id: u32) -> u64 {
+        self.trial.request(id).map_or(0, |request| request.work_us)
+    }
+
+    const fn is_current(&self) -> bool {
+        self.trial.revision > 0
     }
 }
 

@@ -124,6 +124,7 @@ fn condition(way: Way, is_copy: bool) -> &'static str {
         Way::InTurn([_]) => "if only the second is sent",
         Way::InTurn([0, _]) => "if they are sent in this order",
         Way::InTurn(_) => "if they are sent in the other order",
+        Way::BeforeWork => "if the second comes before the background work",
         Way::AsTried | Way::Unanswered => "if the request is carried out",
         Way::Lost | Way::Omitted => "if the request never arrives",
     }
