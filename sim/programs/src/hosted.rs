@@ -29,6 +29,8 @@ pub(crate) enum Note {
     NotHttp(usize, String),
     /// The run cannot go on.
     End(Ending),
+    /// This is added to the seeds of all programs.
+    Reseed(u64),
     /// A request of a trial has its answer.
     Heard(Heard),
     Stage(Stage),

@@ -97,6 +97,12 @@ pub struct TrialRequest {
     /// For how long after its response its background work goes on.
     #[serde(default, skip_serializing_if = "is_default")]
     pub work_us: u64,
+    /// The test has computed a part of it from a response, so it is valid only with the values of the recording.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_signed: bool,
+    /// Sending it once more than the test does changes what later requests get.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_intrusive: bool,
 }
 
 /// A part of a path, a header or a body.
@@ -201,6 +207,8 @@ impl TrialRequest {
             is_read: false,
             route: String::new(),
             work_us: 0,
+            is_signed: false,
+            is_intrusive: false,
         }
     }
 

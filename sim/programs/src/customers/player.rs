@@ -119,6 +119,7 @@ impl Player {
                 }
                 Move::Meet(_) | Move::Aim(_) | Move::Trace => {}
                 Move::Rest(us) => sleep(Duration::from_micros(us)).await,
+                Move::Reseed(offset) => note(Note::Reseed(offset)),
                 Move::Reach(stage) => note(Note::Stage(stage)),
                 Move::UnlessConfirmed(_) if self.is_confirmed.get() => {}
                 Move::UnlessConfirmed(ref moves) => Box::pin(self.play(moves)).await,

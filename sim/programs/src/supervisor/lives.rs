@@ -16,6 +16,13 @@ use crate::{assertions, run_request::Audit};
 const POWER_LOST: &str = "its machine lost its power";
 
 impl Run<'_> {
+    /// Lets the running programs draw other random numbers from now on.
+    pub(super) fn reseed(&self, offset: u64) {
+        for process in self.hosts.iter().filter_map(|host| host.process.as_ref()) {
+            process.page.seed.fetch_add(offset, Relaxed);
+        }
+    }
+
     /// Lives begin and end as the faults want it.
     pub(super) fn move_hosts(&mut self) -> io::Result<()> {
         let now_us = self.plan_us();

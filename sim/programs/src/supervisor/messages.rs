@@ -133,6 +133,7 @@ impl Run<'_> {
     fn take_note(&mut self, note: Note) -> io::Result<()> {
         match note {
             Note::Ready(n) => self.starts[n].awaits_probe = false,
+            Note::Reseed(offset) => self.reseed(offset),
             Note::End(ending) => self.end(ending),
             Note::Heard(heard) => self.tell(&Line::Heard(heard))?,
             Note::Stage(stage) => self.reach_stage(stage),

@@ -51,7 +51,12 @@ impl Answer {
             .map(|(_, url)| split_url(url).map_or(&**url, |it| it.1))
     }
 
-    /// Whether it confirms its request. GraphQL and JSON-RPC tell their errors in the body of a 200.
+    /// Whether its status is one with which a request is confirmed.
+    pub(crate) const fn is_success(&self) -> bool {
+        matches!(self.status, 200..400)
+    }
+
+    /// Whether it confirms its request, as far as its words say. GraphQL and JSON-RPC tell their errors in the body of a 200.
     pub(crate) fn is_good(&self) -> bool {
         let tells_error = |body: Value| {
             body["errors"].as_array().is_some_and(|errors| !errors.is_empty())
@@ -59,7 +64,7 @@ impl Answer {
                 || body["success"] == false
                 || body["ok"] == false
         };
-        (200..400).contains(&self.status) && !self.json().is_some_and(tells_error)
+        self.is_success() && !self.json().is_some_and(tells_error)
     }
 
     pub(crate) fn is_page(&self) -> bool {

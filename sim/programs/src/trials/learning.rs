@@ -11,7 +11,7 @@ use dacapo_picture::words::{clipped, count};
 use super::{
     exchange::{Answer, Exchange},
     flows,
-    footprint::Footprint,
+    footprint::{Footprint, Resource},
     normal::{self, IN_TEXT, WHOLE},
     places::{COOKIE, decoded},
     routes,
@@ -38,13 +38,20 @@ pub(super) struct Learned {
     pub(super) steps: Vec<Step>,
     /// The requests that are tried: one of each route and shape.
     pub(super) targets: Vec<u32>,
+    /// What requests write whatever they ask for, such as an access log.
+    pub(super) housekeeping: BTreeSet<Resource>,
 }
 
 /// What is known of a request.
+#[expect(clippy::struct_excessive_bools, reason = "they are separate facts")]
 pub(super) struct Step {
     pub(super) route: String,
     /// It is no read, and succeeds.
     pub(super) changes: bool,
+    /// It would change something, and was refused in the test.
+    pub(super) is_refused: bool,
+    /// Waiting for its late work changes what the test sees, as when a reservation expires.
+    pub(super) must_not_wait: bool,
     /// In the recording, and in a replay.
     pub(super) recorded: u16,
     pub(super) status: u16,
@@ -133,6 +140,8 @@ impl Learned {
             Step {
                 route: route.clone(),
                 changes,
+                is_refused: !is_read && !Answer::of(&it.answer).is_good(),
+                must_not_wait: false,
                 recorded: status,
                 status,
                 has_content: false,
@@ -141,7 +150,12 @@ impl Learned {
                 footprint: Footprint::default(),
             }
         };
-        Ok(Self { steps: pairs().zip(reads).map(step).collect(), whole, targets: Vec::new() })
+        Ok(Self {
+            steps: pairs().zip(reads).map(step).collect(),
+            whole,
+            targets: Vec::new(),
+            housekeeping: BTreeSet::new(),
+        })
     }
 
     pub(super) fn step(&self, id: u32) -> &Step {

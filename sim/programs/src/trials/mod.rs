@@ -38,6 +38,7 @@ mod suite;
 mod targets;
 #[cfg(test)]
 mod tests;
+mod variation;
 
 use std::path::{Path, PathBuf};
 

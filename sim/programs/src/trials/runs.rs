@@ -9,7 +9,7 @@ use std::{
 
 use dacapo_core::digest::digest_of;
 use dacapo_harness::{
-    Family, Fault, Harm, Plan, Settings, Trigger,
+    Plan, Settings,
     plan::{self, Linux, PlanDetails, StoreKind, Trial},
 };
 
@@ -99,19 +99,6 @@ impl Runs {
             Ok(Arc::new(played))
         };
         kept.get_or_init(play).clone()
-    }
-
-    /// The calm plan with another seed, and with clocks that are ahead.
-    pub(super) fn varied(&self, plan: &Plan, trial: &Trial, nth: usize) -> Plan {
-        // Minutes, seconds and their fractions all differ, and no token of the usual five minutes expires.
-        let wall_us = [127_654_321, 61_234_567][nth];
-        let mut trial = trial.clone();
-        trial.seed = trial.seed.wrapping_add(nth as u64 + 1);
-        let step = |(id, host): (u32, &HostSpec)| {
-            let what = Harm::ClockStep { host: host.name.clone(), wall_us, monotonic_us: 0 };
-            Fault { id, family: Family::ClockStep, trigger: Trigger::At { us: 0 }, duration_us: 0, what }
-        };
-        Plan { faults: (1..).zip(&self.hosts).map(step).collect(), ..calm(plan, &trial) }
     }
 }
 

@@ -38,6 +38,8 @@ pub(crate) enum Move {
     Trace,
     ReadTables(Part),
     Rest(u64),
+    /// From here on, programs draw other random numbers.
+    Reseed(u64),
     Reach(Stage),
     UnlessConfirmed(Vec<Move>),
 }
