@@ -8,6 +8,7 @@ mod aim;
 mod behaviour;
 mod date;
 mod details;
+mod fields;
 mod image;
 mod linux;
 mod requests;
@@ -28,6 +29,7 @@ pub use self::{
     behaviour::{Behaviour, REVISION},
     date::{parse_date, show_date},
     details::PlanDetails,
+    fields::{FieldClass, FieldPath, FieldRule, FieldScope, PathStep, WordForm},
     image::ImagePin,
     linux::Linux,
     time_jump::TimeJump,

@@ -8,7 +8,7 @@ use dacapo_core::ServiceName;
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
-use super::{Aim, Linux, Plan, PlanError};
+use super::{Aim, FieldRule, Linux, Plan, PlanError};
 
 /// How races are timed: `switch_every`, `switch_us` and `file_call_us` of [`Linux`], and [`Trial::gap_us`].
 const SCHEDULES: [(u32, u32, u32, i32); Trial::SCHEDULES] = [
@@ -54,8 +54,11 @@ pub struct Trial {
     pub look: Vec<u32>,
     /// The rest of the test.
     pub after: Vec<u32>,
-    /// The fields that differ between calm runs.
+    /// In revision 0, the names of the fields that differ between calm runs.
     pub noise: BTreeSet<String>,
+    /// The fields that calm runs have shown to be noise, identifiers or quantities.
+    #[serde(skip_serializing_if = "is_default")]
+    pub fields: Vec<FieldRule>,
     /// The tables that some request reads, and that no refused request changes. All others are bookkeeping.
     #[serde(skip_serializing_if = "is_default")]
     pub state_tables: BTreeSet<String>,
