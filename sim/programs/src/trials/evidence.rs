@@ -17,6 +17,14 @@ pub(crate) struct Reading {
     pub(crate) unread: Vec<(String, String)>,
 }
 
+impl Reading {
+    /// Whether a table could not be read, or its database, or its server.
+    pub(crate) fn is_unread(&self, table: &Table) -> bool {
+        let path = format!("{}/{}/", table.store, table.name);
+        self.unread.iter().any(|(name, _)| path.starts_with(&format!("{name}/")))
+    }
+}
+
 /// The rows of a table that differ from those with which all runs begin.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Table {

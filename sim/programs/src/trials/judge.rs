@@ -1,6 +1,6 @@
 //! The verdict on a trial. One calm run must explain all of it; those are made only when they are needed.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use dacapo_harness::{
     Harm, Plan,
@@ -8,9 +8,8 @@ use dacapo_harness::{
 };
 
 use super::{
-    difference::{self, Difference},
+    compare::{Difference, Rules},
     exchange::Answer,
-    normal::{self, Mask},
     runs::{Runs, calm},
     script::{Heard, Part, Played, REST_US, Script, Way},
     story::{self, Story},
@@ -50,7 +49,7 @@ pub(super) struct Finding {
 
 /// Judges the run of a trial. The error says which calm run has failed.
 pub(crate) fn judge(runs: &Runs, plan: &Plan, trial: &Trial, run: &Played) -> Result<Option<Story>, String> {
-    let mut judge = Judge { runs, plan, trial, noise: trial.noise.clone(), rest_us: REST_US };
+    let mut judge = Judge { runs, plan, trial, rules: Rules::of(trial, &runs.test.ignored), rest_us: REST_US };
     judge.check_that_it_tests(run)?;
     let Some(mut finding) = judge.without_noise(run)? else { return Ok(None) };
     if !excuses_power_cut(plan, trial) {
@@ -83,7 +82,7 @@ struct Judge<'a> {
     runs: &'a Runs,
     plan: &'a Plan,
     trial: &'a Trial,
-    noise: BTreeSet<String>,
+    rules: Rules,
     rest_us: u64,
 }
 
@@ -144,7 +143,7 @@ impl Judge<'_> {
             let Some(&(way, _)) = nearest.filter(|(way, _)| !varied.contains(way)) else { return Ok(finding) };
             varied.push(way);
             let (one, other) = (self.calm(way)?, self.play(&self.runs.varied(self.plan, self.trial, 0), way)?);
-            normal::learn(&mut self.noise, &self.runs.test.ignored, [&one, &other]);
+            self.rules.learn([&one, &other]);
         }
     }
 
@@ -171,11 +170,10 @@ impl Judge<'_> {
                 references.push((way, differences));
                 continue;
             }
-            let mask = self.mask(run, &calm);
             let of_pairs = |places: &[usize; 2]| -> Vec<Difference> {
                 let pairs = [&first, &second].into_iter().zip(places).filter(|(own, _)| own.answer.is_good());
                 pairs
-                    .filter_map(|(own, n)| Some(difference::of_answers(own, &racer(&calm, *n)?, &mask)))
+                    .filter_map(|(own, n)| Some(self.rules.between_responses([run, &calm], [own, &racer(&calm, *n)?])))
                     .flatten()
                     .collect()
             };
@@ -256,12 +254,8 @@ impl Judge<'_> {
         self.runs.play_once(plan, Script::of(self.trial, way, self.rest_us))
     }
 
-    fn mask(&self, run: &Played, calm: &Played) -> Mask<'_> {
-        Mask::between([run, calm], &self.noise, &self.runs.test.ignored)
-    }
-
     fn differences(&self, run: &Played, calm: &Played) -> Vec<Difference> {
-        difference::between(run, calm, &self.mask(run, calm))
+        self.rules.between(run, calm)
     }
 }
 

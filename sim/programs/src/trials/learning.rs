@@ -9,10 +9,10 @@ use dacapo_harness::{
 use dacapo_picture::words::{clipped, count};
 
 use super::{
+    compare::Rules,
     exchange::{Answer, Exchange},
     flows,
     footprint::{Footprint, Resource},
-    normal::{self, IN_TEXT, WHOLE},
     places::{COOKIE, decoded},
     routes,
     runs::{Runs, calm},
@@ -38,6 +38,8 @@ pub(super) struct Learned {
     pub(super) steps: Vec<Step>,
     /// The requests that are tried: one of each route and shape.
     pub(super) targets: Vec<u32>,
+    /// What comparisons leave out: labels and lines.
+    left_out: Vec<(&'static str, String)>,
     /// What requests write whatever they ask for, such as an access log.
     pub(super) housekeeping: BTreeSet<Resource>,
 }
@@ -99,7 +101,10 @@ impl Learned {
         // What a read changes itself, such as a count of views, is noise too. So one run looks twice.
         let varied = |nth| runs.play(&runs.varied(blank, &learned.whole, nth), learned.script(nth + 1)).map_err(failed);
         let (one, other) = (varied(0)?, varied(1)?);
-        normal::learn(&mut learned.whole.noise, &runs.test.ignored, [&one, &other]);
+        let mut rules = Rules::of(&learned.whole, &runs.test.ignored);
+        rules.learn([&one, &other]);
+        rules.store_in(&mut learned.whole);
+        learned.left_out = rules.summary(&one);
         Ok(learned)
     }
 
@@ -154,6 +159,7 @@ impl Learned {
             steps: pairs().zip(reads).map(step).collect(),
             whole,
             targets: Vec::new(),
+            left_out: Vec::new(),
             housekeeping: BTreeSet::new(),
         })
     }
@@ -168,7 +174,7 @@ impl Learned {
 
     /// What was learned, in short: labels and lines.
     pub(super) fn summary(&self) -> Vec<(&'static str, String)> {
-        let (requests, noise) = (&self.whole.requests, &self.whole.noise);
+        let requests = &self.whole.requests;
         let (all, reads) =
             (count(requests.len() as u64, "request", "requests"), requests.iter().filter(|it| it.is_read));
         let (changing, tried) = (self.steps.iter().filter(|step| step.changes).count(), self.targets.len());
@@ -180,14 +186,8 @@ impl Learned {
             let name = place.split_once(COOKIE).map_or_else(field, |(_, name)| format!("cookie {name}"));
             Some(format!("{name} of {}", self.step(piece.source()?).route))
         };
-        let in_words = |name: &String| match name.strip_prefix(WHOLE).and_then(|id| id.parse().ok()) {
-            Some(id) => format!("all of {}", self.step(id).route),
-            None if name.starts_with(IN_TEXT) => name.rsplit_once(' ').map_or(&**name, |it| it.0).to_owned(),
-            None => name.clone(),
-        };
         let mut lines = vec![("test", format!("{all}: {} reading, {changing} changing{alike}", reads.clone().count()))];
         let flows = requests.iter().flat_map(TrialRequest::pieces).filter_map(flow).collect();
-        let noise = noise.iter().map(in_words).collect();
         let by_post = reads.filter(|it| it.method == "POST").map(|it| self.step(it.id).route.clone()).collect();
         let differing = self.steps.iter().filter(|it| it.status != it.recorded && it.recorded != 304);
         let differing =
@@ -195,11 +195,12 @@ impl Learned {
         let log_ins = self.whole.log_ins.iter().filter(|id| self.request(**id).method != "GET");
         let log_ins =
             log_ins.map(|id| format!("a restart ends them, so {} is repeated", self.step(*id).route)).collect();
-        let more: [(_, BTreeSet<String>); 5] =
-            [("flows", flows), ("noise", noise), ("reads", by_post), ("differs", differing), ("sessions", log_ins)];
+        let more: [(_, BTreeSet<String>); 4] =
+            [("flows", flows), ("reads", by_post), ("differs", differing), ("sessions", log_ins)];
         lines.extend(
             more.into_iter().filter(|(_, items)| !items.is_empty()).map(|(label, items)| (label, listed(items))),
         );
+        lines.extend_from_slice(&self.left_out);
         lines
     }
 

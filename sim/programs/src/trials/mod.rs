@@ -10,10 +10,10 @@
 //! | `learning`, `sessions` | calm runs of the whole recording |
 //! | `slice`, `strikes`, `suite` | the requests of a trial, its faults, and the order of all trials |
 //! | `script`, `runs` | what customers do in a trial and in its calm runs; who carries those out |
-//! | `normal`, `renumbering`, `difference` | answers without their noise, and how two of them differ |
+//! | `compare` | how the responses, rows and calls of two runs differ |
 //! | `judge`, `story` | the verdict, and its words |
 
-mod difference;
+mod compare;
 pub(crate) mod evidence;
 pub(crate) mod exchange;
 pub(crate) mod flows;
@@ -22,10 +22,8 @@ mod har;
 pub(crate) mod judge;
 mod learning;
 mod logs;
-mod normal;
 pub(crate) mod places;
 pub(crate) mod recording;
-mod renumbering;
 pub(crate) mod routes;
 pub(crate) mod runs;
 pub(crate) mod script;
@@ -81,6 +79,7 @@ impl Test {
     }
 
     /// Leaves a field of JSON, such as `number` or `invoice.number`, out of all comparisons, and the lines of other answers that contain this text.
+    /// It may also name a table, a column as `table.column`, a provider, or the route of one, such as `POST /track`.
     pub fn ignore(mut self, field: &str) -> Self {
         self.ignored.extend((!field.trim().is_empty()).then(|| field.to_owned()));
         self

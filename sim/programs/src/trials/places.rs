@@ -6,7 +6,7 @@ use dacapo_core::digest::digest_of;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
-use super::exchange::Answer;
+use super::{compare, exchange::Answer};
 
 /// A value of so many bytes is not repeated by chance.
 pub(crate) const LONG: usize = 8;
@@ -125,19 +125,9 @@ pub(super) fn is_token(word: &str) -> bool {
 /// The fields of forms and the `meta` elements of a page.
 fn inputs(page: &str) -> impl Iterator<Item = (String, String)> {
     let mut seen = BTreeMap::new();
-    page.split('<').filter(|tag| tag.starts_with("input") || tag.starts_with("meta")).filter_map(move |tag| {
-        let attribute = |name: &str| {
-            let (at, _) = tag.match_indices(name).find(|(at, _)| tag[..*at].ends_with(char::is_whitespace))?;
-            let rest = &tag[at + name.len()..];
-            match rest.chars().next()? {
-                quote @ ('"' | '\'') => rest[1..].split(quote).next(),
-                _ => rest.split([' ', '>']).next(),
-            }
-        };
-        let (name, value) = (attribute("name=")?, attribute("value=").or_else(|| attribute("content="))?);
-        let entities = [("&#43;", "+"), ("&#x2B;", "+"), ("&#x3D;", "="), ("&#x2F;", "/"), ("&amp;", "&")];
-        let value = entities.iter().fold(value.to_owned(), |value, (entity, letter)| value.replace(entity, letter));
-        Some((format!("input.{name}.{}", seen.entry(name).and_modify(|nth| *nth += 1).or_insert(0)), value))
+    compare::inputs(page).into_iter().map(move |(name, value)| {
+        let nth = seen.entry(name.clone()).and_modify(|nth| *nth += 1).or_insert(0);
+        (format!("input.{name}.{nth}"), value)
     })
 }
 

@@ -2,21 +2,17 @@
 
 use dacapo_core::trace::InProgram;
 use dacapo_harness::{Plan, plan::Trial};
-use dacapo_picture::words::clipped;
 use dacapo_properties::Violation;
 
 use super::{
-    difference::Difference,
+    compare::{Difference, Origin},
     judge::{FORGETS_AT_RESTART, Finding, LOST_AT_POWER_CUT, Words},
     script::{Heard, Part, Played, Way},
     strikes,
 };
-use crate::protocols::secrets::masked;
 
 /// So many differences are told of each calm run.
 const DIFFERENCES_MAX: usize = 2;
-
-const VALUE_CHARS_MAX: usize = 90;
 
 pub(crate) struct Story {
     words: Words,
@@ -65,8 +61,6 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) ->
     }
     let is_same_in_all = told.len() == 1 && finding.references.len() > 1 && !is_copy;
     let sentence = |way: Way, it: &Difference| {
-        let [what, here, calm] =
-            [&it.what, &it.here, &it.calm].map(|it| clipped(&masked(it, &trial.secrets), VALUE_CHARS_MAX));
         let when = match it.part {
             Part::Retry => "the retry of ",
             Part::LookAgain => "after a retry, ",
@@ -74,12 +68,15 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) ->
             _ => "",
         };
         let condition = if is_same_in_all { "in any calm run" } else { condition(way, is_copy) };
-        let colon = if what.starts_with("answers") || what.starts_with("shows") { "" } else { ":" };
-        format!("{when}{}{colon} {what} {here}, but {calm} {condition}", it.request)
+        format!("{when}{} {condition}", it.sentence(&trial.secrets))
     };
     let lines = told.iter().flat_map(|(way, all)| all.iter().map(|it| format!("  {}", sentence(*way, it))));
     let firsts: Vec<String> = told.iter().take(2).map(|(way, all)| sentence(*way, all[0])).collect();
-    let operations = tried.iter().map(|it| it.operation).chain(told.iter().map(|(_, all)| all[0].operation));
+    let operations =
+        tried.iter().map(|it| it.operation).chain(told.iter().filter_map(|(_, all)| match all[0].origin {
+            Origin::Response { operation, .. } => Some(operation),
+            _ => None,
+        }));
     let mut steps: Vec<u64> =
         operations.filter_map(|it| run.steps.get(&it)).flatten().copied().chain(run.struck).collect();
     steps.sort_unstable();

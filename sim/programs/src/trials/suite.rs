@@ -15,11 +15,11 @@ use dacapo_harness::{
 };
 
 use super::{
-    Test, difference,
+    Test,
+    compare::{Origin, Rules},
     exchange::{Answer, Exchange},
     flows, har,
     learning::Learned,
-    normal::Mask,
     runs::{self, Runs, calm},
     script::{Played, REST_US, Script, Way},
     strikes,
@@ -203,8 +203,8 @@ impl Suite {
             flows::take_fallbacks(&mut trial.requests, &*done?);
             let done = play(&trial, Way::AsTried)?;
             let shows_nothing = |omitted: Arc<Played>| {
-                let mask = Mask::between([&done, &omitted], &trial.noise, &self.runs.test.ignored);
-                !difference::between(&done, &omitted, &mask).iter().any(|difference| difference.is_read)
+                let differences = Rules::of(&trial, &self.runs.test.ignored).between(&done, &omitted);
+                differences.iter().all(|it| matches!(it.origin, Origin::Response { is_read: false, .. }))
             };
             trial.untested = play(&without_credentials(&trial), Way::Omitted)
                 .is_ok_and(shows_nothing)

@@ -1,19 +1,14 @@
-//! What is learned from a recording and how answers compare, without any run.
-
-use std::collections::BTreeSet;
+//! What is learned from a recording, without any run.
 
 use dacapo_core::ServiceName;
 use dacapo_harness::{draw::Stream, plan::Piece};
 use serde_json::json;
 
 use super::{
-    difference,
     exchange::{Answer, Exchange, REQUESTS_MAX},
     flows, har,
     learning::Learned,
-    normal::{self, Mask},
     places::Places,
-    script::{Heard, Part, Played},
 };
 use crate::{
     program::{Program, ProgramSpec},
@@ -41,31 +36,6 @@ fn learned(pairs: &[(&str, &str)]) -> Learned {
 fn hosts() -> Vec<HostSpec> {
     let spec = ProgramSpec::new(ServiceName::of("app"), 1, CodeSpec::Command(Vec::new()));
     Program { spec: ProgramSpec { published: vec![(8080, 80)], ..spec } }.hosts().collect()
-}
-
-fn look(body: &str) -> Played {
-    let (answer, (line, sent, fixed_ids)) =
-        (Answer { status: 200, headers: Vec::new(), body: body.to_owned() }, Default::default());
-    let heard = Heard {
-        part: Part::Look,
-        id: 1,
-        operation: 1,
-        line,
-        sent,
-        is_read: true,
-        is_guessed: false,
-        fixed_ids,
-        answer,
-    };
-    Played { heard: vec![heard], ..Played::default() }
-}
-
-/// How an answer differs from the first of two calm ones.
-fn differences(body: &str, calm: [&str; 2]) -> Vec<String> {
-    let ([one, other], run, mut noise) = (calm.map(look), look(body), BTreeSet::new());
-    normal::learn(&mut noise, &[], [&one, &other]);
-    let all = difference::between(&run, &one, &Mask::between([&run, &one], &noise, &[]));
-    all.into_iter().map(|it| format!("{} {}, but {}", it.what, it.here, it.calm)).collect()
 }
 
 #[test]
@@ -122,25 +92,6 @@ fn of_a_long_test_each_kind_is_tried_once_with_the_requests_that_it_needs() {
 }
 
 #[test]
-fn noise_order_and_the_numbers_of_ids_do_not_count_and_all_else_does() {
-    let calm =
-        [r#"[{"id":1,"at":5,"n":7},{"id":2,"at":6,"of":2}]"#, r#"[{"id":1,"at":8,"n":7},{"id":2,"at":9,"of":2}]"#];
-    assert_eq!(differences(r#"[{"id":34,"at":0,"of":34},{"id":1,"at":0,"n":7}]"#, calm), [""; 0]);
-    assert_eq!(differences(r#"[{"id":1,"at":0,"n":8},{"id":2,"at":0,"of":2}]"#, calm), ["n is 8, but 7"]);
-    assert_eq!(differences(r#"[{"id":1,"at":null,"n":7},{"id":2,"at":0,"of":2}]"#, calm), [r#"at is null, but "~""#]);
-    assert_eq!(differences(r#"[{"id":1,"at":0,"n":7},{"id":1,"at":0,"of":2}]"#, calm), ["id has 1 value, but 2"]);
-}
-
-#[test]
-fn a_time_or_a_random_word_in_a_page_hides_nothing_beside_it() {
-    let page = |word, time, id, sum| format!("<b>{word}</b><td>{time}</td><a href='/bill/{id}'></a><td>{sum}</td>");
-    let calm = [page("otter", "10:00", 2, 5), page("x9 y", "10:02", 2, 5)];
-    let calm = [calm[0].as_str(), &calm[1]];
-    assert_eq!(differences(&page("red fox", "11:11", 34, 5), calm), [""; 0]);
-    assert_eq!(differences(&page("7", "11:11", 2, 6), calm), ["shows `<td>6</td>`, but `<td>5</td>`"]);
-}
-
-#[test]
 fn a_browsers_file_loses_static_files_and_other_sites_and_a_damaged_one_names_its_entry() {
     let entry = |url: &str| {
         let headers = json!([{ "name": ":path", "value": "/" }, { "name": "Set-Cookie", "value": "a=1\nb=2" }]);
@@ -161,7 +112,7 @@ fn a_browsers_file_loses_static_files_and_other_sites_and_a_damaged_one_names_it
 }
 
 #[test]
-fn any_bytes_survive_the_file_and_the_flows_and_equal_themselves() {
+fn any_bytes_survive_the_file_and_the_flows() {
     #[rustfmt::skip]
     const PARTS: [&[u8]; 20] = [
         b"\xff", "ä".as_bytes(), b"\"", b"'", b"\\", b"<input name=", b" value=", b">", b"<", b"password", b"=", b":", b"/", b"&",
@@ -173,8 +124,13 @@ fn any_bytes_survive_the_file_and_the_flows_and_equal_themselves() {
         for message in exchanges.iter_mut().flat_map(|it| [&mut it.request, &mut it.answer]) {
             message.body = (0..stream.between(0, 25)).flat_map(|_| stream.pick(&PARTS).to_vec()).collect();
             message.body_bytes = message.body.len() as u64;
-            let text = masked(&String::from_utf8_lossy(&message.body), &["a1b2c3d4e5".to_owned()].into());
-            assert_eq!(differences(&format!("{text}\n"), [&text, &text]), [""; 0], "seed {seed}");
+            assert!(
+                !masked(
+                    &format!("{} a1b2c3d4e5", String::from_utf8_lossy(&message.body)),
+                    &["a1b2c3d4e5".to_owned()].into()
+                )
+                .ends_with("e5")
+            );
         }
         assert_eq!(har::parse(&har::write(&exchanges), &hosts()).expect("it is ours").0, exchanges, "seed {seed}");
         for (request, exchange) in flows::requests(&exchanges, &[false; 3]).iter().zip(&exchanges) {
@@ -186,63 +142,12 @@ fn any_bytes_survive_the_file_and_the_flows_and_equal_themselves() {
 }
 
 #[test]
-fn a_token_may_lack_digits_and_a_page_that_is_gone_shows_what_came_instead() {
-    let calm = ["<a href='/#e4Xt'>Bread</a>\n&middot;", "<a href='/#9kQ2'>Bread</a>\n&middot;"];
-    assert_eq!(differences("<a href='/#eXte'>Bread</a>\n&middot;", calm), [""; 0]);
-    assert_eq!(differences("<p>Unreadable</p>", calm)[0], "shows `<p>Unreadable</p>` 1 time, but 0 times");
-}
-
-#[test]
-fn a_fixed_number_is_not_compared_where_the_runs_have_given_out_other_ids() {
-    let differences = |number: u64| {
-        let [run, calm] = [(r#"[{"id":3}]"#, "null"), (r#"[{"id":2}]"#, "{}")].map(|(list, item)| {
-            let mut run = look(list);
-            run.heard.push(Heard { id: 2, fixed_ids: [number].into(), ..look(item).heard.remove(0) });
-            run
-        });
-        difference::between(&run, &calm, &Mask::between([&run, &calm], &BTreeSet::new(), &[])).len()
-    };
-    assert_eq!([2, 5].map(differences), [0, 1]);
+fn the_ids_that_a_request_has_written_out_are_known() {
     let learned = learned(&[
         (r#"POST /orders/1?page=2&user_id=3 {"qty":4,"tag_ids":[5]}"#, ""),
         (r#"POST / {"jsonrpc":"2.0","id":6,"method":"pay","params":[7]}"#, ""),
     ]);
     assert_eq!([1, 2].map(|id| Vec::from_iter(flows::fixed_ids(learned.request(id)))), [vec![1, 3, 5], vec![7]]);
-}
-
-#[test]
-fn a_skipped_id_may_show_in_any_text_and_excuses_no_other_number() {
-    let rows = |ids: [u32; 2]| ids.map(|id| format!("<td>{id}</td><a href='/orders/{id}'>tea</a>")).concat();
-    let order =
-        |id, count, left| json!({ "id": id, "label": format!("No. {id}"), "count": count, "left": left }).to_string();
-    for (here, calm, expected) in [
-        (rows([2, 3]), rows([1, 2]), &[][..]),
-        (order(2, 1, 1), order(1, 1, 1), &[]),
-        (order(2, 2, 1), order(1, 1, 2), &["count is 2, but 1", "left is 1, but 2"]),
-    ] {
-        assert_eq!(differences(&here, [&calm; 2].map(String::as_str)), expected);
-    }
-}
-
-#[test]
-fn racers_that_have_swapped_their_ids_excuse_no_lost_update() {
-    let [run, calm] = [[1, 2], [2, 1]].map(|ids| {
-        let mut run = look(&json!({ "id": ids[0], "likes": ids[0] }).to_string());
-        let racer =
-            |n: usize| Heard { part: Part::Tried(n), ..look(&json!({ "id": ids[n] }).to_string()).heard.remove(0) };
-        run.heard.extend([0, 1].map(racer));
-        run
-    });
-    assert_eq!(difference::between(&run, &calm, &Mask::between([&run, &calm], &BTreeSet::new(), &[])).len(), 1);
-}
-
-#[test]
-fn a_bid_is_no_id_and_one_value_that_is_noise_does_not_make_all_values_noise() {
-    let lot = |n, at| json!({ "highest_bid": n, "stock": { "value": n }, "updated": { "value": at } }).to_string();
-    assert_eq!(
-        differences(&lot(5, 0), [&lot(6, 1), &lot(6, 2)]),
-        ["highest_bid is 5, but 6", "stock.value is 5, but 6"]
-    );
 }
 
 #[test]
@@ -253,8 +158,9 @@ fn an_item_of_a_list_is_found_by_its_name_and_a_short_code_by_its_field() {
         (r#"POST /items/b2b2b2b2?code=c3c3c3 {"link":4,"count":4}"#, ""),
     ]);
     let answers = [r#"[{"id":"new","name":"tea"},{"id":"other","name":"milk"}]"#, r#"{"id":9,"code":"d4"}"#];
-    let value =
-        &mut |from: &[u32], place: &str| Places::of(&look(answers[from[0] as usize - 1]).heard[0].answer).at(place);
+    let value = &mut |from: &[u32], place: &str| {
+        Places::of(&Answer { body: answers[from[0] as usize - 1].into(), ..Answer::default() }).at(place)
+    };
     let sent = [&learned.request(3).path, &learned.request(3).body].map(|pieces| flows::filled(pieces, value)).concat();
     assert_eq!(String::from_utf8_lossy(&sent), r#"/items/new?code=d4{"link":9,"count":4}"#);
 }

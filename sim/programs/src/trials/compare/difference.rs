@@ -1,0 +1,113 @@
+//! One way in which a trial differs from a calm run.
+
+use dacapo_core::ServiceName;
+use dacapo_harness::plan::FieldPath;
+use serde_json::Value;
+
+use crate::trials::script::Part;
+
+#[derive(Debug, Clone, PartialEq)]
+pub(in crate::trials) struct Difference {
+    /// That of a call is always [`Part::After`].
+    pub(in crate::trials) part: Part,
+    pub(in crate::trials) origin: Origin,
+    pub(in crate::trials) path: FieldPath,
+    pub(in crate::trials) change: Change,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(in crate::trials) enum Origin {
+    /// `line` is the method and path of its request.
+    Response {
+        operation: u64,
+        is_read: bool,
+        line: String,
+    },
+    /// `keys` names the row in the trial, and its counterpart in the calm run.
+    Table {
+        name: String,
+        store: String,
+        keys: [Option<Vec<Value>>; 2],
+    },
+    Call {
+        provider: ServiceName,
+        excess: CallExcess,
+        route: String,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::trials) enum CallExcess {
+    Extra,
+    /// One more of a call that was in doubt, and has no idempotency key.
+    RepeatInDoubt,
+    Missing,
+    /// The call that was in doubt has never arrived.
+    MissingInDoubt,
+    Changed,
+}
+
+/// Of two counts, the first is that of the trial. `is_empty` says that the trial has no value, or an empty one.
+#[derive(Debug, Clone, PartialEq)]
+pub(in crate::trials) enum Change {
+    Status {
+        here: Status,
+        calm: Status,
+    },
+    Value {
+        here: String,
+        calm: String,
+        is_empty: bool,
+    },
+    Secret {
+        is_empty: bool,
+    },
+    /// A list has another length. The example is an item that only the longer one has.
+    Items {
+        counts: [usize; 2],
+        example: String,
+    },
+    /// So many of a field's identifiers differ from each other.
+    Identifiers {
+        counts: [usize; 2],
+    },
+    Line {
+        here: String,
+        calm: String,
+    },
+    Lines {
+        line: String,
+        counts: [usize; 2],
+    },
+    /// So many rows share the value of the column at the path.
+    Duplicates {
+        counts: [usize; 2],
+    },
+    /// So many rows or calls are like this one.
+    Copies {
+        like: String,
+        counts: [usize; 2],
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::trials) struct Status {
+    /// 0 if no response came.
+    pub(super) code: u16,
+    /// The code is good, but the body refuses a change.
+    pub(super) tells_error: bool,
+}
+
+impl Difference {
+    /// Whether the trial lacks a value, an item, a row or a call that the calm run has.
+    pub(in crate::trials) const fn is_loss(&self) -> bool {
+        match &self.change {
+            Change::Value { is_empty, .. } | Change::Secret { is_empty } => *is_empty,
+            Change::Items { counts, .. } | Change::Lines { counts, .. } | Change::Copies { counts, .. } => {
+                counts[0] < counts[1]
+            }
+            Change::Status { here, .. } => here.code == 404,
+            Change::Identifiers { .. } | Change::Line { .. } | Change::Duplicates { .. } => false,
+        }
+    }
+}

@@ -1,0 +1,298 @@
+//! Which values are identifiers, and which numbers are known to be none.
+//!
+//! A value is an identifier if the catalogue says so, or if a response has issued it and a later request addresses
+//! something with it. A name is only a hint, and only if its last word is one of [`HINTS`].
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
+
+use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep, Piece, TrialRequest};
+
+use super::{
+    Rules, rows,
+    tree::{ID, Leaf, Node, Syntax, name_of, replaced},
+};
+use crate::{
+    protocols::http::Message,
+    trials::{
+        flows::{filled, plain},
+        places::LONG,
+        routes,
+        script::{Heard, Part, Played},
+    },
+};
+
+const HINTS: [&str; 4] = ["id", "pk", "uid", "uuid"];
+
+/// A number in a text, or a word that is known to be an identifier.
+pub(super) struct Mention<'a> {
+    pub(super) range: Range<usize>,
+    /// Without leading zeros.
+    pub(super) value: &'a str,
+    /// The last word before it that has no digit.
+    pub(super) after: &'a str,
+    pub(super) setting: Setting,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Setting {
+    /// It is all of its text.
+    Alone,
+    /// It is the value of the word before it, as in `amount=10`.
+    Named,
+    /// It is a segment of a path.
+    Segment,
+    /// It is written as no quantity is: `#7`, `order-7`, `0007`.
+    Label,
+    InText,
+}
+
+/// Whether the last word of a name is a hint, as in `id`, `user_ids` or `postID`, but not in `liquid` or `PAID`.
+pub(in crate::trials) fn is_hint(name: &str) -> bool {
+    let word = last_word(name).rsplit(['_', '-']).next().unwrap_or_default();
+    let word = word.strip_suffix(['s', 'S']).unwrap_or(word);
+    HINTS.iter().any(|hint| {
+        let Some((before, end)) = word.split_at_checked(word.len().saturating_sub(hint.len())) else { return false };
+        let begins_word = end.starts_with(char::is_uppercase) && !before.ends_with(char::is_uppercase);
+        end.eq_ignore_ascii_case(hint) && (before.is_empty() || begins_word)
+    })
+}
+
+/// The whole numbers of a text, and the identifiers in it that are `known`.
+pub(super) fn mentions<'a>(text: &'a str, known: &BTreeSet<String>) -> Vec<Mention<'a>> {
+    if known.contains(text) {
+        return vec![Mention { range: 0..text.len(), value: text, after: "", setting: Setting::Label }];
+    }
+    let (mut all, mut after, mut after_end) = (Vec::new(), "", 0);
+    for word_range in runs(text, is_of_word) {
+        let word = &text[word_range.clone()];
+        if known.contains(word) {
+            all.push(Mention { range: word_range, value: word, after, setting: Setting::Label });
+        } else if word.contains(char::is_numeric) {
+            for digits in runs(word, |sign| sign.is_ascii_digit()) {
+                let range = word_range.start + digits.start..word_range.start + digits.end;
+                let Some(setting) = setting_of(text, &range, after_end) else { continue };
+                all.push(Mention { value: word[digits].trim_start_matches('0'), range, after, setting });
+            }
+        } else {
+            (after, after_end) = (word, word_range.end);
+        }
+    }
+    all
+}
+
+/// None for the digits of a fraction, a time or a token.
+fn setting_of(text: &str, digits: &Range<usize>, word_end: usize) -> Option<Setting> {
+    let (before, rest) = (&text[..digits.start], &text[digits.end..]);
+    let follows =
+        |signs: &[char], kind: fn(char) -> bool| before.strip_suffix(signs).is_some_and(|it| it.ends_with(kind));
+    let goes_on = rest.strip_prefix(['.', ':']).is_some_and(|rest| rest.starts_with(char::is_numeric));
+    if goes_on || follows(&['.', ':'], char::is_numeric) || rest.starts_with(char::is_alphabetic) {
+        return None;
+    }
+    let is_padded = digits.len() > 2 && text[digits.start..].starts_with('0');
+    Some(if digits.len() == text.len() {
+        Setting::Alone
+    } else if before.ends_with('/') && (text.starts_with('/') || !follows(&['/'], char::is_numeric)) {
+        Setting::Segment
+    } else if is_padded || before.ends_with('#') || follows(&['-', '_'], char::is_alphabetic) {
+        Setting::Label
+    } else if word_end > 0 && before[word_end..].chars().rev().all(|sign| "=:\"' ]".contains(sign)) {
+        Setting::Named
+    } else {
+        Setting::InText
+    })
+}
+
+impl Rules {
+    /// Notes what a request addresses with the values of earlier responses, and which numbers it has chosen itself.
+    pub(super) fn learn_identifiers(&mut self, request: &TrialRequest) {
+        for (pieces, is_target) in [(&request.path, true), (&request.body, false)] {
+            let mut before = "";
+            for piece in pieces {
+                let Piece::Flow { from, place, or, .. } = piece else {
+                    before = if let Piece::Text(text) = piece { text } else { "" };
+                    continue;
+                };
+                let (is_segment, field) = (is_target && !before.ends_with('='), last_word(before));
+                let source = place.rsplit('.').next().unwrap_or_default();
+                // A change may also copy an amount or a version into one of its fields.
+                let only_addresses = request.is_read || request.method == "DELETE";
+                let is_long = or.len() >= LONG && !or.contains('.');
+                if is_segment || only_addresses || is_long || is_hint(field) || is_hint(source) {
+                    for id in from {
+                        self.add(&self.scope_of(*id), &[], FieldClass::Issues { place: place.clone() });
+                    }
+                    for name in [source].into_iter().chain((!is_segment).then_some(field)) {
+                        self.add(&FieldScope::Everywhere, &[], FieldClass::Refers { name: name.to_owned() });
+                    }
+                }
+            }
+        }
+        for mention in mentions(&plain(&request.path), &BTreeSet::new()) {
+            if mention.setting == Setting::Segment {
+                self.add(&FieldScope::Everywhere, &[], FieldClass::Addresses { after: mention.after.to_owned() });
+            }
+        }
+        self.chosen.extend(fields_with_own_numbers(request));
+    }
+
+    /// Whether identifiers flow from or into a field of this name.
+    pub(super) fn refers(&self, name: &str) -> bool {
+        self.at(&FieldScope::Everywhere, &[]).contains(&FieldClass::Refers { name: name.to_owned() })
+    }
+
+    /// Takes the identifiers that a response issues out of its leaves.
+    pub(super) fn take_identifiers(&self, heard: &Heard, tree: &mut Node) {
+        // The server has not issued a `product_id` that the test has chosen.
+        let issues = |name: &str| is_hint(name) && (HINTS.contains(&name) || !self.chosen.contains(name));
+        let addresses = |word: &str| {
+            self.at(&FieldScope::Everywhere, &[]).contains(&FieldClass::Addresses { after: word.to_owned() })
+        };
+        for (path, leaves) in tree.leaves() {
+            let is_whole = match &path[..] {
+                [.., PathStep::Item, PathStep::Key] => true,
+                [.., PathStep::Key] => false,
+                [.., PathStep::Attribute(name)] if name == "id" => false,
+                _ => issues(name_of(&path)),
+            };
+            let was_id = self.released.is_some() && !heard.is_read && matches!(name_of(&path), "body" | "result");
+            let leads_to_new_object = !heard.is_read && path == [PathStep::Url];
+            for leaf in leaves {
+                if is_whole && !matches!(&*leaf.text, "" | "true" | "false") || was_id && is_number(&leaf.text) {
+                    take_whole(leaf);
+                } else if !leaf.is_noise {
+                    take_mentions(leaf, |mention| match mention.setting {
+                        Setting::Named => issues(mention.after),
+                        Setting::Segment => leads_to_new_object || self.released.is_some() || addresses(mention.after),
+                        _ => false,
+                    });
+                }
+            }
+        }
+    }
+
+    /// Marks the leaves that name objects, and tells each other leaf how many of those beside it have its value.
+    pub(super) fn mark_references(&self, node: &mut Node) {
+        let mut identifiers: BTreeMap<String, usize> = BTreeMap::new();
+        for (step, child) in node.children_mut() {
+            if let (PathStep::Field(name), Node::Leaf(leaf)) = (step, &mut *child) {
+                leaf.is_identifier |= is_hint(name) || self.refers(name);
+                let value = leaf.issued.first().map_or(&leaf.text, |(_, value)| value);
+                if leaf.is_identifier {
+                    *identifiers.entry(value.clone()).or_default() += 1;
+                }
+            }
+            self.mark_references(child);
+        }
+        for (_, child) in node.children_mut() {
+            if let Node::Leaf(leaf) = child {
+                leaf.equal_identifiers = identifiers.get(&leaf.text).copied().unwrap_or_default();
+            }
+        }
+    }
+
+    /// Notes the numbers that change in the course of a run while their objects stay.
+    pub(super) fn learn_quantities(&mut self, run: &Played) {
+        let mut latest: BTreeMap<(u32, &str), &Heard> = BTreeMap::new();
+        for heard in run.heard.iter().filter(|it| it.is_read && !it.is_guessed && it.part != Part::Unheard) {
+            let earlier = latest.insert((heard.id, &heard.line), heard);
+            if let Some(earlier) = earlier.filter(|earlier| earlier.answer.body != heard.answer.body) {
+                let versions = [earlier, heard].map(|heard| self.classified_response(heard));
+                self.add_quantities(&self.scope_of(heard.id), versions);
+            }
+        }
+        for (scope, versions) in rows::updates(run) {
+            self.add_quantities(&scope, versions);
+        }
+    }
+
+    fn add_quantities(&mut self, scope: &FieldScope, versions: [Node; 2]) {
+        let [earlier, later] = versions.map(Numbers::of);
+        if !earlier.issued.is_subset(&later.issued) {
+            return;
+        }
+        for (spot, values) in earlier.by_spot {
+            if later.by_spot.get(&spot).is_some_and(|later| later.len() == values.len() && *later != values) {
+                self.add(scope, &spot.0, FieldClass::Quantity { after: spot.1 });
+            }
+        }
+    }
+}
+
+/// The identifiers of a tree, and its other numbers by their path and the word before them.
+#[derive(Default)]
+struct Numbers {
+    issued: BTreeSet<(String, String)>,
+    by_spot: BTreeMap<(FieldPath, String), BTreeSet<String>>,
+}
+
+impl Numbers {
+    fn of(mut tree: Node) -> Self {
+        let mut numbers = Self::default();
+        for (path, leaves) in tree.leaves() {
+            for leaf in leaves.into_iter().filter(|leaf| !leaf.is_noise) {
+                numbers.issued.extend(leaf.issued.drain(..));
+                for mention in mentions(&leaf.text, &BTreeSet::new()) {
+                    let spot = (path.clone(), mention.after.to_owned());
+                    numbers.by_spot.entry(spot).or_default().insert(mention.value.to_owned());
+                }
+            }
+        }
+        numbers
+    }
+}
+
+/// Takes all of a leaf for an identifier that was issued there.
+pub(super) fn take_whole(leaf: &mut Leaf) {
+    leaf.issued.push((String::new(), std::mem::replace(&mut leaf.text, ID.to_owned())));
+    (leaf.is_identifier, leaf.syntax) = (true, Syntax::Quoted);
+}
+
+pub(super) fn is_number(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+fn take_mentions(leaf: &mut Leaf, is_issued: impl Fn(&Mention<'_>) -> bool) {
+    let mut ranges = Vec::new();
+    for mention in mentions(&leaf.text, &BTreeSet::new()).into_iter().filter(is_issued) {
+        leaf.issued.push((mention.after.to_owned(), mention.value.to_owned()));
+        ranges.push((mention.range, ID));
+    }
+    leaf.text = replaced(&leaf.text, &ranges);
+}
+
+/// The names of the fields in which a request sends a number that does not flow.
+fn fields_with_own_numbers(request: &TrialRequest) -> Vec<String> {
+    let literal = |pieces| filled(pieces, &mut |_, _| Some("null".to_owned()));
+    let message = Message {
+        target: String::from_utf8_lossy(&literal(&request.path)).into_owned(),
+        headers: request.headers.iter().map(|(name, value)| (name.clone(), plain(value))).collect(),
+        body: literal(&request.body),
+        ..Message::default()
+    };
+    let numbers = routes::fields(&message).into_iter().filter(|(_, value)| value.parse::<u64>().is_ok());
+    numbers.map(|(path, _)| last_word(&path).to_owned()).collect()
+}
+
+fn is_of_word(sign: char) -> bool {
+    sign.is_alphanumeric() || sign == '_' || sign == '-'
+}
+
+fn last_word(text: &str) -> &str {
+    text.rsplit(|sign| !is_of_word(sign)).find(|word| !is_number(word)).unwrap_or_default()
+}
+
+/// The longest stretches of a text whose signs all are of one kind.
+fn runs(text: &str, is_of_kind: fn(char) -> bool) -> Vec<Range<usize>> {
+    let mut all: Vec<Range<usize>> = Vec::new();
+    for (at, sign) in text.match_indices(is_of_kind) {
+        match all.last_mut() {
+            Some(last) if last.end == at => last.end += sign.len(),
+            _ => all.push(at..at + sign.len()),
+        }
+    }
+    all
+}

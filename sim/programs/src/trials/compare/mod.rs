@@ -1,0 +1,137 @@
+//! The one comparison of a trial with a calm run: of responses, of rows, and of calls to providers.
+//!
+//! 1. **Parse** (`tree`, `markup`, `words`). Each becomes a tree whose leaves have paths. Lists have no order.
+//! 2. **Classify** each path of each route, table and provider's route (`rules`):
+//!
+//!    | class | evidence | how it is compared |
+//!    |---|---|---|
+//!    | ignored | the user has said so | not at all |
+//!    | noise | it differs between calm runs there (`noise`), or its column's type is a time | only whether it is null |
+//!    | identifier | the catalogue, a flow, a provider's response, or a hint (`identifiers`) | one to one (`mapping`) |
+//!    | state | none is needed | exactly, but for the identifiers that it mentions (`references`) |
+//!
+//! 3. **Diff** (`diff`). `responses`, `rows` and `calls` each begin with what counts of them.
+//! 4. **Tell** each difference (`difference`, `sentence`), and all that was left out (`summary`). The judge weighs them.
+//!
+//! A trial of revision 0 is compared by its responses alone, and names its noise in an older form (`released`).
+
+mod calls;
+mod diff;
+mod difference;
+mod identifiers;
+mod mapping;
+mod markup;
+mod noise;
+mod references;
+mod released;
+mod responses;
+mod rows;
+mod rules;
+mod sentence;
+mod summary;
+#[cfg(test)]
+mod tests;
+mod tree;
+mod words;
+
+use std::collections::BTreeSet;
+
+pub(super) use self::{
+    difference::{CallExcess, Difference, Origin},
+    identifiers::is_hint,
+    markup::inputs,
+    responses::shape,
+    rules::Rules,
+};
+use self::{
+    mapping::{Evidence, Kinds, Mapping},
+    references::Comparison,
+};
+use super::script::{Heard, Part, Played};
+
+impl Rules {
+    /// All differences from the look on, in the order of the run. Within a part come responses, rows, and then calls.
+    pub(super) fn between(&self, run: &Played, calm: &Played) -> Vec<Difference> {
+        self.compare([run, calm], &|comparison| comparison.of_runs([run, calm]))
+    }
+
+    /// The differences between two responses of these runs, such as those of racers.
+    pub(super) fn between_responses(&self, runs: [&Played; 2], responses: [&Heard; 2]) -> Vec<Difference> {
+        self.compare(runs, &|comparison| comparison.of_responses(responses))
+    }
+
+    /// Most runs are equal as they are, so identifiers are mapped only once something differs.
+    fn compare(&self, runs: [&Played; 2], differences: &dyn Fn(&Comparison<'_>) -> Vec<Difference>) -> Vec<Difference> {
+        let unmapped = differences(&Comparison { rules: self, mapping: &Mapping::default() });
+        if unmapped.is_empty() {
+            return unmapped;
+        }
+        let mapping = self.mapping(runs);
+        if mapping.is_identity() {
+            return unmapped;
+        }
+        let mut rules = self.clone();
+        for run in runs.into_iter().filter(|_| !mapping.moved.is_empty()) {
+            rules.learn_quantities(run);
+        }
+        differences(&Comparison { rules: &rules, mapping: &mapping })
+    }
+
+    fn mapping(&self, runs: [&Played; 2]) -> Mapping {
+        let mut kinds = Kinds::default();
+        self.map_responses(&responses::pairs(runs), &mut kinds);
+        // What the user ignores still issues identifiers to which other things refer.
+        let unignored = Self { ignored: Vec::new(), ..self.clone() };
+        for tables in rows::pairs(runs) {
+            kinds.add_trees(Evidence::Catalogue, &tables.scope(), &tables.classified(&unignored));
+        }
+        for route in calls::by_route(&unignored, runs, &|_| true) {
+            route.map(self, &mut kinds);
+        }
+        kinds.finish()
+    }
+}
+
+impl Comparison<'_> {
+    fn of_runs(&self, runs: [&Played; 2]) -> Vec<Difference> {
+        let is_current = self.rules.released.is_none();
+        let providers: BTreeSet<_> = runs.iter().flat_map(|run| &run.calls).map(|call| &call.provider).collect();
+        let (mut found, mut misled_in) = (Vec::new(), None);
+        for pair @ [own, _] in responses::pairs(runs).into_iter().filter(|[own, _]| own.part >= Part::Look) {
+            // The calls themselves are compared, by rules that a provider's list of them does not follow.
+            let asks_provider = self.rules.requests.get(&own.id).is_some_and(|(to, _)| providers.contains(to));
+            match (self.is_misled(pair), own.is_read) {
+                (true, false) => {
+                    misled_in = Some(own.part);
+                    break;
+                }
+                (true, true) => {}
+                (false, true) if is_current && asks_provider => {}
+                (false, _) => found.extend(self.of_responses(pair)),
+            }
+        }
+        let is_comparable = |part: Part| is_current && misled_in.is_none_or(|misled| part < misled);
+        let tables = rows::pairs(runs);
+        for pair in tables.iter().filter(|pair| is_comparable(pair.part)) {
+            found.extend(self.of_tables(pair, &tables));
+        }
+        for route in calls::by_route(self.rules, runs, &is_comparable) {
+            found.extend(self.of_calls(&route));
+        }
+        found.sort_by_key(|difference| difference.part);
+        found.dedup();
+        found
+    }
+
+    /// Whether an id that the test has written out means another object in each run.
+    fn is_misled(&self, [own, calm]: [&Heard; 2]) -> bool {
+        if own.part == Part::Retry || own.fixed_ids.is_empty() {
+            return false;
+        }
+        let mut evidence = vec![Evidence::Flow, Evidence::Hint];
+        // Some table has nearly always skipped a small number, so that counts only if one run refuses the request.
+        let [here, there] = [own, calm].map(|heard| (400..500).contains(&heard.answer.status));
+        evidence.extend((here != there).then_some(Evidence::Catalogue));
+        !self.mapping.skipped(&evidence).is_disjoint(&own.fixed_ids)
+    }
+}

@@ -1,0 +1,60 @@
+//! Reads `Trial::noise`, in which version 0.2 has named the noise of all routes together.
+
+use std::collections::BTreeSet;
+
+use dacapo_harness::plan::PathStep;
+
+use super::tree::{ID, NOISE, dotted};
+use crate::trials::places::is_token;
+
+/// Names such as `now`, `updated.value`, `answer 7` and `text after value= token`.
+#[derive(Debug, Clone, Default)]
+pub(super) struct ReleasedNoise(pub(super) BTreeSet<String>);
+
+impl ReleasedNoise {
+    pub(super) fn has_response(&self, request: u32) -> bool {
+        self.0.contains(&format!("answer {request}"))
+    }
+
+    pub(super) fn has_field(&self, path: &[PathStep]) -> bool {
+        self.0.iter().any(|name| format!(".body{}", dotted(path)).ends_with(&format!(".{name}")))
+    }
+
+    /// A word is named by the plain word before it and its own form. The form `word` reaches to the next tag or quote.
+    pub(super) fn masked(&self, text: &str) -> String {
+        if !self.0.iter().any(|name| name.starts_with("text after ")) {
+            return text.to_owned();
+        }
+        let is_separator = |sign: char| !sign.is_alphanumeric() && !"_-.:+/=%#".contains(sign);
+        let (mut kept, mut before, mut skips) = (String::new(), "the start", false);
+        for part in text.split_inclusive(is_separator) {
+            let (word, end) = part.split_at(part.trim_end_matches(is_separator).len());
+            if !word.is_empty() && !skips {
+                let form = form_of(word);
+                skips = self.0.contains(&format!("text after {before} word"));
+                let shown = if skips || self.0.contains(&format!("text after {before} {form}")) { NOISE } else { word };
+                kept.push_str(shown);
+                if skips || form == "word" {
+                    before = shown;
+                }
+            }
+            skips &= !["<", ">", "\"", "\n"].contains(&end);
+            kept.extend((!skips).then_some(end));
+        }
+        kept
+    }
+}
+
+/// `word`, `token`, or the signs of a number, date or time.
+fn form_of(word: &str) -> String {
+    let is_long_number = is_token(word) && word.chars().all(char::is_numeric);
+    if is_long_number || word.contains(char::is_alphabetic) {
+        return if is_token(word) || word.contains(char::is_numeric) { "token" } else { "word" }.to_owned();
+    }
+    let mut signs = String::new();
+    for part in word.split_inclusive(|sign: char| !sign.is_numeric()) {
+        signs.extend(part.starts_with(char::is_numeric).then_some(ID));
+        signs.push_str(part.trim_start_matches(char::is_numeric));
+    }
+    signs
+}

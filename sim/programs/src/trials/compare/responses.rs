@@ -1,0 +1,169 @@
+//! Compares responses. Of an error only the status counts, and of a redirect the target. A read's 2xx body always counts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep};
+
+use super::{
+    Rules,
+    diff::{self, Changes},
+    difference::{Change, Difference, Origin, Status},
+    mapping::{Evidence, Kind, Kinds},
+    references::Comparison,
+    tree::{Node, Syntax},
+    words,
+};
+use crate::trials::{
+    exchange::Answer,
+    places::Places,
+    script::{Heard, Part, Played},
+};
+
+/// The status and the structure of a response, without its values.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(in crate::trials) struct Shape {
+    status: u16,
+    /// The paths at which it has something, each with the value if that is a boolean.
+    paths: BTreeSet<(FieldPath, Option<bool>)>,
+    /// The plain words of a redirect's target.
+    target: Vec<String>,
+}
+
+pub(in crate::trials) fn shape(answer: &Answer) -> Shape {
+    let mut shape = Shape { status: answer.status, paths: BTreeSet::new(), target: Vec::new() };
+    match answer.status {
+        200..300 => {
+            let mut tree = answer.json().map_or_else(|| Node::of_text(&answer.body), |body| Node::of_json(&body));
+            for (path, leaves) in tree.leaves() {
+                shape.paths.extend(leaves.iter().map(|leaf| (path.clone(), leaf.text.parse().ok())));
+            }
+        }
+        300..400 => {
+            let parts = answer.location().unwrap_or_default().split(['/', '?', '&', '=']);
+            shape.target = parts.filter(|part| words::form_of(part).is_none()).map(str::to_owned).collect();
+        }
+        _ => {}
+    }
+    shape
+}
+
+/// Each response of a trial with that to the same request in the same part of a calm run.
+pub(super) fn pairs([run, calm]: [&Played; 2]) -> Vec<[&Heard; 2]> {
+    let others: BTreeMap<_, _> = calm.heard.iter().map(|heard| ((heard.part, heard.id), heard)).collect();
+    let heard = run.heard.iter().filter(|heard| heard.part != Part::Unheard);
+    heard.filter_map(|heard| Some([heard, *others.get(&(heard.part, heard.id))?])).collect()
+}
+
+impl Rules {
+    /// The tree of a response, without what is ignored or unstable.
+    pub(super) fn parse_response(&self, heard: &Heard) -> Node {
+        let answer = &heard.answer;
+        let mut tree = match answer.status {
+            200..300 if !status_of(heard).tells_error => {
+                answer.json().map_or_else(|| self.read_text(&answer.body), |body| Node::of_json(&body))
+            }
+            300..400 => match answer.location().filter(|target| !self.ignores_line(target)) {
+                Some(target) => Node::Record(vec![(PathStep::Url, Node::leaf(target, Syntax::Prose))]),
+                None => Node::Null,
+            },
+            _ => Node::Null,
+        };
+        self.prune(&FieldScope::Request(heard.id), &mut tree);
+        tree
+    }
+
+    pub(super) fn classified_response(&self, heard: &Heard) -> Node {
+        let mut tree = self.parse_response(heard);
+        self.mask_noise(&self.scope_of(heard.id), &mut tree);
+        self.take_identifiers(heard, &mut tree);
+        self.mark_references(&mut tree);
+        tree
+    }
+
+    /// Whether two responses to one request are compared at all, and are not equal to the byte.
+    pub(super) fn may_differ(&self, [own, calm]: [&Heard; 2]) -> bool {
+        let is_unstable = self.is_unstable(&FieldScope::Request(own.id), &[])
+            || self.released.as_ref().is_some_and(|noise| noise.has_response(own.id));
+        // A limit of the rate counts our own repetitions.
+        let is_limited = own.is_read && (own.answer.status == 429 || calm.answer.status == 429);
+        let [here, there] = [&own.answer, &calm.answer].map(|it| (it.status, it.location(), &it.body));
+        here != there && !is_limited && (!is_unstable || own.answer.has_failed())
+    }
+
+    /// Pairs the identifiers that the responses of two runs issue.
+    pub(super) fn map_responses(&self, pairs: &[[&Heard; 2]], kinds: &mut Kinds) {
+        // The equal responses of such a route count too, since they may show that a pair is not one-to-one.
+        let differing: BTreeSet<FieldScope> =
+            pairs.iter().filter(|pair| self.may_differ(**pair)).map(|[own, _]| self.scope_of(own.id)).collect();
+        for pair in pairs.iter().filter(|pair| pair.iter().all(|heard| (200..400).contains(&heard.answer.status))) {
+            let scope = self.scope_of(pair[0].id);
+            if !differing.contains(&scope) {
+                continue;
+            }
+            kinds.add_trees(Evidence::Hint, &scope, &pair.map(|heard| self.classified_response(heard)));
+            let mut places = None;
+            for class in self.at(&scope, &[]) {
+                let FieldClass::Issues { place } = class else { continue };
+                let [own, calm] = places.get_or_insert_with(|| pair.map(|heard| Places::of(&heard.answer)));
+                let Some(ids) = own.at(place).zip(calm.at(place)) else { continue };
+                // A plain word that the test copies, such as the name of a plan, was not issued.
+                if words::form_of(&ids.0).and(words::form_of(&ids.1)).is_some() {
+                    let (scope, after) = (scope.clone(), place.clone());
+                    let kind = Kind { evidence: Evidence::Flow, scope, path: Vec::new(), after };
+                    kinds.0.entry(kind).or_default().same.insert(ids);
+                }
+            }
+        }
+    }
+}
+
+impl Comparison<'_> {
+    pub(super) fn of_responses(&self, pair: [&Heard; 2]) -> Vec<Difference> {
+        if !self.rules.may_differ(pair) {
+            return Vec::new();
+        }
+        let [here, calm] = pair.map(status_of);
+        let changes =
+            if here == calm { self.of_bodies(pair) } else { vec![(Vec::new(), Change::Status { here, calm })] };
+        let Heard { part, operation, is_read, ref line, .. } = *pair[0];
+        let origin = Origin::Response { operation, is_read, line: line.clone() };
+        changes.into_iter().map(|(path, change)| Difference { part, origin: origin.clone(), path, change }).collect()
+    }
+
+    fn of_bodies(&self, pair: [&Heard; 2]) -> Changes {
+        let mut trees = pair.map(|heard| self.rules.classified_response(heard));
+        self.relabel(&self.rules.scope_of(pair[0].id), &BTreeMap::new(), &mut trees);
+        let mut changes = diff::between(trees.each_ref());
+        for (path, change) in &mut changes {
+            if let ([PathStep::Url], Change::Value { here, calm, .. }) = (&path[..], &*change) {
+                let [here, calm] = [here, calm].map(|target| format!("<to {}>", target.trim_matches('"')));
+                *change = Change::Line { here, calm };
+            }
+        }
+        if changes.is_empty() {
+            let [own, calm] = trees.each_mut().map(count_identifiers);
+            for (path, here) in own {
+                let calm = calm.get(&path).filter(|calm| **calm != here);
+                changes.extend(calm.map(|calm| (path, Change::Identifiers { counts: [here, *calm] })));
+            }
+        }
+        changes
+    }
+}
+
+fn status_of(heard: &Heard) -> Status {
+    let code = heard.answer.status;
+    Status { code, tells_error: !heard.is_read && (200..300).contains(&code) && !heard.answer.is_good() }
+}
+
+/// How many different identifiers each field has. Under a one-to-one mapping, both runs have equally many.
+fn count_identifiers(tree: &mut Node) -> BTreeMap<FieldPath, usize> {
+    let mut counts = BTreeMap::new();
+    // One selector of a page may have the ids of several kinds.
+    for (path, leaves) in
+        tree.leaves().into_iter().filter(|(path, _)| !matches!(path.get(1), Some(PathStep::Element { .. })))
+    {
+        counts.insert(path, leaves.iter().flat_map(|leaf| &leaf.issued).collect::<BTreeSet<_>>().len());
+    }
+    counts
+}

@@ -1,0 +1,150 @@
+//! The class of each field, by its scope and path, and the masking of what is noise or ignored.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::ServiceName;
+use dacapo_harness::plan::{FieldClass, FieldPath, FieldRule, FieldScope, PathStep, Trial};
+
+use super::{
+    released::ReleasedNoise,
+    tree::{Node, Syntax, dotted},
+    words,
+};
+
+/// What is known of the fields of a test.
+#[derive(Debug, Clone, Default)]
+pub(in crate::trials) struct Rules {
+    pub(super) classes: BTreeMap<FieldScope, BTreeMap<FieldPath, BTreeSet<FieldClass>>>,
+    /// The service and the route of each request.
+    pub(super) requests: BTreeMap<u32, (ServiceName, String)>,
+    /// The names of the fields in which the test sends numbers that it has chosen itself.
+    pub(super) chosen: BTreeSet<String>,
+    pub(super) ignored: Vec<String>,
+    pub(super) secrets: BTreeSet<String>,
+    /// Only a trial of revision 0 has it.
+    pub(super) released: Option<ReleasedNoise>,
+}
+
+impl Rules {
+    pub(in crate::trials) fn of(trial: &Trial, ignored: &[String]) -> Self {
+        let mut rules = Self {
+            ignored: ignored.to_vec(),
+            secrets: crate::trials::flows::secrets_in(&trial.requests),
+            released: (trial.revision == 0).then(|| ReleasedNoise(trial.noise.clone())),
+            ..Self::default()
+        };
+        for rule in &trial.fields {
+            rules.add(&rule.scope, &rule.path, rule.class.clone());
+        }
+        for request in &trial.requests {
+            rules.requests.insert(request.id, (request.service.clone(), request.route.clone()));
+        }
+        for request in &trial.requests {
+            rules.learn_identifiers(request);
+        }
+        rules
+    }
+
+    pub(in crate::trials) fn store_in(&self, trial: &mut Trial) {
+        trial.fields = self.all();
+    }
+
+    pub(super) fn all(&self) -> Vec<FieldRule> {
+        let mut all = Vec::new();
+        for (scope, paths) in &self.classes {
+            for (path, classes) in paths {
+                all.extend(classes.iter().map(|class| FieldRule::new(scope.clone(), path.clone(), class.clone())));
+            }
+        }
+        all
+    }
+
+    pub(super) fn add(&mut self, scope: &FieldScope, path: &[PathStep], class: FieldClass) {
+        self.classes.entry(scope.clone()).or_default().entry(path.to_vec()).or_default().insert(class);
+    }
+
+    pub(super) fn at(&self, scope: &FieldScope, path: &[PathStep]) -> &BTreeSet<FieldClass> {
+        static NONE: BTreeSet<FieldClass> = BTreeSet::new();
+        self.classes.get(scope).and_then(|paths| paths.get(path)).unwrap_or(&NONE)
+    }
+
+    pub(super) fn is_unstable(&self, scope: &FieldScope, path: &[PathStep]) -> bool {
+        self.at(scope, path).contains(&FieldClass::Unstable)
+    }
+
+    /// The scope of a request's responses. A trial of revision 0 does not know its routes.
+    pub(super) fn scope_of(&self, request: u32) -> FieldScope {
+        match self.requests.get(&request) {
+            Some((_, route)) if !route.is_empty() => FieldScope::Route(route.clone()),
+            _ => FieldScope::Request(request),
+        }
+    }
+
+    /// Reads a text without the lines that the user ignores. A line also ends between two tags.
+    pub(super) fn read_text(&self, text: &str) -> Node {
+        let mut text = text.to_owned();
+        if self.ignores_line(&text) {
+            let broken = text.replace("><", ">\n<");
+            text = broken.split_inclusive('\n').filter(|line| !self.ignores_line(line)).collect();
+        }
+        if let Some(noise) = &self.released {
+            text = noise.masked(&text);
+        }
+        Node::of_text(&text)
+    }
+
+    pub(super) fn ignores_line(&self, line: &str) -> bool {
+        self.ignored.iter().any(|ignored| line.contains(ignored))
+    }
+
+    /// Whether the user ignores the field at the end of a path, or the table if the path is empty.
+    pub(super) fn ignores(&self, scope: &FieldScope, path: &[PathStep]) -> bool {
+        self.ignored.iter().any(|ignored| {
+            let ending = format!(".{}", ignored.replace("[]", ""));
+            match scope {
+                FieldScope::Table(table) => {
+                    format!(".{table}{}", dotted(path)).to_lowercase().ends_with(&ending.to_lowercase())
+                }
+                _ => dotted(path).ends_with(&ending),
+            }
+        })
+    }
+
+    /// Removes the parts of a tree that are ignored, or unstable in this scope.
+    pub(super) fn prune(&self, scope: &FieldScope, tree: &mut Node) {
+        if !self.ignored.is_empty() || self.classes.contains_key(scope) {
+            self.prune_below(scope, &mut Vec::new(), tree);
+        }
+    }
+
+    fn prune_below(&self, scope: &FieldScope, path: &mut FieldPath, node: &mut Node) {
+        let mut keeps = |step: &PathStep, child: &mut Node| {
+            path.push(step.clone());
+            let is_ignored = matches!(step, PathStep::Field(_)) && self.ignores(scope, path);
+            let is_kept = !is_ignored && !self.is_unstable(scope, path);
+            self.prune_below(scope, path, child);
+            path.pop();
+            is_kept
+        };
+        match node {
+            Node::Null | Node::Leaf(_) => {}
+            Node::Record(fields) => fields.retain_mut(|(step, child)| keeps(step, child)),
+            Node::List(items) => items.retain_mut(|item| keeps(&PathStep::Item, item)),
+            Node::Lines(lines) => lines.retain_mut(|line| keeps(&PathStep::Item, line) && !line.is_empty()),
+        }
+    }
+
+    pub(super) fn mask_noise(&self, scope: &FieldScope, tree: &mut Node) {
+        for (path, leaves) in tree.leaves() {
+            let classes = self.at(scope, &path);
+            let has_noisy_words = classes.iter().any(|class| matches!(class, FieldClass::NoisyWord { .. }));
+            let was_noise = self.released.as_ref().is_some_and(|noise| noise.has_field(&path));
+            for leaf in leaves {
+                leaf.is_noise |= classes.contains(&FieldClass::Noise) || was_noise && leaf.syntax != Syntax::Prose;
+                if has_noisy_words {
+                    leaf.text = words::without_noise(&leaf.text, classes);
+                }
+            }
+        }
+    }
+}

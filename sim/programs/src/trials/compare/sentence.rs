@@ -1,0 +1,188 @@
+//! The words for one difference. Accepted findings match them, so those of responses are a released format.
+
+use std::collections::BTreeSet;
+
+use dacapo_harness::plan::PathStep;
+use dacapo_picture::words::{clipped, count};
+use serde_json::Value;
+
+use super::{
+    calls::MAIL,
+    difference::{Change, Difference, Origin, Status},
+    tree::{ID, NOISE, Node, Syntax, name_of},
+    words,
+};
+use crate::protocols::secrets::{MASK, is_secret, is_secret_column, masked};
+
+const VALUE_CHARS_MAX: usize = 90;
+
+impl Difference {
+    /// Such as `GET /cart: total is 8, but 10`. What follows the "but" is that of the calm run.
+    pub(in crate::trials) fn sentence(&self, secrets: &BTreeSet<String>) -> String {
+        let [what, here, calm] = self.clauses().map(|clause| {
+            let mut clause = masked(&clause, secrets);
+            // Rows and calls hold keys that the test has never seen, under any name.
+            if !matches!(self.origin, Origin::Response { .. }) && clause.contains(['"', '`']) {
+                clause = words::without_opaque(&clause, MASK);
+            }
+            clipped(&clause, VALUE_CHARS_MAX)
+        });
+        let subject = match &self.origin {
+            Origin::Response { line, .. } => line.clone(),
+            Origin::Table { name, .. } => format!("`{name}`"),
+            Origin::Call { provider, .. } if matches!(self.change, Change::Copies { .. }) => provider.to_string(),
+            Origin::Call { provider, route, .. } if route == MAIL => format!("a mail through {provider}"),
+            Origin::Call { provider, route, .. } => format!("{} to {provider}", masked(route, secrets)),
+        };
+        let names_field = matches!(
+            self.change,
+            Change::Value { .. } | Change::Secret { .. } | Change::Items { .. } | Change::Identifiers { .. }
+        );
+        format!("{subject}{} {what} {here}, but {calm}", if names_field { ":" } else { "" })
+    }
+
+    /// What differs, how it is in the trial, and how in the calm run.
+    fn clauses(&self) -> [String; 3] {
+        let field = match (path_in_words(&self.path), &self.origin) {
+            (field, _) if !field.is_empty() => field,
+            (_, Origin::Response { .. }) => "the response".to_owned(),
+            _ => "the body".to_owned(),
+        };
+        let times = |number: usize| count(number as u64, "time", "times");
+        match &self.change {
+            Change::Status { here, calm } => ["answers".to_owned(), status(*here), status(*calm)],
+            Change::Value { here, calm, .. } => [format!("{field} is"), here.clone(), calm.clone()],
+            Change::Secret { .. } => [format!("{field} is"), MASK.to_owned(), "another".to_owned()],
+            Change::Items { counts: [here, calm], example } => {
+                let (items, word) =
+                    (count(*here as u64, "item", "items"), if here > calm { "also" } else { "without" });
+                [format!("{field} has"), format!("{items} ({word} {example})"), calm.to_string()]
+            }
+            Change::Identifiers { counts: [here, calm] } => {
+                let values = count(*here as u64, "value", "different values");
+                [format!("{} has", field.replace("[]", "")), values, calm.to_string()]
+            }
+            Change::Line { here, calm } => ["shows".to_owned(), format!("`{here}`"), format!("`{calm}`")],
+            Change::Lines { line, counts } => [format!("shows `{line}`"), times(counts[0]), times(counts[1])],
+            Change::Duplicates { counts: [here, calm] } => {
+                [format!("has {}", counted(*here, "row")), format!("with this `{field}`"), spelled(*calm)]
+            }
+            Change::Copies { like, counts: [here, calm] } => match &self.origin {
+                Origin::Call { route, .. } if route == MAIL => {
+                    [format!("got {} like", counted(*here, "mail")), like.clone(), spelled(*calm)]
+                }
+                Origin::Call { route, .. } => {
+                    let call = format!("{route} {like}").trim_end().to_owned();
+                    [format!("got {} of", counted(*here, "call")), call, spelled(*calm)]
+                }
+                _ => [format!("has {} like", counted(*here, "row")), like.clone(), spelled(*calm)],
+            },
+        }
+    }
+}
+
+/// Such as `items[].price`, or `<input.quantity> value`.
+pub(super) fn path_in_words(path: &[PathStep]) -> String {
+    let mut text = String::new();
+    for step in path {
+        match step {
+            PathStep::Field(name) => text.extend([".", name]),
+            PathStep::Item => text.push_str("[]"),
+            PathStep::Key => text.push_str(".(key)"),
+            PathStep::Url => text.push_str(".the URL"),
+            PathStep::Element { selector, .. } => text = format!("<{selector}>"),
+            PathStep::Attribute(name) => text.extend([" ", name]),
+            _ => {}
+        }
+    }
+    text.trim_start_matches("[].").trim_start_matches('.').to_owned()
+}
+
+/// Whether this value, or list of values, must not be shown. A number in a field such as `tokens_left` only counts.
+pub(super) fn is_secret_value(path: &[PathStep], node: &Node) -> bool {
+    let Node::Leaf(leaf) = node.items().first().unwrap_or(node) else { return false };
+    match leaf.syntax {
+        Syntax::Literal => is_secret_column(name_of(path)) && leaf.text.parse::<u64>().is_ok_and(|pin| pin > 99),
+        _ => path.iter().any(|step| matches!(step, PathStep::Field(name) if is_secret(name))),
+    }
+}
+
+/// A node as JSON, without its secrets.
+pub(super) fn shown(node: &Node) -> String {
+    json(node, &mut Vec::new()).to_string()
+}
+
+/// An item without the fields that are masked or empty.
+pub(super) fn telling(item: &Node) -> String {
+    let whole = json(item, &mut Vec::new());
+    let mut fields = whole.as_object().cloned().unwrap_or_default();
+    fields.retain(|_, value| !value.is_null() && !matches!(value.as_str(), Some(ID | NOISE | "")));
+    if fields.is_empty() { whole } else { fields.into() }.to_string()
+}
+
+/// A line of a text, or an element with its attributes and its own text.
+pub(super) fn shown_line(line: &Node) -> String {
+    let (step, element) = match (line, line.fields()) {
+        (Node::Leaf(leaf), _) => return leaf.shown().to_owned(),
+        (_, [(step, element)]) => (step, element),
+        _ => return String::new(),
+    };
+    let is_hidden = is_secret_column(name_of(std::slice::from_ref(step)));
+    let (mut tag, mut attributes, mut text) = (None, String::new(), None);
+    for (step, node) in element.fields() {
+        match step {
+            PathStep::Key => tag = Some(shown_line(node)),
+            PathStep::Attribute(name) => attributes.extend([" ", name, "=\"", &shown_line(node), "\""]),
+            _ => text = Some(if is_hidden { MASK.to_owned() } else { shown_line(node) }),
+        }
+    }
+    match (tag, text) {
+        (Some(tag), Some(text)) => format!("<{tag}{attributes}>{text}</{tag}>"),
+        (Some(tag), None) => format!("<{tag}{attributes}>"),
+        (None, text) => text.unwrap_or_default(),
+    }
+}
+
+fn json(node: &Node, path: &mut Vec<PathStep>) -> Value {
+    match node {
+        Node::Null => Value::Null,
+        Node::Leaf(leaf) if leaf.is_noise => NOISE.into(),
+        Node::Leaf(_) if is_secret_value(path, node) => MASK.into(),
+        Node::Leaf(leaf) if leaf.syntax == Syntax::Literal => leaf.text.parse().unwrap_or_default(),
+        Node::Leaf(leaf) => leaf.text.as_str().into(),
+        Node::List(items) => items.iter().map(|item| json(item, path)).collect(),
+        Node::Lines(lines) => lines.iter().map(shown_line).collect::<Vec<_>>().join(" ").into(),
+        Node::Record(fields) => {
+            if let Some(content) = node.field(&PathStep::Content) {
+                return json(content, path);
+            }
+            let mut object = serde_json::Map::new();
+            for (step, child) in fields {
+                path.push(step.clone());
+                object.insert(path_in_words(std::slice::from_ref(step)), json(child, path));
+                path.pop();
+            }
+            object.into()
+        }
+    }
+}
+
+fn status(Status { code, tells_error }: Status) -> String {
+    match code {
+        0 => "nothing".to_owned(),
+        _ if tells_error => format!("{code} with an error"),
+        _ => code.to_string(),
+    }
+}
+
+fn spelled(number: usize) -> String {
+    ["none", "one", "two", "three"].get(number).map_or_else(|| number.to_string(), |word| (*word).to_owned())
+}
+
+fn counted(number: usize, thing: &str) -> String {
+    match number {
+        0 => format!("no {thing}"),
+        1 => format!("one {thing}"),
+        _ => format!("{} {thing}s", spelled(number)),
+    }
+}

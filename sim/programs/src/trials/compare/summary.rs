@@ -1,0 +1,142 @@
+//! Tells all that comparisons leave out, and all that they take for an identifier by a hint alone.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_harness::plan::{FieldClass, FieldRule, FieldScope, PathStep};
+
+use super::{Rules, calls, identifiers::is_hint, rows, sentence::path_in_words, tree::name_of};
+use crate::{
+    protocols::secrets::masked,
+    trials::{
+        evidence::{Role, Table},
+        script::Played,
+    },
+};
+
+/// A line names so many fields, and so many routes or tables of each. It counts the others.
+const FIELDS_MAX: usize = 24;
+const SCOPES_MAX: usize = 3;
+
+/// Fields in words, each with the routes and tables that have it.
+#[derive(Default)]
+struct Fields(BTreeMap<String, BTreeSet<String>>);
+
+impl Rules {
+    /// Labels and lines for people. `calm` is a calm run of the whole test.
+    pub(in crate::trials) fn summary(&self, calm: &Played) -> Vec<(&'static str, String)> {
+        let (mut times, mut hints) = (Fields::default(), self.hints_in_responses(calm));
+        for table in tables(calm) {
+            let scope = FieldScope::Table(table.name.clone());
+            for column in table.columns.iter().filter(|_| !self.ignores(&scope, &[])) {
+                if column.role == Role::Time {
+                    times.add(column.name.clone(), self.scope_in_words(&scope));
+                } else if rows::is_hinted_key(table, column) {
+                    hints.add(column.name.clone(), self.scope_in_words(&scope));
+                }
+            }
+        }
+        let mut lines = Vec::new();
+        lines.extend(self.noise().line().map(|line| ("noise", line)));
+        lines.extend(times.line().map(|line| ("times", line)));
+        lines.extend(hints.line().map(|line| ("ids", format!("only by their names or forms: {line}"))));
+        lines.extend((!self.ignored.is_empty()).then(|| ("ignored", self.ignored.join(" · "))));
+        for name in self.ignored.iter().filter(|name| !occurs(name, calm)) {
+            let note = format!("{name:?} is to be ignored, but no response of the test has it, and no row or call");
+            lines.push(("note", note));
+        }
+        lines
+    }
+
+    fn noise(&self) -> Fields {
+        let mut noise = Fields::default();
+        for FieldRule { scope, path, class, .. } in self.all() {
+            let field = field_in_words(&path);
+            let what = match class {
+                FieldClass::Unstable if path.is_empty() => "all".to_owned(),
+                FieldClass::Noise | FieldClass::Unstable => field,
+                FieldClass::NoisyWord { after, .. } => match after.trim_matches(|sign: char| !sign.is_alphabetic()) {
+                    "" => format!("text in {field}"),
+                    word => format!("text after {} in {field}", masked(word, &self.secrets)),
+                },
+                _ => continue,
+            };
+            noise.add(what, self.scope_in_words(&scope));
+        }
+        noise
+    }
+
+    fn hints_in_responses(&self, calm: &Played) -> Fields {
+        let (mut hints, mut seen) = (Fields::default(), BTreeSet::new());
+        for heard in calm.heard.iter().filter(|heard| seen.insert((heard.id, heard.answer.body.len()))) {
+            let scope = self.scope_of(heard.id);
+            for (path, leaves) in self.classified_response(heard).leaves() {
+                let ending = format!(".{}", name_of(&path));
+                let is_flow = |it: &FieldClass| matches!(it, FieldClass::Issues { place } if place.ends_with(&ending));
+                for (after, _) in leaves.iter().filter(|leaf| !leaf.is_noise).flat_map(|leaf| &leaf.issued) {
+                    let field = match after.as_str() {
+                        "" if self.at(&scope, &[]).iter().any(is_flow) => continue,
+                        "" => field_in_words(&path),
+                        name if is_hint(name) => format!("{name} in {}", field_in_words(&path)),
+                        segment => format!("{segment}/# in links"),
+                    };
+                    hints.add(field, self.scope_in_words(&scope));
+                }
+            }
+        }
+        hints
+    }
+
+    fn scope_in_words(&self, scope: &FieldScope) -> String {
+        match scope {
+            FieldScope::Route(route) => route.clone(),
+            FieldScope::Request(id) => self.requests.get(id).map_or_else(|| format!("request {id}"), |it| it.1.clone()),
+            FieldScope::Table(name) => format!("`{name}`"),
+            FieldScope::Call { provider, route } => format!("{route} to {provider}"),
+            _ => "all routes".to_owned(),
+        }
+    }
+}
+
+impl Fields {
+    fn add(&mut self, field: String, scope: String) {
+        self.0.entry(field).or_default().insert(scope);
+    }
+
+    fn line(self) -> Option<String> {
+        let mut items = Vec::new();
+        for (field, scopes) in self.0 {
+            items.push(format!("{field} of {}", listed(&Vec::from_iter(scopes), ", ", SCOPES_MAX)));
+        }
+        (!items.is_empty()).then(|| listed(&items, " · ", FIELDS_MAX))
+    }
+}
+
+fn listed(items: &[String], separator: &str, most: usize) -> String {
+    match items.len().saturating_sub(most) {
+        0 => items.join(separator),
+        more => format!("{} and {more} more", items[..most].join(separator)),
+    }
+}
+
+fn field_in_words(path: &[PathStep]) -> String {
+    Some(path_in_words(path)).filter(|words| !matches!(&**words, "" | "[]")).unwrap_or_else(|| "the body".to_owned())
+}
+
+fn tables(run: &Played) -> impl Iterator<Item = &Table> {
+    run.readings.iter().flat_map(|reading| &reading.tables)
+}
+
+/// Whether a name that is to be ignored may mean anything in this run.
+fn occurs(ignored: &str, run: &Played) -> bool {
+    let is_in_table = |word: &str, table: &Table| {
+        table.name.eq_ignore_ascii_case(word)
+            || table.columns.iter().any(|column| column.name.eq_ignore_ascii_case(word))
+            || table.added.iter().flatten().any(|value| value.is_object() && value.to_string().contains(word))
+    };
+    let is_known = |word: &str| {
+        run.heard.iter().any(|heard| heard.answer.body.contains(word))
+            || run.calls.iter().any(|call| call.body.contains(word))
+            || tables(run).any(|table| is_in_table(word, table))
+    };
+    run.calls.iter().any(|call| calls::is_named(ignored, call)) || ignored.split(['.', '[', ']']).all(is_known)
+}

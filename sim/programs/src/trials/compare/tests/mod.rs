@@ -1,0 +1,108 @@
+//! How runs compare, without making any.
+
+mod calls;
+mod properties;
+mod responses;
+mod rows;
+
+use std::collections::BTreeSet;
+
+use dacapo_core::ServiceName;
+use dacapo_harness::plan::{Piece, Trial, TrialRequest};
+use serde_json::Value;
+
+use super::Rules;
+use crate::trials::{
+    evidence::{Call, Column, Reading, Role, Table},
+    exchange::Answer,
+    script::{Heard, Part, Played},
+};
+
+const NONE: [&str; 0] = [];
+
+/// A trial with one request of each route, numbered from 1.
+fn trial(routes: &[&str]) -> Trial {
+    let mut trial = Trial::default();
+    trial.revision = Trial::REVISION;
+    for (id, route) in (1..).zip(routes) {
+        let (method, path) = route.split_once(' ').unwrap();
+        let mut request = TrialRequest::new(id, ServiceName::of("app"), 80, method.to_owned());
+        (request.path, request.route) = (vec![Piece::Text(path.to_owned())], (*route).to_owned());
+        request.is_read = method == "GET";
+        trial.requests.push(request);
+    }
+    trial
+}
+
+fn rules(ignored: &[&str]) -> Rules {
+    let ignored: Vec<String> = ignored.iter().map(|name| (*name).to_owned()).collect();
+    Rules::of(&trial(&["GET /", "GET /orders/1"]), &ignored)
+}
+
+/// The rules after two calm runs, as a saved trial has them.
+fn learned(calm: [&Played; 2]) -> Rules {
+    let (mut rules, mut trial) = (rules(&[]), trial(&["GET /", "GET /orders/1"]));
+    rules.learn(calm);
+    rules.store_in(&mut trial);
+    Rules::of(&serde_json::from_str(&serde_json::to_string(&trial).unwrap()).unwrap(), &[])
+}
+
+fn heard(part: Part, id: u32, body: &str) -> Heard {
+    Heard {
+        part,
+        id,
+        operation: id.into(),
+        line: "GET /".to_owned(),
+        sent: String::new(),
+        is_read: !matches!(part, Part::Tried(_) | Part::Retry),
+        is_guessed: false,
+        fixed_ids: BTreeSet::new(),
+        answer: Answer { status: 200, headers: Vec::new(), body: body.to_owned() },
+    }
+}
+
+fn look(bodies: &[&str]) -> Played {
+    Played { heard: (1..).zip(bodies).map(|(id, body)| heard(Part::Look, id, body)).collect(), ..Played::default() }
+}
+
+/// A column is written `name`, `name:issued`, `name:key`, `name:time`, or `name:TABLE` for a reference to its `n`.
+fn table(name: &str, columns: &str, added: Value) -> Table {
+    let column = |text: &str| {
+        let (name, kind) = text.split_once(':').unwrap_or((text, ""));
+        let role = match kind {
+            "" | "key" => Role::Plain,
+            "issued" => Role::Issued,
+            "time" => Role::Time,
+            table => Role::Reference { table: table.to_owned(), column: "n".to_owned() },
+        };
+        Column { name: name.to_owned(), role, is_key: matches!(kind, "key" | "issued") }
+    };
+    let (columns, added) = (columns.split(' ').map(column).collect(), serde_json::from_value(added).unwrap());
+    Table { store: "db".to_owned(), name: name.to_owned(), columns, added, removed: Vec::new() }
+}
+
+fn stored(tables: Vec<Table>) -> Played {
+    Played { readings: vec![Reading { part: Part::Look, tables, unread: Vec::new() }], ..Played::default() }
+}
+
+fn call(line: &str, body: &str) -> Call {
+    let (method, path) = line.split_once(' ').unwrap_or((line, ""));
+    Call {
+        request: (Part::Tried(0), 1),
+        provider: ServiceName::of("bank"),
+        method: method.to_owned(),
+        path: path.to_owned(),
+        content_type: "application/x-www-form-urlencoded".to_owned(),
+        body: body.to_owned(),
+        idempotency_key: None,
+        has_arrived: true,
+        status: 200,
+        response: String::new(),
+        is_in_doubt: false,
+    }
+}
+
+fn told(rules: &Rules, run: &Played, calm: &Played) -> Vec<String> {
+    let sentences = rules.between(run, calm).into_iter().map(|difference| difference.sentence(&BTreeSet::new()));
+    sentences.map(|sentence| sentence.trim_start_matches("GET /").trim_start_matches([':', ' ']).to_owned()).collect()
+}
