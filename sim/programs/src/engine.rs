@@ -1,5 +1,6 @@
 //! Carries plans out: sends them to a supervisor, and judges the records that come back.
 
+mod fixtures;
 mod trial;
 
 use std::{
@@ -35,6 +36,7 @@ use crate::{
     supervisor::supervise,
     swarm,
     system::SystemSpec,
+    tables::fixtures::{Dump, RawReading},
     trials::{
         Runs,
         runs::Observed,
@@ -53,6 +55,7 @@ pub(crate) struct Engine<S> {
     servers: Mutex<Vec<ForkServer>>,
     /// The result of the steps of preparation, or why there is none. They run before the first run of each date.
     prepared: Mutex<BTreeMap<Option<u64>, Result<Prepared, String>>>,
+    fixtures: fixtures::KeptFixtures,
     /// Makes the calm runs that trials are compared with.
     runs: OnceLock<Result<Arc<Runs>, String>>,
 }
@@ -61,7 +64,14 @@ impl<S: Scenario> Engine<S> {
     /// Starts the process in which runs are made.
     pub(crate) fn start(scenario: S, system: SystemSpec) -> Result<Self, ForkServerError> {
         let servers = Mutex::new(vec![ForkServer::start(supervise)?]);
-        Ok(Self { scenario, system, servers, prepared: Mutex::default(), runs: OnceLock::new() })
+        Ok(Self {
+            scenario,
+            system,
+            servers,
+            prepared: Mutex::default(),
+            fixtures: Mutex::default(),
+            runs: OnceLock::new(),
+        })
     }
 
     fn servers(&self) -> std::sync::MutexGuard<'_, Vec<ForkServer>> {
@@ -218,6 +228,8 @@ impl<S: Scenario> Engine<S> {
                         observer.see(at_us, seen);
                     }
                 }
+                Line::Tables(raw) => run.raw_readings.push(raw),
+                Line::Fixtures(dump) => run.fixtures = Some(dump),
                 Line::Stop(stop) => hold::answer(stop, &lines.get_ref().stream)?,
                 Line::Calls(hash) => calls.add(hash),
                 Line::Call(at_us, host, text) => calls.list(Timestamp(at_us), host, text),
@@ -243,6 +255,7 @@ impl<S: Scenario> Engine<S> {
             calls.set_detail(observer.finish());
         }
         self.servers().push(server);
+        self.finish_readings(&request.plan, &mut run);
         Ok(run)
     }
 }
@@ -278,6 +291,8 @@ struct Run {
     refusals: Refusals,
     assertions: Assertions,
     observed: Observed,
+    raw_readings: Vec<RawReading>,
+    fixtures: Option<Dump>,
 }
 
 #[derive(Debug, Default)]

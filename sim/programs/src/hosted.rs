@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 use crate::{
     run_request::Ending,
-    trials::script::{Heard, Stage},
+    trials::script::{Heard, Part, Stage},
 };
 
 /// One such message. The supervisor gives each record its step and its time.
@@ -27,6 +27,8 @@ pub(crate) enum Note {
     Ready(usize),
     /// The host at this place seems to speak something else than HTTP: what it did.
     NotHttp(usize, String),
+    /// The tables are to be read before the player runs again.
+    ReadTables(Part),
     /// The run cannot go on.
     End(Ending),
     /// This is added to the seeds of all programs.

@@ -55,6 +55,7 @@ mod signal;
 mod simulation;
 mod swarm;
 mod system;
+mod tables;
 mod topology;
 mod trials;
 mod warning;

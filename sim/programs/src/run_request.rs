@@ -14,6 +14,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use crate::{
     attendance::{Attendance, Stop},
     system::{HostSpec, SystemSpec},
+    tables::fixtures::{Dump, RawReading, Wanted},
     trials::script::{Heard, Moment, Script},
 };
 
@@ -44,6 +45,8 @@ pub(crate) enum Task {
     Record,
     /// The customers, with requests of the plan's trial.
     Play(Script),
+    /// The supervisor, which starts only the server of one database.
+    ReadFixtures(Wanted),
 }
 
 /// What is told of the system calls of programs.
@@ -113,6 +116,8 @@ pub(crate) enum Line {
     Uncompiled(String, String),
     /// The supervisor waits for the person who attends the run.
     Stop(Stop),
+    Tables(RawReading),
+    Fixtures(Dump),
     /// Something was sent at this time, in microseconds.
     Packet(u64, Packet),
     Heard(Heard),

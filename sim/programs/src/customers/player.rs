@@ -123,7 +123,11 @@ impl Player {
                 Move::Reach(stage) => note(Note::Stage(stage)),
                 Move::UnlessConfirmed(_) if self.is_confirmed.get() => {}
                 Move::UnlessConfirmed(ref moves) => Box::pin(self.play(moves)).await,
-                Move::ReadTables(_) => {}
+                Move::ReadTables(part) => {
+                    note(Note::ReadTables(part));
+                    // The supervisor ends this sleep only when it has read them.
+                    sleep(Duration::from_millis(1)).await;
+                }
             }
         }
     }

@@ -4,9 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_picture::words::clipped;
 
-use crate::protocols::{
-    conversation::size,
-    secrets::{MASK, is_secret_column},
+use crate::{
+    protocols::{
+        conversation::size,
+        secrets::{MASK, is_secret_column},
+    },
+    tables::sqlite::{
+        format::{Field, Page, fields},
+        schema::Definition,
+    },
 };
 
 /// SQLite's default. Of files with other pages, no rows are told.
@@ -15,12 +21,8 @@ pub(super) const PAGE_BYTES: usize = 4_096;
 const CHANGES_MAX: usize = 8;
 const VALUE_CHARS_MAX: usize = 40;
 
-/// The kinds of pages of a table.
-const INTERIOR: u8 = 5;
-const LEAF: u8 = 13;
-
 /// The values of rows, by their ids.
-type Rows = BTreeMap<u64, Vec<Option<String>>>;
+type Rows = BTreeMap<i64, Vec<Option<String>>>;
 
 #[derive(Default)]
 pub(super) struct Pages {
@@ -89,9 +91,12 @@ impl Pages {
                 [Some(kind), Some(name), _, Some(root), Some(sql)]
                     if kind == "table" && !name.starts_with("sqlite_") =>
                 {
-                    let has_ids = !sql.to_ascii_lowercase().contains("without rowid");
+                    // Without its columns, no values of a table are shown.
+                    let definition = Definition::of(sql);
+                    let has_ids = definition.as_ref().is_none_or(|it| it.has_rowid);
                     let leaves = self.leaves(root.parse().ok().filter(|_| has_ids)?);
-                    Some(Table { name: name.clone(), columns: columns(sql), leaves })
+                    let columns = definition.unwrap_or_default().columns.into_iter().map(|it| it.name).collect();
+                    Some(Table { name: name.clone(), columns, leaves })
                 }
                 _ => None,
             });
@@ -103,13 +108,10 @@ impl Pages {
     fn leaves(&self, root: u32) -> BTreeSet<u32> {
         let (mut open, mut seen, mut leaves) = (vec![root], BTreeSet::new(), BTreeSet::new());
         while let Some(number) = open.pop() {
-            let page = self.all.get(&number).map_or(&[][..], Vec::as_slice);
-            let head = head(number, page);
-            if head.first() != Some(&INTERIOR) {
-                leaves.insert(number);
-            } else if seen.insert(number) {
-                let children = cells(number, page, INTERIOR).chain(head.get(8..));
-                open.extend(children.filter_map(|it| Some(u32::from_be_bytes(*it.first_chunk()?))));
+            match self.all.get(&number).and_then(|bytes| Page::of(number, bytes)).filter(|page| !page.is_leaf()) {
+                None => drop(leaves.insert(number)),
+                Some(page) if seen.insert(number) => open.extend(page.children()),
+                Some(_) => {}
             }
         }
         leaves
@@ -146,6 +148,8 @@ impl Table {
         match row.get(n).and_then(Option::as_ref) {
             None => "NULL".to_owned(),
             Some(_) if is_secret_column(&self.columns[n]) => MASK.to_owned(),
+            // The values may belong to other columns.
+            Some(_) if row.len() > self.columns.len() => "…".to_owned(),
             // A part of a secret would not be recognised later, so no word is cut.
             Some(value) => match clipped(value, VALUE_CHARS_MAX).strip_suffix('…') {
                 Some(start) => format!("{}…", start.trim_end_matches(|it: char| !it.is_whitespace())),
@@ -155,77 +159,20 @@ impl Table {
     }
 }
 
-/// The names in a `CREATE TABLE`. Constraints come last, and match no value.
-fn columns(sql: &str) -> Vec<String> {
-    let sql = sql.lines().filter_map(|line| line.split("--").next()).collect::<Vec<_>>().join(" ");
-    let mut depth = 0;
-    let parts = sql.split_once('(').unwrap_or_default().1.split(|letter| {
-        depth += i32::from(letter == '(') - i32::from(letter == ')');
-        letter == ',' && depth == 0
-    });
-    parts
-        .filter_map(|it| Some(it.split_whitespace().next()?.trim_matches(['"', '`', '[', ']', ')']).to_owned()))
-        .collect()
+/// Of a long row, only the values on this page.
+fn rows(number: u32, page: &[u8]) -> impl Iterator<Item = (i64, Vec<Option<String>>)> {
+    let cells = Page::of(number, page).map(Page::cells).unwrap_or_default();
+    cells.into_iter().map(|cell| (cell.rowid, fields(cell.local).into_iter().map(text).collect()))
 }
 
-/// The first page begins with the header of the file.
-fn head(number: u32, page: &[u8]) -> &[u8] {
-    page.get(if number == 1 { 100 } else { 0 }..).unwrap_or_default()
-}
-
-fn cells(number: u32, page: &[u8], kind: u8) -> impl Iterator<Item = &[u8]> {
-    let head = head(number, page);
-    let count = match *head {
-        [own, _, _, high, low, ..] if own == kind => u16::from_be_bytes([high, low]),
-        _ => 0,
-    };
-    let places = head.get(if kind == LEAF { 8 } else { 12 }..).unwrap_or_default().as_chunks::<2>().0;
-    places.iter().take(count.into()).filter_map(|place| page.get(usize::from(u16::from_be_bytes(*place))..))
-}
-
-fn rows(number: u32, page: &[u8]) -> impl Iterator<Item = (u64, Vec<Option<String>>)> {
-    /// What a page holds of a row that goes on in others, at the least.
-    const LOCAL_BYTES: usize = 489;
-    cells(number, page, LEAF).filter_map(|mut cell| {
-        let (length, id) = (varint(&mut cell)? as usize, varint(&mut cell)?);
-        let record = cell.get(..if length > PAGE_BYTES - 35 { LOCAL_BYTES } else { length })?;
-        let (mut types, mut body) = record.split_at_checked(varint(&mut &*record)? as usize)?;
-        varint(&mut types)?;
-        Some((
-            id,
-            std::iter::from_fn(|| {
-                let kind = varint(&mut types)? as usize;
-                let length = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0].get(kind).copied().unwrap_or_else(|| (kind - 12) / 2);
-                Some(value(kind, body.split_off(..length)?))
-            })
-            .collect(),
-        ))
+fn text(field: Field<'_>) -> Option<String> {
+    Some(match field {
+        Field::Null => return None,
+        Field::Integer(number) => number.to_string(),
+        Field::Real(number) => number.to_string(),
+        Field::Text(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+        Field::Blob(bytes) => size(bytes.len() as u64),
     })
-}
-
-fn value(kind: usize, bytes: &[u8]) -> Option<String> {
-    Some(match kind {
-        0 => return None,
-        1..=6 => {
-            bytes.iter().fold(-i64::from(bytes[0] >> 7), |number, byte| number << 8 | i64::from(*byte)).to_string()
-        }
-        7 => f64::from_be_bytes(bytes.try_into().ok()?).to_string(),
-        8 | 9 => (kind - 8).to_string(),
-        _ if kind % 2 == 1 => String::from_utf8_lossy(bytes).into_owned(),
-        _ => size(bytes.len() as u64),
-    })
-}
-
-fn varint(bytes: &mut &[u8]) -> Option<u64> {
-    let mut number = 0;
-    for _ in 0..8 {
-        let byte = *bytes.split_off_first()?;
-        number = number << 7 | u64::from(byte & 0x7f);
-        if byte < 0x80 {
-            return Some(number);
-        }
-    }
-    Some(number << 8 | u64::from(*bytes.split_off_first()?))
 }
 
 #[cfg(test)]
@@ -245,7 +192,7 @@ mod tests {
         };
         let mut pages = Pages::default();
         pages.commit(after(
-            "create table t (n decimal(9, 2), password); \
+            "create table t (n decimal(9, 2) default 'a,b', twice as (2 * n), password); \
              with recursive c(n) as (select 1 union select n + 1 from c where n < 600) insert into t select n, null from c",
         ));
         let file =

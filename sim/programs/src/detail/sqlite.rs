@@ -10,6 +10,7 @@ use super::{
     btree::{PAGE_BYTES, Pages},
     ties::Thread,
 };
+use crate::tables::sqlite::format::MAGIC;
 
 /// What stands before each page in the write-ahead log.
 const FRAME_BYTES: usize = 24;
@@ -52,7 +53,7 @@ impl Observer {
     pub(super) fn on_sqlite(&mut self, thread: Thread, path: &str, call: &Call<'_>) -> bool {
         let name = ["-journal", "-wal", "-shm"].iter().find_map(|end| path.strip_suffix(end)).unwrap_or(path);
         let key = (self.machines[thread.host].clone(), name.to_owned());
-        if call.offset == Some(0) && call.data.starts_with(b"SQLite format 3\0") {
+        if call.offset == Some(0) && call.data.starts_with(MAGIC) {
             self.sqlite
                 .all
                 .entry(key.clone())

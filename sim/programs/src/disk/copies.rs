@@ -60,6 +60,7 @@ impl Disk {
 
     /// A folder that is there keeps what else it has.
     pub(super) fn put_entry(&mut self, path: &Path, entry: Entry) -> io::Result<()> {
+        self.copied.push((path.to_owned(), entry.clone()));
         let above = path.parent().unwrap_or(path);
         self.put_folder(above)?;
         let folder = real::number(&below(&self.root, above).metadata()?).unwrap_or(ROOT);

@@ -11,6 +11,7 @@ mod folder;
 mod index;
 mod losses;
 mod names;
+mod originals;
 mod owners;
 mod real;
 mod saved;
@@ -54,7 +55,12 @@ use self::{
     real::{Mapped, mark},
     tree::{ROOT, Tree},
 };
-pub(crate) use self::{folder::RunFolder, setup::Setup, view::View};
+pub(crate) use self::{
+    folder::RunFolder,
+    originals::{MachineFiles, Store, Viewer},
+    setup::Setup,
+    view::View,
+};
 use crate::root::below;
 
 /// A journal as large as this is taken into the tree before the next power cut, so that it does not grow for ever.
@@ -114,6 +120,8 @@ pub(crate) struct Disk {
     sources: BTreeMap<Inode, Source>,
     /// The root of the saved disk that it has begun as.
     saved: Option<Entry>,
+    /// What was copied to it before the run, and to where.
+    copied: Vec<(PathBuf, Entry)>,
     /// Why something pending could not be filled.
     failure: Option<io::Error>,
     /// Copies for installed programs keep their times.
@@ -146,6 +154,7 @@ impl Disk {
             mapped: Mapped::default(),
             sources: BTreeMap::new(),
             saved: None,
+            copied: Vec::new(),
             failure: None,
             keeps_times: true,
             has_pending_folders: true,

@@ -44,7 +44,7 @@ pub(super) struct Mount {
 }
 
 /// The view of a host. By default it sees the disk as it is.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct View {
     pub(super) image: Option<Root>,
     /// A later one covers the earlier ones.

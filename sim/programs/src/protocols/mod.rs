@@ -11,7 +11,7 @@ mod mysql;
 mod postgres;
 mod redis;
 pub(crate) mod secrets;
-mod sql;
+pub(crate) mod sql;
 #[cfg(test)]
 mod tests;
 mod web;

@@ -83,7 +83,7 @@ fn effect_of(verb: &str) -> Effect {
 }
 
 /// Words, quoted texts and single signs. A comment is a space.
-fn tokens(mut sql: &str, is_mysql: bool) -> impl Iterator<Item = &str> {
+pub(crate) fn tokens(mut sql: &str, is_mysql: bool) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         let is_of_word = |it: char| it.is_alphanumeric() || matches!(it, '_' | '$');
         if let Some((_, end)) = [("--", "\n"), ("/*", "*/")].iter().find(|(start, _)| sql.starts_with(start)) {

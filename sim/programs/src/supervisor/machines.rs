@@ -13,7 +13,7 @@ use dacapo_harness::engine::disk_faults::DiskFaults;
 use dacapo_preload::life::Life;
 
 use crate::{
-    disk::{Disk, RunFolder, Setup, SharedDisk, Trouble, View},
+    disk::{Disk, MachineFiles, RunFolder, Setup, SharedDisk, Trouble, View, Viewer},
     prepared,
     run_request::{Preparation, RunRequest, prepared_hosts},
     system::HostSpec,
@@ -81,6 +81,19 @@ impl Machines {
     /// Returns the path by which a host knows a file of its disk, if it has mounted that.
     pub(super) fn name_of(&self, host: &NodeName, path: &str) -> Option<String> {
         Some(self.views.get(host)?.name_of(path.as_ref())?.display().to_string())
+    }
+
+    /// The files of each machine.
+    pub(super) fn files<'a>(&self, hosts: &'a [HostSpec]) -> Vec<MachineFiles<'a>> {
+        let viewer = |(place, spec): (usize, &'a HostSpec)| {
+            Some(Viewer { place, spec, view: self.views.get(&spec.name)?.clone() })
+        };
+        let mut all = Vec::new();
+        for (machine, disk) in &self.disks {
+            let own = hosts.iter().enumerate().filter(|(_, host)| host.machine == *machine);
+            all.push(MachineFiles { disk: Rc::clone(disk), hosts: own.filter_map(viewer).collect() });
+        }
+        all
     }
 
     /// Copies the files of a host to a real folder.

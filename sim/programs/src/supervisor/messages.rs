@@ -53,6 +53,7 @@ impl Run<'_> {
                         "its library has panicked in {name}, at {file}:{line}; that is a bug of Dacapo"
                     )));
                 }
+                other if self.tables.hides(n, &other) => {}
                 other => self.hosts[n].unheard.push(other),
             }
         }
@@ -134,6 +135,7 @@ impl Run<'_> {
         match note {
             Note::Ready(n) => self.starts[n].awaits_probe = false,
             Note::Reseed(offset) => self.reseed(offset),
+            Note::ReadTables(part) => self.tables.due = Some(part),
             Note::End(ending) => self.end(ending),
             Note::Heard(heard) => self.tell(&Line::Heard(heard))?,
             Note::Stage(stage) => self.reach_stage(stage),

@@ -15,6 +15,7 @@
 //! | `bus` | the records of the bus, and the programs at the other ends of its connections |
 //! | `phases` | from the start of the programs to the last look of the customers |
 //! | `trial` | the runs of a recorded test |
+//! | `tables` | the rows of their databases |
 //! | `preparation` | the steps that run once, before all runs |
 //! | `inbox`, `output`, `messages` | what hosts write and send |
 //! | `observed` | what the detail of a report is made from |
@@ -57,6 +58,7 @@ mod relapses;
 mod runtimes;
 mod starts;
 mod suspects;
+mod tables;
 mod trial;
 
 use std::{
@@ -93,7 +95,7 @@ use self::{
 };
 use crate::{
     customers::Memory,
-    run_request::{Ending, Line, Preparation, RunRequest},
+    run_request::{Ending, Line, Preparation, RunRequest, Task},
     system::HostSpec,
 };
 
@@ -172,6 +174,7 @@ struct Run<'a> {
     memory: Memory,
     has_had_fault: bool,
     suspects: Suspects,
+    tables: tables::TableReader,
     holding: hold::Holding,
     tried: trial::Tried,
     /// Records so far.
@@ -228,6 +231,7 @@ impl<'a> Run<'a> {
             memory: Memory::of(request),
             has_had_fault: false,
             suspects: Suspects::default(),
+            tables: tables::TableReader::default(),
             holding: hold::Holding::of(request),
             tried: trial::Tried::default(),
             step: 0,
@@ -269,6 +273,9 @@ impl<'a> Run<'a> {
     }
 
     fn go(&mut self) -> io::Result<Ending> {
+        if let Task::ReadFixtures(wanted) = &self.request.task {
+            return self.read_fixtures(wanted);
+        }
         self.begin()?;
         let mut moments = 0_u64;
         loop {
@@ -293,6 +300,7 @@ impl<'a> Run<'a> {
         self.move_hosts()?;
         self.deliver()?;
         self.take_turns()?;
+        self.read_tables()?;
         self.look_at_starts();
         let phase = self.phase;
         if self.ending.is_none() {

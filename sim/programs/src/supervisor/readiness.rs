@@ -3,7 +3,11 @@
 use std::io;
 
 use super::{Run, SECOND_NS, host, phases::Phase, process::Executable};
-use crate::{program::ProgramSpec, run_request::Ending, system::Condition};
+use crate::{
+    program::ProgramSpec,
+    run_request::{Ending, Task},
+    system::Condition,
+};
 
 /// The wait before each health check.
 const CHECK_EVERY_NS: u64 = SECOND_NS / 4;
@@ -54,6 +58,9 @@ impl Run<'_> {
 
     /// Whether a host has started before, or nothing holds its first start back.
     pub(super) fn may_start(&self, n: usize) -> bool {
+        if let Task::ReadFixtures(wanted) = &self.request.task {
+            return n == wanted.database.server.host;
+        }
         let is_early =
             (self.clients.contains_key(&n) || self.specs[n].is_test || self.awaits_bus(n)) && self.origin_ns.is_none();
         self.hosts[n].life > 0 || !(is_early || self.starts[n].is_done || self.waits_for(n).is_some())

@@ -109,7 +109,7 @@ impl fmt::Debug for Runs {
 }
 
 /// What all plans of a test have in common.
-pub(super) fn blank(scenario: &str) -> Plan {
+pub(crate) fn blank(scenario: &str) -> Plan {
     let (profile, mask, operations, faults, bug) = Default::default();
     let settings = Settings { customers: 2, duration_us: LASTING_US, store: StoreKind::Disk, ..Settings::plain() };
     let (version, scenario) = (plan::VERSION, scenario.to_owned());

@@ -25,10 +25,10 @@ const LOOPBACK: u32 = 0x7f00_0001;
 /// The supervisor's side of a socket that has no connection.
 #[derive(Debug)]
 pub(super) struct Unconnected {
-    fd: OwnedFd,
+    pub(super) fd: OwnedFd,
     pub(super) tuning: Tuning,
     /// The connections that it was given as a listener.
-    handed: u64,
+    pub(super) handed: u64,
 }
 
 impl Unconnected {

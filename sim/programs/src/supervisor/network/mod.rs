@@ -12,6 +12,7 @@
 //! | `exchanges` | whether the requests of a host are answered |
 //! | `breaks` | resets, time-outs, keepalive, and hosts that die |
 //! | `frozen` | what moves while a run holds |
+//! | `private` | the supervisor's own connections |
 //! | `datagrams` | UDP |
 //! | `name_server` | DNS |
 
@@ -21,6 +22,7 @@ mod datagrams;
 mod exchanges;
 mod frozen;
 mod name_server;
+mod private;
 mod routes;
 mod streams;
 mod tls;
@@ -149,6 +151,8 @@ pub(super) struct Network {
     /// A flow that was full has room again.
     has_room: bool,
     pub(super) exchanges: Exchanges,
+    /// The user who has last logged in to `MySQL` at each host.
+    pub(super) mysql_users: BTreeMap<Host, String>,
     /// Hosts for which something has arrived.
     pub(super) touched: BTreeSet<Host>,
     pub(super) news: Vec<News>,
@@ -176,6 +180,7 @@ impl Network {
             buffer: vec![0; 65_536].into(),
             has_room: false,
             exchanges: Exchanges::default(),
+            mysql_users: BTreeMap::new(),
             touched: BTreeSet::new(),
             news: Vec::new(),
             messages: Vec::new(),

@@ -242,6 +242,9 @@ impl Network {
         if let Part::Bytes(bytes) = &mut part {
             self.news.extend(first_line(bytes).map(|line| News::Message { from, to, line }));
             self.messages.push([from, to]);
+            if way == 0 && connection.flows[0].sent == 0 {
+                self.mysql_users.extend(crate::tables::mysql::user_of(bytes).map(|user| (to, user)));
+            }
             let of = bytes.len();
             if let Some((id, first, gap_ns)) = connection.pieces(way, of, world) {
                 rest = Some((bytes.split_off(first), gap_ns));

@@ -1,0 +1,147 @@
+//! The files of a disk beside those with which it has begun, for the reader of tables. Looking fills nothing that is pending.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use super::{Disk, SharedDisk, View, entry::Entry, metadata_below, names_in, view::MOUNTED};
+use crate::{
+    file::is_temporary,
+    root::below,
+    system::HostSpec,
+    tables::{FileState, Files, server::Product, sqlite},
+};
+
+/// The disk of a machine, and how its hosts see it.
+pub(crate) struct MachineFiles<'a> {
+    pub(crate) disk: SharedDisk,
+    pub(crate) hosts: Vec<Viewer<'a>>,
+}
+
+pub(crate) struct Viewer<'a> {
+    /// Its place in the run.
+    pub(crate) place: usize,
+    pub(crate) spec: &'a HostSpec,
+    pub(crate) view: View,
+}
+
+/// A database on a disk.
+pub(crate) enum Store {
+    Sqlite,
+    /// A data directory. Without `is_open`, no server has started in it, or a power cut has hidden that.
+    Server {
+        product: Product,
+        is_open: bool,
+    },
+}
+
+impl MachineFiles<'_> {
+    /// Searches the folders that programs have touched.
+    pub(crate) fn stores(&self) -> Vec<(PathBuf, Store)> {
+        let (disk, mut stores, mut folders) = (self.disk.borrow(), Vec::new(), vec![PathBuf::from("/")]);
+        while let Some(folder) = folders.pop() {
+            let real = below(&disk.root, &folder);
+            let names = names_in(&real).unwrap_or_default();
+            if let Some((product, marker)) =
+                Product::MARKERS.into_iter().find(|it| names.iter().any(|name| name == it.1))
+            {
+                let is_open = matches!(self.state(&folder.join(marker)), FileState::Opened { .. });
+                stores.push((folder, Store::Server { product, is_open }));
+                continue;
+            }
+            for name in names {
+                let real = real.join(&name);
+                match real.symlink_metadata() {
+                    Ok(found) if found.is_dir() && disk.pending(&found).is_none() => folders.push(folder.join(name)),
+                    Ok(found) if sqlite::is_database(&disk.state_of(real, &found)) => {
+                        stores.push((folder.join(name), Store::Sqlite));
+                    }
+                    _ => {}
+                }
+            }
+        }
+        stores
+    }
+
+    /// Where the bytes are of the file that a host knows by this name.
+    pub(crate) fn file_of(&self, host: usize, name: &Path) -> Option<PathBuf> {
+        self.current(&self.hosts.iter().find(|it| it.place == host)?.view.on_disk(name))
+    }
+
+    fn lower(&self, path: &Path) -> Option<PathBuf> {
+        self.hosts.iter().find_map(|host| host.lower(path))
+    }
+}
+
+impl Files for MachineFiles<'_> {
+    fn state(&self, path: &Path) -> FileState {
+        let disk = self.disk.borrow();
+        if let Some(found) = metadata_below(&disk.root, path) {
+            return disk.state_of(below(&disk.root, path), &found);
+        }
+        let above = path.ancestors().find_map(|folder| metadata_below(&disk.root, folder));
+        let is_pending = above.is_some_and(|found| disk.pending(&found).is_some());
+        if is_pending || self.lower(path).is_some() { FileState::Untouched } else { FileState::Missing }
+    }
+
+    fn original(&self, path: &Path) -> Option<PathBuf> {
+        let disk = self.disk.borrow();
+        let copied = disk.copied.iter().rev().find_map(|(top, entry)| entry.find(path.strip_prefix(top).ok()?));
+        match copied {
+            // A link may say that the preparation has deleted the lower file.
+            Some(entry) => Some(entry.real).filter(|real| !real.is_symlink()),
+            None => self.lower(path),
+        }
+    }
+
+    fn names(&self, folder: &Path) -> Vec<String> {
+        let root = &self.disk.borrow().root;
+        let is_folder = metadata_below(root, folder).is_some_and(|found| found.is_dir());
+        let names = is_folder.then(|| names_in(&below(root, folder)).unwrap_or_default());
+        names.into_iter().flatten().filter_map(|name| name.into_string().ok()).collect()
+    }
+}
+
+impl Viewer<'_> {
+    /// The name by which it knows a path of the disk, if it sees that.
+    pub(crate) fn name_of(&self, path: &Path) -> Option<PathBuf> {
+        let is_plain = self.view.image.is_none() && !path.starts_with(MOUNTED);
+        self.view.name_of(path).or_else(|| is_plain.then(|| path.to_owned()))
+    }
+
+    /// The file of its image, or of the real machine, that it sees where the disk has none.
+    fn lower(&self, path: &Path) -> Option<PathBuf> {
+        let name = self.name_of(path)?;
+        if let Some(image) = &self.view.image {
+            return self.view.in_image(&name).filter(|it| !it.is_symlink()).map(|_| below(&image.folder, &name));
+        }
+        let is_in = |folder: &PathBuf| name.starts_with(folder);
+        let mut project = self.spec.directory.iter().filter(|it| it.ancestors().skip(1).any(is_temporary));
+        let is_hidden =
+            self.spec.volumes.iter().any(is_in) || name.ancestors().any(is_temporary) && !project.any(is_in);
+        (name == path && !is_hidden && name.exists()).then_some(name)
+    }
+}
+
+impl Disk {
+    fn state_of(&self, real: PathBuf, found: &fs::Metadata) -> FileState {
+        match self.pending(found) {
+            _ if !found.is_file() => FileState::Missing,
+            Some(_) => FileState::Untouched,
+            None => FileState::Opened { real, bytes: found.len() },
+        }
+    }
+}
+
+impl Entry {
+    /// What is at a relative path below this.
+    fn find(&self, path: &Path) -> Option<Self> {
+        let mut entry = self.clone();
+        for name in path {
+            let inside = entry.is_folder().then(|| entry.inside())?.ok()?;
+            entry = inside.into_iter().find(|it| it.name == name)?;
+        }
+        Some(entry)
+    }
+}

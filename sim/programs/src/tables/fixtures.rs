@@ -1,0 +1,148 @@
+//! Turns what a run has read of a server into the rows that differ from the fixtures.
+//!
+//! A server no longer has the old versions of its rows. So the same tables are read, with the same conditions, in a run in
+//! which only that server starts. The result serves all runs of a campaign.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{logins::Login, server::Server, values};
+use crate::trials::evidence::{Reading, Table};
+
+/// A reading as the supervisor tells it. The tables of servers are still missing in it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct RawReading {
+    pub(crate) reading: Reading,
+    pub(crate) dumps: Vec<Dump>,
+}
+
+/// A database of a server, and how to get in.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Database {
+    pub(crate) server: Server,
+    pub(super) name: String,
+    pub(super) login: Login,
+}
+
+/// What was read of a database. Tables have the names by which statements know them; one that is missing has no rows.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Dump {
+    pub(super) database: Database,
+    /// The database was there when the run began.
+    pub(super) has_fixtures: bool,
+    pub(super) scans: BTreeMap<String, Scan>,
+    /// The tables that did not have to be read.
+    pub(super) skipped: BTreeSet<String>,
+}
+
+/// What was read of a table.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct Scan {
+    /// All rows that meet the condition count as added.
+    pub(super) table: Table,
+    pub(super) condition: Option<String>,
+    /// What each column has in rows that are older than itself.
+    pub(super) defaults: Vec<Value>,
+    /// Why it has no rows.
+    pub(super) failure: Option<String>,
+}
+
+/// Which fixtures a run is to read.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Wanted {
+    pub(crate) database: Database,
+    pub(super) selection: Selection,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum Selection {
+    /// All that may differ from the fixtures.
+    Changed,
+    SmallTables,
+    /// These tables, each with its condition.
+    Tables(BTreeMap<String, Option<String>>),
+}
+
+/// Some fixtures, or why they cannot be read.
+pub(crate) type Fixtures = Result<Arc<Dump>, String>;
+
+impl RawReading {
+    pub(crate) fn finish(self, fixtures: &dyn Fn(Wanted) -> Fixtures) -> Reading {
+        let Self { mut reading, dumps } = self;
+        for mut dump in dumps {
+            match dump.subtract(fixtures) {
+                Ok(()) => dump.add_to(&mut reading),
+                Err(why) => reading.unread.push((dump.database.store(), why)),
+            }
+        }
+        reading
+    }
+}
+
+impl Database {
+    pub(super) fn store(&self) -> String {
+        format!("{}/{}", self.server.name, self.name)
+    }
+}
+
+impl Dump {
+    pub(crate) fn row_count(&self) -> usize {
+        self.scans.values().map(|scan| scan.table.added.len()).sum()
+    }
+
+    /// Counts the fixtures as removed wherever rows were read.
+    fn subtract(&mut self, fixtures: &dyn Fn(Wanted) -> Fixtures) -> Result<(), String> {
+        if !self.has_fixtures {
+            return Ok(());
+        }
+        let database = self.database.clone();
+        let small = fixtures(Wanted { database: database.clone(), selection: Selection::SmallTables })?;
+        let mut large = BTreeMap::new();
+        for name in small.skipped.difference(&self.skipped) {
+            match self.scans.get(name) {
+                Some(Scan { failure: Some(_), .. }) => {}
+                scan => drop(large.insert(name.clone(), scan.and_then(|scan| scan.condition.clone()))),
+            }
+        }
+        self.remove(&small);
+        if !large.is_empty() {
+            self.remove(&*fixtures(Wanted { database, selection: Selection::Tables(large) })?);
+        }
+        Ok(())
+    }
+
+    fn remove(&mut self, fixtures: &Self) {
+        for (name, old) in fixtures.scans.iter().filter(|(name, _)| !self.skipped.contains(*name)) {
+            let Scan { table, defaults, failure, .. } = self.scans.entry(name.clone()).or_insert_with(|| {
+                let mut emptied = old.clone();
+                emptied.table.added.clear();
+                emptied
+            });
+            *failure = failure.take().or_else(|| old.failure.clone());
+            for row in &old.table.added {
+                table.removed.push(values::migrated(row, &old.table.columns, &table.columns, defaults));
+            }
+        }
+    }
+
+    /// The partitions of a table become one.
+    fn add_to(self, reading: &mut Reading) {
+        let mut tables: Vec<Table> = Vec::new();
+        for Scan { table, failure, .. } in self.scans.into_values() {
+            if let Some(why) = failure {
+                reading.unread.push((format!("{}/{}", table.store, table.name), why));
+            } else if let Some(whole) = tables.iter_mut().find(|it| it.name == table.name && it.store == table.store) {
+                whole.added.extend(table.added);
+                whole.removed.extend(table.removed);
+            } else {
+                tables.push(table);
+            }
+        }
+        reading.tables.extend(tables.into_iter().filter_map(values::net_change));
+    }
+}

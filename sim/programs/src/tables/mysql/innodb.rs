@@ -1,0 +1,101 @@
+//! Finds the keys of changed rows in the file of a table. InnoDB keeps rows in a chain of leaves, ordered by primary key.
+
+use std::{collections::BTreeSet, fs::File, os::unix::fs::FileExt as _, path::Path};
+
+use crate::tables::{big_endian, server::Extent};
+
+/// The default. Files with other pages, or with compressed or encrypted ones, are not understood.
+const PAGE_BYTES: usize = 16_384;
+
+/// Offsets in a page.
+const PREVIOUS_AT: usize = 8;
+const NEXT_AT: usize = 12;
+const LAST_CHANGE_AT: usize = 16;
+const TYPE_AT: usize = 24;
+const LEVEL_AT: usize = 64;
+const INDEX_AT: usize = 66;
+const INFIMUM_AT: usize = 99;
+
+const NO_PAGE: usize = 0xffff_ffff;
+
+/// The types of pages: one of an index, and the root of the definitions that `MySQL` keeps before the rows.
+const INDEX: usize = 17_855;
+const DEFINITIONS: usize = 17_853;
+
+/// A table with more changed ranges is read whole.
+const RANGES_MAX: usize = 1_000;
+
+/// An integer with which the primary key begins.
+pub(super) struct Key {
+    pub(super) column: String,
+    pub(super) bytes: usize,
+    pub(super) is_signed: bool,
+}
+
+/// The rows that a changed leaf holds or has held. Returns nothing if the files do not tell.
+pub(super) fn changes([original, current]: [&Path; 2], key: Option<&Key>) -> Option<Extent> {
+    let files = [Tablespace(File::open(original).ok()?), Tablespace(File::open(current).ok()?)];
+    // A table that was rebuilt has another index.
+    let index = files[0].primary_index().filter(|index| files[1].primary_index() == Some(*index))?;
+    let mut ranges = BTreeSet::new();
+    for number in 0..files[1].0.metadata().ok()?.len() as usize / PAGE_BYTES {
+        if files[0].last_change(number) == files[1].last_change(number) {
+            continue;
+        }
+        for file in &files {
+            let page = file.page(number).unwrap_or_default();
+            // The root has another type in a table to which MariaDB has added a column.
+            let is_of_index = big_endian::<2>(&page, TYPE_AT) == Some(INDEX) || number == 3;
+            if is_of_index && big_endian::<8>(&page, INDEX_AT)? == index && big_endian::<2>(&page, LEVEL_AT)? == 0 {
+                ranges.insert(file.range(&page, key?)?);
+            }
+        }
+    }
+    match ranges.len() {
+        0 => Some(Extent::Nothing),
+        1..=RANGES_MAX => Some(Extent::Where(Vec::from_iter(ranges).join(" or "))),
+        _ => None,
+    }
+}
+
+struct Tablespace(File);
+
+impl Tablespace {
+    fn page(&self, number: usize) -> Option<Vec<u8>> {
+        let mut page = vec![0; PAGE_BYTES];
+        self.0.read_exact_at(&mut page, (number * PAGE_BYTES) as u64).ok().map(|()| page)
+    }
+
+    fn last_change(&self, number: usize) -> Option<[u8; 8]> {
+        let mut position = [0; 8];
+        self.0.read_exact_at(&mut position, (number * PAGE_BYTES + LAST_CHANGE_AT) as u64).ok().map(|()| position)
+    }
+
+    fn primary_index(&self) -> Option<usize> {
+        let number = if big_endian::<2>(&self.page(3)?, TYPE_AT)? == DEFINITIONS { 4 } else { 3 };
+        let root = self.page(number)?;
+        // MariaDB clears the word when it adds a column.
+        let is_plain = [b"infimum\0", &[0; 8]].iter().any(|word| root[INFIMUM_AT..].starts_with(*word));
+        big_endian::<8>(&root, INDEX_AT).filter(|_| is_plain && big_endian::<4>(&root, 4) == Some(number))
+    }
+
+    /// The keys from a leaf up to the next. That covers leaves between them that were freed, and so never written.
+    fn range(&self, leaf: &[u8], key: &Key) -> Option<String> {
+        let from = match big_endian::<4>(leaf, PREVIOUS_AT)? {
+            NO_PAGE => "true".to_owned(),
+            _ => format!("{} >= {}", key.column, key.first_in(leaf)?),
+        };
+        Some(match big_endian::<4>(leaf, NEXT_AT)? {
+            NO_PAGE => from,
+            next => format!("{from} and {} <= {}", key.column, key.first_in(&self.page(next)?)?),
+        })
+    }
+}
+
+impl Key {
+    fn first_in(&self, leaf: &[u8]) -> Option<i128> {
+        let record = leaf.get(INFIMUM_AT + big_endian::<2>(leaf, INFIMUM_AT - 2)?..)?;
+        let stored = record.get(..self.bytes)?.iter().fold(0, |number, byte| number << 8 | i128::from(*byte));
+        Some(stored - (i128::from(self.is_signed) << (8 * self.bytes - 1)))
+    }
+}

@@ -1,0 +1,139 @@
+//! A client of `MySQL` and MariaDB for queries in text.
+
+use super::passwords::{self, CACHING_SHA2, NATIVE};
+use crate::tables::{
+    c_string, little_endian,
+    logins::Login,
+    server::Row,
+    stream::{Failure, Stream},
+};
+
+/// `LONG_PASSWORD`, `CONNECT_WITH_DB`, `PROTOCOL_41`, `SECURE_CONNECTION`, `MULTI_STATEMENTS`, `MULTI_RESULTS`, `PLUGIN_AUTH`.
+const CAPABILITIES: u32 = 0x000b_8209;
+const UTF8MB4: u8 = 45;
+const NONCE_BYTES: usize = 20;
+
+/// A packet of this length goes on in the next.
+const PACKET_BYTES_MAX: usize = 0xff_ffff;
+
+const COM_QUIT: u8 = 1;
+const COM_QUERY: u8 = 3;
+
+/// The first bytes of the server's packets. During a login, `END` asks for another plugin.
+const OK: u8 = 0;
+const MORE: u8 = 1;
+const END: u8 = 0xfe;
+const ERROR: u8 = 0xff;
+
+/// The steps of `caching_sha2_password`.
+const WANTS_KEY: u8 = 2;
+const IS_CACHED: u8 = 3;
+const IS_NOT_CACHED: u8 = 4;
+
+const NULL: u8 = 0xfb;
+const MORE_RESULTS: usize = 8;
+
+/// The user, if these first bytes of a client are a login.
+pub(crate) fn user_of(bytes: &[u8]) -> Option<String> {
+    let is_login = bytes.len() > 36 && little_endian::<4>(bytes, 0)? == (bytes.len() - 4) | 1 << 24;
+    (is_login && bytes[13..32] == [0; 19]).then(|| c_string(&bytes[36..]))
+}
+
+pub(super) fn log_in(stream: &mut Stream<'_>, login: &Login, database: &str) -> Result<(), Failure> {
+    let Login { user, password, .. } = login;
+    let scrambled = |plugin: &str, nonce: &[u8]| {
+        passwords::scrambled(plugin, password, nonce).ok_or_else(|| Failure::Refused(format!("it asks for {plugin}")))
+    };
+    let (plugin, mut nonce) = challenge(&receive(stream)?.1).ok_or_else(Failure::malformed)?;
+    let proof = scrambled(plugin, &nonce)?;
+    let head = [&CAPABILITIES.to_le_bytes()[..], &(1_u32 << 30).to_le_bytes(), &[UTF8MB4], &[0; 23]].concat();
+    let tail = format!("{database}\0{plugin}\0");
+    send(stream, 1, &[&head, user.as_bytes(), &[0, proof.len() as u8], &proof, tail.as_bytes()].concat())?;
+    loop {
+        let (number, packet) = receive(stream)?;
+        let response = match &packet[..] {
+            [OK, ..] => return Ok(()),
+            [END, rest @ ..] => {
+                let plugin = c_string(rest);
+                nonce = rest.iter().skip(plugin.len() + 1).take(NONCE_BYTES).copied().collect();
+                scrambled(&plugin, &nonce)?
+            }
+            [MORE, IS_CACHED] => continue,
+            [MORE, IS_NOT_CACHED] => vec![WANTS_KEY],
+            [MORE, key @ ..] => {
+                passwords::encrypted(password, &nonce, &c_string(key)).ok_or_else(Failure::malformed)?
+            }
+            _ => return Err(Failure::malformed()),
+        };
+        send(stream, number.wrapping_add(1), &response)?;
+    }
+}
+
+pub(super) fn log_out(stream: &mut Stream<'_>) -> Result<(), Failure> {
+    send(stream, 0, &[COM_QUIT])
+}
+
+pub(super) fn query(stream: &mut Stream<'_>, sql: &str) -> Result<Vec<Row>, Failure> {
+    let is_end = |packet: &[u8]| packet.len() < 9 && packet.starts_with(&[END]);
+    send(stream, 0, &[&[COM_QUERY], sql.as_bytes()].concat())?;
+    let mut rows = Vec::new();
+    loop {
+        let mut packet = receive(stream)?.1;
+        if !packet.starts_with(&[OK]) {
+            // The descriptions of the columns come first.
+            while !is_end(&receive(stream)?.1) {}
+            packet = receive(stream)?.1;
+            while !is_end(&packet) {
+                rows.push(row(&packet).ok_or_else(Failure::malformed)?);
+                packet = receive(stream)?.1;
+            }
+        }
+        // No statement changes a row, so both kinds of packets have the status here.
+        if little_endian::<2>(&packet, 3).ok_or_else(Failure::malformed)? & MORE_RESULTS == 0 {
+            return Ok(rows);
+        }
+    }
+}
+
+/// The plugin and the nonce in the server's greeting.
+fn challenge(greeting: &[u8]) -> Option<(&'static str, Vec<u8>)> {
+    let after_version = &greeting[greeting.iter().position(|byte| *byte == 0)? + 1..];
+    let nonce = [after_version.get(4..12)?, after_version.get(31..43)?].concat();
+    Some((if c_string(after_version.get(44..)?) == CACHING_SHA2 { CACHING_SHA2 } else { NATIVE }, nonce))
+}
+
+fn send(stream: &mut Stream<'_>, number: u8, payload: &[u8]) -> Result<(), Failure> {
+    stream.send(&[&payload.len().to_le_bytes()[..3], &[number], payload])
+}
+
+/// The number and the payload of a packet that is no error.
+fn receive(stream: &mut Stream<'_>) -> Result<(u8, Vec<u8>), Failure> {
+    let (mut payload, mut number, mut length) = (Vec::new(), 0, PACKET_BYTES_MAX);
+    while length == PACKET_BYTES_MAX {
+        let head = stream.take(4)?;
+        (number, length) = (head[3], little_endian::<3>(head, 0).unwrap_or_default());
+        payload.extend_from_slice(stream.take(length)?);
+    }
+    match &payload[..] {
+        [ERROR, _, _, b'#', _, _, _, _, _, text @ ..] | [ERROR, _, _, text @ ..] => {
+            Err(Failure::Refused(c_string(text)))
+        }
+        _ => Ok((number, payload)),
+    }
+}
+
+fn row(mut packet: &[u8]) -> Option<Row> {
+    let mut row = Row::new();
+    while let Some(&first) = packet.split_off_first() {
+        let length = match first {
+            NULL => 0,
+            0xfc => little_endian::<2>(packet.split_off(..2)?, 0)?,
+            0xfd => little_endian::<3>(packet.split_off(..3)?, 0)?,
+            0xfe => little_endian::<8>(packet.split_off(..8)?, 0)?,
+            short => short.into(),
+        };
+        let value = packet.split_off(..length)?;
+        row.push((first != NULL).then(|| value.to_vec()));
+    }
+    Some(row)
+}
