@@ -1,5 +1,6 @@
 //! Carries plans out: sends them to a supervisor, and judges the records that come back.
 
+mod calm;
 mod fixtures;
 mod trial;
 
@@ -373,7 +374,8 @@ impl<S: Scenario> Engine<S> {
     fn judged(&self, plan: &Plan, options: &RunOptions, audit: Audit, calls: &mut Calls) -> Result<Outcome, PlanError> {
         plan.check(&self.scenario)?;
         self.prepare(plan)?;
-        let request = RunRequest { audit, attendance: hold::of_plan(), ..self.request(plan.clone(), options) };
+        let mut request = RunRequest { audit, attendance: hold::of_plan(), ..self.request(plan.clone(), options) };
+        self.expect_confirmation(plan, &mut request.task);
         let judge = match (self.scenario.has_programs_on_bus(), plan.bug) {
             (true, _) => Judge::of_programs(&Limits::default(), self.scenario.properties()),
             (false, None) => Judge::without_bus(self.scenario.properties()),
@@ -391,6 +393,12 @@ impl<S: Scenario> Engine<S> {
             run.unwrap_or_else(|error| Run { ending: Some(Ending::Broken(error.to_string())), ..Run::default() });
         let trial = plan.details().trial;
         let compared = trial.as_ref().map(|trial| self.compare(plan, trial, &mut run, &mut recorder));
+        if let Some(trial) = trial
+            .as_ref()
+            .filter(|_| matches!(run.ending, Some(Ending::Done | Ending::DoesNotRestart(_) | Ending::Panicked(..))))
+        {
+            self.clear_usual_refusals(plan, trial, &mut run.refusals);
+        }
         let (mut panicked, mut stuck) = (false, false);
         let violation =
             |(property, sentence), step, message| Violation { property, sentence, step, message, steps: Vec::new() };

@@ -43,18 +43,53 @@ pub(crate) fn remedy(kind: Refusal) -> Option<&'static str> {
     })
 }
 
-/// The first refusal of a run that may be the cause of what follows, in a sentence.
-#[derive(Debug, Default)]
-pub(crate) struct Refusals(Option<String>);
+/// So many different refusals of a run are kept.
+const SUSPECTS_MAX: usize = 256;
+
+/// The refusals of a run that may be the cause of what follows, as sentences in their order.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Refusals(Vec<String>);
 
 impl Refusals {
     /// Takes a refusal that has a [`remedy`].
     pub(crate) fn suspect(&mut self, sentence: String) {
-        self.0.get_or_insert(sentence);
+        if self.0.len() < SUSPECTS_MAX && !self.has(&sentence) {
+            self.0.push(sentence);
+        }
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// No longer suspects what a run without a failure was refused too.
+    pub(crate) fn clear_those_of(&mut self, calm: &Self) {
+        self.0.retain(|sentence| !calm.has(sentence));
     }
 
     /// Why this failure decides nothing, if that is so.
     pub(crate) fn excuse(&self, failure: &str) -> Option<String> {
-        Some(format!("{}. The run then failed, perhaps for that reason: {failure}", self.0.as_ref()?))
+        Some(format!("{}. The run then failed, perhaps for that reason: {failure}", self.0.first()?))
+    }
+
+    /// Numbers do not count, since they are those of instances and processes.
+    fn has(&self, sentence: &str) -> bool {
+        let is_no_digit = |byte: &u8| !byte.is_ascii_digit();
+        self.0.iter().any(|own| own.bytes().filter(is_no_digit).eq(sentence.bytes().filter(is_no_digit)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_no_calm_run_was_refused_excuses_a_failure() {
+        let calm = Refusals(vec!["app-0 was refused /run/7".to_owned()]);
+        let mut run = Refusals::default();
+        run.suspect("app-1 was refused /run/12".to_owned());
+        run.suspect("app-1 was refused /recovery".to_owned());
+        run.clear_those_of(&calm);
+        assert!(run.excuse("lost").is_some_and(|excuse| excuse.starts_with("app-1 was refused /recovery.")));
     }
 }

@@ -7,7 +7,10 @@ use std::{
 };
 
 use dacapo_core::{ServiceName, trace::What};
-use dacapo_harness::plan::{Trial, TrialRequest};
+use dacapo_harness::{
+    Harm,
+    plan::{Piece, Trial, TrialRequest},
+};
 use dacapo_picture::words::clipped;
 use tokio::{
     task::spawn_local,
@@ -32,6 +35,7 @@ use crate::{
         places::{self, Places},
         routes::called_in,
         script::{Heard, Move, Part, Script},
+        settling::wait_us,
     },
 };
 
@@ -55,6 +59,8 @@ pub(crate) struct Player {
     /// What is left of the time for starting again.
     recovery: Cell<Duration>,
     is_confirmed: Cell<bool>,
+    /// Log-ins that change something are repeated only in a run in which a restart may end their sessions.
+    repeats_log_ins: bool,
     state: RefCell<State>,
 }
 
@@ -66,6 +72,10 @@ struct State {
     sent: BTreeMap<u32, u64>,
     secrets: BTreeSet<String>,
     cookies: Cookies,
+    /// The response to the tried request in a calm run.
+    confirmation: Option<Answer>,
+    /// When the background work of the test's last request has ended.
+    settled: Option<Instant>,
 }
 
 struct Kept {
@@ -85,7 +95,10 @@ struct Filled {
 
 impl Player {
     pub(crate) fn of(request: &RunRequest, trial: Trial) -> Self {
+        let restarts =
+            request.plan.faults.iter().any(|it| matches!(it.what, Harm::Crash { .. } | Harm::PowerCut { .. }));
         Self {
+            repeats_log_ins: restarts || trial.requests.iter().all(|it| it.is_read || !it.is_intrusive),
             hosts: request.system.hosts.iter().map(|host| host.service.clone()).collect(),
             recovery: PATIENCE.max(Duration::from_micros(request.system.recovery_us)).into(),
             is_confirmed: false.into(),
@@ -102,11 +115,15 @@ impl Player {
     async fn play(&self, moves: &[Move]) {
         for step in moves {
             match *step {
+                Move::Send(Part::LogIn, _) if !self.repeats_log_ins => {}
                 Move::Send(part, id) => {
                     let mut heard = self.send(part, id, usize::from(part == Part::Tried(1)), 0).await;
-                    // A page may show a message once. What stays is what counts.
+                    // A page may show a message once. What stays is what counts, unless the page itself is shown only once.
                     if matches!(part, Part::Look | Part::LookAgain) && heard.answer.is_page() {
-                        heard = self.send(part, id, 0, 0).await;
+                        let again = self.send(part, id, 0, 0).await;
+                        if again.answer.is_page() || again.answer.has_failed() || self.trial.revision == 0 {
+                            heard = again;
+                        }
                     }
                     note(Note::Heard(heard));
                 }
@@ -121,6 +138,7 @@ impl Player {
                 Move::Rest(us) => sleep(Duration::from_micros(us)).await,
                 Move::Reseed(offset) => note(Note::Reseed(offset)),
                 Move::Reach(stage) => note(Note::Stage(stage)),
+                Move::Expect(ref answer) => self.state.borrow_mut().confirmation = Some(answer.clone()),
                 Move::UnlessConfirmed(_) if self.is_confirmed.get() => {}
                 Move::UnlessConfirmed(ref moves) => Box::pin(self.play(moves)).await,
                 Move::ReadTables(part) => {
@@ -137,7 +155,7 @@ impl Player {
         let request = self.trial.request(id).expect("scripts are made of their trial");
         let TrialRequest { service, port, method, is_read, .. } = request;
         let Filled { path, headers, body, is_guessed } = self.fill(request, part);
-        let pause_us = if matches!(part, Part::Before | Part::After) { request.pause_us } else { delay_us };
+        let pause_us = if matches!(part, Part::Before | Part::After) { self.pause_us(request) } else { delay_us };
         if pause_us > 0 {
             sleep(Duration::from_micros(pause_us)).await;
         }
@@ -232,9 +250,14 @@ impl Player {
     }
 
     fn keep(&self, part: Part, request: &TrialRequest, path: &str, answer: &Answer) {
-        let (state, rank) = (&mut *self.state.borrow_mut(), (!answer.is_good(), part));
+        let is_confirmed = self.confirms(part, answer);
+        let rank = (!is_confirmed || self.lacks_values(part, request.id, answer), part);
+        let state = &mut *self.state.borrow_mut();
         if part == Part::Tried(0) {
-            self.is_confirmed.set(answer.is_good());
+            self.is_confirmed.set(is_confirmed);
+        }
+        if matches!(part, Part::Before | Part::After) && self.trial.revision > 0 {
+            state.settled = Some(Instant::now() + Duration::from_micros(wait_us(request)));
         }
         if self.trial.keeps_cookies {
             state.cookies.keep(Visit { customer: 0, service: &request.service, path, now: now() }, &answer.headers);
@@ -244,6 +267,34 @@ impl Player {
         {
             state.kept.insert(request.id, Kept { rank, answer: answer.clone(), places: None });
         }
+    }
+
+    /// The test's own pause, or longer if background work still goes on.
+    fn pause_us(&self, request: &TrialRequest) -> u64 {
+        let left = self.state.borrow().settled.map(|at| at.saturating_duration_since(Instant::now()));
+        request.pause_us.max(left.unwrap_or_default().as_micros() as u64)
+    }
+
+    /// A client cannot see effects, so it retries after any response of an unusual structure.
+    fn confirms(&self, part: Part, answer: &Answer) -> bool {
+        if self.trial.revision == 0 {
+            return answer.is_good();
+        }
+        let state = self.state.borrow();
+        let calm = state.confirmation.as_ref().filter(|_| part == Part::Tried(0));
+        answer.is_success() && calm.is_none_or(|calm| answer.has_shape_of(calm))
+    }
+
+    /// Whether the response to a request that is sent twice lacks a value that others take from it, as a refusal with a 200 does.
+    fn lacks_values(&self, part: Part, id: u32, answer: &Answer) -> bool {
+        if self.trial.revision == 0 || !matches!(part, Part::Tried(_) | Part::LogIn) {
+            return false;
+        }
+        let places = Places::of(answer);
+        let mut taken = self.trial.requests.iter().flat_map(TrialRequest::pieces).filter(|it| it.source() == Some(id));
+        taken.any(
+            |it| matches!(it, Piece::Flow { place, .. } if place.starts_with("body") && places.at(place).is_none()),
+        )
     }
 
     /// A text for the records. It is cut only after it was masked, so that no half of a secret stays.

@@ -32,8 +32,9 @@ impl<S: Scenario> Engine<S> {
             request.system.hosts.iter_mut().for_each(|host| host.program.may_exit = true);
         }
         request.system.hosts.extend(test);
-        let run =
+        let mut run =
             self.carry_out(&request, &mut unjudged(), &mut Calls::default(), None).map_err(|it| it.to_string())?;
+        run.observed.played.refusals.clone_from(&run.refusals);
         let why = match run.ending {
             Some(Ending::Done) | None => return Ok(run.observed),
             Some(Ending::TestFailed(how)) => return Ok(Observed { test_failure: Some(how), ..run.observed }),
@@ -114,6 +115,7 @@ impl Observed {
             | What::OperationUnknown { operation, .. }
             | What::OperationAnswered { operation, .. } => {
                 self.played.steps.entry(*operation).or_default().push(step);
+                self.played.answered_us.insert(*operation, at.0);
             }
             What::FaultBegun { .. } => self.played.struck = Some(step),
             _ => {}

@@ -4,6 +4,7 @@ use dacapo_core::{ServiceName, digest::digest_of};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::compare::shape;
 use crate::protocols::http::Message;
 
 /// The most requests of a recording, the largest body, and the most bytes of all bodies.
@@ -24,7 +25,7 @@ pub(crate) struct Exchange {
 }
 
 /// An answer as it is compared.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Answer {
     /// 0 if none came.
     pub(crate) status: u16,
@@ -65,6 +66,15 @@ impl Answer {
                 || body["ok"] == false
         };
         self.is_success() && !self.json().is_some_and(tells_error)
+    }
+
+    /// Whether its request has fared as it did when it got the recorded response. Replays send no conditional reads.
+    pub(super) fn repeats(&self, recorded: &Self) -> bool {
+        recorded.status == 304 || (self.status, self.is_good()) == (recorded.status, recorded.is_good())
+    }
+
+    pub(crate) fn has_shape_of(&self, other: &Self) -> bool {
+        shape(self) == shape(other)
     }
 
     pub(crate) fn is_page(&self) -> bool {

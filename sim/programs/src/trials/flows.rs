@@ -1,4 +1,6 @@
 //! Finds where requests repeat what the application has said first: ids, tokens, cookies.
+//!
+//! A recording only suggests flows. [`drop_unconfirmed`] and the module `fixtures` take back those that replays do not confirm.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,8 +9,9 @@ use dacapo_harness::plan::{Piece, TrialRequest};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::{
+    compare::is_hint,
     exchange::{Answer, Exchange},
-    places::{self, COOKIE, LONG, Places, decoded, is_id, may_be_id},
+    places::{self, CODE_MIN, COOKIE, LONG, Places, decoded},
     routes,
     script::Played,
 };
@@ -46,10 +49,11 @@ const SECRET_BYTES_MIN: usize = 5;
 #[derive(Default)]
 struct Offers<'a> {
     exchanges: &'a [Exchange],
+    reads: &'a [bool],
     /// The last word of each request's route, up to the present one.
     routes: Vec<String>,
-    /// Each value with its first request and place, and their lengths by their first bytes.
-    long: BTreeMap<String, (u32, String)>,
+    /// Each value with the requests that have issued it, the latest first, and its place; their lengths by their first bytes.
+    long: BTreeMap<String, (Vec<u32>, String)>,
     lengths: BTreeMap<Vec<u8>, BTreeSet<usize>>,
     short: BTreeMap<String, Vec<(u32, String)>>,
     /// By name and value: the requests that have set and renewed it, the latest first.
@@ -58,7 +62,7 @@ struct Offers<'a> {
 
 /// The requests of a recording, numbered from 1, with flows in the place of such values.
 pub(super) fn requests(exchanges: &[Exchange], reads: &[bool]) -> Vec<TrialRequest> {
-    let mut offers = Offers { exchanges, ..Offers::default() };
+    let mut offers = Offers { exchanges, reads, ..Offers::default() };
     let one = |(id, (exchange, is_read)): (u32, (&Exchange, &bool))| {
         let Message { method, target, headers, body, .. } = &exchange.request;
         offers.routes.push(routes::last_word(&exchange.request).to_lowercase());
@@ -79,21 +83,37 @@ pub(super) fn requests(exchanges: &[Exchange], reads: &[bool]) -> Vec<TrialReque
     (1..).zip(exchanges.iter().zip(reads)).map(one).collect()
 }
 
-/// Makes text of the flows that a run with another seed shows to be constants, such as a word that some list has had first.
-pub(super) fn drop_constants(requests: &mut [TrialRequest], other: &Played) {
+/// Makes text of the flows that a run with another seed shows to be constants or coincidences, such as a word that some list has
+/// had first. Returns whether that run has sent a wrong value for one of them.
+pub(super) fn drop_unconfirmed(requests: &mut [TrialRequest], recorded: &[Answer], other: &Played) -> bool {
     let reads: BTreeSet<u32> = requests.iter().filter(|it| it.is_read).map(|it| it.id).collect();
-    let mut values = Values::of(other);
-    for piece in requests.iter_mut().flat_map(TrialRequest::pieces_mut) {
-        let Piece::Flow { from, place, is_encoded, or } = piece else { continue };
-        let may_change = match place.split('.').next() {
-            Some("body" | "text") => !reads.contains(&from[0]) && (or.len() >= LONG || names_id(place)),
-            Some("location" | "header") => or.contains(char::is_numeric),
-            _ => true,
-        };
-        if !may_change && values.at(from, place).as_ref() == Some(or) {
-            *piece = Piece::Text(if *is_encoded { encoded(or) } else { or.clone() });
+    let (mut values, mut was_misled) = (Values::of(other), false);
+    for request in requests {
+        for (slot, piece) in Slot::of_pieces(request).into_iter().zip(request.pieces_mut()) {
+            let (Some(source), Piece::Flow { from, place, is_encoded, or }) = (piece.source(), &*piece) else {
+                continue;
+            };
+            let Some(answer) = other.answer_to(source).filter(|it| it.repeats(&recorded[source as usize - 1])) else {
+                continue;
+            };
+            let (is_made, is_long, has_digit) =
+                (!reads.contains(&source), or.len() >= LONG, or.contains(char::is_numeric));
+            // A sequence issues the same value under each seed, and another after a crash.
+            let may_change = match place.split('.').next() {
+                Some("body" | "text") => is_made && (is_long || names_id(place) || slot.is_segment && has_digit),
+                Some("location" | "header") => has_digit && (is_made || is_long),
+                _ => is_long || place.contains(COOKIE),
+            };
+            let value = values.at(from, place);
+            let is_constant = value.as_ref() == Some(or);
+            let is_coincidence = !is_long && (value.is_none() || answer.body.contains(or));
+            if !may_change && (is_constant || is_coincidence) {
+                was_misled |= value.is_some() && !is_constant;
+                *piece = Piece::Text(if *is_encoded { encoded(or) } else { or.clone() });
+            }
         }
     }
+    was_misled
 }
 
 /// Lets the values of this calm run stand in where an answer is missing.
@@ -141,7 +161,7 @@ pub(crate) fn fixed_ids(request: &TrialRequest) -> BTreeSet<u64> {
     let is_call = fields.iter().any(|(path, _)| path == ".jsonrpc");
     let takes_ids = |path: &str| {
         let name = path.rsplit('.').find(|name| name.parse::<u32>().is_err()).unwrap_or_default();
-        (may_be_id(name) || name == "params") && !(is_call && path == ".id")
+        (ends_like_id(name) || name == "params") && !(is_call && path == ".id")
     };
     let values = fields.iter().filter(|(path, _)| takes_ids(path)).map(|(_, value)| value.as_str());
     values.chain(routes::path(&message).split('/')).filter_map(|word| word.parse().ok()).collect()
@@ -187,10 +207,69 @@ pub(super) fn encoded(text: &str) -> String {
     utf8_percent_encode(text, RESERVED).to_string()
 }
 
-/// Whether this place of an answer holds the id of what its request has made.
-fn names_id(place: &str) -> bool {
-    let name = place.rsplit('.').next().unwrap_or_default();
-    place == "body" || place == "body.result" || may_be_id(name) && place.matches('.').count() <= 3
+/// Whether the name of this place suggests the id of what its request has made.
+pub(super) fn names_id(place: &str) -> bool {
+    place == "body" || place == "body.result" || ends_like_id(last_name(place)) && is_shallow(place)
+}
+
+/// Whether a name, such as `createOrder`, `shop_orders` or `body.order.id`, is that of this kind of object.
+pub(super) fn is_kind_of(kind: &str, name: &str) -> bool {
+    !kind.is_empty() && kind_in(name).ends_with(kind)
+}
+
+/// A name without the endings of ids and plurals.
+fn kind_in(name: &str) -> String {
+    let name = name.to_lowercase().replace(['_', '-', '.'], "");
+    name.trim_end_matches('s').trim_end_matches("id").trim_end_matches(['s', 'e', 'i', 'y']).to_owned()
+}
+
+fn ends_like_id(name: &str) -> bool {
+    is_hint(name) || name.ends_with("id")
+}
+
+fn is_shallow(place: &str) -> bool {
+    place.matches('.').count() <= 3
+}
+
+fn last_name(place: &str) -> &str {
+    place.rsplit('.').next().unwrap_or_default()
+}
+
+fn is_of_word(letter: char) -> bool {
+    letter.is_alphanumeric() || "_-".contains(letter)
+}
+
+/// Where a value stands in a request.
+pub(super) struct Slot {
+    /// That of its field, or the segment before it.
+    pub(super) name: String,
+    is_segment: bool,
+}
+
+impl Slot {
+    /// One for each piece.
+    pub(super) fn of_pieces(request: &TrialRequest) -> Vec<Self> {
+        let (headers, mut slots) = (request.headers.iter().map(|(_, value)| value), Vec::new());
+        for pieces in [&request.path].into_iter().chain(headers).chain([&request.body]) {
+            let mut before = String::new();
+            for piece in pieces {
+                slots.push(Self::after(&before));
+                before.push_str(&plain(std::slice::from_ref(piece)));
+            }
+        }
+        slots
+    }
+
+    /// The kind of object that it takes.
+    pub(super) fn kind(&self) -> String {
+        kind_in(&self.name)
+    }
+
+    fn after(text: &str) -> Self {
+        let name = text.trim_end_matches("eq.").trim_end_matches(['"', '\\', ':', ' ', '=', '[', '/']);
+        let name = name.rsplit(|letter| !is_of_word(letter)).next().unwrap_or_default();
+        Self { name: name.to_owned(), is_segment: text.ends_with('/') && text.starts_with('/') }
+    }
 }
 
 /// The places of a run's answers, read on demand.
@@ -225,10 +304,28 @@ impl Offers<'_> {
             }
             if let Some(begin) = value.as_bytes().get(..LONG) {
                 self.lengths.entry(begin.to_vec()).or_default().insert(value.len());
-                self.long.entry(value).or_insert((request.id, place));
-            } else if !request.is_read {
+                self.add_long(request, place, value);
+            } else if !request.is_read || value.len() >= CODE_MIN && !self.short.contains_key(&value) {
                 self.short.entry(value).or_default().push((request.id, place));
             }
+        }
+    }
+
+    /// Tokens that are made of the current second are equal in a recording, and differ in a replay. The latest one counts.
+    fn add_long(&mut self, request: &TrialRequest, place: String, value: String) {
+        let is_echo =
+            request.is_read || routes::path(&self.exchanges[request.id as usize - 1].request).contains(&value);
+        let (from, first_place) = self.long.entry(value).or_insert_with(|| (vec![request.id], place.clone()));
+        if is_echo || from[0] == request.id {
+            return;
+        }
+        if place == *first_place {
+            from.insert(0, request.id);
+            if from.len() > RENEWALS_MAX {
+                from.remove(RENEWALS_MAX - 2);
+            }
+        } else if place.starts_with("body.") && place.rsplit('.').next().is_some_and(secrets::is_secret) {
+            (*from, *first_place) = (vec![request.id], place);
         }
     }
 
@@ -287,9 +384,9 @@ impl Offers<'_> {
 
     /// The longest value with which `rest` begins, and its length there.
     fn long_at(&self, before: &str, rest: &str) -> Option<(usize, Piece)> {
-        let flow = |value: &str, (from, place): &(u32, String), is_encoded| {
-            let flow = Piece::Flow { from: vec![*from], place: place.clone(), is_encoded, or: value.to_owned() };
-            (!self.was_sent(value, *from)).then_some(flow)
+        let flow = |value: &str, (from, place): &(Vec<u32>, String), is_encoded| {
+            let flow = Piece::Flow { from: from.clone(), place: place.clone(), is_encoded, or: value.to_owned() };
+            (!self.was_sent(value, *from.last()?)).then_some(flow)
         };
         // The value of another run may need the percent signs that this one could do without.
         let is_field = before.ends_with('=');
@@ -311,50 +408,49 @@ impl Offers<'_> {
         fitting.find_map(|(value, source)| Some((value.len(), flow(value, source, false)?)))
     }
 
-    /// A short value flows only into a segment of a path, a field for ids, or a field of its own name.
+    /// The id or code with which `rest` begins, and its length.
     fn short_at(&self, before: &str, rest: &str) -> Option<(usize, Piece)> {
-        let is_of_word = |letter: char| letter.is_alphanumeric() || "_-".contains(letter);
-        let is_segment = before.ends_with('/') && before.starts_with('/');
-        if !rest.starts_with(is_of_word) || !is_segment && !before.ends_with(['"', ':', ' ', '=', '[', '.']) {
+        if !before.is_empty() && !before.ends_with(['/', '"', ':', ' ', '=', '[', '.', '\n']) {
             return None;
         }
-        let value = rest.split(|letter| !is_of_word(letter)).next()?;
-        let sources = self.short.get(value)?;
-        let name = before.trim_end_matches("eq.").trim_end_matches(['"', '\\', ':', ' ', '=', '[', '/']);
-        let name = name.rsplit(|letter| !is_of_word(letter)).next()?;
-        let is_code = |from: u32, place: &str| {
-            let fits = if is_segment {
-                value.parse::<u32>().is_err()
-            } else {
-                !is_id(name) && place.rsplit('.').next() == Some(name)
-            };
-            fits && value.len() >= 4 && !self.was_sent(value, from)
-        };
-        let route = |from: u32| &self.routes[from as usize - 1];
-        // `milestone: 1` means what `POST /milestones` has made, and `rating: 1` in another `POST /ratings` does not.
-        let refers_to = |from| {
-            route(from).strip_suffix('s') == Some(name.trim_end_matches('s')) && Some(route(from)) != self.routes.last()
-        };
-        let takes_ids = |from| is_segment || is_id(name) || name == "parent" || refers_to(from);
-        // Among equal ids: that of the route which has the name before it, else the latest.
-        let stem = name.to_lowercase();
-        let stem = stem.trim_end_matches('s').trim_end_matches("id").trim_end_matches('_');
-        let is_named = |from: u32| !stem.is_empty() && route(from).contains(stem);
-        // An answer that only repeats an id has not made it.
-        let has_made = |from: u32, place: &str| {
-            let request = &self.exchanges[from as usize - 1].request;
-            request.method == "POST"
-                && !routes::fields(request).iter().any(|(own, it)| it == value && place.ends_with(own))
-        };
-        let sources = sources.iter().filter(|(from, place)| {
-            takes_ids(*from) && names_id(place) && has_made(*from, place) || is_code(*from, place)
-        });
-        let (from, place) =
-            sources.max_by_key(|(from, place)| (is_named(*from), *from, std::cmp::Reverse(place.len())))?;
-        Some((
-            value.len(),
-            Piece::Flow { from: vec![*from], place: place.clone(), is_encoded: false, or: value.to_owned() },
-        ))
+        let value = rest.split(|letter| !is_of_word(letter)).next().filter(|value| !value.is_empty())?;
+        let offers = self.short.get(value).filter(|_| !rest[value.len()..].starts_with("\":"))?;
+        let as_code = || offers.first().filter(|(from, _)| value.len() >= CODE_MIN && !self.was_sent(value, *from));
+        let (from, place) = self.as_id(value, &Slot::after(before), offers).or_else(as_code)?;
+        let flow = Piece::Flow { from: vec![*from], place: place.clone(), is_encoded: false, or: value.to_owned() };
+        Some((value.len(), flow))
+    }
+
+    /// The likeliest source of an id. It flows only into a segment of a path, a field for ids, or one that names its route.
+    fn as_id<'o>(&self, value: &str, slot: &Slot, offers: &'o [(u32, String)]) -> Option<&'o (u32, String)> {
+        let (kind, mut best) = (slot.kind(), None);
+        for offer @ (from, place) in offers {
+            let route = &self.routes[*from as usize - 1];
+            // `milestone: 1` means what `POST /milestones` has made, and `rating: 1` in another `POST /ratings` does not.
+            let names_route = route.ends_with('s') && kind_in(route) == kind && Some(route) != self.routes.last();
+            let takes_ids = slot.is_segment || is_hint(&slot.name) || slot.name == "parent" || names_route;
+            let is_named = !kind.is_empty() && kind_in(route).contains(&kind);
+            // `/issues/1` may be any field of what `POST /issues` has made.
+            let is_address = slot.is_segment && is_named && place.starts_with("body.") && is_shallow(place);
+            if takes_ids && (names_id(place) || is_address) && self.has_made(*from, place, slot, value) {
+                let rank =
+                    (is_named, names_id(place), *from, is_hint(last_name(place)), std::cmp::Reverse(place.len()));
+                best = best.max(Some((rank, offer)));
+            }
+        }
+        let (_, offer @ (source, place)) = best?;
+        // Without a name to go by, a count that happens to be equal would be as likely.
+        let equal = offers.iter().filter(|(from, place)| from == source && place.starts_with("body."));
+        (names_id(place) || equal.count() == 1).then_some(offer)
+    }
+
+    /// A response that only repeats an id of its request has not made it.
+    fn has_made(&self, from: u32, place: &str, slot: &Slot, value: &str) -> bool {
+        let request = &self.exchanges[from as usize - 1].request;
+        request.method == "POST"
+            && !self.reads[from as usize - 1]
+            && !format!("{}/", routes::path(request)).contains(&format!("/{}/{value}/", slot.name))
+            && !routes::fields(request).iter().any(|(own, it)| it == value && place.ends_with(own))
     }
 
     /// Whether the test has chosen a value itself: some request up to this one has it.

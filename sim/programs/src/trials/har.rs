@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::{
     exchange::{Exchange, check_size, split_url},
     flows::encoded,
+    static_files::looks_static,
 };
 use crate::{protocols::http::Message, system::HostSpec};
 
@@ -18,10 +19,6 @@ const FILE_BYTES_MAX: u64 = 512 << 20;
 
 /// A person pauses to read and to type, and not because the application needs the time.
 const PAUSE_MAX_US: u64 = 2_000_000;
-
-const STATIC_TYPES: [&str; 7] = ["image/", "font", "text/css", "javascript", "audio/", "video/", "wasm"];
-const STATIC_ENDINGS: [&str; 14] =
-    ["js", "mjs", "css", "map", "ico", "png", "jpg", "gif", "svg", "webp", "woff", "woff2", "ttf", "webmanifest"];
 
 /// The exchanges with these hosts, and notes about the others.
 pub(super) fn read(file: &Path, hosts: &[HostSpec]) -> Result<(Vec<Exchange>, Vec<String>), String> {
@@ -170,11 +167,9 @@ fn message(part: &Value, field: &str) -> Result<Message, &'static str> {
 }
 
 fn is_static(method: &str, path: &str, entry: &Value) -> bool {
-    let ending = path.split('?').next().and_then(|path| path.rsplit_once('.')).map_or("", |(_, ending)| ending);
     let kind = text_at(&entry["response"]["content"]["mimeType"]);
-    let is_file = STATIC_ENDINGS.contains(&ending) || STATIC_TYPES.iter().any(|part| kind.contains(part));
     // The answer of a stream never ends.
-    method == "OPTIONS" || method == "GET" && (is_file || kind.contains("event-stream"))
+    method == "OPTIONS" || method == "GET" && (looks_static(path, kind) || kind.contains("event-stream"))
 }
 
 /// The service and port that a browser has reached under this name.

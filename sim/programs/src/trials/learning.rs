@@ -1,54 +1,68 @@
-//! What calm runs of a whole recording show: that it can be repeated, which values flow, and what is noise.
+//! What calm runs of a whole recording show. Three runs are always made, and each further one only on some evidence.
+//!
+//! | step | finds | further runs if |
+//! |---|---|---|
+//! | `replay` | that the test can be repeated, and its footprints | a request fares otherwise than recorded |
+//! | `settling` | how long background work goes on | some comes late |
+//! | `effects` | what changes, reads, or was refused | a footprint contradicts the method |
+//! | `fixtures` | ids that only seem to flow | an id does not name its source |
+//! | `looks` | noise, and reads that disturb | the test notices Dacapo's reads |
+//! | `sessions` | log-ins to repeat after a restart | the test logs in |
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_harness::{
     Plan,
-    plan::{Piece, Trial, TrialRequest},
+    plan::{Trial, TrialRequest},
 };
-use dacapo_picture::words::{clipped, count};
+use dacapo_picture::words::clipped;
 
 use super::{
-    compare::Rules,
     exchange::{Answer, Exchange},
     flows,
     footprint::{Footprint, Resource},
-    places::{COOKIE, decoded},
+    gist::Deviation,
+    places::decoded,
+    polls,
+    replay::Replay,
     routes,
-    runs::{Runs, calm},
-    script::{Heard, Move, Part, Played, Script},
+    runs::Runs,
+    script::{Part, Played, SETTLE_US},
 };
 use crate::protocols::secrets::masked;
 
-/// The seed of all trials and their calm runs.
-const SEED: u64 = 1;
+/// The seed of all trials and their calm runs, unless requests are signed.
+pub(super) const SEED: u64 = 1;
 
-/// The least pause after a change, for what it does in the background, and the grain and the limit of recorded pauses.
-const PAUSE_US: u64 = 500_000;
+/// The grain and the limit of recorded pauses.
 const PAUSE_GRAIN_US: u64 = 100_000;
 const PAUSE_MAX_US: u64 = 600_000_000;
 
-/// The reads of a look while noise is learned.
-const LOOK_MAX: usize = 8;
-
 /// A recording, ready for trials.
+#[derive(Default)]
 pub(super) struct Learned {
     /// All requests, and the noise.
     pub(super) whole: Trial,
     pub(super) steps: Vec<Step>,
     /// The requests that are tried: one of each route and shape.
     pub(super) targets: Vec<u32>,
-    /// What comparisons leave out: labels and lines.
-    left_out: Vec<(&'static str, String)>,
     /// What requests write whatever they ask for, such as an access log.
     pub(super) housekeeping: BTreeSet<Resource>,
+    /// The routes of the reads that disturb the test if they are sent more often, and how they do.
+    pub(super) intrusions: BTreeMap<String, Deviation>,
+    /// For the summary: items by their labels, and whole lines on what comparisons leave out.
+    pub(super) remarks: BTreeSet<(&'static str, String)>,
+    pub(super) left_out: Vec<(&'static str, String)>,
 }
 
 /// What is known of a request.
+#[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "they are separate facts")]
 pub(super) struct Step {
     pub(super) route: String,
-    /// It is no read, and succeeds.
+    /// The user has named it as a read.
+    pub(super) is_named_read: bool,
+    /// It is no read, and is confirmed.
     pub(super) changes: bool,
     /// It would change something, and was refused in the test.
     pub(super) is_refused: bool,
@@ -68,6 +82,16 @@ pub(super) struct Step {
 }
 
 impl Step {
+    fn as_recorded(Exchange { request, answer, .. }: &Exchange, route: String, is_read: bool) -> Self {
+        let segments = routes::path(request).split('/');
+        let segments = segments.filter(|segment| request.method == "PUT" || !route.contains(segment)).map(decoded);
+        let names = routes::fields(request).into_iter().map(|(_, value)| value).chain(segments);
+        let names = names.filter(|name| (3..100).contains(&name.len())).collect();
+        let (status, is_good) = (answer.status, Answer::of(answer).is_good());
+        let (changes, is_refused) = (!is_read && is_good && !Answer::is_detour(status), !is_read && !is_good);
+        Self { route, changes, is_refused, recorded: status, status, names, ..Self::default() }
+    }
+
     /// Whether the request has fared as in the replay of the whole test.
     pub(super) fn is_like(&self, answer: &Answer) -> bool {
         answer.status == self.status && (answer.has_content() || !self.has_content)
@@ -75,37 +99,40 @@ impl Step {
 }
 
 impl Learned {
-    pub(super) fn of(mut exchanges: Vec<Exchange>, runs: &Runs, blank: &mut Plan) -> Result<Self, String> {
-        // Of a read that is repeated until something is done, the last counts.
-        exchanges.dedup_by(|later, earlier| {
-            let is_again = later.request.method == "GET"
-                && later.request == earlier.request
-                && earlier.answer.header("set-cookie").is_none();
-            if is_again {
-                std::mem::swap(later, earlier);
-            }
-            is_again
-        });
-        let mut learned = Self::as_recorded(&exchanges, &runs.test.reads)?;
+    pub(super) fn of(exchanges: Vec<Exchange>, runs: &Runs, blank: &mut Plan) -> Result<Self, String> {
+        let (mut learned, exchanges) = Self::with_polls_as_waits(exchanges, &runs.test.reads)?;
         let has_cookies =
             exchanges.iter().any(|it| it.request.header("cookie").or(it.answer.header("set-cookie")).is_some());
         learned.whole.keeps_cookies = !has_cookies && runs.test.har().is_some();
         let failed = |why| format!("a calm replay of the test has failed: {why}");
-        let replay = learned.replay(runs, blank).map_err(failed)?;
-        learned.take_replay(&replay, runs.test.har().is_some())?;
+        let recorded: Vec<Answer> = exchanges.iter().map(|exchange| Answer::of(&exchange.answer)).collect();
+        let mut replay = Replay::of(&mut learned.whole, &recorded, runs, blank).map_err(failed)?;
+        blank.clone_from(&replay.blank);
+        learned.take_replay(&replay.run, runs.test.har().is_some())?;
+        learned.settle(&mut replay).map_err(failed)?;
+        flows::take_fallbacks(&mut learned.whole.requests, &replay.run);
+        learned.find_effects(&replay).map_err(failed)?;
+        learned.find_fixtures(&replay, &recorded);
         learned.choose_targets(&exchanges);
         if learned.targets.is_empty() {
             return Ok(learned);
         }
-        learned.whole.log_ins = learned.lost_log_ins(runs, blank, &replay).unwrap_or_default();
-        // What a read changes itself, such as a count of views, is noise too. So one run looks twice.
-        let varied = |nth| runs.play(&runs.varied(blank, &learned.whole, nth), learned.script(nth + 1)).map_err(failed);
-        let (one, other) = (varied(0)?, varied(1)?);
-        let mut rules = Rules::of(&learned.whole, &runs.test.ignored);
-        rules.learn([&one, &other]);
-        rules.store_in(&mut learned.whole);
-        learned.left_out = rules.summary(&one);
+        let (rules, run) = learned.learn_noise(&replay).map_err(failed)?;
+        learned.left_out = rules.summary(&run);
+        learned.remark_on_evidence(&run, &runs.test.ignored);
+        learned.find_lost_log_ins(&replay);
         Ok(learned)
+    }
+
+    /// Also returns the exchanges that are left.
+    pub(super) fn with_polls_as_waits(all: Vec<Exchange>, named: &[String]) -> Result<(Self, Vec<Exchange>), String> {
+        let reads = seeming_reads(&all, &routes::of(&all), named);
+        let (exchanges, waits): (Vec<Exchange>, Vec<u64>) = polls::as_waits(all, &reads).into_iter().unzip();
+        let mut learned = Self::as_recorded(&exchanges, named)?;
+        for (request, wait_us) in learned.whole.requests.iter_mut().zip(waits) {
+            request.work_us = wait_us.min(PAUSE_MAX_US);
+        }
+        Ok((learned, exchanges))
     }
 
     pub(super) fn as_recorded(exchanges: &[Exchange], named: &[String]) -> Result<Self, String> {
@@ -120,48 +147,27 @@ impl Learned {
                 listed(others)
             ));
         }
-        let is_read = |(it, route): (&Exchange, &String)| {
-            routes::is_read(it, route) || named.iter().any(|name| routes::is_named(name, &it.request, route))
-        };
-        let (reads, mut whole): (Vec<bool>, _) = (pairs().map(is_read).collect(), Trial::default());
+        let (reads, mut whole) = (seeming_reads(exchanges, &routes, named), Trial::default());
         (whole.seed, whole.requests) = (SEED, flows::requests(exchanges, &reads));
         whole.revision = Trial::REVISION;
         for (n, request) in whole.requests.iter_mut().enumerate() {
             request.route.clone_from(&routes[n]);
             let before = n.checked_sub(1);
             let waited_us = exchanges[n].sent_us.saturating_sub(before.map_or(0, |it| exchanges[it].answered_us));
-            let least_us = if before.is_some_and(|before| reads[before]) { 0 } else { PAUSE_US };
+            let least_us = if before.is_some_and(|before| reads[before]) { 0 } else { SETTLE_US };
             request.pause_us =
                 ((waited_us + PAUSE_GRAIN_US / 2) / PAUSE_GRAIN_US * PAUSE_GRAIN_US).clamp(least_us, PAUSE_MAX_US);
         }
-        let step = |((it, route), is_read): ((&Exchange, &String), bool)| {
-            let segments = routes::path(&it.request).split('/');
-            let segments =
-                segments.filter(|segment| it.request.method == "PUT" || !route.contains(segment)).map(decoded);
-            let names = routes::fields(&it.request).into_iter().map(|(_, value)| value).chain(segments);
-            let names = names.filter(|name| (3..100).contains(&name.len())).collect();
-            let status = it.answer.status;
-            let changes = !is_read && Answer::of(&it.answer).is_good() && !Answer::is_detour(status);
-            Step {
-                route: route.clone(),
-                changes,
-                is_refused: !is_read && !Answer::of(&it.answer).is_good(),
-                must_not_wait: false,
-                recorded: status,
-                status,
-                has_content: false,
-                unrepeatable: None,
-                names,
-                footprint: Footprint::default(),
-            }
-        };
-        Ok(Self {
-            steps: pairs().zip(reads).map(step).collect(),
-            whole,
-            targets: Vec::new(),
-            left_out: Vec::new(),
-            housekeeping: BTreeSet::new(),
-        })
+        let mut steps = Vec::new();
+        for ((exchange, route), is_read) in pairs().zip(reads) {
+            let is_named_read = is_named(exchange, route, named);
+            steps.push(Step { is_named_read, ..Step::as_recorded(exchange, route.clone(), is_read) });
+        }
+        Ok(Self { whole, steps, ..Self::default() })
+    }
+
+    pub(super) fn ids(&self) -> impl Iterator<Item = u32> + use<> {
+        1..=self.steps.len() as u32
     }
 
     pub(super) fn step(&self, id: u32) -> &Step {
@@ -172,72 +178,25 @@ impl Learned {
         &self.whole.requests[id as usize - 1]
     }
 
-    /// What was learned, in short: labels and lines.
-    pub(super) fn summary(&self) -> Vec<(&'static str, String)> {
-        let requests = &self.whole.requests;
-        let (all, reads) =
-            (count(requests.len() as u64, "request", "requests"), requests.iter().filter(|it| it.is_read));
-        let (changing, tried) = (self.steps.iter().filter(|step| step.changes).count(), self.targets.len());
-        let alike =
-            if tried < changing { format!(", of which {tried} differ in route or shape") } else { String::new() };
-        let flow = |piece: &Piece| {
-            let Piece::Flow { place, .. } = piece else { return None };
-            let field = || place.rsplit('.').find(|part| part.parse::<u32>().is_err()).unwrap_or_default().to_owned();
-            let name = place.split_once(COOKIE).map_or_else(field, |(_, name)| format!("cookie {name}"));
-            Some(format!("{name} of {}", self.step(piece.source()?).route))
-        };
-        let mut lines = vec![("test", format!("{all}: {} reading, {changing} changing{alike}", reads.clone().count()))];
-        let flows = requests.iter().flat_map(TrialRequest::pieces).filter_map(flow).collect();
-        let by_post = reads.filter(|it| it.method == "POST").map(|it| self.step(it.id).route.clone()).collect();
-        let differing = self.steps.iter().filter(|it| it.status != it.recorded && it.recorded != 304);
-        let differing =
-            differing.map(|it| format!("{} got {}, and {} in a replay", it.route, it.recorded, it.status)).collect();
-        let log_ins = self.whole.log_ins.iter().filter(|id| self.request(**id).method != "GET");
-        let log_ins =
-            log_ins.map(|id| format!("a restart ends them, so {} is repeated", self.step(*id).route)).collect();
-        let more: [(_, BTreeSet<String>); 4] =
-            [("flows", flows), ("reads", by_post), ("differs", differing), ("sessions", log_ins)];
-        lines.extend(
-            more.into_iter().filter(|(_, items)| !items.is_empty()).map(|(label, items)| (label, listed(items))),
-        );
-        lines.extend_from_slice(&self.left_out);
-        lines
+    pub(super) fn step_mut(&mut self, id: u32) -> &mut Step {
+        &mut self.steps[id as usize - 1]
     }
 
-    /// Folders that appear by themselves would hide what a crash has left undone. So `blank` does without them, if the test can.
-    fn replay(&self, runs: &Runs, blank: &mut Plan) -> Result<Played, String> {
-        let play = |plan: &Plan| runs.play(&calm(plan, &self.whole), self.script(0).traced());
-        let (mut strict, mut details) = (blank.clone(), blank.details());
-        details.strict_folders = true;
-        strict.set_details(&details);
-        let fits = |(step, heard): (&Step, &Heard)| [304, heard.answer.status].contains(&step.recorded);
-        match play(&strict) {
-            Ok(run) if self.steps.iter().zip(&run.heard).all(fits) => {
-                *blank = strict;
-                Ok(run)
-            }
-            _ => play(blank),
-        }
+    pub(super) fn request_mut(&mut self, id: u32) -> &mut TrialRequest {
+        &mut self.whole.requests[id as usize - 1]
     }
 
-    /// The whole recording, with so many looks after each request that is tried.
-    fn script(&self, looks: usize) -> Script {
-        let mut moves = Vec::new();
-        for id in 1..=self.steps.len() as u32 {
-            moves.push(Move::Send(Part::Before, id));
-            for part in [Part::Look, Part::Unheard].into_iter().take(looks).filter(|_| self.targets.contains(&id)) {
-                moves.push(Move::Rest(2 * PAUSE_US));
-                moves.extend(self.look(id, &|it| it <= id, &[], LOOK_MAX).into_iter().map(|it| Move::Send(part, it)));
-            }
+    pub(super) fn take_footprints(&mut self, replay: &Played) {
+        for (id, step) in (1..).zip(&mut self.steps) {
+            step.footprint = Footprint::of(replay, Part::Before, id);
         }
-        Script(moves)
+        self.housekeeping = self.find_housekeeping();
     }
 
     /// A few requests that fare otherwise than in the recording are left untested. If most do, trials would say nothing.
     fn take_replay(&mut self, replay: &Played, is_har: bool) -> Result<(), String> {
         for (step, heard) in self.steps.iter_mut().zip(&replay.heard) {
             (step.status, step.has_content) = (heard.answer.status, heard.answer.has_content());
-            step.footprint = Footprint::of(replay, Part::Before, heard.id);
             if step.changes && (step.status != step.recorded || !heard.answer.is_good()) {
                 let got = if step.status == step.recorded { "an error".to_owned() } else { step.status.to_string() };
                 (step.changes, step.unrepeatable) =
@@ -263,13 +222,21 @@ impl Learned {
                 heard.id
             ));
         }
-        flows::drop_constants(&mut self.whole.requests, replay);
-        flows::take_fallbacks(&mut self.whole.requests, replay);
+        self.take_footprints(replay);
         Ok(())
     }
 }
 
-fn listed(items: BTreeSet<String>) -> String {
+/// Which requests only read, as far as can be told without a run.
+fn seeming_reads(exchanges: &[Exchange], routes: &[String], named: &[String]) -> Vec<bool> {
+    exchanges.iter().zip(routes).map(|(it, route)| routes::is_read(it, route) || is_named(it, route, named)).collect()
+}
+
+fn is_named(exchange: &Exchange, route: &str, named: &[String]) -> bool {
+    named.iter().any(|name| routes::is_named(name, &exchange.request, route))
+}
+
+pub(super) fn listed(items: BTreeSet<String>) -> String {
     const SHOWN_MAX: usize = 8;
     let (all, shown) = (items.len(), items.into_iter().take(SHOWN_MAX).collect::<Vec<_>>().join(" · "));
     match all {

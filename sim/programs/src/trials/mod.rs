@@ -7,32 +7,43 @@
 //! | `logs` | what services print while a test is recorded |
 //! | `places`, `flows` | the values that an answer offers, and those that later requests use |
 //! | `routes` | which requests only read, and which are alike |
-//! | `learning`, `sessions` | calm runs of the whole recording |
+//! | `static_files`, `polls` | the requests that are left out of a recording |
+//! | `learning`, with the steps that it lists | calm runs of the whole recording |
+//! | `gist`, `variation`, `summary` | whether a request fares as usual; how calm runs differ; what was learned, in words |
 //! | `slice`, `strikes`, `suite` | the requests of a trial, its faults, and the order of all trials |
 //! | `script`, `runs` | what customers do in a trial and in its calm runs; who carries those out |
 //! | `compare` | how the responses, rows and calls of two runs differ |
 //! | `judge`, `story` | the verdict, and its words |
 
 mod compare;
+mod effects;
 pub(crate) mod evidence;
 pub(crate) mod exchange;
+mod fixtures;
 pub(crate) mod flows;
 pub(crate) mod footprint;
+mod gist;
 mod har;
 pub(crate) mod judge;
 mod learning;
 mod logs;
+mod looks;
 pub(crate) mod places;
+mod polls;
 pub(crate) mod recording;
+mod replay;
 pub(crate) mod routes;
 pub(crate) mod runs;
 pub(crate) mod script;
 mod service;
 mod sessions;
+pub(crate) mod settling;
 mod slice;
+mod static_files;
 pub(crate) mod story;
 pub(crate) mod strikes;
 mod suite;
+mod summary;
 mod targets;
 #[cfg(test)]
 mod tests;

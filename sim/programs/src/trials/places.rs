@@ -11,6 +11,9 @@ use super::{compare, exchange::Answer};
 /// A value of so many bytes is not repeated by chance.
 pub(crate) const LONG: usize = 8;
 
+/// A shorter value is no code.
+pub(super) const CODE_MIN: usize = 4;
+
 /// How the places of cookies begin.
 pub(crate) const COOKIE: &str = "cookie.";
 
@@ -78,8 +81,10 @@ pub(super) fn of(answer: &Answer) -> Vec<(String, String)> {
         let number = location.rsplit(['/', '=', '?', '&']).find(|part| part.parse::<u32>().is_ok());
         found.extend(number.map(|number| ("location.id".to_owned(), number.to_owned())));
         tokens(location, "location", &mut found);
+        codes(location, &mut found);
     }
     tokens(&answer.body, "text", &mut found);
+    codes(&answer.body, &mut found);
     found
 }
 
@@ -102,18 +107,6 @@ pub(super) fn leaves(value: &Value, path: &str, found: &mut Vec<(String, String)
 
 pub(super) fn decoded(text: &str) -> String {
     percent_decode_str(text).decode_utf8_lossy().into_owned()
-}
-
-/// Whether a field of this name holds ids.
-pub(super) fn is_id(name: &str) -> bool {
-    let name = name.strip_suffix('s').unwrap_or(name);
-    ["id", "pk", "uid", "uuid"].contains(&name) || ["_id", "-id", "Id", "ID"].iter().any(|end| name.ends_with(end))
-}
-
-/// The same, or whether its name may be one like `tid` or `userid`.
-pub(super) fn may_be_id(name: &str) -> bool {
-    let is_word = |word: &&str| name.to_lowercase().ends_with(*word) && name != "jobid";
-    is_id(name) || name.ends_with("id") && !["aid", "bid", "grid", "valid", "void"].iter().any(is_word)
 }
 
 /// Whether a word looks as if a machine had made it.
@@ -140,6 +133,21 @@ fn tokens(text: &str, within: &str, found: &mut Vec<(String, String)>) {
             found.push((format!("{within}.{before}.{nth}"), word.to_owned()));
         } else if !word.is_empty() && !word.contains(char::is_numeric) {
             before = word;
+        }
+    }
+}
+
+/// Short codes in text, such as the digits in a mail, each by the word before it.
+fn codes(text: &str, found: &mut Vec<(String, String)>) {
+    let text = text.replace("\\n", " ").replace("\\r", " ");
+    let (mut before, mut seen) = ("", BTreeMap::new());
+    for word in text.split(|letter: char| !letter.is_alphanumeric() && !"-_".contains(letter)) {
+        let is_plain = !word.contains(char::is_numeric) && !word.chars().skip(1).any(char::is_uppercase);
+        if is_plain && !word.is_empty() {
+            before = word;
+        } else if (CODE_MIN..LONG).contains(&word.len()) {
+            let nth = seen.entry(before).and_modify(|nth| *nth += 1).or_insert(0);
+            found.push((format!("code.{before}.{nth}"), word.to_owned()));
         }
     }
 }

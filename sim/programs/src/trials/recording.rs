@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use dacapo_core::ServiceName;
+use dacapo_picture::words::count;
 
 use super::{
     Test,
     exchange::{BODY_BYTES_MAX, Exchange, check_size, split_url},
     logs::Logs,
+    static_files,
 };
 use crate::{
     authority,
@@ -20,6 +22,9 @@ use crate::{
 /// So many of its last lines are shown if a test fails.
 const LINES_MAX: usize = 30;
 
+/// So many static files do not count as requests.
+const STATIC_FILES_MAX: usize = 50_000;
+
 /// What is known of a test while it runs.
 #[derive(Debug, Default)]
 pub(crate) struct Recording {
@@ -28,6 +33,8 @@ pub(crate) struct Recording {
     connections: BTreeMap<u64, Connection>,
     /// What else the test speaks, and to whom.
     others: BTreeSet<(Speech, String)>,
+    /// The places of the exchanges that are left out as static files. Only their statuses are kept.
+    static_files: BTreeSet<usize>,
     bytes: usize,
     lines: VecDeque<String>,
     pub(crate) logs: Logs,
@@ -86,8 +93,14 @@ impl Recording {
         let (service, port) = (&listener.service, packet.ports[1] as u16);
         for mut message in connection.parser.feed(packet.way, &packet.bytes) {
             message.decompress(BODY_BYTES_MAX);
+            if let Some(&place) = connection.open.front().filter(|_| packet.way == 1)
+                && static_files::is_left_out(&self.exchanges[place].request, &message, &self.exchanges[..place])
+            {
+                message = Message { status: message.status, ..Message::default() };
+                self.static_files.insert(place);
+            }
             self.bytes += message.body.len();
-            check_size(self.exchanges.len(), self.bytes, &message)?;
+            check_size(self.exchanges.len() - self.static_files.len().min(STATIC_FILES_MAX), self.bytes, &message)?;
             if packet.way == 0 {
                 message.target = split_url(&message.target).map(|(_, path)| path.to_owned()).unwrap_or(message.target);
                 connection.open.push_back(self.exchanges.len());
@@ -142,9 +155,16 @@ impl Recording {
             let path = request.target.split('?').next().unwrap_or_default();
             notes.push(format!("requests without a whole response are left out, such as {} {path}", request.method));
         }
-        self.exchanges.retain(|exchange| exchange.answer.status != 0);
+        if !self.static_files.is_empty() {
+            let requests = count(self.static_files.len() as u64, "request", "requests");
+            notes.push(format!("left out: {requests} for static files"));
+        }
+        let all = self.exchanges.into_iter().enumerate();
+        let kept = all.filter(|(place, it)| it.answer.status != 0 && !self.static_files.contains(place));
+        self.exchanges = kept.map(|(_, exchange)| exchange).collect();
         let why = match self.others.first() {
             _ if !self.exchanges.is_empty() => return Ok((self.exchanges, notes)),
+            _ if !self.static_files.is_empty() => "it asks only for static files, which are left out".to_owned(),
             Some((speech, whom)) if *speech != Speech::Unknown => speech.note(whom),
             _ => "if it calls the application in its own process (a test client, supertest, httptest), point it at the \
                   running service instead, such as http://localhost:8000; or click through the application in a browser, \

@@ -70,7 +70,7 @@ pub(super) fn of(exchanges: &[Exchange]) -> Vec<String> {
     routes
 }
 
-/// Whether a request only reads, as far as its words say.
+/// Whether a request only reads, as far as its words say. That is a hint, which its footprint may correct.
 pub(super) fn is_read(Exchange { request, answer, .. }: &Exchange, route: &str) -> bool {
     if READING_METHODS.contains(&request.method.as_str()) {
         // A page that only asks whether to delete is answered with 200.

@@ -17,7 +17,7 @@ use super::{
     Test,
     exchange::Exchange,
     recording::{self, Recording},
-    script::{Played, Script},
+    script::{Move, Part, Played, REST_US, Script, Way},
 };
 use crate::{
     engine::Engine,
@@ -35,7 +35,7 @@ const LASTING_US: u64 = 2 * 3_600_000_000;
 const KEPT_BYTES_MAX: usize = 128 << 20;
 
 /// A replay has another seed, so that it shows whether all values are found anew.
-const RECORDING_SEED: u64 = 7;
+pub(super) const RECORDING_SEED: u64 = 7;
 
 type Kept = Arc<OnceLock<Result<Arc<Played>, String>>>;
 
@@ -80,7 +80,8 @@ impl Runs {
         }
     }
 
-    pub(super) fn play(&self, plan: &Plan, script: Script) -> Result<Played, String> {
+    pub(super) fn play(&self, plan: &Plan, mut script: Script) -> Result<Played, String> {
+        self.expect_confirmation(plan, &mut script);
         Ok(self.engine.observe(plan.clone(), Task::Play(script), None)?.played)
     }
 
@@ -99,6 +100,22 @@ impl Runs {
             Ok(Arc::new(played))
         };
         kept.get_or_init(play).clone()
+    }
+
+    /// The calm run in which the tried requests come in the order of the trial.
+    pub(crate) fn play_in_turn(&self, plan: &Plan, trial: &Trial) -> Result<Arc<Played>, String> {
+        let way = if trial.tried.len() == 2 { Way::InTurn(&[0, 1]) } else { Way::InTurn(&[0]) };
+        self.play_once(&calm(plan, trial), Script::of(trial, way, REST_US))
+    }
+
+    /// Adds the calm confirmation to the script of a plan that tries one request. The judge reports it if that run fails.
+    pub(crate) fn expect_confirmation(&self, plan: &Plan, script: &mut Script) {
+        if let Some(trial) = plan.details().trial.filter(|trial| trial.revision > 0 && trial.tried.len() == 1)
+            && let Ok(calm) = self.play_in_turn(plan, &trial)
+            && let Some(heard) = calm.of(Part::Tried(0)).next()
+        {
+            script.0.insert(0, Move::Expect(heard.answer.clone()));
+        }
     }
 }
 

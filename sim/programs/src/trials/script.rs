@@ -10,7 +10,9 @@ use super::{
     evidence::{Call, Hit, Reading},
     exchange::Answer,
     footprint::Access,
+    settling::wait_us,
 };
+use crate::refusals::Refusals;
 
 /// The rest between the tried request and the look.
 pub(crate) const REST_US: u64 = 4_000_000;
@@ -41,6 +43,8 @@ pub(crate) enum Move {
     /// From here on, programs draw other random numbers.
     Reseed(u64),
     Reach(Stage),
+    /// The tried request is confirmed only by a response with the structure of this one.
+    Expect(Answer),
     UnlessConfirmed(Vec<Move>),
 }
 
@@ -125,6 +129,10 @@ pub(crate) struct Played {
     pub(crate) hit: Option<Hit>,
     /// The steps of the records of each operation.
     pub(crate) steps: BTreeMap<u64, Vec<u64>>,
+    /// When each operation has ended.
+    pub(crate) answered_us: BTreeMap<u64, u64>,
+    /// What the simulator has refused. Only of a run that nobody judges.
+    pub(crate) refusals: Refusals,
     /// The step at which the fault began.
     pub(crate) struck: Option<u64>,
 }
@@ -134,7 +142,7 @@ impl Script {
     pub(crate) fn of(trial: &Trial, way: Way, rest_us: u64) -> Self {
         let mut writer = Writer { trial, moves: Vec::new() };
         writer.send_all(Part::Before, &trial.before);
-        writer.rest(trial.request(trial.tried[0]).map_or(0, |request| request.pause_us));
+        writer.pause();
         if let [first, second] = trial.tried[..] {
             writer.pair([first, second], way, rest_us);
         } else {
@@ -181,6 +189,14 @@ impl Writer<'_> {
         self.look(Part::Look);
     }
 
+    /// The test's pause before the tried request, or the wait for the work of the request before it.
+    fn pause(&mut self) {
+        let trial = self.trial;
+        let previous = trial.before.last().and_then(|id| trial.request(*id)).filter(|_| self.is_current());
+        let pause_us = trial.request(trial.tried[0]).map_or(0, |request| request.pause_us);
+        self.rest(pause_us.max(previous.map_or(0, wait_us)));
+    }
+
     /// Otherwise one racer would be done before the other has its thread, or its connection to the database.
     fn warm_up(&mut self) {
         let trial = self.trial;
@@ -188,7 +204,14 @@ impl Writer<'_> {
             let pieces = trial.request(**id).into_iter().flat_map(|read| &read.path);
             pieces.filter_map(Piece::source).all(|source| trial.before.contains(&source))
         };
-        let read = trial.look.iter().find(can_be_formed).or(trial.look.first());
+        // A racing read would find its work done.
+        let is_harmless = |id: &&u32| {
+            let Some(read) = trial.request(**id) else { return false };
+            let mut racers = trial.tried.iter().filter_map(|id| trial.request(*id));
+            !read.is_intrusive && !racers.any(|racer| racer.is_read && racer.route == read.route)
+        };
+        let mut reads = trial.look.iter().filter(is_harmless);
+        let read = reads.clone().find(can_be_formed).or_else(|| reads.next());
         self.moves.extend(read.map(|read| Move::Together([(Part::Unheard, *read); 2], 0)));
     }
 

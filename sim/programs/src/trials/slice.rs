@@ -72,6 +72,7 @@ impl Learned {
         trial.look = self.look(tried[0], &|id| before.contains(&id) || tried.contains(&id), &after, LOOK_MAX);
         trial.route.clone_from(&self.step(tried[0]).route);
         (trial.before, trial.tried, trial.after) = (before, tried, after);
+        self.keep_true(&mut trial);
         trial.tidy();
         trial
     }
