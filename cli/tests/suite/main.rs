@@ -3,6 +3,7 @@
 mod bank_plans;
 mod bench;
 mod bugs;
+mod calm_runs;
 mod cli;
 mod clients;
 mod compose;

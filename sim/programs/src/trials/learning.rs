@@ -245,3 +245,6 @@ pub(super) fn listed(items: BTreeSet<String>) -> String {
         _ => format!("{shown} and {} more", all - SHOWN_MAX),
     }
 }
+
+#[cfg(test)]
+mod tests;
