@@ -149,6 +149,9 @@ impl<S: Scenario> Engine<S> {
     fn exit_without_faults(&self, plan: &Plan) -> Result<Option<Exit>, ForkServerError> {
         let mut details = plan.details();
         details.ready_within_us = Some(plan.ready_within().as_micros() as u64);
+        if let Some(trial) = &mut details.trial {
+            trial.aim = None;
+        }
         let mut calm = Plan { faults: Vec::new(), ..plan.clone() };
         calm.set_details(&details);
         let run =
@@ -222,6 +225,8 @@ impl<S: Scenario> Engine<S> {
                         break;
                     }
                 }
+                Line::Probed(probed) => run.observed.take(probed),
+                Line::Struck => run.observed.played.struck = Some(recorder.step()),
                 Line::Heard(heard) => run.observed.played.heard.push(heard),
                 Line::Moment(moment) => run.observed.played.moments.push(moment),
                 Line::Seen(at_us, seen) => {

@@ -33,6 +33,9 @@ pub(crate) enum Note {
     End(Ending),
     /// This is added to the seeds of all programs.
     Reseed(u64),
+    /// An attempt at the request with this id begins, and ends.
+    Sending(Part, u32),
+    Answered(Part, u32),
     /// A request of a trial has its answer.
     Heard(Heard),
     Stage(Stage),

@@ -87,6 +87,8 @@ mod hold;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 mod prepared;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
+mod probe;
+#[cfg(all(target_os = "linux", not(elsewhere)))]
 mod refusals;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 mod supervisor;

@@ -1,6 +1,6 @@
 //! What a supervisor is told of a run, and what it tells back.
 
-use std::path::PathBuf;
+use std::{collections::BTreeSet, path::PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use dacapo_core::{
@@ -15,7 +15,11 @@ use crate::{
     attendance::{Attendance, Stop},
     system::{HostSpec, SystemSpec},
     tables::fixtures::{Dump, RawReading, Wanted},
-    trials::script::{Heard, Moment, Script},
+    trials::{
+        evidence::{Call, Hit},
+        footprint::Access,
+        script::{Heard, Moment, Script},
+    },
 };
 
 /// A run, as it is to be carried out.
@@ -120,10 +124,23 @@ pub(crate) enum Line {
     Fixtures(Dump),
     /// Something was sent at this time, in microseconds.
     Packet(u64, Packet),
+    Probed(Probed),
+    /// The last record is that of a call to a provider which is made to fail.
+    Struck,
     Heard(Heard),
     Moment(Moment),
     /// Something for the detail of a report, with its time in microseconds.
     Seen(u64, Seen),
+}
+
+/// What is known only at the end of a trial's run. See [`Played`](crate::trials::script::Played).
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Probed {
+    pub(crate) accesses: Vec<Access>,
+    pub(crate) moments: Vec<Moment>,
+    pub(crate) calls: Vec<Call>,
+    pub(crate) hit: Option<Hit>,
+    pub(crate) gaps: BTreeSet<String>,
 }
 
 /// What the detail of a run is made from. Hosts are their places; of each pair, the caller's is first.
@@ -135,6 +152,8 @@ pub(crate) enum Seen {
     Connected { sockets: [(usize, u32); 2], hosts: [usize; 2], ports: [u32; 2] },
     /// The call of a socket is refused.
     Refused { socket: (usize, u32), hosts: [usize; 2], port: u32 },
+    /// The simulator sends this text to a socket, in the name of a provider.
+    Reply((usize, u32), String),
     /// The blocked threads of a host: the call, the socket or 0, and since when in microseconds.
     Waits(usize, Vec<(String, u32, u64)>),
 }

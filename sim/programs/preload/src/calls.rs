@@ -12,7 +12,8 @@ use crate::{
     life::{life, own},
     limits, linux,
     message::{self, MESSAGES_FD, Message},
-    observed, process, processor,
+    observed::{self, steps},
+    process, processor,
     raw::{self, Arguments, failed},
     scheduling, signals, sockets,
     threads::{self, births},
@@ -42,6 +43,9 @@ pub(crate) unsafe fn of_export(number: usize, arguments: Arguments) -> isize {
 /// A function of the C library has taken a lock or given one back, on the program's stack. Where threads are switched, that
 /// counts as a call.
 pub(crate) fn has_locked(number: usize) {
+    if number == variations::UNLOCK {
+        steps::has_left_mutex();
+    }
     if let Some(me) = threads::me().filter(|_| linux::rules().switch_every > 0) {
         count(me, number);
         threads::turns::has_called(me);
@@ -123,6 +127,7 @@ unsafe fn dispatch(me: usize, number: usize, arguments: Arguments) -> isize {
             _ if number == nr::GETRLIMIT => return limits::exchange(arguments[0], 0, arguments[1]),
             _ if number == nr::SETRLIMIT => return limits::exchange(arguments[0], arguments[1], 0),
             Some((_, Treatment::Simulated)) => {
+                let step = if steps::is_on() { steps::before(number, arguments) } else { None };
                 let is_observed = observed::is_on();
                 if is_observed {
                     observed::before(number, arguments);
@@ -130,6 +135,9 @@ unsafe fn dispatch(me: usize, number: usize, arguments: Arguments) -> isize {
                 let result = simulate(me, number, arguments);
                 if is_observed {
                     observed::after(number, arguments, result);
+                }
+                if let Some(kind) = step {
+                    steps::after(kind, number, arguments, result);
                 }
                 result
             }

@@ -58,6 +58,8 @@ pub enum Message<T> {
     Observed(T),
     /// Python has found no bytecode for many modules, the last of them at this path.
     Uncompiled(T),
+    /// A [call](crate::observed::steps::StepCall) for the footprint of a request.
+    Step(T),
 }
 
 /// What was refused.
@@ -155,6 +157,7 @@ impl<'a> Message<&'a [u8]> {
             Self::Hosted(bytes) => (13, 0, 0, bytes),
             Self::Observed(bytes) => (14, 0, 0, bytes),
             Self::Uncompiled(path) => (15, 0, 0, path),
+            Self::Step(bytes) => (16, 0, 0, bytes),
         };
         ([offset, text.len() as u64, variant, first.into(), second.into()].map(u64::to_ne_bytes), text)
     }
@@ -183,6 +186,7 @@ impl<'a, T: From<&'a [u8]>> Message<T> {
             13 => Self::Hosted(text),
             14 => Self::Observed(text),
             15 => Self::Uncompiled(text),
+            16 => Self::Step(text),
             _ => return None,
         };
         Some((offset, message))
@@ -258,7 +262,8 @@ mod tests {
     fn each_message_comes_back_whole_and_none_in_part() {
         use Message as M;
         let text = &b"a\n\x1e\xff"[..];
-        let of_text = [M::Appeared, M::UnknownHost, M::Remark, M::Input, M::Call, M::Reported, M::Hosted, M::Observed];
+        let of_text =
+            [M::Appeared, M::UnknownHost, M::Remark, M::Input, M::Call, M::Reported, M::Hosted, M::Observed, M::Step];
         let crashed = M::Crashed { pid: 2, signal: 11, name: text };
         let others =
             [M::Varied(7, text), crashed, M::LeftOrphans, M::AddedEnded(256), M::DiskFailed(28), M::Panicked(3, text)];

@@ -6,11 +6,13 @@
 //! | `request`, `http` | what is sent for an operation; one attempt at it |
 //! | `memory` | what requests at the end know of the workload |
 //! | `player` | the requests of a recorded test, in the place of a workload |
+//! | `meeting` | a rival that is sent while a step is held |
 //! | `cookies` | what services have set |
 //! | `patience` | when an attempt is given up |
 
 mod cookies;
 mod http;
+mod meeting;
 mod memory;
 mod patience;
 mod player;

@@ -9,7 +9,7 @@ use std::{
 use dacapo_core::{ServiceName, trace::What};
 use dacapo_harness::{
     Harm,
-    plan::{Piece, Trial, TrialRequest},
+    plan::{Aim, Piece, Trial, TrialRequest},
 };
 use dacapo_picture::words::clipped;
 use tokio::{
@@ -20,7 +20,7 @@ use tokio::{
 use super::{
     cookies::{Cookies, Visit},
     http::{self, Attempt, BODY_BYTES_MAX},
-    note, now, record, run_all,
+    meeting, note, now, record, run_all,
 };
 use crate::{
     hosted::Note,
@@ -34,7 +34,7 @@ use crate::{
         flows::{filled, fixed_ids},
         places::{self, Places},
         routes::called_in,
-        script::{Heard, Move, Part, Script},
+        script::{Heard, Move, Part, Script, Stage},
         settling::wait_us,
     },
 };
@@ -70,6 +70,7 @@ struct State {
     kept: BTreeMap<u32, Kept>,
     /// How often each was sent.
     sent: BTreeMap<u32, u64>,
+    shares_response: bool,
     secrets: BTreeSet<String>,
     cookies: Cookies,
     /// The response to the tried request in a calm run.
@@ -113,6 +114,7 @@ impl Player {
     }
 
     async fn play(&self, moves: &[Move]) {
+        let mut hold = None;
         for step in moves {
             match *step {
                 Move::Send(Part::LogIn, _) if !self.repeats_log_ins => {}
@@ -134,7 +136,23 @@ impl Player {
                     note(Note::Heard(both.0));
                     note(Note::Heard(both.1));
                 }
-                Move::Meet(_) | Move::Aim(_) | Move::Trace => {}
+                Move::Meet([(part, id), (other_part, other)]) => {
+                    let hold = hold.expect("a script names its hold first");
+                    for heard in
+                        meeting::meet(hold, self.send(part, id, 0, 0), self.send(other_part, other, 1, 0)).await
+                    {
+                        note(Note::Heard(heard));
+                    }
+                    note(Note::Stage(Stage::Idle));
+                }
+                Move::ShareResponse => self.state.borrow_mut().shares_response = true,
+                Move::Aim(Aim::Hold(ref aim)) => hold = Some(aim),
+                // The supervisor finds these in the script.
+                Move::Aim(_) | Move::Trace => {}
+                Move::Reach(Stage::Idle) if hold.is_some() => {
+                    meeting::released().await;
+                    note(Note::Stage(Stage::Idle));
+                }
                 Move::Rest(us) => sleep(Duration::from_micros(us)).await,
                 Move::Reseed(offset) => note(Note::Reseed(offset)),
                 Move::Reach(stage) => note(Note::Stage(stage)),
@@ -180,9 +198,11 @@ impl Player {
                     body: shown_body.clone(),
                 },
             );
+            note(Note::Sending(part, id));
             let asked =
                 http::exchange(Attempt { from, to, method, path: &path, headers: headers.clone(), body: &body }, *port);
             let answered = timeout(if is_patient { PATIENCE } else { IMPATIENCE }, asked).await;
+            note(Note::Answered(part, id));
             let answer = match answered
                 .map_err(|_| "no answer in time".to_owned())
                 .and_then(|it| it.map_err(|no| no.to_string()))
@@ -221,9 +241,11 @@ impl Player {
     }
 
     fn fill(&self, request: &TrialRequest, part: Part) -> Filled {
-        let (State { kept, secrets, cookies, .. }, mut is_guessed) = (&mut *self.state.borrow_mut(), false);
+        let (State { kept, secrets, cookies, shares_response, .. }, mut is_guessed) =
+            (&mut *self.state.borrow_mut(), false);
         // No racer knows the other's answer, so it does not in a calm run either.
-        let is_known = |kept: &&mut Kept| !matches!((part, kept.rank.1), (Part::Tried(_), Part::Tried(_)));
+        let may_know = *shares_response && part == Part::Tried(1);
+        let is_known = |kept: &&mut Kept| may_know || !matches!((part, kept.rank.1), (Part::Tried(_), Part::Tried(_)));
         let value = &mut |from: &[u32], place: &str| {
             // A new session counts before the renewals of the old one.
             let mut from = from.to_vec();

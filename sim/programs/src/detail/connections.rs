@@ -46,6 +46,8 @@ struct Connection {
     tie: Tie,
     /// The last action, if it tells a size: its way, its id, and the bytes so far.
     bulk: Option<(usize, u64, u64)>,
+    /// What the simulator has sent in the listener's name, and the caller has not read yet.
+    forged: Option<String>,
 }
 
 /// What one end sends.
@@ -67,6 +69,14 @@ impl Connections {
     pub(super) fn peer(&self, socket: Socket) -> Option<usize> {
         let (id, way) = self.ends.get(&socket)?;
         Some(self.all.get(id)?.hosts[1 - way])
+    }
+
+    /// The next bytes that a caller reads are these, and none of the listener reach it any more.
+    pub(super) fn expect(&mut self, caller: Socket, text: String) {
+        if let Some(connection) = self.ends.get(&caller).and_then(|(id, _)| self.all.get_mut(id)) {
+            connection.forged = Some(text);
+            self.ends.retain(|_, end| *end != (connection.id, 1));
+        }
     }
 
     pub(super) fn stop(&mut self, host: usize) {
@@ -120,6 +130,11 @@ impl Observer {
             (_, ..=-1) => self.close(&mut connection, way, thread, Some(&error_of(call))),
             (Verb::Hangup, _) => self.close(&mut connection, way, thread, None),
             (Verb::Receive, 1..) => {
+                if let Some(text) = connection.forged.take().filter(|text| !text.is_empty()) {
+                    let (mut sent, listener) = (*call, Thread::any(connection.hosts[1]));
+                    (sent.verb, sent.result, sent.data) = (Verb::Send, text.len() as i64, text.as_bytes());
+                    self.send(&mut connection, 1, listener, &sent);
+                }
                 let from = &mut connection.ways[1 - way];
                 (from.reader, from.read, from.read_at) = (thread, from.read + call.result as u64, self.now);
                 if from.read >= from.sent {

@@ -12,7 +12,7 @@ use dacapo_properties::{Judged, Moment, Scenario};
 use super::{Engine, Run, unjudged};
 use crate::{
     protocols::secrets::masked,
-    run_request::{Ending, Exit, RunRequest, Task},
+    run_request::{Ending, Exit, Probed, RunRequest, Task},
     system::HostSpec,
     trials::{Runs, TRIAL_PROPERTIES, Test, judge, runs::Observed},
 };
@@ -89,6 +89,12 @@ impl<S: Scenario> Engine<S> {
 }
 
 impl Observed {
+    pub(super) fn take(&mut self, Probed { accesses, moments, calls, hit, gaps }: Probed) {
+        let played = &mut self.played;
+        (played.accesses, played.calls, played.hit, played.gaps) = (accesses, calls, hit, gaps);
+        played.moments.extend(moments);
+    }
+
     /// Takes the record that gets this step and time, and masks the secrets in it.
     pub(super) fn see(
         &mut self,

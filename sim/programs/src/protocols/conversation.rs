@@ -5,7 +5,14 @@ use dacapo_picture::{
     words::{clipped, count},
 };
 
-use super::{lines::Lines, mysql::MySql, postgres::Postgres, redis::Redis, web::Web};
+use super::{
+    command::{Command, Outcome},
+    lines::Lines,
+    mysql::MySql,
+    postgres::Postgres,
+    redis::Redis,
+    web::Web,
+};
 
 /// Of one value, such as a parameter or a column.
 const VALUE_CHARS_MAX: usize = 200;
@@ -27,6 +34,12 @@ pub(crate) struct Said {
     pub(crate) is_error: bool,
     /// Credentials in its bytes, which the text leaves out.
     pub(crate) secrets: Vec<Vec<u8>>,
+    /// What a request asks of a database.
+    pub(crate) commands: Vec<Command>,
+    /// What a reply says of each of those. The rest has failed.
+    pub(crate) outcomes: Vec<Outcome>,
+    /// Whether a transaction is open after a reply, if that says so.
+    pub(crate) is_in_transaction: Option<bool>,
 }
 
 impl Said {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use dacapo_picture::{detail::Effect, words::count};
 
 use super::{
+    command::Outcome,
     conversation::{Reader, Said, take_text, value},
     sql::{self, Column, Rows},
 };
@@ -15,7 +16,8 @@ const TLS: u64 = 1 << 11;
 const NO_EOF: u64 = 1 << 24;
 const ATTRIBUTES: u64 = 1 << 27;
 
-/// In the status of a result: another follows.
+/// In the status of a result: a transaction is open; another result follows.
+const IN_TRANSACTION: u64 = 1;
 const MORE_RESULTS: u64 = 8;
 
 /// In the type of a value.
@@ -33,6 +35,7 @@ pub(super) struct MySql {
     columns: Vec<Column>,
     rows: Rows,
     results: Vec<String>,
+    outcomes: Vec<Outcome>,
 }
 
 #[derive(Clone, Default)]
@@ -147,6 +150,7 @@ impl MySql {
             (Stage::EndOfColumns, ..) => self.stage = Stage::Rows,
             (Stage::Rows, _, 0xfe) => {
                 let status = if self.can(NO_EOF) { status(&mut rest)?.1 } else { number(&mut rest, 4)? >> 16 };
+                self.outcomes.push(Outcome::of(self.rows.is_empty()));
                 let rows = self.rows.take();
                 self.finish(rows, status, said);
             }
@@ -169,6 +173,7 @@ impl MySql {
             }
             (.., 0) => {
                 let (changed, status) = status(&mut rest)?;
+                self.outcomes.push(Outcome::of(changed == 0));
                 let rows = if changed > 0 { format!(", {}", count(changed, "row", "rows")) } else { String::new() };
                 self.finish(format!("ok{rows}"), status, said);
             }
@@ -190,7 +195,10 @@ impl MySql {
         (self.stage, self.rows) = Default::default();
         if status & MORE_RESULTS == 0 {
             self.due.pop_front();
-            said.push(Said::reply(std::mem::take(&mut self.results).join("; "), is_error));
+            let outcomes = std::mem::take(&mut self.outcomes);
+            let is_in_transaction = (!is_error && !outcomes.is_empty()).then_some(status & IN_TRANSACTION != 0);
+            let reply = Said::reply(std::mem::take(&mut self.results).join("; "), is_error);
+            said.push(Said { outcomes, is_in_transaction, ..reply });
         }
     }
 }

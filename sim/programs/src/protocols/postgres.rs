@@ -6,6 +6,7 @@ use dacapo_core::WallTime;
 use dacapo_picture::{calendar, detail::Effect};
 
 use super::{
+    command::Outcome,
     conversation::{Reader, Said, take_text, value},
     sql::{self, Column, Rows},
 };
@@ -31,6 +32,7 @@ pub(super) struct Postgres {
     columns: Vec<Column>,
     rows: Rows,
     results: Vec<String>,
+    outcomes: Vec<Outcome>,
     has_failed: bool,
     secrets: Vec<Vec<u8>>,
 }
@@ -131,7 +133,8 @@ impl Postgres {
         };
         let texts = batch.iter().take(BATCH_MAX).map(|it| it.text.as_str());
         let text = texts.chain((batch.len() > BATCH_MAX).then_some("…")).collect::<Vec<_>>().join("; ");
-        Said { text, secrets: batch.iter().flat_map(|it| it.secrets.clone()).collect(), ..main.clone() }
+        let commands = batch.iter().flat_map(|it| it.commands.clone()).collect();
+        Said { text, commands, secrets: batch.iter().flat_map(|it| it.secrets.clone()).collect(), ..main.clone() }
     }
 
     fn answer(&mut self, tag: u8, mut body: &[u8], said: &mut Vec<Said>) -> Option<()> {
@@ -158,7 +161,11 @@ impl Postgres {
                 if matches!(due, Some(Due::Result(..))) {
                     self.due.pop_front();
                 }
-                self.results.push(match take_text(body).unwrap_or_default() {
+                let done = take_text(body).unwrap_or_default();
+                // That is also the reply to the `COMMIT` of a transaction that has failed.
+                let outcome = if done == "ROLLBACK" { Outcome::Failed } else { Outcome::of(done.ends_with(" 0")) };
+                self.outcomes.extend((tag != b'I').then_some(outcome));
+                self.results.push(match done {
                     done if done.starts_with("SELECT") => self.rows.take(),
                     done if self.rows.is_empty() => done,
                     done => format!("{done} {}", self.rows.take()),
@@ -179,7 +186,7 @@ impl Postgres {
                 let (_, channel, payload) = (number(body, 4)?, take_text(body)?, take_text(body)?);
                 said.push(Said { is_alone: true, ..Said::reply(format!("NOTIFY {channel} {payload}"), false) });
             }
-            (b'Z', _) => said.push(self.take_reply()),
+            (b'Z', _) => said.push(Said { is_in_transaction: Some(**body != *b"I"), ..self.take_reply() }),
             _ => return tag.is_ascii_alphanumeric().then_some(()),
         }
         Some(())
@@ -189,7 +196,7 @@ impl Postgres {
         while self.due.pop_front().is_some_and(|due| due != Due::Ready) {}
         let text = Some(std::mem::take(&mut self.results).join("; ")).filter(|text| !text.is_empty());
         let reply = Said::reply(text.unwrap_or_else(|| "ok".to_owned()), std::mem::take(&mut self.has_failed));
-        Said { secrets: std::mem::take(&mut self.secrets), ..reply }
+        Said { secrets: std::mem::take(&mut self.secrets), outcomes: std::mem::take(&mut self.outcomes), ..reply }
     }
 }
 

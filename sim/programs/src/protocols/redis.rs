@@ -5,13 +5,18 @@ use std::collections::VecDeque;
 use dacapo_picture::detail::Effect;
 
 use super::{
+    command::Outcome,
     conversation::{Reader, Said, value},
+    keys,
     secrets::{MASK, is_secret_column},
 };
 
 /// Of a command or a reply.
 const VALUES_MAX: usize = 24;
 const LINE_BYTES_MAX: usize = 64 << 10;
+
+/// Among so many words of a command its keys are looked for.
+const WORDS_MAX: usize = 10_000;
 
 const SESSION: &str = "AUTH HELLO CLIENT SELECT PING INFO QUIT COMMAND READONLY";
 const TRANSACTION: &str = "MULTI EXEC DISCARD WATCH UNWATCH";
@@ -66,7 +71,7 @@ impl Reader for Redis {
         partial.left = partial.left.checked_add(members)? - 1;
         partial.is_error |= matches!(kind, b'-' | b'!');
         partial.count += usize::from(text.is_some());
-        partial.values.extend(text.filter(|_| partial.count <= VALUES_MAX));
+        partial.values.extend(text.filter(|_| partial.count <= if way == 0 { WORDS_MAX } else { VALUES_MAX }));
         if partial.left == 0 {
             let whole = std::mem::take(partial);
             said.push(if way == 0 { self.command(whole)? } else { self.reply(whole) });
@@ -83,6 +88,8 @@ impl Redis {
         let lists = [(SESSION, Effect::Session), (TRANSACTION, Effect::Control), (READING, Effect::Read)];
         let effect =
             lists.iter().find(|(list, _)| list.split(' ').any(|it| it == name)).map_or(Effect::Write, |it| it.1);
+        let commands = vec![keys::command(&whole.values, effect)?];
+        whole.values.truncate(VALUES_MAX);
         let is_script = name.starts_with("EVAL");
         if let Some(script) = whole.values.get_mut(1).filter(|_| is_script) {
             *script = dacapo_picture::words::clipped(script, if name == "EVAL" { 40 } else { 8 });
@@ -94,7 +101,7 @@ impl Redis {
             _ => usize::MAX,
         });
         let object = whole.values.get(if is_script { 3 } else { 1 }).cloned().unwrap_or_default();
-        Some(Said { object, secrets, ..Said::request(whole.joined(" "), effect) })
+        Some(Said { object, secrets, commands, ..Said::request(whole.joined(" "), effect) })
     }
 
     fn reply(&mut self, mut whole: Partial) -> Said {
@@ -102,13 +109,22 @@ impl Redis {
         let is_alone = (whole.kind == b'>' && !first.ends_with("subscribe"))
             || (self.has_subscribed && matches!(first, "message" | "pmessage" | "smessage"));
         let hides = !is_alone && self.due.pop_front() == Some(true) && !whole.is_error && whole.values != ["nil"];
+        let outcomes = vec![whole.outcome()];
         let secrets = whole.mask(if hides { 0 } else { usize::MAX });
         let text = if whole.kind == b'+' { whole.joined("") } else { format!("[{}]", whole.joined(", ")) };
-        Said { is_alone, secrets, ..Said::reply(text, whole.is_error) }
+        Said { is_alone, secrets, outcomes, ..Said::reply(text, whole.is_error) }
     }
 }
 
 impl Partial {
+    fn outcome(&self) -> Outcome {
+        match (self.kind, &self.values[..]) {
+            (b'+', _) if self.is_error => Outcome::Failed,
+            (b'+', [only]) if only == "nil" => Outcome::Nil,
+            (_, values) => Outcome::of(values.iter().all(|value| matches!(value.as_str(), "nil" | "0"))),
+        }
+    }
+
     /// Masks the values from this place on, and those that follow the name of a secret, and returns them.
     fn mask(&mut self, from: usize) -> Vec<Vec<u8>> {
         let names_secret = |name: &str| is_secret_column(name) || matches!(name, "requirepass" | "masterauth");

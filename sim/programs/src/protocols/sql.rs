@@ -67,7 +67,7 @@ pub(super) fn statement(sql: &str, parameters: &[String], is_mysql: bool) -> Sai
         }
         last = word;
     }
-    said
+    Said { commands: super::tables::commands(sql, is_mysql), ..said }
 }
 
 fn effect_of(verb: &str) -> Effect {

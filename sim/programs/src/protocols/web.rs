@@ -3,6 +3,7 @@
 use dacapo_picture::detail::Effect;
 
 use super::{
+    command::Outcome,
     conversation::{Reader, Said, as_text, size},
     http::{Message, Parser},
     secrets::{MASK, is_secret},
@@ -38,7 +39,8 @@ fn words(mut message: Message) -> Said {
     let secrets = headers.iter().filter(|(name, _)| is_secret(name)).map(|(_, value)| value.clone().into()).collect();
     if *status > 0 {
         let location = message.header("location").map(|to| format!(" to {to}")).unwrap_or_default();
-        return Said { secrets, ..Said::reply(format!("{status}{location} {body}"), *status >= 500) };
+        let outcomes = vec![Outcome::of(*status >= 400)];
+        return Said { secrets, outcomes, ..Said::reply(format!("{status}{location} {body}"), *status >= 500) };
     }
     let effect = if matches!(method.as_str(), "GET" | "HEAD" | "OPTIONS") { Effect::Read } else { Effect::Write };
     let access = message.header("authorization").map(|_| format!(" (Authorization: {MASK})")).unwrap_or_default();

@@ -8,7 +8,8 @@ use crate::run_request::Line;
 impl Run<'_> {
     pub(super) fn tell_packets(&mut self) -> io::Result<()> {
         for packet in self.network.sent.as_mut().map(std::mem::take).unwrap_or_default() {
-            self.count_message(&packet);
+            let cause = self.probe_packet(&packet)?;
+            self.count_message(&packet, cause);
             if self.request.captures {
                 self.tell(&Line::Packet(self.plan_us(), packet))?;
             }

@@ -74,7 +74,7 @@ impl Run<'_> {
                 }
                 _ => None,
             });
-            let is_told = self.tells_moments() && n < self.specs.len() && POINTS[point as usize] != "call";
+            let is_told = self.stops_at_moments() && n < self.specs.len() && POINTS[point as usize] != "call";
             process.page.life().stops_at(point, if is_told { 1 } else { left.min().unwrap_or(0) });
         }
     }
@@ -92,8 +92,9 @@ impl Run<'_> {
             let point = hooks::Point { name, identity: Identity::Sequence(*sum) };
             begun.extend(self.faults.reach_times(&self.names[n], point, times, now_us));
         }
+        let cause = self.probe.as_ref().and_then(|probe| probe.journal.last_event(n));
         for ((name, times), sum) in POINTS.into_iter().zip(reached).zip(self.hosts[n].reached) {
-            (sum - times + 1..=sum).try_for_each(|nth| self.tell_moment(n, name, nth))?;
+            (sum - times + 1..=sum).try_for_each(|nth| self.tell_moment(n, name, nth, cause))?;
         }
         self.begin_aimed(begun)
     }

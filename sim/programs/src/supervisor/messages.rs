@@ -39,6 +39,7 @@ impl Run<'_> {
                 Heard::Message(Message::Call(call)) => {
                     self.tell(&Line::Call(self.plan_us(), name.clone(), text(&call)))?;
                 }
+                Heard::Message(Message::Step(call)) => self.probe_call(n, &call)?,
                 Heard::Message(Message::Uncompiled(path)) => {
                     if let Some(spec) = self.specs.get(n).filter(|_| !self.request.prepares()) {
                         self.tell(&Line::Uncompiled(spec.service.to_string(), text(&path)))?;
@@ -139,6 +140,8 @@ impl Run<'_> {
             Note::End(ending) => self.end(ending),
             Note::Heard(heard) => self.tell(&Line::Heard(heard))?,
             Note::Stage(stage) => self.reach_stage(stage),
+            Note::Sending(part, id) => self.request_begins(part, id),
+            Note::Answered(part, id) => self.request_ends(part, id),
             Note::NotHttp(n, how) => {
                 let spec = &self.specs[n];
                 let mut instances = self.specs.iter().zip(&self.starts).filter(|(it, _)| it.service == spec.service);

@@ -16,6 +16,7 @@
 //! | `phases` | from the start of the programs to the last look of the customers |
 //! | `trial` | the runs of a recorded test |
 //! | `tables` | the rows of their databases |
+//! | `probing`, `aimed` | what their requests use and call; the step that a trial holds or fails |
 //! | `preparation` | the steps that run once, before all runs |
 //! | `inbox`, `output`, `messages` | what hosts write and send |
 //! | `observed` | what the detail of a report is made from |
@@ -26,6 +27,7 @@
 //! | `linux` | the rules of the system under a program; faults that wait for a call |
 //! | `network` | TCP and UDP between processes |
 
+mod aimed;
 mod aims;
 mod bus;
 mod capture;
@@ -47,6 +49,7 @@ mod observed;
 mod output;
 mod phases;
 mod preparation;
+mod probing;
 #[allow(
     unsafe_code,
     reason = "it splits processes in two, and shares memory with them; each block says why it is right"
@@ -128,7 +131,7 @@ fn carry_out(mut socket: UnixStream) -> io::Result<()> {
     let mut run = Run::new(&request, socket)?;
     let ending = match (run.machines.furnish(&request), &request.preparation) {
         (Ok(()), Preparation::Make(result)) => run.prepare(result),
-        (Ok(()), _) => run.go().and_then(|ending| run.hold_at_end(ending)),
+        (Ok(()), _) => run.go().and_then(|ending| run.end_probe(ending)).and_then(|ending| run.hold_at_end(ending)),
         (Err(error), _) if machines::is_lack_of_room(&error) => Err(error),
         (Err(error), _) => Ok(Ending::Unusable(error.to_string())),
     };
@@ -177,6 +180,8 @@ struct Run<'a> {
     tables: tables::TableReader,
     holding: hold::Holding,
     tried: trial::Tried,
+    probe: Option<crate::probe::Probe>,
+    aimed: Option<aimed::Aimed>,
     /// Records so far.
     step: u64,
     /// The fault table's changes that were carried out.
@@ -234,6 +239,8 @@ impl<'a> Run<'a> {
             tables: tables::TableReader::default(),
             holding: hold::Holding::of(request),
             tried: trial::Tried::default(),
+            probe: None,
+            aimed: None,
             step: 0,
             changes: u64::MAX,
             ending: None,
@@ -298,6 +305,7 @@ impl<'a> Run<'a> {
         self.hold_at_time()?;
         self.change_faults()?;
         self.move_hosts()?;
+        self.release_if_due()?;
         self.deliver()?;
         self.take_turns()?;
         self.read_tables()?;
@@ -336,7 +344,7 @@ impl<'a> Run<'a> {
             return self.now_ns;
         }
         let mut next = self.until_ns.min(self.network.next_due_ns().unwrap_or(u64::MAX));
-        next = next.min(self.awaits_servers_ns().unwrap_or(u64::MAX));
+        next = next.min(self.awaits_servers_ns().unwrap_or(u64::MAX)).min(self.release_ns().unwrap_or(u64::MAX));
         if let Some(change_us) = self.origin_ns.and(self.faults.next_change_us(now_us)) {
             next = next.min(origin_ns + change_us * US_NS);
         }
@@ -379,6 +387,7 @@ impl<'a> Run<'a> {
 
     fn begin_fault(&mut self, fault: u32) -> io::Result<()> {
         self.has_had_fault = true;
+        self.probe_fault(fault);
         self.record(&simulator(), What::FaultBegun { fault })?;
         let harm = self.faults.fault(fault).map(|fault| &fault.what);
         if let Some(Harm::Reset { a, b } | Harm::HalfOpen { unaware: a, other: b }) = harm
@@ -465,6 +474,7 @@ impl<'a> Run<'a> {
             self.clients.get_mut(&n).filter(|_| has_mail).into_iter().for_each(Client::receives);
             self.check_health(n)?;
             self.aim(n);
+            self.ask_for_steps(n);
             let horizon_ns = self.horizon_ns(n);
             let Some(turn) = self.turn(n, horizon_ns, has_mail)? else { continue };
             self.take_asides(n)?;

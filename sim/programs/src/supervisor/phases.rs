@@ -47,6 +47,7 @@ pub(super) struct Attempts {
 impl Run<'_> {
     /// Begins the first phase.
     pub(super) fn begin(&mut self) -> io::Result<()> {
+        self.begin_probe();
         self.until_ns = self.request.plan.ready_within().as_nanos() as u64;
         if self.until_ns == 0 {
             return self.begin_plan();

@@ -15,6 +15,7 @@ use dacapo_preload::shared_page::{SHORT, Told};
 use super::{Run, host, process::Code};
 use crate::{
     customers::Player,
+    probe::EventId,
     run_request::{Ending, Line, Packet, Task},
     trials::{
         script::{Moment, Script, Stage},
@@ -23,7 +24,7 @@ use crate::{
 };
 
 /// So many moments of a request are told.
-const MOMENTS_MAX: usize = 2_000;
+pub(super) const MOMENTS_MAX: usize = 2_000;
 
 /// What the tried request has done so far.
 #[derive(Debug, Default)]
@@ -33,9 +34,11 @@ pub(super) struct Tried {
     reached: BTreeSet<usize>,
     /// How many messages each host has sent to each other since.
     messages: BTreeMap<[usize; 2], u64>,
-    /// The points that hosts have reached in this turn, each with its count.
-    due: Vec<(usize, &'static str, u64)>,
+    /// The points that hosts have reached in this turn, each with its count and its cause.
+    due: Vec<(usize, &'static str, u64, Option<EventId>)>,
     told: usize,
+    /// Its moments are told at the end, with the accesses.
+    pub(super) is_traced: bool,
 }
 
 impl Run<'_> {
@@ -50,8 +53,12 @@ impl Run<'_> {
     /// Ends the run when its script is played, or its test takes too long.
     pub(super) fn look_at_task(&mut self) {
         let is_late = self.now_ns >= self.until_ns;
+        let is_played = self.hosts[self.customers()].process.is_none();
+        if is_played && self.watches_idle_programs() {
+            return;
+        }
         match self.request.task {
-            Task::Play(_) if self.hosts[self.customers()].process.is_none() => self.end(Ending::Done),
+            Task::Play(_) if is_played => self.end(Ending::Done),
             Task::Record if is_late => {
                 self.end(Ending::TestFailed("it still runs after two simulated hours".to_owned()));
             }
@@ -83,7 +90,7 @@ impl Run<'_> {
             self.network.sent.get_or_insert_default();
         } else {
             let point = if stage == Stage::Answered { ANSWER } else { IDLE };
-            self.tried.due.extend((0..self.specs.len()).map(|n| (n, point, 1)));
+            self.tried.due.extend((0..self.specs.len()).map(|n| (n, point, 1, None)));
         }
     }
 
@@ -92,12 +99,17 @@ impl Run<'_> {
         matches!(self.tried.stage, Some(Stage::Sent | Stage::Answered))
     }
 
+    /// Whether a turn ends at each moment. With a probe it does in every run, so a trial equals its calm run up to its strike.
+    pub(super) fn stops_at_moments(&self) -> bool {
+        self.tells_moments() || (self.is_trying() && self.probe.is_some())
+    }
+
     /// Whether each moment is told. That is so in a calm run.
-    pub(super) fn tells_moments(&self) -> bool {
+    fn tells_moments(&self) -> bool {
         self.is_trying() && self.request.plan.faults.is_empty() && self.tried.told < MOMENTS_MAX
     }
 
-    pub(super) fn count_message(&mut self, packet: &Packet) {
+    pub(super) fn count_message(&mut self, packet: &Packet, cause: Option<EventId>) {
         let (from, to, programs) = (packet.hosts[packet.way], packet.hosts[1 - packet.way], self.specs.len());
         if !self.is_trying() || packet.bytes.is_empty() || from == to || to >= programs {
             return;
@@ -107,23 +119,29 @@ impl Run<'_> {
         }
         if from < programs {
             let nth = *self.tried.messages.entry([from, to]).and_modify(|nth| *nth += 1).or_insert(1);
-            self.tried.due.push((from, intern(&format!("{MESSAGE}{}", self.names[to])), nth));
+            self.tried.due.push((from, intern(&format!("{MESSAGE}{}", self.names[to])), nth, cause));
         }
     }
 
-    pub(super) fn tell_moment(&mut self, n: usize, point: &str, nth: u64) -> io::Result<()> {
-        if !self.tells_moments() || !self.tried.reached.contains(&n) || point == ANSWER {
+    pub(super) fn tell_moment(&mut self, n: usize, point: &str, nth: u64, cause: Option<EventId>) -> io::Result<()> {
+        if !self.tells_moments() || point == ANSWER {
             return Ok(());
         }
-        self.tried.told += 1;
         let is_late = self.tried.stage != Some(Stage::Sent);
-        self.tell(&Line::Moment(Moment { host: self.names[n].clone(), point: point.to_owned(), nth, is_late }))
+        let moment = Moment { host: self.names[n].clone(), point: point.to_owned(), nth, is_late };
+        if let Some(probe) = self.probe.as_mut().filter(|_| self.tried.is_traced) {
+            probe.journal.add_moment(n, moment, cause);
+        } else if self.tried.reached.contains(&n) {
+            self.tried.told += 1;
+            self.tell(&Line::Moment(moment))?;
+        }
+        Ok(())
     }
 
     /// After a turn, the fault begins that waits for one of its messages, or for a stage.
     pub(super) fn strike_tried(&mut self) -> io::Result<()> {
-        for (n, name, nth) in std::mem::take(&mut self.tried.due) {
-            self.tell_moment(n, name, nth)?;
+        for (n, name, nth, cause) in std::mem::take(&mut self.tried.due) {
+            self.tell_moment(n, name, nth, cause)?;
             let (point, now_us) = (hooks::Point { name, identity: Identity::Sequence(nth) }, self.plan_us());
             let begun = self.faults.reach_times(&self.names[n], point, 1, now_us);
             self.begin_aimed(begun)?;

@@ -79,3 +79,6 @@ impl Footprint {
         self.accesses.iter().filter_map(|access| access.late_us).max().unwrap_or_default()
     }
 }
+
+#[cfg(all(test, target_os = "linux", not(elsewhere)))]
+mod tests;

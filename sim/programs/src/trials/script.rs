@@ -21,7 +21,7 @@ pub(crate) const REST_US: u64 = 4_000_000;
 pub(crate) const LONG_REST_US: u64 = 120_000_000;
 
 /// The least pause after a change, for background work that leaves no trace.
-pub(super) const SETTLE_US: u64 = 500_000;
+pub(crate) const SETTLE_US: u64 = 500_000;
 
 #[derive(Debug, Clone, Default, Hash, Serialize, Deserialize)]
 pub(crate) struct Script(pub(crate) Vec<Move>);
@@ -34,6 +34,8 @@ pub(crate) enum Move {
     Together([(Part, u32); 2], i32),
     /// The first, and the second while the first one's step is held; after its response if that step never comes.
     Meet([(Part, u32); 2]),
+    /// From here on, the second racer may use the values of the first one's response.
+    ShareResponse,
     /// The supervisor holds or fails a step of the next request.
     Aim(Aim),
     /// From here on, the accesses of programs are told.
@@ -127,6 +129,8 @@ pub(crate) struct Played {
     pub(crate) readings: Vec<Reading>,
     pub(crate) calls: Vec<Call>,
     pub(crate) hit: Option<Hit>,
+    /// The traffic that could not be read, in words.
+    pub(crate) gaps: BTreeSet<String>,
     /// The steps of the records of each operation.
     pub(crate) steps: BTreeMap<u64, Vec<u64>>,
     /// When each operation has ended.
@@ -171,6 +175,9 @@ impl Writer<'_> {
         let racers = [(Part::Tried(0), ids[0]), (Part::Tried(1), ids[1])];
         if self.trial.aim.is_none() {
             self.warm_up();
+        }
+        if matches!(&self.trial.aim, Some(Aim::Hold(hold)) if hold.is_in_background) {
+            self.moves.push(Move::ShareResponse);
         }
         match (way, &self.trial.aim) {
             (Way::InTurn(order), _) => self.in_turn(order),

@@ -18,7 +18,7 @@ pub(super) const PATH_BYTES_MAX: usize = 512;
 const DATA_BYTES_MAX: usize = 256;
 const PAGE_BYTES: usize = 4_096;
 
-const HERE: usize = abi::AT_FDCWD as usize;
+pub(super) const HERE: usize = abi::AT_FDCWD as usize;
 
 /// The file that the running `open` has made.
 static CREATED: Held<u32> = Held::new(0);
@@ -119,7 +119,7 @@ fn of_path(verb: Verb, path: (usize, &[u8]), other: Option<(usize, &[u8])>, resu
 }
 
 /// The absolute path of a name in an open folder; without a name, that of the open file.
-fn whole((fd, name): (usize, &[u8])) -> Text {
+pub(super) fn whole((fd, name): (usize, &[u8])) -> Text {
     if name.starts_with(b"/") {
         return Text::of(&[name]);
     }

@@ -2,6 +2,7 @@
 //! runs, and changes nothing that a program can see.
 
 mod files;
+pub mod steps;
 mod waits;
 
 use core::{ffi::CStr, slice};
@@ -106,6 +107,7 @@ pub(crate) struct Observed {
     is_on: Held<bool>,
     sent_bytes: Held<usize>,
     waits: Waits,
+    steps: steps::Steps,
 }
 
 impl Life {

@@ -160,6 +160,8 @@ pub(super) struct Network {
     pub(super) messages: Vec<[Host; 2]>,
     /// What was sent, while somebody wants to know.
     pub(super) sent: Option<Vec<Packet>>,
+    /// How many bytes of each caller have arrived meanwhile, by connection.
+    pub(super) arrived_bytes: BTreeMap<u64, usize>,
     /// The hosts between which a connection was made or a datagram has arrived.
     pub(super) met: BTreeSet<[Host; 2]>,
 }
@@ -185,6 +187,7 @@ impl Network {
             news: Vec::new(),
             messages: Vec::new(),
             sent: captures.then(Vec::new),
+            arrived_bytes: BTreeMap::new(),
             met: BTreeSet::new(),
         })
     }

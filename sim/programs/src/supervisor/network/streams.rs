@@ -1,5 +1,7 @@
 //! What travels over a connection. Nothing of it is lost: a cut link delays, and what is behind waits too, as with TCP.
 
+mod steering;
+
 use std::collections::VecDeque;
 
 use dacapo_harness::engine::faults::LinkState;
@@ -75,12 +77,20 @@ pub(super) struct Flow {
     over: bool,
     /// The receiver was told.
     pub(super) closed: bool,
+    /// A trial holds all that follows so many bytes.
+    held_from: Option<usize>,
+    /// A trial drops all that the sender sends.
+    is_muted: bool,
 }
 
 impl Flow {
     /// Whether the sender waits for an acknowledgement.
     pub(super) fn is_busy(&self) -> bool {
         !self.travelling.is_empty()
+    }
+
+    fn is_held(&self) -> bool {
+        self.held_from.is_some_and(|from| self.arrived_bytes >= from)
     }
 
     pub(super) const fn is_full(&self) -> bool {
@@ -221,7 +231,7 @@ impl Network {
         plain.ok().filter(|plain| !plain.is_empty()).map(Part::Bytes)
     }
 
-    fn send(&mut self, id: u64, way: usize, mut part: Part, world: &World<'_>) {
+    fn send(&mut self, id: u64, way: usize, part: Part, world: &World<'_>) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         let (from, to) = (connection.hosts[way], connection.hosts[1 - way]);
         if way == 0 {
@@ -238,6 +248,15 @@ impl Network {
             let bytes = if let Part::Bytes(bytes) = &part { bytes.clone() } else { Vec::new() };
             sent.push(Packet { connection: id, hosts: connection.hosts, ports: connection.ports, way, bytes });
         }
+        if !connection.flows[way].is_muted {
+            self.set_out(id, way, part, world);
+        }
+    }
+
+    /// A part begins to travel.
+    fn set_out(&mut self, id: u64, way: usize, mut part: Part, world: &World<'_>) {
+        let Some(connection) = self.connections.get_mut(&id) else { return };
+        let (from, to) = (connection.hosts[way], connection.hosts[1 - way]);
         let (mut rest, mut piece) = (None, None);
         if let Part::Bytes(bytes) = &mut part {
             self.news.extend(first_line(bytes).map(|line| News::Message { from, to, line }));
@@ -278,7 +297,7 @@ impl Network {
         let has_caller_ended = connection.flows[0].ended;
         let is_swallowed = is_gone && !connection.is_answered(way, world);
         let (flow, now_ns) = (&mut connection.flows[way], world.now_ns);
-        let Some(first) = flow.travelling.front() else { return };
+        let Some(first) = flow.travelling.front().filter(|_| !flow.is_held()) else { return };
         let link = world.link(from, to);
         if link != LinkState::Open || world.loses(from, to, connection.identity, first.nth, first.tries) || is_swallowed
         {
@@ -293,6 +312,7 @@ impl Network {
         connection.ends.iter_mut().flatten().for_each(|end| end.probes = 0);
         let mut last_piece = None;
         while flow.travelling.front().is_some_and(|first| first.due_ns <= now_ns)
+            && !flow.is_held()
             && let Some(Travelling { part, piece, .. }) = flow.travelling.pop_front()
         {
             last_piece = piece;
@@ -309,6 +329,9 @@ impl Network {
                 Part::Bytes(bytes) => {
                     flow.travelling_bytes -= bytes.len();
                     flow.arrived_bytes += bytes.len();
+                    if way == 0 && self.sent.is_some() {
+                        self.arrived_bytes.insert(id, flow.arrived_bytes);
+                    }
                     flow.unread.extend(tls.map(|tls| tls.encrypt(&bytes)).unwrap_or(bytes));
                 }
                 Part::End => {

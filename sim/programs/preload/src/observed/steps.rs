@@ -1,0 +1,374 @@
+//! The calls on files from which a trial learns what a request reads and writes, and at one of which it can hold a thread.
+//!
+//! Telling a call changes nothing that a program can see. A hold names its call by kind, by the extension of its file and by
+//! count, so lines of a log and modules that are loaded late do not move it.
+//!
+//! SQLite takes and gives back its locks under a mutex of the whole process. A thread that waited there would block its rival.
+//! So a thread can also be held where it has been last before a transaction: after the one before, a message, or a wait.
+
+use core::sync::atomic::Ordering::Relaxed;
+
+use super::{
+    files::{HERE, PATH_BYTES_MAX, whole},
+    parts, stream, text,
+};
+use crate::{
+    abi::{self, nr},
+    files::{open, paths},
+    held::Held,
+    life::{self, Life, life, own},
+    message::{Message, Text},
+    raw::Arguments,
+    threads::{self, turns},
+};
+
+/// So often a held thread looks whether it may go on.
+const LOOK_EVERY_NS: u64 = 5_000_000;
+
+/// The byte of a database that SQLite locks first, and the bytes of its `-shm` file that readers lock.
+const PENDING_BYTE: i64 = 1 << 30;
+const READER_BYTES: core::ops::Range<i64> = 123..128;
+
+/// Of written bytes, so many are told. They have the page and the commit of a frame in SQLite's log.
+const HEAD_BYTES: usize = 8;
+
+const EXTENSION_BYTES_MAX: usize = 8;
+
+/// The thread that is to wait once it has left SQLite's mutex; 0: none.
+static LEAVING: Held<i32> = Held::new(0);
+
+/// What a call does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+#[non_exhaustive]
+pub enum StepKind {
+    /// It opens a file that it may read.
+    Open,
+    /// It reads from a file of the host.
+    Read,
+    /// It makes a file or a folder, or empties a file.
+    Create,
+    /// It writes to a file of the host, or changes its length.
+    Write,
+    /// It syncs a file of the host.
+    Sync,
+    /// It gives a file the name in the data.
+    Rename,
+    /// It removes a file or a folder.
+    Delete,
+    /// SQLite takes the first lock of a transaction. The data is the real path of the file.
+    Lock,
+    /// SQLite has given back the last one.
+    Unlock,
+    /// It has sent or received bytes.
+    Transfer,
+    /// It has slept, or waited for another thread.
+    Wake,
+    /// It is no call: the thread is held from now on.
+    Held,
+}
+
+/// The content of a [`Message::Step`].
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct StepCall<'a> {
+    /// What it does.
+    pub kind: StepKind,
+    /// The process that has made it.
+    pub process: u32,
+    /// The thread that has made it.
+    pub thread: u32,
+    /// The run's time.
+    pub at_ns: u64,
+    /// A count of bytes, or a negated `errno`.
+    pub result: i64,
+    /// Where it writes, if it says so.
+    pub offset: Option<u64>,
+    /// The path of the file.
+    pub path: &'a [u8],
+    /// The first bytes that it writes, or what its kind says.
+    pub data: &'a [u8],
+}
+
+/// Which calls of a life are told.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(u8)]
+#[non_exhaustive]
+pub enum Telling {
+    /// No call is told.
+    Nothing,
+    /// Those on files are told.
+    Files,
+    /// All at which a thread can be held are told too.
+    Steps,
+}
+
+/// The part of a life that this module keeps.
+#[repr(C)]
+pub(super) struct Steps {
+    telling: Held<Telling>,
+    is_holding: Held<bool>,
+    /// The kind and the extension of the call that is to be held, and how many such calls are still to come.
+    awaited: Held<(StepKind, u64)>,
+    left: Held<u64>,
+}
+
+impl StepKind {
+    /// All of them, in the order of their numbers.
+    pub const ALL: &[Self] = &[
+        Self::Open,
+        Self::Read,
+        Self::Create,
+        Self::Write,
+        Self::Sync,
+        Self::Rename,
+        Self::Delete,
+        Self::Lock,
+        Self::Unlock,
+        Self::Transfer,
+        Self::Wake,
+        Self::Held,
+    ];
+
+    const fn is_held_afterwards(self) -> bool {
+        matches!(self, Self::Unlock | Self::Transfer | Self::Wake)
+    }
+}
+
+impl<'a> StepCall<'a> {
+    /// Reads the bytes of a message.
+    pub fn decode(mut bytes: &'a [u8]) -> Option<Self> {
+        let numbers = <[[u8; 8]; 7]>::try_from(bytes.split_off(..56)?.as_chunks().0).ok()?;
+        let [kind, process, thread, at_ns, result, offset, length] = numbers.map(i64::from_ne_bytes);
+        let (path, data) = bytes.split_at_checked(length as usize)?;
+        let (kind, offset) = (*StepKind::ALL.get(kind as usize)?, offset.try_into().ok());
+        Some(Self {
+            kind,
+            process: process as u32,
+            thread: thread as u32,
+            at_ns: at_ns as u64,
+            result,
+            offset,
+            path,
+            data,
+        })
+    }
+
+    /// The extension by which it is counted.
+    pub fn extension(&self) -> &'a [u8] {
+        extension(self.path)
+    }
+}
+
+impl Life {
+    /// From now on these calls are sent in messages.
+    pub fn tell_steps(&self, telling: Telling) {
+        self.observed.steps.telling.set(telling);
+    }
+
+    /// The thread is held that makes the `nth` such call from now on.
+    pub fn hold_at(&self, kind: StepKind, extension: &[u8], nth: u64) {
+        self.observed.steps.awaited.set((kind, number_of(extension)));
+        self.observed.steps.left.set(nth);
+    }
+
+    /// Says whether a hold lasts. No further call is awaited.
+    pub fn set_holding(&self, is_holding: bool) {
+        self.observed.steps.is_holding.set(is_holding);
+        self.observed.steps.left.set(0);
+    }
+}
+
+/// Whether a hold lasts, as far as the life of this process knows.
+pub fn is_holding() -> bool {
+    life::current().is_some_and(|life| life.observed.steps.is_holding.get())
+}
+
+pub(crate) fn is_on() -> bool {
+    life().observed.steps.telling.get() != Telling::Nothing
+}
+
+/// A call begins. Returns its kind if it is told.
+///
+/// # Safety
+/// The pointers among `arguments` are valid for that call.
+#[inline(never)]
+pub(crate) unsafe fn before(number: usize, arguments: Arguments) -> Option<StepKind> {
+    // A static program gives back its mutexes unseen.
+    has_left_mutex();
+    // SAFETY: the caller guarantees the pointers.
+    unsafe {
+        let kind = kind_of(number, arguments)?;
+        if !kind.is_held_afterwards() && is_awaited(kind, || path_of(kind, number, arguments)) {
+            hold();
+        }
+        Some(kind)
+    }
+}
+
+/// A call of this kind was answered.
+///
+/// # Safety
+/// The pointers among `arguments` are still valid for that call.
+#[inline(never)]
+pub(crate) unsafe fn after(kind: StepKind, number: usize, arguments: Arguments, result: isize) {
+    // A wait may have begun long before steps were counted.
+    let is_counted = life().observed.steps.telling.get() == Telling::Steps;
+    if (kind == StepKind::Wake && !is_counted) || (kind == StepKind::Transfer && (result <= 0 || !is_counted)) {
+        return;
+    }
+    // SAFETY: the caller guarantees the pointers.
+    let (path, data) = unsafe { (path_of(kind, number, arguments), data_of(kind, number, arguments, result)) };
+    tell(kind, result, if number == nr::PWRITE64 { arguments[3] as i64 } else { -1 }, &path, &data);
+    if kind.is_held_afterwards() && is_awaited(kind, || path) {
+        if kind == StepKind::Unlock { LEAVING.set(threads::running().number.get()) } else { hold() }
+    }
+}
+
+/// The running thread has given back a mutex.
+pub(crate) fn has_left_mutex() {
+    if LEAVING.get() != 0 && LEAVING.get() == threads::running().number.get() {
+        LEAVING.set(0);
+        hold();
+    }
+}
+
+#[cold]
+fn hold() {
+    threads::is_active();
+    life().observed.steps.is_holding.set(true);
+    tell(StepKind::Held, 0, -1, &[], &[]);
+    while is_holding() {
+        turns::stall(threads::running_place(), LOOK_EVERY_NS);
+    }
+}
+
+/// Counts a call, and returns whether it is the one to be held.
+fn is_awaited(kind: StepKind, path: impl FnOnce() -> Text) -> bool {
+    let Steps { awaited, left, .. } = &life().observed.steps;
+    let (awaited_kind, awaited_extension) = awaited.get();
+    let counts = left.get() > 0 && kind == awaited_kind && number_of(extension(&path())) == awaited_extension;
+    counts && left.change(|left| left - 1) == 1
+}
+
+/// # Safety
+/// As for [`before`].
+unsafe fn kind_of(number: usize, [fd, second, third, ..]: Arguments) -> Option<StepKind> {
+    const FUTEX_WAITS: [usize; 2] = [0, 9];
+    static LAST_READ: Held<(u32, u64)> = Held::new((0, 0));
+    let file = |fd: usize| open::get(fd as i32).filter(|open| open.is(open::OWN));
+    match number {
+        nr::READ | nr::READV | nr::RECVFROM | nr::RECVMSG | nr::WRITE | nr::WRITEV | nr::SENDTO | nr::SENDMSG
+            if stream(fd as i32).is_some() =>
+        {
+            Some(StepKind::Transfer)
+        }
+        nr::READ | nr::READV | nr::PREAD64 | nr::PREADV | nr::PREADV2 => {
+            // The reads of one file at one instant are told once.
+            let read = (file(fd)?.file.load(Relaxed), threads::now_ns());
+            (LAST_READ.replace(read) != read).then_some(StepKind::Read)
+        }
+        nr::WRITE | nr::WRITEV | nr::PWRITE64 | nr::PWRITEV | nr::PWRITEV2 | nr::FTRUNCATE | nr::SENDFILE => {
+            file(fd).and(Some(StepKind::Write))
+        }
+        nr::COPY_FILE_RANGE => file(third).and(Some(StepKind::Write)),
+        nr::FSYNC | nr::FDATASYNC => file(fd).and(Some(StepKind::Sync)),
+        nr::OPENAT => kind_of_open(third as i32),
+        nr::OPEN => kind_of_open(second as i32),
+        nr::CREAT | nr::TRUNCATE | nr::MKDIR | nr::MKDIRAT => Some(StepKind::Create),
+        nr::RENAME | nr::RENAMEAT | nr::RENAMEAT2 | nr::LINK | nr::LINKAT => Some(StepKind::Rename),
+        nr::UNLINK | nr::UNLINKAT | nr::RMDIR => Some(StepKind::Delete),
+        nr::FCNTL if matches!(second as i32, abi::F_SETLK | abi::F_OFD_SETLK) && third != 0 && file(fd).is_some() => {
+            // SAFETY: the caller guarantees a `struct flock`, whose first words have the type, the start and the length.
+            kind_of_lock(unsafe { (third as *const [i64; 3]).read_unaligned() })
+        }
+        nr::NANOSLEEP | nr::CLOCK_NANOSLEEP => Some(StepKind::Wake),
+        nr::FUTEX if FUTEX_WAITS.contains(&(second & 0x7f)) => Some(StepKind::Wake),
+        _ => None,
+    }
+}
+
+const fn kind_of_open(flags: i32) -> Option<StepKind> {
+    if flags & (abi::O_TRUNC | abi::O_EXCL) != 0 {
+        Some(StepKind::Create)
+    } else if flags & (abi::O_WRONLY | abi::O_APPEND | abi::O_PATH) == 0 {
+        Some(StepKind::Open)
+    } else {
+        None
+    }
+}
+
+fn kind_of_lock([lock_type, start, length]: [i64; 3]) -> Option<StepKind> {
+    const SHARED: i16 = 0;
+    const UNLOCKED: i16 = 2;
+    /// A bit for each reader's byte that this process shares. SQLite also locks them alone for a moment.
+    static SHARED_BYTES: Held<u8> = Held::new(0);
+    let bit = if READER_BYTES.contains(&start) && length == 1 { 1 << (start - READER_BYTES.start) } else { 0 };
+    match lock_type as i16 {
+        SHARED if start == PENDING_BYTE || bit != 0 => {
+            SHARED_BYTES.change(|bits| bits | bit);
+            Some(StepKind::Lock)
+        }
+        UNLOCKED if length == 0 || SHARED_BYTES.change(|bits| bits & !bit) & bit != 0 => Some(StepKind::Unlock),
+        _ => None,
+    }
+}
+
+/// # Safety
+/// As for [`before`].
+unsafe fn path_of(kind: StepKind, number: usize, [first, second, third, ..]: Arguments) -> Text {
+    // SAFETY: each arm takes the arguments as Linux does for `number`, and the caller guarantees their pointers.
+    unsafe {
+        match number {
+            _ if matches!(kind, StepKind::Transfer | StepKind::Wake) => Text::of(&[]),
+            nr::OPENAT | nr::MKDIRAT | nr::RENAMEAT | nr::RENAMEAT2 | nr::LINKAT | nr::UNLINKAT => {
+                whole((first, text(second)))
+            }
+            nr::OPEN | nr::CREAT | nr::TRUNCATE | nr::MKDIR | nr::RENAME | nr::LINK | nr::UNLINK | nr::RMDIR => {
+                whole((HERE, text(first)))
+            }
+            nr::COPY_FILE_RANGE => whole((third, &[])),
+            _ => whole((first, &[])),
+        }
+    }
+}
+
+/// # Safety
+/// As for [`after`].
+unsafe fn data_of(kind: StepKind, number: usize, arguments: Arguments, result: isize) -> Text {
+    let [first, second, third, fourth, ..] = arguments;
+    // SAFETY: each arm takes the arguments as Linux does for `number`, and the caller guarantees their pointers.
+    unsafe {
+        match (kind, number) {
+            (StepKind::Rename, nr::RENAME | nr::LINK) => whole((HERE, text(second))),
+            (StepKind::Rename, _) => whole((third, text(fourth))),
+            (StepKind::Write, nr::WRITE | nr::PWRITE64) => {
+                Text::of(&[parts(number, arguments, result.min(HEAD_BYTES as isize)).next().unwrap_or_default()])
+            }
+            (StepKind::Lock, _) => {
+                let mut path = [0; PATH_BYTES_MAX];
+                let length = paths::path_of(first as i32, &mut path).max(0) as usize;
+                Text::of(&[&path[..length]])
+            }
+            _ => Text::of(&[]),
+        }
+    }
+}
+
+/// What follows the last dot of a path, if that is a short word. Anything else may be drawn anew in each run.
+fn extension(path: &[u8]) -> &[u8] {
+    let last = path.rsplit(|byte| *byte == b'.').next().unwrap_or_default();
+    if last.len() <= EXTENSION_BYTES_MAX && last.iter().all(u8::is_ascii_lowercase) { last } else { &[] }
+}
+
+fn number_of(extension: &[u8]) -> u64 {
+    extension.iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
+}
+
+#[inline(never)]
+fn tell(kind: StepKind, result: isize, offset: i64, path: &[u8], data: &[u8]) {
+    let (process, thread) = (own().number.get().into(), threads::running().number.get().into());
+    let path = &path[path.len().saturating_sub(PATH_BYTES_MAX)..];
+    let numbers = [kind as i64, process, thread, threads::now_ns() as i64, result as i64, offset, path.len() as i64];
+    Message::Step(data).send_behind(&Text::of(&[numbers.map(i64::to_ne_bytes).as_flattened(), path]));
+}

@@ -1,0 +1,280 @@
+//! What programs send to providers by HTTP, and to any service by SMTP.
+//!
+//! A call is in doubt if its sender may be unable to note that it has made it. That is the call that a trial makes fail or
+//! slow, the last one before a fault, and one that is made after a fault by a host that has yet to find its connection broken.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use dacapo_picture::words::grouped;
+use serde_json::{Map, Value};
+
+use super::{
+    journal::{Event, EventId, Journal, Target},
+    without_values,
+};
+use crate::{
+    protocols::{
+        http::{Message, Parser},
+        mail::{Progress, Smtp},
+        multipart,
+    },
+    run_request::Packet,
+    trials::{evidence::Call, exchange::text_of, footprint::Resource, script::Part},
+};
+
+const CALLS_MAX: usize = 10_000;
+
+/// Of a longer body, the start and the length are compared.
+const BODY_BYTES_MAX: usize = 256 << 10;
+
+/// The headers for idempotency keys that do not have that word in their names.
+const KEY_HEADERS: [&str; 2] = ["paypal-request-id", "repeatability-request-id"];
+
+const JSON: &str = "application/json";
+
+/// The calls of a run.
+#[derive(Default)]
+pub(crate) struct Calls {
+    all: Vec<Made>,
+    /// The connection that a trial has ended for its provider. What the provider says to that is no response.
+    pub(crate) cut_off: Option<u64>,
+    /// The caller and the listener of all connections so far.
+    peers: BTreeSet<[usize; 2]>,
+    /// Those whose connection a fault has broken, and that have made no new one.
+    unaware: BTreeSet<[usize; 2]>,
+}
+
+struct Made {
+    call: Call,
+    connection: u64,
+    /// How many bytes its connection has carried at its end; none until all of it is sent.
+    end: Option<usize>,
+}
+
+/// Reads the calls of one connection.
+pub(crate) struct CallReader {
+    wire: Wire,
+    is_sending: bool,
+    /// The places of the calls without a response. Those outside of the script have none.
+    unanswered: VecDeque<Option<usize>>,
+}
+
+enum Wire {
+    Http(Box<Parser>),
+    Smtp(Box<Smtp>),
+}
+
+impl Calls {
+    /// A fault has struck these hosts during a tried request. It has killed them, or else reset what connects them.
+    pub(crate) fn strike(&mut self, hosts: &[usize], kills: bool) {
+        if let Some(made) = self.all.last_mut().filter(|made| matches!(made.call.request.0, Part::Tried(_))) {
+            made.call.is_in_doubt = true;
+        }
+        let is_broken = |[caller, listener]: &[usize; 2]| hosts.contains(listener) && hosts.contains(caller) != kills;
+        self.unaware = self.peers.iter().copied().filter(is_broken).collect();
+    }
+
+    /// The call that has just begun on a connection is in doubt.
+    pub(crate) fn doubt(&mut self, connection: u64) {
+        if let Some(made) = self.all.last_mut().filter(|made| made.connection == connection) {
+            made.call.is_in_doubt = true;
+        }
+    }
+
+    /// The calls that were sent whole, where so many bytes of each connection have arrived.
+    pub(crate) fn finish(self, arrived_bytes: &BTreeMap<u64, usize>) -> Vec<Call> {
+        let finished = |Made { call, connection, end }| {
+            Some(Call { has_arrived: arrived_bytes.get(&connection).copied().unwrap_or(0) >= end?, ..call })
+        };
+        self.all.into_iter().filter_map(finished).collect()
+    }
+
+    pub(super) fn connects(&mut self, hosts: [usize; 2]) {
+        self.peers.insert(hosts);
+        self.unaware.remove(&hosts);
+    }
+
+    fn begin(&mut self, packet: &Packet, journal: &mut Journal) -> Option<usize> {
+        let request = journal.requests.last().filter(|_| journal.ended_ns.is_none())?.name;
+        if self.all.len() == CALLS_MAX {
+            journal.gaps.insert(format!("all after the first {} calls of a run", grouped(CALLS_MAX as u64)));
+            return None;
+        }
+        let call = Call {
+            request,
+            provider: journal.programs[packet.hosts[1]].service.clone(),
+            method: String::new(),
+            path: String::new(),
+            content_type: JSON.to_owned(),
+            body: String::new(),
+            idempotency_key: None,
+            has_arrived: false,
+            status: 0,
+            response: String::new(),
+            is_in_doubt: journal.counts_steps() && self.unaware.iter().any(|[caller, _]| *caller == packet.hosts[0]),
+        };
+        self.all.push(Made { call, connection: packet.connection, end: None });
+        Some(self.all.len() - 1)
+    }
+}
+
+impl CallReader {
+    pub(crate) const fn is_of_mail(&self) -> bool {
+        matches!(self.wire, Wire::Smtp(_))
+    }
+
+    /// Whether a call has begun, and its end is still to come.
+    pub(crate) const fn is_sending(&self) -> bool {
+        self.is_sending
+    }
+
+    /// The reader for a connection that begins with this packet, if it carries calls.
+    pub(super) fn of(first: &Packet, journal: &mut Journal) -> Option<Self> {
+        let listener = &mut journal.programs[first.hosts[1]];
+        let wire = match (first.way, &first.bytes[..]) {
+            (1, [b'2', b'2', b'0', b' ' | b'-', ..]) => {
+                listener.is_server |= first.hosts[0] != first.hosts[1];
+                Wire::Smtp(Box::default())
+            }
+            _ if !listener.is_provider => return None,
+            (0, [b'A'..=b'Z', ..]) if !first.bytes.starts_with(b"PRI *") => {
+                Wire::Http(Box::new(Parser::new(BODY_BYTES_MAX)))
+            }
+            _ => {
+                note_unreadable(first, journal);
+                return None;
+            }
+        };
+        Some(Self { wire, is_sending: false, unanswered: VecDeque::new() })
+    }
+
+    /// Takes a packet, after which the caller has sent so many bytes. Returns the event of the call that it begins.
+    pub(super) fn take(
+        &mut self,
+        packet: &Packet,
+        end: usize,
+        calls: &mut Calls,
+        journal: &mut Journal,
+    ) -> Option<EventId> {
+        let mut event = None;
+        match &mut self.wire {
+            _ if packet.way == 1 && calls.cut_off == Some(packet.connection) => {}
+            Wire::Http(parser) if parser.is_foreign() => note_unreadable(packet, journal),
+            Wire::Smtp(smtp) if smtp.is_foreign => note_unreadable(packet, journal),
+            Wire::Http(parser) => {
+                let messages = parser.feed(packet.way, &packet.bytes);
+                if packet.way == 0 && !packet.bytes.trim_ascii().is_empty() {
+                    event = self.begin(packet, calls, journal);
+                }
+                for mut message in messages {
+                    message.decompress(BODY_BYTES_MAX);
+                    if packet.way == 1 {
+                        self.answer(message.status, text_of(&message.body, false), calls);
+                        continue;
+                    }
+                    // A packet may hold several requests.
+                    self.begin(packet, calls, journal);
+                    if let Some(call) = self.end(end, calls) {
+                        describe(&message, call);
+                    }
+                }
+            }
+            Wire::Smtp(smtp) => {
+                for progress in smtp.feed(packet.way, &packet.bytes) {
+                    match progress {
+                        Progress::Begun => event = self.begin(packet, calls, journal),
+                        Progress::Answered(code, text) => self.answer(code, text, calls),
+                        Progress::Sent(mail) => {
+                            let Some(call) = self.end(end, calls) else { continue };
+                            (call.method, call.body) = ("MAIL".to_owned(), serde_json::json!(mail).to_string());
+                        }
+                    }
+                }
+            }
+        }
+        event
+    }
+
+    /// A call begins with this packet, unless one is being sent.
+    fn begin(&mut self, packet: &Packet, calls: &mut Calls, journal: &mut Journal) -> Option<EventId> {
+        if std::mem::replace(&mut self.is_sending, true) {
+            return None;
+        }
+        self.unanswered.push_back(calls.begin(packet, journal));
+        let [caller, listener] = packet.hosts;
+        let provider = journal.programs[listener].service.clone();
+        let (name, is_read) = if self.is_of_mail() {
+            (format!("mail to {provider}"), false)
+        } else {
+            let mut words = packet.bytes.split(|byte| b" ?\r".contains(byte)).map(String::from_utf8_lossy);
+            let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+            (
+                format!("{method} {} to {provider}", without_values(&path)),
+                matches!(&*method, "GET" | "HEAD" | "OPTIONS"),
+            )
+        };
+        let step = journal.step(caller, format!("call to {provider}"));
+        let event = Event::new(caller, Target::Provider(listener), name).using(Resource::Provider(provider), is_read);
+        journal.add(Event { step, ..event })
+    }
+
+    /// All of a call is sent. Returns it, to be filled in.
+    fn end<'a>(&mut self, end: usize, calls: &'a mut Calls) -> Option<&'a mut Call> {
+        self.is_sending = false;
+        let made = &mut calls.all[(*self.unanswered.back()?)?];
+        made.end = Some(end);
+        Some(&mut made.call)
+    }
+
+    fn answer(&mut self, status: u16, response: String, calls: &mut Calls) {
+        // A provider may respond before it has read all.
+        let is_early = self.is_sending && self.unanswered.len() == 1;
+        let place = if is_early { self.unanswered.front().copied() } else { self.unanswered.pop_front() };
+        if let Some(Some(place)) = place {
+            let call = &mut calls.all[place].call;
+            (call.status, call.response) = (status, response);
+        }
+    }
+}
+
+fn note_unreadable(packet: &Packet, journal: &mut Journal) {
+    let service = &journal.programs[packet.hosts[1]].service;
+    journal
+        .gaps
+        .insert(format!("calls to {service}:{}, which are neither plain HTTP/1 nor plain SMTP", packet.ports[1]));
+}
+
+fn describe(request: &Message, call: &mut Call) {
+    (call.method, call.path) = (request.method.clone(), request.target.clone());
+    // The boundary of a form is drawn anew each time.
+    if let Some(fields) = multipart::fields(&request.body) {
+        let mut form = Map::new();
+        for (name, value) in fields {
+            let earlier = form.get(&name).and_then(Value::as_str).map(|earlier| format!("{earlier}\n"));
+            form.insert(name, (earlier.unwrap_or_default() + &value).into());
+        }
+        call.body = Value::Object(form).to_string();
+    } else {
+        request.header("content-type").unwrap_or_default().clone_into(&mut call.content_type);
+        call.body = text_of(&request.body, false);
+    }
+    if request.body_bytes > request.body.len() as u64 {
+        call.body = format!("{}… ({} bytes)", call.body, request.body_bytes);
+    }
+    call.idempotency_key = idempotency_key(request, &call.body).filter(|key| !key.is_empty());
+}
+
+/// The key in a header, or in a field of the body or the query.
+fn idempotency_key(request: &Message, body: &str) -> Option<String> {
+    let is_key = |name: &str| name.to_ascii_lowercase().contains("idempoten") || KEY_HEADERS.contains(&name);
+    if let Some((_, key)) = request.headers.iter().find(|(name, _)| is_key(name)) {
+        return Some(key.clone());
+    }
+    if let Ok(Value::Object(fields)) = serde_json::from_str(body)
+        && let Some((_, Value::String(key))) = fields.into_iter().find(|(name, _)| is_key(name))
+    {
+        return Some(key);
+    }
+    let mut fields = request.target.split(['?', '&']).chain(body.split('&')).filter_map(|field| field.split_once('='));
+    fields.find(|(name, _)| is_key(name) && !name.contains([' ', '"'])).map(|(_, key)| key.to_owned())
+}

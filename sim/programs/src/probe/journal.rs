@@ -1,0 +1,244 @@
+//! All that the programs of a run have done since its first request, in order.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    rc::Rc,
+};
+
+use dacapo_core::{NodeName, ServiceName, digest::digest_of};
+use dacapo_harness::plan::Step;
+use dacapo_picture::words::grouped;
+use dacapo_preload::observed::steps::StepKind;
+
+use crate::{
+    run_request::Packet,
+    trials::{
+        footprint::{AccessKind, Resource},
+        script::{Moment, Part},
+    },
+};
+
+/// Of events, and of moments. So many take about 150 MB.
+const ENTRIES_MAX: usize = 400_000;
+
+/// The place of an event in the journal.
+pub(crate) type EventId = usize;
+
+/// What is known of the program of a host.
+pub(crate) struct Program {
+    pub(crate) name: NodeName,
+    pub(crate) service: ServiceName,
+    /// It stands in for a public name.
+    pub(crate) is_provider: bool,
+    /// It serves SQL, Redis or SMTP to another host. What it does for that is its own affair.
+    pub(crate) is_server: bool,
+}
+
+/// What an event is done to. Numbers are the places of hosts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Target {
+    Database(usize),
+    Provider(usize),
+    Http(usize),
+    Opaque(usize),
+    Sqlite,
+    File(StepKind),
+}
+
+/// Something that may be an access.
+#[derive(Debug, Clone)]
+pub(super) struct Event {
+    pub(super) host: usize,
+    /// It is known only for calls on files.
+    pub(super) thread: Option<u32>,
+    pub(super) target: Target,
+    pub(super) name: String,
+    pub(super) kind: AccessKind,
+    pub(super) reads: Rc<[Resource]>,
+    pub(super) writes: Vec<Resource>,
+    pub(super) step: Option<Step>,
+    /// It is the same for events that differ only in their values.
+    pub(super) shape: u64,
+    /// It has found nothing, or has no reply.
+    pub(super) is_empty: bool,
+    /// The first event of its transaction, if that is another.
+    pub(super) transaction: Option<EventId>,
+    pub(super) stamp: Stamp,
+}
+
+/// When something has happened.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Stamp {
+    pub(super) at_ns: u64,
+    /// The place of the request that was sent last.
+    pub(super) request: usize,
+    /// How many moments came before.
+    pub(super) moments: usize,
+    /// That request has led to a message to its host. A worker gets none: it asks for its jobs.
+    pub(super) is_asked: bool,
+}
+
+/// One sending of a request.
+pub(super) struct Request {
+    pub(super) name: (Part, u32),
+    /// When the last bytes of its response were sent, and how many events came before.
+    pub(super) response: Option<(u64, EventId)>,
+    is_answered: bool,
+}
+
+/// A moment, and the event that has led to it.
+pub(super) struct CausedMoment {
+    pub(super) moment: Moment,
+    pub(super) host: usize,
+    pub(super) cause: Option<EventId>,
+    pub(super) stamp: Stamp,
+}
+
+#[derive(Default)]
+pub(crate) struct Journal {
+    pub(crate) programs: Vec<Program>,
+    pub(crate) now_ns: u64,
+    /// Sentences about what could not be read.
+    pub(crate) gaps: BTreeSet<String>,
+    pub(super) requests: Vec<Request>,
+    pub(super) events: Vec<Event>,
+    pub(super) moments: Vec<CausedMoment>,
+    /// The files that somebody has read or synced, also while starting. They are no logs.
+    pub(super) data_files: BTreeSet<Resource>,
+    /// When the last request got its response.
+    pub(crate) quiet_since_ns: u64,
+    /// When the script has ended. What follows only shows what programs do when idle.
+    pub(crate) ended_ns: Option<u64>,
+    /// The hosts that customers have asked. They are applications, whatever else they serve.
+    pub(crate) fronts: BTreeSet<usize>,
+    asked: BTreeSet<usize>,
+    /// The last event that each host has done or served.
+    last_events: BTreeMap<usize, EventId>,
+    /// How often each host has reached each point since the first tried request was sent.
+    steps: BTreeMap<(usize, String), u64>,
+}
+
+impl Target {
+    pub(super) const fn host(self) -> Option<usize> {
+        match self {
+            Self::Database(host) | Self::Provider(host) | Self::Http(host) | Self::Opaque(host) => Some(host),
+            Self::Sqlite | Self::File(_) => None,
+        }
+    }
+}
+
+impl Event {
+    /// An event that neither reads nor writes.
+    pub(super) fn new(host: usize, target: Target, name: String) -> Self {
+        let (shape, kind) = (digest_of(0, &name), AccessKind::Control);
+        let (thread, reads, writes, step, is_empty, transaction, stamp) = Default::default();
+        Self { host, thread, target, name, kind, reads, writes, step, shape, is_empty, transaction, stamp }
+    }
+
+    pub(super) fn using(self, resource: Resource, is_read: bool) -> Self {
+        if is_read {
+            Self { kind: AccessKind::Read, reads: [resource].into(), ..self }
+        } else {
+            Self { kind: AccessKind::Write, writes: vec![resource], ..self }
+        }
+    }
+}
+
+impl Journal {
+    pub(super) fn new(programs: Vec<Program>) -> Self {
+        Self { programs, ..Self::default() }
+    }
+
+    pub(crate) fn begin_request(&mut self, part: Part, id: u32) {
+        self.requests.push(Request { name: (part, id), response: None, is_answered: false });
+        self.asked.clear();
+        self.last_events.clear();
+    }
+
+    pub(crate) fn end_request(&mut self, part: Part) {
+        self.quiet_since_ns = self.now_ns;
+        if let Some(request) = self.requests.last_mut().filter(|request| request.name.0 == part) {
+            request.is_answered = true;
+            request.response.get_or_insert((self.now_ns, self.events.len()));
+        }
+    }
+
+    /// Whether the request that was sent last is a tried one.
+    pub(crate) fn counts_steps(&self) -> bool {
+        self.requests.last().is_some_and(|request| matches!(request.name.0, Part::Tried(_)))
+    }
+
+    /// The id that the next event gets.
+    pub(crate) const fn next_event(&self) -> EventId {
+        self.events.len()
+    }
+
+    /// The name of an event, if it has this step.
+    pub(crate) fn name_at(&self, event: EventId, step: &Step) -> Option<&str> {
+        let event = &self.events[event];
+        (event.step.as_ref() == Some(step)).then_some(&event.name)
+    }
+
+    /// The event that a call on a file belongs to.
+    pub(crate) fn last_event(&self, host: usize) -> Option<EventId> {
+        self.last_events.get(&host).copied()
+    }
+
+    pub(crate) fn add_moment(&mut self, host: usize, moment: Moment, cause: Option<EventId>) {
+        if let Some(stamp) = self.stamp(host, self.moments.len()) {
+            self.moments.push(CausedMoment { moment, host, cause, stamp });
+        }
+    }
+
+    /// Follows the last request from host to host, and back to its customer.
+    pub(super) fn follow(&mut self, packet: &Packet) {
+        let Some(request) = self.requests.last_mut().filter(|request| !request.is_answered) else { return };
+        let [caller, listener] = packet.hosts;
+        let is_of_customer = caller >= self.programs.len();
+        if packet.way == 0 && !packet.bytes.is_empty() && (is_of_customer || self.asked.contains(&caller)) {
+            self.asked.insert(listener);
+            self.fronts.extend(is_of_customer.then_some(listener));
+        } else if packet.way == 1 && is_of_customer {
+            request.response = Some((self.now_ns, self.events.len()));
+        }
+    }
+
+    /// Counts that a host has reached a point.
+    pub(super) fn step(&mut self, host: usize, point: String) -> Option<Step> {
+        if !self.counts_steps() {
+            return None;
+        }
+        let nth = self.steps.entry((host, point.clone())).or_default();
+        *nth += 1;
+        Some(Step::new(self.programs[host].name.clone(), point, *nth))
+    }
+
+    /// Keeps an event that happens now, unless no request was sent yet or the journal is full.
+    pub(super) fn add(&mut self, event: Event) -> Option<EventId> {
+        let id = self.events.len();
+        let stamp = self.stamp(event.host, id)?;
+        self.last_events.insert(event.host, id);
+        self.last_events.extend(event.target.host().map(|host| (host, id)));
+        self.events.push(Event { stamp, ..event });
+        Some(id)
+    }
+
+    /// How long after the response an event came. What a worker does is background work even before.
+    pub(super) fn late_us(&self, id: EventId) -> Option<u64> {
+        let stamp = self.events[id].stamp;
+        match self.requests[stamp.request].response {
+            Some((at_ns, events)) if id >= events => Some((stamp.at_ns - at_ns) / 1_000),
+            _ => (!stamp.is_asked).then_some(0),
+        }
+    }
+
+    /// The stamp for the next entry of a list that has so many.
+    fn stamp(&mut self, host: usize, entries: usize) -> Option<Stamp> {
+        if entries >= ENTRIES_MAX {
+            self.gaps.insert(format!("all after the first {} accesses of a run", grouped(ENTRIES_MAX as u64)));
+            return None;
+        }
+        let request = self.requests.len().checked_sub(1)?;
+        Some(Stamp { at_ns: self.now_ns, request, moments: self.moments.len(), is_asked: self.asked.contains(&host) })
+    }
+}

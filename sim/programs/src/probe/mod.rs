@@ -1,0 +1,135 @@
+//! Learns from the traffic and the file calls of a trial's run what its requests use, and what they send to providers.
+//! It only watches. The supervisor feeds it, and carries out the aim of a trial at the step that it names.
+//!
+//! | module | content |
+//! |---|---|
+//! | `journal` | all that programs have done, in order, with steps and moments |
+//! | `services` | statements, commands and other messages to the application's own services |
+//! | `calls` | HTTP to providers, and mails |
+//! | `files`, `sqlite`, `pages` | calls on files; those of SQLite as transactions; the tables of its pages |
+//! | `sieve` | which of all that belongs to a footprint |
+
+mod calls;
+mod files;
+mod journal;
+mod pages;
+mod services;
+mod sieve;
+mod sqlite;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use dacapo_preload::observed::steps::StepCall;
+
+pub(crate) use self::{
+    calls::CallReader,
+    files::call_of,
+    journal::{EventId, Journal, Program},
+    sieve::{Held, QUIET_NS, Sieve},
+};
+use self::{calls::Calls, files::Files, services::Session};
+use crate::run_request::Packet;
+
+/// Follows one run.
+pub(crate) struct Probe {
+    pub(crate) journal: Journal,
+    pub(crate) calls: Calls,
+    /// Without this, only calls to providers are read.
+    pub(crate) reads_all: bool,
+    connections: BTreeMap<u64, Connection>,
+    files: Files,
+}
+
+struct Connection {
+    reader: Reader,
+    /// What the caller has sent.
+    sent_bytes: usize,
+    is_closed: [bool; 2],
+    last_event: Option<EventId>,
+}
+
+enum Reader {
+    Unread,
+    Service(Box<Session>),
+    Provider(Box<CallReader>),
+}
+
+impl Probe {
+    pub(crate) fn new(programs: Vec<Program>, reads_all: bool) -> Self {
+        let (calls, connections, files) = Default::default();
+        Self { journal: Journal::new(programs), calls, reads_all, connections, files }
+    }
+
+    /// Takes what was sent just now. Returns the event that it begins or belongs to.
+    pub(crate) fn take_packet(&mut self, packet: &Packet) -> Option<EventId> {
+        self.journal.follow(packet);
+        if packet.hosts.iter().any(|host| *host >= self.journal.programs.len()) {
+            return None;
+        }
+        let mut connection = self.connections.remove(&packet.connection).unwrap_or_else(|| self.connect(packet));
+        if packet.way == 0 {
+            connection.sent_bytes += packet.bytes.len();
+        }
+        let event = match &mut connection.reader {
+            Reader::Unread => None,
+            Reader::Service(session) => session.take(packet, &mut self.journal),
+            Reader::Provider(reader) => reader.take(packet, connection.sent_bytes, &mut self.calls, &mut self.journal),
+        };
+        let event = event.or(connection.last_event);
+        connection.last_event = event;
+        connection.is_closed[packet.way] |= packet.bytes.is_empty();
+        if connection.is_closed != [true; 2] {
+            self.connections.insert(packet.connection, connection);
+        }
+        event
+    }
+
+    pub(crate) fn take_file_call(&mut self, host: usize, call: &StepCall<'_>) {
+        self.files.take(host, call, &mut self.journal);
+    }
+
+    /// How many bytes the caller of a connection has sent.
+    pub(crate) fn sent_bytes(&self, connection: u64) -> usize {
+        self.connections.get(&connection).map_or(0, |connection| connection.sent_bytes)
+    }
+
+    /// The reader of a connection to a provider, until the caller closes it.
+    pub(crate) fn call_reader(&self, connection: u64) -> Option<&CallReader> {
+        match self.connections.get(&connection)? {
+            Connection { reader: Reader::Provider(reader), is_closed: [false, _], .. } => Some(reader),
+            _ => None,
+        }
+    }
+
+    /// Chooses the reader of a connection by its first packet.
+    fn connect(&mut self, packet: &Packet) -> Connection {
+        self.calls.connects(packet.hosts);
+        let reader = if self.journal.programs[packet.hosts[0]].is_provider || packet.bytes.is_empty() {
+            Reader::Unread
+        } else if let Some(reader) = CallReader::of(packet, &mut self.journal) {
+            Reader::Provider(Box::new(reader))
+        } else if self.reads_all {
+            Reader::Service(Box::default())
+        } else {
+            Reader::Unread
+        };
+        Connection { reader, sent_bytes: 0, is_closed: [false; 2], last_event: None }
+    }
+}
+
+/// A key or a path with a `*` for each word that may be an id or a secret.
+fn without_values(text: &str) -> String {
+    const WORD_BYTES_MAX: usize = 15;
+    let is_between = |letter: char| !letter.is_alphanumeric() && !matches!(letter, '-' | '_' | '@' | '%');
+    let mut shown = String::new();
+    for piece in text.split_inclusive(is_between) {
+        let word = piece.trim_end_matches(is_between);
+        let is_plain = |part: &str| part.len() <= WORD_BYTES_MAX && part.chars().all(char::is_lowercase);
+        let is_version = matches!(word.as_bytes(), [b'v', _]);
+        shown.push_str(if is_version || word.split(['-', '_']).all(is_plain) { word } else { "*" });
+        shown.push_str(&piece[word.len()..]);
+    }
+    shown
+}

@@ -1,0 +1,274 @@
+//! Decides at the end of a run which events are accesses, and which moments are worth a strike.
+//!
+//! 1. What a database, a mail server or a provider does itself is no access.
+//! 2. A *habit* is what a host still does, again and again, when no request has come for a minute: polls, heartbeats and health
+//!    checks. Habits are left out all through the run, but for one in a transaction with other work, and for the poll that finds
+//!    a job. Calls on files and opaque messages look too much alike, so they stay while a request waits for their host.
+//! 3. A file that nobody changes is code, and one that is only added to, and never read or synced, is a log. Both are left out.
+//!    Writes to a file that the same request makes and removes do not last.
+//! 4. A message to a service that uses stores itself is only passed on. Any other service is a store.
+//! 5. Background work ends with its last read or write, and after the long rest at the latest.
+//! 6. A moment counts if the request has reached its host, and no habit has led to it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_preload::observed::steps::StepKind;
+
+use super::journal::{CausedMoment, Event, EventId, Journal, Target};
+use crate::trials::{
+    evidence::Hit,
+    footprint::{Access, AccessKind, Resource},
+    script::{LONG_REST_US, Moment},
+};
+
+/// For so long idle programs are watched. What they do each minute is seen twice.
+pub(crate) const QUIET_NS: u64 = 125_000_000_000;
+
+/// What is repeated only within this time is a loop of a job, and no habit.
+const BURST_NS: u64 = 30_000_000_000;
+
+/// What the aim of a trial has met.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Held {
+    Message(EventId),
+    /// A thread, when the journal had so many events.
+    Thread {
+        host: usize,
+        thread: u32,
+        events: usize,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Class {
+    Access,
+    /// It is done for a request, and concerns no other.
+    Private,
+    Idle,
+}
+
+/// A host, the shape of an event, whether it writes, and whether it does so without finding anything.
+type Habit = (usize, u64, bool, bool);
+
+/// A journal with the class of each event.
+pub(crate) struct Sieve<'a> {
+    journal: &'a Journal,
+    classes: Vec<Class>,
+    /// The files that a request makes and removes, each with the place of that request.
+    temporary: BTreeSet<(usize, &'a Resource)>,
+    /// The hosts that use databases or providers, and those that use anything.
+    applications: BTreeSet<usize>,
+    users: BTreeSet<usize>,
+}
+
+impl Journal {
+    /// Whether anything has happened outside of a request. Only then are there habits to learn.
+    pub(crate) fn has_late_events(&self) -> bool {
+        let is_late =
+            |(id, event): (EventId, &Event)| !self.programs[event.host].is_server && self.late_us(id).is_some();
+        self.events.iter().enumerate().any(is_late)
+    }
+
+    fn habits(&self) -> BTreeSet<Habit> {
+        let (mut first_times, mut habits) = (BTreeMap::new(), BTreeSet::new());
+        for event in &self.events {
+            let Some(quiet_ns) = event.stamp.at_ns.checked_sub(self.quiet_since_ns) else { continue };
+            let first_ns = *first_times.entry(event.habit()).or_insert(quiet_ns);
+            if quiet_ns >= (first_ns + BURST_NS).max(QUIET_NS / 2) {
+                habits.insert(event.habit());
+            }
+        }
+        habits
+    }
+}
+
+impl Event {
+    fn habit(&self) -> Habit {
+        let writes = !self.writes.is_empty();
+        (self.host, self.shape, writes, writes && self.is_empty)
+    }
+}
+
+impl<'a> Sieve<'a> {
+    pub(crate) fn of(journal: &'a Journal) -> Self {
+        let (temporary, applications, users) = Default::default();
+        let mut sieve =
+            Self { journal, classes: vec![Class::Access; journal.events.len()], temporary, applications, users };
+        let is_of_application =
+            |event: &&Event| matches!(event.target, Target::Database(_) | Target::Provider(_) | Target::Sqlite);
+        sieve.applications = journal.events.iter().filter(is_of_application).map(|event| event.host).collect();
+        sieve.leave_out_servers();
+        sieve.leave_out_code_and_logs();
+        sieve.leave_out_habits();
+        sieve.end_background_work();
+        sieve.users = sieve.accesses().map(|(_, event)| event.host).collect();
+        sieve
+    }
+
+    /// The accesses, and up to so many moments.
+    pub(crate) fn finish(&self, moments_max: usize) -> (Vec<Access>, Vec<Moment>) {
+        let mut reached = BTreeSet::new();
+        for (_, event) in self.accesses() {
+            reached.insert((event.stamp.request, event.host));
+            reached.extend(event.target.host().map(|host| (event.stamp.request, host)));
+        }
+        let (mut moments, mut places, mut own_moments) = (Vec::new(), Vec::new(), BTreeMap::new());
+        for (place, CausedMoment { moment, host, cause, stamp }) in self.journal.moments.iter().enumerate() {
+            let is_work = cause.map_or(!moment.is_late, |cause| self.classes[cause] != Class::Idle);
+            if is_work && (stamp.is_asked || reached.contains(&(stamp.request, *host))) && moments.len() < moments_max {
+                own_moments.entry(*cause).or_insert(moments.len());
+                places.push(place);
+                moments.push(moment.clone());
+            }
+        }
+        let mut accesses = Vec::new();
+        for (id, event) in self.accesses() {
+            let earlier = places.partition_point(|place| *place < event.stamp.moments);
+            // The messages of a turn become moments only at its end.
+            let own = own_moments.get(&Some(id)).filter(|_| event.step.is_some() && event.target.host().is_some());
+            accesses.push(self.access(id, own.copied().unwrap_or(earlier)));
+        }
+        (accesses, moments)
+    }
+
+    /// Names what was held, and what came before it.
+    pub(crate) fn hit(&self, held: Held) -> Hit {
+        let (host, before, event) = match held {
+            Held::Message(id) => (self.journal.events[id].host, id, Some(&self.journal.events[id])),
+            Held::Thread { host, thread, events } => (host, events, self.next_of_thread(host, thread, events)),
+        };
+        let mut earlier = Vec::new();
+        for (_, other) in self.accesses().take_while(|(id, _)| *id < before) {
+            let is_held_too = other.step.as_ref() == event.and_then(|event| event.step.as_ref());
+            if other.host == host && other.step.is_some() && other.kind != AccessKind::Control && !is_held_too {
+                earlier.push(other);
+            }
+        }
+        // After the rival, a write may have failed, and so have become a read.
+        let used =
+            event.map_or(&[][..], |event| if event.writes.is_empty() { &event.reads[..] } else { &event.writes[..] });
+        let read = earlier.iter().rfind(|other| other.reads.iter().any(|resource| used.contains(resource)));
+        let named = event.filter(|event| (event.target, event.kind) != (Target::Sqlite, AccessKind::Read));
+        Hit {
+            access: named.map_or_else(|| "next statement".to_owned(), |event| event.name.clone()),
+            previous: read.or(earlier.last()).map(|event| event.name.clone()),
+            still_waits: false,
+        }
+    }
+
+    /// The next access of a thread; of a transaction of SQLite, its write.
+    fn next_of_thread(&self, host: usize, thread: u32, from: EventId) -> Option<&'a Event> {
+        let mut later = self.accesses().filter(|(id, event)| *id >= from && event.host == host);
+        let (id, first) = later.find(|(_, event)| event.thread == Some(thread))?;
+        Some(later.find(|(_, event)| event.transaction == Some(id)).map_or(first, |(_, write)| write))
+    }
+
+    fn accesses(&self) -> impl Iterator<Item = (EventId, &'a Event)> {
+        self.journal.events.iter().enumerate().filter(|(id, _)| self.classes[*id] == Class::Access)
+    }
+
+    fn access(&self, id: EventId, moment: usize) -> Access {
+        let event = &self.journal.events[id];
+        let mut access = Access {
+            request: self.journal.requests[event.stamp.request].name,
+            late_us: self.journal.late_us(id),
+            step: event.step.clone(),
+            moment,
+            kind: event.kind,
+            reads: event.reads.iter().cloned().collect(),
+            writes: event.writes.iter().cloned().collect(),
+            name: event.name.clone(),
+        };
+        let lasts = |file: &Resource| !self.temporary.contains(&(event.stamp.request, file));
+        if self.is_passed_on(event) {
+            (access.kind, access.reads, access.writes) = (AccessKind::Control, BTreeSet::new(), BTreeSet::new());
+        } else if access.writes.iter().any(lasts) {
+            access.writes.retain(lasts);
+        } else if !access.writes.is_empty() {
+            access.kind = AccessKind::PendingWrite;
+        }
+        access
+    }
+
+    fn is_passed_on(&self, event: &Event) -> bool {
+        match event.target {
+            Target::Http(listener) => self.users.contains(&listener),
+            Target::Opaque(listener) => listener == event.host || self.applications.contains(&listener),
+            _ => false,
+        }
+    }
+
+    fn leave_out_servers(&mut self) {
+        let Journal { programs, events, .. } = self.journal;
+        let mut servers: BTreeSet<usize> = (0..programs.len()).filter(|host| programs[*host].is_server).collect();
+        for event in events {
+            if matches!(event.target, Target::Opaque(_)) && !self.is_passed_on(event) {
+                servers.extend(event.target.host());
+            }
+        }
+        for (event, class) in events.iter().zip(&mut self.classes) {
+            if servers.contains(&event.host) && !self.journal.fronts.contains(&event.host) {
+                *class = Class::Private;
+            }
+        }
+    }
+
+    fn leave_out_code_and_logs(&mut self) {
+        let journal = self.journal;
+        let (mut changed, mut made) = (BTreeSet::new(), BTreeSet::new());
+        for event in &journal.events {
+            let (Target::File(kind), Some(file)) = (event.target, event.writes.first()) else { continue };
+            if kind != StepKind::Write || journal.data_files.contains(file) {
+                changed.extend(&event.writes);
+            }
+            let own = (event.stamp.request, file);
+            if kind == StepKind::Create {
+                made.insert(own);
+                self.temporary.remove(&own);
+            } else if kind != StepKind::Write && made.contains(&own) {
+                self.temporary.insert(own);
+            }
+        }
+        for (event, class) in journal.events.iter().zip(&mut self.classes) {
+            let mut files = event.reads.iter().chain(&event.writes);
+            if matches!(event.target, Target::File(_)) && !files.any(|file| changed.contains(file)) {
+                *class = Class::Private;
+            }
+        }
+    }
+
+    fn leave_out_habits(&mut self) {
+        let (journal, habits) = (self.journal, self.journal.habits());
+        // The transactions that do any work, and for each host the request for which it works next.
+        let (mut working, mut next_work) = (BTreeSet::new(), BTreeMap::new());
+        for (id, event) in journal.events.iter().enumerate().rev() {
+            let is_vague = matches!(event.target, Target::File(_) | Target::Sqlite | Target::Opaque(_));
+            let mut is_work = !habits.contains(&event.habit()) || (is_vague && journal.late_us(id).is_none());
+            if event.kind != AccessKind::Control && self.classes[id] == Class::Access {
+                let next = next_work.insert(event.host, is_work.then_some(event.stamp.request)).flatten();
+                is_work |= event.kind == AccessKind::Read && !event.is_empty && next == Some(event.stamp.request);
+            }
+            if is_work {
+                working.insert(event.transaction.unwrap_or(id));
+            }
+        }
+        for (id, event) in journal.events.iter().enumerate() {
+            if !working.contains(&event.transaction.unwrap_or(id)) {
+                self.classes[id] = Class::Idle;
+            }
+        }
+    }
+
+    fn end_background_work(&mut self) {
+        let (journal, mut working) = (self.journal, BTreeSet::new());
+        for (id, event) in journal.events.iter().enumerate().rev() {
+            let Some(late_us) = journal.late_us(id).filter(|_| self.classes[id] == Class::Access) else { continue };
+            let is_in_time = late_us <= LONG_REST_US && journal.ended_ns.is_none_or(|ns| event.stamp.at_ns <= ns);
+            if is_in_time && event.kind != AccessKind::Control {
+                working.insert((event.stamp.request, event.host));
+            } else if !working.contains(&(event.stamp.request, event.host)) {
+                self.classes[id] = Class::Idle;
+            }
+        }
+    }
+}

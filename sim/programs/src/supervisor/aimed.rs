@@ -1,0 +1,215 @@
+//! Carries out the aim of a trial: holds one step, or makes one call to a provider fail.
+//!
+//! The step is awaited from the sending of the first tried request until that of any other. A hold stops one connection or one
+//! thread. It ends when the rival has its response and its work has had a moment, and 2 s after the rival was due at the latest.
+//! A hold that ends before its rival was sent is no hit.
+
+use std::io;
+
+use dacapo_core::trace::What;
+use dacapo_harness::{
+    engine::phases::simulator,
+    plan::{Aim, Step},
+};
+
+use super::{Run, SECOND_NS, US_NS};
+use crate::{
+    probe::{EventId, Held, Sieve, call_of},
+    run_request::{Line, Packet, Seen},
+    trials::{
+        evidence::Hit,
+        script::{Move, Part, SETTLE_US, Script},
+    },
+};
+
+/// For so long a rival may take. One that takes longer probably waits for a lock of the held request.
+const RIVAL_NS: u64 = 2 * SECOND_NS;
+
+const UNAVAILABLE: &str = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\nContent-Length: 43\r\n\
+    Connection: close\r\n\r\n{\"error\":{\"message\":\"Service Unavailable\"}}";
+const MAIL_UNAVAILABLE: &str = "451 4.3.0 Try again later\r\n";
+
+/// The aim of a run, and how far it is.
+pub(super) struct Aimed {
+    aim: Aim,
+    step: Step,
+    /// The script has a rival, which was not sent during the hold yet.
+    lacks_rival: bool,
+    state: State,
+    held: Option<Held>,
+    /// That of the message at the step.
+    connection: Option<u64>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum State {
+    Early,
+    Awaiting,
+    Holding {
+        until_ns: u64,
+    },
+    /// The call is cut off from its provider, and gets its error once all of it is sent.
+    Refusing,
+    Refused,
+    /// The caller waits in vain.
+    Silent,
+    Over,
+}
+
+impl Aimed {
+    pub(super) fn of(script: &Script) -> Option<Self> {
+        let aim = script.0.iter().find_map(|step| if let Move::Aim(aim) = step { Some(aim.clone()) } else { None })?;
+        let step = match &aim {
+            Aim::Hold(hold) => hold.step.clone(),
+            Aim::Unavailable(step) | Aim::Silence(step) => step.clone(),
+            _ => return None,
+        };
+        let lacks_rival = script.0.iter().any(|step| matches!(step, Move::Meet(_)));
+        Some(Self { aim, step, lacks_rival, state: State::Early, held: None, connection: None })
+    }
+
+    pub(super) fn hit(&self, sieve: &Sieve<'_>) -> Option<Hit> {
+        let held = self.held.filter(|_| !self.lacks_rival)?;
+        Some(Hit { still_waits: self.state == State::Silent, ..sieve.hit(held) })
+    }
+}
+
+impl Run<'_> {
+    /// When the hold ends, if one lasts.
+    pub(super) fn release_ns(&self) -> Option<u64> {
+        if let State::Holding { until_ns } = self.aimed.as_ref()?.state { Some(until_ns) } else { None }
+    }
+
+    /// A request is sent.
+    pub(super) fn aim_at_request(&mut self, part: Part) {
+        let Some(aimed) = &mut self.aimed else { return };
+        match (aimed.state, part) {
+            (State::Early, Part::Tried(_)) => {
+                aimed.state = State::Awaiting;
+                let process =
+                    self.hosts.iter().find(|host| host.name == aimed.step.host).and_then(|it| it.process.as_ref());
+                if let (Aim::Hold(_), Some(process), Some((kind, extension))) =
+                    (&aimed.aim, process, call_of(&aimed.step))
+                {
+                    process.page.life().hold_at(kind, extension.as_bytes(), aimed.step.nth);
+                }
+            }
+            (State::Holding { .. }, Part::Tried(1)) => {
+                (aimed.lacks_rival, aimed.state) = (false, State::Holding { until_ns: self.now_ns + RIVAL_NS });
+            }
+            (State::Awaiting, _) => self.end_aim(),
+            _ => {}
+        }
+    }
+
+    pub(super) fn rival_is_answered(&mut self, id: u32) {
+        if let Some(Aimed { state: State::Holding { until_ns }, .. }) = &mut self.aimed {
+            let rival = self.details.trial.as_ref().and_then(|trial| trial.request(id));
+            let work_us = SETTLE_US + rival.map_or(0, |rival| rival.work_us);
+            *until_ns = (*until_ns).min(self.now_ns + work_us * US_NS);
+        }
+    }
+
+    /// Takes a packet that has just set out, and the event that it belongs to.
+    pub(super) fn aim_at_packet(&mut self, packet: &Packet, event: Option<EventId>) -> io::Result<()> {
+        let (Some(aimed), Some(probe), 0) = (&mut self.aimed, &mut self.probe, packet.way) else { return Ok(()) };
+        if aimed.connection == Some(packet.connection) {
+            return self.answer_for_provider(packet);
+        }
+        let Some(event) = event.filter(|_| aimed.state == State::Awaiting) else { return Ok(()) };
+        let Some(name) = probe.journal.name_at(event, &aimed.step) else { return Ok(()) };
+        let what = format!("the {name} from {}", aimed.step.host);
+        let start = probe.sent_bytes(packet.connection) - packet.bytes.len();
+        (aimed.held, aimed.connection) = (Some(Held::Message(event)), Some(packet.connection));
+        if !matches!(&aimed.aim, Aim::Hold(hold) if hold.lead_us == 0) {
+            probe.calls.doubt(packet.connection);
+        }
+        match aimed.aim {
+            Aim::Unavailable(_) => {
+                aimed.state = State::Refusing;
+                probe.calls.cut_off = Some(packet.connection);
+                let (network, world) = self.network();
+                network.cut_off(packet.connection, start, &world);
+                self.fail_call(format!("refuses {what}: the provider is unavailable"))?;
+                self.answer_for_provider(packet)
+            }
+            Aim::Silence(_) => {
+                aimed.state = State::Silent;
+                self.network.silence(packet.connection);
+                self.fail_call(format!("delivers {what}, and withholds the response"))
+            }
+            _ => {
+                self.network.hold(packet.connection, start);
+                self.begin_hold(format!("holds {what}"))
+            }
+        }
+    }
+
+    /// The library has stopped a thread at the step.
+    pub(super) fn thread_is_held(&mut self, host: usize, thread: u32) -> io::Result<()> {
+        let (Some(aimed @ Aimed { state: State::Awaiting, .. }), Some(probe)) = (&mut self.aimed, &self.probe) else {
+            self.end_aim();
+            return Ok(());
+        };
+        aimed.held = Some(Held::Thread { host, thread, events: probe.journal.next_event() });
+        self.begin_hold(format!("holds thread {thread} of {} before its next use of a file", self.names[host]))
+    }
+
+    pub(super) fn release_if_due(&mut self) -> io::Result<()> {
+        if self.release_ns().is_none_or(|until_ns| until_ns > self.now_ns) {
+            return Ok(());
+        }
+        if let Some(connection) = self.aimed.as_ref().and_then(|aimed| aimed.connection) {
+            self.network.release(connection, self.now_ns);
+        }
+        self.end_aim();
+        self.record(&simulator(), What::Said { text: "releases what it has held".to_owned() })
+    }
+
+    fn begin_hold(&mut self, text: String) -> io::Result<()> {
+        if let Some(Aimed { aim: Aim::Hold(hold), state, .. }) = &mut self.aimed {
+            *state =
+                State::Holding { until_ns: hold.lead_us.saturating_mul(US_NS).saturating_add(self.now_ns + RIVAL_NS) };
+        }
+        if let Some(player) = &self.hosts[self.customers()].process {
+            player.page.life().set_holding(true);
+        }
+        self.record(&simulator(), What::Said { text })
+    }
+
+    /// Nothing is held or awaited any longer.
+    fn end_aim(&mut self) {
+        if let Some(aimed) = &mut self.aimed {
+            aimed.state = State::Over;
+        }
+        for process in self.hosts.iter().filter_map(|host| host.process.as_ref()) {
+            process.page.life().set_holding(false);
+        }
+    }
+
+    fn fail_call(&mut self, text: String) -> io::Result<()> {
+        self.has_had_fault = true;
+        self.record(&simulator(), What::Said { text })?;
+        self.tell(&Line::Struck)
+    }
+
+    /// Takes a packet of the caller whose call fails.
+    fn answer_for_provider(&mut self, packet: &Packet) -> io::Result<()> {
+        let (Some(aimed), Some(probe)) = (&mut self.aimed, &self.probe) else { return Ok(()) };
+        let is_command = |word: &[u8]| packet.bytes.trim_ascii().eq_ignore_ascii_case(word);
+        let (state, reply) = match (aimed.state, probe.call_reader(packet.connection)) {
+            (State::Silent, None) if probe.journal.ended_ns.is_none() => (State::Over, ""),
+            (State::Refusing, Some(reader)) if reader.is_sending() => return Ok(()),
+            (State::Refusing, Some(reader)) if reader.is_of_mail() => (State::Refused, MAIL_UNAVAILABLE),
+            (State::Refusing, Some(_)) => (State::Refused, UNAVAILABLE),
+            (State::Refused, _) if is_command(b"RSET") => (State::Refused, "250 OK\r\n"),
+            (State::Refused, _) if is_command(b"QUIT") => (State::Refused, "221 Bye\r\n"),
+            (State::Refusing | State::Refused, _) => (State::Over, ""),
+            _ => return Ok(()),
+        };
+        aimed.state = state;
+        let (network, world) = self.network();
+        let caller = network.reply(packet.connection, reply.as_bytes(), &world);
+        caller.map_or(Ok(()), |socket| self.tell_seen(Seen::Reply(socket, reply.to_owned())))
+    }
+}

@@ -1,0 +1,118 @@
+//! Feeds the [`Probe`] of a trial's run, and tells the engine at the end what it has found.
+
+use std::io;
+
+use dacapo_harness::Harm;
+use dacapo_preload::observed::steps::{StepCall, StepKind, Telling};
+
+use super::{Run, trial::MOMENTS_MAX};
+use crate::{
+    probe::{EventId, Probe, Program, QUIET_NS, Sieve},
+    run_request::{Ending, Line, Packet, Probed, Task},
+    system::HostSpec,
+    trials::script::{Move, Part},
+};
+
+impl Run<'_> {
+    /// Gives a run its probe, before any program starts. Trials of revision 0 have none.
+    pub(super) fn begin_probe(&mut self) {
+        let Task::Play(script) = &self.request.task else { return };
+        if self.details.trial.as_ref().is_none_or(|trial| trial.revision == 0) {
+            return;
+        }
+        self.tried.is_traced = script.0.iter().any(|step| matches!(step, Move::Trace));
+        self.aimed = super::aimed::Aimed::of(script);
+        let program = |spec: &HostSpec| Program {
+            name: spec.name.clone(),
+            service: spec.service.clone(),
+            is_provider: !spec.network.public_names.is_empty(),
+            is_server: spec.is_bus,
+        };
+        let reads_all = self.tried.is_traced || self.aimed.is_some();
+        self.probe = Some(Probe::new(self.specs.iter().map(program).collect(), reads_all));
+        self.network.sent.get_or_insert_default();
+    }
+
+    /// The probe, which knows the time.
+    pub(super) fn probe(&mut self) -> Option<&mut Probe> {
+        let probe = self.probe.as_mut()?;
+        probe.journal.now_ns = self.now_ns;
+        Some(probe)
+    }
+
+    /// Tells a host before its turn which of its calls the probe wants.
+    pub(super) fn ask_for_steps(&self, n: usize) {
+        let Some(Probe { journal, reads_all: true, .. }) = &self.probe else { return };
+        let Some((program, process)) = journal.programs.get(n).zip(self.hosts[n].process.as_ref()) else { return };
+        process.page.life().tell_steps(if program.is_provider || (program.is_server && !journal.fronts.contains(&n)) {
+            Telling::Nothing
+        } else if journal.counts_steps() {
+            Telling::Steps
+        } else {
+            Telling::Files
+        });
+    }
+
+    pub(super) fn probe_call(&mut self, n: usize, bytes: &[u8]) -> io::Result<()> {
+        let Some((probe, call)) = self.probe().zip(StepCall::decode(bytes)) else { return Ok(()) };
+        if call.kind == StepKind::Held {
+            return self.thread_is_held(n, call.thread);
+        }
+        probe.take_file_call(n, &call);
+        Ok(())
+    }
+
+    /// Returns the event that the packet belongs to.
+    pub(super) fn probe_packet(&mut self, packet: &Packet) -> io::Result<Option<EventId>> {
+        let event = self.probe().and_then(|probe| probe.take_packet(packet));
+        self.aim_at_packet(packet, event)?;
+        Ok(event)
+    }
+
+    pub(super) fn request_begins(&mut self, part: Part, id: u32) {
+        if let Some(probe) = self.probe() {
+            probe.journal.begin_request(part, id);
+        }
+        self.aim_at_request(part);
+    }
+
+    pub(super) fn request_ends(&mut self, part: Part, id: u32) {
+        if let Some(probe) = self.probe() {
+            probe.journal.end_request(part);
+        }
+        if part == Part::Tried(1) {
+            self.rival_is_answered(id);
+        }
+    }
+
+    /// A fault begins, and may leave calls in doubt.
+    pub(super) fn probe_fault(&mut self, fault: u32) {
+        let Some((probe, fault)) = self.probe.as_mut().zip(self.faults.fault(fault)) else { return };
+        if probe.journal.counts_steps() {
+            let struck = fault.what.hosts();
+            let hosts: Vec<usize> = (0..self.specs.len()).filter(|n| struck.contains(&&self.names[*n])).collect();
+            probe.calls.strike(&hosts, !matches!(fault.what, Harm::Reset { .. }));
+        }
+    }
+
+    /// The script is played. Returns whether the run goes on, to show what the programs do when idle.
+    pub(super) fn watches_idle_programs(&mut self) -> bool {
+        let Some(Probe { journal, .. }) = self.probe.as_mut().filter(|_| self.tried.is_traced) else { return false };
+        if journal.ended_ns.is_none() {
+            journal.ended_ns = Some(self.now_ns);
+            self.until_ns = if journal.has_late_events() { journal.quiet_since_ns + QUIET_NS } else { self.now_ns };
+        }
+        self.now_ns < self.until_ns
+    }
+
+    /// Tells what the probe has found. Whatever has happened after the script is no part of the run's ending.
+    pub(super) fn end_probe(&mut self, ending: Ending) -> io::Result<Ending> {
+        let Some(probe) = self.probe.take() else { return Ok(ending) };
+        let sieve = Sieve::of(&probe.journal);
+        let hit = self.aimed.as_ref().and_then(|aimed| aimed.hit(&sieve));
+        let (accesses, moments) = if self.tried.is_traced { sieve.finish(MOMENTS_MAX) } else { Default::default() };
+        let calls = probe.calls.finish(&self.network.arrived_bytes);
+        self.tell(&Line::Probed(Probed { accesses, moments, calls, hit, gaps: probe.journal.gaps }))?;
+        Ok(if probe.journal.ended_ns.is_some() { Ending::Done } else { ending })
+    }
+}
