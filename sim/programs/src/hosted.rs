@@ -57,11 +57,19 @@ pub(crate) enum OfBus {
 impl Hosted {
     /// Sends it with one system call, so that no kill and no other thread comes in its middle.
     pub(crate) fn send(&self) {
-        #[allow(unsafe_code, reason = "the descriptor is inherited")]
-        // SAFETY: the supervisor opens this descriptor for each host, and the library lets nobody close it.
-        let channel = unsafe { std::os::fd::BorrowedFd::borrow_raw(dacapo_preload::message::MESSAGES_FD) };
         // The other end is memory.
-        let _ = rustix::io::write(channel, &serde_json::to_vec(self).expect("messages are plain data"));
+        let _ = rustix::io::write(Self::channel(), &serde_json::to_vec(self).expect("messages are plain data"));
+    }
+
+    /// Asks whether the supervisor holds a step of a trial.
+    pub(crate) fn is_holding() -> bool {
+        rustix::io::read(Self::channel(), &mut [0_u8; 1][..]) == Ok(1)
+    }
+
+    #[allow(unsafe_code, reason = "the descriptor is inherited")]
+    fn channel() -> std::os::fd::BorrowedFd<'static> {
+        // SAFETY: the supervisor opens this descriptor for each host, and the library lets nobody close it.
+        unsafe { std::os::fd::BorrowedFd::borrow_raw(dacapo_preload::message::MESSAGES_FD) }
     }
 }
 

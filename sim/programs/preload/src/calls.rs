@@ -172,6 +172,7 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
         }
         match number {
             nr::WRITE if a as i32 == MESSAGES_FD => message::write(Message::Hosted, b, c),
+            nr::READ if a as i32 == MESSAGES_FD => (c > 0 && steps::is_holding()).into(),
             nr::READ | nr::WRITE | nr::READV | nr::WRITEV => match files::transfer::transfer(me, number, arguments) {
                 Some(result) => result,
                 None => waiting::transfer(me, number, arguments),

@@ -12,7 +12,8 @@ use crate::{
     threads,
 };
 
-/// The descriptor of that file. What a process writes to it arrives as [`Message::Hosted`].
+/// The descriptor of that file. What a process writes to it arrives as [`Message::Hosted`]. A read of it counts one byte
+/// while a trial holds a step, and none otherwise.
 pub const MESSAGES_FD: i32 = 1_005;
 
 /// A message whose text is a `T`. The library lends its bytes, and the supervisor owns a copy.

@@ -3,10 +3,12 @@
 use std::{cell::Cell, time::Duration};
 
 use dacapo_harness::plan::Hold;
-use dacapo_preload::observed::steps::is_holding;
 use tokio::time::{Instant, sleep};
 
-use crate::trials::script::{LONG_REST_US, REST_US};
+use crate::{
+    hosted::Hosted,
+    trials::script::{LONG_REST_US, REST_US},
+};
 
 /// So often the player looks whether a hold has begun or ended.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
@@ -21,8 +23,8 @@ pub(super) async fn meet<T>(hold: &Hold, first: impl Future<Output = T>, rival: 
     };
     let rival = async {
         let patience = Duration::from_micros(if hold.is_in_background { LONG_REST_US + REST_US } else { REST_US });
-        until(|| is_holding() || answered.get().is_some_and(|at| at.elapsed() >= patience)).await;
-        if is_holding() {
+        until(|| Hosted::is_holding() || answered.get().is_some_and(|at| at.elapsed() >= patience)).await;
+        if Hosted::is_holding() {
             sleep(Duration::from_micros(hold.lead_us)).await;
         }
         if hold.is_in_background {
@@ -37,7 +39,7 @@ pub(super) async fn meet<T>(hold: &Hold, first: impl Future<Output = T>, rival: 
 
 /// Returns when nothing is held.
 pub(super) async fn released() {
-    until(|| !is_holding()).await;
+    until(|| !Hosted::is_holding()).await;
 }
 
 async fn until(holds: impl Fn() -> bool) {

@@ -16,7 +16,7 @@ use crate::{
     abi::{self, nr},
     files::{open, paths},
     held::Held,
-    life::{self, Life, life, own},
+    life::{Life, life, own},
     message::{Message, Text},
     raw::Arguments,
     threads::{self, turns},
@@ -180,8 +180,8 @@ impl Life {
 }
 
 /// Whether a hold lasts, as far as the life of this process knows.
-pub fn is_holding() -> bool {
-    life::current().is_some_and(|life| life.observed.steps.is_holding.get())
+pub(crate) fn is_holding() -> bool {
+    life().observed.steps.is_holding.get()
 }
 
 pub(crate) fn is_on() -> bool {
