@@ -60,7 +60,14 @@ impl Dialect for MySql {
     }
 
     fn name_query(&self, folder: &str) -> String {
-        format!("select convert(_filename '{folder}' using utf8mb4)")
+        let mut parts = folder.split('@');
+        let mut pattern = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            // A code has four hexadecimal digits, or two other signs.
+            let is_hex = part.get(..4).is_some_and(|code| u16::from_str_radix(code, 16).is_ok());
+            pattern.extend(["[^a-zA-Z0-9_]", part.get(if is_hex { 4 } else { 2 }..).unwrap_or_default()]);
+        }
+        format!("select schema_name from information_schema.schemata where schema_name regexp '^{pattern}$'")
     }
 
     fn log_in(&self, stream: &mut Stream<'_>, login: &Login, database: Option<&str>) -> Result<(), Failure> {

@@ -109,9 +109,15 @@ impl Comparison {
     /// The pages of each version of a table, without those that both have unchanged.
     fn unshared(&self, old: &[u32], new: &[u32]) -> [Vec<u32>; 2] {
         [(old, new), (new, old)].map(|(own, others)| {
-            let mut others = others.to_vec();
-            others.sort_unstable();
-            own.iter().copied().filter(|it| self.changed.contains(it) || others.binary_search(it).is_err()).collect()
+            let mut is_shared =
+                vec![false; self.old.snapshot.page_count.max(self.new.snapshot.page_count) as usize + 1];
+            for &number in others {
+                is_shared[number as usize] = true;
+            }
+            for &number in &self.changed {
+                is_shared[number as usize] = false;
+            }
+            own.iter().copied().filter(|number| !is_shared[*number as usize]).collect()
         })
     }
 }

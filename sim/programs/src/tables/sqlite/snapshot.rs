@@ -14,6 +14,9 @@ const JOURNAL_MAGIC: [u8; 8] = [0xd9, 0xd5, 0x05, 0xf9, 0x20, 0xa1, 0x63, 0xd7];
 const LOG_HEADER_BYTES: usize = 32;
 const FRAME_HEADER_BYTES: usize = 24;
 
+/// Pages that a transaction has added and freed again are in no file.
+const UNWRITTEN_PAGES_MAX: u32 = 1 << 20;
+
 /// So much of two files is compared at once. No page is larger.
 const PIECE_BYTES: usize = 1 << 16;
 
@@ -46,6 +49,8 @@ impl Snapshot {
         let mut snapshot = Self { file: Some(file), overlay: BTreeMap::new(), page_count, page_bytes, header };
         snapshot.roll_back(&beside("-journal").unwrap_or_default());
         snapshot.replay(&beside("-wal").unwrap_or_default());
+        // A damaged journal may claim any number.
+        snapshot.page_count = snapshot.page_count.min(page_count + snapshot.overlay.len() as u32 + UNWRITTEN_PAGES_MAX);
         if let Some(first) = snapshot.overlay.get(&1) {
             snapshot.header = first[..HEADER_BYTES].to_vec();
         }
@@ -137,7 +142,7 @@ impl Snapshot {
         while pages.len() <= self.page_count as usize {
             let children = Page::of(pages[next], &self.page(pages[next])?)?.children();
             if children.is_empty() {
-                return Some(pages);
+                return (*pages.iter().max()? <= self.page_count).then_some(pages);
             }
             pages.extend(children);
             next += 1;
