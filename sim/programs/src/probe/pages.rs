@@ -1,4 +1,5 @@
-//! Finds the tables to which pages of a SQLite file belong. Of a table it reads only the inner pages, so rows cost little.
+//! Finds the tables to which pages of a SQLite file belong. It does so at each commit, so it reads only the inner pages of a
+//! table, and only the heads of the frames in the log.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -6,13 +7,11 @@ use std::{
     os::unix::fs::FileExt,
 };
 
+use crate::tables::sqlite::format::{Field, MAGIC, Page, fields};
+
 /// What stands before each page in the write-ahead log, and before the first of those.
 pub(super) const FRAME_HEAD_BYTES: usize = 24;
 const LOG_HEAD_BYTES: usize = 32;
-
-/// The kinds of pages that have children, and that of a table's leaves.
-const INTERIOR: [u8; 2] = [2, 5];
-const LEAF: u8 = 13;
 
 /// A database as it is now.
 pub(super) struct Pages {
@@ -26,7 +25,7 @@ impl Pages {
     pub(super) fn open(path: &str) -> Option<Self> {
         let (file, mut head) = (File::open(path).ok()?, [0; 18]);
         file.read_exact_at(&mut head, 0).ok()?;
-        let &[high, low] = head.strip_prefix(b"SQLite format 3\0")? else { return None };
+        let &[high, low] = head.strip_prefix(MAGIC)? else { return None };
         // The size 1 stands for 65,536.
         let page_bytes = usize::from(high) << 8 | usize::from(low) << 16;
         (512..=65_536).contains(&page_bytes).then(|| Self { file, page_bytes, log: read_log(path, page_bytes) })
@@ -45,8 +44,13 @@ impl Pages {
     /// The first page of each table and index, with the name of the table.
     fn roots(&self) -> Vec<(String, u32)> {
         let mut roots = Vec::new();
-        for page in self.tree(1).into_iter().filter_map(|number| self.page(number)).filter(|page| page.kind() == LEAF) {
-            roots.extend(page.cells().filter_map(root_in));
+        for number in self.tree(1) {
+            let bytes = self.page(number).unwrap_or_default();
+            for cell in Page::of(number, &bytes).map(Page::cells).unwrap_or_default() {
+                if let [_, _, Field::Text(table), Field::Integer(root), ..] = fields(cell.local)[..] {
+                    roots.push((String::from_utf8_lossy(table).to_lowercase(), root as u32));
+                }
+            }
         }
         roots.retain(|(table, root)| *root > 0 && !table.starts_with("sqlite_"));
         roots
@@ -56,41 +60,22 @@ impl Pages {
     fn tree(&self, root: u32) -> BTreeSet<u32> {
         let (mut all, mut level) = (BTreeSet::from([root]), vec![root]);
         while !level.is_empty() {
-            level = level.iter().map_while(|number| self.page(*number)?.children()).flatten().collect();
+            level = level.iter().map_while(|number| self.children(*number)).flatten().collect();
             level.retain(|number| all.insert(*number));
         }
         all
     }
 
-    fn page(&self, number: u32) -> Option<Page> {
+    fn children(&self, number: u32) -> Option<Vec<u32>> {
+        Page::of(number, &self.page(number)?).filter(|page| !page.is_leaf()).map(Page::children)
+    }
+
+    fn page(&self, number: u32) -> Option<Vec<u8>> {
         let logged = self.log.as_ref().and_then(|(log, offsets)| Some((log, *offsets.get(&number)?)));
         let (file, offset) = logged.unwrap_or((&self.file, u64::from(number.checked_sub(1)?) * self.page_bytes as u64));
         let mut bytes = vec![0; self.page_bytes];
         file.read_exact_at(&mut bytes, offset).ok()?;
-        Some(Page { bytes, head: if number == 1 { 100 } else { 0 } })
-    }
-}
-
-struct Page {
-    bytes: Vec<u8>,
-    /// Where its header begins. The first page has that of the file before it.
-    head: usize,
-}
-
-impl Page {
-    fn kind(&self) -> u8 {
-        self.bytes[self.head]
-    }
-
-    fn cells(&self) -> impl Iterator<Item = &[u8]> {
-        let head = &self.bytes[self.head..];
-        let offsets = head[if self.kind() == LEAF { 8 } else { 12 }..].chunks(2).take(number(&head[3..5]) as usize);
-        offsets.filter_map(|offset| self.bytes.get(number(offset) as usize..))
-    }
-
-    fn children(&self) -> Option<Vec<u32>> {
-        let pointers = self.cells().chain([&self.bytes[self.head + 8..]]);
-        INTERIOR.contains(&self.kind()).then(|| pointers.filter_map(|cell| cell.get(..4)).map(number).collect())
+        Some(bytes)
     }
 }
 
@@ -100,31 +85,10 @@ fn read_log(path: &str, page_bytes: usize) -> Option<(File, BTreeMap<u32, u64>)>
     log.read_exact_at(&mut head, 0).ok()?;
     let (mut offsets, mut at, mut frame) = (BTreeMap::new(), LOG_HEAD_BYTES as u64, [0; FRAME_HEAD_BYTES]);
     while log.read_exact_at(&mut frame, at).is_ok() && frame[8..16] == head[16..24] {
-        offsets.insert(number(&frame[..4]), at + FRAME_HEAD_BYTES as u64);
+        offsets.insert(u32::from_be_bytes(*frame.first_chunk()?), at + FRAME_HEAD_BYTES as u64);
         at += (FRAME_HEAD_BYTES + page_bytes) as u64;
     }
     Some((log, offsets))
-}
-
-/// The table and the root page in a row of the schema. They are its third and fourth column.
-fn root_in(mut cell: &[u8]) -> Option<(String, u32)> {
-    let (_length, _id) = (varint(&mut cell)?, varint(&mut cell)?);
-    let (mut types, mut values) = cell.split_at_checked(varint(&mut &*cell)?)?;
-    varint(&mut types)?;
-    let mut columns = std::iter::from_fn(|| match varint(&mut types)? {
-        integer @ ..=4 => values.split_off(..integer),
-        other => values.split_off(..other.saturating_sub(12) / 2),
-    });
-    Some((String::from_utf8_lossy(columns.nth(2)?).to_lowercase(), number(columns.next()?)))
-}
-
-fn varint(bytes: &mut &[u8]) -> Option<usize> {
-    let last = bytes.iter().position(|byte| *byte < 0x80)?;
-    Some(bytes.split_off(..=last)?.iter().fold(0, |number, byte| number << 7 | usize::from(byte & 0x7f)))
-}
-
-fn number(bytes: &[u8]) -> u32 {
-    bytes.iter().fold(0, |number, byte| number << 8 | u32::from(*byte))
 }
 
 #[cfg(test)]
