@@ -94,6 +94,8 @@ impl Runs {
             let played = self.play(plan, script)?;
             let mut all = lock();
             all.1 += played.heard.iter().map(|heard| heard.answer.body.len() + 1_024).sum::<usize>();
+            all.1 += played.accesses.iter().map(|access| 64 * access.reads.len() + 1_024).sum::<usize>();
+            all.1 += played.calls.iter().map(|call| call.body.len() + call.response.len()).sum::<usize>();
             if all.1 > KEPT_BYTES_MAX {
                 *all = Default::default();
             }
