@@ -17,7 +17,7 @@ use dacapo_sim::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, profile};
+use super::{Answer, profile, trials};
 use crate::{exit::Usage, programs::Pins, seed::Seed, subject::Subject};
 
 /// A run says in this interval how far it is.
@@ -42,6 +42,9 @@ pub(crate) struct CampaignConfig {
     /// A folder that a program uses without making it does not appear.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) strict_folders: bool,
+    /// Its trials demand the properties of a strict campaign.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) strict_trials: bool,
     /// The images that the campaign has got. Its workers take the same, and build none.
     #[serde(default, skip_serializing_if = "Pins::is_empty")]
     pub(crate) images: Pins,
@@ -69,6 +72,7 @@ impl CampaignConfig {
             verify,
             telling: Telling::Attributed,
             strict_folders: false,
+            strict_trials: false,
             images: subject.images(),
         })
     }
@@ -98,6 +102,7 @@ impl CampaignConfig {
             details.strict_folders = true;
             plan.set_details(&details);
         }
+        let plan = if self.strict_trials { plan.with_strict_trial() } else { plan };
         Ok(match self.bug {
             Some(bug) => plan.with_bug(bug),
             None => plan,
@@ -136,7 +141,8 @@ pub(crate) fn run_seed(
         let options = RunOptions { engine: config.engines.of(seed.0), ..RunOptions::default() };
         let seen = &|result: &SeedResult| tell(Answer::Seen(result.clone()));
         let examination = Examination { twice: config.verify, telling: config.telling, accepted, seen };
-        let run = |options: &RunOptions| examination.run(runner, &plan, options);
+        let run =
+            |options: &RunOptions| examination.run_explaining(runner, &plan, options, &trials::is_first_of_finding);
         let ran = Pulse::during(seed.0, &tester.watching(options), (PULSE_EVERY, &|it| tell(Answer::Running(it))), run);
         let unusable = |error: PlanError| SeedResult::unusable(seed.0, config.engines.of(seed.0), error.to_string());
         ran.map_or_else(unusable, |ran| ran.result).watched_by(tester)

@@ -149,6 +149,7 @@ fn config_of(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<Ca
     CampaignConfig {
         telling: if is_too_long || is_attribution_off() { Telling::Story } else { Telling::Attributed },
         strict_folders: is_of_programs && arguments.strict && !subject.has_test(),
+        strict_trials: arguments.strict && subject.has_test(),
         engines: if is_of_programs { Engines::Event } else { arguments.engine.engines() },
         ..CampaignConfig::new(
             &subject,

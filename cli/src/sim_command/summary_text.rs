@@ -136,7 +136,10 @@ pub(super) fn without_failure(tally: &Tally, info: &CampaignInfo<'_>) -> Option<
                 "every property held in the {seeds} of this partition{cut_short}; `dacapo bugs merge` judges the campaign"
             ),
         ),
-        Conclusion::Passed => ("passed", format!("every property held in {seeds}{cut_short}")),
+        Conclusion::Passed => {
+            let but = tally.tested.routes.lenient_findings().map(|it| format!(", but {it}")).unwrap_or_default();
+            ("passed", format!("every property held in {seeds}{but}{cut_short}"))
+        }
         Conclusion::Interrupted => ("interrupted", format!("{held} until then")),
         _ if tally.seeds == 0 && tally.gaps.is_empty() => {
             ("inconclusive", "no seed was completed; run it for longer".to_owned())

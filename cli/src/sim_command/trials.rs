@@ -1,6 +1,9 @@
 //! What is special about the campaign of a recorded test: it begins by learning, and its findings go by route.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, PoisonError},
+};
 
 use dacapo_core::readable::readable;
 use dacapo_harness::{
@@ -68,4 +71,19 @@ pub(super) fn finding(result: &SeedResult) -> Option<String> {
     let violated = result.violated()?;
     let route = Plan::from_json(&violated.plan).ok()?.details().trial?.route;
     Some(format!("{} ({})", readable(&route), violated.property))
+}
+
+/// False if an earlier trial of the campaign has the same route and property. Only the first is reported, so only it is explained.
+pub(super) fn is_first_of_finding(result: &SeedResult) -> bool {
+    // The workers of trials are threads of the campaign's process.
+    static FIRST_SEEDS: Mutex<BTreeMap<String, u64>> = Mutex::new(BTreeMap::new());
+    let Some(finding) = finding(result) else { return true };
+    // The properties of every program, such as `no_panic`, are grouped by their messages.
+    if programs::trial_properties().iter().all(|(name, _)| result.failed() != Some(name)) {
+        return true;
+    }
+    let mut first_seeds = FIRST_SEEDS.lock().unwrap_or_else(PoisonError::into_inner);
+    let first = first_seeds.entry(finding).or_insert(result.seed);
+    *first = result.seed.min(*first);
+    *first == result.seed
 }

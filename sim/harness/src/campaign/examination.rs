@@ -38,7 +38,19 @@ impl Examination<'_> {
     /// Runs a plan. If it fails behind an accepted finding, the result is that of the plan
     /// [without the finding's faults](SeedResult::left_out).
     pub fn run(&self, runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<FinishedRun, PlanError> {
-        self.run_without(&[], runner, plan, options)
+        self.run_explaining(runner, plan, options, &|_| true)
+    }
+
+    /// Runs a plan, and explains its violation only if that is asked for once it is known.
+    #[doc(hidden)]
+    pub fn run_explaining(
+        &self,
+        runner: &dyn Runner,
+        plan: &Plan,
+        options: &RunOptions,
+        explains: &dyn Fn(&SeedResult) -> bool,
+    ) -> Result<FinishedRun, PlanError> {
+        self.run_without(&[], runner, plan, options, explains)
     }
 
     /// `left_out` are the faults that the plan has lost already.
@@ -48,6 +60,7 @@ impl Examination<'_> {
         runner: &dyn Runner,
         plan: &Plan,
         options: &RunOptions,
+        explains: &dyn Fn(&SeedResult) -> bool,
     ) -> Result<FinishedRun, PlanError> {
         let (mut first, of_faults) = self.first(runner, plan, options)?;
         let outcome = &first.outcome;
@@ -61,7 +74,7 @@ impl Examination<'_> {
                 let faults = acceptance.faults_in(plan);
                 if !faults.is_empty() {
                     let rest = faults.iter().copied().fold(plan.clone(), Plan::without_fault);
-                    let rest = self.run_without(&[left_out, &faults].concat(), runner, &rest, options)?;
+                    let rest = self.run_without(&[left_out, &faults].concat(), runner, &rest, options, explains)?;
                     if rest.result.failure.is_some() {
                         return Ok(rest);
                     }
@@ -81,8 +94,9 @@ impl Examination<'_> {
         if let Some(difference) = &difference {
             (result.failure, result.accepted) = (Some(SeedFailure::Differs(difference::of_seed(difference))), None);
         }
-        if let (Some(SeedFailure::Violated(violated)), Some(violation)) = (&mut result.failure, &outcome.violation)
-            && self.telling != Telling::Brief
+        if self.telling != Telling::Brief
+            && explains(&result)
+            && let (Some(SeedFailure::Violated(violated)), Some(violation)) = (&mut result.failure, &outcome.violation)
         {
             let run = (outcome, first.calls.detail.as_mut());
             *violated = Violated::examined(runner, plan, options.engine, run, violation, self.telling)?;

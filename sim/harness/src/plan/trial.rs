@@ -232,6 +232,14 @@ impl Piece {
 }
 
 impl Plan {
+    /// The same plan, whose trial is judged as in a strict campaign.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_strict_trial(self) -> Self {
+        let Some(trial) = self.details().trial else { return self };
+        self.with_trial(Trial { is_strict: true, ..trial })
+    }
+
     /// The same plan with another trial.
     pub(crate) fn with_trial(&self, mut trial: Trial) -> Self {
         let (mut plan, mut details) = (self.clone(), self.details());

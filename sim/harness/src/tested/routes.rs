@@ -29,6 +29,9 @@ struct Route {
     raced: u64,
     struck: u64,
     violations: BTreeSet<String>,
+    /// The properties that would be violated in a strict campaign.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    findings: BTreeSet<String>,
     has_warning: bool,
     /// Why no trial of it has shown anything, if none has.
     untested: Option<String>,
@@ -42,6 +45,9 @@ struct Instance {
 }
 
 impl Routes {
+    /// In the heading of a warning, this follows the name of a property that only a strict campaign demands.
+    pub const ONLY_IF_STRICT: &str = " does not hold, which fails a campaign with --strict: ";
+
     pub fn is_empty(&self) -> bool {
         self.routes.is_empty()
     }
@@ -57,9 +63,13 @@ impl Routes {
         let Some(width) = self.routes.keys().map(|route| name(route).chars().count()).max() else { return };
         out.blank();
         out.print(Layout::Item, &out.styled(Style::Faint, &format!("  {:width$}  raced  struck  findings", "route")));
-        for (route, Route { raced, struck, violations, has_warning, untested }) in &self.routes {
+        for (route, Route { raced, struck, violations, findings, has_warning, untested }) in &self.routes {
+            let violated = violations.iter().map(|name| out.styled(Style::Bad, name));
+            let found =
+                findings.difference(violations).map(|name| format!("{} (if strict)", out.styled(Style::Strong, name)));
+            let named: Vec<String> = violated.chain(found).collect();
             let findings = match untested {
-                _ if !violations.is_empty() => out.styled(Style::Bad, &Vec::from_iter(violations.clone()).join(", ")),
+                _ if !named.is_empty() => named.join(", "),
                 Some(why) => format!("{}: {why}", out.styled(Style::Strong, &"untested")),
                 None if *has_warning => "only warnings".to_owned(),
                 None => "none".to_owned(),
@@ -86,7 +96,10 @@ impl Routes {
             }
             What::FaultBegun { .. } => self.routes.values_mut().for_each(|route| route.struck = 1),
             What::Program(InProgram::Compared { warning: Some((name, about)), text, .. }) => {
-                self.routes.values_mut().for_each(|route| route.has_warning = true);
+                for route in self.routes.values_mut() {
+                    route.has_warning = true;
+                    route.findings.extend(name.split_once(Self::ONLY_IF_STRICT).map(|(name, _)| name.to_owned()));
+                }
                 let instance = Instance { seed: None, text: text.clone() };
                 self.warnings.entry(name.clone()).or_default().insert(about.clone(), instance);
             }
@@ -106,6 +119,7 @@ impl Routes {
             let route = self.routes.entry(name.clone()).or_insert_with(new);
             (route.raced, route.struck) = (route.raced + more.raced, route.struck + more.struck);
             route.violations.extend(more.violations.clone());
+            route.findings.extend(more.findings.clone());
             route.has_warning |= more.has_warning;
             route.untested = route.untested.take().min(more.untested.clone());
         }
@@ -115,6 +129,13 @@ impl Routes {
                 first.and_modify(|first| *first = instance.min(first).clone()).or_insert_with(|| instance.clone());
             }
         }
+    }
+
+    /// Says how many findings would have failed a strict campaign, if any.
+    pub fn lenient_findings(&self) -> Option<String> {
+        let all: usize = self.routes.values().map(|route| route.findings.len()).sum();
+        (all > 0)
+            .then(|| format!("{} in the table would fail `sim --strict`", count(all as u64, "finding", "findings")))
     }
 
     fn untested(&self) -> usize {

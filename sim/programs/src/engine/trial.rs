@@ -14,7 +14,7 @@ use crate::{
     protocols::secrets::masked,
     run_request::{Ending, Exit, Probed, RunRequest, Task},
     system::HostSpec,
-    trials::{Runs, TRIAL_PROPERTIES, Test, judge, runs::Observed},
+    trials::{Runs, Test, judge, runs::Observed},
 };
 
 impl<S: Scenario> Engine<S> {
@@ -60,12 +60,15 @@ impl<S: Scenario> Engine<S> {
                 let start = || Runs::start(self.system.clone(), Test::default()).map_err(|error| error.to_string());
                 self.runs.get_or_init(start).clone().and_then(|runs| judge::judge(&runs, plan, trial, played))
             }
-            Some(Ending::DoesNotRestart(how) | Ending::Panicked(_, how)) => {
-                Ok(judge::excused(plan, trial, played, &masked(how, &trial.secrets)))
+            Some(ending @ (Ending::DoesNotRestart(how) | Ending::Panicked(_, how))) => {
+                // A program that panics before anything was asked of it does not start either.
+                let is_unasked = played.steps.values().all(|steps| steps.first().copied() < played.struck);
+                let is_at_start = matches!(ending, Ending::DoesNotRestart(_)) || is_unasked;
+                Ok(judge::after_power_cut(plan, trial, played, is_at_start, &masked(how, &trial.secrets)))
             }
             _ => return Vec::new(),
         };
-        let (step, is_race) = (recorder.step(), trial.tried.len() == 2);
+        let step = recorder.step();
         match story {
             Ok(None) => {}
             Ok(Some(story)) => {
@@ -80,11 +83,14 @@ impl<S: Scenario> Engine<S> {
                 recorder.accuse(phases::beyond_limits(step, format!("a calm run to compare with has failed: {why}")));
             }
         }
-        let judged = |(n, (name, sentence))| {
-            let checks = u64::from(if n < 2 { is_race } else { played.struck.is_some() });
-            Judged { name, sentence, source: "docs/YOUR-TEST.md", checks, sometimes: Vec::new() }
+        let judged = |((name, sentence), is_checked)| Judged {
+            name,
+            sentence,
+            source: "docs/YOUR-TEST.md",
+            checks: u64::from(is_checked),
+            sometimes: Vec::new(),
         };
-        TRIAL_PROPERTIES.into_iter().enumerate().map(judged).collect()
+        judge::checked_properties(trial, played).map(judged).collect()
     }
 }
 

@@ -20,6 +20,7 @@ struct Trials {
     engine: Engine<Composed>,
     /// A saved plan needs none.
     suite: Option<Suite>,
+    is_strict: bool,
 }
 
 impl Simulation {
@@ -32,7 +33,8 @@ impl Simulation {
     ) -> Result<Checked, CheckError> {
         let wrong = |why: String| SetupError::Plan { whose: "the test".to_owned(), error: PlanError::Malformed(why) };
         let runs = Runs::start(system, test.clone()).map_err(|error| wrong(error.to_string()))?;
-        let mut trials = Trials { engine: engine.sharing(Arc::clone(&runs)), suite: None };
+        let is_strict = self.details.strict_folders;
+        let mut trials = Trials { engine: engine.sharing(Arc::clone(&runs)), suite: None, is_strict };
         if let Which::Seeds(seeds) = &mut which {
             #[expect(clippy::print_stderr, reason = "it is the output of a test")]
             let tell = |label: &str, line: &str| eprintln!("{label}: {line}");
@@ -61,7 +63,8 @@ impl Runner for Trials {
     fn draw_plan(&self, seed: u64, _: &Profile) -> Plan {
         let suite = self.suite.as_ref().expect("only a check of seeds draws plans");
         let number = if suite.has(seed) { seed } else { seed % suite.count().unwrap_or(1) + 1 };
-        Plan { seed, ..suite.plan(number).unwrap_or_else(|why| panic!("{why}")) }
+        let plan = Plan { seed, ..suite.plan(number).unwrap_or_else(|why| panic!("{why}")) };
+        if self.is_strict { plan.with_strict_trial() } else { plan }
     }
 
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {

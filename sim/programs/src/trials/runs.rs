@@ -16,6 +16,7 @@ use dacapo_harness::{
 use super::{
     Test,
     exchange::Exchange,
+    judge::Examined,
     recording::{self, Recording},
     script::{Move, Part, Played, REST_US, Script, Way},
 };
@@ -54,6 +55,7 @@ pub struct Runs {
     engine: Engine<ProgramScenario>,
     pub(super) hosts: Vec<HostSpec>,
     pub(super) test: Test,
+    pub(super) examined: Examined,
     /// By the digest of plan and script, and the bytes of all.
     kept: Mutex<(BTreeMap<u64, Kept>, usize)>,
 }
@@ -67,7 +69,7 @@ impl Runs {
     pub(crate) fn start(system: SystemSpec, test: Test) -> Result<Arc<Self>, ForkServerError> {
         let hosts = system.hosts.clone();
         let engine = Engine::start(ProgramScenario::of("calm runs", &[], &[], None), system)?;
-        Ok(Arc::new(Self { engine, hosts, test, kept: Mutex::default() }))
+        Ok(Arc::new(Self { engine, hosts, test, examined: Examined::default(), kept: Mutex::default() }))
     }
 
     /// Runs the test. Returns its exchanges, and notes.

@@ -234,7 +234,11 @@ impl Writer<'_> {
     /// One request, the look, and a retry with another look.
     fn single(&mut self, id: u32, way: Way, rest_us: u64) {
         let trial = self.trial;
-        self.moves.extend(trial.aim.clone().filter(|_| way == Way::AsTried).map(Move::Aim));
+        if let Some(aim) = trial.aim.clone().filter(|_| way == Way::AsTried) {
+            // The judge asks what the application writes after a failed call.
+            self.moves.insert(0, Move::Trace);
+            self.moves.push(Move::Aim(aim));
+        }
         self.moves.push(Move::Reach(Stage::Sent));
         match way {
             Way::AsTried | Way::InTurn(_) => self.moves.push(Move::Send(Part::Tried(0), id)),

@@ -1,96 +1,86 @@
 //! A finding in words: the request, what was done to it, and what then differs from calm runs.
 
 use dacapo_core::trace::InProgram;
-use dacapo_harness::{Plan, plan::Trial};
+use dacapo_harness::{
+    Plan,
+    plan::{Aim, Hold, Trial},
+    tested::Routes,
+};
 use dacapo_properties::Violation;
 
 use super::{
     compare::{Difference, Origin},
-    judge::{FORGETS_AT_RESTART, Finding, LOST_AT_POWER_CUT, Words},
+    evidence::Hit,
+    judge::{Finding, Kind, Severity, Verdict},
     script::{Heard, Part, Played, Way},
     strikes,
 };
 
 /// So many differences are told of each calm run.
-const DIFFERENCES_MAX: usize = 2;
+const DIFFERENCES_MAX: usize = 3;
 
 pub(crate) struct Story {
-    words: Words,
-    /// The route or host, if it is only a warning.
-    warns_of: Option<String>,
+    verdict: Verdict,
+    severity: Severity,
+    /// The route or host by which warnings are grouped.
+    about: String,
     text: String,
     done: Vec<String>,
     difference: Vec<String>,
     steps: Vec<u64>,
 }
 
+/// What was done to the first tried request: in short, and with bodies and statuses.
+struct Done {
+    short: String,
+    long: String,
+}
+
+/// The first differences from one calm run.
+struct Told<'a> {
+    condition: &'static str,
+    differences: Vec<&'a Difference>,
+}
+
 pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) -> Story {
+    let (verdict, severity) = (finding.verdict, finding.verdict.severity(trial));
     let tried: Vec<&Heard> = [0, 1].into_iter().flat_map(|n| run.of(Part::Tried(n))).collect();
-    let whole = |heard: &Heard| format!("{} {}", heard.line, heard.sent).trim_end().to_owned();
-    let status = |heard: &&Heard| {
-        if heard.answer.status == 0 { "no response".to_owned() } else { heard.answer.status.to_string() }
+    let done = match tried[..] {
+        [first, second] => done_to_pair(trial, run, [first, second]),
+        _ => done_to_one(plan, trial, run),
     };
-    let (got, is_copy) =
-        (tried.iter().map(status).collect::<Vec<_>>().join(" and "), trial.tried.first() == trial.tried.get(1));
-    let (short, long) = match (&tried[..], plan.faults.first().map(strikes::describe)) {
-        ([_, _], _) if is_copy => {
-            ("was sent twice at once".to_owned(), format!("was sent twice at once, and got {got}."))
-        }
-        ([_, other], _) => (
-            format!("was sent together with {}", other.line),
-            format!("was sent together with {}, and they got {got}.", whole(other)),
-        ),
-        (_, strike) => {
-            let strike = strike.unwrap_or_default();
-            let refused = run.of(Part::Retry).last().filter(|retry| !retry.answer.is_good());
-            let retry = refused.map(|retry| format!(" Its retry failed with {}.", status(&retry))).unwrap_or_default();
-            (format!("was sent, and {strike}"), format!("was sent, and {strike}. It got {got}.{retry}"))
-        }
-    };
-    let mut told: Vec<(Way, Vec<&Difference>)> = Vec::new();
-    for (way, differences) in &finding.references {
-        let first: Vec<_> =
-            differences.iter().filter(|it| it.part == differences[0].part).take(DIFFERENCES_MAX).collect();
-        match told
-            .iter_mut()
-            .find(|(other, same)| *same == first || condition(*other, is_copy) == condition(*way, is_copy))
-        {
-            Some(_) => {}
-            None => told.push((*way, first)),
+    let (mut summary, mut difference) = (Vec::new(), Vec::new());
+    let mut operations: Vec<u64> = tried.iter().map(|heard| heard.operation).collect();
+    for Told { condition, differences } in first_differences(trial, finding) {
+        let sentence = |it: &Difference| format!("{}{} {condition}", when(it), it.sentence(&trial.secrets));
+        summary.extend((summary.len() < 2).then(|| sentence(differences[0])));
+        difference.extend(differences.iter().map(|it| format!("  {}", sentence(it))));
+        if let Origin::Response { operation, .. } = differences[0].origin {
+            operations.push(operation);
         }
     }
-    let is_same_in_all = told.len() == 1 && finding.references.len() > 1 && !is_copy;
-    let sentence = |way: Way, it: &Difference| {
-        let when = match it.part {
-            Part::Retry => "the retry of ",
-            Part::LookAgain => "after a retry, ",
-            Part::After => "later in the test, ",
-            _ => "",
-        };
-        let condition = if is_same_in_all { "in any calm run" } else { condition(way, is_copy) };
-        format!("{when}{} {condition}", it.sentence(&trial.secrets))
-    };
-    let lines = told.iter().flat_map(|(way, all)| all.iter().map(|it| format!("  {}", sentence(*way, it))));
-    let firsts: Vec<String> = told.iter().take(2).map(|(way, all)| sentence(*way, all[0])).collect();
-    let operations =
-        tried.iter().map(|it| it.operation).chain(told.iter().filter_map(|(_, all)| match all[0].origin {
-            Origin::Response { operation, .. } => Some(operation),
-            _ => None,
-        }));
+    if let Some(outcome) = outcome(verdict, &tried) {
+        difference.push(format!("  {outcome}"));
+        summary.push(outcome);
+    }
+    difference.insert(0, "What followed fits no calm run:".to_owned());
+    if matches!(verdict, Verdict::TwiceAsOnce | Verdict::InAnyOrder) && severity == Severity::Warning {
+        let route = shlex::try_quote(&trial.route).unwrap_or_default();
+        summary.push(format!("if it is a webhook, demand this with --test-webhook {route}"));
+    }
     let mut steps: Vec<u64> =
-        operations.filter_map(|it| run.steps.get(&it)).flatten().copied().chain(run.struck).collect();
+        operations.iter().filter_map(|it| run.steps.get(it)).flatten().copied().chain(run.struck).collect();
     steps.sort_unstable();
     steps.dedup();
+    let is_about_host = matches!(verdict, Verdict::LostAtPowerCut | Verdict::ForgetsAtRestart | Verdict::StartsAgain);
     let host = plan.faults.first().and_then(|fault| Some(fault.what.hosts().first()?.to_string()));
-    let about = host
-        .filter(|_| [LOST_AT_POWER_CUT, FORGETS_AT_RESTART].contains(&finding.words))
-        .unwrap_or_else(|| trial.route.clone());
     Story {
-        words: finding.words,
-        warns_of: (!finding.is_violation()).then_some(about),
-        text: format!("{} {short}; {}", trial.route, firsts.join("; ")),
-        done: tried.first().map(|heard| whole(heard)).into_iter().chain([long]).collect(),
-        difference: ["What followed fits no calm run:".to_owned()].into_iter().chain(lines).collect(),
+        verdict,
+        severity,
+        about: host.filter(|_| is_about_host).unwrap_or_else(|| trial.route.clone()),
+        text: format!("{} {}; {}", trial.route, done.short, summary.join("; ")),
+        done: tried.first().map(|heard| with_body(heard)).into_iter().chain([done.long]).collect(),
+        difference,
         steps,
     }
 }
@@ -99,30 +89,143 @@ impl Story {
     /// With how the run has ended, in the place of a difference.
     pub(super) fn ending(mut self, how: &str) -> Self {
         self.text.push_str(how.lines().next().unwrap_or_default());
+        self.difference.extend(how.lines().map(|line| format!("  {line}")));
         self
     }
 
-    /// Its record, which gets this step, and its violation unless it is a warning.
+    /// Its record, which gets this step, and its violation if it is one.
     pub(crate) fn at(self, step: u64) -> (InProgram, Option<Violation>) {
-        let Self { words: (property, sentence), warns_of, text, done, difference, steps } = self;
-        let violation =
-            warns_of.is_none().then(|| Violation { property, sentence, step, message: text.clone(), steps });
-        let warning = warns_of.map(|about| (format!("{property}: {sentence}"), about));
-        (InProgram::Compared { warning, text, done, difference }, violation)
+        let Self { verdict, severity, about, text, done, difference, steps } = self;
+        let (property, sentence) = verdict.words();
+        let heading = match severity {
+            Severity::Violation => None,
+            Severity::Finding => Some(format!("{property}{}{sentence}", Routes::ONLY_IF_STRICT)),
+            Severity::Warning if matches!(verdict, Verdict::TwiceAsOnce | Verdict::InAnyOrder) => {
+                Some(format!("{property} does not hold for what looks like a webhook: {sentence}"))
+            }
+            Severity::Warning => Some(format!("{property}: {sentence}")),
+        };
+        let violation = heading.is_none().then(|| Violation { property, sentence, step, message: text.clone(), steps });
+        (InProgram::Compared { warning: heading.map(|heading| (heading, about)), text, done, difference }, violation)
     }
 }
 
-fn condition(way: Way, is_copy: bool) -> &'static str {
+fn done_to_pair(trial: &Trial, run: &Played, [first, second]: [&Heard; 2]) -> Done {
+    let (got, is_copy) = (format!("{} and {}", status(first), status(second)), first.id == second.id);
+    let how = |rival: &str| match Kind::of(trial) {
+        Kind::Twice => "was sent twice in turn".to_owned(),
+        Kind::Swapped => format!("was overtaken by {rival}"),
+        _ if is_copy => "was sent twice at once".to_owned(),
+        _ => format!("was sent together with {rival}"),
+    };
+    let they = if is_copy { "" } else { "they " };
+    let mut long = format!("{}, and {they}got {got}.", how(&with_body(second)));
+    if let (Some(Aim::Hold(hold)), Some(hit)) = (&trial.aim, &run.hit) {
+        long.extend([" The second came ", &place_of_hold(hold, hit), "."]);
+    }
+    Done { short: how(&second.line), long }
+}
+
+/// `between the first one's SELECT of seats and its UPDATE of seats`
+fn place_of_hold(hold: &Hold, Hit { access, previous, .. }: &Hit) -> String {
+    let whose = if hold.is_in_background { "the background work's" } else { "the first one's" };
+    match previous {
+        _ if hold.lead_us > 0 => format!("when {whose} {access} had taken {} s", hold.lead_us / 1_000_000),
+        Some(previous) => format!("between {whose} {previous} and its {access}"),
+        None => format!("before {whose} {access}"),
+    }
+}
+
+fn done_to_one(plan: &Plan, trial: &Trial, run: &Played) -> Done {
+    let access = run.hit.as_ref().map_or("", |hit| &hit.access);
+    let harm = match Kind::of(trial) {
+        Kind::Delay => format!("its {access} was delayed"),
+        Kind::Unavailable => format!("the provider was unavailable for its {access}"),
+        Kind::Silence => format!("its {access} was carried out, but never answered"),
+        _ => plan.faults.first().map(strikes::describe).unwrap_or_default(),
+    };
+    let short = format!("was sent, and {harm}");
+    let got = run.of(Part::Tried(0)).next().map_or_else(|| "no response".to_owned(), status);
+    let refused = run.of(Part::Retry).last().filter(|retry| !retry.answer.is_success());
+    let retry = refused.map(|retry| format!(" Its retry failed with {}.", status(retry))).unwrap_or_default();
+    Done { long: format!("{short}. It got {got}.{retry}"), short }
+}
+
+/// Of each calm run: a difference in responses, one in rows and one in calls, and then more of the first part that differs.
+fn first_differences<'a>(trial: &Trial, finding: &'a Finding) -> Vec<Told<'a>> {
+    let mut told: Vec<Told<'_>> = Vec::new();
+    for mismatch in &finding.mismatches {
+        let (all, mut differences) = (&mismatch.differences, Vec::<&Difference>::new());
+        for difference in all {
+            let kind = std::mem::discriminant(&difference.origin);
+            if differences.iter().all(|other| std::mem::discriminant(&other.origin) != kind) {
+                differences.push(difference);
+            }
+        }
+        let next = all.iter().find(|it| it.part == all[0].part && !differences.contains(it));
+        differences.extend(next.filter(|_| differences.len() < DIFFERENCES_MAX));
+        let condition = condition(mismatch.way, trial);
+        if told.iter().all(|other| other.differences != differences && other.condition != condition) {
+            told.push(Told { condition, differences });
+        }
+    }
+    if let [only] = &mut told[..]
+        && finding.mismatches.len() > 1
+        && !is_copy(trial)
+    {
+        only.condition = "in any calm run";
+    }
+    told
+}
+
+/// What is wrong, for the verdicts that rest on no difference.
+fn outcome(verdict: Verdict, tried: &[&Heard]) -> Option<String> {
+    match verdict {
+        Verdict::NoErrorInRace => {
+            let failed = tried.iter().find(|heard| heard.answer.status == 500)?;
+            Some(format!("{} answers 500, but never if they are sent in turn", failed.line))
+        }
+        Verdict::CallTimesOut => Some("the caller still waits after 2 minutes; give the call a timeout".to_owned()),
+        _ => None,
+    }
+}
+
+const fn when(difference: &Difference) -> &'static str {
+    match difference.part {
+        _ if matches!(difference.origin, Origin::Call { .. }) => "",
+        Part::Retry => "the retry of ",
+        Part::LookAgain => "after a retry, ",
+        Part::After => "later in the test, ",
+        _ => "",
+    }
+}
+
+fn condition(way: Way, trial: &Trial) -> &'static str {
     match way {
+        Way::Lost | Way::Omitted => "if the request never arrives",
+        _ if Kind::of(trial) == Kind::Delay => "without the delay",
+        Way::AsTried | Way::Unanswered => "if the request is carried out",
+        _ if trial.tried.len() == 1 => "if the request is carried out",
+        Way::BeforeWork => "if the second comes before the background work",
         Way::InTurn([]) => "if neither is sent",
-        Way::InTurn([_]) if is_copy => "if it is sent once",
-        Way::InTurn(_) if is_copy => "if they are sent in turn",
+        Way::InTurn([_]) if is_copy(trial) => "if it is sent once",
+        Way::InTurn(_) if is_copy(trial) => "if they are sent in turn",
         Way::InTurn([0]) => "if only the first is sent",
         Way::InTurn([_]) => "if only the second is sent",
+        Way::InTurn(_) if Kind::of(trial) == Kind::Swapped => "in the test's order",
         Way::InTurn([0, _]) => "if they are sent in this order",
         Way::InTurn(_) => "if they are sent in the other order",
-        Way::BeforeWork => "if the second comes before the background work",
-        Way::AsTried | Way::Unanswered => "if the request is carried out",
-        Way::Lost | Way::Omitted => "if the request never arrives",
     }
+}
+
+fn is_copy(trial: &Trial) -> bool {
+    trial.tried.first() == trial.tried.get(1)
+}
+
+fn with_body(heard: &Heard) -> String {
+    format!("{} {}", heard.line, heard.sent).trim_end().to_owned()
+}
+
+fn status(heard: &Heard) -> String {
+    if heard.answer.status == 0 { "no response".to_owned() } else { heard.answer.status.to_string() }
 }

@@ -144,6 +144,7 @@ impl Suite {
         trial.asks_one_instance = matches!(kind, Kind::Copy(1 | 4) | Kind::Neighbour(1 | 4))
             && self.runs.hosts.iter().filter(|host| host.service == *service).count() > 1;
         trial.secrets = flows::secrets_in(&trial.requests);
+        trial.state_tables = self.learned.state_tables(&trial);
         details.trial = Some(trial);
         plan.set_details(&details);
         Ok(plan)

@@ -30,7 +30,7 @@ mod rules;
 mod sentence;
 mod summary;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 mod tree;
 mod words;
 

@@ -21,7 +21,7 @@ use crate::trials::{
 const NONE: [&str; 0] = [];
 
 /// A trial with one request of each route, numbered from 1.
-fn trial(routes: &[&str]) -> Trial {
+pub(in crate::trials) fn trial(routes: &[&str]) -> Trial {
     let mut trial = Trial::default();
     trial.revision = Trial::REVISION;
     for (id, route) in (1..).zip(routes) {
@@ -47,7 +47,7 @@ fn learned(calm: [&Played; 2]) -> Rules {
     Rules::of(&serde_json::from_str(&serde_json::to_string(&trial).unwrap()).unwrap(), &[])
 }
 
-fn heard(part: Part, id: u32, body: &str) -> Heard {
+pub(in crate::trials) fn heard(part: Part, id: u32, body: &str) -> Heard {
     Heard {
         part,
         id,
@@ -66,7 +66,7 @@ fn look(bodies: &[&str]) -> Played {
 }
 
 /// A column is written `name`, `name:issued`, `name:key`, `name:time`, or `name:TABLE` for a reference to its `n`.
-fn table(name: &str, columns: &str, added: Value) -> Table {
+pub(in crate::trials) fn table(name: &str, columns: &str, added: Value) -> Table {
     let column = |text: &str| {
         let (name, kind) = text.split_once(':').unwrap_or((text, ""));
         let role = match kind {
@@ -85,7 +85,7 @@ fn stored(tables: Vec<Table>) -> Played {
     Played { readings: vec![Reading { part: Part::Look, tables, unread: Vec::new() }], ..Played::default() }
 }
 
-fn call(line: &str, body: &str) -> Call {
+pub(in crate::trials) fn call(line: &str, body: &str) -> Call {
     let (method, path) = line.split_once(' ').unwrap_or((line, ""));
     Call {
         request: (Part::Tried(0), 1),

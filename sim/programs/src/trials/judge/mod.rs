@@ -1,0 +1,277 @@
+//! The verdict on a trial. This is the whole policy.
+//!
+//! **Evidence** is what a run leaves behind: the responses from the look on, the rows of databases, and the calls that
+//! providers receive. `compare` finds how that differs from a calm run, apart from noise, ids and what the user ignores.
+//!
+//! **A trial passes if one calm run explains all of it.** These baselines are made only when they are needed:
+//!
+//! | trial | baselines | module |
+//! |---|---|---|
+//! | race | both orders; without a racer that was refused; the rival before the background work | `race` |
+//! | webhook | sent once, or in the test's order | `race` |
+//! | strike, failing provider, delay | carried out, if confirmed; else lost or unanswered, and then retried | `strike` |
+//!
+//! A response with a good status is a refusal only if its structure differs from the calm confirmation, and a baseline without
+//! that request explains the run.
+//!
+//! **Some differences only warn** (`weight`): those in bookkeeping, rows that later requests repair, and a call in doubt. So
+//! does what a retry or two minutes mend, what any restart loses, what a power cut loses unless power cuts were named, a
+//! provider's failure that the application has recorded (`providers`), and a webhook that the user has not named.
+//!
+//! **Some findings fail only a strict campaign** (`verdict`): a 500 that only a race causes; two requests that are both
+//! confirmed, although they exclude each other; a host that never starts after a power cut; a call without a timeout; a failed
+//! call that is dropped.
+//!
+//! **Nothing counts before it was checked.** The nearest baseline is made again with another seed, clock and timing, and what
+//! then differs is noise. A violation is run again with the long rest, unless an earlier trial had the very same differences.
+//!
+//! A finding belongs to the route whose work was held or struck.
+
+mod providers;
+mod race;
+mod strike;
+#[cfg(test)]
+mod tests;
+mod verdict;
+mod weight;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use dacapo_core::digest::digest_of;
+use dacapo_harness::{
+    Harm, Plan,
+    plan::{Aim, Hold, Trial},
+};
+
+pub use self::verdict::TRIAL_PROPERTIES;
+pub(crate) use self::verdict::{Kind, checked_properties};
+pub(super) use self::verdict::{Severity, Verdict};
+use super::{
+    compare::{Difference, Rules},
+    runs::{Runs, calm},
+    script::{Heard, LONG_REST_US, Part, Played, REST_US, Script, Way},
+    story::{self, Story},
+    strikes,
+};
+
+/// Only the first tried request is sent, or both in the test's order, or both in the other.
+const ONLY_FIRST: Way = Way::InTurn(&[0]);
+const IN_ORDER: Way = Way::InTurn(&[0, 1]);
+const REVERSED: Way = Way::InTurn(&[1, 0]);
+
+/// What is wrong with a run.
+pub(super) struct Finding {
+    pub(super) verdict: Verdict,
+    /// The calm runs that could have explained it.
+    pub(super) mismatches: Vec<Mismatch>,
+}
+
+/// How a run differs from one calm run.
+#[derive(Clone)]
+pub(super) struct Mismatch {
+    pub(super) way: Way,
+    pub(super) differences: Vec<Difference>,
+}
+
+/// The violations that have outlasted the long rest: the digest of each, and the first seed that had it.
+#[derive(Default)]
+pub(super) struct Examined(Mutex<BTreeMap<u64, u64>>);
+
+/// The conditions of a run beside a trial.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Conditions {
+    Calm,
+    /// Calm, with another seed, clock and timing.
+    Varied,
+    /// The host that the trial takes down is restarted while it is idle.
+    Restarted,
+    OfTrial,
+}
+
+/// The error says why a calm run has failed.
+type Judgement = Result<Option<Finding>, String>;
+
+/// Makes a run with this rest before its look.
+type Play<'a> = &'a dyn Fn(Conditions, Way, u64) -> Result<Arc<Played>, String>;
+
+struct Judge<'a> {
+    play: Play<'a>,
+    plan: &'a Plan,
+    trial: &'a Trial,
+    rules: Rules,
+    rest_us: u64,
+}
+
+/// Judges the run of a trial. The error says which calm run has failed.
+pub(crate) fn judge(runs: &Runs, plan: &Plan, trial: &Trial, run: &Played) -> Result<Option<Story>, String> {
+    let play = &|conditions, way, rest_us| {
+        let script = Script::of(trial, way, rest_us);
+        match conditions {
+            Conditions::Calm => runs.play_once(&calm(plan, trial), script),
+            Conditions::Varied => runs.play_varied(plan, trial, script, 0),
+            Conditions::Restarted => {
+                let faults = plan.faults.iter().take(1).filter_map(strikes::idle_restart).collect();
+                runs.play_once(&Plan { faults, ..calm(plan, trial) }, script)
+            }
+            Conditions::OfTrial => runs.play_once(plan, script),
+        }
+    };
+    let judge = Judge { play, plan, trial, rules: Rules::of(trial, &runs.test.ignored), rest_us: REST_US };
+    Ok(judge.decide(run, &runs.examined)?.map(|finding| story::of(plan, trial, run, &finding)))
+}
+
+/// The finding for a run that ends since a host does not get over a power cut. None if the trial demands durability.
+pub(crate) fn after_power_cut(plan: &Plan, trial: &Trial, run: &Played, is_at_start: bool, how: &str) -> Option<Story> {
+    let verdict = if is_at_start { Verdict::StartsAgain } else { Verdict::LostAtPowerCut };
+    (run.struck.is_some() && excuses_power_cut(plan, trial))
+        .then(|| story::of(plan, trial, run, &Finding::bare(verdict)).ending(how))
+}
+
+/// The defaults of many stores lose the last moments before a power cut, and would fail every request.
+fn excuses_power_cut(plan: &Plan, trial: &Trial) -> bool {
+    !trial.demands_durability && plan.faults.iter().any(|fault| matches!(fault.what, Harm::PowerCut { .. }))
+}
+
+impl Finding {
+    /// One that rests on no comparison.
+    const fn bare(verdict: Verdict) -> Self {
+        Self { verdict, mismatches: Vec::new() }
+    }
+
+    fn nearest(&self) -> Option<&Mismatch> {
+        self.mismatches.iter().min_by_key(|mismatch| mismatch.differences.len())
+    }
+}
+
+impl Examined {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, u64>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Judge<'_> {
+    fn decide(mut self, run: &Played, examined: &Examined) -> Judgement {
+        self.check_that_it_tests(run)?;
+        let Some(mut finding) = self.without_noise(run)? else { return Ok(None) };
+        if excuses_power_cut(self.plan, self.trial) {
+            if finding.verdict.may_mend() {
+                finding.verdict = if stays_silent(run) { Verdict::StartsAgain } else { Verdict::LostAtPowerCut };
+            }
+        } else if finding.verdict == Verdict::ForgetsAtRestart {
+            finding.verdict = self.unless_saved_late(&finding)?;
+        } else if finding.verdict.may_mend() {
+            let (digest, seed) = (self.digest(&finding), self.plan.seed);
+            let is_known = examined.lock().get(&digest).is_some_and(|first| *first < seed);
+            if !is_known && self.mends_late(run)? {
+                finding.verdict = Verdict::MendsLate;
+            } else if !is_known {
+                examined.lock().insert(digest, seed);
+            }
+        }
+        Ok(Some(finding))
+    }
+
+    /// A saved trial would pass in vain once its route or its password has changed.
+    fn check_that_it_tests(&self, run: &Played) -> Result<(), String> {
+        let is_own = |it: &&Heard| matches!(it.part, Part::Tried(_) | Part::Retry) && it.id == self.trial.tried[0];
+        if run.heard.iter().filter(is_own).any(|it| it.answer.is_good()) {
+            return Ok(());
+        }
+        let calm = self.calm(self.carried_out())?;
+        let Some(Heard { line, answer, .. }) = calm.of(Part::Tried(0)).find(|it| !it.answer.is_good()) else {
+            return Ok(());
+        };
+        // A body that tells of errors is no refusal if the request has an effect.
+        if answer.is_success() && !self.rules.between(&calm, &*self.calm(self.omitted())?).is_empty() {
+            return Ok(());
+        }
+        Err(format!(
+            "{line} is refused there too ({}), so nothing is tested; if the application has changed, record the test anew",
+            answer.status
+        ))
+    }
+
+    /// A trial reaches states that the test does not, with noise of their own.
+    fn without_noise(&mut self, run: &Played) -> Judgement {
+        let mut varied = Vec::new();
+        loop {
+            let finding = match Kind::of(self.trial) {
+                Kind::Race => self.race(run)?,
+                Kind::Twice | Kind::Swapped => self.webhook(run)?,
+                Kind::Strike | Kind::Delay => self.strike(run)?,
+                Kind::Unavailable | Kind::Silence => self.failing_provider(run)?,
+            };
+            let nearest = finding.as_ref().and_then(Finding::nearest).map(|mismatch| mismatch.way);
+            let Some(way) = nearest.filter(|way| !varied.contains(way)) else { return Ok(finding) };
+            varied.push(way);
+            let (one, other) = (self.calm(way)?, (self.play)(Conditions::Varied, way, self.rest_us)?);
+            self.rules.learn([&one, &other]);
+        }
+    }
+
+    /// Whether all is right after the long rest, and not merely because the effect has expired.
+    fn mends_late(&mut self, run: &Played) -> Result<bool, String> {
+        self.rest_us = LONG_REST_US;
+        let late = (self.play)(Conditions::OfTrial, Way::AsTried, self.rest_us)?;
+        if self.rules.between(&late, run).is_empty() {
+            return Ok(false);
+        }
+        let stays_wrong = self.without_noise(&late)?.is_some_and(|finding| finding.verdict.may_mend());
+        Ok(!stays_wrong && !self.expires()?)
+    }
+
+    /// What is confirmed at once and saved some seconds later is not meant to live only in memory.
+    fn unless_saved_late(&mut self, finding: &Finding) -> Result<Verdict, String> {
+        if !matches!(finding.mismatches[..], [Mismatch { way: ONLY_FIRST, .. }]) {
+            return Ok(finding.verdict);
+        }
+        self.rest_us = LONG_REST_US;
+        let late = (self.play)(Conditions::OfTrial, Way::AsTried, self.rest_us)?;
+        let verdict = self.without_noise(&late)?.map(|late| late.verdict);
+        Ok(verdict.filter(|verdict| verdict.may_mend()).unwrap_or(finding.verdict))
+    }
+
+    /// Whether the effect of the tried requests is gone after the long rest, as that of a reservation.
+    fn expires(&mut self) -> Result<bool, String> {
+        let mut shows_after = |rest_us| {
+            self.rest_us = rest_us;
+            let differences = self.rules.between(&*self.calm(self.carried_out())?, &*self.calm(self.omitted())?);
+            Ok::<_, String>(differences.iter().any(|it| it.part == Part::Look && weight::is_of_response(it)))
+        };
+        Ok(!shows_after(LONG_REST_US)? && shows_after(REST_US)?)
+    }
+
+    /// It is equal for trials that do the same kind of harm to the same requests, with the same outcome.
+    fn digest(&self, finding: &Finding) -> u64 {
+        let differences = finding.mismatches.iter().flat_map(|mismatch| &mismatch.differences);
+        let sentences: Vec<String> = differences.map(|difference| difference.sentence(&BTreeSet::new())).collect();
+        let harms: Vec<_> = self.plan.faults.iter().map(|fault| (fault.family, fault.what.hosts())).collect();
+        digest_of(0, &(self.trial.sent().collect::<Vec<_>>(), Kind::of(self.trial), harms, finding.verdict, sentences))
+    }
+
+    /// The baseline in which all tried requests are sent as in the test.
+    fn carried_out(&self) -> Way {
+        if self.trial.tried.len() == 2 { IN_ORDER } else { ONLY_FIRST }
+    }
+
+    fn omitted(&self) -> Way {
+        if self.trial.tried.len() == 2 { Way::InTurn(&[]) } else { Way::Omitted }
+    }
+
+    fn calm(&self, way: Way) -> Result<Arc<Played>, String> {
+        (self.play)(Conditions::Calm, way, self.rest_us)
+    }
+
+    fn hold(&self) -> Option<&Hold> {
+        if let Some(Aim::Hold(hold)) = &self.trial.aim { Some(hold) } else { None }
+    }
+}
+
+/// Whether no request after the fault has got a response, as from a host that hangs at its start.
+fn stays_silent(run: &Played) -> bool {
+    let mut later = run.heard.iter().filter(|heard| heard.part >= Part::Look).peekable();
+    later.peek().is_some() && later.all(|heard| heard.answer.status == 0)
+}

@@ -1,0 +1,228 @@
+//! Judges two requests that met, and webhooks.
+//!
+//! The state must be that of some order. Only then do the racers' own responses matter.
+
+use dacapo_harness::plan::TrialRequest;
+
+use super::{
+    Finding, IN_ORDER, Judge, Judgement, Kind, Mismatch, ONLY_FIRST, REVERSED, Verdict,
+    weight::{Fit, excess_of},
+};
+use crate::trials::{
+    compare::{CallExcess, Difference, shape},
+    script::{Heard, Part, Played, Way},
+};
+
+const ONLY_SECOND: Way = Way::InTurn(&[1]);
+
+/// What the baselines so far say of a race.
+#[derive(Default)]
+struct Search {
+    /// One explains the state and the racers' responses, but for the warning.
+    is_explained: bool,
+    warning: Option<Finding>,
+    /// Those with another state, and those with only other responses to the racers.
+    of_state: Vec<Mismatch>,
+    of_responses: Vec<Mismatch>,
+}
+
+impl Judge<'_> {
+    pub(super) fn race(&self, run: &Played) -> Judgement {
+        let (Some(first), Some(second)) = (racer(run, 0), racer(run, 1)) else { return Ok(None) };
+        let is_slow_call = self.hold().is_some_and(|hold| hold.lead_us > 0);
+        // The call has timed out. The trial with a silent provider judges that, with a retry.
+        if is_slow_call && first.answer.has_failed() {
+            return Ok(None);
+        }
+        let (racers, mut search) = ([first, second], Search::default());
+        self.search(&mut search, run, racers, &self.orders())?;
+        if !search.is_over() {
+            self.search(&mut search, run, racers, self.without_refused(racers)?)?;
+        }
+        if !search.is_over() && self.may_come_before_work()? {
+            self.search(&mut search, run, racers, &[Way::BeforeWork])?;
+            search.is_explained |= self.was_cut_short(&search.of_state)?;
+        }
+        if !search.is_explained && search.of_responses.is_empty() {
+            return Ok(Some(Finding { verdict: Verdict::AsIfInTurn, mismatches: search.of_state }));
+        }
+        if !is_slow_call && self.has_error_of_race(racers)? {
+            return Ok(Some(Finding::bare(Verdict::NoErrorInRace)));
+        }
+        if search.is_explained {
+            return Ok(search.warning);
+        }
+        Ok(Some(Finding { verdict: self.verdict_on_responses(racers)?, mismatches: search.of_responses }))
+    }
+
+    pub(super) fn webhook(&self, run: &Played) -> Judgement {
+        let is_refused = |n| racer(run, n).is_some_and(|it| !it.answer.is_success());
+        let (verdict, ways): (_, &[Way]) = match Kind::of(self.trial) {
+            Kind::Twice => (Verdict::TwiceAsOnce, &[ONLY_FIRST]),
+            // Its sender repeats an event that has come too early.
+            _ if is_refused(1) => (Verdict::InAnyOrder, &[IN_ORDER, ONLY_FIRST]),
+            _ => (Verdict::InAnyOrder, &[IN_ORDER]),
+        };
+        Ok(match self.best_fit(run, ways)? {
+            Fit::Explains(warning) => warning,
+            // An event that is out of date may be dropped, with the mails that it would have caused.
+            Fit::Fails(mismatches) if verdict == Verdict::InAnyOrder && mismatches.iter().any(only_lacks_calls) => None,
+            Fit::Fails(mismatches) => Some(Finding { verdict, mismatches }),
+        })
+    }
+
+    fn search(&self, search: &mut Search, run: &Played, racers: [&Heard; 2], ways: &[Way]) -> Result<(), String> {
+        for &way in ways {
+            if search.is_over() {
+                break;
+            }
+            let calm = self.calm(way)?;
+            match self.fit(run, &calm, way) {
+                Fit::Fails(mismatch) => search.of_state.push(mismatch),
+                Fit::Explains(warning) => match self.between_racers([run, &calm], racers) {
+                    none if none.is_empty() => (search.is_explained, search.warning) = (true, warning),
+                    differences => search.of_responses.push(Mismatch { way, differences }),
+                },
+            }
+        }
+        Ok(())
+    }
+
+    /// The orders in which both racers can be sent, and that can end differently.
+    fn orders(&self) -> Vec<Way> {
+        let first = self.trial.tried[0];
+        // Of two copies, later requests use the values of the first, which may have been served last.
+        let is_used = self.trial.requests.iter().flat_map(TrialRequest::pieces).any(|it| it.source() == Some(first));
+        let rival = self.trial.request(self.trial.tried[1]);
+        let needs_first = rival.is_some_and(|rival| rival.pieces().any(|it| it.source() == Some(first)));
+        if needs_first || self.is_copy() && !is_used { vec![IN_ORDER] } else { vec![IN_ORDER, REVERSED] }
+    }
+
+    /// A racer that was refused may count as not sent.
+    fn without_refused(&self, [first, second]: [&Heard; 2]) -> Result<&'static [Way], String> {
+        Ok(match [self.is_confirmed(first)?, self.is_confirmed(second)?] {
+            [true, true] => &[],
+            [true, false] => &[ONLY_FIRST],
+            [false, true] => &[ONLY_SECOND],
+            [false, false] => &[Way::InTurn(&[]), ONLY_FIRST, ONLY_SECOND],
+        })
+    }
+
+    /// Whether a racer's response is good, and has a structure that it has in some order.
+    fn is_confirmed(&self, racer: &Heard) -> Result<bool, String> {
+        let own = shape(&racer.answer);
+        Ok(racer.answer.is_success() && self.in_some_order(racer.id, |calm| shape(&calm.answer) == own)?)
+    }
+
+    fn has_error_of_race(&self, racers: [&Heard; 2]) -> Result<bool, String> {
+        let is_error = |heard: &Heard| heard.answer.status == 500;
+        for racer in racers {
+            if is_error(racer) && !self.in_some_order(racer.id, is_error)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Whether a racer gets such a response in some calm order.
+    fn in_some_order(&self, id: u32, is_such: impl Fn(&Heard) -> bool) -> Result<bool, String> {
+        for way in self.orders() {
+            if self.calm(way)?.heard.iter().any(|it| it.id == id && matches!(it.part, Part::Tried(_)) && is_such(it)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// A rival that comes before a job may change what the job does. That is no baseline if the job does all as usual, and
+    /// only undoes what the rival did.
+    fn may_come_before_work(&self) -> Result<bool, String> {
+        if self.hold().is_none_or(|hold| hold.start_of_work.is_none()) {
+            return Ok(false);
+        }
+        let in_order = self.calm(IN_ORDER)?;
+        let Fit::Fails(early) = self.fit(&*self.calm(Way::BeforeWork)?, &in_order, IN_ORDER) else { return Ok(true) };
+        let of_rival = self.rules.between(&*self.calm(ONLY_FIRST)?, &in_order);
+        // Jobs may be merged: two changes cause one mail.
+        Ok(only_lacks_calls(&early) || !early.differences.iter().all(|it| of_rival.contains(it)))
+    }
+
+    /// Whether a job has made its calls, and then left the state alone because of a rival that may also come after it.
+    fn was_cut_short(&self, mismatches: &[Mismatch]) -> Result<bool, String> {
+        let differs_only = |way, in_calls: bool| {
+            let mismatch = mismatches.iter().find(|it| it.way == way);
+            mismatch.is_some_and(|it| it.differences.iter().all(|it| excess_of(it).is_some() == in_calls))
+        };
+        let may_come_after = racer(&*self.calm(IN_ORDER)?, 1).is_some_and(|rival| rival.answer.is_success());
+        Ok(may_come_after && differs_only(IN_ORDER, false) && differs_only(Way::BeforeWork, true))
+    }
+
+    /// How the good responses to the racers differ. Copies may have each other's.
+    fn between_racers(&self, [run, calm]: [&Played; 2], racers: [&Heard; 2]) -> Vec<Difference> {
+        let paired_with = |places: [usize; 2]| {
+            let mut differences = Vec::new();
+            for (own, place) in racers.into_iter().zip(places) {
+                if let Some(other) = racer(calm, place).filter(|_| own.answer.is_success() && !own.is_read) {
+                    differences.extend(self.rules.between_responses([run, calm], [own, other]));
+                }
+            }
+            differences
+        };
+        let straight = paired_with([0, 1]);
+        if self.is_copy() && !straight.is_empty() {
+            return std::cmp::min_by_key(straight, paired_with([1, 0]), Vec::len);
+        }
+        straight
+    }
+
+    fn verdict_on_responses(&self, racers: [&Heard; 2]) -> Result<Verdict, String> {
+        if self.is_copy() {
+            // A second PUT may also fail because the first has used something up, such as an upload.
+            let is_refusal = |it: &Heard| {
+                if it.line.starts_with("POST ") { !it.answer.is_good() } else { matches!(it.answer.status, 409 | 412) }
+            };
+            if racers.iter().all(|it| it.answer.status == 201)
+                && racer(&*self.calm(IN_ORDER)?, 1).is_some_and(is_refusal)
+            {
+                return Ok(Verdict::CreatedTwice);
+            }
+        } else if self.orders().len() == 2
+            && self.is_refused_when_last(racers[1], [IN_ORDER, REVERSED, ONLY_FIRST])?
+            && self.is_refused_when_last(racers[0], [REVERSED, IN_ORDER, ONLY_SECOND])?
+        {
+            return Ok(Verdict::OneIsRefused);
+        }
+        Ok(Verdict::AnswersOnly)
+    }
+
+    /// Whether a racer was confirmed as when it comes first, although it is refused when it comes last.
+    fn is_refused_when_last(&self, own: &Heard, [last, first, without]: [Way; 3]) -> Result<bool, String> {
+        let (as_last, as_first) = (self.calm(last)?, self.calm(first)?);
+        let Some((refusal, confirmation)) = as_last.of(own.part).zip(as_first.of(own.part)).next() else {
+            return Ok(false);
+        };
+        let [own_shape, refused, confirmed] = [own, refusal, confirmation].map(|it| shape(&it.answer));
+        if !own.answer.is_success() || own_shape != confirmed || refused == confirmed {
+            return Ok(false);
+        }
+        Ok(!refusal.answer.is_success() || matches!(self.best_fit(&as_last, &[without])?, Fit::Explains(_)))
+    }
+
+    fn is_copy(&self) -> bool {
+        self.trial.tried[0] == self.trial.tried[1]
+    }
+}
+
+impl Search {
+    const fn is_over(&self) -> bool {
+        self.is_explained && self.warning.is_none()
+    }
+}
+
+fn racer(run: &Played, place: usize) -> Option<&Heard> {
+    run.of(Part::Tried(place)).next()
+}
+
+fn only_lacks_calls(mismatch: &Mismatch) -> bool {
+    mismatch.differences.iter().all(|it| excess_of(it) == Some(CallExcess::Missing))
+}

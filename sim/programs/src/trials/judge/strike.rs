@@ -1,0 +1,89 @@
+//! Judges one request that was struck or delayed.
+//!
+//! If it was confirmed, it has its whole effect. Otherwise it has all of it or none, and a retry works as usual.
+
+use super::{
+    Conditions, Finding, Judge, Judgement, Kind, Mismatch, ONLY_FIRST, Verdict,
+    weight::{Fit, excess_of},
+};
+use crate::trials::{
+    compare::shape,
+    script::{Heard, Part, Played, Way},
+    strikes,
+};
+
+impl Judge<'_> {
+    pub(super) fn strike(&self, run: &Played) -> Judgement {
+        let is_hit = run.struck.is_some() || run.hit.is_some();
+        let Some(tried) = run.of(Part::Tried(0)).next().filter(|_| is_hit) else { return Ok(None) };
+        let ways = self.baselines_of(run, tried)?;
+        let mut mismatches = match self.best_fit(run, ways)? {
+            Fit::Explains(warning) => return Ok(warning),
+            Fit::Fails(mismatches) => mismatches,
+        };
+        let mut all = mismatches.clone();
+        let restarts = self.plan.faults.first().and_then(strikes::idle_restart).is_some();
+        for &way in ways.iter().filter(|_| restarts) {
+            let restarted = (self.play)(Conditions::Restarted, way, self.rest_us)?;
+            let Fit::Fails(mismatch) = self.fit(run, &restarted, way) else {
+                mismatches.retain(|mismatch| mismatch.way == way);
+                return Ok(Some(Finding { verdict: Verdict::ForgetsAtRestart, mismatches }));
+            };
+            all.push(mismatch);
+        }
+        let is_confirmed = ways == [ONLY_FIRST];
+        if is_confirmed && Kind::of(self.trial) == Kind::Delay {
+            return Ok(Some(Finding { verdict: Verdict::AsIfInTurn, mismatches }));
+        }
+        Ok(Some(name_the_damage(run, is_confirmed, mismatches, &all)))
+    }
+
+    fn baselines_of(&self, run: &Played, tried: &Heard) -> Result<&'static [Way], String> {
+        if run.of(Part::Retry).next().is_some() {
+            return Ok(&[Way::Lost, Way::Unanswered]);
+        }
+        let calm = self.calm(ONLY_FIRST)?;
+        let is_as_usual = calm.of(Part::Tried(0)).all(|usual| shape(&usual.answer) == shape(&tried.answer));
+        Ok(if is_as_usual { &[ONLY_FIRST] } else { &[Way::Omitted, ONLY_FIRST] })
+    }
+}
+
+/// Chooses the verdict by the part from which a run is wrong. `all` also has the baselines with a restart.
+fn name_the_damage(run: &Played, is_confirmed: bool, mut mismatches: Vec<Mismatch>, all: &[Mismatch]) -> Finding {
+    let is_explained = |parts: &[Part]| all.iter().any(|mismatch| mismatch.agrees_in(parts));
+    let can_read = run.of(Part::Look).all(|heard| !heard.answer.has_failed());
+    let is_retried = run.of(Part::Retry).any(|retry| retry.answer.is_success() || is_explained(&[Part::Retry]));
+    let fits_look = |it: &Mismatch| it.agrees_in(&[Part::Look]);
+    // Calls are counted at the end, but are an effect of the request itself.
+    let is_of_calls = all.iter().any(Mismatch::differs_only_in_calls);
+    let verdict = if can_read && is_retried && is_explained(&[Part::LookAgain, Part::After]) {
+        Verdict::MendedByRetry
+    } else if all.iter().any(fits_look) && !is_of_calls {
+        Verdict::WorksAgain
+    } else if is_confirmed {
+        Verdict::ConfirmedIsDone
+    } else {
+        Verdict::AllOrNothing
+    };
+    if verdict == Verdict::WorksAgain {
+        // The calm runs that fit the look say what should have followed.
+        if mismatches.iter().any(fits_look) {
+            mismatches.retain(fits_look);
+        }
+        // If the retry itself has succeeded, what it led to is the finding.
+        for mismatch in mismatches.iter_mut().filter(|_| is_retried) {
+            mismatch.differences.sort_by_key(|difference| difference.part == Part::Retry);
+        }
+    }
+    Finding { verdict, mismatches }
+}
+
+impl Mismatch {
+    fn agrees_in(&self, parts: &[Part]) -> bool {
+        self.differences.iter().all(|difference| !parts.contains(&difference.part))
+    }
+
+    fn differs_only_in_calls(&self) -> bool {
+        self.differences.iter().all(|difference| excess_of(difference).is_some())
+    }
+}

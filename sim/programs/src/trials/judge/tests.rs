@@ -1,0 +1,214 @@
+//! Verdicts on runs that are written down.
+
+use std::cell::Cell;
+
+use dacapo_core::NodeName;
+use dacapo_harness::plan::Step;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::trials::{
+    compare::tests::{call, heard, table, trial},
+    evidence::{Call, Hit, Reading},
+    footprint::{Access, AccessKind, Resource},
+    runs::blank,
+};
+
+/// Requests 1 and 2 change `seats`, and 3 reads it.
+fn trying(tried: &[u32], aim: Option<Aim>) -> Trial {
+    let mut trial = trial(&["POST /a", "POST /b", "GET /seats"]);
+    (trial.tried, trial.look, trial.aim) = (tried.to_vec(), vec![3], aim);
+    trial.state_tables.insert("seats".to_owned());
+    trial
+}
+
+fn step() -> Step {
+    Step::new(NodeName::of("app-0"), "call to bank".to_owned(), 1)
+}
+
+/// A run whose look shows this value.
+fn showing(value: impl Into<Value>) -> Played {
+    Played { heard: vec![heard(Part::Look, 3, &json!({ "seats": value.into() }).to_string())], ..Played::default() }
+}
+
+impl Played {
+    fn with_response(mut self, part: Part, id: u32, status: u16, body: &str) -> Self {
+        let mut heard = heard(part, id, body);
+        heard.answer.status = status;
+        self.heard.push(heard);
+        self.heard.sort_by_key(|heard| heard.part);
+        self
+    }
+
+    /// The statuses of requests 1 and 2, as far as they were sent.
+    fn with_statuses(self, statuses: &[u16]) -> Self {
+        (0..statuses.len()).fold(self, |run, n| run.with_response(Part::Tried(n), n as u32 + 1, statuses[n], "{}"))
+    }
+
+    fn with_rows(mut self, part: Part, name: &str, rows: Value) -> Self {
+        self.readings.push(Reading { part, tables: vec![table(name, "seat:key guests", rows)], unread: Vec::new() });
+        self
+    }
+
+    fn with_call(mut self, change: impl FnOnce(&mut Call)) -> Self {
+        self.calls.push(call("POST /charges", "amount=5"));
+        change(self.calls.last_mut().unwrap());
+        self.hit = Some(Hit::default());
+        self
+    }
+}
+
+/// `run` is the trial, also with the long rest.
+fn verdict(trial: &Trial, run: impl Fn() -> Played, calm: impl Fn(Way) -> Played) -> Option<Verdict> {
+    let play = &|conditions, way, _| Ok(Arc::new(if conditions == Conditions::OfTrial { run() } else { calm(way) }));
+    let judge = Judge { play, plan: &blank(""), trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
+    judge.decide(&run(), &Examined::default()).unwrap().map(|finding| finding.verdict)
+}
+
+/// Each request that is sent takes a seat.
+fn counting(way: Way) -> Played {
+    let Way::InTurn(order) = way else { panic!("{way:?}") };
+    let answered = |run: Played, n: &usize| run.with_response(Part::Tried(*n), *n as u32 + 1, 200, "{}");
+    order.iter().fold(showing(order.len()), answered)
+}
+
+#[test]
+fn a_good_status_is_a_refusal_only_with_another_structure_and_without_an_effect() {
+    let race = |seats: u32, body: &'static str| {
+        let run = || showing(seats).with_statuses(&[200]).with_response(Part::Tried(1), 2, 200, body);
+        verdict(&trying(&[1, 2], None), run, counting)
+    };
+    assert_eq!(race(2, "{}"), None);
+    assert_eq!(race(1, "{}"), Some(Verdict::AsIfInTurn));
+    assert_eq!(race(1, r#"{"sorry":["busy"]}"#), None);
+    assert_eq!(race(0, r#"{"sorry":["busy"]}"#), Some(Verdict::AsIfInTurn));
+}
+
+#[test]
+fn a_500_that_only_a_race_causes_fails_a_strict_campaign_and_other_refusals_do_not() {
+    let mut trial = trying(&[1, 2], None);
+    let losing_with = |status| move || showing(1).with_statuses(&[200, status]);
+    assert_eq!(verdict(&trial, losing_with(500), counting), Some(Verdict::NoErrorInRace));
+    assert_eq!(verdict(&trial, losing_with(500), |_| losing_with(500)()), None);
+    for status in [409, 429, 503] {
+        assert_eq!(verdict(&trial, losing_with(status), counting), None);
+    }
+    assert_eq!(Verdict::NoErrorInRace.severity(&trial), Severity::Finding);
+    trial.is_strict = true;
+    assert_eq!(Verdict::NoErrorInRace.severity(&trial), Severity::Violation);
+    for verdict in [Verdict::CallInDoubt, Verdict::BookkeepingDiffers] {
+        assert_eq!(verdict.severity(&trial), Severity::Warning);
+    }
+}
+
+#[test]
+fn two_confirmations_are_a_finding_only_if_every_order_refuses_one() {
+    let with_reversed = |statuses: [u16; 2]| {
+        let calm = |way| showing(1).with_statuses(&if way == REVERSED { statuses } else { [200, 409] });
+        verdict(&trying(&[1, 2], None), || showing(1).with_statuses(&[200, 200]), calm)
+    };
+    assert_eq!(with_reversed([409, 200]), Some(Verdict::OneIsRefused));
+    assert_eq!(with_reversed([200, 200]), None);
+}
+
+#[test]
+fn wrong_rows_only_warn_in_bookkeeping_or_if_repaired_and_a_deletion_repairs_nothing() {
+    let ending_with = |name: &'static str, [own, calm]: [Value; 2]| {
+        let run = |guests: u32, last: &Value| {
+            let looked = counting(IN_ORDER).with_rows(Part::Look, name, json!([["a", guests]]));
+            looked.with_rows(Part::After, name, last.clone())
+        };
+        verdict(&trying(&[1, 2], None), || run(1, &own), |_| run(2, &calm))
+    };
+    let (wrong, right) = (|| json!([["a", 1]]), || json!([["a", 2]]));
+    assert_eq!(ending_with("seats", [wrong(), right()]), Some(Verdict::AsIfInTurn));
+    assert_eq!(ending_with("visits", [wrong(), right()]), Some(Verdict::BookkeepingDiffers));
+    assert_eq!(ending_with("seats", [right(), right()]), Some(Verdict::RepairedLater));
+    assert_eq!(ending_with("seats", [json!([]), json!([])]), Some(Verdict::AsIfInTurn));
+}
+
+#[test]
+fn a_call_in_doubt_may_come_again_without_a_key_but_not_with_a_new_one() {
+    let with_keys = |keys: [Option<&str>; 2]| {
+        let [first, second] = keys.map(|key| key.map(str::to_owned));
+        let once = |is_in_doubt| {
+            counting(ONLY_FIRST).with_call(|it| (it.idempotency_key, it.is_in_doubt) = (first.clone(), is_in_doubt))
+        };
+        let twice = || once(true).with_call(|it| it.idempotency_key.clone_from(&second));
+        verdict(&trying(&[1], Some(Aim::Silence(step()))), twice, |_| once(false))
+    };
+    assert_eq!(with_keys([Some("a"), Some("a")]), None);
+    assert_eq!(with_keys([None, None]), Some(Verdict::CallInDoubt));
+    assert_eq!(with_keys([Some("a"), Some("b")]), Some(Verdict::ConfirmedIsDone));
+}
+
+#[test]
+fn a_failed_call_is_dropped_or_recorded_or_leaves_its_work_undone() {
+    let leaving = |state: &'static str, writes_afterwards: bool| {
+        let access = |step, resource| Access {
+            request: (Part::Tried(0), 1),
+            late_us: None,
+            step,
+            moment: 0,
+            kind: AccessKind::Write,
+            reads: BTreeSet::new(),
+            writes: BTreeSet::from_iter(resource),
+            name: String::new(),
+        };
+        let run = || {
+            let mut accesses =
+                vec![access(None, Some(Resource::Table("seats".to_owned()))), access(Some(step()), None)];
+            accesses.rotate_left(writes_afterwards.into());
+            let run = Played { accesses, ..showing(state).with_statuses(&[200]) };
+            run.with_call(|it| (it.has_arrived, it.is_in_doubt) = (false, true))
+        };
+        let calm = |_| showing("paid").with_statuses(&[200]).with_call(|_| {});
+        verdict(&trying(&[1], Some(Aim::Unavailable(step()))), run, calm)
+    };
+    assert_eq!(leaving("paid", true), Some(Verdict::NoCallDropped));
+    assert_eq!(leaving("failed", true), Some(Verdict::FailureIsRecorded));
+    assert_eq!(leaving("pending", false), Some(Verdict::ConfirmedIsDone));
+}
+
+#[test]
+fn a_rival_may_stop_a_job_but_a_job_may_not_undo_its_rival() {
+    let mut hold = Hold::of(step());
+    (hold.is_in_background, hold.start_of_work) = (true, Some(step()));
+    let if_rival_comes_first = |state: &'static str| {
+        let run = |way| match way {
+            ONLY_FIRST => showing("labelled").with_statuses(&[200]),
+            Way::InTurn(_) => showing("returned").with_statuses(&[200, 200]),
+            _ => showing(state).with_statuses(&[200, 200]),
+        };
+        verdict(&trying(&[1, 2], Some(Aim::Hold(hold.clone()))), || run(Way::AsTried), run)
+    };
+    assert_eq!(if_rival_comes_first("cancelled"), None);
+    assert_eq!(if_rival_comes_first("labelled"), Some(Verdict::AsIfInTurn));
+}
+
+#[test]
+fn a_webhook_that_counts_twice_is_a_violation_only_if_it_is_named() {
+    for (is_named, severity) in [(true, Severity::Violation), (false, Severity::Warning)] {
+        let mut trial = trying(&[1, 1], Some(Aim::Twice { is_named }));
+        trial.is_strict = true;
+        assert_eq!(verdict(&trial, || counting(IN_ORDER), counting), Some(Verdict::TwiceAsOnce));
+        assert_eq!(Verdict::TwiceAsOnce.severity(&trial), severity);
+    }
+}
+
+#[test]
+fn a_later_trial_with_the_same_differences_is_not_run_again() {
+    let (trial, examined, repeats) = (&trying(&[1, 2], None), Examined::default(), Cell::new(0));
+    for (seed, seats, expected) in [(2, 1, 1), (3, 1, 1), (4, 0, 2), (2, 1, 3)] {
+        let run = || showing(seats).with_statuses(&[200, 200]);
+        let play = &|conditions, way, _| {
+            let is_repeat = conditions == Conditions::OfTrial;
+            repeats.set(repeats.get() + u32::from(is_repeat));
+            Ok(Arc::new(if is_repeat { run() } else { counting(way) }))
+        };
+        let judge =
+            Judge { play, plan: &Plan { seed, ..blank("") }, trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
+        assert_eq!(judge.decide(&run(), &examined).unwrap().unwrap().verdict, Verdict::AsIfInTurn);
+        assert_eq!(repeats.get(), expected, "seed {seed}");
+    }
+}

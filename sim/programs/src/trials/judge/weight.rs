@@ -1,0 +1,113 @@
+//! Which differences count, and which only warn.
+//!
+//! * Rows differ in *bookkeeping* if no request reads their table before its response, or if refused requests change it too.
+//! * Rows are *repaired* if their table is right at the end of the test, and not because their object was deleted.
+//! * A call is *in doubt* if a fault kept its outcome from the caller. No caller can make it exactly once without a key. A 503
+//!   leaves no doubt.
+
+use std::collections::BTreeSet;
+
+use dacapo_harness::plan::Trial;
+
+use super::{Finding, Judge, Kind, Mismatch, Verdict};
+use crate::trials::{
+    compare::{CallExcess, Difference, Origin},
+    footprint::Resource,
+    learning::Learned,
+    script::{Part, Played, Way},
+};
+
+/// How well a calm run, or the best of several, explains a trial.
+pub(super) enum Fit<M = Mismatch> {
+    /// Wholly, or but for this warning.
+    Explains(Option<Finding>),
+    /// With only the differences that count.
+    Fails(M),
+}
+
+impl Learned {
+    /// The tables that are no bookkeeping in a trial. What only a tried webhook reads is its list of deliveries.
+    pub(in crate::trials) fn state_tables(&self, trial: &Trial) -> BTreeSet<String> {
+        let is_of_webhook = matches!(Kind::of(trial), Kind::Twice | Kind::Swapped);
+        let mut read = BTreeSet::new();
+        for step in self.steps.iter().filter(|step| !is_of_webhook || step.route != trial.route) {
+            let before_response = step.footprint.accesses.iter().filter(|access| access.late_us.is_none());
+            read.extend(before_response.flat_map(|access| &access.reads));
+        }
+        for step in self.steps.iter().filter(|step| step.is_refused) {
+            read = &read - &step.footprint.writes();
+        }
+        read.into_iter()
+            .filter_map(|it| if let Resource::Table(name) = it { Some(name.clone()) } else { None })
+            .collect()
+    }
+}
+
+impl Judge<'_> {
+    /// Compares a run with baselines until one explains it wholly.
+    pub(super) fn best_fit(&self, run: &Played, ways: &[Way]) -> Result<Fit<Vec<Mismatch>>, String> {
+        let (mut warning, mut mismatches) = (None, Vec::new());
+        for way in ways {
+            match self.fit(run, &*self.calm(*way)?, *way) {
+                Fit::Explains(None) => return Ok(Fit::Explains(None)),
+                Fit::Explains(finding) => warning = warning.or(finding),
+                Fit::Fails(mismatch) => mismatches.push(mismatch),
+            }
+        }
+        Ok(if warning.is_some() { Fit::Explains(warning) } else { Fit::Fails(mismatches) })
+    }
+
+    pub(super) fn fit(&self, run: &Played, calm: &Played, way: Way) -> Fit {
+        let all = self.rules.between(run, calm);
+        let repaired = self.repaired_tables(run, calm, &all);
+        let with_excuse = |excuse: Option<Verdict>| {
+            let differences: Vec<_> = all.iter().filter(|it| self.excuse(it, &repaired) == excuse).cloned().collect();
+            (!differences.is_empty()).then_some(Mismatch { way, differences })
+        };
+        if let Some(mismatch) = with_excuse(None) {
+            return Fit::Fails(mismatch);
+        }
+        let warning = |verdict| Some(Finding { verdict, mismatches: vec![with_excuse(Some(verdict))?] });
+        Fit::Explains(
+            [Verdict::CallInDoubt, Verdict::RepairedLater, Verdict::BookkeepingDiffers].into_iter().find_map(warning),
+        )
+    }
+
+    /// The warning that a difference is, unless it counts.
+    fn excuse(&self, difference: &Difference, repaired: &BTreeSet<&str>) -> Option<Verdict> {
+        match (table_of(difference), excess_of(difference)) {
+            (Some(table), _) if !self.trial.state_tables.contains(table) => Some(Verdict::BookkeepingDiffers),
+            (Some(table), _) if repaired.contains(table) => Some(Verdict::RepairedLater),
+            (_, Some(CallExcess::RepeatInDoubt | CallExcess::MissingInDoubt)) => {
+                (Kind::of(self.trial) != Kind::Unavailable).then_some(Verdict::CallInDoubt)
+            }
+            _ => None,
+        }
+    }
+
+    fn repaired_tables<'d>(&self, run: &Played, calm: &Played, differences: &'d [Difference]) -> BTreeSet<&'d str> {
+        let is_read_at = |part| run.readings.iter().any(|reading| reading.part == part);
+        if !is_read_at(Part::After) {
+            return BTreeSet::new();
+        }
+        let last_look = if is_read_at(Part::LookAgain) { Part::LookAgain } else { Part::Look };
+        let wrong: BTreeSet<&str> = differences.iter().filter(|it| it.part == last_look).filter_map(table_of).collect();
+        let stays = |it: &&Difference| {
+            it.part == Part::After || it.part == last_look && self.rules.is_deleted_later(run, calm, it)
+        };
+        &wrong - &differences.iter().filter(stays).filter_map(table_of).collect()
+    }
+}
+
+pub(super) const fn is_of_response(difference: &Difference) -> bool {
+    matches!(difference.origin, Origin::Response { .. })
+}
+
+/// None unless it is about a call.
+pub(super) const fn excess_of(difference: &Difference) -> Option<CallExcess> {
+    if let Origin::Call { excess, .. } = difference.origin { Some(excess) } else { None }
+}
+
+fn table_of(difference: &Difference) -> Option<&str> {
+    if let Origin::Table { name, .. } = &difference.origin { Some(name) } else { None }
+}
