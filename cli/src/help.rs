@@ -37,7 +37,18 @@ const TASKS: &[(&str, &[&str])] = &[
     ("What to simulate", &["compose", "program", "services", "with_bus", "images", "images_from"]),
     (
         "The workload and its checks",
-        &["test", "test_read", "test_ignore", "client", "check", "workload", "customers", "operations", "strict"],
+        &[
+            "test",
+            "test_read",
+            "test_webhook",
+            "test_ignore",
+            "client",
+            "check",
+            "workload",
+            "customers",
+            "operations",
+            "strict",
+        ],
     ),
     ("Faults", &["faults", "without", "lasting", "profile"]),
     (

@@ -33,6 +33,7 @@ pub(crate) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, change
              a library or a file of data",
             strong("passes")
         )),
+        Nearby::Passes(0) => Ok(format!("{}: it passes; {changes}", good("fixed"))),
         Nearby::Passes(tried) => Ok(format!("{}: it passes with {tried} other timings, too; {changes}", good("fixed"))),
         Nearby::Fails { plan, message, .. } => {
             let file = Path::new(DIRECTORY).join(format!("{}-retimed.json", bug.id));

@@ -39,7 +39,8 @@ fn trial_lines(trial: &Trial) -> Vec<String> {
             path.split('?').next()?
         ))
     };
-    parts.into_iter().flat_map(|(part, ids)| ids.iter().filter_map(move |id| line(part, id))).collect()
+    let requests = parts.into_iter().flat_map(|(part, ids)| ids.iter().filter_map(move |id| line(part, id)));
+    requests.chain(trial.aim.iter().map(|aim| format!("{:24}  {aim}", "aim"))).collect()
 }
 
 /// `operation 7    1.204s  customer 2 asks accounts: POST /accounts/a-1/deposit {"pence":5}`

@@ -100,6 +100,9 @@ pub(crate) struct ProgramArguments {
     /// Treat this route of the test as read-only, such as "POST /report"; repeatable
     #[arg(long, value_name = "ROUTE")]
     pub(crate) test_read: Vec<String>,
+    /// Demand that the test's webhooks at this route may come twice and out of order, such as "POST /hooks/*"; repeatable
+    #[arg(long, value_name = "ROUTE")]
+    pub(crate) test_webhook: Vec<String>,
     /// When comparing the test's responses, ignore this JSON field, and other lines that contain this text; repeatable
     #[arg(long, value_name = "FIELD")]
     pub(crate) test_ignore: Vec<String>,

@@ -246,11 +246,13 @@ fn test(named: &Programs, compose: Option<&Compose>) -> anyhow::Result<Test> {
     let (arguments, composed) = (&named.arguments, compose.map(|it| it.test().clone()).unwrap_or_default());
     // Compose files were read with the flag.
     let test = arguments.test.as_deref().filter(|_| compose.is_none()).map_or(composed, Test::new);
-    let is_meant = arguments.test.is_some() || !arguments.test_read.is_empty() || !arguments.test_ignore.is_empty();
+    let lists = [&arguments.test_read, &arguments.test_webhook, &arguments.test_ignore];
+    let is_meant = arguments.test.is_some() || lists.iter().any(|list| !list.is_empty());
     if is_meant && !(test.is_named() && named.has_test()) {
         return Err(Usage::error("no test is named; add --test COMMAND, such as --test \"pytest e2e\""));
     }
     let test = arguments.test_read.iter().fold(test, |test, route| test.read(route));
+    let test = arguments.test_webhook.iter().fold(test, |test, route| test.webhook(route));
     Ok(arguments.test_ignore.iter().fold(test, |test, field| test.ignore(field)))
 }
 

@@ -111,6 +111,10 @@ impl Suite {
         match *self {}
     }
 
+    pub(crate) fn left_out(&self) -> Vec<String> {
+        match *self {}
+    }
+
     pub(crate) fn routes(&self) -> std::collections::BTreeMap<&str, &str> {
         match *self {}
     }

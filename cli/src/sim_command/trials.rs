@@ -44,11 +44,15 @@ pub(super) fn learn<'a>(
     Ok(Some(suite))
 }
 
-/// Says so if not all trials were run.
+/// Says so if trials lie beyond a limit, or not all were run.
 pub(super) fn tell_of_the_rest(terminal: &Terminal, suite: Option<&Suite>, tally: &Tally) {
+    for line in suite.into_iter().flat_map(Suite::left_out) {
+        terminal.status("left out", readable(&line));
+        terminal.object("learned", &serde_json::json!({ "about": "left out", "text": line }));
+    }
     let done = match suite.filter(|_| !tally.is_part).map(Suite::count) {
         Some(Some(all)) if all > tally.seeds => format!("only {} of {all}", tally.seeds),
-        Some(None) => "only a first race of some requests, and no crash".to_owned(),
+        Some(None) => format!("only {}", tally.seeds),
         _ => return,
     };
     terminal.status("trials", format_args!("{done}; all of them run without --seed, --seeds and --time"));

@@ -4,7 +4,7 @@
 use crate::{
     engine::Engine,
     fault::Trigger,
-    plan::{Plan, Trial},
+    plan::{Aim, Plan, Trial},
     run::{Outcome, RunOptions, Runner},
 };
 
@@ -42,6 +42,13 @@ pub fn neighbours(plan: &Plan) -> impl Iterator<Item = Plan> {
 
 /// A race with each timing, or a strike at the calls around its own.
 fn of_trial(plan: &Plan, mut trial: Trial) -> Vec<Plan> {
+    match trial.aim.take() {
+        // A change may have renamed the step that was held.
+        Some(Aim::Hold(hold)) if trial.tried.len() == 2 && !hold.is_in_background => {}
+        // No timing brings about what the other aims do.
+        Some(_) => return Vec::new(),
+        None => {}
+    }
     let timed = |nth| {
         let (mut plan, mut details) = (plan.clone(), plan.details());
         (details.linux, details.trial) = (Some(trial.schedule(nth)), Some(trial.clone()));

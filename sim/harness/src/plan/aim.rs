@@ -1,6 +1,8 @@
 //! What an aimed trial does to its requests.
 
-use dacapo_core::NodeName;
+use std::fmt;
+
+use dacapo_core::{NodeName, Timestamp};
 use serde::{Deserialize, Serialize};
 
 /// What is done to the tried requests of a [`Trial`](super::Trial).
@@ -49,6 +51,52 @@ pub struct Step {
     pub nth: u64,
 }
 
+impl Aim {
+    /// The longest wait of a held step for its rival.
+    const LEAD_MAX_US: u64 = 50_000_000;
+
+    /// The error completes a sentence about the trial.
+    pub(super) fn check(&self, tried: &[u32], hosts: &[NodeName]) -> Result<(), String> {
+        let steps: Vec<&Step> = match (self, tried) {
+            (Self::Hold(hold), _) if hold.lead_us > Self::LEAD_MAX_US => {
+                return Err(format!("holds a step too long; use a `lead_us` of at most {}", Self::LEAD_MAX_US));
+            }
+            (Self::Hold(hold), _) => hold.start_of_work.iter().chain([&hold.step]).collect(),
+            (Self::Unavailable(step) | Self::Silence(step), [_]) => vec![step],
+            (Self::Twice { .. }, [one, other]) if one == other => Vec::new(),
+            (Self::Swapped { .. }, [one, other]) if one != other => Vec::new(),
+            (Self::Twice { .. }, _) => return Err("needs one request twice under `tried`".to_owned()),
+            (Self::Swapped { .. }, _) => return Err("needs two different requests under `tried`".to_owned()),
+            _ => return Err("lets a provider fail, so it needs one request under `tried`".to_owned()),
+        };
+        match steps.into_iter().find(|step| step.nth == 0 || !hosts.contains(&step.host)) {
+            Some(step) => Err(format!("aims at {step}; use one of its hosts, and count from 1")),
+            None => Ok(()),
+        }
+    }
+}
+
+impl fmt::Display for Aim {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Hold(Hold { step, lead_us: 0, .. }) => write!(f, "{step} is held"),
+            Self::Hold(Hold { step, lead_us, .. }) => {
+                write!(f, "{step} is held, and the rival comes after {}", Timestamp(*lead_us))
+            }
+            Self::Unavailable(step) => write!(f, "{step} gets a 503"),
+            Self::Silence(step) => write!(f, "{step} gets no response"),
+            Self::Twice { .. } => f.write_str("the webhook comes twice"),
+            Self::Swapped { .. } => f.write_str("the webhooks come in the other order"),
+        }
+    }
+}
+
+impl fmt::Display for Step {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} #{} on {}", self.point, self.nth, self.host)
+    }
+}
+
 impl Hold {
     /// A hold before the response, with the rival at once.
     pub const fn of(step: Step) -> Self {
@@ -59,5 +107,31 @@ impl Hold {
 impl Step {
     pub const fn new(host: NodeName, point: String, nth: u64) -> Self {
         Self { host, point, nth }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_aim_must_fit_its_requests_and_hosts() {
+        let step = |host, nth| Step::new(NodeName::of(host), "call to bank".to_owned(), nth);
+        let held = |lead_us| Aim::Hold(Hold { lead_us, ..Hold::of(step("app-0", 1)) });
+        for (aim, tried, is_valid) in [
+            (held(0), &[1][..], true),
+            (held(Aim::LEAD_MAX_US), &[1, 2], true),
+            (held(u64::MAX), &[1, 2], false),
+            (Aim::Silence(step("app-0", 1)), &[1], true),
+            (Aim::Silence(step("app-0", 1)), &[1, 1], false),
+            (Aim::Unavailable(step("app-0", 0)), &[1], false),
+            (Aim::Unavailable(step("app-1", 1)), &[1], false),
+            (Aim::Twice { is_named: true }, &[1, 1], true),
+            (Aim::Twice { is_named: true }, &[1, 2], false),
+            (Aim::Swapped { is_named: true }, &[1, 2], true),
+            (Aim::Swapped { is_named: true }, &[1], false),
+        ] {
+            assert_eq!(aim.check(tried, &[NodeName::of("app-0")]).is_ok(), is_valid, "{aim} for {tried:?}");
+        }
     }
 }

@@ -9,6 +9,7 @@ use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
 use super::{Aim, FieldRule, Linux, Plan, PlanError};
+use crate::cast::Cast;
 
 /// How races are timed: `switch_every`, `switch_us` and `file_call_us` of [`Linux`], and [`Trial::gap_us`].
 const SCHEDULES: [(u32, u32, u32, i32); Trial::SCHEDULES] = [
@@ -177,6 +178,9 @@ impl Trial {
         }
         if let Some(id) = self.sent().find(|id| self.request(*id).is_none()) {
             return wrong(format!("sends request {id}, which it does not have"));
+        }
+        if let Some(aim) = &self.aim {
+            aim.check(&self.tried, &Cast::of(scenario, 0).instances()).or_else(wrong)?;
         }
         let cast = scenario.cast();
         for TrialRequest { id, service, pause_us, work_us, .. } in &self.requests {

@@ -22,10 +22,13 @@ pub(super) fn read(field: &Field, folder: &Path) -> Result<Test, ComposeError> {
     for route in fields.items("reads")? {
         test = test.read(route.text()?);
     }
+    for route in fields.items("webhooks")? {
+        test = test.webhook(route.text()?);
+    }
     for name in fields.items("ignore")? {
         test = test.ignore(name.text()?);
     }
-    fields.finish_ours("command, reads, ignore")?;
+    fields.finish_ours("command, reads, webhooks, ignore")?;
     Ok(test)
 }
 

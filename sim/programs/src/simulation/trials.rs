@@ -46,6 +46,7 @@ impl Simulation {
                 return Err(CheckError::Inconclusive { missed: vec![Suite::EMPTY.to_owned()], seeds: 0 });
             }
             seeds.iter().try_for_each(|seed| suite.plan(*seed).map(drop)).map_err(wrong)?;
+            suite.left_out().iter().for_each(|line| tell("left out", line));
             trials.suite = Some(suite);
         }
         let jobs = std::thread::available_parallelism().map_or(1, usize::from);

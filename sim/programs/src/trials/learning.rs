@@ -11,6 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dacapo_core::ServiceName;
 use dacapo_harness::{
     Plan,
     plan::{Trial, TrialRequest},
@@ -44,8 +45,10 @@ pub(super) struct Learned {
     /// All requests, and the noise.
     pub(super) whole: Trial,
     pub(super) steps: Vec<Step>,
-    /// The requests that are tried: one of each route and shape.
+    /// The requests that are tried: one of each route and footprint.
     pub(super) targets: Vec<u32>,
+    /// The services that stand in for the outside.
+    pub(super) providers: BTreeSet<ServiceName>,
     /// What requests write whatever they ask for, such as an access log.
     pub(super) housekeeping: BTreeSet<Resource>,
     /// The routes of the reads that disturb the test if they are sent more often, and how they do.
@@ -113,7 +116,7 @@ impl Learned {
         flows::take_fallbacks(&mut learned.whole.requests, &replay.run);
         learned.find_effects(&replay).map_err(failed)?;
         learned.find_fixtures(&replay, &recorded);
-        learned.choose_targets(&exchanges);
+        learned.choose_targets(&runs.hosts);
         if learned.targets.is_empty() {
             return Ok(learned);
         }

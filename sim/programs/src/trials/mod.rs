@@ -10,13 +10,16 @@
 //! | `static_files`, `polls` | the requests that are left out of a recording |
 //! | `learning`, with the steps that it lists | calm runs of the whole recording |
 //! | `gist`, `variation`, `summary` | whether a request fares as usual; how calm runs differ; what was learned, in words |
-//! | `slice`, `strikes`, `suite` | the requests of a trial, its faults, and the order of all trials |
+//! | `suite`, and the modules that it names | which trials exist, and their order |
+//! | `slice`, `conflicts` | the requests of a trial; which requests use the same state |
 //! | `script`, `runs` | what customers do in a trial and in its calm runs; who carries those out |
 //! | `compare` | how the responses, rows and calls of two runs differ |
 //! | `judge`, `story` | the verdict, and its words |
 
 mod compare;
+mod conflicts;
 mod effects;
+mod equivalence;
 pub(crate) mod evidence;
 pub(crate) mod exchange;
 mod fixtures;
@@ -24,17 +27,23 @@ pub(crate) mod flows;
 pub(crate) mod footprint;
 mod gist;
 mod har;
+mod holds;
 pub(crate) mod judge;
 mod learning;
 mod logs;
 mod looks;
+mod order;
+mod pairs;
 pub(crate) mod places;
 mod polls;
+mod providers;
+mod races;
 pub(crate) mod recording;
 mod replay;
 pub(crate) mod routes;
 pub(crate) mod runs;
 pub(crate) mod script;
+mod second_object;
 mod service;
 mod sessions;
 pub(crate) mod settling;
@@ -44,10 +53,12 @@ pub(crate) mod story;
 pub(crate) mod strikes;
 mod suite;
 mod summary;
+mod survey;
 mod targets;
 #[cfg(test)]
 mod tests;
 mod variation;
+mod webhooks;
 
 use std::path::{Path, PathBuf};
 
@@ -70,6 +81,7 @@ pub struct Test {
     command: String,
     directory: PathBuf,
     reads: Vec<String>,
+    webhooks: Vec<String>,
     ignored: Vec<String>,
     /// The service of a compose file in which it runs.
     program: Option<crate::Program>,
@@ -89,6 +101,13 @@ impl Test {
         self
     }
 
+    /// Names a route at which the test delivers webhooks: `POST /hooks/payments`. An event that comes twice must then end as if it
+    /// had come once, and two events must end alike in either order. A `*` at its end stands for any rest.
+    pub fn webhook(mut self, route: &str) -> Self {
+        self.webhooks.push(route.trim().to_owned());
+        self
+    }
+
     /// Leaves a field of JSON, such as `number` or `invoice.number`, out of all comparisons, and the lines of other answers that contain this text.
     /// It may also name a table, a column as `table.column`, a provider, or the route of one, such as `POST /track`.
     pub fn ignore(mut self, field: &str) -> Self {
@@ -96,11 +115,12 @@ impl Test {
         self
     }
 
-    /// The same with the reads and ignored fields of another, too.
+    /// The same with the reads, webhooks and ignored fields of another, too.
     #[doc(hidden)]
     pub fn with_lists_of(mut self, other: &Self) -> Self {
         self.program = self.program.or_else(|| other.program.clone().filter(|_| self.command == other.command));
         self.reads.extend_from_slice(&other.reads);
+        self.webhooks.extend_from_slice(&other.webhooks);
         self.ignored.extend_from_slice(&other.ignored);
         self
     }

@@ -1,4 +1,4 @@
-//! The route of each request, whether it only reads, and which requests are alike.
+//! The route of each request, and whether it only reads.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,9 +19,6 @@ const CHANGING_WORDS: [&str; 9] =
 
 /// Fields of a query or a form that choose the handler.
 const ACTIONS: [&str; 7] = ["controller", "action", "_action", ":action", "do", "op", "cmd"];
-
-/// The values of these fields often choose what a handler does.
-const KINDS: [&str; 6] = ["_method", "command", "event", "kind", "status", "type"];
 
 /// From so many different last segments of a PUT or DELETE on, those are taken for names that the test has chosen.
 const NAMES_MIN: usize = 5;
@@ -92,15 +89,6 @@ pub(super) fn is_named(pattern: &str, request: &Message, route: &str) -> bool {
         || fits(&format!("{} {}", request.method, path(request)))
 }
 
-/// Of the requests of a route, those with one shape probably run the same code.
-pub(super) fn shape(Exchange { request, answer, .. }: &Exchange) -> (u16, BTreeSet<String>) {
-    let one = |(name, value): (String, String)| {
-        let chooses = ACTIONS.iter().chain(&KINDS).any(|it| *it == name.trim_start_matches('.')) && !is_token(&value);
-        if chooses { format!("{name}={value}") } else { name.replace(char::is_numeric, "") }
-    };
-    (answer.status, fields_with_uploads(request).into_iter().map(one).collect())
-}
-
 /// The names and values of its query, and of its form or JSON.
 pub(super) fn fields(request: &Message) -> Vec<(String, String)> {
     let mut all = form(request.target.split_once('?').map_or("", |(_, query)| query));
@@ -113,7 +101,7 @@ pub(super) fn fields(request: &Message) -> Vec<(String, String)> {
 }
 
 /// The same, with those of a form that can hold files.
-fn fields_with_uploads(request: &Message) -> Vec<(String, String)> {
+pub(super) fn fields_with_uploads(request: &Message) -> Vec<(String, String)> {
     let is_form = request.header("content-type").is_some_and(|kind| kind.contains("multipart/form-data"));
     [fields(request), is_form.then(|| multipart::fields(&request.body)).flatten().unwrap_or_default()].concat()
 }

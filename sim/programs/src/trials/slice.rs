@@ -30,18 +30,48 @@ impl Learned {
         befores.into_iter().map(|before| self.trial(before.into_iter().collect(), vec![id], after.clone())).collect()
     }
 
-    /// The race of a trial's request with the next changing one, unless that uses a value which comes later than the prefix.
-    pub(super) fn with_neighbour(&self, trial: &Trial) -> Option<Trial> {
-        let (id, other) = (trial.tried[0], *trial.after.iter().find(|id| self.step(**id).changes)?);
-        if self.request(other).pieces().filter_map(Piece::source).any(|source| source >= id) {
-            return None;
+    /// The trial in which a later request is tried too. The sources of its values come before both.
+    pub(super) fn with_rival(&self, single: &Trial, rival: u32) -> Trial {
+        let sources = self.sources_between([single.tried[0], rival]).unwrap_or_default();
+        self.with_lifted(single, rival, sources)
+    }
+
+    /// As [`Self::with_rival`], after all that may prepare the rival, such as the filling of its basket.
+    pub(super) fn with_prepared_rival(&self, single: &Trial, rival: u32) -> Trial {
+        let id = single.tried[0];
+        let recent = (id + 1..rival).rev().filter(|other| self.step(*other).changes).take(AFTER_MAX);
+        let mut lifted = self.needs(recent.chain([rival]).collect(), rival).split_off(&(id + 1));
+        lifted.retain(|other| !self.uses_response([id, *other]) && self.sources_between([id, *other]).is_some());
+        self.with_lifted(single, rival, lifted)
+    }
+
+    /// Whether the second request has a value of the first one's response.
+    pub(super) fn uses_response(&self, [first, second]: [u32; 2]) -> bool {
+        self.request(second).pieces().any(|piece| piece.source() == Some(first))
+    }
+
+    /// The requests between two from which the second has values, directly or not. None if one of those needs the first.
+    pub(super) fn sources_between(&self, [first, second]: [u32; 2]) -> Option<BTreeSet<u32>> {
+        let (mut wanted, mut found) = (vec![second], BTreeSet::new());
+        while let Some(id) = wanted.pop() {
+            let sources = self.request(id).pieces().filter_map(Piece::source);
+            wanted.extend(sources.filter(|source| *source > first && found.insert(*source)));
         }
-        let after = trial.after.iter().copied().filter(|id| *id != other).collect();
-        let mut race = self.trial(trial.before.clone(), vec![id, other], after);
+        (!found.iter().any(|id| self.uses_response([first, *id]))).then_some(found)
+    }
+
+    fn with_lifted(&self, single: &Trial, rival: u32, lifted: BTreeSet<u32>) -> Trial {
+        let id = single.tried[0];
+        let mut before = self.needs(lifted.iter().copied().chain([rival]).collect(), id);
+        before.extend(single.before.iter().copied().chain(lifted));
+        let after = single.after.iter().copied().filter(|other| *other != rival && !before.contains(other)).collect();
+        let mut race = self.trial(before.into_iter().collect(), vec![id, rival], after);
         for request in &mut race.requests {
-            trial.request(request.id).into_iter().for_each(|known| request.clone_from(known));
+            if let Some(surveyed) = single.request(request.id) {
+                request.clone_from(surveyed);
+            }
         }
-        Some(race)
+        race
     }
 
     /// The different reads of the whole recording whose paths can be formed once the requests in `done` are answered.
@@ -52,7 +82,7 @@ impl Learned {
         };
         let shows = |status| status < 500 && !Answer::is_detour(status);
         let reads = self.whole.requests.iter().filter(|it| it.is_read && shows(self.step(it.id).status));
-        let mut reads: Vec<_> = reads.filter(can_be_formed).collect();
+        let mut reads: Vec<_> = reads.filter(|read| !self.is_for_provider(read.id)).filter(can_be_formed).collect();
         // What the test reads next is likeliest to show the effect.
         reads.sort_by_key(|read| if read.id > id { read.id - id } else { 3 * (id - read.id) });
         let (mut seen, mut of_routes) = (BTreeSet::new(), BTreeMap::new());
@@ -67,7 +97,11 @@ impl Learned {
         reads.into_iter().take(most).map(|read| read.id).collect()
     }
 
-    fn trial(&self, before: Vec<u32>, tried: Vec<u32>, after: Vec<u32>) -> Trial {
+    fn trial(&self, before: Vec<u32>, tried: Vec<u32>, mut after: Vec<u32>) -> Trial {
+        // The calls to a provider are compared, and not what the test reads there.
+        let used: BTreeSet<u32> =
+            after.iter().flat_map(|id| self.request(*id).pieces()).filter_map(Piece::source).collect();
+        after.retain(|id| !(self.is_for_provider(*id) && self.request(*id).is_read) || used.contains(id));
         let mut trial = self.whole.clone();
         trial.look = self.look(tried[0], &|id| before.contains(&id) || tried.contains(&id), &after, LOOK_MAX);
         trial.route.clone_from(&self.step(tried[0]).route);

@@ -1,9 +1,16 @@
-//! The faults that strike a request: one at each of its moments, the likeliest first.
+//! The faults that strike a request, the likeliest first.
+//!
+//! A host is killed at each moment that leaves a state of its own, and the one that received the request also right after the
+//! response. Each message of the other hosts is lost in a reset. Hosts that wrote lose their power. A provider is never taken down,
+//! and of its messages only replies are lost: a real one would neither forget a call nor give up a webhook.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::NodeName;
 use dacapo_harness::{Family, Fault, Harm, Trigger};
 
-use super::script::Moment;
+use super::{equivalence::Timeline, footprint::Footprint, script::Moment};
+use crate::{left_out, system::HostSpec};
 
 /// The points of trials, besides those of calls. The name of a host follows the first.
 pub(crate) const MESSAGE: &str = "message to ";
@@ -15,56 +22,111 @@ pub(super) const KINDS: [Family; 3] = [Family::CrashInstance, Family::Reset, Fam
 
 const DOWN_US: u64 = 200_000;
 
-/// After the answer, most moments are those of timers. So many of each host are struck.
+/// After the response and the last access, most moments are those of timers. So many of each host are struck.
 const LATE_MOMENTS_MAX: usize = 6;
 
-/// Up to so many writes in a row are an application's own. More are the pages of one transaction, and are struck last.
-const SHORT_ROW: usize = 3;
+/// Which faults a campaign has, and for which hosts.
+pub(super) struct Allowed {
+    pub(super) kinds: Vec<Family>,
+    pub(super) hosts: Vec<HostSpec>,
+    pub(super) providers: BTreeSet<NodeName>,
+}
+
+/// The strikes of one request.
+#[derive(Debug, Default)]
+pub(super) struct Strikes {
+    pub(super) likely: Vec<Fault>,
+    pub(super) later: Vec<Fault>,
+}
+
+/// The kinds of strikes, the likeliest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    KillAfterEffect,
+    KillAfterResponse,
+    LostConfirmation,
+    PowerCutAfterResponse,
+    OtherKill,
+    OtherReset,
+    OtherPowerCut,
+}
+
+impl Allowed {
+    /// Whether the connections between two hosts may fail.
+    pub(super) fn can_reset(&self, host: &NodeName, peer: &NodeName) -> bool {
+        self.admits(&mut reset(host, peer, at(host, ANSWER, 1)))
+    }
+
+    fn admits(&self, strike: &mut Fault) -> bool {
+        let is_spared = self.hosts.iter().any(|host| host.is_spared && strike.what.hosts().contains(&&host.name));
+        self.kinds.contains(&strike.family) && !is_spared && left_out::narrow(strike, &self.hosts)
+    }
+}
+
+impl Moment {
+    /// The host that gets it, if it is a message.
+    pub(super) fn receiver(&self) -> Option<NodeName> {
+        self.point.strip_prefix(MESSAGE).map(NodeName::of)
+    }
+}
 
 /// The strikes of a request that is sent to `front`.
-pub(super) fn of(front: &NodeName, moments: &[Moment]) -> Vec<Fault> {
-    let mut kept: Vec<&Moment> = Vec::new();
-    for moment in moments {
-        let late = kept.iter().filter(|it| it.is_late && it.host == moment.host);
-        kept.extend((late.count() < LATE_MOMENTS_MAX).then_some(moment));
-    }
-    let answered = |host: &NodeName| at(host, ANSWER, 1);
-    let mut ranked = vec![(1, crash(front, answered(front)))];
-    let rows: Vec<_> = kept.chunk_by(|one, other| (&one.host, &one.point) == (&other.host, &other.point)).collect();
-    for (n, row) in rows.iter().enumerate() {
-        for Moment { host, point, nth, is_late } in row.iter().copied() {
-            let (trigger, late) = (at(host, point, *nth), 2 * usize::from(*is_late && host != front));
-            if let Some(peer) = point.strip_prefix(MESSAGE).map(NodeName::of) {
-                // A message that makes its receiver write is a commit, and one that follows a write confirms it.
-                let beside = if host == front { rows.get(n + 1) } else { rows.get(n.wrapping_sub(1)) };
-                let rank = late + if beside.is_some_and(|row| !row[0].point.starts_with(MESSAGE)) { 0 } else { 2 };
-                ranked.push((rank + 2 * usize::from(host != front), crash(host, trigger.clone())));
-                let reset = fault(Family::Reset, trigger, 0, Harm::Reset { a: host.clone(), b: peer });
-                ranked.extend((host != front).then_some((rank + 1, reset)));
-                continue;
-            }
-            let rank = match point.as_str() {
-                "rename" => 0,
-                "write" if host == front && row.len() <= SHORT_ROW && n == 0 => 1,
-                // Without a sync there is no journal, and each write leaves a state of its own.
-                "write" if host == front && !kept.iter().any(|it| it.host == *host && it.point == "sync") => 0,
-                "sync" => 2,
-                _ if host == front && row.len() <= SHORT_ROW => 3,
-                _ => 5,
-            };
-            ranked.push((rank + late, crash(host, trigger.clone())));
-            ranked.extend((point == "rename").then(|| (4 + late, power_cut(host, trigger, 0))));
-            ranked.push((2, power_cut(host, answered(host), 1_000)));
-        }
-    }
+pub(super) fn of(front: &NodeName, moments: &[Moment], footprint: &Footprint, allowed: &Allowed) -> Strikes {
+    let mut ranked = ranked(front, moments, footprint, allowed);
     ranked.sort_by_key(|(rank, _)| *rank);
-    let mut strikes = Vec::new();
-    for (_, strike) in ranked {
-        if !strikes.contains(&strike) {
-            strikes.push(strike);
+    let mut strikes = Strikes::default();
+    for (rank, mut strike) in ranked {
+        if allowed.admits(&mut strike) && !strikes.likely.contains(&strike) && !strikes.later.contains(&strike) {
+            if rank < Rank::OtherKill { &mut strikes.likely } else { &mut strikes.later }.push(strike);
         }
     }
     strikes
+}
+
+fn ranked(front: &NodeName, moments: &[Moment], footprint: &Footprint, allowed: &Allowed) -> Vec<(Rank, Fault)> {
+    let can_reset = |moment: &Moment| moment.receiver().is_some_and(|peer| allowed.can_reset(&moment.host, &peer));
+    let kills = Timeline::of(moments, footprint).kills(&can_reset);
+    let effects =
+        footprint.accesses.iter().filter(|access| access.has_lasting_effect() || access.is_call_to_provider());
+    let effects: BTreeSet<usize> = effects.map(|access| access.moment).collect();
+    let mut ranked = vec![(Rank::KillAfterResponse, crash(front, at(front, ANSWER, 1)))];
+    // The senders and receivers of effects that still await their replies.
+    let mut unconfirmed = BTreeSet::new();
+    for (position, moment) in of_work(moments, footprint) {
+        let Moment { host, point, nth, .. } = moment;
+        let (trigger, is_provider) = (at(host, point, *nth), allowed.providers.contains(host));
+        if kills.contains(&position) && !is_provider {
+            let is_effect = effects.contains(&position) || point == "rename";
+            ranked
+                .push((if is_effect { Rank::KillAfterEffect } else { Rank::OtherKill }, crash(host, trigger.clone())));
+        }
+        if let Some(peer) = moment.receiver() {
+            if unconfirmed.remove(&(peer.clone(), host.clone())) {
+                ranked.push((Rank::LostConfirmation, reset(host, &peer, trigger)));
+            } else if host != front && !is_provider {
+                ranked.push((Rank::OtherReset, reset(host, &peer, trigger)));
+            }
+            unconfirmed.extend((effects.contains(&position) && !is_provider).then(|| (host.clone(), peer)));
+        } else if !is_provider {
+            ranked.push((Rank::PowerCutAfterResponse, power_cut(host, at(host, ANSWER, 1), 1_000)));
+            ranked.extend((point == "rename").then(|| (Rank::OtherPowerCut, power_cut(host, trigger, 0))));
+        }
+    }
+    ranked
+}
+
+/// The moments up to the end of the request's work, with their positions.
+fn of_work<'a>(moments: &'a [Moment], footprint: &Footprint) -> Vec<(usize, &'a Moment)> {
+    let last_access = footprint.accesses.iter().map(|access| access.moment).max();
+    let (mut beyond, mut kept) = (BTreeMap::<&NodeName, usize>::new(), Vec::new());
+    for (position, moment) in moments.iter().enumerate() {
+        let beyond = beyond.entry(&moment.host).or_default();
+        *beyond += usize::from(moment.is_late && Some(position) > last_access);
+        if *beyond <= LATE_MOMENTS_MAX {
+            kept.push((position, moment));
+        }
+    }
+    kept
 }
 
 /// A kill of the host that a strike takes down, but when it has nothing to do.
@@ -114,6 +176,10 @@ fn at(host: &NodeName, point: &str, nth: u64) -> Trigger {
 
 fn fault(family: Family, trigger: Trigger, duration_us: u64, what: Harm) -> Fault {
     Fault { id: 1, family, trigger, duration_us, what }
+}
+
+fn reset(host: &NodeName, peer: &NodeName, trigger: Trigger) -> Fault {
+    fault(Family::Reset, trigger, 0, Harm::Reset { a: host.clone(), b: peer.clone() })
 }
 
 fn crash(host: &NodeName, trigger: Trigger) -> Fault {

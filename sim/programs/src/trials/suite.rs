@@ -1,61 +1,106 @@
-//! All trials of a test, numbered as seeds from 1.
+//! Which trials a test has, and their order. Seeds number them from 1.
 //!
-//! First each request races with its own copy, which finds most. Then the routes take turns, each with its likeliest trial that
-//! is left. A request is surveyed only when a trial of it is drawn, so a long test has its first findings early.
+//! A *footprint* is what a request and its background work read and write in a calm run. Of the changing requests with one route
+//! and footprint, one is the *target* (`targets`). Each target gets these trials:
+//!
+//! | trial | what is done | module |
+//! |---|---|---|
+//! | hold | one step waits while a rival is served; first the first write and the commit, and in background work alike | `holds` |
+//! | | the rival is its copy | `races` |
+//! | | or a change, a refused request or a writing read that conflicts with it; each is held for the other | `pairs` |
+//! | | or the same request on a second object | `second_object` |
+//! | | or nobody, so that its own job or webhook overtakes it | `holds` |
+//! | timing | it starts together with its copy or the next change; in few ways if the footprint is precise | `races` |
+//! | provider | each call gets a 503, silence, and a slow reply with the copy meanwhile | `providers` |
+//! | strike | a kill, reset or power cut, until its jobs end; of kills that leave one state, only one | `strikes`, `equivalence` |
+//! | webhook | it comes twice, and swapped with the next | `webhooks` |
+//!
+//! A trial belongs to the route whose work is held or hit. Earlier jobs end before it begins (`survey`). A target whose effect no
+//! read, row or call shows is *untested*, and only races with its copy. The faults that a campaign leaves out are left out of
+//! strikes and providers; the other trials need none.
+//!
+//! First each target has the likeliest race with its copy, which finds most. Then the routes take turns, each with its likeliest
+//! trial that is left (`order`). Untested routes come last. A calm run is made only when the next trial needs it, so a long test has
+//! its first findings early. The numbers depend on nothing but the test, the programs and the faults.
+//!
+//! Every kind of trial has a limit for each target or route, so their number is linear in the test. [`Suite::left_out`] tells
+//! what lay beyond.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, VecDeque},
     fmt,
-    sync::{Arc, OnceLock},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
-use dacapo_harness::{
-    Family, Fault, Plan, Profile, cast,
-    plan::{Piece, Trial},
-};
+use dacapo_harness::{Family, Plan, Profile, cast, plan::Trial};
+use dacapo_picture::words::count;
 
 use super::{
     Test,
-    compare::{Origin, Rules},
-    exchange::{Answer, Exchange},
-    flows, har,
+    exchange::Answer,
+    flows, har, holds,
     learning::Learned,
-    runs::{self, Runs, calm},
-    script::{Played, REST_US, Script, Way},
-    strikes,
+    order::{Draft, Drafts, Form, Queue, Tier},
+    pairs::{PAIRS_OF_TARGET_MAX, Pair, Pairs},
+    providers,
+    races::{self, TIMINGS_OF_THREADS},
+    runs::{self, Runs},
+    strikes::{self, Allowed},
+    survey::{Survey, Surveyor},
+    targets::{TARGETS_OF_ROUTE_MAX, Target},
+    webhooks::{Delivery, EVENTS_OF_ROUTE_MAX, Webhooks},
 };
-use crate::{left_out, protocols::secrets};
+use crate::protocols::secrets;
 
 /// The most strikes of one request. Those that are left out are the least likely.
 const STRIKES_MAX: usize = 200;
 
+/// So many calls of one request to providers fail.
+const CALLS_MAX: usize = 20;
+
+/// The most holds of one request without a rival.
+const LONE_HOLDS_MAX: usize = 8;
+
 /// A test that was recorded and replayed.
 #[doc(hidden)]
 pub struct Suite {
-    runs: Arc<Runs>,
-    blank: Plan,
-    learned: Learned,
-    /// The kinds of its strikes.
-    kinds: Vec<Family>,
-    /// How many routes have trials.
-    routes: usize,
-    /// By the places of the targets.
+    surveyor: Surveyor,
+    allowed: Allowed,
+    targets: Vec<Target>,
+    targets_left_out: usize,
+    /// By the positions of the targets.
     surveys: Vec<OnceLock<Result<Survey, String>>>,
-    order: OnceLock<Vec<(usize, Kind)>>,
+    pairs: Pairs,
+    webhooks: Webhooks,
+    /// The trials that have their numbers, after the first race of each target.
+    numbered: Mutex<Vec<Draft>>,
+    /// It stays locked during calm runs, and `numbered` does not.
+    backlog: OnceLock<Mutex<Backlog>>,
 }
 
-/// What calm runs show of one request.
-struct Survey {
-    trial: Trial,
-    strikes: Vec<Fault>,
+/// The trials that have no number yet.
+#[derive(Default)]
+struct Backlog {
+    /// One for each route. The first has its turn.
+    tested: VecDeque<Queue<Entry>>,
+    untested: VecDeque<Draft>,
+    beyond_limits: usize,
+    /// Why calm runs with rivals have failed.
+    failures: Vec<String>,
 }
 
-/// Numbers are those of schedules and strikes.
-#[derive(Clone, Copy)]
-enum Kind {
-    Copy(usize),
-    Neighbour(usize),
-    Strike(usize),
+enum Entry {
+    Ready(Draft),
+    Unsurveyed(Rivalry),
+}
+
+/// Trials that are known only after further calm runs. Numbers are ids of requests.
+enum Rivalry {
+    EarlierIsHeld(Pair),
+    LaterIsHeld(Pair),
+    SecondObject(u32),
+    CopyOfVariant(u32),
+    Webhook(Delivery),
 }
 
 impl Suite {
@@ -83,7 +128,7 @@ impl Suite {
             Some(file) => har::read(&file, &runs.hosts)?,
             None => runs.record(&blank).inspect(|(exchanges, _)| save(&har::write(exchanges)))?,
         };
-        for note in notes.into_iter().chain(notes_on(&runs.test, &exchanges)) {
+        for note in notes.into_iter().chain(note_on(&runs.test)) {
             tell("note", &note);
         }
         if is_named && kinds.len() < profile.families.len() {
@@ -91,26 +136,63 @@ impl Suite {
         }
         let mut learned = Learned::of(exchanges, &runs, &mut blank)?;
         learned.whole.demands_durability = is_named && kinds.contains(&Family::PowerCut);
+        let webhooks = Webhooks::of(&learned, &runs.test.webhooks)?;
         learned.summary().iter().for_each(|(label, line)| tell(label, line));
-        let routes = learned.targets.iter().map(|id| &learned.step(*id).route).collect::<BTreeSet<_>>().len();
-        let surveys = learned.targets.iter().map(|_| OnceLock::new()).collect();
-        Ok(Self { runs, blank, learned, kinds, routes, surveys, order: OnceLock::new() })
+        webhooks.summary().iter().for_each(|line| tell("webhooks", line));
+        let providers = runs.hosts.iter().filter(|host| learned.providers.contains(&host.service));
+        let providers = providers.map(|host| host.name.clone()).collect();
+        let (targets, targets_left_out) = learned.all_targets();
+        Ok(Self {
+            allowed: Allowed { kinds, hosts: runs.hosts.clone(), providers },
+            surveys: targets.iter().map(|_| OnceLock::new()).collect(),
+            pairs: learned.pairs(&targets),
+            surveyor: Surveyor { runs, blank, learned },
+            targets,
+            targets_left_out,
+            webhooks,
+            numbered: Mutex::default(),
+            backlog: OnceLock::new(),
+        })
     }
 
     /// Whether there is a trial of this number. To know that may take runs.
     pub fn has(&self, seed: u64) -> bool {
-        self.find(seed).is_some()
+        (1..=self.targets.len() as u64).contains(&seed) || self.later_draft(seed).is_some()
     }
 
     /// How many trials there are, once that is known.
     pub fn count(&self) -> Option<u64> {
-        self.order.get().map(|order| order.len() as u64)
+        let backlog = lock(self.backlog.get()?);
+        let waiting = || backlog.tested.iter().flat_map(Queue::items);
+        let all = self.targets.len() + lock(&self.numbered).len() + waiting().count() + backlog.untested.len();
+        waiting().all(|entry| matches!(entry, Entry::Ready(_))).then_some(all as u64)
+    }
+
+    /// Lines for people about the trials that lie beyond a limit, as far as those are known.
+    pub fn left_out(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        let mut add = |number: usize, [one, many]: [&str; 2], why: &str| {
+            lines.extend((number > 0).then(|| format!("{}; {why}", count(number as u64, one, many))));
+        };
+        let why = format!("a route is tried with {TARGETS_OF_ROUTE_MAX} footprints");
+        add(self.targets_left_out, ["kind of request", "kinds of requests"], &why);
+        let why = format!("the likeliest race, up to {PAIRS_OF_TARGET_MAX} pairs for each request that is tried");
+        add(self.pairs.left_out, ["pair of conflicting requests", "pairs of conflicting requests"], &why);
+        add(self.webhooks.left_out, ["webhook", "webhooks"], &format!("a route is tried with {EVENTS_OF_ROUTE_MAX}"));
+        if let Some(backlog) = self.backlog.get().map(lock) {
+            let why = "a request with very many steps gets only its likeliest";
+            add(backlog.beyond_limits, ["hold or strike", "holds and strikes"], why);
+            let why = format!("a calm run has failed: {}", backlog.failures.first().map_or("", String::as_str));
+            add(backlog.failures.len(), ["rival", "rivals"], &why);
+        }
+        lines
     }
 
     /// Each route that is no read, with why it would have had no trial.
     pub fn routes(&self) -> BTreeMap<&str, &str> {
-        let steps = self.learned.steps.iter().zip(&self.learned.whole.requests).filter(|(_, request)| !request.is_read);
-        let mut steps: Vec<_> = steps.map(|(step, _)| step).filter(|step| !Answer::is_detour(step.recorded)).collect();
+        let learned = &self.surveyor.learned;
+        let steps = learned.own_requests().filter(|id| !learned.request(*id).is_read).map(|id| learned.step(id));
+        let mut steps: Vec<_> = steps.filter(|step| !Answer::is_detour(step.recorded)).collect();
         // Of a route's requests, the last counts.
         steps.sort_by_key(|step| (step.changes, step.unrepeatable.is_some()));
         let why = |changes| if changes { "its turn has not come" } else { "it never succeeds in the test" };
@@ -119,30 +201,24 @@ impl Suite {
 
     /// The plan of a trial.
     pub fn plan(&self, seed: u64) -> Result<Plan, String> {
-        let missing =
-            || format!("the test has {} trials, numbered from 1, so there is no seed {seed}", self.order().len());
-        let (target, kind) = self.find(seed).ok_or_else(missing)?;
-        let survey = self.survey(target)?;
+        let Surveyor { runs, blank, learned } = &self.surveyor;
+        let Draft { trial, form } = self.draft(seed)?;
         let (mut plan, mut details, mut trial) =
-            (Plan { seed, ..self.blank.clone() }, self.blank.details(), survey.trial.clone());
-        match kind {
-            Kind::Copy(nth) => {
-                trial.tried.push(trial.tried[0]);
+            (Plan { seed, ..blank.clone() }, blank.details(), Trial::clone(&trial));
+        match form {
+            Form::Timing(nth) => {
                 details.linux = Some(trial.schedule(nth));
+                // Replicas share a database, and the threads of one share their memory too.
+                let service = &learned.request(trial.tried[0]).service;
+                let instances = runs.hosts.iter().filter(|host| host.service == *service).count();
+                trial.asks_one_instance = instances > 1 && TIMINGS_OF_THREADS.contains(&nth);
             }
-            Kind::Neighbour(nth) => {
-                trial = self.learned.with_neighbour(&trial).expect("only such requests have this kind of trial");
-                details.linux = Some(trial.schedule(nth));
-            }
-            Kind::Strike(nth) => {
-                plan.mask.insert(survey.strikes[nth].family, 1);
-                plan.faults.push(survey.strikes[nth].clone());
+            Form::Aim(aim) => trial.aim = Some(aim),
+            Form::Strike(strike) => {
+                plan.mask.insert(strike.family, 1);
+                plan.faults.push(strike);
             }
         }
-        // Replicas share a database, and the threads of one share their memory too.
-        let service = &self.learned.request(trial.tried[0]).service;
-        trial.asks_one_instance = matches!(kind, Kind::Copy(1 | 4) | Kind::Neighbour(1 | 4))
-            && self.runs.hosts.iter().filter(|host| host.service == *service).count() > 1;
         trial.secrets = flows::secrets_in(&trial.requests);
         trial.state_tables = self.learned.state_tables(&trial);
         details.trial = Some(trial);
@@ -150,115 +226,182 @@ impl Suite {
         Ok(plan)
     }
 
-    fn find(&self, seed: u64) -> Option<(usize, Kind)> {
-        let place = usize::try_from(seed.checked_sub(1)?).ok()?;
-        if place < self.surveys.len() { Some((place, Kind::Copy(0))) } else { self.order().get(place).copied() }
-    }
-
-    fn order(&self) -> &[(usize, Kind)] {
-        self.order.get_or_init(|| {
-            let route = |target: usize| &self.learned.step(self.learned.targets[target]).route;
-            let of_target = |target| self.kinds_of(target).into_iter().skip(1).map(|kind| (target, kind)).collect();
-            let of_route =
-                |first| in_turns((0..self.surveys.len()).filter(|it| route(*it) == route(first)).map(of_target));
-            let firsts = (0..self.surveys.len()).map(|target| (target, Kind::Copy(0)));
-            let mut rest = in_turns((0..self.routes).map(of_route));
-            rest.sort_by_key(|(target, _)| !self.survey(*target).is_ok_and(|it| it.trial.untested.is_none()));
-            firsts.chain(rest).collect()
+    fn draft(&self, seed: u64) -> Result<Draft, String> {
+        if (1..=self.targets.len() as u64).contains(&seed) {
+            let mut races = self.races_with_copy(self.survey(seed as usize - 1)?);
+            return Ok(races.take_first().expect("each request races with its copy"));
+        }
+        self.later_draft(seed).ok_or_else(|| {
+            self.later_draft(u64::MAX);
+            let all = self.count().unwrap_or_default();
+            format!("the test has {all} trials, numbered from 1, so there is no seed {seed}")
         })
     }
 
-    /// The trials of a request, the likeliest first.
-    fn kinds_of(&self, target: usize) -> Vec<Kind> {
-        let copies = (0..Trial::SCHEDULES).map(Kind::Copy).collect();
-        // Without a read, a race can still create something twice, or end a program.
-        let Some(survey) = self.survey(target).ok().filter(|it| it.trial.untested.is_none()) else { return copies };
-        let mut races: Vec<Kind> = copies;
-        if self.learned.with_neighbour(&survey.trial).is_some() {
-            races.insert(3, Kind::Neighbour(0));
-            races.extend((1..Trial::SCHEDULES).map(Kind::Neighbour));
+    /// A trial after the first race of each target. All before it get their numbers too.
+    fn later_draft(&self, seed: u64) -> Option<Draft> {
+        let position = usize::try_from(seed).ok()?.checked_sub(self.targets.len() + 1)?;
+        let known = || lock(&self.numbered).get(position).cloned();
+        if known().is_none() {
+            let mut backlog = lock(self.backlog.get_or_init(|| self.whole_backlog().into()));
+            while known().is_none() {
+                let next = self.take_next(&mut backlog)?;
+                lock(&self.numbered).push(next);
+            }
         }
-        in_turns([races, (0..survey.strikes.len()).map(Kind::Strike).collect()].into_iter())
+        known()
     }
 
-    fn survey(&self, target: usize) -> Result<&Survey, String> {
-        let id = self.learned.targets[target];
-        let survey = self.surveys[target].get_or_init(|| self.surveyed(id)).as_ref();
-        survey.map_err(|why| format!("a calm run of {} has failed: {why}", self.learned.step(id).route))
+    fn take_next(&self, backlog: &mut Backlog) -> Option<Draft> {
+        while let Some(mut queue) = backlog.tested.pop_front() {
+            while let Some(entry) = queue.pop() {
+                match entry {
+                    Entry::Ready(draft) => {
+                        backlog.tested.push_back(queue);
+                        return Some(draft);
+                    }
+                    Entry::Unsurveyed(rivalry) => match self.drafts_of_rivalry(rivalry) {
+                        Ok(drafts) => backlog.enqueue(&mut queue, drafts),
+                        Err(why) => backlog.failures.push(why),
+                    },
+                }
+            }
+        }
+        backlog.untested.pop_front()
     }
 
-    fn surveyed(&self, id: u32) -> Result<Survey, String> {
-        let play = |trial: &Trial, way| self.runs.play_once(&calm(&self.blank, trial), Script::of(trial, way, REST_US));
-        let mut slices = self.learned.slices(id).into_iter().peekable();
-        let (trial, done) = loop {
-            let mut trial = slices.next().expect("the last one is taken");
-            let is_as_usual = |run: &Arc<Played>| {
-                let mut ids = trial.before.iter().chain(&trial.tried).chain(&trial.after);
-                ids.all(|id| run.answer_to(*id).is_some_and(|answer| self.learned.step(*id).is_like(answer)))
-            };
-            let done = play(&trial, Way::AsTried);
-            let is_last = slices.peek().is_none();
-            if !is_last && !done.as_ref().is_ok_and(is_as_usual) {
+    /// Surveys all targets, and lines up the trials of each route.
+    fn whole_backlog(&self) -> Backlog {
+        let (learned, mut backlog) = (&self.surveyor.learned, Backlog::default());
+        let mut routes: Vec<(&str, Queue<Entry>)> = Vec::new();
+        for (position, target) in self.targets.iter().enumerate() {
+            // Its first race tells why a survey has failed.
+            let Ok(survey) = self.survey(position) else { continue };
+            let (id, route) = (survey.trial.tried[0], survey.trial.route.as_str());
+            let mut copies = self.races_with_copy(survey);
+            copies.take_first();
+            if survey.trial.untested.is_some() {
+                // A race can still create something twice, or end a program.
+                backlog.untested.extend(copies.lists.into_iter().flat_map(|(_, list)| list));
                 continue;
             }
-            flows::take_fallbacks(&mut trial.requests, &*done?);
-            let done = play(&trial, Way::AsTried)?;
-            let shows_nothing = |omitted: Arc<Played>| {
-                let differences = Rules::of(&trial, &self.runs.test.ignored).between(&done, &omitted);
-                differences.iter().all(|it| matches!(it.origin, Origin::Response { is_read: false, .. }))
-            };
-            trial.untested = play(&without_credentials(&trial), Way::Omitted)
-                .is_ok_and(shows_nothing)
-                .then(|| "no read shows its effect".to_owned());
-            // A read may show nothing only because the slice lacks something.
-            if is_last || trial.untested.is_none() {
-                break (trial, done);
+            let turn = routes.iter().position(|(other, _)| *other == route).unwrap_or_else(|| {
+                routes.push((route, Queue::new()));
+                routes.len() - 1
+            });
+            let queue = &mut routes[turn].1;
+            backlog.enqueue(queue, self.drafts_without_rival(survey));
+            backlog.enqueue(queue, copies);
+            let variants = learned.variants(target, id).into_iter().map(Rivalry::CopyOfVariant);
+            queue.add(Tier::Likely, [Rivalry::SecondObject(id)].into_iter().chain(variants).map(Entry::Unsurveyed));
+        }
+        for (route, mut queue) in routes {
+            let deliveries = self.webhooks.deliveries.iter().filter(|it| learned.step(it.ids[0]).route == route);
+            queue.add(Tier::Likely, deliveries.cloned().map(Rivalry::Webhook).map(Entry::Unsurveyed));
+            queue.add(Tier::Likely, self.rivalries_of(route).into_iter().map(Entry::Unsurveyed));
+            backlog.tested.push_back(queue);
+        }
+        backlog
+    }
+
+    /// The pairs that race in the turns of a route. A read or a refused request is held in the turn of its rival.
+    fn rivalries_of(&self, route: &str) -> Vec<Rivalry> {
+        let mut rivalries = Vec::new();
+        for &pair in &self.pairs.chosen {
+            let [earlier, later] = pair.ids.map(|id| self.surveyor.learned.step(id));
+            if route == if earlier.changes { &earlier.route } else { &later.route } {
+                rivalries.push(Rivalry::EarlierIsHeld(pair));
             }
-        };
-        let mut strikes = strikes::of(&cast::instance(&self.learned.request(id).service, 0), &done.moments);
-        let hosts = &self.runs.hosts;
-        strikes.retain_mut(|strike| {
-            let is_spared = hosts.iter().any(|host| host.is_spared && strike.what.hosts().contains(&&host.name));
-            self.kinds.contains(&strike.family) && !is_spared && left_out::narrow(strike, hosts)
-        });
-        strikes.truncate(STRIKES_MAX);
-        Ok(Survey { trial, strikes })
+            if pair.conflicts && route == if later.changes { &later.route } else { &earlier.route } {
+                rivalries.push(Rivalry::LaterIsHeld(pair));
+            }
+        }
+        rivalries
+    }
+
+    fn races_with_copy(&self, Survey { trial, footprint, .. }: &Survey) -> Drafts {
+        races::with_copy(trial, footprint, &self.surveyor.learned.usage_in(footprint))
+    }
+
+    /// Strikes, failures of providers, and holds for which nobody is sent.
+    fn drafts_without_rival(&self, Survey { trial, footprint, moments }: &Survey) -> Drafts {
+        let (single, mut drafts) = (Arc::new(trial.clone()), Drafts::default());
+        let front = cast::instance(&self.surveyor.learned.request(trial.tried[0]).service, 0);
+        let strikes = strikes::of(&front, moments, footprint, &self.allowed);
+        let likely = drafts.at_most(STRIKES_MAX, strikes.likely);
+        let later = drafts.at_most(STRIKES_MAX - likely.len(), strikes.later);
+        drafts.add(Tier::Likely, &single, likely.into_iter().map(Form::Strike));
+        drafts.add(Tier::Later, &single, later.into_iter().map(Form::Strike));
+
+        let failures = providers::failures(footprint, &self.allowed);
+        let (alone, slow) = (drafts.at_most(2 * CALLS_MAX, failures.alone), drafts.at_most(CALLS_MAX, failures.slow));
+        drafts.add(Tier::Likely, &single, alone.into_iter().map(Form::Aim));
+        drafts.add(Tier::Likely, &races::twice(trial), slow);
+
+        let holds = drafts.at_most(LONE_HOLDS_MAX, holds::alone(footprint));
+        drafts.add(Tier::Likely, &single, holds);
+        drafts
+    }
+
+    fn drafts_of_rivalry(&self, rivalry: Rivalry) -> Result<Drafts, String> {
+        let surveyor = &self.surveyor;
+        match rivalry {
+            Rivalry::EarlierIsHeld(pair) => surveyor.races_of_earlier(&self.single(pair.ids[0])?, pair),
+            Rivalry::LaterIsHeld(pair) => surveyor.races_of_later(&self.single(pair.ids[0])?, pair),
+            Rivalry::SecondObject(id) => surveyor.races_on_second_object(&self.single(id)?),
+            Rivalry::CopyOfVariant(id) => surveyor.race_of_variant(&self.single(id)?),
+            Rivalry::Webhook(Delivery { ids: [first, second], aim }) => {
+                let mut drafts = Drafts::default();
+                let trial = surveyor.learned.with_rival(&self.single(first)?, second);
+                drafts.add(Tier::Likely, &Arc::new(trial), [Form::Aim(aim)]);
+                Ok(drafts)
+            }
+        }
+    }
+
+    /// The trial of any request alone.
+    fn single(&self, id: u32) -> Result<Trial, String> {
+        let mut surveys = (0..self.targets.len()).filter_map(|target| self.survey(target).ok());
+        match surveys.find(|survey| survey.trial.tried == [id]) {
+            Some(survey) => Ok(survey.trial.clone()),
+            None => self.surveyor.shortest_trial(id),
+        }
+    }
+
+    fn survey(&self, position: usize) -> Result<&Survey, String> {
+        let target = &self.targets[position];
+        let survey = self.surveys[position].get_or_init(|| self.surveyor.of_target(target));
+        let route = &self.surveyor.learned.step(target.requests[0]).route;
+        survey.as_ref().map_err(|why| format!("a calm run of {route} has failed: {why}"))
+    }
+}
+
+impl Backlog {
+    fn enqueue(&mut self, queue: &mut Queue<Entry>, drafts: Drafts) {
+        self.beyond_limits += drafts.left_out;
+        for (tier, list) in drafts.lists {
+            queue.add(tier, list.into_iter().map(Entry::Ready));
+        }
     }
 }
 
 impl fmt::Debug for Suite {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Suite").field("test", &self.runs.test).finish_non_exhaustive()
+        f.debug_struct("Suite").field("test", &self.surveyor.runs.test).finish_non_exhaustive()
     }
 }
 
 /// What may be a mistake in how a test is named.
-fn notes_on(test: &Test, exchanges: &[Exchange]) -> Vec<String> {
+fn note_on(test: &Test) -> Option<String> {
     const SECRET: &str =
         "reports show the test's command, and it seems to contain a secret; pass that as a variable of your shell";
-    let is_said = |name: &str| exchanges.iter().any(|it| String::from_utf8_lossy(&it.answer.body).contains(name));
-    let unknown = test.ignored.iter().filter(|field| !field.split(['.', '[', ']']).all(is_said));
     let has_secret = secrets::find(&test.command).into_iter().any(|range| !test.command[range].contains('$'));
-    let notes = unknown.map(|field| format!("{field:?} is to be ignored, but no response of the test has it"));
-    notes.chain(has_secret.then(|| SECRET.to_owned())).collect()
+    has_secret.then(|| SECRET.to_owned())
 }
 
-/// The trial without stand-ins for what its request hands out for headers. Without its log-in, nobody would have those.
-fn without_credentials(trial: &Trial) -> Trial {
-    let mut bare = trial.clone();
-    for piece in bare.requests.iter_mut().flat_map(|it| &mut it.headers).flat_map(|(_, value)| value) {
-        if let Piece::Flow { from, or, .. } = piece
-            && from.contains(&trial.tried[0])
-        {
-            or.clear();
-        }
-    }
-    bare
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The first item of each list, then the second of each, and so on.
-fn in_turns<T>(lists: impl Iterator<Item = Vec<T>>) -> Vec<T> {
-    let mut all: Vec<(usize, T)> = lists.flat_map(|list| list.into_iter().enumerate()).collect();
-    all.sort_by_key(|(turn, _)| *turn);
-    all.into_iter().map(|(_, item)| item).collect()
-}
+#[cfg(test)]
+mod tests;

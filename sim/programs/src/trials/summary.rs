@@ -39,7 +39,7 @@ impl Learned {
         let changing = self.steps.iter().filter(|step| step.changes).count();
         let tried = self.targets.iter().filter(|id| self.step(**id).changes).count();
         let alike =
-            if tried < changing { format!(", of which {tried} differ in route or shape") } else { String::new() };
+            if tried < changing { format!(", of which {tried} differ in route or footprint") } else { String::new() };
         let mut lines = vec![("test", format!("{all}: {reading} reading, {changing} changing{alike}"))];
         let mut remarks = self.remarks.clone();
         remarks.extend(requests.iter().flat_map(|request| self.remarks_on(request)));

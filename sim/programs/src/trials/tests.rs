@@ -29,7 +29,7 @@ fn exchange(request: &str, answer: &str) -> Exchange {
 fn learned(pairs: &[(&str, &str)]) -> Learned {
     let exchanges: Vec<Exchange> = pairs.iter().map(|(request, answer)| exchange(request, answer)).collect();
     let mut learned = Learned::as_recorded(&exchanges, &[]).expect("no read is named");
-    learned.choose_targets(&exchanges);
+    learned.choose_targets(&[]);
     learned
 }
 
@@ -170,7 +170,7 @@ fn each_action_of_a_route_is_tried_and_no_detour_is() {
     let mut all = ["open", "buy", "buy", "moved"].map(|it| exchange(&format!(r#"POST /api {{"action":"{it}"}}"#), ""));
     all[3].answer.status = 307;
     let mut learned = Learned::as_recorded(&all, &[]).expect("no read is named");
-    learned.choose_targets(&all);
+    learned.choose_targets(&[]);
     assert_eq!(learned.targets, [1, 2]);
 }
 

@@ -1,0 +1,99 @@
+//! The order of the trials of one route.
+//!
+//! Trials come in lists, such as the holds for one rival, each with its likeliest first. The lists take turns. All lists that are
+//! [`Tier::Likely`] end before the others begin.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dacapo_harness::{
+    Fault,
+    plan::{Aim, Hold, Trial},
+};
+
+/// A trial without its number. Many share their requests, and so their calm runs.
+#[derive(Debug, Clone)]
+pub(super) struct Draft {
+    pub(super) trial: Arc<Trial>,
+    pub(super) form: Form,
+}
+
+/// What is done to the tried requests.
+#[derive(Debug, Clone)]
+pub(super) enum Form {
+    /// By the number of its schedule.
+    Timing(usize),
+    Aim(Aim),
+    Strike(Fault),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Tier {
+    Likely,
+    Later,
+}
+
+/// Lists of trials.
+#[derive(Debug, Default)]
+pub(super) struct Drafts {
+    pub(super) lists: Vec<(Tier, Vec<Draft>)>,
+    /// How many trials were beyond the limit of their list.
+    pub(super) left_out: usize,
+}
+
+/// Items of lists that take turns.
+#[derive(Debug)]
+pub(super) struct Queue<T> {
+    /// By tier, turn, and the number of the list.
+    items: BTreeMap<(Tier, usize, usize), T>,
+    lists: usize,
+    /// That of the last item that was taken. A list that is added joins in this turn.
+    turn: usize,
+}
+
+impl From<Hold> for Form {
+    fn from(hold: Hold) -> Self {
+        Self::Aim(Aim::Hold(hold))
+    }
+}
+
+impl Drafts {
+    pub(super) fn add(&mut self, tier: Tier, trial: &Arc<Trial>, forms: impl IntoIterator<Item: Into<Form>>) {
+        let draft = |form| Draft { trial: Arc::clone(trial), form };
+        self.lists.push((tier, forms.into_iter().map(Into::into).map(draft).collect()));
+    }
+
+    /// The first so many items. The others count as left out.
+    pub(super) fn at_most<T>(&mut self, most: usize, mut items: Vec<T>) -> Vec<T> {
+        self.left_out += items.len().saturating_sub(most);
+        items.truncate(most);
+        items
+    }
+
+    /// Takes the first trial of the first list that has one.
+    pub(super) fn take_first(&mut self) -> Option<Draft> {
+        self.lists.iter_mut().find(|(_, list)| !list.is_empty()).map(|(_, list)| list.remove(0))
+    }
+}
+
+impl<T> Queue<T> {
+    pub(super) const fn new() -> Self {
+        Self { items: BTreeMap::new(), lists: 0, turn: 0 }
+    }
+
+    pub(super) fn add(&mut self, tier: Tier, list: impl IntoIterator<Item = T>) {
+        self.lists += 1;
+        for (turn, item) in (self.turn..).zip(list) {
+            self.items.insert((tier, turn, self.lists), item);
+        }
+    }
+
+    pub(super) fn pop(&mut self) -> Option<T> {
+        let ((_, turn, _), item) = self.items.pop_first()?;
+        self.turn = turn;
+        Some(item)
+    }
+
+    pub(super) fn items(&self) -> impl Iterator<Item = &T> {
+        self.items.values()
+    }
+}
