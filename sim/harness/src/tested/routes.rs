@@ -9,7 +9,10 @@ use dacapo_core::{
 use dacapo_picture::words::{count, shortened};
 use serde::{Deserialize, Serialize};
 
-use crate::report::{Layout, Printer, Style};
+use crate::{
+    engine::phases::simulator,
+    report::{Layout, Printer, Style},
+};
 
 const ROUTE_CHARS_MAX: usize = 64;
 
@@ -95,6 +98,10 @@ impl Routes {
                 self.routes.insert(route.clone(), tried);
             }
             What::FaultBegun { .. } => self.routes.values_mut().for_each(|route| route.struck = 1),
+            // The failure of a provider is no fault of the plan.
+            What::Said { .. } if record.node == simulator() => {
+                self.routes.values_mut().filter(|route| route.raced == 0).for_each(|route| route.struck = 1);
+            }
             What::Program(InProgram::Compared { warning: Some((name, about)), text, .. }) => {
                 for route in self.routes.values_mut() {
                     route.has_warning = true;

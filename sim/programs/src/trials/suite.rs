@@ -220,7 +220,7 @@ impl Suite {
             }
         }
         trial.secrets = flows::secrets_in(&trial.requests);
-        trial.state_tables = self.learned.state_tables(&trial);
+        trial.state_tables = learned.state_tables(&trial);
         details.trial = Some(trial);
         plan.set_details(&details);
         Ok(plan)
