@@ -35,9 +35,9 @@ pub struct Overview {
     pub overdue_timers: Vec<WaitingTimer>,
     /// The log is a fork on which timers do not fire, so none is overdue.
     pub timers_held: bool,
-    /// Timers for keys whose event the log has refused in the last two days, the latest first.
+    /// Timers for keys whose event the log has refused in the last two days: at most a page, the latest first.
     pub failed_timers: Vec<FailedTimer>,
-    /// Timers at intervals with a failed tick in the last two days, the latest first.
+    /// Timers at intervals with a failed tick in the last two days, the latest first. Three pages are read for a service.
     pub failed_ticks: Vec<FailedTick>,
 }
 
@@ -140,7 +140,7 @@ impl Overview {
         let timers_held = timers::are_held(log).await?;
         let overdue_timers = if timers_held { Vec::new() } else { timers::overdue(log, now).await? };
         let failed_timers = timers::failed(log, now).await?;
-        let failed_ticks = timers::failed_ticks(log, now).await?;
+        let failed_ticks = timers::failed_ticks(log, &facts, now).await?;
         let services = facts.into_iter().zip(backlogs).map(|(facts, backlog)| ServiceOverview::of(facts, backlog));
         Ok(Self { time: now, services: services.collect(), overdue_timers, timers_held, failed_timers, failed_ticks })
     }

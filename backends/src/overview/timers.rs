@@ -1,13 +1,15 @@
 //! Timers that wait, are overdue or have failed, as the log tells them.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
 use dacapo_core::{
     Event, EventType, Key, ServiceName, Source, WallTime,
+    limits::PAGE_EVENTS_MAX,
     origin::Origin,
     store::{KeyHead, LookUp, Query, StoreError},
     tick::{self, TickFailed},
     timer::{self, Change, NextTimers, SetTimer},
+    why::ServiceFacts,
 };
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +20,9 @@ const OVERDUE_AFTER_US: u64 = 5_000_000;
 
 /// How long a failure is shown: long enough that a daily timer which keeps failing never looks well.
 const FAILURES_SHOWN_US: u64 = 2 * 24 * 60 * 60 * 1_000_000;
+
+/// Pages of failed ticks that are read for one service. They hold one report a minute for all of that time.
+const TICK_PAGES_MAX: usize = 3;
 
 /// A timer for a key that has not fired.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,7 +124,7 @@ pub(super) async fn failed(log: &mut Log<'_>, now: WallTime) -> Result<Vec<Faile
         reason: String,
     }
     let mut timers = Vec::new();
-    for event in recent(log, timer::FAILED, now).await? {
+    for event in recent(log, latest_first(timer::FAILED), 1, now).await? {
         if let Ok(Failure { name, reason }) = event.data.to() {
             timers.push(FailedTimer {
                 key: event.key.clone(),
@@ -133,9 +138,22 @@ pub(super) async fn failed(log: &mut Log<'_>, now: WallTime) -> Result<Vec<Faile
     Ok(timers)
 }
 
-pub(super) async fn failed_ticks(log: &mut Log<'_>, now: WallTime) -> Result<Vec<FailedTick>, StoreError> {
+/// If one page does not hold all reports, each service's key is read, so that no service can hide another's failure.
+pub(super) async fn failed_ticks(
+    log: &mut Log<'_>,
+    services: &[ServiceFacts],
+    now: WallTime,
+) -> Result<Vec<FailedTick>, StoreError> {
+    let mut reports = recent(log, latest_first(tick::FAILED), 1, now).await?;
+    if reports.len() == PAGE_EVENTS_MAX {
+        for service in services {
+            let own = Query { key: Some(tick::key(&service.name)), ..latest_first(tick::FAILED) };
+            reports.extend(recent(log, own, TICK_PAGES_MAX, now).await?);
+        }
+        reports.sort_by_key(|report| Reverse(report.position));
+    }
     let (mut seen, mut ticks) = (BTreeSet::new(), Vec::new());
-    for event in recent(log, tick::FAILED, now).await? {
+    for event in reports {
         if let Ok(TickFailed { timer, cause, .. }) = event.data.to()
             && let Some((_, service)) = event.key.as_str().split_once('/')
             && let Ok(service) = ServiceName::new(service)
@@ -147,15 +165,31 @@ pub(super) async fn failed_ticks(log: &mut Log<'_>, now: WallTime) -> Result<Vec
     Ok(ticks)
 }
 
-/// At most a page of the failures that are still shown, the latest first. A query by time would walk over all older ones.
-async fn recent(log: &mut Log<'_>, event_type: &str, now: WallTime) -> Result<Vec<Arc<Event>>, StoreError> {
+fn latest_first(event_type: &str) -> Query {
+    Query { types: vec![EventType::of(event_type)], newest_first: true, ..Query::default() }
+}
+
+/// At most so many pages of the failures that are still shown. A query by time would walk over all older ones.
+async fn recent(
+    log: &mut Log<'_>,
+    mut query: Query,
+    pages_max: usize,
+    now: WallTime,
+) -> Result<Vec<Arc<Event>>, StoreError> {
     let from = WallTime(now.0.saturating_sub(FAILURES_SHOWN_US));
-    let query = Query { types: vec![EventType::of(event_type)], newest_first: true, ..Query::default() };
-    let latest = log.query(Query { limit: 1, ..query.clone() }).await?.events.pop();
-    if latest.is_none_or(|event| event.time < from) {
+    let ends_too_old = |events: &[Arc<Event>]| events.last().is_none_or(|event| event.time < from);
+    if ends_too_old(&log.query(Query { limit: 1, ..query.clone() }).await?.events) {
         return Ok(Vec::new());
     }
-    let mut events = log.query(query).await?.events;
+    let mut events = Vec::new();
+    for _ in 0..pages_max {
+        let page = log.query(query.clone()).await?;
+        events.extend(page.events);
+        if page.next.is_none() || ends_too_old(&events) {
+            break;
+        }
+        query.cursor = page.next;
+    }
     events.retain(|event| event.time >= from);
     Ok(events)
 }

@@ -132,3 +132,21 @@ async fn timers_that_wait_are_overdue_or_have_failed_are_named() {
         assert_eq!((then.overdue_timers.len(), then.failed_timers.len(), then.failed_ticks.len()), (overdue, 0, 0));
     }
 }
+
+#[tokio::test]
+async fn a_tick_that_keeps_failing_hides_no_other() {
+    let server = Server::with(config()).await;
+    let report = |id, key, timer: &str| event(id, "$TickFailed", key, &json!({"timer": timer, "cause": "error"}));
+    let mut of_mail = report(0, "$ticks/mail", "digest");
+    of_mail["source"] = json!("mail");
+    publish_on(&mut instance(&server, "mail", "Due").await, of_mail).await;
+    let mut shop = instance(&server, "shop", "Due").await;
+    publish_on(&mut shop, report(1, "$ticks/shop", "daily")).await;
+    for id in 0..dacapo_core::limits::PAGE_EVENTS_MAX {
+        publish_on(&mut shop, report(2 + id, "$ticks/shop", "often")).await;
+    }
+
+    let ticks = server.get("/v1/why").await.1["failed_ticks"].take();
+    let timers: Vec<_> = ticks.as_array().expect("is a list").iter().map(|tick| &tick["timer"]).collect();
+    assert_eq!(timers, ["often", "daily", "digest"]);
+}
