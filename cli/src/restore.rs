@@ -115,6 +115,12 @@ pub(crate) fn run(terminal: &Terminal, arguments: &RestoreArguments) -> anyhow::
         ));
         terminal.line(events_after(former));
     }
+    if restored.has_timers {
+        terminal.aside(
+            "warning: timers are as in the backup, so those that were cancelled or replaced since will fire; \
+             overdue ones fire as soon as a bus starts",
+        );
+    }
     Ok(Exit::Passed)
 }
 

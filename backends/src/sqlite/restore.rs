@@ -49,6 +49,8 @@ pub struct Restored {
     pub former: Option<Former>,
     /// How many persons were forgotten again, since that had happened after the backup.
     pub forgotten: usize,
+    /// Whether timers wait in it. Those that were cancelled after the backup are among them.
+    pub has_timers: bool,
 }
 
 /// A store that was put aside.
@@ -134,6 +136,7 @@ fn put_in_place(backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Res
     };
     copied.db.lock().go_on_after(term)?;
     let forgotten = apply_lists(&mut copied, store, how)?;
+    let has_timers = super::timers::any_waits(&copied.db.lock().connection)?;
     copied.close_in_order()?;
     SystemFiles.sync(&copy.path).map_err(|error| io_error(&copy.path, &error))?;
     let aside = copy.replace(store)?;
@@ -141,7 +144,7 @@ fn put_in_place(backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Res
         path,
         after: after.unwrap_or_else(|| Err("its file was missing, and only its write-ahead log was left".to_owned())),
     });
-    Ok(Restored { path: store.to_owned(), position, term, former, forgotten })
+    Ok(Restored { path: store.to_owned(), position, term, former, forgotten, has_timers })
 }
 
 fn refusal(sentence: String) -> StoreError {

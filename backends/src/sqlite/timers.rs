@@ -31,6 +31,14 @@ pub(super) fn has_table(connection: &Connection) -> Result<bool, StoreError> {
     connection.table_exists(Some("main"), "timers").map_err(error::map)
 }
 
+/// Whether the index has a timer.
+pub(super) fn any_waits(connection: &Connection) -> Result<bool, StoreError> {
+    if !has_table(connection)? {
+        return Ok(false);
+    }
+    connection.query_row("SELECT EXISTS (SELECT 1 FROM timers)", [], |row| row.get(0)).map_err(error::map)
+}
+
 /// Follows an event in the index.
 pub(super) fn write(connection: &Connection, event: &Event) -> Result<(), StoreError> {
     let Some(Change { timer, due, .. }) = Change::of(event) else { return Ok(()) };

@@ -73,7 +73,11 @@ fn waiting_timers_fire_once_after_a_restore_a_copy_a_fork_and_a_join() {
         assert!(!String::from_utf8_lossy(&bytes).contains("hopper"), "{file:?} has a forgotten value");
     }
     says(&scratch, "backup --db due.db -o backup.db");
-    says(&scratch, "restore backup.db --db restored.db --forgotten held.db.forgotten");
+    let said = says(&scratch, "restore backup.db --db restored.db --forgotten held.db.forgotten");
+    assert!(said.contains("cancelled or replaced since will fire"), "{said}");
+    says(&scratch, "backup --db empty.db -o none.db");
+    let said = says(&scratch, "restore none.db --db without.db");
+    assert!(!said.contains("will fire"), "{said}");
     says(&scratch, "copy --from due.db --to copied.db");
     says(&scratch, "join empty.db due.db -o joined.db");
     for store in ["restored.db", "copied.db", "joined.db", "due.db"] {
