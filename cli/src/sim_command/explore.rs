@@ -411,7 +411,7 @@ fn engines_words(subject: &Subject, engines: Engines) -> String {
     }
 }
 
-/// Our tests look for dozens of planted bugs, and need not know which faults each failure needs.
-fn is_attribution_off() -> bool {
+/// Our tests report dozens of failures, and need not know which faults each of them needs.
+pub(super) fn is_attribution_off() -> bool {
     dacapo_core::planted::BUILT_IN && std::env::var_os("DACAPO_NO_ATTRIBUTION").is_some()
 }

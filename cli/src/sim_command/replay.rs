@@ -29,7 +29,7 @@ use dacapo_sim::{
 use super::{
     alarm::Alarm,
     arguments::ReplayArguments,
-    explore::Begun,
+    explore::{Begun, is_attribution_off},
     failure::{program, run_flags, word},
     picture,
     repeat::Elsewhere,
@@ -99,8 +99,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     };
     let (watch, tester) = (Stopwatch::start(), Tester::of(runner.scenario()));
     let options = tester.watching(options(arguments, &subject, engine));
-    let telling =
-        if arguments.until.is_none() && !subject.is_programs() { Telling::Attributed } else { Telling::Story };
+    let attributes = arguments.until.is_none() && !subject.is_programs() && !is_attribution_off();
+    let telling = if attributes { Telling::Attributed } else { Telling::Story };
     let examination = Examination { twice: arguments.verify, telling, seen: &seen, ..Examination::PLAIN };
     let run = |options: &RunOptions| logged(|| examination.run(&attended, &plan, options));
     let tell = |pulse| {

@@ -107,7 +107,19 @@ fn a_workload_stands_in_for_the_other_system_and_objects() {
         fs::write(directory.join("workload.lua"), workload).expect("can be written");
         run(
             directory,
-            &["sim", "--strict", "--services", ".", "--workload", "workload.lua", "--seeds", "10", "--engine", "event"],
+            &[
+                "sim",
+                "--strict",
+                "--services",
+                ".",
+                "--workload",
+                "workload.lua",
+                "--seeds",
+                "10",
+                "--engine",
+                "event",
+                "--no-shrink",
+            ],
         )
     };
     let passed = simulate(WORKLOAD);
