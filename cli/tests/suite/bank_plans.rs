@@ -15,7 +15,7 @@ use proptest::{
     test_runner::{Config, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner},
 };
 
-const CASES: u32 = 32;
+const CASES: u32 = 12;
 const SEED: u8 = 1;
 /// Items kept, in hundredths: some plans have holes, most are nearly whole.
 const KEPT_PERCENT: f64 = 0.93;

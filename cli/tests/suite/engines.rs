@@ -60,7 +60,7 @@ fn sequential_plans_without_faults_give_equal_logs() {
 #[test]
 fn all_engines_keep_the_promises_and_fire_every_fault_whose_time_comes() {
     let profile = Profile { operations: 40, duration_us: 6_000_000, ..Profile::swarm() };
-    for seed in 1..=20 {
+    for seed in 1..=dacapo_testkit::repeats(6, 20) {
         let plan = Plan::draw(&dacapo_bank::bank(), seed, &profile);
         for engine in [Engine::Stack, Engine::Turmoil, Engine::Event] {
             let outcome = carry_out(engine, &plan);
@@ -75,7 +75,12 @@ fn all_engines_keep_the_promises_and_fire_every_fault_whose_time_comes() {
 
 proptest! {
     // The seed says all; `dacapo shrink` makes a plan smaller.
-    #![proptest_config(ProptestConfig { cases: 12, max_shrink_iters: 0, failure_persistence: None, ..Default::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: dacapo_testkit::repeats(4, 12),
+        max_shrink_iters: 0,
+        failure_persistence: None,
+        ..Default::default()
+    })]
 
     #[test]
     fn the_bank_keeps_its_promises_in_the_crate_turmoil(seed: u64) {

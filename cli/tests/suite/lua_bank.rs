@@ -75,7 +75,7 @@ fn the_services_in_lua_do_what_those_in_rust_do() {
 #[test]
 fn the_bank_in_lua_keeps_every_promise_under_faults() {
     let bank = lua::bank();
-    for seed in 1..=15 {
+    for seed in 1..=dacapo_testkit::repeats(5, 15) {
         let plan = Plan::draw(&bank, seed, &Profile::swarm());
         let outcome =
             run(&bank, &plan, &RunOptions { engine: Engine::Event, ..RunOptions::default() }).expect("a plan");

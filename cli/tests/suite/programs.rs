@@ -70,7 +70,10 @@ fn a_program_in_c_keeps_its_notes_and_one_that_does_not_sync_loses_them() {
     let directory = scratch.path();
     let Some(()) = compiled(directory, &[]) else { return };
     let synced = "notes=./notes 8080 /var/lib/notes";
-    let (output, last) = sim(directory, &["--program", synced, "--workload", "notes.lua", "--seeds", "6", "--verify"]);
+    let (output, last) = sim(
+        directory,
+        &["--program", synced, "--workload", "notes.lua", "--seeds", dacapo_testkit::repeats("3", "6"), "--verify"],
+    );
     assert_eq!((code(&output), &last["passed"]), (0, &Value::Bool(true)), "{output:?}");
 
     let unsynced = "notes=./notes 8080 /var/lib/notes unsynced";
@@ -106,7 +109,10 @@ fn python_serves_http_and_keeps_its_notes_in_sqlite() {
     let script = format!("#!{python}\n{}", fs::read_to_string(scratch.path().join("notes.py")).expect("is there"));
     fs::write(scratch.path().join("notes.py"), script).expect("can be written");
     let flags = ["--workload", "notes.lua", "--shared-files", "notes", "--variable", "notes:NOTES=/var/lib/notes.db"];
-    let (output, last) = sim(scratch.path(), &[&["--program", &program, "--seeds", "3"][..], &flags].concat());
+    let (output, last) = sim(
+        scratch.path(),
+        &[&["--program", &program, "--seeds", dacapo_testkit::repeats("2", "3")][..], &flags].concat(),
+    );
     assert_eq!((code(&output), &last["passed"]), (0, &Value::Bool(true)), "{output:?}");
 
     let made = Command::new("chmod").args(["+x", "notes.py"]).current_dir(scratch.path()).status();

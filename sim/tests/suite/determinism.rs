@@ -24,7 +24,7 @@ fn keeping() -> RunOptions {
 
 #[test]
 fn a_plan_gives_the_same_trace_every_time() {
-    for seed in 1..=12 {
+    for seed in 1..=dacapo_testkit::repeats(4, 12) {
         let verified = verify(&Tally(Flaw::None), &plan(seed), &RunOptions::default()).expect("the plan is right");
         assert!(verified.difference.is_none(), "seed {seed}: {:#?}", verified.difference);
         assert!(verified.outcome.steps > 500, "seed {seed} did something: {} steps", verified.outcome.steps);

@@ -71,7 +71,7 @@ fn swarms_pass_and_every_fault_fires_whose_time_comes() {
 
 #[test]
 fn the_same_plan_gives_the_same_fingerprint() {
-    for seed in 1..=12 {
+    for seed in 1..=dacapo_testkit::repeats(4, 12) {
         let plan = plan(seed);
         let (one, other) = (carry_out(Engine::Event, &plan), carry_out(Engine::Event, &plan));
         assert_eq!(one.fingerprint, other.fingerprint, "seed {seed}");

@@ -1,4 +1,4 @@
-//! What the tests of several crates share: temporary folders, ports, and the one way to skip.
+//! What the tests of several crates share: temporary folders, ports, repeats, and the one way to skip.
 
 use std::{
     env,
@@ -18,6 +18,11 @@ const DEMAND: &str = "DACAPO_DEMAND_TOOLS";
 
 /// The file to which the reasons for skips are appended, one a line. `tools/test` sums it up.
 const SKIPPED: &str = "DACAPO_SKIPPED";
+
+/// Chooses how much a test repeats: `thorough` if `DACAPO_THOROUGH` is set, as it is by `tools/nightly`.
+pub fn repeats<T>(usual: T, thorough: T) -> T {
+    if env::var_os("DACAPO_THOROUGH").is_some() { thorough } else { usual }
+}
 
 /// Says that a test is skipped, and why. Panics if `DACAPO_DEMAND_TOOLS` is set, as it is in CI.
 #[track_caller]
