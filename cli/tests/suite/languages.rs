@@ -110,8 +110,10 @@ fn follow_orders(language: &str) {
     assert!(copied.expect("starts").success());
     let readme = fs::read_to_string(scratch.join("README.md")).expect("is there");
     let all = [language, "Simulate", "For real"].map(|heading| commands(&readme, heading)).join("\n");
-    let short =
-        all.replace("--seeds 100", "--seeds 1 --no-shrink").replace("--kills 20 --outage 60", "--kills 3 --outage 1");
+    let short = all
+        .replace("--seeds 100", "--seeds 1 --no-shrink")
+        .replace("--kills 20 --outage 60", "--kills 3 --outage 1")
+        .replace("venv .venv\n.venv/bin/pip", "venv --without-pip .venv\npython3 -m pip --python .venv");
     let said = ["charged_once_or_cancelled", "passed: every property held in 1 seed", "both tables equal the log"];
     assert_prints(&in_shell(&scratch, &built, &short), 0, &said);
 }
@@ -134,14 +136,19 @@ fn follow_readme(language: &str, file: &str, mistake: [&str; 2]) {
     assert_eq!(code(&run(scratch.path(), &["new", "service", "stock", "--language", language])), 0);
     let folder = scratch.join("stock");
     let readme = fs::read_to_string(folder.join("README.md")).expect("is there");
-    let follow = |heading, seeds| in_shell(&folder, "", &commands(&readme, heading).replace("--seeds 20", seeds));
-    assert_prints(&follow("Install", ""), 0, &[]);
-    assert_prints(&follow("Simulate", "--seeds 2 --no-shrink"), 0, &["no_shelf_is_below_zero", "lane_order"]);
+    assert_prints(&in_shell(&folder, "", &commands(&readme, "Install")), 0, &[]);
+    // `npm test` has run the whole build. From here on, only what has changed is compiled.
+    let simulate = |build, seeds| {
+        let short = commands(&readme, "Simulate").replace("npm run build\n", build).replace("--seeds 20", seeds);
+        in_shell(&folder, "", &short)
+    };
+    assert_prints(&simulate("", "--seeds 2 --no-shrink"), 0, &["no_shelf_is_below_zero", "lane_order"]);
 
     let careful = fs::read_to_string(folder.join(file)).expect("is there");
     assert!(readme.contains(mistake[1]));
     fs::write(folder.join(file), careful.replace(mistake[0], mistake[1])).expect("can be written");
-    assert_prints(&follow("Simulate", "--seeds 20 --no-shrink -j1"), 1, &["VIOLATED no_shelf_is_below_zero", "Taken"]);
+    let found = simulate("node_modules/.bin/tsc\n", "--seeds 20 --no-shrink -j1");
+    assert_prints(&found, 1, &["VIOLATED no_shelf_is_below_zero", "Taken"]);
 }
 
 #[test]

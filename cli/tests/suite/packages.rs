@@ -21,7 +21,7 @@ fn packages() -> PathBuf {
     if fs::read_to_string(&made_in).ok().as_ref() != Some(&run) {
         let _ = fs::remove_dir_all(&packages);
         let mut script = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../tools/package"));
-        succeeds(script.arg(&packages).env("DACAPO_BINARY", binary));
+        succeeds(script.arg(&packages).env("DACAPO_BINARY", binary).env("DACAPO_PACK_LEVEL", "1"));
         fs::write(&made_in, run).expect("can be written");
     }
     packages
