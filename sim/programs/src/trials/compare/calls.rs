@@ -16,7 +16,7 @@ use super::{
     Rules,
     diff::{self, Unmatched, digests, occurrences},
     difference::{CallExcess, Change, Difference, Origin},
-    identifiers::{is_hint, is_number},
+    identifiers::{is_hint, is_number, last_word},
     mapping::{Evidence, Kind, Kinds, Object},
     references::Comparison,
     sentence::telling,
@@ -115,7 +115,7 @@ impl RouteCalls<'_> {
         let mut objects: BTreeMap<FieldPath, [Vec<Object>; 2]> = BTreeMap::new();
         for (side, tree) in self.classified(rules).iter().enumerate() {
             for (call, record) in self.calls[side].iter().zip(tree.items()) {
-                for (path, id) in issued_by(call) {
+                for (path, id) in issued_by(call, rules) {
                     objects.entry(path).or_default()[side].push(Object::new(&id, record));
                 }
             }
@@ -234,16 +234,23 @@ fn body_in_words(call: &Node) -> String {
 }
 
 /// The values in the provider's response that it has made up: tokens, long numbers, and numbers with a hint.
-fn issued_by(call: &Call) -> Vec<(FieldPath, String)> {
+fn issued_by(call: &Call, rules: &Rules) -> Vec<(FieldPath, String)> {
     let mut response = match serde_json::from_str(&call.response) {
         Ok(json) => Node::of_json(&json),
         Err(_) => Node::of_text(&call.response),
     };
+    let mut sent = BTreeSet::new();
+    for (path, leaves) in body_of(call, rules).leaves() {
+        sent.extend(leaves.iter().map(|leaf| (last_word(name_of(&path)).to_owned(), leaf.text.clone())));
+    }
     let mut all = Vec::new();
     for (path, leaves) in response.leaves() {
         for text in leaves.iter().map(|leaf| &leaf.text).filter(|text| words::form_of(text).is_some()) {
             let is_no_amount = text.contains(char::is_alphabetic) || text.len() >= LONG && is_number(text);
-            if is_hint(name_of(&path)) || is_no_amount && !call.body.contains(text) {
+            let is_echo = call.path.split(['/', '?', '=', '&']).any(|part| part == text)
+                || sent.contains(&(name_of(&path).to_owned(), text.clone()))
+                || is_no_amount && call.body.contains(text);
+            if !is_echo && (is_no_amount || is_hint(name_of(&path))) {
                 all.push((path.clone(), text.clone()));
             }
         }

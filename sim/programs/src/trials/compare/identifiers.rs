@@ -13,6 +13,7 @@ use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep, Piece, T
 use super::{
     Rules, rows,
     tree::{ID, Leaf, Node, Syntax, name_of, replaced},
+    words::AFTER_BYTES_MAX,
 };
 use crate::{
     protocols::http::Message,
@@ -76,7 +77,7 @@ pub(super) fn mentions<'a>(text: &'a str, known: &BTreeSet<String>) -> Vec<Menti
                 let Some(setting) = setting_of(text, &range, after_end) else { continue };
                 all.push(Mention { value: word[digits].trim_start_matches('0'), range, after, setting });
             }
-        } else {
+        } else if word.len() <= AFTER_BYTES_MAX {
             (after, after_end) = (word, word_range.end);
         }
     }
@@ -281,7 +282,7 @@ fn is_of_word(sign: char) -> bool {
     sign.is_alphanumeric() || sign == '_' || sign == '-'
 }
 
-fn last_word(text: &str) -> &str {
+pub(super) fn last_word(text: &str) -> &str {
     text.rsplit(|sign| !is_of_word(sign)).find(|word| !is_number(word)).unwrap_or_default()
 }
 

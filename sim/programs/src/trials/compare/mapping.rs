@@ -149,9 +149,10 @@ impl Pairs {
         let (mut own_left, mut calm_left) = (Vec::new(), Vec::new());
         for [heres, theres] in by_content.into_values() {
             for (nth, here) in heres.iter().enumerate() {
-                for other in nth.saturating_sub(TIE_DISTANCE_MAX)..theres.len().min(nth + TIE_DISTANCE_MAX + 1) {
+                let near = theres.iter().enumerate().take(nth + TIE_DISTANCE_MAX + 1);
+                for (other, there) in near.skip(nth.saturating_sub(TIE_DISTANCE_MAX)) {
                     let pairs = if other == nth { &mut self.same } else { &mut self.tied };
-                    pairs.insert(pair(*here, theres[other]));
+                    pairs.insert(pair(*here, *there));
                 }
             }
             own_left.extend(heres.iter().skip(theres.len()).map(|at| (own[*at].outline, *at)));

@@ -129,8 +129,8 @@ impl Comparison<'_> {
             return false;
         }
         let mut evidence = vec![Evidence::Flow, Evidence::Hint];
-        // Some table has nearly always skipped a small number, so that counts only if one run refuses the request.
-        let [here, there] = [own, calm].map(|heard| (400..500).contains(&heard.answer.status));
+        // Some table has nearly always skipped a small number, so that counts only if one run misses the object.
+        let [here, there] = [own, calm].map(|heard| matches!(heard.answer.status, 400 | 404 | 422));
         evidence.extend((here != there).then_some(Evidence::Catalogue));
         !self.mapping.skipped(&evidence).is_disjoint(&own.fixed_ids)
     }

@@ -184,7 +184,12 @@ impl Node {
 
     fn collect_leaves<'a>(&'a mut self, path: &mut FieldPath, all: &mut BTreeMap<FieldPath, Vec<&'a mut Leaf>>) {
         if let Self::Leaf(leaf) = self {
-            return all.entry(path.clone()).or_default().push(leaf);
+            if let Some(leaves) = all.get_mut(path) {
+                leaves.push(leaf);
+            } else {
+                all.insert(path.clone(), vec![leaf]);
+            }
+            return;
         }
         for (step, child) in self.children_mut() {
             path.push(step.clone());

@@ -10,7 +10,7 @@ use super::tree::{ID, NOISE, replaced};
 use crate::trials::places::is_token;
 
 /// A word is known by at most so many bytes before it.
-const AFTER_BYTES_MAX: usize = 40;
+pub(super) const AFTER_BYTES_MAX: usize = 40;
 
 /// A token of so many bytes may be a signature or a key.
 const OPAQUE_BYTES_MIN: usize = 24;

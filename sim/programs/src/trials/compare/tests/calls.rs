@@ -88,3 +88,14 @@ fn ids_of_rows_may_differ_in_calls_and_those_of_providers_in_rows() {
     repeated.calls.insert(0, made("ch_1", Call { is_in_doubt: true, ..charge() }));
     assert_eq!(excesses(&repeated, &run(2, "ch_1")), [RepeatInDoubt]);
 }
+
+#[test]
+fn an_id_that_the_provider_only_repeats_excuses_nothing() {
+    for (line, body) in [("POST /refunds", "data[order_id]=@"), ("POST /refunds/@", "")] {
+        let [run, calm] = ["1", "2"].map(|id| {
+            let response = json!({ "order_id": id }).to_string();
+            called(&[Call { response, ..call(&line.replace('@', id), &body.replace('@', id)) }])
+        });
+        assert_eq!(excesses(&run, &calm), [Changed], "{line}");
+    }
+}

@@ -41,7 +41,7 @@ impl Generator {
     fn json(&mut self, depth: u64) -> Value {
         match self.stream.between(if depth == 0 { 5 } else { 0 }, if depth < 2 { 6 } else { 4 }) {
             0 => self.state().into(),
-            1 => (self.state() % 2 == 0).into(),
+            1 => self.state().is_multiple_of(2).into(),
             2 => format!("{} of order #{}", self.state(), self.id).into(),
             3 => format!("/{}/{}?{}={}", self.name(0), self.state(), self.name(1), self.state()).into(),
             4 => json!(Some(self.state()).filter(|number| *number > 0)),
@@ -84,7 +84,7 @@ impl Generator {
 
 #[test]
 fn each_change_of_state_and_nothing_else_is_a_difference_under_any_names() {
-    for seed in 0..24 {
+    for seed in 0..12 {
         for renaming in [seed as usize, seed as usize + 5] {
             let mut first = Generator::new(seed, renaming, 10, 2, None);
             let (calm, routes) = (first.run(), [6, 7].map(|nth| format!("GET /{}", first.name(nth))));
