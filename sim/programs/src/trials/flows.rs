@@ -150,13 +150,7 @@ pub(super) fn plain(pieces: &[Piece]) -> String {
 /// The numbers that a request sends as they were recorded, where ids stand: in its path, in fields for ids, and in arguments
 /// without a name.
 pub(crate) fn fixed_ids(request: &TrialRequest) -> BTreeSet<u64> {
-    let literal = |pieces| filled(pieces, &mut |_, _| Some("null".to_owned()));
-    let message = Message {
-        target: String::from_utf8_lossy(&literal(&request.path)).into_owned(),
-        headers: request.headers.iter().map(|(name, value)| (name.clone(), plain(value))).collect(),
-        body: literal(&request.body),
-        ..Message::default()
-    };
+    let message = without_flows(request);
     let fields = routes::fields(&message);
     let is_call = fields.iter().any(|(path, _)| path == ".jsonrpc");
     let takes_ids = |path: &str| {
@@ -165,6 +159,17 @@ pub(crate) fn fixed_ids(request: &TrialRequest) -> BTreeSet<u64> {
     };
     let values = fields.iter().filter(|(path, _)| takes_ids(path)).map(|(_, value)| value.as_str());
     values.chain(routes::path(&message).split('/')).filter_map(|word| word.parse().ok()).collect()
+}
+
+/// A request with `null` for each value that flows into its path or body.
+pub(super) fn without_flows(request: &TrialRequest) -> Message {
+    let literal = |pieces| filled(pieces, &mut |_, _| Some("null".to_owned()));
+    Message {
+        target: String::from_utf8_lossy(&literal(&request.path)).into_owned(),
+        headers: request.headers.iter().map(|(name, value)| (name.clone(), plain(value))).collect(),
+        body: literal(&request.body),
+        ..Message::default()
+    }
 }
 
 /// The passwords, tokens and cookies that these requests send.

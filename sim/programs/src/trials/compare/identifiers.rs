@@ -15,14 +15,11 @@ use super::{
     tree::{ID, Leaf, Node, Syntax, name_of, replaced},
     words::AFTER_BYTES_MAX,
 };
-use crate::{
-    protocols::http::Message,
-    trials::{
-        flows::{filled, plain},
-        places::LONG,
-        routes,
-        script::{Heard, Part, Played},
-    },
+use crate::trials::{
+    flows::{plain, without_flows},
+    places::LONG,
+    routes,
+    script::{Heard, Part, Played},
 };
 
 const HINTS: [&str; 4] = ["id", "pk", "uid", "uuid"];
@@ -267,13 +264,7 @@ fn take_mentions(leaf: &mut Leaf, is_issued: impl Fn(&Mention<'_>) -> bool) {
 
 /// The names of the fields in which a request sends a number that does not flow.
 fn fields_with_own_numbers(request: &TrialRequest) -> Vec<String> {
-    let literal = |pieces| filled(pieces, &mut |_, _| Some("null".to_owned()));
-    let message = Message {
-        target: String::from_utf8_lossy(&literal(&request.path)).into_owned(),
-        headers: request.headers.iter().map(|(name, value)| (name.clone(), plain(value))).collect(),
-        body: literal(&request.body),
-        ..Message::default()
-    };
+    let message = without_flows(request);
     let numbers = routes::fields(&message).into_iter().filter(|(_, value)| value.parse::<u64>().is_ok());
     numbers.map(|(path, _)| last_word(&path).to_owned()).collect()
 }
