@@ -89,9 +89,9 @@ impl Run<'_> {
         let mut viewers = files.hosts.iter().filter(is_ours).filter_map(|host| Some((host, host.name_of(path)?)));
         let Store::Server { product, is_open } = *store else {
             if let Some((host, name)) = viewers.next() {
-                // That of a project is the same in every checkout.
-                let in_project = host.spec.directory.as_ref().and_then(|folder| name.strip_prefix(folder).ok());
-                let name = in_project.unwrap_or(&name);
+                // A relative name is the same in every checkout.
+                let project = host.spec.directory.as_ref().filter(|folder| folder.parent().is_some());
+                let name = project.and_then(|folder| name.strip_prefix(folder).ok()).unwrap_or(&name);
                 sqlite::read(files, path, &format!("{}:{}", shown_name(host.spec), name.display()), &mut raw.reading);
             }
             return Ok(());

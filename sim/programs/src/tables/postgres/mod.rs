@@ -18,7 +18,9 @@ use super::{
 };
 use crate::trials::evidence::Column;
 
-/// Smaller numbers are those of the system's own objects and files.
+/// From here on, `initdb` and `postgres --single` number their objects and files.
+const FIRST_SETUP_OID: usize = 12_000;
+/// From here on, a server does.
 const FIRST_USER_OID: usize = 16_384;
 const SUPERUSER_OID: usize = 10;
 
@@ -33,7 +35,8 @@ const TABLES: &str = "
     select r.oid, 'only ' || c.oid::regclass::text, nullif(r.relnamespace::regnamespace::text, 'public'), r.relname,
         case c.relpersistence when 'p' then pg_relation_filepath(c.oid) end
     from pg_class c join pg_class r on r.oid = coalesce(pg_partition_root(c.oid)::oid, c.oid)
-    where c.oid >= 16384 and c.relkind = 'r' and c.relpersistence <> 't'";
+    where c.oid >= 12000 and c.relkind = 'r' and c.relpersistence <> 't'
+        and c.relnamespace::regnamespace::text not in ('pg_catalog', 'information_schema')";
 
 /// A domain has the output function of its base type.
 const COLUMNS: &str = "
@@ -69,11 +72,13 @@ impl Dialect for Postgres {
         let (mut names, mut databases) = (names_in(files, &folder.join(DATABASES_FILE)), Vec::new());
         for oid in files.names(&folder.join("base")).iter().filter_map(|name| name.parse::<usize>().ok()) {
             let own = folder.join(format!("base/{oid}"));
-            let is_used = |name: &String| {
-                name.parse().is_ok_and(|number: usize| number >= FIRST_USER_OID)
-                    && files.state(&own.join(name)) != FileState::Untouched
+            let is_used = |name: &String| match name.parse::<usize>() {
+                Ok(FIRST_USER_OID..) => files.state(&own.join(name)) != FileState::Untouched,
+                Ok(FIRST_SETUP_OID..) => matches!(files.state(&own.join(name)), FileState::Opened { bytes: 1.., .. }),
+                _ => false,
             };
-            if files.names(&own).iter().any(is_used) {
+            let is_template = names.get(&oid).is_some_and(|name| name == "template0" || name == "template1");
+            if !is_template && files.names(&own).iter().any(is_used) {
                 databases.push((own, names.remove(&oid)));
             }
         }
