@@ -103,7 +103,7 @@ pub(crate) struct ProgramArguments {
     /// Demand that the test's webhooks at this route may come twice and out of order, such as "POST /hooks/*"; repeatable
     #[arg(long, value_name = "ROUTE")]
     pub(crate) test_webhook: Vec<String>,
-    /// When comparing the test's responses, ignore this JSON field, and other lines that contain this text; repeatable
+    /// Do not compare this JSON field, table, column, provider or provider's route, nor lines with this text; repeatable
     #[arg(long, value_name = "FIELD")]
     pub(crate) test_ignore: Vec<String>,
     /// The date at which runs begin, such as 2030-06-01 or 2030-06-01T12:00:00Z. With `today`, certificates that were made
