@@ -90,6 +90,18 @@ pub(crate) mod hold {
     }
 }
 
+pub(crate) mod probe {
+    /// No program makes a call here.
+    pub(crate) const fn call_of(_: &dacapo_harness::plan::Step) -> Option<()> {
+        None
+    }
+}
+
+pub(crate) mod refusals {
+    #[derive(Debug, Default)]
+    pub(crate) struct Refusals;
+}
+
 pub(crate) mod fork_server {
     pub(crate) use crate::error::ForkServerError;
 }

@@ -248,6 +248,7 @@ fn equivalent_kills_are_dropped_and_no_reset_is() {
     assert_eq!(struck("send:db send:db", "db", &strikes::KINDS), ["app1 app2 response db1 db2", "db1 db2"]);
 }
 
+#[cfg(all(target_os = "linux", not(elsewhere)))]
 #[test]
 fn a_transaction_of_sqlite_is_one_step_and_is_killed_before_in_and_after_its_commit() {
     let (mut sale, host) = (footprint("read:seats write:seats"), NodeName::of("app-0"));
