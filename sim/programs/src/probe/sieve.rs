@@ -152,7 +152,7 @@ impl<'a> Sieve<'a> {
         Hit {
             access: named.map_or_else(|| "next statement".to_owned(), |event| event.name.clone()),
             previous: read.or(earlier.last()).map(|event| event.name.clone()),
-            still_waits: false,
+            ..Hit::default()
         }
     }
 

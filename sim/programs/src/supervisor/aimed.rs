@@ -25,6 +25,9 @@ use crate::{
 /// For so long a rival may take. One that takes longer probably waits for a lock of the held request.
 const RIVAL_NS: u64 = 2 * SECOND_NS;
 
+/// Whoever closes its connection sooner after a held message has not waited for a reply.
+const TIMEOUT_MIN_NS: u64 = SECOND_NS / 10;
+
 const UNAVAILABLE: &str = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\nContent-Length: 43\r\n\
     Connection: close\r\n\r\n{\"error\":{\"message\":\"Service Unavailable\"}}";
 const MAIL_UNAVAILABLE: &str = "451 4.3.0 Try again later\r\n";
@@ -39,6 +42,9 @@ pub(super) struct Aimed {
     held: Option<Held>,
     /// That of the message at the step.
     connection: Option<u64>,
+    /// When that message was sent.
+    sent_ns: u64,
+    is_given_up: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,12 +71,21 @@ impl Aimed {
             _ => return None,
         };
         let lacks_rival = script.0.iter().any(|step| matches!(step, Move::Meet(_)));
-        Some(Self { aim, step, lacks_rival, state: State::Early, held: None, connection: None })
+        Some(Self {
+            aim,
+            step,
+            lacks_rival,
+            state: State::Early,
+            held: None,
+            connection: None,
+            sent_ns: 0,
+            is_given_up: false,
+        })
     }
 
     pub(super) fn hit(&self, sieve: &Sieve<'_>) -> Option<Hit> {
         let held = self.held.filter(|_| !self.lacks_rival)?;
-        Some(Hit { still_waits: self.state == State::Silent, ..sieve.hit(held) })
+        Some(Hit { still_waits: self.state == State::Silent, is_given_up: self.is_given_up, ..sieve.hit(held) })
     }
 }
 
@@ -114,6 +129,9 @@ impl Run<'_> {
     pub(super) fn aim_at_packet(&mut self, packet: &Packet, event: Option<EventId>) -> io::Result<()> {
         let (Some(aimed), Some(probe), 0) = (&mut self.aimed, &mut self.probe, packet.way) else { return Ok(()) };
         if aimed.connection == Some(packet.connection) {
+            let has_waited =
+                matches!(aimed.state, State::Holding { .. }) && self.now_ns >= aimed.sent_ns + TIMEOUT_MIN_NS;
+            aimed.is_given_up |= has_waited && packet.bytes.is_empty();
             return self.answer_for_provider(packet);
         }
         let Some(event) = event.filter(|_| aimed.state == State::Awaiting) else { return Ok(()) };
@@ -121,6 +139,7 @@ impl Run<'_> {
         let what = format!("the {name} from {}", aimed.step.host);
         let start = probe.sent_bytes(packet.connection) - packet.bytes.len();
         (aimed.held, aimed.connection) = (Some(Held::Message(event)), Some(packet.connection));
+        aimed.sent_ns = self.now_ns;
         if !matches!(&aimed.aim, Aim::Hold(hold) if hold.lead_us == 0) {
             probe.calls.doubt(packet.connection);
         }

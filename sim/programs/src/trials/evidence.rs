@@ -91,4 +91,6 @@ pub(crate) struct Hit {
     pub(crate) previous: Option<String>,
     /// The caller still waits for a silent provider at the end of the run.
     pub(crate) still_waits: bool,
+    /// The sender of a held message has timed out, and closed its connection.
+    pub(crate) is_given_up: bool,
 }

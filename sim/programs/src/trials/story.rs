@@ -46,6 +46,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) ->
     let (verdict, severity) = (finding.verdict, finding.verdict.severity(trial));
     let tried: Vec<&Heard> = [0, 1].into_iter().flat_map(|n| run.of(Part::Tried(n))).collect();
     let done = match tried[..] {
+        _ if verdict == Verdict::StepIsMissed => done_in_vain(trial),
         [first, second] => done_to_pair(trial, run, [first, second]),
         _ => done_to_one(plan, trial, run),
     };
@@ -108,6 +109,12 @@ impl Story {
         let violation = heading.is_none().then(|| Violation { property, sentence, step, message: text.clone(), steps });
         (InProgram::Compared { warning: heading.map(|heading| (heading, about)), text, done, difference }, violation)
     }
+}
+
+fn done_in_vain(trial: &Trial) -> Done {
+    let aim = trial.aim.as_ref().map(Aim::to_string).unwrap_or_default();
+    let short = format!("was sent, but its aim ({aim}) was missed");
+    Done { long: format!("{short}."), short }
 }
 
 fn done_to_pair(trial: &Trial, run: &Played, [first, second]: [&Heard; 2]) -> Done {
@@ -185,6 +192,7 @@ fn outcome(verdict: Verdict, tried: &[&Heard]) -> Option<String> {
             let failed = tried.iter().find(|heard| heard.answer.status == 500)?;
             Some(format!("{} answers 500, but never if they are sent in turn", failed.line))
         }
+        Verdict::StepIsMissed => Some("if the application has changed, run the campaign again".to_owned()),
         Verdict::CallTimesOut => Some("the caller still waits after 2 minutes; give the call a timeout".to_owned()),
         _ => None,
     }

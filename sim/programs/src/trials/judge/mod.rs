@@ -25,6 +25,9 @@
 //! **Nothing counts before it was checked.** The nearest baseline is made again with another seed, clock and timing, and what
 //! then differs is noise. A violation is run again with the long rest, unless an earlier trial had the very same differences.
 //!
+//! A hold that outlasts its sender's timeout is no race, and is not judged: silence and resets try that failure. A trial whose
+//! step never comes warns of that.
+//!
 //! A finding belongs to the route whose work was held or struck.
 
 mod providers;
@@ -120,7 +123,14 @@ pub(crate) fn judge(runs: &Runs, plan: &Plan, trial: &Trial, run: &Played) -> Re
         }
     };
     let judge = Judge { play, plan, trial, rules: Rules::of(trial, &runs.test.ignored), rest_us: REST_US };
-    Ok(judge.decide(run, &runs.examined)?.map(|finding| story::of(plan, trial, run, &finding)))
+    let finding = judge.decide(run, &runs.examined)?.or_else(|| missed_step(trial, run));
+    Ok(finding.map(|finding| story::of(plan, trial, run, &finding)))
+}
+
+/// A saved trial would pass in silence once a change has renamed its step.
+fn missed_step(trial: &Trial, run: &Played) -> Option<Finding> {
+    let has_step = matches!(trial.aim, Some(Aim::Hold(_) | Aim::Unavailable(_) | Aim::Silence(_)));
+    (has_step && run.hit.is_none()).then(|| Finding::bare(Verdict::StepIsMissed))
 }
 
 /// The finding for a run that ends since a host does not get over a power cut. None if the trial demands durability.
@@ -155,6 +165,9 @@ impl Examined {
 impl Judge<'_> {
     fn decide(mut self, run: &Played, examined: &Examined) -> Judgement {
         self.check_that_it_tests(run)?;
+        if run.hit.as_ref().is_some_and(|hit| hit.is_given_up) {
+            return Ok(None);
+        }
         let Some(mut finding) = self.without_noise(run)? else { return Ok(None) };
         if excuses_power_cut(self.plan, self.trial) {
             if finding.verdict.may_mend() {

@@ -187,6 +187,20 @@ fn a_rival_may_stop_a_job_but_a_job_may_not_undo_its_rival() {
 }
 
 #[test]
+fn a_hold_is_no_race_once_its_sender_has_timed_out_and_warns_if_its_step_never_comes() {
+    let trial = trying(&[1, 2], Some(Aim::Hold(Hold::of(step()))));
+    let held = |is_given_up| Played {
+        hit: Some(Hit { is_given_up, ..Hit::default() }),
+        ..showing(1).with_statuses(&[200, 200])
+    };
+    assert_eq!(verdict(&trial, || held(false), counting), Some(Verdict::AsIfInTurn));
+    assert_eq!(verdict(&trial, || held(true), counting), None);
+    assert!(missed_step(&trial, &held(false)).is_none());
+    assert!(missed_step(&trial, &counting(IN_ORDER)).is_some());
+    assert!(missed_step(&trying(&[1, 2], None), &counting(IN_ORDER)).is_none());
+}
+
+#[test]
 fn a_webhook_that_counts_twice_is_a_violation_only_if_it_is_named() {
     for (is_named, severity) in [(true, Severity::Violation), (false, Severity::Warning)] {
         let mut trial = trying(&[1, 1], Some(Aim::Twice { is_named }));

@@ -40,6 +40,7 @@ pub(crate) enum Verdict {
     MendsLate,
     ForgetsAtRestart,
     LostAtPowerCut,
+    StepIsMissed,
     CallInDoubt,
     BookkeepingDiffers,
     RepairedLater,
@@ -143,6 +144,7 @@ impl Verdict {
                 "lost_at_power_cut",
                 "a power cut loses or damages data; it is a violation if `--faults` names power-cut",
             ),
+            Self::StepIsMissed => ("step_is_missed", "a trial has missed the step that it aims at, so it shows little"),
             Self::CallInDoubt => {
                 ("call_in_doubt", "a call whose outcome was unknown is lost, or repeated without an idempotency key")
             }
