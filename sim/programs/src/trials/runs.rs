@@ -98,6 +98,10 @@ impl Runs {
             all.1 += played.heard.iter().map(|heard| heard.answer.body.len() + 1_024).sum::<usize>();
             all.1 += played.accesses.iter().map(|access| 64 * access.reads.len() + 1_024).sum::<usize>();
             all.1 += played.calls.iter().map(|call| call.body.len() + call.response.len()).sum::<usize>();
+            for table in played.readings.iter().flat_map(|reading| &reading.tables) {
+                let values = table.added.iter().chain(&table.removed).flatten();
+                all.1 += values.map(|value| value.as_str().map_or(0, str::len) + 64).sum::<usize>();
+            }
             if all.1 > KEPT_BYTES_MAX {
                 *all = Default::default();
             }

@@ -60,6 +60,19 @@ impl Rules {
         self.compare(runs, &|comparison| comparison.of_responses(responses))
     }
 
+    /// Whether a table is still compared at the last reading. If not, a lack of differences there says nothing.
+    pub(super) fn compares_to_the_end(&self, runs: [&Played; 2], name: &str) -> bool {
+        let readings = || runs.into_iter().flat_map(|run| &run.readings);
+        let mut versions = readings().flat_map(|reading| &reading.tables).filter(|table| table.name == name);
+        if versions.any(|table| readings().any(|last| last.part == Part::After && last.is_unread(table))) {
+            return false;
+        }
+        let mapping = self.mapping(runs);
+        let comparison = Comparison { rules: self, mapping: &mapping };
+        let mut changes = responses::pairs(runs).into_iter().filter(|[own, _]| own.part >= Part::Look && !own.is_read);
+        !changes.any(|pair| comparison.is_misled(pair))
+    }
+
     /// Most runs are equal as they are, so identifiers are mapped only once something differs.
     fn compare(&self, runs: [&Played; 2], differences: &dyn Fn(&Comparison<'_>) -> Vec<Difference>) -> Vec<Difference> {
         let unmapped = differences(&Comparison { rules: self, mapping: &Mapping::default() });

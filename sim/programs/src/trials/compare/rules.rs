@@ -103,7 +103,9 @@ impl Rules {
             let ending = format!(".{}", ignored.replace("[]", ""));
             match scope {
                 FieldScope::Table(table) => {
-                    format!(".{table}{}", dotted(path)).to_lowercase().ends_with(&ending.to_lowercase())
+                    // The field `invoiceNumber` of a response is kept in the column `invoice_number`.
+                    let plain = |name: &str| name.to_lowercase().replace('_', "");
+                    plain(&format!(".{table}{}", dotted(path))).ends_with(&plain(&ending))
                 }
                 _ => dotted(path).ends_with(&ending),
             }

@@ -6,7 +6,7 @@ use dacapo_harness::plan::TrialRequest;
 
 use super::{
     Finding, IN_ORDER, Judge, Judgement, Kind, Mismatch, ONLY_FIRST, REVERSED, Verdict,
-    weight::{Fit, excess_of},
+    weight::{Fit, excess_of, is_of_response},
 };
 use crate::trials::{
     compare::{CallExcess, Difference, shape},
@@ -44,7 +44,8 @@ impl Judge<'_> {
             search.is_explained |= self.was_cut_short(&search.of_state)?;
         }
         if !search.is_explained && search.of_responses.is_empty() {
-            return Ok(Some(Finding { verdict: Verdict::AsIfInTurn, mismatches: search.of_state }));
+            let verdict = self.verdict_on_state(racers, &search.of_state)?;
+            return Ok(Some(Finding { verdict, mismatches: search.of_state }));
         }
         if !is_slow_call && self.has_error_of_race(racers)? {
             return Ok(Some(Finding::bare(Verdict::NoErrorInRace)));
@@ -173,6 +174,15 @@ impl Judge<'_> {
             return std::cmp::min_by_key(straight, paired_with([1, 0]), Vec::len);
         }
         straight
+    }
+
+    /// What violates `created_twice` by its responses keeps that name, although rows or calls show it too.
+    fn verdict_on_state(&self, racers: [&Heard; 2], mismatches: &[Mismatch]) -> Result<Verdict, String> {
+        let reads_agree = mismatches.iter().any(|it| !it.differences.iter().any(is_of_response));
+        if reads_agree && self.is_copy() && self.verdict_on_responses(racers)? == Verdict::CreatedTwice {
+            return Ok(Verdict::CreatedTwice);
+        }
+        Ok(Verdict::AsIfInTurn)
     }
 
     fn verdict_on_responses(&self, racers: [&Heard; 2]) -> Result<Verdict, String> {

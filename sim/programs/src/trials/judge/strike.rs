@@ -4,7 +4,7 @@
 
 use super::{
     Conditions, Finding, Judge, Judgement, Kind, Mismatch, ONLY_FIRST, Verdict,
-    weight::{Fit, excess_of},
+    weight::{Fit, excess_of, is_of_response},
 };
 use crate::trials::{
     compare::shape,
@@ -35,7 +35,8 @@ impl Judge<'_> {
         if is_confirmed && Kind::of(self.trial) == Kind::Delay {
             return Ok(Some(Finding { verdict: Verdict::AsIfInTurn, mismatches }));
         }
-        Ok(Some(name_the_damage(run, is_confirmed, mismatches, &all)))
+        let shown = shown_by_later_responses(run, is_confirmed, &mismatches, &all);
+        Ok(Some(shown.unwrap_or_else(|| name_the_damage(run, is_confirmed, mismatches, &all))))
     }
 
     fn baselines_of(&self, run: &Played, tried: &Heard) -> Result<&'static [Way], String> {
@@ -46,6 +47,23 @@ impl Judge<'_> {
         let is_as_usual = calm.of(Part::Tried(0)).all(|usual| shape(&usual.answer) == shape(&tried.answer));
         Ok(if is_as_usual { &[ONLY_FIRST] } else { &[Way::Omitted, ONLY_FIRST] })
     }
+}
+
+/// What violates `works_again` by its responses keeps that name, although rows show it sooner. Acceptances go by the name.
+fn shown_by_later_responses(
+    run: &Played,
+    is_confirmed: bool,
+    mismatches: &[Mismatch],
+    all: &[Mismatch],
+) -> Option<Finding> {
+    let of_all = all.iter().map(Mismatch::in_responses).collect::<Option<Vec<_>>>()?;
+    let of_calm = mismatches.iter().filter_map(Mismatch::in_responses).collect();
+    let mut finding = name_the_damage(run, is_confirmed, of_calm, &of_all);
+    for told in &mut finding.mismatches {
+        let whole = mismatches.iter().find(|whole| whole.way == told.way)?;
+        told.differences.extend(whole.differences.iter().filter(|it| !is_of_response(it)).cloned());
+    }
+    (finding.verdict == Verdict::WorksAgain).then_some(finding)
 }
 
 /// Chooses the verdict by the part from which a run is wrong. `all` also has the baselines with a restart.
@@ -79,6 +97,12 @@ fn name_the_damage(run: &Played, is_confirmed: bool, mut mismatches: Vec<Mismatc
 }
 
 impl Mismatch {
+    /// None if all responses agree.
+    fn in_responses(&self) -> Option<Self> {
+        let differences: Vec<_> = self.differences.iter().filter(|it| is_of_response(it)).cloned().collect();
+        (!differences.is_empty()).then_some(Self { way: self.way, differences })
+    }
+
     fn agrees_in(&self, parts: &[Part]) -> bool {
         self.differences.iter().all(|difference| !parts.contains(&difference.part))
     }

@@ -128,6 +128,48 @@ fn wrong_rows_only_warn_in_bookkeeping_or_if_repaired_and_a_deletion_repairs_not
 }
 
 #[test]
+fn rows_that_are_not_compared_at_the_end_are_not_repaired() {
+    let with_guests = |guests: u32| {
+        let looked = counting(IN_ORDER).with_rows(Part::Look, "seats", json!([["a", guests]]));
+        looked.with_rows(Part::After, "seats", json!([["a", guests]]))
+    };
+    let unread = || {
+        let mut run = with_guests(1);
+        run.readings[1].unread.push(("db".to_owned(), "it is locked".to_owned()));
+        run
+    };
+    assert_eq!(verdict(&trying(&[1, 2], None), unread, |_| with_guests(2)), Some(Verdict::AsIfInTurn));
+    let misled = |guests: u32, issued: &str| {
+        let mut run = with_guests(guests).with_response(Part::After, 2, 200, issued);
+        let change = run.heard.last_mut().unwrap();
+        (change.is_read, change.fixed_ids) = (false, BTreeSet::from([2]));
+        run
+    };
+    let found = verdict(&trying(&[1, 2], None), || misled(1, r#"{"id":3}"#), |_| misled(2, r#"{"id":2}"#));
+    assert_eq!(found, Some(Verdict::AsIfInTurn));
+}
+
+#[test]
+fn rows_do_not_rename_what_later_responses_show() {
+    let run = |guests: u32, status: u16| {
+        let looked = counting(ONLY_FIRST).with_rows(Part::Look, "seats", json!([["a", guests]]));
+        Played { struck: Some(1), ..looked.with_response(Part::After, 2, status, "{}") }
+    };
+    assert_eq!(verdict(&trying(&[1], None), || run(0, 409), |_| run(1, 200)), Some(Verdict::WorksAgain));
+    assert_eq!(verdict(&trying(&[1], None), || run(0, 200), |_| run(1, 200)), Some(Verdict::ConfirmedIsDone));
+}
+
+#[test]
+fn rows_do_not_rename_what_is_created_twice() {
+    let run = |guests: u32, status: u16| {
+        let raced = showing(1).with_statuses(&[201]).with_response(Part::Tried(1), 1, status, "{}");
+        raced.with_rows(Part::Look, "seats", json!([["a", guests]]))
+    };
+    assert_eq!(verdict(&trying(&[1, 1], None), || run(2, 201), |_| run(1, 409)), Some(Verdict::CreatedTwice));
+    assert_eq!(verdict(&trying(&[1, 1], None), || run(2, 201), |_| run(1, 201)), Some(Verdict::AsIfInTurn));
+}
+
+#[test]
 fn a_call_in_doubt_may_come_again_without_a_key_but_not_with_a_new_one() {
     let with_keys = |keys: [Option<&str>; 2]| {
         let [first, second] = keys.map(|key| key.map(str::to_owned));

@@ -95,7 +95,9 @@ impl Judge<'_> {
         let stays = |it: &&Difference| {
             it.part == Part::After || it.part == last_look && self.rules.is_deleted_later(run, calm, it)
         };
-        &wrong - &differences.iter().filter(stays).filter_map(table_of).collect()
+        let mut repaired: BTreeSet<&str> = &wrong - &differences.iter().filter(stays).filter_map(table_of).collect();
+        repaired.retain(|table| self.rules.compares_to_the_end([run, calm], table));
+        repaired
     }
 }
 

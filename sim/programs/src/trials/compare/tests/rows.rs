@@ -98,6 +98,13 @@ fn noise_ignored_names_and_unread_stores_are_left_out_and_secrets_are_masked() {
 }
 
 #[test]
+fn an_ignored_field_is_ignored_in_the_spelling_of_its_column() {
+    let run = |number: u32| stored(vec![table("bills", "invoice_number", json!([[number]]))]);
+    assert_eq!(told(&rules(&["invoiceNumber"]), &run(2), &run(1)), NONE);
+    assert_ne!(told(&rules(&["number"]), &run(2), &run(1)), NONE);
+}
+
+#[test]
 fn one_changed_row_shows_among_thousands() {
     let run =
         |last: &str| stored(vec![users((1..=2_000).map(|n| json!([n, if n < 2_000 { "a" } else { last }])).collect())]);
