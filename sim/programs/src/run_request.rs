@@ -154,6 +154,8 @@ pub(crate) enum Seen {
     Refused { socket: (usize, u32), hosts: [usize; 2], port: u32 },
     /// The simulator sends this text to a socket, in the name of a provider.
     Reply((usize, u32), String),
+    /// What a socket has sent is held no longer.
+    Released((usize, u32)),
     /// The blocked threads of a host: the call, the socket or 0, and since when in microseconds.
     Waits(usize, Vec<(String, u32, u64)>),
 }

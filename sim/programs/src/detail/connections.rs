@@ -47,7 +47,7 @@ struct Connection {
     /// The last action, if it tells a size: its way, its id, and the bytes so far.
     bulk: Option<(usize, u64, u64)>,
     /// What the simulator has sent in the listener's name, and the caller has not read yet.
-    forged: Option<String>,
+    forged: VecDeque<String>,
 }
 
 /// What one end sends.
@@ -74,7 +74,7 @@ impl Connections {
     /// The next bytes that a caller reads are these, and none of the listener reach it any more.
     pub(super) fn expect(&mut self, caller: Socket, text: String) {
         if let Some(connection) = self.ends.get(&caller).and_then(|(id, _)| self.all.get_mut(id)) {
-            connection.forged = Some(text);
+            connection.forged.extend((!text.is_empty()).then_some(text));
             self.ends.retain(|_, end| *end != (connection.id, 1));
         }
     }
@@ -108,6 +108,22 @@ impl Observer {
         self.add(thread, tie, action);
     }
 
+    /// The messages of a caller that a trial has held are told now, when they take effect.
+    pub(super) fn released(&mut self, caller: Socket) {
+        let Connections { all, ends, .. } = &mut self.connections;
+        let Some(connection) = ends.get(&caller).and_then(|(id, _)| all.get_mut(id)) else { return };
+        for (_, id, tie) in &mut connection.ways[0].unread {
+            let Some(mut action) = self.actions.remove(&*id) else { continue };
+            self.last_id += 1;
+            if let Some(call) = connection.calls.iter_mut().find(|call| call.0 == *id) {
+                call.0 = self.last_id;
+            }
+            (*id, tie.cause) = (self.last_id, Some(self.last_id));
+            (action.id, action.step, action.at) = (self.last_id, self.step, self.now);
+            self.actions.insert(self.last_id, action);
+        }
+    }
+
     /// Who has called, and for what. One process calls as all customers.
     fn caller(&mut self, socket: Socket, host: usize) -> (Thread, Tie) {
         let known = self.connections.calling.remove(&socket).filter(|_| socket.0 == host || self.racer.is_some());
@@ -130,7 +146,7 @@ impl Observer {
             (_, ..=-1) => self.close(&mut connection, way, thread, Some(&error_of(call))),
             (Verb::Hangup, _) => self.close(&mut connection, way, thread, None),
             (Verb::Receive, 1..) => {
-                if let Some(text) = connection.forged.take().filter(|text| !text.is_empty()) {
+                if let Some(text) = connection.forged.pop_front() {
                     let (mut sent, listener) = (*call, Thread::any(connection.hosts[1]));
                     (sent.verb, sent.result, sent.data) = (Verb::Send, text.len() as i64, text.as_bytes());
                     self.send(&mut connection, 1, listener, &sent);

@@ -147,6 +147,7 @@ impl Observer {
             Seen::Connected { sockets, hosts, ports } => self.connected(sockets, hosts, ports),
             Seen::Refused { socket, hosts, port } => self.refused(socket, hosts, port),
             Seen::Reply(socket, text) => self.connections.expect(socket, text),
+            Seen::Released(socket) => self.released(socket),
             Seen::Waits(host, waits) => self.waits(host, waits),
             Seen::Call(host, bytes) => {
                 let Some(call) = Call::decode(&bytes) else { return };

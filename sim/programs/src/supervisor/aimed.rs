@@ -178,15 +178,17 @@ impl Run<'_> {
         if self.release_ns().is_none_or(|until_ns| until_ns > self.now_ns) {
             return Ok(());
         }
-        if let Some(connection) = self.aimed.as_ref().and_then(|aimed| aimed.connection) {
-            self.network.release(connection, self.now_ns);
-        }
+        let connection = self.aimed.as_ref().and_then(|aimed| aimed.connection);
+        let caller = connection.and_then(|connection| self.network.release(connection, self.now_ns));
         self.end_aim();
-        self.record(&simulator(), What::Said { text: "releases what it has held".to_owned() })
+        self.record(&simulator(), What::Said { text: "releases what it has held".to_owned() })?;
+        caller.map_or(Ok(()), |socket| self.tell_seen(Seen::Released(socket)))
     }
 
     fn begin_hold(&mut self, text: String) -> io::Result<()> {
         if let Some(Aimed { aim: Aim::Hold(hold), state, .. }) = &mut self.aimed {
+            // A slow provider excuses a 5xx, as a fault does.
+            self.has_had_fault |= hold.lead_us > 0;
             *state =
                 State::Holding { until_ns: hold.lead_us.saturating_mul(US_NS).saturating_add(self.now_ns + RIVAL_NS) };
         }

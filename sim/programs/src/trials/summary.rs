@@ -65,6 +65,7 @@ impl Learned {
             self.remarks.extend(reading.tables.iter().map(|table| ("rows", table.store.clone())));
             self.remarks.extend(reading.unread.iter().map(|(store, why)| ("stores", format!("{store} ({why})"))));
         }
+        self.remarks.extend(run.gaps.iter().map(|gap| ("note", format!("not compared: {gap}"))));
         for call in run.calls.iter().filter(|call| call.method != "GET") {
             if !ignored.iter().any(|name| name == call.provider.as_str()) {
                 self.remark("calls", call.provider.to_string());

@@ -11,11 +11,11 @@ impl Network {
         }
     }
 
-    pub(in crate::supervisor) fn release(&mut self, id: u64, now_ns: u64) {
-        if let Some(connection) = self.connections.get_mut(&id) {
-            connection.flows[0].held_from = None;
-            self.at(now_ns, Event::Arrival { connection: id, way: 0 });
-        }
+    /// Returns the caller's socket.
+    pub(in crate::supervisor) fn release(&mut self, id: u64, now_ns: u64) -> Option<Socket> {
+        self.connections.get_mut(&id)?.flows[0].held_from = None;
+        self.at(now_ns, Event::Arrival { connection: id, way: 0 });
+        Some(self.connections.get(&id)?.ends[0].as_ref()?.socket)
     }
 
     /// The caller hears nothing more of the listener, not even that it closes.
