@@ -16,7 +16,7 @@ use super::{conflicts::Usage, footprint::Resource, learning::Learned, targets::T
 pub(super) const PAIRS_OF_TARGET_MAX: usize = 4;
 
 /// The rivals of a request are sought among so many that follow it, not counting plain reads.
-const DISTANCE_MAX: usize = 200;
+pub(super) const DISTANCE_MAX: usize = 200;
 
 /// Two requests that race, in the order of the test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,6 +34,10 @@ pub(super) struct Pairs {
     pub(super) chosen: Vec<Pair>,
     /// How many more conflict.
     pub(super) left_out: usize,
+    /// How many cannot meet, since a request between them would have to be sent during the hold.
+    pub(super) indirect: usize,
+    /// Some requests are too far apart to be considered.
+    pub(super) has_distant: bool,
 }
 
 /// A request that can take part in a race.
@@ -57,6 +61,7 @@ enum Kind<'a> {
 /// The lowest is the likeliest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
+    is_indirect: bool,
     lacks_refusal: bool,
     lacks_common_object: bool,
     /// How many kinds use the rarest thing that the two contest.
@@ -68,10 +73,12 @@ struct Rank {
 impl Learned {
     pub(super) fn pairs(&self, targets: &[Target]) -> Pairs {
         let (racers, mut pairs) = (self.racers(targets), Pairs::default());
+        pairs.has_distant = racers.len() > DISTANCE_MAX + 1;
         let mut paid = vec![0; targets.len()];
         for (rank, kinds) in self.conflicting(&racers) {
             let payer = kinds.into_iter().filter_map(Kind::target).min_by_key(|target| paid[*target]);
             match payer.filter(|target| paid[*target] < PAIRS_OF_TARGET_MAX) {
+                _ if rank.is_indirect => pairs.indirect += 1,
                 Some(target) => {
                     paid[target] += 1;
                     pairs.chosen.push(Pair { ids: rank.ids, conflicts: true, is_adjacent: false });
@@ -130,14 +137,22 @@ impl Learned {
                 let Some(users) = first.usage.contested(&second.usage).map(|it| users[it].len()).min() else {
                     continue;
                 };
-                let rank = Rank {
+                let mut rank = Rank {
+                    is_indirect: false,
                     lacks_refusal: !matches!(second.kind, Kind::Refused(..)),
                     lacks_common_object: first.objects.is_disjoint(&second.objects),
                     users,
                     distance: second.id - first.id,
                     ids: [first.id, second.id],
                 };
-                if best.get(&kinds).is_none_or(|other| rank < *other) && self.can_meet(rank.ids) {
+                let is_better = |rank: Rank| best.get(&kinds).is_none_or(|other| rank < *other);
+                if !is_better(rank) || self.are_equal(rank.ids) {
+                    continue;
+                }
+                rank.is_indirect = self.sources_between(rank.ids).is_none();
+                // A request that needs the other's response can meet only its background work.
+                let needs_response = rank.is_indirect || self.uses_response(rank.ids);
+                if is_better(rank) && (!needs_response || self.has_background_work(first.id)) {
                     best.insert(kinds, rank);
                 }
             }
@@ -145,10 +160,8 @@ impl Learned {
         best.into_iter().map(|(kinds, rank)| (rank, kinds)).collect()
     }
 
-    /// A request that uses the other's response can meet only its background work.
-    fn can_meet(&self, ids: [u32; 2]) -> bool {
-        let has_work = || self.step(ids[0]).footprint.accesses.iter().any(|access| access.late_us.is_some());
-        !self.are_equal(ids) && self.sources_between(ids).is_some() && (!self.uses_response(ids) || has_work())
+    fn has_background_work(&self, id: u32) -> bool {
+        self.step(id).footprint.accesses.iter().any(|access| access.late_us.is_some())
     }
 
     fn adjacent(&self, id: u32, racers: &[Racer<'_>]) -> Vec<[u32; 2]> {
@@ -156,7 +169,7 @@ impl Learned {
         let refusal = later().next().filter(|racer| racer.kind.target().is_none());
         let change = later().find(|racer| racer.kind.target().is_some());
         let pairs = refusal.into_iter().chain(change).map(|racer| [id, racer.id]);
-        pairs.filter(|ids| self.can_meet(*ids) && !self.uses_response(*ids)).collect()
+        pairs.filter(|ids| !self.are_equal(*ids) && self.are_independent(*ids)).collect()
     }
 }
 

@@ -41,8 +41,13 @@ impl Learned {
         let id = single.tried[0];
         let recent = (id + 1..rival).rev().filter(|other| self.step(*other).changes).take(AFTER_MAX);
         let mut lifted = self.needs(recent.chain([rival]).collect(), rival).split_off(&(id + 1));
-        lifted.retain(|other| !self.uses_response([id, *other]) && self.sources_between([id, *other]).is_some());
+        lifted.retain(|other| self.are_independent([id, *other]));
         self.with_lifted(single, rival, lifted)
+    }
+
+    /// Whether the second request can be sent before the first.
+    pub(super) fn are_independent(&self, ids: [u32; 2]) -> bool {
+        !self.uses_response(ids) && self.sources_between(ids).is_some()
     }
 
     /// Whether the second request has a value of the first one's response.

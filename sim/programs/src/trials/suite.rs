@@ -41,13 +41,13 @@ use super::{
     flows, har, holds,
     learning::Learned,
     order::{Draft, Drafts, Form, Queue, Tier},
-    pairs::{PAIRS_OF_TARGET_MAX, Pair, Pairs},
+    pairs::{DISTANCE_MAX, PAIRS_OF_TARGET_MAX, Pair, Pairs},
     providers,
     races::{self, TIMINGS_OF_THREADS},
     runs::{self, Runs},
     strikes::{self, Allowed},
     survey::{Survey, Surveyor},
-    targets::{TARGETS_OF_ROUTE_MAX, Target},
+    targets::{TARGETS_OF_ROUTE_MAX, Target, VARIANTS_MAX},
     webhooks::{Delivery, EVENTS_OF_ROUTE_MAX, Webhooks},
 };
 use crate::protocols::secrets;
@@ -85,6 +85,7 @@ struct Backlog {
     tested: VecDeque<Queue<Entry>>,
     untested: VecDeque<Draft>,
     beyond_limits: usize,
+    variants_left_out: usize,
     /// Why calm runs with rivals have failed.
     failures: Vec<String>,
 }
@@ -176,14 +177,21 @@ impl Suite {
         };
         let why = format!("a route is tried with {TARGETS_OF_ROUTE_MAX} footprints");
         add(self.targets_left_out, ["kind of request", "kinds of requests"], &why);
-        let why = format!("the likeliest race, up to {PAIRS_OF_TARGET_MAX} pairs for each request that is tried");
+        let why = format!("each request that is tried gets its {PAIRS_OF_TARGET_MAX} likeliest pairs");
         add(self.pairs.left_out, ["pair of conflicting requests", "pairs of conflicting requests"], &why);
+        let why = "the rival needs a third request, which needs the first one's response";
+        add(self.pairs.indirect, ["race with background work", "races with background work"], why);
         add(self.webhooks.left_out, ["webhook", "webhooks"], &format!("a route is tried with {EVENTS_OF_ROUTE_MAX}"));
         if let Some(backlog) = self.backlog.get().map(lock) {
+            let why = format!("of those with one route and footprint, {VARIANTS_MAX} more race with their copies");
+            add(backlog.variants_left_out, ["request with other contents", "requests with other contents"], &why);
             let why = "a request with very many steps gets only its likeliest";
             add(backlog.beyond_limits, ["hold or strike", "holds and strikes"], why);
             let why = format!("a calm run has failed: {}", backlog.failures.first().map_or("", String::as_str));
             add(backlog.failures.len(), ["rival", "rivals"], &why);
+        }
+        if self.pairs.has_distant {
+            lines.push(format!("races of requests that are more than {DISTANCE_MAX} changes apart"));
         }
         lines
     }
@@ -292,7 +300,9 @@ impl Suite {
             let queue = &mut routes[turn].1;
             backlog.enqueue(queue, self.drafts_without_rival(survey));
             backlog.enqueue(queue, copies);
-            let variants = learned.variants(target, id).into_iter().map(Rivalry::CopyOfVariant);
+            let variants = learned.variants(target, id);
+            backlog.variants_left_out += variants.len().saturating_sub(VARIANTS_MAX);
+            let variants = variants.into_iter().take(VARIANTS_MAX).map(Rivalry::CopyOfVariant);
             queue.add(Tier::Likely, [Rivalry::SecondObject(id)].into_iter().chain(variants).map(Entry::Unsurveyed));
         }
         for (route, mut queue) in routes {

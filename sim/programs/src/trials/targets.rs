@@ -24,7 +24,7 @@ pub(super) const TARGETS_OF_ROUTE_MAX: usize = 12;
 const CANDIDATES_MAX: usize = 3;
 
 /// So many requests of a target that send something else also race with their copies.
-const VARIANTS_MAX: usize = 3;
+pub(super) const VARIANTS_MAX: usize = 3;
 
 /// The changing requests of one route and footprint.
 #[derive(Debug, Clone)]
@@ -89,7 +89,7 @@ impl Learned {
             (field_names(request), (!is_precise).then(|| routes::fields_with_uploads(&message(request))))
         };
         let mut seen = BTreeSet::from([content(tried)]);
-        target.requests.iter().copied().filter(|id| seen.insert(content(*id))).take(VARIANTS_MAX).collect()
+        target.requests.iter().copied().filter(|id| seen.insert(content(*id))).collect()
     }
 
     /// The requests that go to the application, and not to a provider.

@@ -91,6 +91,12 @@ fn events(learned: &Learned, patterns: &[String]) -> Result<Vec<Event>, String> 
         let known = listed(changing().map(|id| learned.step(id).route.clone()).collect());
         return Err(format!("{pattern:?} is named as a webhook, but the test sends no such request; it has {known}"));
     }
+    if let Some(pattern) = patterns.iter().find(|pattern| !changing().any(|id| fits(pattern, id))) {
+        return Err(format!(
+            "{pattern:?} is named as a webhook, but no such request changes something in a replay of the test; let the test \
+             send an event that is accepted, with a signature that does not expire"
+        ));
+    }
     let mut events: Vec<Event> = Vec::new();
     for id in changing() {
         let is_named = patterns.iter().any(|pattern| fits(pattern, id));
@@ -112,5 +118,5 @@ fn looks_like_webhook(request: &TrialRequest) -> bool {
 fn can_swap(learned: &Learned, ids: [u32; 2]) -> bool {
     let [one, other] = ids.map(|id| learned.usage(id));
     let may_conflict = one.conflicts_with(&other) || !one.is_precise() || !other.is_precise();
-    may_conflict && !learned.uses_response(ids) && learned.sources_between(ids).is_some()
+    may_conflict && learned.are_independent(ids)
 }

@@ -189,6 +189,17 @@ fn what_a_rival_needs_is_sent_before_both() {
 }
 
 #[test]
+fn a_rival_that_needs_a_third_request_during_the_hold_is_counted() {
+    let learned = learned(&[
+        r#"POST /posts -> 201 {"id":"a1a1a1a1a1"} -> write:posts | write:feeds"#,
+        r#"GET /posts/a1a1a1a1a1 -> 200 {"nonce":"b2b2b2b2b2"} -> read:posts"#,
+        "POST /purge/b2b2b2b2b2 -> 200 -> write:feeds",
+    ]);
+    let pairs = learned.pairs(&learned.all_targets().0);
+    assert_eq!((pairs.chosen.len(), pairs.indirect), (0, 1));
+}
+
+#[test]
 fn pairs_are_linear_in_the_test_and_the_rest_is_counted() {
     let lines: Vec<String> = (0..100).map(|n| format!("POST /route{n} -> 200 -> read:all write:all")).collect();
     let learned = learned(&lines);
@@ -227,7 +238,9 @@ fn webhooks_come_twice_and_swapped_and_only_named_ones_are_a_demand() {
         "POST /hooks/mail -> 200 -> write:bounces",
         "POST /billing new -> 200 -> write:plans",
         "POST /plans -> 200 -> write:plans",
+        "POST /expired -> 400 ->",
     ]);
+    assert!(Webhooks::of(&learned, &["/expired".to_owned()]).expect_err("it is refused").contains("is accepted"));
     let webhooks = Webhooks::of(&learned, &["/billing".to_owned()]).expect("the route is known");
     let expected = [
         ([1, 1], Aim::Twice { is_named: true }),
