@@ -53,7 +53,15 @@ impl Judge<'_> {
         if search.is_explained {
             return Ok(search.warning);
         }
-        Ok(Some(Finding { verdict: self.verdict_on_responses(racers)?, mismatches: search.of_responses }))
+        let verdict = self.verdict_on_responses(racers)?;
+        let ways: Vec<Way> = search.of_responses.iter().map(|mismatch| mismatch.way).collect();
+        // A warning about rows or calls says more.
+        if verdict == Verdict::AnswersOnly
+            && let Fit::Explains(Some(warning)) = self.best_fit(run, &ways)?
+        {
+            return Ok(Some(warning));
+        }
+        Ok(Some(Finding { verdict, mismatches: search.of_responses }))
     }
 
     pub(super) fn webhook(&self, run: &Played) -> Judgement {

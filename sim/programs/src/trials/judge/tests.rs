@@ -170,6 +170,15 @@ fn rows_do_not_rename_what_is_created_twice() {
 }
 
 #[test]
+fn other_responses_to_racers_hide_no_warning_about_rows() {
+    let run = |guests: u32, status: u16| {
+        showing(1).with_statuses(&[200, status]).with_rows(Part::Look, "visits", json!([["a", guests]]))
+    };
+    assert_eq!(verdict(&trying(&[1, 2], None), || run(1, 200), |_| run(1, 202)), Some(Verdict::AnswersOnly));
+    assert_eq!(verdict(&trying(&[1, 2], None), || run(2, 200), |_| run(1, 202)), Some(Verdict::BookkeepingDiffers));
+}
+
+#[test]
 fn a_call_in_doubt_may_come_again_without_a_key_but_not_with_a_new_one() {
     let with_keys = |keys: [Option<&str>; 2]| {
         let [first, second] = keys.map(|key| key.map(str::to_owned));
