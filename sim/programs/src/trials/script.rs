@@ -295,6 +295,12 @@ impl Writer<'_> {
 }
 
 impl Played {
+    /// The stores whose rows could not be read at some time, each with a reason.
+    pub(super) fn unread(&self) -> BTreeMap<&str, &str> {
+        let all = self.readings.iter().flat_map(|reading| &reading.unread);
+        all.map(|(store, why)| (store.as_str(), why.as_str())).collect()
+    }
+
     pub(super) fn of(&self, part: Part) -> impl Iterator<Item = &Heard> {
         self.heard.iter().filter(move |heard| heard.part == part)
     }

@@ -60,7 +60,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) ->
             operations.push(operation);
         }
     }
-    if let Some(outcome) = outcome(verdict, &tried) {
+    if let Some(outcome) = outcome(verdict, run, &tried) {
         difference.push(format!("  {outcome}"));
         summary.push(outcome);
     }
@@ -186,13 +186,17 @@ fn first_differences<'a>(trial: &Trial, finding: &'a Finding) -> Vec<Told<'a>> {
 }
 
 /// What is wrong, for the verdicts that rest on no difference.
-fn outcome(verdict: Verdict, tried: &[&Heard]) -> Option<String> {
+fn outcome(verdict: Verdict, run: &Played, tried: &[&Heard]) -> Option<String> {
     match verdict {
         Verdict::NoErrorInRace => {
             let failed = tried.iter().find(|heard| heard.answer.status == 500)?;
             Some(format!("{} answers 500, but never if they are sent in turn", failed.line))
         }
         Verdict::StepIsMissed => Some("if the application has changed, run the campaign again".to_owned()),
+        Verdict::RowsUnread => {
+            let stores: Vec<_> = run.unread().iter().map(|(store, why)| format!("{store} ({why})")).collect();
+            Some(format!("only responses were judged for {}", stores.join(", ")))
+        }
         Verdict::CallTimesOut => Some("the caller still waits after 2 minutes; give the call a timeout".to_owned()),
         _ => None,
     }

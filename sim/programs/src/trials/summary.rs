@@ -13,7 +13,7 @@ use super::{
 };
 
 /// The labels of the lines in their order, each with the words before its list.
-const LINES: [(&str, &str); 14] = [
+const LINES: [(&str, &str); 15] = [
     ("flows", ""),
     ("signed", "they repeat only under the recording's seed: "),
     ("reads", ""),
@@ -24,6 +24,7 @@ const LINES: [(&str, &str); 14] = [
     ("jobs", ""),
     ("looks", "sent less often, since they change what the test sees: "),
     ("rows", "compared in "),
+    ("bookkeeping", "differences only warn in "),
     ("calls", "compared for "),
     ("stores", "only responses were judged for "),
     ("hints", ""),
@@ -61,7 +62,10 @@ impl Learned {
 
     /// Says what trials compare besides responses, by a run that has read the tables.
     pub(super) fn remark_on_evidence(&mut self, run: &Played, ignored: &[String]) {
+        let state = self.state_tables(&self.whole);
         for reading in &run.readings {
+            let others = reading.tables.iter().filter(|table| !state.contains(&table.name));
+            self.remarks.extend(others.map(|table| ("bookkeeping", format!("`{}`", table.name))));
             self.remarks.extend(reading.tables.iter().map(|table| ("rows", table.store.clone())));
             self.remarks.extend(reading.unread.iter().map(|(store, why)| ("stores", format!("{store} ({why})"))));
         }

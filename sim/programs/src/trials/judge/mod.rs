@@ -26,7 +26,7 @@
 //! then differs is noise. A violation is run again with the long rest, unless an earlier trial had the very same differences.
 //!
 //! A hold that outlasts its sender's timeout is no race, and is not judged: silence and resets try that failure. A trial whose
-//! step never comes warns of that.
+//! step never comes, or whose rows cannot be read, warns of that.
 //!
 //! A finding belongs to the route whose work was held or struck.
 
@@ -168,7 +168,7 @@ impl Judge<'_> {
         if run.hit.as_ref().is_some_and(|hit| hit.is_given_up) {
             return Ok(None);
         }
-        let Some(mut finding) = self.without_noise(run)? else { return Ok(None) };
+        let Some(mut finding) = self.without_noise(run)? else { return self.unread_rows(run) };
         if excuses_power_cut(self.plan, self.trial) {
             if finding.verdict.may_mend() {
                 finding.verdict = if stays_silent(run) { Verdict::StartsAgain } else { Verdict::LostAtPowerCut };
@@ -205,6 +205,16 @@ impl Judge<'_> {
             "{line} is refused there too ({}), so nothing is tested; if the application has changed, record the test anew",
             answer.status
         ))
+    }
+
+    /// The summary names what no run can read. A store that only this trial has locked or damaged would pass in silence.
+    fn unread_rows(&self, run: &Played) -> Judgement {
+        if run.unread().is_empty() {
+            return Ok(None);
+        }
+        let calm = self.calm(self.carried_out())?;
+        let is_new = run.unread().keys().any(|store| !calm.unread().contains_key(store));
+        Ok(is_new.then(|| Finding::bare(Verdict::RowsUnread)))
     }
 
     /// A trial reaches states that the test does not, with noise of their own.

@@ -46,7 +46,8 @@ impl Judge<'_> {
         after.writes().into_iter().any(|resource| match resource {
             Resource::Table(name) => self.trial.state_tables.contains(name),
             Resource::Provider(_) => false,
-            _ => true,
+            // Beside tables, such a write is a queue's note that the job has ended.
+            _ => self.trial.state_tables.is_empty(),
         })
     }
 

@@ -277,3 +277,13 @@ fn a_later_trial_with_the_same_differences_is_not_run_again() {
         assert_eq!(repeats.get(), expected, "seed {seed}");
     }
 }
+
+#[test]
+fn a_store_that_only_the_trial_cannot_read_is_a_warning() {
+    let locked = || {
+        let unread = vec![("db".to_owned(), "it is locked".to_owned())];
+        Played { readings: vec![Reading { part: Part::Look, tables: Vec::new(), unread }], ..counting(IN_ORDER) }
+    };
+    assert_eq!(verdict(&trying(&[1, 2], None), locked, counting), Some(Verdict::RowsUnread));
+    assert_eq!(verdict(&trying(&[1, 2], None), locked, |_| locked()), None);
+}

@@ -41,6 +41,7 @@ pub(crate) enum Verdict {
     ForgetsAtRestart,
     LostAtPowerCut,
     StepIsMissed,
+    RowsUnread,
     CallInDoubt,
     BookkeepingDiffers,
     RepairedLater,
@@ -145,6 +146,7 @@ impl Verdict {
                 "a power cut loses or damages data; it is a violation if `--faults` names power-cut",
             ),
             Self::StepIsMissed => ("step_is_missed", "a trial has missed the step that it aims at, so it shows little"),
+            Self::RowsUnread => ("rows_unread", "a database that calm runs can read is unreadable after a trial"),
             Self::CallInDoubt => {
                 ("call_in_doubt", "a call whose outcome was unknown is lost, or repeated without an idempotency key")
             }
