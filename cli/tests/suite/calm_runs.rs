@@ -22,7 +22,7 @@ fn neither_a_signature_nor_a_cache_nor_a_refused_file_hides_a_lost_update() {
     const SCRIPT: &str = r#"id=$(post uploads | cut -d'"' -f4); post uploads/$id/$(echo $id | tr a-f A-F)
         curl -s app/parts; post like; curl -s app/likes"#;
     let Some(found) = race("calm-hidden", SCRIPT, "3") else { return };
-    assert_prints(&found, 1, &["POST /uploads/{id}/{id} (as_if_in_turn)", "POST /like (as_if_in_turn)"]);
+    assert_prints(&found, 1, &["GET /parts: parts is 1, but 2", "GET /likes: likes is 1, but 2"]);
 }
 
 #[test]
@@ -30,5 +30,5 @@ fn a_job_is_awaited_and_an_expiry_is_not_and_neither_elapsed_time_nor_a_fixture_
     const SCRIPT: &str = "post visit; curl -s app/rooms/1; post export; post hold; post buy";
     let Some(passed) = race("calm-time", SCRIPT, "1") else { return };
     assert_prints(&passed, 0, &["POST /export gets 6 s", "cannot wait for that of POST /hold"]);
-    assert!(!passed.1.contains("id of POST /visit"), "{}", passed.1);
+    assert!(!passed.1.contains(" flows "), "{}", passed.1);
 }

@@ -1,12 +1,10 @@
 """A kiosk whose routes mislead a careless replay. Only its likes and its uploads lose updates."""
 
 import contextlib
-import json
 import os
 import socket
 import threading
 import time
-from pathlib import Path
 
 counts: dict[str, int] = {"likes": 0}
 cache: dict[str, int] = {}
@@ -17,6 +15,16 @@ def count(name: str) -> None:
     seen = counts[name]
     time.sleep(0.05)
     counts[name] = seen + 1
+
+
+def write(path: str, text: str) -> None:
+    with open(path, "w") as file:
+        file.write(text)
+
+
+def is_held() -> bool:
+    with open("/hold") as file:
+        return file.read() == "held"
 
 
 def handle(path: list[str]) -> tuple[int, object]:
@@ -40,11 +48,11 @@ def handle(path: list[str]) -> tuple[int, object]:
         case ["rooms", "1"]:
             return 200, {"visits": len(visits), "span": visits and round(visits[-1] - visits[0])}
         case ["export"]:
-            threading.Timer(5.7, Path("/export").write_text, ["done"]).start()
+            threading.Timer(5.7, write, ["/export", "done"]).start()
         case ["hold"]:
-            Path("/hold").write_text("held")
-            threading.Timer(30, Path("/hold").write_text, [""]).start()
-        case ["buy"] if not Path("/hold").read_text():
+            write("/hold", "held")
+            threading.Timer(30, write, ["/hold", "free"]).start()
+        case ["buy"] if not is_held():
             return 410, {}
     return 200, {}
 
@@ -52,12 +60,12 @@ def handle(path: list[str]) -> tuple[int, object]:
 def serve(link: socket.socket) -> None:
     with link:
         status, body = handle(link.recv(9999).decode().split()[1].split("/")[1:])
-        text = json.dumps(body)
+        text = str(body).replace("'", '"')
         link.sendall(f"HTTP/1.0 {status} -\r\nContent-Length: {len(text)}\r\n\r\n{text}".encode())
 
 
 with contextlib.suppress(OSError):
-    Path("/var/lib/kiosk/optional").write_text("")
+    write("/var/lib/kiosk/optional", "")
 listener = socket.create_server(("", 80))
 while True:
     threading.Thread(target=serve, args=[listener.accept()[0]]).start()

@@ -3,7 +3,7 @@
 //! * Housekeeping is no effect: a log that nobody reads, or what the reads of several routes write, such as a session.
 //! * A seeming read with an effect is a change if it shows nothing, or if others fare otherwise without it. So one that fills a
 //!   cache stays a read. So does one that shows what the test has written, although it may count its views.
-//! * A POST that reads a store and writes none is a read if nobody fares otherwise without it.
+//! * A POST that shows data from a store and writes none is a read if nobody fares otherwise without it.
 //! * A 2xx is a refusal only if it has no effect, and another structure than the responses of its route that have one.
 //!
 //! State in memory leaves no footprint. There the hints of [`routes::is_read`](super::routes::is_read) and [`Answer::is_good`]
@@ -147,8 +147,10 @@ impl Learned {
 
     fn is_reading_post(&self, id: u32, answer: &Answer) -> bool {
         let footprint = &self.step(id).footprint;
-        // A form that is shown again has refused something.
-        let shows = answer.status == 200 && answer.has_content() && !answer.is_page();
+        // A bare acknowledgement is that of a change, and a form that is shown again has refused one.
+        let has_data =
+            answer.body.contains(|sign: char| sign == '[' || sign.is_numeric()) || self.shows_written(id, answer);
+        let shows = answer.status == 200 && answer.has_content() && has_data && !answer.is_page();
         let only_reads = !footprint.reads().is_empty()
             && footprint.accesses.iter().all(|access| access.writes.is_subset(&self.housekeeping));
         self.request(id).method == "POST" && shows && only_reads

@@ -96,8 +96,10 @@ impl Learned {
                 work.insert(*id, *age_us);
                 continue;
             }
+            // A transaction of SQLite counts as a read of all tables, which points to no queue.
+            let is_specific = !access.writes.is_empty() || access.reads.len() == 1;
             for (id, age_us) in changes {
-                if age_us < since_previous_us && self.feeds(id, access) {
+                if is_specific && age_us < since_previous_us && self.feeds(id, access) {
                     queued.insert(id);
                     queued_us = queued_us.max(age_us);
                 }

@@ -78,8 +78,15 @@ fn footprints_tell_changes_reads_and_refusals_whatever_their_methods_and_words()
         "POST /memory -> 200 {}",
         "POST /memory -> 409 {}",
     ]);
-    let mut accesses =
-        vec![(1, "w seats"), (2, "r seats"), (3, "w votes"), (4, "w cache"), (5, "r votes"), (6, "r seats")];
+    let mut accesses = vec![
+        (1, "w seats"),
+        (2, "r seats"),
+        (3, "w votes"),
+        (4, "w cache"),
+        (5, "r votes"),
+        (6, "r seats"),
+        (7, "r seats"),
+    ];
     accesses.extend((1..=8).map(|id| (id, "w sessions")));
     let (mut learned, run) = (learned(&exchanges), replay(&exchanges, &accesses));
     learned.take_footprints(&run);
