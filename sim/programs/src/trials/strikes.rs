@@ -42,6 +42,8 @@ pub(super) struct Strikes {
 /// The kinds of strikes, the likeliest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rank {
+    /// Right after a response before which nothing was saved.
+    KillAfterPromise,
     KillAfterEffect,
     KillAfterResponse,
     LostConfirmation,
@@ -89,7 +91,9 @@ fn ranked(front: &NodeName, moments: &[Moment], footprint: &Footprint, allowed: 
     let effects =
         footprint.accesses.iter().filter(|access| access.has_lasting_effect() || access.is_call_to_provider());
     let effects: BTreeSet<usize> = effects.map(|access| access.moment).collect();
-    let mut ranked = vec![(Rank::KillAfterResponse, crash(front, at(front, ANSWER, 1)))];
+    let has_saved = footprint.accesses.iter().any(|access| access.late_us.is_none() && access.has_lasting_effect());
+    let after_response = if has_saved { Rank::KillAfterResponse } else { Rank::KillAfterPromise };
+    let mut ranked = vec![(after_response, crash(front, at(front, ANSWER, 1)))];
     // The senders and receivers of effects that still await their replies.
     let mut unconfirmed = BTreeSet::new();
     for (position, moment) in of_work(moments, footprint) {

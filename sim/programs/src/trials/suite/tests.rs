@@ -277,7 +277,7 @@ fn a_transaction_of_sqlite_is_one_step_and_is_killed_before_in_and_after_its_com
 #[test]
 fn a_job_is_struck_until_it_ends() {
     let job = format!("| {} write:ledger", "read:jobs ".repeat(20));
-    assert_eq!(struck(&job, "db", &strikes::KINDS)[0], "app21 response app1 db20");
+    assert_eq!(struck(&job, "db", &strikes::KINDS)[0], "response app21 app1 db20");
 }
 
 #[test]
