@@ -72,7 +72,15 @@ fn readings_of(file: &Path) -> Vec<Reading> {
     engine.observe(Plan { faults: vec![cut], ..blank("") }, Task::Play(Script(moves)), None).unwrap().played.readings
 }
 
+/// MariaDB is left to `tools/nightly`, which has it from `examples/stacks/install`.
 #[test]
+fn the_changed_rows_of_a_server_are_read() {
+    postgres_is_read_with_a_password_and_a_locked_table_is_named();
+    if dacapo_testkit::repeats(false, true) {
+        mariadb_is_read_as_the_user_that_the_application_has_named();
+    }
+}
+
 fn postgres_is_read_with_a_password_and_a_locked_table_is_named() {
     const COMPOSE: &str = r#"
 services:
@@ -92,8 +100,6 @@ services:
     assert_eq!(readings[1].unread, []);
 }
 
-#[test]
-#[ignore = "needs MariaDB, which examples/stacks/install installs"]
 fn mariadb_is_read_as_the_user_that_the_application_has_named() {
     const COMPOSE: &str = r#"
 services:

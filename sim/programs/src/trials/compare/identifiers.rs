@@ -11,7 +11,9 @@ use std::{
 use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep, Piece, TrialRequest};
 
 use super::{
-    Rules, rows,
+    Rules,
+    released::was_name_of_id,
+    rows,
     tree::{ID, Leaf, Node, Syntax, name_of, replaced},
     words::AFTER_BYTES_MAX,
 };
@@ -156,7 +158,8 @@ impl Rules {
                 [.., PathStep::Attribute(name)] if name == "id" => false,
                 _ => issues(name_of(&path)),
             };
-            let was_id = self.released.is_some() && !heard.is_read && matches!(name_of(&path), "body" | "result");
+            let is_bare_result = !heard.is_read && matches!(name_of(&path), "body" | "result");
+            let was_id = self.released.is_some() && (is_bare_result || was_name_of_id(name_of(&path)));
             let leads_to_new_object = !heard.is_read && path == [PathStep::Url];
             for leaf in leaves {
                 if is_whole && !matches!(&*leaf.text, "" | "true" | "false") || was_id && is_number(&leaf.text) {

@@ -1,4 +1,4 @@
-//! Reads `Trial::noise`, in which version 0.2 has named the noise of all routes together.
+//! What the trials of version 0.2 rely on: `Trial::noise`, which names the noise of all routes together, and names of ids.
 
 use std::collections::BTreeSet;
 
@@ -43,6 +43,12 @@ impl ReleasedNoise {
         }
         kept
     }
+}
+
+/// Whether version 0.2 has taken a whole number under this name for an id, as under `tid` or `userid`.
+pub(super) fn was_name_of_id(name: &str) -> bool {
+    let is_word = ["aid", "bid", "grid", "valid", "void"].iter().any(|word| name.to_lowercase().ends_with(word));
+    name == "jobid" || name.ends_with("id") && !is_word
 }
 
 /// `word`, `token`, or the signs of a number, date or time.

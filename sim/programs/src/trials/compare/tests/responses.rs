@@ -194,3 +194,11 @@ fn deep_and_long_bodies_need_little_stack_and_give_few_differences() {
         assert_eq!(found.len(), 1);
     }
 }
+
+#[test]
+fn only_a_trial_of_revision_0_takes_any_name_that_ends_with_id_for_one() {
+    let (mut saved, [run, calm]) = (trial(&["GET /"]), [r#"{"tid":34}"#, r#"{"tid":2}"#].map(|body| look(&[body])));
+    assert_eq!(told(&Rules::of(&saved, &[]), &run, &calm), ["tid is 34, but 2"]);
+    saved.revision = 0;
+    assert_eq!(told(&Rules::of(&saved, &[]), &run, &calm), NONE);
+}
