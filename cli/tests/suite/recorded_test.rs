@@ -56,7 +56,7 @@ fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_passwor
     let found = sim(&trial, &["-n", "2", "--junit", "junit.xml", "--report", "report"]);
     let told = [
         "flows cookie sid of POST /login · csrf of GET /login",
-        "noise now",
+        "noise <input.csrf> value of GET /login · now of GET /club",
         "was sent twice at once, and got 201 and 201.",
         "GET /club: votes is 1, but 2 if they are sent in turn",
         "5 operations, 0 faults; minimal",
