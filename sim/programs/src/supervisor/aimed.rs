@@ -222,7 +222,7 @@ impl Run<'_> {
             (State::Silent, None) if probe.journal.ended_ns.is_none() => (State::Over, ""),
             (State::Refusing, Some(reader)) if reader.is_sending() => return Ok(()),
             (State::Refusing, Some(reader)) if reader.is_of_mail() => (State::Refused, MAIL_UNAVAILABLE),
-            (State::Refusing, Some(_)) => (State::Refused, UNAVAILABLE),
+            (State::Refusing, Some(_)) => (State::Over, UNAVAILABLE),
             (State::Refused, _) if is_command(b"RSET") => (State::Refused, "250 OK\r\n"),
             (State::Refused, _) if is_command(b"QUIT") => (State::Refused, "221 Bye\r\n"),
             (State::Refusing | State::Refused, _) => (State::Over, ""),
@@ -231,6 +231,10 @@ impl Run<'_> {
         aimed.state = state;
         let (network, world) = self.network();
         let caller = network.reply(packet.connection, reply.as_bytes(), &world);
+        if reply == UNAVAILABLE {
+            // It says `Connection: close`, so a caller may read until the end.
+            network.reply(packet.connection, &[], &world);
+        }
         caller.map_or(Ok(()), |socket| self.tell_seen(Seen::Reply(socket, reply.to_owned())))
     }
 }
