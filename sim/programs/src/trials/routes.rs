@@ -18,7 +18,7 @@ const CHANGING_WORDS: [&str; 9] =
     ["logout", "signout", "log-out", "sign-out", "sign_out", "exit", "delete", "remove", "toggle"];
 
 /// Fields of a query or a form that choose the handler.
-const ACTIONS: [&str; 7] = ["controller", "action", "_action", ":action", "do", "op", "cmd"];
+pub(super) const ACTIONS: [&str; 7] = ["controller", "action", "_action", ":action", "do", "op", "cmd"];
 
 /// From so many different last segments of a PUT or DELETE on, those are taken for names that the test has chosen.
 const NAMES_MIN: usize = 5;

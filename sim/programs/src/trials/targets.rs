@@ -137,9 +137,14 @@ pub(super) fn message(request: &TrialRequest) -> Message {
     }
 }
 
+/// A field that chooses the handler counts with its value.
 fn field_names(request: &TrialRequest) -> BTreeSet<String> {
-    let fields = routes::fields_with_uploads(&message(request));
-    fields.into_iter().map(|(name, _)| name.replace(char::is_numeric, "")).collect()
+    let mut names = BTreeSet::new();
+    for (name, value) in routes::fields_with_uploads(&message(request)) {
+        let is_action = routes::ACTIONS.contains(&name.trim_start_matches('.'));
+        names.insert(if is_action { format!("{name}={value}") } else { name.replace(char::is_numeric, "") });
+    }
+    names
 }
 
 /// Each verb with what it writes. Reads vary with caches, and the names of keys and files with the object.

@@ -119,7 +119,7 @@ fn struck(words: &str, peer: &str, kinds: &[Family]) -> [String; 2] {
 fn one_request_of_each_route_and_footprint_is_tried_whatever_its_fields_are_called() {
     let learned = learned(&[
         r#"POST /events {"what":"open"} -> 200 -> write:carts set:cart:ann"#,
-        r#"POST /events {"what":"open","gift":true} -> 200 -> write:carts set:cart:bob"#,
+        r#"POST /events {"what":"open","gift":"tea"} -> 200 -> write:carts set:cart:bob"#,
         r#"POST /events {"what":"pay"} -> 200 -> write:carts call:bank"#,
         "POST /bank/reset -> 200 ->",
         "GET /bank/charges -> 200 ->",
@@ -284,7 +284,7 @@ fn a_job_is_struck_until_it_ends() {
 fn a_provider_is_never_killed_and_fails_only_where_connections_may() {
     assert_eq!(struck("call:bank", "bank", &strikes::KINDS), ["app1 response", "bank1"]);
     let failures = |allowed: &Allowed| {
-        let failures = providers::failures(&footprint("write:orders call:bank | call:bank"), allowed);
+        let failures = providers::failures(&footprint("call:bank write:orders | call:bank"), allowed);
         (failures.alone.len(), failures.slow.len())
     };
     let (mut spared, mut without) = (allowed(&strikes::KINDS), allowed(&strikes::KINDS));
