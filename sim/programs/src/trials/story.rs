@@ -53,7 +53,8 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) ->
     let (mut summary, mut difference) = (Vec::new(), Vec::new());
     let mut operations: Vec<u64> = tried.iter().map(|heard| heard.operation).collect();
     for Told { condition, differences } in first_differences(trial, finding) {
-        let sentence = |it: &Difference| format!("{}{} {condition}", when(it), it.sentence(&trial.secrets));
+        let is_retried = run.of(Part::Retry).next().is_some();
+        let sentence = |it: &Difference| format!("{}{} {condition}", when(it, is_retried), it.sentence(&trial.secrets));
         summary.extend((summary.len() < 2).then(|| sentence(differences[0])));
         difference.extend(differences.iter().map(|it| format!("  {}", sentence(it))));
         if let Origin::Response { operation, .. } = differences[0].origin {
@@ -169,7 +170,9 @@ fn first_differences<'a>(trial: &Trial, finding: &'a Finding) -> Vec<Told<'a>> {
                 differences.push(difference);
             }
         }
-        let next = all.iter().find(|it| it.part == all[0].part && !differences.contains(it));
+        // Acceptances may quote the difference of a response.
+        differences.sort_by_key(|it| !matches!(it.origin, Origin::Response { .. }));
+        let next = all.iter().find(|it| it.part == differences[0].part && !differences.contains(it));
         differences.extend(next.filter(|_| differences.len() < DIFFERENCES_MAX));
         let condition = condition(mismatch.way, trial);
         if told.iter().all(|other| other.differences != differences && other.condition != condition) {
@@ -202,9 +205,11 @@ fn outcome(verdict: Verdict, run: &Played, tried: &[&Heard]) -> Option<String> {
     }
 }
 
-const fn when(difference: &Difference) -> &'static str {
+const fn when(difference: &Difference, is_retried: bool) -> &'static str {
+    let is_of_calls = matches!(difference.origin, Origin::Call { .. });
     match difference.part {
-        _ if matches!(difference.origin, Origin::Call { .. }) => "",
+        _ if is_of_calls && is_retried => "after a retry, ",
+        _ if is_of_calls => "",
         Part::Retry => "the retry of ",
         Part::LookAgain => "after a retry, ",
         Part::After => "later in the test, ",

@@ -39,7 +39,7 @@ use super::{
     Test,
     exchange::Answer,
     flows, har, holds,
-    learning::Learned,
+    learning::{Learned, listed},
     order::{Draft, Drafts, Form, Queue, Tier},
     pairs::{DISTANCE_MAX, PAIRS_OF_TARGET_MAX, Pair, Pairs},
     providers,
@@ -169,7 +169,7 @@ impl Suite {
         waiting().all(|entry| matches!(entry, Entry::Ready(_))).then_some(all as u64)
     }
 
-    /// Lines for people about the trials that lie beyond a limit, as far as those are known.
+    /// Lines for people about the trials that lie beyond a limit, as far as those are known, and about further noise.
     pub fn left_out(&self) -> Vec<String> {
         let mut lines = Vec::new();
         let mut add = |number: usize, [one, many]: [&str; 2], why: &str| {
@@ -193,6 +193,8 @@ impl Suite {
         if self.pairs.has_distant {
             lines.push(format!("races of requests that are more than {DISTANCE_MAX} changes apart"));
         }
+        let noise = self.surveyor.runs.examined.noise().clone();
+        lines.extend((!noise.is_empty()).then(|| format!("noise that only trials have shown: {}", listed(noise))));
         lines
     }
 

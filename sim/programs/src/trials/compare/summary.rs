@@ -47,6 +47,16 @@ impl Rules {
         lines
     }
 
+    /// The noise that these rules have learned since they were `earlier`, in words.
+    pub(in crate::trials) fn noise_since(&self, earlier: &Self) -> Vec<String> {
+        let (known, mut new) = (earlier.noise().0, Vec::new());
+        for (field, scopes) in self.noise().0 {
+            let is_new = |scope: &&String| known.get(&field).is_none_or(|scopes| !scopes.contains(*scope));
+            new.extend(scopes.iter().filter(is_new).map(|scope| format!("{field} of {scope}")));
+        }
+        new
+    }
+
     fn noise(&self) -> Fields {
         let mut noise = Fields::default();
         for FieldRule { scope, path, class, .. } in self.all() {

@@ -79,9 +79,14 @@ pub(super) struct Mismatch {
     pub(super) differences: Vec<Difference>,
 }
 
-/// The violations that have outlasted the long rest: the digest of each, and the first seed that had it.
+/// What the verdicts of a campaign have found out so far.
 #[derive(Default)]
-pub(super) struct Examined(Mutex<BTreeMap<u64, u64>>);
+pub(super) struct Examined {
+    /// The violations that have outlasted the long rest: the digest of each, and the first seed that had it.
+    lasting: Mutex<BTreeMap<u64, u64>>,
+    /// The noise that only trials have shown, in words.
+    noise: Mutex<BTreeSet<String>>,
+}
 
 /// The conditions of a run beside a trial.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -157,8 +162,12 @@ impl Finding {
 }
 
 impl Examined {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, u64>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn noise(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.noise.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn lasting(&self) -> MutexGuard<'_, BTreeMap<u64, u64>> {
+        self.lasting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -168,7 +177,10 @@ impl Judge<'_> {
         if run.hit.as_ref().is_some_and(|hit| hit.is_given_up) {
             return Ok(None);
         }
-        let Some(mut finding) = self.without_noise(run)? else { return self.unread_rows(run) };
+        let known = self.rules.clone();
+        let finding = self.without_noise(run)?;
+        examined.noise().extend(self.rules.noise_since(&known));
+        let Some(mut finding) = finding else { return self.unread_rows(run) };
         if excuses_power_cut(self.plan, self.trial) {
             if finding.verdict.may_mend() {
                 finding.verdict = if stays_silent(run) { Verdict::StartsAgain } else { Verdict::LostAtPowerCut };
@@ -177,11 +189,11 @@ impl Judge<'_> {
             finding.verdict = self.unless_saved_late(&finding)?;
         } else if finding.verdict.may_mend() {
             let (digest, seed) = (self.digest(&finding), self.plan.seed);
-            let is_known = examined.lock().get(&digest).is_some_and(|first| *first < seed);
+            let is_known = examined.lasting().get(&digest).is_some_and(|first| *first < seed);
             if !is_known && self.mends_late(run)? {
                 finding.verdict = Verdict::MendsLate;
             } else if !is_known {
-                examined.lock().insert(digest, seed);
+                examined.lasting().insert(digest, seed);
             }
         }
         Ok(Some(finding))
