@@ -48,6 +48,7 @@ mod program_verdicts;
 mod programs;
 mod publish;
 mod readme;
+mod recorded_rivals;
 mod recorded_test;
 mod regressions;
 mod released;
