@@ -23,10 +23,14 @@ def serve(link: socket.socket) -> None:
         state = "select json_object('guests', (select count(*) from guests), 'version', version) from plays"
         body = db.execute(state).fetchall()[0][0] if method == "GET" else "{}"
         db.close()
-        link.sendall(f"HTTP/1.0 {status} -\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+        link.sendall(
+            f"HTTP/1.0 {status} -\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode()
+        )
 
 
-SCHEMA = "create table guests (name primary key); create table plays as select 0 as version"
+SCHEMA = (
+    "create table guests (name primary key); create table plays as select 0 as version"
+)
 sqlite3.connect("/theatre.db").executescript(SCHEMA)
 listener = socket.create_server(("", 80))
 while True:
