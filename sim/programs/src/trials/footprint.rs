@@ -80,5 +80,6 @@ impl Footprint {
     }
 }
 
-#[cfg(all(test, target_os = "linux", not(elsewhere)))]
+#[cfg(test)]
+#[cfg(all(target_os = "linux", not(elsewhere)))]
 mod tests;
