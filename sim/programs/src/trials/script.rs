@@ -218,8 +218,12 @@ impl Writer<'_> {
             !read.is_intrusive && !racers.any(|racer| racer.is_read && racer.route == read.route)
         };
         let mut reads = trial.look.iter().filter(is_harmless);
-        let read = reads.clone().find(can_be_formed).or_else(|| reads.next());
-        self.moves.extend(read.map(|read| Move::Together([(Part::Unheard, *read); 2], 0)));
+        let Some(&read) = reads.clone().find(can_be_formed).or_else(|| reads.next()) else { return };
+        self.moves.push(Move::Together([(Part::Unheard, read); 2], 0));
+        // Its own background work would be a third racer.
+        if self.is_current() {
+            self.rest(SETTLE_US + self.work_us(read));
+        }
     }
 
     fn in_turn(&mut self, order: &[usize]) {
