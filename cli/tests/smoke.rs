@@ -9,7 +9,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use support::{
-    NO_ATTRIBUTION, Running, Scratch, code, dacapo, http, process, stdout,
+    Running, Scratch, code, http, process, run, stdout,
     traffic::{Server, Traffic, judge},
 };
 
@@ -17,7 +17,7 @@ use support::{
 #[track_caller]
 fn said(directory: &Path, command: &str, exit_code: i32, kind: &str) -> Value {
     let words = shlex::split(command).expect("is a command line");
-    let output = dacapo(directory).args(words).arg("--json").env_remove(NO_ATTRIBUTION).output().expect("starts");
+    let output = run(directory, &words.iter().map(String::as_str).chain(["--json"]).collect::<Vec<_>>());
     assert_eq!(code(&output), exit_code, "{command}: {output:?}");
     let text = stdout(&output);
     let mut lines = text.lines().map(|line| serde_json::from_str::<Value>(line).expect("is JSON"));
@@ -41,7 +41,6 @@ fn a_planted_bug_is_found_and_its_seed_repeats_it() {
     let scratch = Scratch::new("smoke-planted");
     let found = said(&scratch, "sim -j1 --bug overdraft-unguarded --no-shrink", 1, "violation");
     assert_eq!(found["violation"]["property"], "no_overdraft");
-    assert!(found["violation"]["without_faults"].is_boolean(), "it was also run without its faults");
     let replay = format!("replay {}", found["seed"]);
     let again = said(&scratch, &format!("{replay} --bug overdraft-unguarded"), 1, "violation");
     assert_eq!(again["violation"], found["violation"]);

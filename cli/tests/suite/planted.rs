@@ -1,9 +1,11 @@
 //! The harness's own test: bugs that were planted are found, and their replays fail in the same step.
 
+use std::{path::Path, process::Output};
+
 use dacapo_core::planted::{BUILT_IN, Bug};
 use serde_json::Value;
 
-use crate::support::{Scratch, code, run, skip, stdout};
+use crate::support::{Scratch, code, dacapo, skip, stdout};
 
 /// A campaign finds each of them within so many seeds. `dacapo bugs planted` tells how soon on
 /// average.
@@ -66,6 +68,11 @@ fn every_planted_bug_is_looked_for_here() {
 
 /// A step behind the end of any run. With it, `replay` does not also try the plan without each of its faults.
 const WHOLE_RUN: &str = "--until=1000000000";
+
+/// A campaign that is run like this does not try its failure without each fault either.
+fn run(directory: &Path, arguments: &[&str]) -> Output {
+    dacapo(directory).args(arguments).env("DACAPO_NO_ATTRIBUTION", "1").output().expect("starts")
+}
 
 /// A folder for a test; none in a build without planted bugs.
 fn scratch(test: &str) -> Option<Scratch> {

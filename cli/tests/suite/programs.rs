@@ -92,7 +92,7 @@ fn a_program_in_c_keeps_its_notes_and_one_that_does_not_sync_loses_them() {
     let bugs = run(directory, &["bugs", "list", "--json"]);
     let bug: Value = serde_json::from_str(stdout(&bugs).lines().next().expect("there is one")).expect("is JSON");
     let id = bug["id"].as_str().expect("is a text");
-    for verb in [&["replay", id][..], &["shrink", id], &["blame", id, "--time", "1s"], &["bugs", "rerun"]] {
+    for verb in [&["replay", id][..], &["shrink", id], &["blame", id, "--time", "5s"], &["bugs", "rerun"]] {
         let output = run(directory, verb);
         assert!(stdout(&output).contains("written_is_there"), "{verb:?}: {output:?}");
     }

@@ -62,7 +62,7 @@ fn in_short(printed: &str) -> String {
 fn run_here(directory: &Path, arguments: &[&str]) -> Output {
     let mut command = support::dacapo(directory);
     command.env("GIT_DIR", root().join(".git")).env("GIT_WORK_TREE", root()).env("COLUMNS", "100");
-    command.env_remove(support::NO_BRIEF_BLAME).env_remove(support::NO_ATTRIBUTION);
+    command.env_remove(support::NO_BRIEF_BLAME);
     command.args(arguments).output().expect("the binary can be started")
 }
 
