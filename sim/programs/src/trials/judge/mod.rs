@@ -191,12 +191,12 @@ impl Judge<'_> {
             let (digest, seed) = (self.digest(&finding), self.plan.seed);
             let is_known = examined.lasting().get(&digest).is_some_and(|first| *first < seed);
             if !is_known && self.mends_late(run)? {
-                finding.verdict = Verdict::MendsLate;
+                (finding.verdict, self.rest_us) = (Verdict::MendsLate, REST_US);
             } else if !is_known {
                 examined.lasting().insert(digest, seed);
             }
         }
-        Ok(Some(finding))
+        self.unless_it_hides_a_repeated_call(run, finding).map(Some)
     }
 
     /// A saved trial would pass in vain once its route or its password has changed.

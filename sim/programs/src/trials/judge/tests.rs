@@ -297,3 +297,14 @@ fn noise_that_only_a_trial_shows_is_no_violation_and_is_listed() {
     assert!(judge.decide(&run(9), &examined).unwrap().is_none());
     assert_eq!(Vec::from_iter(examined.noise().clone()), ["seats of GET /seats"]);
 }
+
+#[test]
+fn a_retry_that_mends_the_state_does_not_hide_that_it_charges_again() {
+    let with_charges = |charges: usize| {
+        let retried = |state: &str| showing(state).with_statuses(&[503]).with_response(Part::Retry, 1, 200, "{}");
+        let run = || (0..charges).fold(retried("paying"), |run, n| run.with_call(|it| it.is_in_doubt = n == 0));
+        verdict(&trying(&[1], Some(Aim::Silence(step()))), run, |_| retried("open").with_call(|_| {}))
+    };
+    assert_eq!(with_charges(1), Some(Verdict::MendedByRetry));
+    assert_eq!(with_charges(2), Some(Verdict::CallInDoubt));
+}

@@ -73,6 +73,21 @@ impl Judge<'_> {
         )
     }
 
+    /// A trial has one verdict. That its state is mended in the end matters less than a second charge on the way there.
+    pub(super) fn unless_it_hides_a_repeated_call(&self, run: &Played, finding: Finding) -> Result<Finding, String> {
+        if !matches!(finding.verdict, Verdict::MendedByRetry | Verdict::MendsLate | Verdict::FailureIsRecorded) {
+            return Ok(finding);
+        }
+        for &Mismatch { way, .. } in &finding.mismatches {
+            let mut differences = self.rules.between(run, &*self.calm(way)?);
+            differences.retain(|it| excess_of(it) == Some(CallExcess::RepeatInDoubt));
+            if !differences.is_empty() {
+                return Ok(Finding { verdict: Verdict::CallInDoubt, mismatches: vec![Mismatch { way, differences }] });
+            }
+        }
+        Ok(finding)
+    }
+
     /// The warning that a difference is, unless it counts.
     fn excuse(&self, difference: &Difference, repaired: &BTreeSet<&str>) -> Option<Verdict> {
         match (table_of(difference), excess_of(difference)) {
