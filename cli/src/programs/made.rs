@@ -13,11 +13,11 @@ use std::{
 use anyhow::{Context as _, bail, ensure};
 use dacapo_core::ServiceName;
 use dacapo_harness::{Plan, Profile, RunOptions, Runner, recorder::Keep};
-pub(crate) use dacapo_programs::{Attended, CARRIED_IMAGES, Suite, can_meet, container_tool};
 use dacapo_programs::{
-    BUILT_IN_PROPERTIES, Checker, Compose, ComposeError, Program, ProgramRunner, ProgramScenario, TRIAL_PROPERTIES,
+    ALL_TRIAL_PROPERTIES, BUILT_IN_PROPERTIES, Checker, Compose, ComposeError, Program, ProgramRunner, ProgramScenario,
     Test, TrialRuns, Warning, lua::LuaScenario, try_executable,
 };
+pub(crate) use dacapo_programs::{Attended, CARRIED_IMAGES, Suite, can_meet, container_tool};
 use dacapo_properties::Scenario;
 use dacapo_service::lua::Script;
 
@@ -120,7 +120,7 @@ fn runs(named: &Programs) -> anyhow::Result<Arc<TrialRuns>> {
 
 /// What trials judge: names and sentences.
 pub(crate) fn trial_properties() -> &'static [(&'static str, &'static str)] {
-    &TRIAL_PROPERTIES
+    ALL_TRIAL_PROPERTIES
 }
 
 /// Draws the plan of a seed.

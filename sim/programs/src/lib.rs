@@ -122,7 +122,7 @@ pub use self::{
     runner::{BUILT_IN_PROPERTIES, ProgramRunner, can_meet, draw, try_draw},
     scenario::ProgramScenario,
     simulation::Simulation,
-    trials::{Runs as TrialRuns, Suite, TRIAL_PROPERTIES, Test},
+    trials::{ALL_TRIAL_PROPERTIES, Runs as TrialRuns, Suite, TRIAL_PROPERTIES, Test},
     warning::Warning,
 };
 

@@ -62,7 +62,11 @@ mod webhooks;
 
 use std::path::{Path, PathBuf};
 
-pub use self::{judge::TRIAL_PROPERTIES, runs::Runs, suite::Suite};
+pub use self::{
+    judge::{ALL_TRIAL_PROPERTIES, TRIAL_PROPERTIES},
+    runs::Runs,
+    suite::Suite,
+};
 
 /// A passing test that speaks HTTP to the programs. Its requests are recorded once, and then raced and struck by crashes.
 ///

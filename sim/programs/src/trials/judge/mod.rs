@@ -49,7 +49,7 @@ use dacapo_harness::{
     plan::{Aim, Hold, Trial},
 };
 
-pub use self::verdict::TRIAL_PROPERTIES;
+pub use self::verdict::{ALL_TRIAL_PROPERTIES, TRIAL_PROPERTIES};
 pub(crate) use self::verdict::{Kind, checked_properties};
 pub(super) use self::verdict::{Severity, Verdict};
 use super::{

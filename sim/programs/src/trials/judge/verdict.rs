@@ -72,14 +72,20 @@ const PROPERTIES: [Verdict; 11] = [
 
 /// What trials judge: names and sentences.
 #[doc(hidden)]
-pub const TRIAL_PROPERTIES: [Words; PROPERTIES.len()] = {
-    let (mut all, mut n) = ([("", ""); PROPERTIES.len()], 0);
-    while n < all.len() {
+pub const ALL_TRIAL_PROPERTIES: &[Words] = &first_properties::<{ PROPERTIES.len() }>();
+
+/// The first five of those. Their number is part of a released type.
+#[doc(hidden)]
+pub const TRIAL_PROPERTIES: [Words; 5] = first_properties();
+
+const fn first_properties<const N: usize>() -> [Words; N] {
+    let (mut all, mut n) = ([("", ""); N], 0);
+    while n < N {
         all[n] = PROPERTIES[n].words();
         n += 1;
     }
     all
-};
+}
 
 /// The properties that a trial like this can violate, each with whether this run has checked it.
 pub(crate) fn checked_properties(trial: &Trial, run: &Played) -> impl Iterator<Item = (Words, bool)> {
