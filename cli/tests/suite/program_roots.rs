@@ -60,10 +60,12 @@ fn a_thread_with_a_small_stack_works_with_paths() {
     const C: &str = r#"#include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <sys/syscall.h>
 #include <unistd.h>
-char stack[256 << 10];
+char stack[256 << 10], entries[4096];
 void *work(void *none) {
     open("/tmp/a", O_CREAT, 0600), rename("/tmp/a", "/var/b"), fsync(open("/etc", 0)), open("/dev/stdout", O_WRONLY);
+    syscall(SYS_getdents64, open("/etc", 0), entries, sizeof entries);
 }
 int main() {
     pthread_attr_t with;

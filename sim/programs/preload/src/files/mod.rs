@@ -98,7 +98,7 @@ pub(crate) unsafe fn text<'a>(text: usize) -> &'a CStr {
     if text == 0 { c"" } else { unsafe { CStr::from_ptr(text as *const _) } }
 }
 
-/// Calls with a path. Older ones are newer ones that begin at the current folder.
+/// Calls that work with paths. Older ones are newer ones that begin at the current folder.
 ///
 /// # Safety
 /// Every path among the arguments is null or a C string. Every buffer is not null, is aligned, overlaps no path, and is
@@ -124,6 +124,7 @@ unsafe fn of_paths(number: usize, [a, b, c, d, fifth, _]: Arguments) -> Option<R
             nr::READLINK => facts::read_link(abi::AT_FDCWD, path(a), slice::from_raw_parts_mut(b as *mut u8, c)),
             nr::READLINKAT => facts::read_link(a as i32, path(b), slice::from_raw_parts_mut(c as *mut u8, d)),
             nr::GETCWD => facts::current_folder(slice::from_raw_parts_mut(a as *mut u8, b)),
+            nr::GETDENTS64 => listing::read(a as i32, slice::from_raw_parts_mut(b as *mut u8, c)),
             nr::CHDIR => facts::change_folder(path(a)),
             nr::MKDIR => tree::make_folder(abi::AT_FDCWD, path(a), b as u32),
             nr::MKDIRAT => tree::make_folder(a as i32, path(b), c as u32),
@@ -195,8 +196,8 @@ unsafe fn of_paths(number: usize, [a, b, c, d, fifth, _]: Arguments) -> Option<R
 unsafe fn of_open(me: usize, number: usize, arguments: Arguments) -> Option<Result<isize, i32>> {
     let [a, b, c, d, fifth, _] = arguments;
     let fd = a as i32;
-    // SAFETY: the caller guarantees a `struct stat` or `struct statfs` at `b`, `c` bytes there for `getdents64`, and
-    // the offsets for `copy`. One case is not covered: Linux lets both offsets be the same pointer.
+    // SAFETY: the caller guarantees a `struct stat` or `struct statfs` at `b`, and the offsets for `copy`. One case is
+    // not covered: Linux lets both offsets be the same pointer.
     unsafe {
         Some(match number {
             nr::FSTAT => facts::status_of(fd, b as *mut _),
@@ -204,7 +205,6 @@ unsafe fn of_open(me: usize, number: usize, arguments: Arguments) -> Option<Resu
                 (b as *mut [u64; 15]).write_unaligned(facts::room_of(fd));
                 Ok(0)
             }
-            nr::GETDENTS64 => listing::read(fd, slice::from_raw_parts_mut(b as *mut u8, c)),
             nr::SYNC | nr::SYNCFS => Ok(transfer::sync_all(me)),
             // It promises nothing about a power cut.
             nr::SYNC_FILE_RANGE => system::status_of(fd).map(|_| 0),
