@@ -107,6 +107,10 @@ impl Suite {
         match *self {}
     }
 
+    pub(crate) fn finish(&self) -> Vec<(&'static str, String)> {
+        match *self {}
+    }
+
     pub(crate) fn count(&self) -> Option<u64> {
         match *self {}
     }

@@ -250,6 +250,7 @@ fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>
             routes: trials::routes(suite),
         })?;
     }
+    trials::finish(terminal, suite);
     trials::tell_of_the_rest(terminal, suite, &tally);
     trials::complete(&mut tally, &trials::routes(suite));
     tally.gaps.extend(suite.filter(|suite| !suite.has(1)).map(|_| Suite::EMPTY.to_owned()));

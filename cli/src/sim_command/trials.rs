@@ -44,6 +44,14 @@ pub(super) fn learn<'a>(
     Ok(Some(suite))
 }
 
+/// Ends the snapshots, and says which runs have used them.
+pub(super) fn finish(terminal: &Terminal, suite: Option<&Suite>) {
+    for (label, line) in suite.into_iter().flat_map(Suite::finish) {
+        terminal.status(label, readable(&line));
+        terminal.object("learned", &serde_json::json!({ "about": label, "text": line }));
+    }
+}
+
 /// Says so if trials lie beyond a limit, or not all were run.
 pub(super) fn tell_of_the_rest(terminal: &Terminal, suite: Option<&Suite>, tally: &Tally) {
     for line in suite.into_iter().flat_map(Suite::left_out) {

@@ -15,6 +15,25 @@ pub(crate) mod engine {
     /// There is none.
     pub(crate) struct Engine<S> {
         pub(crate) scenario: S,
+        pub(crate) branches: std::sync::Arc<Branches>,
+    }
+
+    #[derive(Default)]
+    pub(crate) struct Branches;
+
+    #[derive(Debug)]
+    pub(crate) enum Receipt {}
+
+    impl Branches {
+        pub(crate) fn confirm<'a>(&self, _: u64, _: impl IntoIterator<Item = &'a Receipt>) {}
+
+        pub(crate) fn are_trusted(&self) -> bool {
+            true
+        }
+
+        pub(crate) fn finish(&self) -> Vec<(&'static str, String)> {
+            Vec::new()
+        }
     }
 
     impl<S: Scenario> Engine<S> {

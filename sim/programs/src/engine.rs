@@ -1,18 +1,21 @@
 //! Carries plans out: sends them to a supervisor, and judges the records that come back.
 
+mod branches;
 mod calm;
 mod fixtures;
 mod trial;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    io::{self, BufRead, BufReader, Write},
+    io::{self, BufRead, BufReader},
+    os::unix::net::UnixStream,
     path::Path,
     sync::{Arc, Mutex, OnceLock, PoisonError},
 };
 
 use dacapo_core::{
     Limits, Timestamp,
+    digest::digest_of,
     trace::{InProgram, Record, What},
 };
 use dacapo_harness::{
@@ -24,6 +27,7 @@ use dacapo_harness::{
 };
 use dacapo_properties::{Judge, Moment, Scenario, Violation, of_programs::folds::Folds};
 
+pub(crate) use self::branches::{Branches, Receipt};
 use crate::{
     assertions::Assertions,
     detail::Observer,
@@ -32,7 +36,9 @@ use crate::{
     prepared::Prepared,
     protocols::secrets::masked,
     refusals::Refusals,
-    run_request::{Audit, Ending, Exit, Line, Preparation, RunRequest, Task, fold_report, prepared_hosts},
+    run_request::{
+        Audit, Ending, Exit, Line, Preparation, RunRequest, Task, can_lose_power, fold_report, prepared_hosts,
+    },
     runner::{EVERYTHING_ENDS, KEEPS_RUNNING, STARTS_AGAIN},
     supervisor::supervise,
     swarm,
@@ -42,6 +48,7 @@ use crate::{
         Runs,
         runs::Observed,
         script::{REST_US, Script, Way},
+        trunk,
     },
 };
 
@@ -57,6 +64,7 @@ pub(crate) struct Engine<S> {
     /// The result of the steps of preparation, or why there is none. They run before the first run of each date.
     prepared: Mutex<BTreeMap<Option<u64>, Result<Prepared, String>>>,
     fixtures: fixtures::KeptFixtures,
+    pub(crate) branches: Arc<Branches>,
     /// Makes the calm runs that trials are compared with.
     runs: OnceLock<Result<Arc<Runs>, String>>,
 }
@@ -71,6 +79,7 @@ impl<S: Scenario> Engine<S> {
             servers,
             prepared: Mutex::default(),
             fixtures: Mutex::default(),
+            branches: Arc::default(),
             runs: OnceLock::new(),
         })
     }
@@ -114,6 +123,9 @@ impl<S: Scenario> Engine<S> {
             attendance: None,
             audit: Audit::None,
             captures: false,
+            can_lose_power: false,
+            allows_exits: false,
+            freeze: None,
         };
         let run = self.carry_out(&request, &mut unjudged(), &mut Calls::default(), None);
         let run = run.map_err(|error| io::Error::other(format!("the preparation failed: {error}")))?;
@@ -140,6 +152,9 @@ impl<S: Scenario> Engine<S> {
             attendance: hold::of_comparison(),
             audit: Audit::None,
             captures: false,
+            can_lose_power: can_lose_power(&plan),
+            allows_exits: false,
+            freeze: None,
             preparation: prepared.map_or(Preparation::None, Preparation::Made),
             plan,
         }
@@ -165,19 +180,41 @@ impl<S: Scenario> Engine<S> {
         request: &RunRequest,
         recorder: &mut Recorder,
         calls: &mut Calls,
-        mut folds: Option<&mut Folds>,
+        folds: Option<&mut Folds>,
     ) -> Result<Run, ForkServerError> {
+        if let Some((lines, receipt)) = self.branches.run(request) {
+            let mut run = self.follow(request, &mut lines.as_bytes(), None, recorder, calls, folds)?;
+            run.observed.played.receipt = receipt;
+            self.finish_readings(&request.plan, &mut run);
+            return Ok(run);
+        }
         let server = self.servers().pop();
         let server = server.map_or_else(|| ForkServer::start(supervise), Ok)?;
         let mut socket = server.begin()?;
-        let text = serde_json::to_vec(request).map_err(io::Error::from)?;
-        socket.stream.write_all(&(text.len() as u64).to_le_bytes())?;
-        socket.stream.write_all(&text)?;
+        request.send(&mut socket.stream)?;
+        let console = request.attendance.as_ref().map(|_| socket.stream.try_clone()).transpose()?;
+        let mut run = self.follow(request, &mut BufReader::new(socket), console.as_ref(), recorder, calls, folds)?;
+        drop(console);
+        self.servers().push(server);
+        self.finish_readings(&request.plan, &mut run);
+        Ok(run)
+    }
+
+    /// Takes the lines of a supervisor. A person who attends the run answers it over `console`.
+    fn follow(
+        &self,
+        request: &RunRequest,
+        lines: &mut dyn BufRead,
+        console: Option<&UnixStream>,
+        recorder: &mut Recorder,
+        calls: &mut Calls,
+        mut folds: Option<&mut Folds>,
+    ) -> Result<Run, ForkServerError> {
         let mut run = Run::default();
         let mut observer = (request.audit == Audit::Detail).then(|| Observer::new(request));
-        let mut lines = BufReader::new(socket);
         let (mut line, mut without_faults) = (String::new(), None);
         let secrets = request.plan.details().trial.unwrap_or_default().secrets;
+        let beyond_trunk = trunk::split(request).and_then(|_| request.plan.details().trial);
         while !recorder.is_closed() {
             line.clear();
             if lines.read_line(&mut line)? == 0 {
@@ -185,6 +222,9 @@ impl<S: Scenario> Engine<S> {
             }
             match Line::decode(&line).map_err(io::Error::from)? {
                 Line::Record(Record { at, node, mut what, .. }) => {
+                    if let Some(trial) = &beyond_trunk {
+                        trunk::complete(&mut what, trial);
+                    }
                     if request.is_of_test() {
                         run.observed.see(request, Moment { step: recorder.step() + 1, at }, &node, &mut what, &secrets);
                     }
@@ -227,7 +267,13 @@ impl<S: Scenario> Engine<S> {
                 }
                 Line::Probed(probed) => run.observed.take(probed),
                 Line::Struck => run.observed.played.struck = Some(recorder.step()),
-                Line::Heard(heard) => run.observed.played.heard.push(heard),
+                Line::Heard(mut heard) => {
+                    if let Some(trial) = &beyond_trunk {
+                        trunk::mask(&mut heard.line, trial);
+                        trunk::mask(&mut heard.sent, trial);
+                    }
+                    run.observed.played.heard.push(heard);
+                }
                 Line::Moment(moment) => run.observed.played.moments.push(moment),
                 Line::Seen(at_us, seen) => {
                     if let Some(observer) = &mut observer {
@@ -236,9 +282,12 @@ impl<S: Scenario> Engine<S> {
                 }
                 Line::Tables(raw) => run.raw_readings.push(raw),
                 Line::Fixtures(dump) => run.fixtures = Some(dump),
-                Line::Stop(stop) => hold::answer(stop, &lines.get_ref().stream)?,
+                Line::Stop(stop) => hold::answer(stop, console.ok_or(ForkServerError::Ended)?)?,
+                Line::Frozen(_) => unreachable!("it is in no transcript"),
                 Line::Calls(hash) => calls.add(hash),
                 Line::Call(at_us, host, text) => calls.list(Timestamp(at_us), host, text),
+                // A trunk does not know that.
+                Line::End(_, Ending::Exited(_)) if request.allows_exits => {}
                 Line::End(at_us, ending) => {
                     // Most runs have some fault. It excuses no exit that happens without it, too.
                     if let Ending::Exited(exit @ Exit { after_fault: true, .. }) = &ending {
@@ -256,12 +305,9 @@ impl<S: Scenario> Engine<S> {
                 }
             }
         }
-        drop(lines);
         if let Some(observer) = observer {
             calls.set_detail(observer.finish());
         }
-        self.servers().push(server);
-        self.finish_readings(&request.plan, &mut run);
         Ok(run)
     }
 }
@@ -377,6 +423,22 @@ impl<S: Scenario> Runner for Engine<S> {
 impl<S: Scenario> Engine<S> {
     /// Carries a plan out and judges it.
     fn judged(&self, plan: &Plan, options: &RunOptions, audit: Audit, calls: &mut Calls) -> Result<Outcome, PlanError> {
+        let were_trusted = self.branches.are_trusted();
+        let outcome = self.judged_once(plan, options, audit, calls);
+        if were_trusted == self.branches.are_trusted() {
+            return outcome;
+        }
+        // The verdict may rest on a wrong branch. The calls are those of a cold run, if anybody wants them.
+        self.judged_once(plan, options, Audit::None, &mut Calls::default())
+    }
+
+    fn judged_once(
+        &self,
+        plan: &Plan,
+        options: &RunOptions,
+        audit: Audit,
+        calls: &mut Calls,
+    ) -> Result<Outcome, PlanError> {
         plan.check(&self.scenario)?;
         self.prepare(plan)?;
         let mut request = RunRequest { audit, attendance: hold::of_plan(), ..self.request(plan.clone(), options) };
@@ -442,6 +504,9 @@ impl<S: Scenario> Engine<S> {
             }
         }
         let mut recorded = recorder.into_parts();
+        if let Some((trial, violation)) = trial.as_ref().zip(recorded.violation.as_ref()) {
+            self.branches.confirm(digest_of(0, &(&trial.route, violation.property)), &run.observed.played.receipt);
+        }
         // A checker lacks its last read because the client is stuck, and that is what to tell.
         if let (Some(Ending::Stuck(locks)), Some(undecided)) = (&run.ending, recorded.violation.as_deref_mut())
             && undecided.property == phases::BEYOND_LIMITS

@@ -54,6 +54,13 @@ pub(crate) struct RunSocket {
     placement: Option<Placement>,
 }
 
+impl RunSocket {
+    /// Gives the processor of a frozen run to others.
+    pub(crate) fn rest(&mut self) {
+        self.placement = None;
+    }
+}
+
 impl Read for RunSocket {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while let Some(placement) = &mut self.placement {
@@ -105,6 +112,11 @@ impl ForkServer {
             });
         }
         Ok(Self { process: command.spawn()?, requests })
+    }
+
+    /// Gives a processor to a run that has [rested](RunSocket::rest).
+    pub(crate) fn resume(&self, socket: &mut RunSocket) {
+        socket.placement = Placement::of(Pid::from_child(&self.process)).inspect(Placement::bind_descendants);
     }
 
     /// Splits off a supervisor.

@@ -29,6 +29,8 @@ pub(crate) enum Note {
     NotHttp(usize, String),
     /// The tables are to be read before the player runs again.
     ReadTables(Part),
+    /// The player waits for the rest of its script.
+    BranchPoint,
     /// The run cannot go on.
     End(Ending),
     /// This is added to the seeds of all programs.

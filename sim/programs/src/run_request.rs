@@ -1,13 +1,13 @@
 //! What a supervisor is told of a run, and what it tells back.
 
-use std::{collections::BTreeSet, path::PathBuf};
+use std::{collections::BTreeSet, io, path::PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use dacapo_core::{
     NodeName, ServiceName,
     trace::{self, Record},
 };
-use dacapo_harness::{Plan, engine::Branch};
+use dacapo_harness::{Harm, Plan, engine::Branch};
 use dacapo_properties::{Operation, of_programs::folds::Report};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// A run, as it is to be carried out.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct RunRequest {
     #[serde(serialize_with = "write_plan", deserialize_with = "read_plan")]
     pub(crate) plan: Plan,
@@ -38,10 +38,39 @@ pub(crate) struct RunRequest {
     /// Each [`Packet`] is told.
     pub(crate) captures: bool,
     pub(crate) task: Task,
+    /// The disks keep journals.
+    pub(crate) can_lose_power: bool,
+    /// Every program may exit, since another run is judged for that.
+    pub(crate) allows_exits: bool,
+    /// The run is frozen at its branch point, and further requests follow.
+    pub(crate) freeze: Option<Freeze>,
+}
+
+/// How a run is frozen.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Freeze {
+    /// The most memory that its snapshot may hold.
+    pub(crate) bytes_max: u64,
+    /// Plants a mistake in the rollback.
+    #[cfg(test)]
+    pub(crate) forgets_contents: bool,
+}
+
+/// Why a run is not frozen that would take too much memory.
+pub(crate) const SNAPSHOTS_ARE_FULL: &str = "there is no room for one more; DACAPO_SNAPSHOT_MB sets their memory";
+
+/// Whether a fault of the plan takes the power of a machine.
+pub(crate) fn can_lose_power(plan: &Plan) -> bool {
+    plan.faults.iter().any(|fault| {
+        matches!(
+            fault.what,
+            Harm::PowerCut { .. } | Harm::Crash { silent: true, .. } | Harm::CrashSeveral { silent: true, .. }
+        )
+    })
 }
 
 /// Who asks the programs.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Task {
     /// The customers and clients of the plan.
     Workload,
@@ -67,7 +96,7 @@ pub(crate) enum Audit {
 }
 
 /// What a request has to do with the steps of preparation.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Preparation {
     /// There are none.
     None,
@@ -85,6 +114,21 @@ pub(crate) fn prepared_hosts(hosts: &[HostSpec]) -> &[HostSpec] {
 }
 
 impl RunRequest {
+    /// Sends it to a supervisor.
+    pub(crate) fn send(&self, socket: &mut dyn io::Write) -> io::Result<()> {
+        let text = serde_json::to_vec(self)?;
+        socket.write_all(&(text.len() as u64).to_le_bytes())?;
+        socket.write_all(&text)
+    }
+
+    /// Passes `allows_exits` on to the programs.
+    pub(crate) fn with_allowed_exits(mut self) -> Self {
+        for host in &mut self.system.hosts {
+            host.program.may_exit |= self.allows_exits;
+        }
+        self
+    }
+
     /// Whether the steps of preparation are run, and not the plan.
     pub(crate) fn prepares(&self) -> bool {
         matches!(self.preparation, Preparation::Make(_))
@@ -108,6 +152,8 @@ pub(crate) enum Line {
     Record(Record),
     /// The run is over at this time, in microseconds.
     End(u64, Ending),
+    /// The run is frozen in so many bytes, and waits for the request of a branch.
+    Frozen(u64),
     /// A program has made further system calls: a hash of all that its life has made.
     Calls(u64),
     /// A system call: its time in microseconds, its host, and its text.

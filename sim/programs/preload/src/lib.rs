@@ -18,6 +18,7 @@
 //! | [`linux`], `variations`, `exceptions` | what Linux may do between two calls; where a fault waits for a call; special names |
 //! | [`time`], [`timers`], `vdso` | clocks, sleeps, words of memory that are waited for |
 //! | [`attended`] | debuggers, and a command that has the real terminal |
+//! | [`orders`] | what a process does for a snapshot |
 //! | [`signals`] | who gets a signal, and when |
 //! | [`waiting`], `descriptors` | reading, writing, polling; the table of descriptors, and their kinds |
 //! | [`sockets`], [`datagrams`], [`names`], `addrinfo` | TCP, UDP, and names of hosts |
@@ -107,6 +108,8 @@ mod musl;
 pub mod names;
 #[cfg(target_os = "linux")]
 pub mod observed;
+#[cfg(target_os = "linux")]
+pub mod orders;
 pub mod output;
 #[cfg(target_os = "linux")]
 mod passwd;

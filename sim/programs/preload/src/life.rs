@@ -28,6 +28,7 @@ use crate::{
     limits::Limits,
     linux::Linux,
     observed::Observed,
+    orders::{self, HAS_ORDER, Orders},
     raw,
     shared_page::SharedPage,
     signals::{self, Origin},
@@ -58,8 +59,10 @@ pub(crate) mod news {
 /// A process.
 #[repr(C)]
 pub(crate) struct Member {
-    /// 1 if it has the turn.
-    go: AtomicU32,
+    /// 1 if it has the turn, or [`HAS_ORDER`].
+    pub(crate) go: AtomicU32,
+    /// The word on which the process waits that was frozen at this place.
+    pub(crate) forks: AtomicU32,
     /// Its number in the kernel; 0 once it has ended.
     pub(crate) real: AtomicU32,
     /// Its number for programs; 0: this place is free.
@@ -145,8 +148,12 @@ impl Member {
     }
 
     pub(crate) fn sleep(&self) {
-        while self.go.swap(0, SeqCst) == 0 {
-            raw::futex_wait(&self.go, 0, None);
+        loop {
+            match self.go.swap(0, SeqCst) {
+                0 => raw::futex_wait(&self.go, 0, None),
+                HAS_ORDER => orders::obey(self),
+                _ => return,
+            }
         }
     }
 
@@ -226,6 +233,7 @@ pub struct Life {
     pub(crate) attended: Attended,
     pub(crate) audit: Audit,
     pub(crate) observed: Observed,
+    pub(crate) orders: Orders,
     pub(crate) linux: Linux,
     pub(crate) variations: Variations,
     pub(crate) socket_paths: Paths,

@@ -30,6 +30,8 @@ pub struct Rules {
     pub preloads_musl: bool,
     /// A thread that only takes locks in a loop gives way.
     pub ends_lock_loops: bool,
+    /// A shared mapping of a file changes its real `st_ctime`, by which a snapshot knows what to roll back.
+    pub stamps_mapped_files: bool,
     /// A folder that is used and was not made does not appear.
     pub has_strict_folders: bool,
     /// Each variation that happens is sent in a message.

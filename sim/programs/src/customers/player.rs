@@ -36,6 +36,7 @@ use crate::{
         routes::called_in,
         script::{Heard, Move, Part, Script, Stage},
         settling::wait_us,
+        trunk,
     },
 };
 
@@ -110,7 +111,21 @@ impl Player {
 
     /// Plays all of it; returns the exit code.
     pub(crate) fn run(self, script: Script) -> i32 {
-        run_all(|| vec![spawn_local(async move { self.play(&script.0).await })])
+        run_all(|| vec![spawn_local(self.play_with_sequel(script))])
+    }
+
+    async fn play_with_sequel(self, script: Script) {
+        self.play(&script.0).await;
+        if matches!(script.0.last(), Some(Move::BranchPoint)) {
+            // The supervisor writes the file when this turn is over.
+            sleep(Duration::from_millis(1)).await;
+            let whole = std::fs::read(trunk::REQUEST_FILE).expect("the supervisor has written it");
+            let whole: RunRequest = serde_json::from_slice(&whole).expect("both are of one build");
+            let (_, sequel) = trunk::split(&whole).expect("it has this branch point");
+            let trial = whole.plan.details().trial.unwrap_or_default();
+            self.state.borrow_mut().secrets.extend(trial.secrets.iter().cloned());
+            Self { state: self.state, recovery: self.recovery, ..Self::of(&whole, trial) }.play(&sequel.0).await;
+        }
     }
 
     async fn play(&self, moves: &[Move]) {
@@ -157,6 +172,7 @@ impl Player {
                 Move::Reseed(offset) => note(Note::Reseed(offset)),
                 Move::Reach(stage) => note(Note::Stage(stage)),
                 Move::Expect(ref answer) => self.state.borrow_mut().confirmation = Some(answer.clone()),
+                Move::BranchPoint => note(Note::BranchPoint),
                 Move::UnlessConfirmed(_) if self.is_confirmed.get() => {}
                 Move::UnlessConfirmed(ref moves) => Box::pin(self.play(moves)).await,
                 Move::ReadTables(part) => {

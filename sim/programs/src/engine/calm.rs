@@ -14,7 +14,10 @@ use crate::{
 
 impl<S: Scenario> Engine<S> {
     pub(super) fn calm_runs(&self) -> Result<Arc<Runs>, String> {
-        let start = || Runs::start(self.system.clone(), Test::default()).map_err(|error| error.to_string());
+        let start = || {
+            Runs::start(self.system.clone(), Test::default(), Arc::clone(&self.branches))
+                .map_err(|error| error.to_string())
+        };
         self.runs.get_or_init(start).clone()
     }
 

@@ -20,17 +20,14 @@ use crate::{
 impl<S: Scenario> Engine<S> {
     /// Lets its trials share these calm runs.
     pub(crate) fn sharing(self, runs: Arc<Runs>) -> Self {
-        Self { runs: Ok(runs).into(), ..self }
+        Self { branches: Arc::clone(runs.branches()), runs: Ok(runs).into(), ..self }
     }
 
     /// Records a test on a further host, or plays a script. The error says how the run has ended instead.
     pub(crate) fn observe(&self, plan: Plan, task: Task, test: Option<HostSpec>) -> Result<Observed, String> {
         self.prepare(&plan).map_err(|error| error.to_string())?;
         let mut request = RunRequest { task, captures: test.is_some(), ..self.request(plan, &RunOptions::default()) };
-        if test.is_none() {
-            // The trial itself is judged for that.
-            request.system.hosts.iter_mut().for_each(|host| host.program.may_exit = true);
-        }
+        request.allows_exits = test.is_none();
         request.system.hosts.extend(test);
         let mut run =
             self.carry_out(&request, &mut unjudged(), &mut Calls::default(), None).map_err(|it| it.to_string())?;
@@ -57,7 +54,10 @@ impl<S: Scenario> Engine<S> {
         let played = &run.observed.played;
         let story = match &run.ending {
             Some(Ending::Done) => {
-                let start = || Runs::start(self.system.clone(), Test::default()).map_err(|error| error.to_string());
+                let start = || {
+                    Runs::start(self.system.clone(), Test::default(), Arc::clone(&self.branches))
+                        .map_err(|error| error.to_string())
+                };
                 self.runs.get_or_init(start).clone().and_then(|runs| judge::judge(&runs, plan, trial, played))
             }
             Some(ending @ (Ending::DoesNotRestart(how) | Ending::Panicked(_, how))) => {

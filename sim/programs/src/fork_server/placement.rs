@@ -60,6 +60,11 @@ impl Placement {
         Some(Self { server, allowed, processor, claims, last: Load { at: now(), ..Load::default() } })
     }
 
+    /// Takes along the processes that the fork server has already.
+    pub(super) fn bind_descendants(&self) {
+        bind_all(self.server, self.processor);
+    }
+
     /// Moves the run if that is due. Returns the time until the next look.
     pub(super) fn look(&mut self) -> Timespec {
         let at = now();

@@ -32,12 +32,12 @@ impl Simulation {
         environment: Environment,
     ) -> Result<Checked, CheckError> {
         let wrong = |why: String| SetupError::Plan { whose: "the test".to_owned(), error: PlanError::Malformed(why) };
-        let runs = Runs::start(system, test.clone()).map_err(|error| wrong(error.to_string()))?;
+        let runs = Runs::start(system, test.clone(), Arc::default()).map_err(|error| wrong(error.to_string()))?;
         let is_strict = self.details.strict_folders;
         let mut trials = Trials { engine: engine.sharing(Arc::clone(&runs)), suite: None, is_strict };
+        #[expect(clippy::print_stderr, reason = "it is the output of a test")]
+        let tell = |label: &str, line: &str| eprintln!("{label}: {line}");
         if let Which::Seeds(seeds) = &mut which {
-            #[expect(clippy::print_stderr, reason = "it is the output of a test")]
-            let tell = |label: &str, line: &str| eprintln!("{label}: {line}");
             let (name, profile) = (self.definition.name, &self.definition.profile);
             let suite =
                 Suite::learn(runs, name, profile, &|plan| self.set_details(plan), &tell, &|_| {}).map_err(wrong)?;
@@ -51,7 +51,12 @@ impl Simulation {
         }
         let jobs = std::thread::available_parallelism().map_or(1, usize::from);
         let attended = crate::hold::of_test(&trials)?;
-        Check { jobs, ..self.definition.check(attended.as_deref().unwrap_or(&trials)) }.run(which, environment)
+        let checked =
+            Check { jobs, ..self.definition.check(attended.as_deref().unwrap_or(&trials)) }.run(which, environment);
+        for (label, line) in trials.suite.iter().flat_map(Suite::finish) {
+            tell(label, &line);
+        }
+        checked
     }
 }
 

@@ -40,6 +40,7 @@ impl Run<'_> {
         rules.keeps_listings = self.behaviour.kept_listings;
         rules.preloads_musl = self.behaviour.musl_locks;
         rules.ends_lock_loops = self.behaviour.lock_loops;
+        rules.stamps_mapped_files = self.branching.whole.is_some();
         let Some(linux) = &self.details.linux else { return rules };
         rules.has_strict_folders = self.details.strict_folders;
         rules.says_variations = linux.is_recorded();

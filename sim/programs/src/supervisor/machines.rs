@@ -34,6 +34,11 @@ impl Machines {
         Ok(Self { folder: RunFolder::new()?, disks: BTreeMap::new(), views: BTreeMap::new(), seed, can_lose_power })
     }
 
+    /// The real folder of all disks.
+    pub(super) fn folder(&self) -> &Path {
+        &self.folder.path
+    }
+
     /// The disk of a machine, which is empty before its first life.
     pub(super) fn disk(&mut self, machine: &str) -> io::Result<RefMut<'_, Disk>> {
         if !self.disks.contains_key(machine) {

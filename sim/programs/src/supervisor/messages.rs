@@ -137,6 +137,7 @@ impl Run<'_> {
             Note::Ready(n) => self.starts[n].awaits_probe = false,
             Note::Reseed(offset) => self.reseed(offset),
             Note::ReadTables(part) => self.tables.due = Some(part),
+            Note::BranchPoint => self.branching.is_due = true,
             Note::End(ending) => self.end(ending),
             Note::Heard(heard) => self.tell(&Line::Heard(heard))?,
             Note::Stage(stage) => self.reach_stage(stage),

@@ -17,6 +17,7 @@
 //! | `trial` | the runs of a recorded test |
 //! | `tables` | the rows of their databases |
 //! | `probing`, `aimed` | what their requests use and call; the step that a trial holds or fails |
+//! | `branching`, `snapshot` | runs that begin alike; a frozen run that goes on many times |
 //! | `preparation` | the steps that run once, before all runs |
 //! | `inbox`, `output`, `messages` | what hosts write and send |
 //! | `observed` | what the detail of a report is made from |
@@ -29,6 +30,7 @@
 
 mod aimed;
 mod aims;
+mod branching;
 mod bus;
 mod capture;
 mod clients;
@@ -59,6 +61,7 @@ mod readiness;
 mod recovery;
 mod relapses;
 mod runtimes;
+mod snapshot;
 mod starts;
 mod suspects;
 mod tables;
@@ -121,14 +124,19 @@ pub(crate) fn supervise(socket: UnixStream) {
     }
 }
 
-fn carry_out(mut socket: UnixStream) -> io::Result<()> {
+fn read_request(mut socket: &UnixStream) -> io::Result<RunRequest> {
     let mut length = [0; 8];
     socket.read_exact(&mut length)?;
     let mut text = vec![0; u64::from_le_bytes(length) as usize];
     socket.read_exact(&mut text)?;
-    let request: RunRequest = serde_json::from_slice(&text)?;
-    drop(text);
-    let mut run = Run::new(&request, socket)?;
+    Ok(serde_json::from_slice(&text)?)
+}
+
+fn carry_out(socket: UnixStream) -> io::Result<()> {
+    let request = read_request(&socket)?;
+    let (trunk, request) = (crate::trials::trunk::of(&request), request.with_allowed_exits());
+    let mut run = Run::new(trunk.as_ref().unwrap_or(&request), socket)?;
+    run.branching.whole = trunk.is_some().then_some(&request);
     let ending = match (run.machines.furnish(&request), &request.preparation) {
         (Ok(()), Preparation::Make(result)) => run.prepare(result),
         (Ok(()), _) => run.go().and_then(|ending| run.end_probe(ending)).and_then(|ending| run.hold_at_end(ending)),
@@ -138,8 +146,10 @@ fn carry_out(mut socket: UnixStream) -> io::Result<()> {
     for process in run.hosts.iter().filter_map(|host| host.process.as_ref()) {
         process.kill();
     }
-    run.tell(&Line::End(run.plan_us(), ending.unwrap_or_else(|error| Ending::Broken(run.machines.explain(&error)))))?;
-    run.out.flush()
+    let ending = ending.unwrap_or_else(|error| Ending::Broken(run.machines.explain(&error)));
+    let told = run.tell(&Line::End(run.plan_us(), ending)).and_then(|()| run.out.flush());
+    run.end_branch(told.is_ok());
+    told
 }
 
 struct Run<'a> {
@@ -178,6 +188,7 @@ struct Run<'a> {
     has_had_fault: bool,
     suspects: Suspects,
     tables: tables::TableReader,
+    branching: branching::Branching<'a>,
     holding: hold::Holding,
     tried: trial::Tried,
     probe: Option<crate::probe::Probe>,
@@ -200,16 +211,9 @@ impl<'a> Run<'a> {
         let hosts: Vec<Host> = programs.chain(customers).chain([all]).collect();
         let names: Vec<NodeName> = hosts.iter().map(|host| host.name.clone()).collect();
         let chance = Chance::new(request.plan.seed, request.branch());
-        let takes_power = |harm: &Harm| {
-            matches!(
-                harm,
-                Harm::PowerCut { .. } | Harm::Crash { silent: true, .. } | Harm::CrashSeveral { silent: true, .. }
-            )
-        };
-        let can_lose_power = request.plan.faults.iter().any(|fault| takes_power(&fault.what));
         let clients = request.system.hosts.iter().enumerate().filter(|(_, spec)| spec.is_client);
         Ok(Self {
-            machines: Machines::new(request.plan.seed, can_lose_power)?,
+            machines: Machines::new(request.plan.seed, request.can_lose_power)?,
             tidied_ns: 0,
             request,
             specs: &request.system.hosts,
@@ -237,6 +241,7 @@ impl<'a> Run<'a> {
             has_had_fault: false,
             suspects: Suspects::default(),
             tables: tables::TableReader::default(),
+            branching: branching::Branching::default(),
             holding: hold::Holding::of(request),
             tried: trial::Tried::default(),
             probe: None,
@@ -297,6 +302,7 @@ impl<'a> Run<'a> {
             if let Some(ending) = self.step()? {
                 return Ok(ending);
             }
+            self.pass_branch_point()?;
         }
     }
 

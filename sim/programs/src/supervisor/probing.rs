@@ -16,21 +16,34 @@ use crate::{
 impl Run<'_> {
     /// Gives a run its probe, before any program starts. Trials of revision 0 have none.
     pub(super) fn begin_probe(&mut self) {
-        let Task::Play(script) = &self.request.task else { return };
-        if self.details.trial.as_ref().is_none_or(|trial| trial.revision == 0) {
+        if !matches!(self.request.task, Task::Play(_))
+            || self.details.trial.as_ref().is_none_or(|trial| trial.revision == 0)
+        {
             return;
         }
-        self.tried.is_traced = script.0.iter().any(|step| matches!(step, Move::Trace));
-        self.aimed = super::aimed::Aimed::of(script);
         let program = |spec: &HostSpec| Program {
             name: spec.name.clone(),
             service: spec.service.clone(),
             is_provider: !spec.network.public_names.is_empty(),
             is_server: spec.is_bus,
         };
-        let reads_all = self.tried.is_traced || self.aimed.is_some();
-        self.probe = Some(Probe::new(self.specs.iter().map(program).collect(), reads_all));
+        self.probe = Some(Probe::new(self.specs.iter().map(program).collect(), true));
         self.network.sent.get_or_insert_default();
+        // A trunk reads everything, since any of its branches may need that.
+        if self.branching.whole.is_none() {
+            self.aim_probe();
+        }
+    }
+
+    /// Tells the probe what the script needs of it.
+    pub(super) fn aim_probe(&mut self) {
+        let (Task::Play(script), Some(probe)) = (&self.request.task, &mut self.probe) else { return };
+        self.tried.is_traced = script.0.iter().any(|step| matches!(step, Move::Trace));
+        self.aimed = super::aimed::Aimed::of(script);
+        probe.reads_all = self.tried.is_traced || self.aimed.is_some();
+        for process in self.hosts.iter().filter_map(|host| host.process.as_ref()) {
+            process.page.life().tell_steps(Telling::Nothing);
+        }
     }
 
     /// The probe, which knows the time.

@@ -87,7 +87,7 @@ pub(crate) enum Turn {
 }
 
 /// How a process ended.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) enum End {
     /// With this code.
     Code(i32),
@@ -310,6 +310,11 @@ impl Process {
         }
     }
 
+    /// The supervisor's end of the control socket, and that of the processes.
+    pub(super) fn control_sockets(&self) -> [&OwnedFd; 2] {
+        [&self.control_socket, &self.inherited[1]]
+    }
+
     /// What it has written and sent since this was last asked.
     pub(crate) fn heard(&mut self) -> io::Result<Vec<Heard>> {
         self.inbox.read(self.page.life().message_bytes())
@@ -369,15 +374,18 @@ fn processor_time(process: u32) -> Duration {
 }
 
 /// Only the supervisor waits for its children, so the number of one that it has not waited for is still theirs.
-fn signal(process: u32, signal: i32) {
+pub(super) fn signal(process: u32, signal: i32) {
     if let Some((process, signal)) = Pid::from_raw(process as i32).zip(Signal::from_named_raw(signal)) {
         // It may have ended by itself just now.
         let _ = kill_process(process, signal);
     }
 }
 
-fn reap(process: u32, options: WaitOptions) -> Option<End> {
-    let (_, status) = waitpid(Some(Pid::from_raw(process as i32)?), options).ok()??;
+pub(super) fn reap(process: u32, options: WaitOptions) -> Option<End> {
+    let (_, status) = match waitpid(Some(Pid::from_raw(process as i32)?), options) {
+        Err(Errno::CHILD) => return super::snapshot::reap_through_keeper(process, options),
+        waited => waited.ok()??,
+    };
     status.exit_status().map(End::Code).or_else(|| status.terminating_signal().map(End::Signal))
 }
 

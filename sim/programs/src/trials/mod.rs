@@ -57,6 +57,7 @@ mod survey;
 mod targets;
 #[cfg(test)]
 mod tests;
+pub(crate) mod trunk;
 mod variation;
 mod webhooks;
 

@@ -21,7 +21,7 @@ use super::{
     script::{Move, Part, Played, REST_US, Script, Way},
 };
 use crate::{
-    engine::Engine,
+    engine::{Branches, Engine},
     error::ForkServerError,
     program::Program,
     run_request::Task,
@@ -63,13 +63,18 @@ pub struct Runs {
 impl Runs {
     /// For these programs, which have so long to start again.
     pub fn of(programs: &[Program], recovery: Duration, test: Test) -> Result<Arc<Self>, ForkServerError> {
-        Self::start(SystemSpec::of(programs, Duration::ZERO, recovery), test)
+        Self::start(SystemSpec::of(programs, Duration::ZERO, recovery), test, Arc::default())
     }
 
-    pub(crate) fn start(system: SystemSpec, test: Test) -> Result<Arc<Self>, ForkServerError> {
+    pub(crate) fn start(system: SystemSpec, test: Test, branches: Arc<Branches>) -> Result<Arc<Self>, ForkServerError> {
         let hosts = system.hosts.clone();
-        let engine = Engine::start(ProgramScenario::of("calm runs", &[], &[], None), system)?;
+        let mut engine = Engine::start(ProgramScenario::of("calm runs", &[], &[], None), system)?;
+        engine.branches = branches;
         Ok(Arc::new(Self { engine, hosts, test, examined: Examined::default(), kept: Mutex::default() }))
+    }
+
+    pub(crate) fn branches(&self) -> &Arc<Branches> {
+        &self.engine.branches
     }
 
     /// Runs the test. Returns its exchanges, and notes.
@@ -90,7 +95,7 @@ impl Runs {
     /// The same, unless it was played before.
     pub(super) fn play_once(&self, plan: &Plan, script: Script) -> Result<Arc<Played>, String> {
         let lock = || self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = digest_of(0, &(plan.to_json(), &script));
+        let key = digest_of(0, &(plan.to_json(), &script, self.branches().are_trusted()));
         let kept = Arc::clone(lock().0.entry(key).or_default());
         let play = || {
             let played = self.play(plan, script)?;

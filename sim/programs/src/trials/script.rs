@@ -30,6 +30,8 @@ pub(crate) struct Script(pub(crate) Vec<Move>);
 #[derive(Debug, Clone, Hash, Serialize, Deserialize)]
 pub(crate) enum Move {
     Send(Part, u32),
+    /// The end of the [trunk](super::trunk).
+    BranchPoint,
     /// Two at once, the second so many microseconds later.
     Together([(Part, u32); 2], i32),
     /// The first, and the second while the first one's step is held; after its response if that step never comes.
@@ -122,6 +124,8 @@ pub(crate) struct Moment {
 #[derive(Debug, Default)]
 pub(crate) struct Played {
     pub(crate) heard: Vec<Heard>,
+    /// Only of a branch that was not compared with its cold run.
+    pub(crate) receipt: Option<crate::engine::Receipt>,
     /// Only of a run without faults.
     pub(crate) moments: Vec<Moment>,
     /// Only of a run that is traced.
@@ -147,6 +151,7 @@ impl Script {
         let mut writer = Writer { trial, moves: Vec::new() };
         writer.send_all(Part::Before, &trial.before);
         writer.pause();
+        writer.moves.extend(writer.is_current().then_some(Move::BranchPoint));
         if let [first, second] = trial.tried[..] {
             writer.pair([first, second], way, rest_us);
         } else {

@@ -161,6 +161,11 @@ impl Suite {
         (1..=self.targets.len() as u64).contains(&seed) || self.later_draft(seed).is_some()
     }
 
+    /// Ends the snapshots of its runs. Returns labels and lines that say how they were used.
+    pub fn finish(&self) -> Vec<(&'static str, String)> {
+        self.runs.branches().finish()
+    }
+
     /// How many trials there are, once that is known.
     pub fn count(&self) -> Option<u64> {
         let backlog = lock(self.backlog.get()?);

@@ -88,6 +88,7 @@ pub(crate) unsafe fn option(arguments @ [_, level, option, out, length, _]: Argu
     unsafe {
         let result = raw::call(nr::GETSOCKOPT, arguments);
         if result == 0 && (level as i32, option as i32) == (abi::SOL_SOCKET, PEER) && *(length as *const u32) == 12 {
+            crate::orders::note_peer((out as *const u32).read_unaligned());
             let number = life().number_of((out as *const i32).read_unaligned());
             let unknown = if lower::is_image() { &crate::life::own().users } else { &life().real_users };
             let users = life().member(number).map_or(unknown.get(), |peer| peer.users.get());

@@ -55,6 +55,10 @@ pub(super) unsafe fn map(arguments @ [_, length, _, flags, fd, _]: Arguments) ->
         overlapping(start, length).filter(is_replaced).for_each(|old| old.set(NONE));
         KNOWN[MADE.change(|made| made + 1) % KNOWN_MAX].set(new);
         maps(arguments);
+        if crate::linux::rules().stamps_mapped_files && raw::flags(fd as i32) as i32 & abi::O_RDWR != 0 {
+            // SAFETY: the call takes numbers. It keeps owner and group, and no watcher hears of it.
+            unsafe { raw::call(nr::FCHOWN, [fd, usize::MAX, usize::MAX, 0, 0, 0]) };
+        }
     }
     Ok(start as isize)
 }

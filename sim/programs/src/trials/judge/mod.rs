@@ -39,6 +39,7 @@ mod verdict;
 mod weight;
 
 use std::{
+    cell::RefCell,
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
@@ -115,9 +116,10 @@ struct Judge<'a> {
 
 /// Judges the run of a trial. The error says which calm run has failed.
 pub(crate) fn judge(runs: &Runs, plan: &Plan, trial: &Trial, run: &Played) -> Result<Option<Story>, String> {
+    let used = RefCell::new(Vec::new());
     let play = &|conditions, way, rest_us| {
         let script = Script::of(trial, way, rest_us);
-        match conditions {
+        let played = match conditions {
             Conditions::Calm => runs.play_once(&calm(plan, trial), script),
             Conditions::Varied => runs.play_varied(plan, trial, script, 0),
             Conditions::Restarted => {
@@ -125,11 +127,15 @@ pub(crate) fn judge(runs: &Runs, plan: &Plan, trial: &Trial, run: &Played) -> Re
                 runs.play_once(&Plan { faults, ..calm(plan, trial) }, script)
             }
             Conditions::OfTrial => runs.play_once(plan, script),
-        }
+        };
+        played.inspect(|played| used.borrow_mut().push(Arc::clone(played)))
     };
     let judge = Judge { play, plan, trial, rules: Rules::of(trial, &runs.test.ignored), rest_us: REST_US };
-    let finding = judge.decide(run, &runs.examined)?.or_else(|| missed_step(trial, run));
-    Ok(finding.map(|finding| story::of(plan, trial, run, &finding)))
+    let Some(finding) = judge.decide(run, &runs.examined)?.or_else(|| missed_step(trial, run)) else { return Ok(None) };
+    let used: Vec<Arc<Played>> = used.take();
+    let receipts = run.receipt.iter().chain(used.iter().filter_map(|played| played.receipt.as_ref()));
+    runs.branches().confirm(digest_of(0, &(&trial.route, finding.verdict)), receipts);
+    Ok(Some(story::of(plan, trial, run, &finding)))
 }
 
 /// A saved trial would pass in silence once a change has renamed its step.

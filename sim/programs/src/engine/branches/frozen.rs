@@ -1,0 +1,106 @@
+//! The engine's end of a frozen run, and what its branches tell.
+
+use std::io::{self, BufRead as _, BufReader, Read as _};
+
+use dacapo_core::digest::digest_of;
+
+use crate::{
+    fork_server::{ForkServer, RunSocket},
+    run_request::{Audit, Ending, Line, RunRequest},
+    supervisor::supervise,
+};
+
+/// A run that tells more is not kept in memory, and starts cold.
+const TRANSCRIPT_BYTES_MAX: usize = 64 << 20;
+
+/// How these kinds of [`Line`] begin. Decoding all lines twice would cost more than the branch itself.
+const FROZEN: &str = r#"[{"Frozen":"#;
+const CALLS: &str = r#"[{"Calls":"#;
+
+/// The lines of a supervisor.
+#[derive(Clone, Default)]
+pub(super) struct Transcript(pub(super) String);
+
+/// A run that is frozen at its branch point. It ends with its socket, and the fork server then waits for it.
+pub(super) struct Frozen {
+    socket: RunSocket,
+    server: ForkServer,
+    so_far: Transcript,
+    /// The digest of its request, and the memory that it holds.
+    pub(super) trunk: u64,
+    pub(super) bytes: u64,
+}
+
+impl Frozen {
+    /// The error says what could not be frozen.
+    pub(super) fn start(trunk: u64, request: &RunRequest) -> Result<Self, String> {
+        let server = ForkServer::start(supervise).map_err(|error| error.to_string())?;
+        let mut socket = server.begin().map_err(|error| error.to_string())?;
+        let mut so_far = Transcript::default();
+        let bytes = so_far.until_frozen(&mut socket, request)? + so_far.0.len() as u64;
+        Ok(Self { socket, server, so_far, trunk, bytes })
+    }
+
+    /// Carries out the rest of a run. After an error there is no further branch.
+    pub(super) fn branch(&mut self, request: &RunRequest) -> Result<Transcript, String> {
+        let mut whole = self.so_far.clone();
+        self.server.resume(&mut self.socket);
+        whole.until_frozen(&mut self.socket, request)?;
+        match whole.ending() {
+            Some(Ending::Broken(why)) => Err(why),
+            _ => Ok(whole),
+        }
+    }
+}
+
+impl Transcript {
+    pub(super) fn of_cold_run(request: &RunRequest) -> Option<Self> {
+        let (server, mut whole) = (ForkServer::start(supervise).ok()?, Self::default());
+        whole.extend(&mut server.begin().ok()?, request).ok()?;
+        (!matches!(whole.ending()?, Ending::Broken(_))).then_some(whole)
+    }
+
+    /// The digest of the lines that a run with this audit tells.
+    pub(super) fn digest(&self, audit: Audit) -> u64 {
+        self.0.lines().filter(|line| audit == Audit::Hash || !line.starts_with(CALLS)).fold(0, digest_of)
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.ending() == Some(Ending::Done)
+    }
+
+    fn ending(&self) -> Option<Ending> {
+        match Line::decode(self.0.lines().next_back()?) {
+            Ok(Line::End(_, ending)) => Some(ending),
+            _ => None,
+        }
+    }
+
+    fn until_frozen(&mut self, socket: &mut RunSocket, request: &RunRequest) -> Result<u64, String> {
+        let bytes = self.extend(socket, request).map_err(|error| error.to_string())?;
+        socket.rest();
+        bytes.ok_or_else(|| match self.ending() {
+            Some(Ending::Broken(why)) => why,
+            _ => "a run that ends too early".to_owned(),
+        })
+    }
+
+    /// Sends a request, and adds lines until the supervisor ends, or waits with a snapshot. Returns the size of that.
+    fn extend(&mut self, socket: &mut RunSocket, request: &RunRequest) -> io::Result<Option<u64>> {
+        request.send(&mut socket.stream)?;
+        let mut lines = BufReader::new(socket.take((TRANSCRIPT_BYTES_MAX - self.0.len()) as u64));
+        while let length @ 1.. = lines.read_line(&mut self.0)? {
+            let start = self.0.len() - length;
+            if self.0[start..].starts_with(FROZEN)
+                && let Line::Frozen(bytes) = Line::decode(&self.0.split_off(start))?
+            {
+                return Ok(Some(bytes));
+            }
+        }
+        if self.0.len() < TRANSCRIPT_BYTES_MAX {
+            Ok(None)
+        } else {
+            Err(io::Error::other("a run with very much output"))
+        }
+    }
+}

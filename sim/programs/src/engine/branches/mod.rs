@@ -1,0 +1,207 @@
+//! Which runs branch from a snapshot, and how branches are checked. A wrong branch is worse than a slow campaign.
+//!
+//! * A trunk is frozen when it is asked for the second time, so a single run is always cold. So are runs that a person attends,
+//!   and those for a report.
+//! * Nothing of a branch is used before it has ended. If it fails, the run starts cold, and the summary says why.
+//! * A branch is compared with its cold run, line by line: if it is in the sample or is to be verified, with all system calls;
+//!   if it does not end as planned; and if a new finding rests on it.
+//! * After one difference, all runs start cold.
+
+mod frozen;
+mod pool;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use dacapo_core::digest::digest_of;
+
+use self::{
+    frozen::{Frozen, Transcript},
+    pool::{Offer, Pool},
+};
+use crate::{
+    run_request::{Audit, Freeze, RunRequest, SNAPSHOTS_ARE_FULL},
+    trials::trunk,
+};
+
+/// The numbers of the first branches that are compared with their cold runs, and the distance between later ones.
+const FIRST_SAMPLES: [u64; 3] = [2, 7, 20];
+const SAMPLE_EVERY: u64 = 50;
+
+const DIFFERS: &str = "a branch differed from its cold run. That is a bug of Dacapo, and not of the programs. Earlier \
+                       branches may have hidden a finding; DACAPO_SNAPSHOT_MB=0 repeats them cold";
+const DOES_NOT_REPEAT: &str = "two cold runs of one plan differ, so no branch can be checked; --verify shows where";
+
+/// The snapshots of one system, for all engines that run it.
+#[derive(Default)]
+pub(crate) struct Branches(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    pool: Pool<Frozen>,
+    /// Why no branch is trusted any more.
+    distrust: Option<&'static str>,
+    /// The digests of the requests whose branches have equalled their cold runs, and of the findings that rest on such.
+    equal: BTreeSet<u64>,
+    confirmed: BTreeSet<u64>,
+    branched: u64,
+    /// How many runs have started cold for each reason.
+    cold: BTreeMap<String, u64>,
+    #[cfg(test)]
+    forgets_contents: bool,
+}
+
+/// What it takes to compare a branch with its cold run later.
+#[derive(Debug)]
+pub(crate) struct Receipt {
+    request: RunRequest,
+    digest: u64,
+}
+
+impl Branches {
+    /// Returns all that the supervisor of this run tells, with a receipt if that is unchecked. None if the run is to start cold.
+    pub(super) fn run(&self, request: &RunRequest) -> Option<(String, Option<Receipt>)> {
+        let trunk = trunk::of(request).filter(|_| request.attendance.is_none())?;
+        let is_verified = match request.audit {
+            Audit::None => false,
+            Audit::Hash if !self.state().equal.contains(&key_of(request)) => true,
+            _ => return None,
+        };
+        let mut frozen = self.snapshot(trunk, is_verified)?;
+        let is_sampled = self.state().count_branch();
+        let request = RunRequest { audit: if is_sampled { Audit::Hash } else { request.audit }, ..request.clone() };
+        let branch = match frozen.branch(&request) {
+            Ok(branch) => branch,
+            Err(why) => {
+                let mut state = self.state();
+                state.branched -= 1;
+                state.pool.give_up(frozen.trunk, frozen.bytes, &why);
+                return state.start_cold(&why);
+            }
+        };
+        self.state().pool.put_back(frozen.trunk, frozen.bytes, frozen);
+        let receipt = Receipt { request, digest: branch.digest(Audit::None) };
+        if !is_verified && !is_sampled && branch.is_done() {
+            return Some((branch.0, Some(receipt)));
+        }
+        let with_calls = (receipt.request.audit == Audit::Hash).then(|| branch.digest(Audit::Hash));
+        self.compare(&receipt, with_calls).map(|cold| (cold.0, None))
+    }
+
+    /// Compares the branches on which a finding rests with their cold runs, unless that was done for an equal finding.
+    pub(crate) fn confirm<'a>(&self, finding: u64, receipts: impl IntoIterator<Item = &'a Receipt>) {
+        if self.state().confirmed.contains(&finding) {
+            return;
+        }
+        for receipt in receipts {
+            if self.are_trusted() && !self.state().equal.contains(&key_of(&receipt.request)) {
+                self.compare(receipt, None);
+            }
+        }
+        self.state().confirmed.insert(finding);
+    }
+
+    /// Returns false once a branch has differed. What was derived from branches until then must be made again.
+    pub(crate) fn are_trusted(&self) -> bool {
+        self.state().distrust.is_none()
+    }
+
+    /// Ends all snapshots. Returns labels and lines for the summary.
+    pub(crate) fn finish(&self) -> Vec<(&'static str, String)> {
+        let (mut state, mut lines) = (self.state(), Vec::new());
+        state.pool.clear();
+        if state.branched > 0 {
+            let (branched, equal, megabytes) =
+                (state.branched, state.equal.len(), state.pool.peak_bytes.div_ceil(1 << 20));
+            let line = format!("{branched} from snapshots of {megabytes} MiB; {equal} repeated from cold, and equal");
+            lines.push(("branches", line));
+        }
+        for (why, runs) in &state.cold {
+            lines.push(("cold", format!("{runs} of the runs could not use a snapshot: {why}")));
+        }
+        lines
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes a snapshot of this trunk out of the pool, or makes one.
+    fn snapshot(&self, trunk: RunRequest, is_needed: bool) -> Option<Frozen> {
+        let (key, mut state) = (key_of(&trunk), self.state());
+        if let Some(why) = state.distrust {
+            return state.start_cold(why);
+        }
+        let bytes_max = match state.pool.ask(key, is_needed) {
+            Offer::Idle(frozen) => return Some(frozen),
+            Offer::Room(bytes) => bytes,
+            Offer::Nothing => return None,
+            Offer::Refusal(why) => return state.start_cold(&why),
+        };
+        let freeze = Freeze {
+            bytes_max,
+            #[cfg(test)]
+            forgets_contents: state.forgets_contents,
+        };
+        drop(state);
+        // Any of its branches may be asked for the hash of its calls.
+        let frozen = Frozen::start(key, &RunRequest { freeze: Some(freeze), audit: Audit::Hash, ..trunk });
+        let mut state = self.state();
+        match frozen {
+            Ok(frozen) if state.pool.admit(frozen.bytes) => Some(frozen),
+            Ok(_) => state.start_cold(SNAPSHOTS_ARE_FULL),
+            Err(why) => {
+                state.pool.refuse(key, &why);
+                state.start_cold(&why)
+            }
+        }
+    }
+
+    /// Makes the cold run of a branch, and returns it. `with_calls` is the branch's digest with its system calls.
+    fn compare(&self, receipt: &Receipt, with_calls: Option<u64>) -> Option<Transcript> {
+        let Some(cold) = Transcript::of_cold_run(&receipt.request) else {
+            self.state().distrust("the cold run that was to check a branch has failed");
+            return None;
+        };
+        let repeats =
+            |audit| Transcript::of_cold_run(&receipt.request).is_none_or(|it| it.digest(audit) == cold.digest(audit));
+        if cold.digest(Audit::None) != receipt.digest {
+            let why = if repeats(Audit::None) { DIFFERS } else { DOES_NOT_REPEAT };
+            self.state().distrust(why);
+        } else if with_calls.is_some_and(|digest| digest != cold.digest(Audit::Hash)) && repeats(Audit::Hash) {
+            self.state().distrust(DIFFERS);
+        } else {
+            self.state().equal.insert(key_of(&receipt.request));
+        }
+        Some(cold)
+    }
+}
+
+impl State {
+    /// Returns whether this one is in the sample.
+    fn count_branch(&mut self) -> bool {
+        self.branched += 1;
+        FIRST_SAMPLES.contains(&self.branched) || self.branched.is_multiple_of(SAMPLE_EVERY)
+    }
+
+    fn start_cold<T>(&mut self, why: &str) -> Option<T> {
+        *self.cold.entry(why.to_owned()).or_default() += 1;
+        None
+    }
+
+    fn distrust(&mut self, why: &'static str) {
+        self.distrust.get_or_insert(why);
+        self.start_cold::<()>(why);
+        self.pool.clear();
+    }
+}
+
+/// The digest of a request, whatever it asks to be told of calls.
+fn key_of(request: &RunRequest) -> u64 {
+    let request = RunRequest { audit: Audit::None, ..request.clone() };
+    digest_of(0, &serde_json::to_string(&request).unwrap_or_default())
+}

@@ -1,0 +1,105 @@
+//! Branches of a real program against its cold runs.
+
+use std::time::Duration;
+
+use dacapo_core::ServiceName;
+use dacapo_harness::{
+    Family, Fault, Harm, RunOptions, Trigger, cast,
+    plan::{Piece, Trial, TrialRequest},
+};
+
+use super::*;
+use crate::{ProgramScenario, engine::Engine, system::SystemSpec, trials::runs::blank, try_executable};
+
+/// Returns the request for a trial of `holder.py`, which is killed after so many writes, if any.
+fn trial(argument: &str, writes: Option<u64>) -> Option<RunRequest> {
+    let engine = try_executable("app", 1, "/usr/bin/python3").ok().and_then(|python| {
+        let python = python.file("/holder/main.py", include_str!("holder.py"));
+        let program = python.argument("-SB").argument("/holder/main.py").argument(argument);
+        let system = SystemSpec::of(&[program], Duration::ZERO, Duration::ZERO);
+        Engine::start(ProgramScenario::of("holder", &[], &[], None), system).ok()
+    });
+    let Some(engine) = engine else {
+        dacapo_testkit::skip("Python cannot be simulated here");
+        return None;
+    };
+    let (mut plan, mut trial, service) = (blank(""), Trial::default(), ServiceName::of("app"));
+    (trial.revision, trial.before, trial.tried) = (Trial::REVISION, vec![1], vec![2]);
+    for (id, path) in [(1, "/"), (2, "/use")] {
+        let mut request = TrialRequest::new(id, service.clone(), 80, "POST".to_owned());
+        request.path.push(Piece::Text(path.to_owned()));
+        trial.requests.push(request);
+    }
+    let mut details = plan.details();
+    details.trial = Some(trial);
+    plan.set_details(&details);
+    if let Some(nth) = writes {
+        let host = cast::instance(&service, 0);
+        let trigger = Trigger::On { host: host.clone(), point: "write".to_owned(), identity: None, nth };
+        let what = Harm::Crash { host, silent: false };
+        plan.faults.push(Fault { id: 1, family: Family::CrashInstance, trigger, duration_us: 1_000, what });
+    }
+    Some(engine.request(plan, &RunOptions::default()))
+}
+
+fn branches(bytes_max: u64, forgets_contents: bool) -> Branches {
+    Branches(Mutex::new(State { pool: Pool::within(bytes_max), forgets_contents, ..State::default() }))
+}
+
+fn verified(request: &RunRequest) -> RunRequest {
+    RunRequest { audit: Audit::Hash, ..request.clone() }
+}
+
+#[test]
+fn each_branch_equals_its_cold_run_whatever_the_one_before_has_destroyed() {
+    let Some((calm, killed)) = trial("", None).zip(trial("", Some(2))) else { return };
+    let (calm, killed) = (verified(&calm), verified(&killed));
+    let freeze = Some(Freeze { bytes_max: 100 << 20, forgets_contents: false });
+    let mut frozen = Frozen::start(0, &RunRequest { freeze, ..trunk::of(&calm).unwrap() }).unwrap();
+    assert_eq!(key_of(&trunk::of(&calm).unwrap()), key_of(&trunk::of(&killed).unwrap()));
+    let colds = [&calm, &killed].map(|request| (request, Transcript::of_cold_run(request).unwrap()));
+    assert!(colds[0].1.0.contains("found plain") && colds[1].1.0.contains("killed"), "{}", colds[0].1.0);
+    for (request, cold) in colds.iter().chain(&colds) {
+        let branch = frozen.branch(request).unwrap();
+        assert_eq!(branch.0.lines().zip(cold.0.lines()).find(|(one, other)| one != other), None);
+        assert!(branch.is_done());
+    }
+}
+
+#[test]
+fn the_sample_catches_a_planted_mistake_in_the_rollback() {
+    let Some(request) = trial("", None) else { return };
+    for is_planted in [false, true] {
+        let branches = branches(1 << 30, is_planted);
+        assert!(branches.run(&request).is_none());
+        for _ in 0..FIRST_SAMPLES[0] {
+            assert!(branches.run(&request).unwrap().0.contains("found plain"));
+        }
+        assert_eq!(branches.run(&request).is_none(), is_planted);
+        assert_eq!(branches.finish().iter().any(|(_, line)| line.ends_with(DIFFERS)), is_planted);
+    }
+}
+
+#[test]
+fn a_finding_that_rests_on_a_wrong_branch_is_not_confirmed() {
+    let (Some(request), branches) = (trial("", None), branches(1 << 30, true)) else { return };
+    branches.state().branched = SAMPLE_EVERY;
+    let (_, receipt) = [(); 3].map(|()| branches.run(&request)).into_iter().next_back().flatten().unwrap();
+    assert!(branches.are_trusted());
+    branches.confirm(1, &receipt);
+    assert!(!branches.are_trusted());
+}
+
+#[test]
+fn what_a_snapshot_cannot_hold_starts_cold_and_is_named() {
+    for (argument, bytes_max, why) in [
+        ("inotify", 1 << 30, "a descriptor of inotify, in app-0"),
+        ("peer", 1 << 30, "at the other end of a Unix socket"),
+        ("", 1 << 20, SNAPSHOTS_ARE_FULL),
+    ] {
+        let (Some(request), branches) = (trial(argument, None), branches(bytes_max, false)) else { return };
+        assert!(branches.run(&verified(&request)).is_none());
+        let summary = branches.finish();
+        assert!(matches!(&summary[..], [("cold", line)] if line.ends_with(why)), "{summary:?}");
+    }
+}

@@ -1,0 +1,93 @@
+//! Runs with a branch point. At that point a cold run gets its whole request. A run that is to be frozen reads requests from its
+//! socket instead, and carries out the rest of each in a branch.
+
+use std::{
+    io::{self, Write as _},
+    os::fd::AsRawFd as _,
+};
+
+use dacapo_harness::engine::faults::FaultTable;
+
+use super::{
+    Run, US_NS, aims, read_request, recovery,
+    snapshot::{self, Side, Snapshot},
+};
+use crate::{
+    run_request::{Freeze, Line, RunRequest},
+    trials::trunk,
+};
+
+/// How far a run is with its branch point.
+#[derive(Default)]
+pub(super) struct Branching<'a> {
+    /// The request with whose trunk the run has begun.
+    pub(super) whole: Option<&'a RunRequest>,
+    /// The player has reached the point in this step.
+    pub(super) is_due: bool,
+    /// This process is the supervisor of a branch.
+    is_branch: bool,
+}
+
+impl<'a> Run<'a> {
+    /// Passes the branch point, if the run is there. The keeper of a snapshot leaves it only with an error.
+    pub(super) fn pass_branch_point(&mut self) -> io::Result<()> {
+        if !std::mem::take(&mut self.branching.is_due) {
+            return Ok(());
+        }
+        let whole = match self.request.freeze {
+            Some(freeze) => {
+                self.out.flush()?;
+                let whole = self.keep(freeze)?;
+                self.branching.is_branch = true;
+                Box::leak(Box::new(whole.with_allowed_exits()))
+            }
+            None => self.branching.whole.expect("a script with a branch point has a trunk"),
+        };
+        self.adopt(whole)
+    }
+
+    /// Ends this process if it is a branch, and leaves the disks to the keeper.
+    pub(super) fn end_branch(&self, has_told_all: bool) {
+        if self.branching.is_branch {
+            snapshot::exit(i32::from(!has_told_all));
+        }
+    }
+
+    /// Freezes the run. Returns in each branch, with the request for that.
+    fn keep(&self, freeze: Freeze) -> io::Result<RunRequest> {
+        let mut socket = self.out.get_ref();
+        let lives: Vec<_> = self.hosts.iter().filter_map(|it| Some((it.name.as_str(), it.process.as_ref()?))).collect();
+        let mut snapshot = Snapshot::take(&lives, self.machines.folder(), socket.as_raw_fd(), freeze.bytes_max)?;
+        #[cfg(test)]
+        if freeze.forgets_contents {
+            snapshot.forget_contents();
+        }
+        loop {
+            writeln!(socket, "{}", Line::Frozen(snapshot.bytes()).encode()?)?;
+            let whole = read_request(socket)?;
+            if let Side::Branch = snapshot.branch()? {
+                return Ok(whole);
+            }
+        }
+    }
+
+    /// Replaces all that [`Run::new`] has derived from what a trunk leaves out.
+    fn adopt(&mut self, whole: &'a RunRequest) -> io::Result<()> {
+        let plan = &whole.plan;
+        // A trunk has all faults of its plan, or none.
+        if self.request.plan.faults.is_empty() {
+            self.faults = FaultTable::of_plan(self.chance.clone(), plan, self.details.epoch_us());
+            self.faults.begin_after(self.origin_ns.unwrap_or_default() / US_NS);
+            (self.aims, self.grace_ns) = (aims::Aim::all(plan, &self.names), recovery::grace_ns(plan));
+        }
+        (self.request, self.specs, self.details) = (whole, &whole.system.hosts, plan.details());
+        let only = self.details.linux.as_ref().map_or(&[][..], |linux| &linux.only);
+        for (n, host) in self.hosts.iter().enumerate() {
+            if let Some(process) = &host.process {
+                process.page.life().follows(self.rules(n), only);
+            }
+        }
+        self.aim_probe();
+        self.machines.disk("customers")?.put(trunk::REQUEST_FILE.as_ref(), &serde_json::to_vec(whole)?)
+    }
+}

@@ -1,0 +1,83 @@
+//! The supervisor of a branch is a sibling of the processes that it supervises, and cannot wait for them. It asks the keeper.
+
+use std::{
+    io::{self, BufRead as _, BufReader, Write as _},
+    os::unix::net::UnixStream,
+    sync::OnceLock,
+};
+
+use rustix::process::{Signal, WaitOptions, getpid, getppid, set_parent_process_death_signal};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use super::{ensure, system, unknown};
+use crate::supervisor::process::{End, reap};
+
+/// Set only in the supervisor of a branch.
+static KEEPER: OnceLock<UnixStream> = OnceLock::new();
+
+#[derive(Serialize, Deserialize)]
+enum ToKeeper {
+    Reap { pid: u32, options: u32 },
+    Failed(String),
+}
+
+/// The keeper's handle of the supervisor of a branch.
+pub(super) struct Branch {
+    pid: u32,
+    socket: UnixStream,
+}
+
+/// Forks the supervisor of a branch, in which it returns none.
+pub(super) fn fork() -> io::Result<Option<Branch>> {
+    let ((socket, theirs), keeper) = (UnixStream::pair()?, getpid());
+    if let pid @ 1.. = system::fork()? {
+        return Ok(Some(Branch { pid, socket }));
+    }
+    let dies_with_keeper = set_parent_process_death_signal(Some(Signal::KILL)).is_ok() && getppid() == Some(keeper);
+    if !dies_with_keeper || KEEPER.set(theirs).is_err() {
+        system::exit(1);
+    }
+    Ok(None)
+}
+
+impl Branch {
+    /// Answers it until it has ended.
+    pub(super) fn serve(self) -> io::Result<()> {
+        let mut failure = None;
+        while let Some(message) = receive(&self.socket) {
+            match message {
+                ToKeeper::Reap { pid, options } => {
+                    send(&self.socket, &reap(pid, WaitOptions::from_bits_retain(options)))?;
+                }
+                ToKeeper::Failed(why) => failure = Some(unknown(why)),
+            }
+        }
+        let has_ended_well = reap(self.pid, WaitOptions::empty()) == Some(End::Code(0));
+        failure.map_or_else(|| ensure(has_ended_well, "the supervisor of a branch has died"), Err)
+    }
+}
+
+/// Waits for a child of the keeper. Returns none if that has not ended, or if this is no branch.
+pub(in crate::supervisor) fn reap_through_keeper(pid: u32, options: WaitOptions) -> Option<End> {
+    let keeper = KEEPER.get()?;
+    send(keeper, &ToKeeper::Reap { pid, options: options.bits() }).ok()?;
+    receive(keeper)?
+}
+
+/// Ends a branch that cannot begin.
+pub(super) fn give_up(error: &io::Error) -> ! {
+    if let Some(keeper) = KEEPER.get() {
+        // The exit code tells of the failure too.
+        let _ = send(keeper, &ToKeeper::Failed(error.to_string()));
+    }
+    system::exit(1)
+}
+
+fn send(mut socket: &UnixStream, message: &impl Serialize) -> io::Result<()> {
+    socket.write_all((serde_json::to_string(message)? + "\n").as_bytes())
+}
+
+/// The two sides take turns, so the buffer never holds more than one message.
+fn receive<T: DeserializeOwned>(socket: &UnixStream) -> Option<T> {
+    serde_json::from_str(&BufReader::new(socket).lines().next()?.ok()?).ok()
+}

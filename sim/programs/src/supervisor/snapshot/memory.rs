@@ -1,0 +1,207 @@
+//! The mappings that a fork does not copy: shared ones, and those that a program has excluded with `madvise`.
+//!
+//! Shared memory to which no path and no descriptor leads is moved into a file of the keeper, which can then roll it back.
+
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    fs::{self, File},
+    io,
+    ops::Range,
+    os::unix::fs::MetadataExt as _,
+    path::{Path, PathBuf},
+};
+
+use dacapo_preload::{abi::nr, orders::BUFFER_BYTES};
+use rustix::fs::{MemfdFlags, OFlags, memfd_create};
+
+use super::{
+    ensure, number_after,
+    remote::Remote,
+    store::{Store, open_own},
+    tree::Tree,
+    unknown,
+};
+
+/// What `/proc` calls memory that was mapped with `MAP_SHARED | MAP_ANONYMOUS`.
+const ANONYMOUS: &str = "/dev/zero (deleted)";
+
+/// A flag of a mapping, the advice that sets it, and the advice that clears it.
+const ADVICE: [(&str, i32, i32); 2] =
+    [("dc", libc::MADV_DONTFORK, libc::MADV_DOFORK), ("wf", libc::MADV_WIPEONFORK, libc::MADV_KEEPONFORK)];
+
+/// What the copies of processes need. Each entry begins with the place of its process.
+#[derive(Default)]
+pub(super) struct Memory {
+    /// Shared mappings of files that a rollback may replace.
+    of_disks: Vec<(usize, Mapping)>,
+    /// The arguments of `madvise`.
+    advice: Vec<(usize, [usize; 3])>,
+}
+
+#[derive(Clone)]
+struct Mapping {
+    start: usize,
+    bytes: usize,
+    offset: usize,
+    inode: u64,
+    path: PathBuf,
+    flags: String,
+    page_bytes: usize,
+}
+
+/// Shared memory that was moved, by its former path and inode: its new file, and the ranges that were copied.
+type Moved = BTreeMap<(PathBuf, u64), (File, Vec<Range<usize>>)>;
+
+impl Memory {
+    pub(super) fn take(processes: &[Remote<'_>], tree: &mut Tree, store: &mut Store) -> io::Result<Self> {
+        let (mut memory, mut moved) = (Self::default(), Moved::new());
+        store.count(private_bytes(std::process::id())?)?;
+        for (place, process) in processes.iter().enumerate() {
+            store.count(private_bytes(process.pid)?)?;
+            for mapping in Mapping::all(process.pid)? {
+                if !memory.note(place, &mapping, tree, store).map_err(|error| process.blame(&error))? {
+                    mapping.move_to_file(process, &mut moved).map_err(|error| process.blame(&error))?;
+                }
+                for (_, sets, clears) in ADVICE.iter().filter(|(flag, ..)| mapping.has(flag)) {
+                    process.call(nr::MADVISE, &[mapping.start, mapping.bytes, *clears as usize])?;
+                    memory.advice.push((place, [mapping.start, mapping.bytes, *sets as usize]));
+                }
+            }
+        }
+        for (file, _) in moved.values() {
+            store.add_unnamed(file)?;
+        }
+        Ok(memory)
+    }
+
+    pub(super) fn restore(&self, processes: &[Remote<'_>]) -> io::Result<()> {
+        for (place, mapping) in &self.of_disks {
+            // The frozen process keeps the former file alive, so no other has its inode.
+            if mapping.path.metadata()?.ino() != mapping.inode {
+                let file = open_own(&mapping.path, if mapping.has("mw") { OFlags::RDWR } else { OFlags::RDONLY })?;
+                processes[*place].lend(file, |fd| mapping.replace(&processes[*place], fd))?;
+            }
+        }
+        for (place, arguments) in &self.advice {
+            processes[*place].call(nr::MADVISE, arguments)?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether a mapping can stay as it is: it is private, it cannot change, or its file is rolled back.
+    fn note(&mut self, place: usize, mapping: &Mapping, tree: &mut Tree, store: &Store) -> io::Result<bool> {
+        let (is_shared, is_on_disk) = (mapping.has("ms"), mapping.path.starts_with(&tree.root));
+        if is_on_disk {
+            // It may have lost the name by which it was mapped, and have another.
+            let path = tree.path_of(mapping.inode).unwrap_or(&mapping.path).to_owned();
+            if let Some(inode) = tree.note_mapping(&path, is_shared, mapping.has("mw")) {
+                if is_shared {
+                    let is_unlocked = open_own(&path, OFlags::RDONLY)?.try_lock().is_ok();
+                    ensure(is_unlocked, "a lock that only a mapping holds")?;
+                    self.of_disks.push((place, Mapping { inode, path, ..mapping.clone() }));
+                }
+                return Ok(true);
+            }
+        }
+        if !is_shared {
+            return Ok(true);
+        }
+        let (label, namesakes) = (mapping.path.to_string_lossy(), store.unnamed_inodes(&mapping.path));
+        if namesakes.contains(&mapping.inode) {
+            return Ok(true);
+        }
+        let is_deleted = is_on_disk && label.ends_with(" (deleted)") && namesakes.is_empty();
+        if is_deleted || label == ANONYMOUS || label.starts_with("/memfd:") {
+            return Ok(false);
+        }
+        ensure(!is_on_disk && !mapping.has("mw"), "shared memory of an unknown kind").map(|()| true)
+    }
+}
+
+impl Mapping {
+    fn all(pid: u32) -> io::Result<Vec<Self>> {
+        let text = fs::read_to_string(format!("/proc/{pid}/smaps"))?;
+        let (mut rest, mut all) = (text.as_str(), Vec::new());
+        while !rest.is_empty() {
+            all.push(Self::parse(&mut rest).ok_or_else(|| unknown("a kernel whose `smaps` has another form"))?);
+        }
+        Ok(all)
+    }
+
+    /// Takes the first entry off the text of `smaps`.
+    fn parse(text: &mut &str) -> Option<Self> {
+        let (head, rest) = text.split_once('\n')?;
+        let (figures, rest) = rest.split_once("VmFlags:")?;
+        let (flags, rest) = rest.split_once('\n')?;
+        *text = rest;
+        let mut words = head.splitn(6, ' ');
+        let hex = |word| usize::from_str_radix(word, 16).ok();
+        let (start, end) = words.next()?.split_once('-')?;
+        Some(Self {
+            start: hex(start)?,
+            bytes: hex(end)? - hex(start)?,
+            offset: hex(words.nth(1)?)?,
+            inode: words.nth(1)?.parse().ok()?,
+            path: words.next().unwrap_or_default().trim_start().into(),
+            flags: flags.to_owned(),
+            page_bytes: number_after(figures, "KernelPageSize:", 10).ok()? as usize * 1_024,
+        })
+    }
+
+    /// Each flag has two letters.
+    fn has(&self, flag: &str) -> bool {
+        self.flags.contains(flag)
+    }
+
+    fn move_to_file(&self, process: &Remote<'_>, moved: &mut Moved) -> io::Result<()> {
+        let (file, copied) = match moved.entry((self.path.clone(), self.inode)) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert((memfd_create("shared", MemfdFlags::CLOEXEC)?.into(), Vec::new())),
+        };
+        let range = self.offset..self.offset + self.bytes;
+        file.set_len(file.metadata()?.len().max(range.end as u64))?;
+        let parts = if copied.contains(&range) { Vec::new() } else { self.used_parts(process)? };
+        copied.push(range);
+        process.lend(&*file, |fd| {
+            for part in parts {
+                let arguments = [fd, self.start + part.start, part.len(), self.offset + part.start];
+                ensure(process.call(nr::PWRITE64, &arguments)? == part.len(), "shared memory that cannot be read")?;
+            }
+            self.replace(process, fd)
+        })
+    }
+
+    /// Returns the parts that may hold something. Reading the others would give them memory.
+    fn used_parts(&self, process: &Remote<'_>) -> io::Result<Vec<Range<usize>>> {
+        let (mut parts, step) = (Vec::new(), BUFFER_BYTES * self.page_bytes);
+        for mut at in (0..self.bytes).step_by(step) {
+            let bytes = step.min(self.bytes - at);
+            let mut pages = vec![1; bytes / self.page_bytes];
+            if self.path == Path::new(ANONYMOUS) {
+                process.call_with(nr::MINCORE, &[self.start + at, bytes], &mut pages)?;
+            }
+            for alike in pages.chunk_by(|one, next| one == next) {
+                let end = at + alike.len() * self.page_bytes;
+                parts.extend((alike[0] & 1 == 1).then_some(at..end));
+                at = end;
+            }
+        }
+        // To `mincore`, a page in the swap looks like one that was never used.
+        let sums = fs::read_to_string(format!("/proc/{}/smaps_rollup", process.pid))?;
+        ensure(number_after(&sums, "Swap:", 10)? == 0, "memory that is swapped out").map(|()| parts)
+    }
+
+    /// Maps the same range of another file in its place.
+    fn replace(&self, process: &Remote<'_>, fd: usize) -> io::Result<usize> {
+        let rights = [("rd", libc::PROT_READ), ("wr", libc::PROT_WRITE), ("ex", libc::PROT_EXEC)];
+        let rights: i32 = rights.iter().filter(|(flag, _)| self.has(flag)).map(|(_, right)| right).sum();
+        let flags = (libc::MAP_SHARED | libc::MAP_FIXED) as usize;
+        process.call(nr::MMAP, &[self.start, self.bytes, rights as usize, flags, fd, self.offset])
+    }
+}
+
+/// Returns a process's share of the memory that belongs to no file.
+fn private_bytes(pid: u32) -> io::Result<u64> {
+    let sums = fs::read_to_string(format!("/proc/{pid}/smaps_rollup"))?;
+    Ok(number_after(&sums, "Pss_Anon:", 10).or_else(|_| number_after(&sums, "Anonymous:", 10))? * 1_024)
+}
