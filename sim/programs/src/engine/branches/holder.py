@@ -90,6 +90,23 @@ def locks() -> Part:
     database.close()
 
 
+def lock_of_mapping() -> Part:
+    with open("counters", "w+b") as file:
+        file.truncate(1)
+        fcntl.flock(file, fcntl.LOCK_EX)
+        # Python's own `mmap` would keep a descriptor.
+        length, offset = ctypes.c_size_t(1), ctypes.c_long(0)
+        ctypes.CDLL(None).mmap(
+            None, length, mmap.PROT_READ, mmap.MAP_SHARED, file.fileno(), offset
+        )
+    yield None
+    yield attempt(
+        lambda: fcntl.flock(
+            os.open("counters", os.O_RDWR), fcntl.LOCK_SH | fcntl.LOCK_NB
+        )
+    )
+
+
 def edges() -> Part:
     epoll, pipes = select.epoll(), [os.pipe() for _ in range(5)]
     for (reader, writer), kind in zip(
@@ -166,7 +183,14 @@ def main() -> None:
     parts = (
         []
         if Path("plain").exists()
-        else [memory_and_signals(), files(), locks(), edges(), sockets()]
+        else [
+            memory_and_signals(),
+            files(),
+            locks(),
+            lock_of_mapping(),
+            edges(),
+            sockets(),
+        ]
     )
     for part in parts:
         next(part)

@@ -12,7 +12,7 @@ use std::{
 };
 
 use dacapo_preload::{abi::nr, orders::BUFFER_BYTES};
-use rustix::fs::{MemfdFlags, OFlags, memfd_create};
+use rustix::fs::{FlockOperation, MemfdFlags, OFlags, flock, memfd_create};
 
 use super::{
     ensure, number_after,
@@ -47,6 +47,8 @@ struct Mapping {
     path: PathBuf,
     flags: String,
     page_bytes: usize,
+    /// Takes the `flock` that has outlived the descriptor from which it was mapped. A JVM has one.
+    lock: Option<FlockOperation>,
 }
 
 /// Shared memory that was moved, by its former path and inode: its new file, and the ranges that were copied.
@@ -59,7 +61,7 @@ impl Memory {
         for (place, process) in processes.iter().enumerate() {
             store.count(private_bytes(process.pid)?)?;
             for mapping in Mapping::all(process.pid)? {
-                if !memory.note(place, &mapping, tree, store).map_err(|error| process.blame(&error))? {
+                if !memory.note((place, process), &mapping, tree, store).map_err(|error| process.blame(&error))? {
                     mapping.move_to_file(process, &mut moved).map_err(|error| process.blame(&error))?;
                 }
                 for (_, sets, clears) in ADVICE.iter().filter(|(flag, ..)| mapping.has(flag)) {
@@ -77,9 +79,8 @@ impl Memory {
     pub(super) fn restore(&self, processes: &[Remote<'_>]) -> io::Result<()> {
         for (place, mapping) in &self.of_disks {
             // The frozen process keeps the former file alive, so no other has its inode.
-            if mapping.path.metadata()?.ino() != mapping.inode {
-                let file = open_own(&mapping.path, if mapping.has("mw") { OFlags::RDWR } else { OFlags::RDONLY })?;
-                processes[*place].lend(file, |fd| mapping.replace(&processes[*place], fd))?;
+            if mapping.lock.is_some() || mapping.path.metadata()?.ino() != mapping.inode {
+                mapping.map_anew(&processes[*place])?;
             }
         }
         for (place, arguments) in &self.advice {
@@ -89,16 +90,22 @@ impl Memory {
     }
 
     /// Returns whether a mapping can stay as it is: it is private, it cannot change, or its file is rolled back.
-    fn note(&mut self, place: usize, mapping: &Mapping, tree: &mut Tree, store: &Store) -> io::Result<bool> {
+    fn note(
+        &mut self,
+        (place, process): (usize, &Remote<'_>),
+        mapping: &Mapping,
+        tree: &mut Tree,
+        store: &Store,
+    ) -> io::Result<bool> {
         let (is_shared, is_on_disk) = (mapping.has("ms"), mapping.path.starts_with(&tree.root));
         if is_on_disk {
             // It may have lost the name by which it was mapped, and have another.
             let path = tree.path_of(mapping.inode).unwrap_or(&mapping.path).to_owned();
             if let Some(inode) = tree.note_mapping(&path, is_shared, mapping.has("mw")) {
                 if is_shared {
-                    let is_unlocked = open_own(&path, OFlags::RDONLY)?.try_lock().is_ok();
-                    ensure(is_unlocked, "a lock that only a mapping holds")?;
-                    self.of_disks.push((place, Mapping { inode, path, ..mapping.clone() }));
+                    let mut named = Mapping { inode, path, ..mapping.clone() };
+                    named.take_lock(process)?;
+                    self.of_disks.push((place, named));
                 }
                 return Ok(true);
             }
@@ -144,6 +151,7 @@ impl Mapping {
             inode: words.nth(1)?.parse().ok()?,
             path: words.next().unwrap_or_default().trim_start().into(),
             flags: flags.to_owned(),
+            lock: None,
             page_bytes: number_after(figures, "KernelPageSize:", 10).ok()? as usize * 1_024,
         })
     }
@@ -151,6 +159,29 @@ impl Mapping {
     /// Each flag has two letters.
     fn has(&self, flag: &str) -> bool {
         self.flags.contains(flag)
+    }
+
+    /// Takes its lock from the process, if it holds one. The locks of descriptors are released by now.
+    fn take_lock(&mut self, process: &Remote<'_>) -> io::Result<()> {
+        let (shared, exclusive) = (FlockOperation::NonBlockingLockShared, FlockOperation::NonBlockingLockExclusive);
+        let can_take = |lock| open_own(&self.path, OFlags::RDONLY).map(|file| flock(file, lock).is_ok());
+        if can_take(exclusive)? {
+            return Ok(());
+        }
+        let lock = if can_take(shared)? { shared } else { exclusive };
+        self.map_anew(process)?;
+        ensure(can_take(exclusive)?, "a lock that several mappings hold")?;
+        self.lock = Some(lock);
+        Ok(())
+    }
+
+    /// Maps the file at its path again, through a description of its own.
+    fn map_anew(&self, process: &Remote<'_>) -> io::Result<()> {
+        let file = open_own(&self.path, if self.has("mw") { OFlags::RDWR } else { OFlags::RDONLY })?;
+        if let Some(lock) = self.lock {
+            flock(&file, lock)?;
+        }
+        process.lend(file, |fd| self.replace(process, fd))
     }
 
     fn move_to_file(&self, process: &Remote<'_>, moved: &mut Moved) -> io::Result<()> {
