@@ -16,7 +16,7 @@ use std::{
 
 use anstyle::{AnsiColor, Style};
 use dacapo_core::{duration, json};
-pub(crate) use progress::{Progress, ProgressState};
+pub(crate) use progress::{Activity, Progress, ProgressState, roughly};
 use serde::Serialize;
 
 /// The version of the JSON Lines.

@@ -1,6 +1,6 @@
 //! Saving a failure from the command line: where it comes from, and its lines of `--json`.
 
-use std::path::Path;
+use std::{path::Path, sync::Once};
 
 use dacapo_harness::{
     Engine, Plan,
@@ -8,7 +8,7 @@ use dacapo_harness::{
         Added, Provenance as Origin,
         saver::{FailureSaver, Kept},
     },
-    report::Violated,
+    report::{FailureReport, Violated},
 };
 
 use super::mended;
@@ -34,8 +34,15 @@ pub(crate) fn keep(
     plan.pin_images(&subject.images());
     describe(saver, subject);
     let runner = subject.runner()?;
-    let kept =
-        saver.keep(&*runner, plan, engine, violated, &|| origin(provenance, subject), &|note| terminal.note(note))?;
+    // The first note says that shrinking begins. The story of a trial is clear without that, so nobody has to wait for it.
+    let story = Once::new();
+    let note = |note: String| {
+        if plan.details().trial.is_some() {
+            story.call_once(|| FailureReport::of(violated, &plan).print_story(terminal));
+        }
+        terminal.note(note);
+    };
+    let kept = saver.keep(&*runner, plan.clone(), engine, violated, &|| origin(provenance, subject), &note)?;
     for Added { bug, path, is_new } in kept.otherwise.iter().chain([&kept.added]) {
         let small = bug.small.as_ref().map(|small| {
             serde_json::json!({

@@ -109,6 +109,11 @@ pub(crate) fn suite<'a>(
     Ok(named.made.suite.get_or_init(|| suite))
 }
 
+/// Says how far [`suite`] is, once it has begun to run programs.
+pub(crate) fn learning_progress(named: &Programs) -> Option<String> {
+    named.made.runs.get().map(|runs| runs.progress())
+}
+
 fn runs(named: &Programs) -> anyhow::Result<Arc<TrialRuns>> {
     if let Some(runs) = named.made.runs.get() {
         return Ok(Arc::clone(runs));

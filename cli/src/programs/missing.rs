@@ -107,7 +107,15 @@ impl Suite {
         match *self {}
     }
 
-    pub(crate) fn finish(&self) -> Vec<(&'static str, String)> {
+    pub(crate) fn estimate(&self) -> Option<(u64, std::time::Duration)> {
+        match *self {}
+    }
+
+    pub(crate) fn end_snapshots(&self) {
+        match *self {}
+    }
+
+    pub(crate) fn use_of_snapshots(&self) -> Vec<(&'static str, String)> {
         match *self {}
     }
 
@@ -122,6 +130,11 @@ impl Suite {
     pub(crate) fn routes(&self) -> std::collections::BTreeMap<&str, &str> {
         match *self {}
     }
+}
+
+/// Nothing is learned.
+pub(crate) fn learning_progress(_: &super::Programs) -> Option<String> {
+    None
 }
 
 /// The trials of their test.

@@ -250,7 +250,7 @@ fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>
             routes: trials::routes(suite),
         })?;
     }
-    trials::finish(terminal, suite);
+    trials::tell_of_snapshots(terminal, suite);
     trials::tell_of_the_rest(terminal, suite, &tally);
     trials::complete(&mut tally, &trials::routes(suite));
     tally.gaps.extend(suite.filter(|suite| !suite.has(1)).map(|_| Suite::EMPTY.to_owned()));
@@ -272,6 +272,7 @@ fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>
         reports.as_ref().filter(|_| arguments.report_images && tally.failed.iter().any(|it| it.violated().is_some()));
     let carried = carrier.map(|report| super::repeat::carry_images(terminal, &report.join("repeat"), &config.subject));
     report(terminal, Some(&mut saver), &tally, &info, Files { directory: reports.as_deref(), junit })?;
+    suite.inspect(|suite| suite.end_snapshots());
     carried.transpose()?;
     Ok(info.verdict.conclusion.into())
 }

@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     sync::{Mutex, PoisonError},
+    time::Duration,
 };
 
 use dacapo_core::readable::readable;
@@ -17,7 +18,7 @@ use crate::{
     programs::{self, Suite},
     seed::Seed,
     subject::Subject,
-    terminal::{Terminal, strong},
+    terminal::{Activity, Terminal, count, roughly, strong},
 };
 
 /// Records the test and prints what was learned; none if the subject has no test.
@@ -29,34 +30,55 @@ pub(super) fn learn<'a>(
     let (Subject::Programs(programs), true) = (&config.subject, config.subject.has_test()) else { return Ok(None) };
     terminal.aside(format_args!("{} {}: learning from calm runs of the test", strong("sim"), programs.flags()));
     terminal.aside(programs.date_line());
-    let tell = |label: &str, line: &str| {
-        terminal.status(label, readable(line));
-        terminal.object("learned", &serde_json::json!({ "about": label, "text": line }));
-    };
-    let suite = programs::suite(programs, &profile::named(&config.profile)?, &tell)?;
+    let how_far = || Some(format!("learning: {}", programs::learning_progress(programs)?));
+    let suite = Activity::show(terminal, &how_far, |activity| {
+        let tell = |label: &str, line: &str| activity.aside(|| tell(terminal, label, line));
+        programs::suite(programs, &profile::named(&config.profile)?, &tell)
+    })?;
+    if arguments.seed.is_none()
+        && arguments.seeds.is_none()
+        && let Some((trials, time)) = Activity::show(terminal, &how_far, |_| suite.estimate())
+    {
+        tell(terminal, "estimate", &estimate(trials, time, arguments.jobs.count(), arguments.verify));
+    }
     if let Some(Seed(first)) = arguments.seed.filter(|first| !suite.has(first.0)) {
         return Err(Usage::error(format!(
             "the test has no trial {first}; its seeds number its trials from 1, so leave out --seed"
         )));
     }
     // A partition has to know all trials, and surveys the requests of the others now.
-    arguments.share.partition.inspect(|_| _ = suite.has(u64::MAX));
+    arguments.share.partition.inspect(|_| _ = Activity::show(terminal, &how_far, |_| suite.has(u64::MAX)));
     Ok(Some(suite))
 }
 
-/// Ends the snapshots, and says which runs have used them.
-pub(super) fn finish(terminal: &Terminal, suite: Option<&Suite>) {
-    for (label, line) in suite.into_iter().flat_map(Suite::finish) {
-        terminal.status(label, readable(&line));
-        terminal.object("learned", &serde_json::json!({ "about": label, "text": line }));
+fn tell(terminal: &Terminal, label: &str, line: &str) {
+    terminal.status(label, readable(line));
+    terminal.object("learned", &serde_json::json!({ "about": label, "text": line }));
+}
+
+/// `time` is that of all trials in one job.
+fn estimate(trials: u64, time: Duration, jobs: usize, is_verified: bool) -> String {
+    let at_once = std::thread::available_parallelism().map_or(jobs, |processors| jobs.min(processors.get()));
+    format!(
+        "the whole test has about {}, which take about {} with {}; findings{} add to that",
+        count(trials, "trial", "trials"),
+        roughly(time / at_once.max(1) as u32),
+        count(jobs as u64, "job", "jobs"),
+        if is_verified { " and --verify" } else { "" },
+    )
+}
+
+/// Says which runs have used snapshots, and why others could not.
+pub(super) fn tell_of_snapshots(terminal: &Terminal, suite: Option<&Suite>) {
+    for (label, line) in suite.into_iter().flat_map(Suite::use_of_snapshots) {
+        tell(terminal, label, &line);
     }
 }
 
 /// Says so if trials lie beyond a limit, or not all were run.
 pub(super) fn tell_of_the_rest(terminal: &Terminal, suite: Option<&Suite>, tally: &Tally) {
     for line in suite.into_iter().flat_map(Suite::left_out) {
-        terminal.status("left out", readable(&line));
-        terminal.object("learned", &serde_json::json!({ "about": "left out", "text": line }));
+        tell(terminal, "left out", &line);
     }
     let done = match suite.filter(|_| !tally.is_part).map(Suite::count) {
         Some(Some(all)) if all > tally.seeds => format!("only {} of {all}", tally.seeds),

@@ -1,6 +1,10 @@
 //! The progress of a campaign, on stderr: a bar on a terminal, else a plain line now and then.
 
-use std::{io::IsTerminal as _, time::Duration};
+use std::{
+    io::IsTerminal as _,
+    sync::mpsc::{self, RecvTimeoutError},
+    time::Duration,
+};
 
 use dacapo_harness::campaign::pulse::Pulse;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
@@ -8,8 +12,11 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use super::{Terminal, grouped, span};
 use crate::stopwatch::Stopwatch;
 
-/// The time between two plain lines.
-const PLAIN_EVERY: Duration = Duration::from_secs(10);
+/// The least and the most time between two plain lines. It doubles with each, so that a long campaign leaves a short log.
+const PLAIN_EVERY: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(300)];
+
+/// How often an activity is asked how far it is.
+const ASK_EVERY: Duration = Duration::from_millis(200);
 
 /// The progress of a campaign.
 #[derive(Debug, Default)]
@@ -57,7 +64,7 @@ impl Progress {
             }
             bar.set_position(standing.done);
             bar.set_message(text);
-        } else if elapsed.saturating_sub(self.said_at) >= PLAIN_EVERY {
+        } else if is_line_due(self.said_at, elapsed) {
             self.said_at = elapsed;
             let of = standing.of.map(|of| format!("/{}", grouped(of))).unwrap_or_default();
             terminal.note(format_args!("{}{of} {text}", grouped(standing.done)));
@@ -78,6 +85,56 @@ impl Progress {
             bar.finish_and_clear();
         }
     }
+}
+
+/// The display of work that has no known end.
+pub(crate) struct Activity(ProgressBar);
+
+impl Activity {
+    /// Does the work, and meanwhile shows what `how_far` says.
+    pub(crate) fn show<T>(
+        terminal: &Terminal,
+        how_far: &(dyn Fn() -> Option<String> + Sync),
+        work: impl FnOnce(&Self) -> T,
+    ) -> T {
+        let activity = &Self(ProgressBar::new_spinner());
+        std::thread::scope(|scope| {
+            let (_at_work, end) = mpsc::channel::<()>();
+            scope.spawn(move || {
+                let (watch, mut said_at) = (Stopwatch::start(), Duration::ZERO);
+                while end.recv_timeout(ASK_EVERY) == Err(RecvTimeoutError::Timeout) {
+                    let Some(text) = how_far() else { continue };
+                    if !activity.0.is_hidden() {
+                        activity.0.set_message(text);
+                        activity.0.tick();
+                    } else if is_line_due(said_at, watch.elapsed()) {
+                        said_at = watch.elapsed();
+                        terminal.note(text);
+                    }
+                }
+                activity.0.finish_and_clear();
+            });
+            work(activity)
+        })
+    }
+
+    /// Prints something else without disturbing the display.
+    pub(crate) fn aside(&self, print: impl FnOnce()) {
+        self.0.suspend(print);
+    }
+}
+
+/// Writes an expected time no more exactly than it is known.
+pub(crate) fn roughly(time: Duration) -> String {
+    match time.as_secs() {
+        seconds @ 0..90 => format!("{} s", seconds.max(1).next_multiple_of(5)),
+        seconds @ 90..7_200 => format!("{} min", (seconds + 30) / 60),
+        seconds => format!("{} h", (seconds + 1_800) / 3_600),
+    }
+}
+
+fn is_line_due(said_at: Duration, now: Duration) -> bool {
+    now >= said_at + said_at.clamp(PLAIN_EVERY[0], PLAIN_EVERY[1])
 }
 
 fn style(has_end: bool) -> ProgressStyle {
@@ -103,6 +160,11 @@ fn describe(standing: &ProgressState, elapsed: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn expected_times_are_rounded() {
+        assert_eq!([0, 42, 200, 11_000].map(Duration::from_secs).map(roughly), ["5 s", "45 s", "3 min", "3 h"]);
+    }
 
     #[test]
     fn progress_says_the_rate_and_what_is_missing() {

@@ -53,7 +53,7 @@ fn assert_no_page_has_the_password(folder: &Path) -> usize {
 #[test]
 fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_password() {
     let Some(trial) = club("test-race", "ask /votes -d ''; ask /pings -d ''; ask /club") else { return };
-    let found = sim(&trial, &["-n", "2", "--junit", "junit.xml", "--report", "report"]);
+    let found = sim(&trial, &["-n", "2", "--shrink-all", "--junit", "junit.xml", "--report", "report"]);
     let told = [
         "flows cookie sid of POST /login · csrf of GET /login",
         "noise <input.csrf> value of GET /login · now of GET /club",
@@ -64,6 +64,8 @@ fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_passwor
         "POST /pings 1 0 untested: no read shows its effect POST /votes 1 0 as_if_in_turn",
     ];
     assert_prints(&found, 1, &told);
+    assert_eq!(found.1.matches("VIOLATED").count(), 2, "the story comes before shrinking too");
+    assert!(found.1.contains("runs from snapshots") && !found.1.contains("could not use a snapshot"), "{}", found.1);
     assert!(assert_no_page_has_the_password(trial.scratch.path()) >= 3);
     assert!(fs::read_to_string(trial.scratch.join("junit.xml")).expect("is there").contains("votes is 1, but 2"));
     let bug = &found.1[found.1.find("bug-").expect("it is saved")..][..12];
@@ -125,7 +127,7 @@ fn what_memory_or_a_power_cut_loses_is_a_warning_unless_power_cuts_are_named() {
     make_careful(&trial);
     let told = ["POST /online 0 1 only warnings", "WARNING forgets_at_restart", "WARNING lost_at_power_cut"];
     assert_prints(&sim(&trial, &["--without", "crash-instance", "--seed", "2", "-n", "3"]), 0, &told);
-    assert_prints(&sim(&trial, &["--faults", "power-cut", "--no-shrink", "--seed", "4"]), 1, &["app lost its power"]);
+    assert_prints(&sim(&trial, &["--faults", "power-cut", "--seed", "4"]), 1, &["app lost its power", "shrink bug-"]);
 }
 
 #[test]

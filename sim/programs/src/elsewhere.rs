@@ -31,7 +31,9 @@ pub(crate) mod engine {
             true
         }
 
-        pub(crate) fn finish(&self) -> Vec<(&'static str, String)> {
+        pub(crate) fn clear(&self) {}
+
+        pub(crate) fn summary(&self) -> Vec<(&'static str, String)> {
             Vec::new()
         }
     }

@@ -42,13 +42,15 @@ pub(crate) struct RunRequest {
     pub(crate) can_lose_power: bool,
     /// Every program may exit, since another run is judged for that.
     pub(crate) allows_exits: bool,
-    /// The run is frozen at its branch point, and further requests follow.
+    /// The run is frozen at a branch point, and further requests follow.
     pub(crate) freeze: Option<Freeze>,
 }
 
 /// How a run is frozen.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct Freeze {
+    /// The number of the branch point.
+    pub(crate) point: usize,
     /// The most memory that its snapshot may hold.
     pub(crate) bytes_max: u64,
     /// Plants a mistake in the rollback.

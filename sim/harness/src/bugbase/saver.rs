@@ -18,12 +18,15 @@ use crate::{
     shrink::{ShrinkError, ShrinkOptions, Shrunk, Watch, default_budget, shrink_watched},
 };
 
+/// A trial has one race or fault. With so few requests around that, a smaller plan would tell the same story.
+const SMALL_TRIAL_REQUESTS_MAX: usize = 30;
+
 /// Which failures are shrunk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shrinking {
     /// None.
     None,
-    /// The first one: of many failures, most are the same one.
+    /// The first one, unless it is a small trial: of many failures, most are the same one.
     First,
     /// Each.
     All,
@@ -151,7 +154,8 @@ impl FailureSaver {
     ) -> Result<Kept, BugBaseError> {
         let known = self.known(runner, &plan, violated)?;
         let mut added = self.add(known, plan, None, violated, engine, origin)?;
-        let is_due = self.shrinking == Shrinking::All || (self.shrinks() && !self.has_shrunk);
+        let is_small = added.bug.plan.details().trial.is_some_and(|it| it.requests.len() <= SMALL_TRIAL_REQUESTS_MAX);
+        let is_due = self.shrinking == Shrinking::All || (self.shrinks() && !self.has_shrunk && !is_small);
         if !is_due || added.bug.small.is_some() {
             return Ok(Kept { added, otherwise: None });
         }

@@ -31,12 +31,12 @@ use crate::{
     run_request::RunRequest,
     trials::{
         exchange::{Answer, text_of},
-        flows::{filled, fixed_ids},
+        flows::{filled, fixed_ids, secrets_in},
         places::{self, Places},
         routes::called_in,
         script::{Heard, Move, Part, Script, Stage},
         settling::wait_us,
-        trunk,
+        trunk::{self, Handover},
     },
 };
 
@@ -114,18 +114,30 @@ impl Player {
         run_all(|| vec![spawn_local(self.play_with_sequel(script))])
     }
 
-    async fn play_with_sequel(self, script: Script) {
-        self.play(&script.0).await;
-        if matches!(script.0.last(), Some(Move::BranchPoint)) {
+    /// A run with a trunk begins with an empty one, and gets the rest piece by piece.
+    async fn play_with_sequel(mut self, script: Script) {
+        if !matches!(script.0[..], [Move::BranchPoint]) {
+            return self.play(&script.0).await;
+        }
+        let mut point = 0;
+        let whole = loop {
+            note(Note::BranchPoint);
             // The supervisor writes the file when this turn is over.
             sleep(Duration::from_millis(1)).await;
-            let whole = std::fs::read(trunk::REQUEST_FILE).expect("the supervisor has written it");
-            let whole: RunRequest = serde_json::from_slice(&whole).expect("both are of one build");
-            let (_, sequel) = trunk::split(&whole).expect("it has this branch point");
-            let trial = whole.plan.details().trial.unwrap_or_default();
-            self.state.borrow_mut().secrets.extend(trial.secrets.iter().cloned());
-            Self { state: self.state, recovery: self.recovery, ..Self::of(&whole, trial) }.play(&sequel.0).await;
-        }
+            let handover = std::fs::read(Handover::file(point)).expect("the supervisor has written it");
+            let leg = match serde_json::from_slice(&handover).expect("both are of one build") {
+                Handover::Leg(leg) => leg,
+                Handover::Whole(whole) => break whole,
+            };
+            self.trial.requests = Vec::from_iter(leg.request);
+            self.state.borrow_mut().secrets.extend(secrets_in(&self.trial.requests));
+            self.play(&leg.moves).await;
+            point += 1;
+        };
+        let (_, sequel) = trunk::split(&whole).expect("it has this trunk");
+        let trial = whole.plan.details().trial.unwrap_or_default();
+        self.state.borrow_mut().secrets.extend(trial.secrets.iter().cloned());
+        Self { state: self.state, recovery: self.recovery, ..Self::of(&whole, trial) }.play(&sequel.0).await;
     }
 
     async fn play(&self, moves: &[Move]) {
@@ -163,7 +175,7 @@ impl Player {
                 Move::ShareResponse => self.state.borrow_mut().shares_response = true,
                 Move::Aim(Aim::Hold(ref aim)) => hold = Some(aim),
                 // The supervisor finds these in the script.
-                Move::Aim(_) | Move::Trace => {}
+                Move::Aim(_) | Move::Trace | Move::BranchPoint => {}
                 Move::Reach(Stage::Idle) if hold.is_some() => {
                     meeting::released().await;
                     note(Note::Stage(Stage::Idle));
@@ -172,7 +184,6 @@ impl Player {
                 Move::Reseed(offset) => note(Note::Reseed(offset)),
                 Move::Reach(stage) => note(Note::Stage(stage)),
                 Move::Expect(ref answer) => self.state.borrow_mut().confirmation = Some(answer.clone()),
-                Move::BranchPoint => note(Note::BranchPoint),
                 Move::UnlessConfirmed(_) if self.is_confirmed.get() => {}
                 Move::UnlessConfirmed(ref moves) => Box::pin(self.play(moves)).await,
                 Move::ReadTables(part) => {

@@ -14,7 +14,7 @@ use crate::{
     protocols::secrets::masked,
     run_request::{Ending, Exit, Probed, RunRequest, Task},
     system::HostSpec,
-    trials::{Runs, Test, judge, runs::Observed},
+    trials::{Runs, judge, runs::Observed},
 };
 
 impl<S: Scenario> Engine<S> {
@@ -53,13 +53,7 @@ impl<S: Scenario> Engine<S> {
     pub(super) fn compare(&self, plan: &Plan, trial: &Trial, run: &mut Run, recorder: &mut Recorder) -> Vec<Judged> {
         let played = &run.observed.played;
         let story = match &run.ending {
-            Some(Ending::Done) => {
-                let start = || {
-                    Runs::start(self.system.clone(), Test::default(), Arc::clone(&self.branches))
-                        .map_err(|error| error.to_string())
-                };
-                self.runs.get_or_init(start).clone().and_then(|runs| judge::judge(&runs, plan, trial, played))
-            }
+            Some(Ending::Done) => self.calm_runs().and_then(|runs| judge::judge(&runs, plan, trial, played)),
             Some(ending @ (Ending::DoesNotRestart(how) | Ending::Panicked(_, how))) => {
                 // A program that panics before anything was asked of it does not start either.
                 let is_unasked = played.steps.values().all(|steps| steps.first().copied() < played.struck);

@@ -53,7 +53,7 @@ impl Simulation {
         let attended = crate::hold::of_test(&trials)?;
         let checked =
             Check { jobs, ..self.definition.check(attended.as_deref().unwrap_or(&trials)) }.run(which, environment);
-        for (label, line) in trials.suite.iter().flat_map(Suite::finish) {
+        for (label, line) in trials.suite.iter().flat_map(Suite::use_of_snapshots) {
             tell(label, &line);
         }
         checked

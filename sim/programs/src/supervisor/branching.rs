@@ -1,5 +1,5 @@
-//! Runs with a branch point. At that point a cold run gets its whole request. A run that is to be frozen reads requests from its
-//! socket instead, and carries out the rest of each in a branch.
+//! Runs with a [trunk]. At each branch point the player gets the next part of its script. A run that is frozen at one reads
+//! requests from its socket, and carries out the rest of each in a branch.
 
 use std::{
     io::{self, Write as _},
@@ -14,36 +14,52 @@ use super::{
 };
 use crate::{
     run_request::{Freeze, Line, RunRequest},
-    trials::trunk,
+    trials::trunk::{self, Handover, Leg},
 };
 
-/// How far a run is with its branch point.
+/// How far a run is with its trunk.
 #[derive(Default)]
 pub(super) struct Branching<'a> {
     /// The request with whose trunk the run has begun.
     pub(super) whole: Option<&'a RunRequest>,
-    /// The player has reached the point in this step.
+    legs: Vec<Leg>,
+    /// The number of the next branch point.
+    point: usize,
+    /// The player has reached that point in this step.
     pub(super) is_due: bool,
     /// This process is the supervisor of a branch.
     is_branch: bool,
 }
 
+impl<'a> Branching<'a> {
+    /// The run goes on as this request says.
+    pub(super) fn follow(&mut self, whole: &'a RunRequest) {
+        (self.whole, self.legs) = (Some(whole), trunk::legs(whole));
+    }
+}
+
 impl<'a> Run<'a> {
-    /// Passes the branch point, if the run is there. The keeper of a snapshot leaves it only with an error.
+    /// Passes a branch point, if the run is at one. The keeper of a snapshot leaves it only with an error.
     pub(super) fn pass_branch_point(&mut self) -> io::Result<()> {
         if !std::mem::take(&mut self.branching.is_due) {
             return Ok(());
         }
-        let whole = match self.request.freeze {
-            Some(freeze) => {
-                self.out.flush()?;
-                let whole = self.keep(freeze)?;
-                self.branching.is_branch = true;
-                Box::leak(Box::new(whole.with_allowed_exits()))
-            }
-            None => self.branching.whole.expect("a script with a branch point has a trunk"),
+        let point = self.branching.point;
+        self.branching.point += 1;
+        if let Some(freeze) = self.request.freeze.filter(|freeze| freeze.point == point) {
+            self.out.flush()?;
+            let whole = self.keep(freeze)?;
+            self.branching.is_branch = true;
+            self.branching.follow(Box::leak(Box::new(whole.with_allowed_exits())));
+        }
+        let handover = if let Some(leg) = self.branching.legs.get(point) {
+            Handover::Leg(leg.clone().into())
+        } else {
+            let whole = self.branching.whole.expect("a script with a branch point has a trunk");
+            self.adopt(whole);
+            Handover::Whole(whole.clone().into())
         };
-        self.adopt(whole)
+        self.machines.disk("customers")?.put(&Handover::file(point), &serde_json::to_vec(&handover)?)
     }
 
     /// Ends this process if it is a branch, and leaves the disks to the keeper.
@@ -72,7 +88,7 @@ impl<'a> Run<'a> {
     }
 
     /// Replaces all that [`Run::new`] has derived from what a trunk leaves out.
-    fn adopt(&mut self, whole: &'a RunRequest) -> io::Result<()> {
+    fn adopt(&mut self, whole: &'a RunRequest) {
         let plan = &whole.plan;
         // A trunk has all faults of its plan, or none.
         if self.request.plan.faults.is_empty() {
@@ -88,6 +104,5 @@ impl<'a> Run<'a> {
             }
         }
         self.aim_probe();
-        self.machines.disk("customers")?.put(trunk::REQUEST_FILE.as_ref(), &serde_json::to_vec(whole)?)
     }
 }

@@ -134,9 +134,11 @@ fn read_request(mut socket: &UnixStream) -> io::Result<RunRequest> {
 
 fn carry_out(socket: UnixStream) -> io::Result<()> {
     let request = read_request(&socket)?;
-    let (trunk, request) = (crate::trials::trunk::of(&request), request.with_allowed_exits());
+    let (trunk, request) = (crate::trials::trunk::start(&request), request.with_allowed_exits());
     let mut run = Run::new(trunk.as_ref().unwrap_or(&request), socket)?;
-    run.branching.whole = trunk.is_some().then_some(&request);
+    if trunk.is_some() {
+        run.branching.follow(&request);
+    }
     let ending = match (run.machines.furnish(&request), &request.preparation) {
         (Ok(()), Preparation::Make(result)) => run.prepare(result),
         (Ok(()), _) => run.go().and_then(|ending| run.end_probe(ending)).and_then(|ending| run.hold_at_end(ending)),

@@ -173,7 +173,7 @@ pub(super) fn without_flows(request: &TrialRequest) -> Message {
 }
 
 /// The passwords, tokens and cookies that these requests send.
-pub(super) fn secrets_in(requests: &[TrialRequest]) -> BTreeSet<String> {
+pub(crate) fn secrets_in(requests: &[TrialRequest]) -> BTreeSet<String> {
     let of_one = |request: &TrialRequest| {
         let headers: Vec<_> = request.headers.iter().map(|(name, value)| (name.clone(), plain(value))).collect();
         secrets_of(&plain(&request.path), &plain(&request.body), &headers)

@@ -13,6 +13,8 @@
 //! | `suite`, and the modules that it names | which trials exist, and their order |
 //! | `slice`, `conflicts` | the requests of a trial; which requests use the same state |
 //! | `script`, `runs` | what customers do in a trial and in its calm runs; who carries those out |
+//! | `trunk` | the beginning that runs share, in a snapshot |
+//! | `progress`, `estimate` | how far learning is; how long the trials will take |
 //! | `compare` | how the responses, rows and calls of two runs differ |
 //! | `judge`, `story` | the verdict, and its words |
 
@@ -20,6 +22,7 @@ mod compare;
 mod conflicts;
 mod effects;
 mod equivalence;
+mod estimate;
 pub(crate) mod evidence;
 pub(crate) mod exchange;
 mod fixtures;
@@ -36,6 +39,7 @@ mod order;
 mod pairs;
 pub(crate) mod places;
 mod polls;
+mod progress;
 mod providers;
 mod races;
 pub(crate) mod recording;

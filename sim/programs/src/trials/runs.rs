@@ -17,6 +17,7 @@ use super::{
     Test,
     exchange::Exchange,
     judge::Examined,
+    progress::Progress,
     recording::{self, Recording},
     script::{Move, Part, Played, REST_US, Script, Way},
 };
@@ -56,6 +57,7 @@ pub struct Runs {
     pub(super) hosts: Vec<HostSpec>,
     pub(super) test: Test,
     pub(super) examined: Examined,
+    pub(super) progress: Progress,
     /// By the digest of plan and script, and the bytes of all.
     kept: Mutex<(BTreeMap<u64, Kept>, usize)>,
 }
@@ -70,7 +72,8 @@ impl Runs {
         let hosts = system.hosts.clone();
         let mut engine = Engine::start(ProgramScenario::of("calm runs", &[], &[], None), system)?;
         engine.branches = branches;
-        Ok(Arc::new(Self { engine, hosts, test, examined: Examined::default(), kept: Mutex::default() }))
+        let (examined, progress, kept) = Default::default();
+        Ok(Arc::new(Self { engine, hosts, test, examined, progress, kept }))
     }
 
     pub(crate) fn branches(&self) -> &Arc<Branches> {
@@ -89,7 +92,7 @@ impl Runs {
 
     pub(super) fn play(&self, plan: &Plan, mut script: Script) -> Result<Played, String> {
         self.expect_confirmation(plan, &mut script);
-        Ok(self.engine.observe(plan.clone(), Task::Play(script), None)?.played)
+        Ok(self.progress.count(|| self.engine.observe(plan.clone(), Task::Play(script), None))?.played)
     }
 
     /// The same, unless it was played before.

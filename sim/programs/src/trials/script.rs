@@ -30,7 +30,7 @@ pub(crate) struct Script(pub(crate) Vec<Move>);
 #[derive(Debug, Clone, Hash, Serialize, Deserialize)]
 pub(crate) enum Move {
     Send(Part, u32),
-    /// The end of the [trunk](super::trunk).
+    /// The first of these ends the [trunk](super::trunk).
     BranchPoint,
     /// Two at once, the second so many microseconds later.
     Together([(Part, u32); 2], i32),

@@ -30,6 +30,7 @@ use std::{
     collections::{BTreeMap, VecDeque},
     fmt,
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+    time::Duration,
 };
 
 use dacapo_harness::{Family, Plan, Profile, cast, plan::Trial};
@@ -37,6 +38,7 @@ use dacapo_picture::words::count;
 
 use super::{
     Test,
+    estimate::Size,
     exchange::Answer,
     flows, har, holds,
     learning::{Learned, listed},
@@ -125,6 +127,7 @@ impl Suite {
         let mut blank = runs::blank(scenario);
         blank.profile.insert_str(0, &profile.name);
         change(&mut blank);
+        runs.progress.set_stage("preparing the programs and recording the test");
         let (exchanges, notes) = match runs.test.har() {
             Some(file) => har::read(&file, &runs.hosts)?,
             None => runs.record(&blank).inspect(|(exchanges, _)| save(&har::write(exchanges)))?,
@@ -135,6 +138,7 @@ impl Suite {
         if is_named && kinds.len() < profile.families.len() {
             tell("note", "of the faults that are named, trials have only crash-instance, reset and power-cut");
         }
+        runs.progress.set_stage("replaying the test");
         let mut learned = Learned::of(exchanges, &runs, &mut blank)?;
         learned.whole.demands_durability = is_named && kinds.contains(&Family::PowerCut);
         let webhooks = Webhooks::of(&learned, &runs.test.webhooks)?;
@@ -161,9 +165,27 @@ impl Suite {
         (1..=self.targets.len() as u64).contains(&seed) || self.later_draft(seed).is_some()
     }
 
-    /// Ends the snapshots of its runs. Returns labels and lines that say how they were used.
-    pub fn finish(&self) -> Vec<(&'static str, String)> {
-        self.runs.branches().finish()
+    /// Returns labels and lines that say which runs have used snapshots.
+    pub fn use_of_snapshots(&self) -> Vec<(&'static str, String)> {
+        self.surveyor.runs.branches().summary()
+    }
+
+    /// Ends the processes of its snapshots, and removes their disks.
+    pub fn end_snapshots(&self) {
+        self.surveyor.runs.branches().clear();
+    }
+
+    /// Guesses how many trials there are, and how long they take in one job. That takes the calm runs of one target.
+    pub fn estimate(&self) -> Option<(u64, Duration)> {
+        let middle = self.targets.len().checked_sub(1)? / 2;
+        let progress = &self.surveyor.runs.progress;
+        progress.set_stage("timing the runs of one request");
+        progress.take_times();
+        let survey = self.survey(middle).ok()?;
+        let mut sample = self.drafts_without_rival(survey);
+        sample.lists.extend(self.races_with_copy(survey).lists);
+        let size = Size::of(&sample, self.targets.len(), self.pairs.chosen.len());
+        Some((size.trials as u64, size.time(&progress.take_times())?))
     }
 
     /// How many trials there are, once that is known.

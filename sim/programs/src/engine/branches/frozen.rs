@@ -1,4 +1,4 @@
-//! The engine's end of a frozen run, and what its branches tell.
+//! The engine's end of a frozen run, and what a branches tell.
 
 use std::io::{self, BufRead as _, BufReader, Read as _};
 
@@ -16,6 +16,7 @@ const TRANSCRIPT_BYTES_MAX: usize = 64 << 20;
 /// How these kinds of [`Line`] begin. Decoding all lines twice would cost more than the branch itself.
 const FROZEN: &str = r#"[{"Frozen":"#;
 const CALLS: &str = r#"[{"Calls":"#;
+const SEEN: &str = r#"[{"Seen":"#;
 
 /// The lines of a supervisor.
 #[derive(Clone, Default)]
@@ -26,19 +27,19 @@ pub(super) struct Frozen {
     socket: RunSocket,
     server: ForkServer,
     so_far: Transcript,
-    /// The digest of its request, and the memory that it holds.
-    pub(super) trunk: u64,
+    /// The digest of all that it has done, and the memory that it holds.
+    pub(super) key: u64,
     pub(super) bytes: u64,
 }
 
 impl Frozen {
     /// The error says what could not be frozen.
-    pub(super) fn start(trunk: u64, request: &RunRequest) -> Result<Self, String> {
+    pub(super) fn start(key: u64, request: &RunRequest) -> Result<Self, String> {
         let server = ForkServer::start(supervise).map_err(|error| error.to_string())?;
         let mut socket = server.begin().map_err(|error| error.to_string())?;
         let mut so_far = Transcript::default();
         let bytes = so_far.until_frozen(&mut socket, request)? + so_far.0.len() as u64;
-        Ok(Self { socket, server, so_far, trunk, bytes })
+        Ok(Self { socket, server, so_far, key, bytes })
     }
 
     /// Carries out the rest of a run. After an error there is no further branch.
@@ -60,9 +61,10 @@ impl Transcript {
         (!matches!(whole.ending()?, Ending::Broken(_))).then_some(whole)
     }
 
-    /// The digest of the lines that a run with this audit tells.
+    /// The digest of its lines without the detail. Only with [`Audit::Hash`] do system calls count.
     pub(super) fn digest(&self, audit: Audit) -> u64 {
-        self.0.lines().filter(|line| audit == Audit::Hash || !line.starts_with(CALLS)).fold(0, digest_of)
+        let lines = self.0.lines().filter(|line| !line.starts_with(SEEN));
+        lines.filter(|line| audit == Audit::Hash || !line.starts_with(CALLS)).fold(0, digest_of)
     }
 
     pub(super) fn is_done(&self) -> bool {

@@ -1,7 +1,6 @@
 //! Which runs branch from a snapshot, and how branches are checked. A wrong branch is worse than a slow campaign.
 //!
-//! * A trunk is frozen when it is asked for the second time, so a single run is always cold. So are runs that a person attends,
-//!   and those for a report.
+//! * `pool` chooses the snapshot. Runs that a person attends are cold, and so are those in detail, for a report.
 //! * Nothing of a branch is used before it has ended. If it fails, the run starts cold, and the summary says why.
 //! * A branch is compared with its cold run, line by line: if it is in the sample or is to be verified, with all system calls;
 //!   if it does not end as planned; and if a new finding rests on it.
@@ -29,8 +28,11 @@ use crate::{
 };
 
 /// The numbers of the first branches that are compared with their cold runs, and the distance between later ones.
-const FIRST_SAMPLES: [u64; 3] = [2, 7, 20];
-const SAMPLE_EVERY: u64 = 50;
+const FIRST_SAMPLES: [u64; 2] = [2, 20];
+const SAMPLE_EVERY: u64 = 100;
+
+/// Runs in detail are remembered until they take so many bytes.
+const DETAIL_BYTES_MAX: usize = 64 << 20;
 
 const DIFFERS: &str = "a branch differed from its cold run. That is a bug of Dacapo, and not of the programs. Earlier \
                        branches may have hidden a finding; DACAPO_SNAPSHOT_MB=0 repeats them cold";
@@ -49,6 +51,8 @@ struct State {
     equal: BTreeSet<u64>,
     confirmed: BTreeSet<u64>,
     branched: u64,
+    /// Cold runs in detail, by the digests of their requests. One confirms a finding, and gives its story and its page.
+    in_detail: BTreeMap<u64, Transcript>,
     /// How many runs have started cold for each reason.
     cold: BTreeMap<String, u64>,
     #[cfg(test)]
@@ -65,13 +69,14 @@ pub(crate) struct Receipt {
 impl Branches {
     /// Returns all that the supervisor of this run tells, with a receipt if that is unchecked. None if the run is to start cold.
     pub(super) fn run(&self, request: &RunRequest) -> Option<(String, Option<Receipt>)> {
-        let trunk = trunk::of(request).filter(|_| request.attendance.is_none())?;
+        let start = trunk::start(request).filter(|_| request.attendance.is_none())?;
         let is_verified = match request.audit {
             Audit::None => false,
             Audit::Hash if !self.state().equal.contains(&key_of(request)) => true,
+            Audit::Detail if self.state().branched > 0 => return self.in_detail(request).map(|cold| (cold.0, None)),
             _ => return None,
         };
-        let mut frozen = self.snapshot(trunk, is_verified)?;
+        let mut frozen = self.snapshot(request, &keys_of_points(&start, request), is_verified)?;
         let is_sampled = self.state().count_branch();
         let request = RunRequest { audit: if is_sampled { Audit::Hash } else { request.audit }, ..request.clone() };
         let branch = match frozen.branch(&request) {
@@ -79,11 +84,11 @@ impl Branches {
             Err(why) => {
                 let mut state = self.state();
                 state.branched -= 1;
-                state.pool.give_up(frozen.trunk, frozen.bytes, &why);
+                state.pool.give_up(frozen.key, frozen.bytes, &why);
                 return state.start_cold(&why);
             }
         };
-        self.state().pool.put_back(frozen.trunk, frozen.bytes, frozen);
+        self.state().pool.put_back(frozen.key, frozen.bytes, frozen);
         let receipt = Receipt { request, digest: branch.digest(Audit::None) };
         if !is_verified && !is_sampled && branch.is_done() {
             return Some((branch.0, Some(receipt)));
@@ -98,7 +103,14 @@ impl Branches {
             return;
         }
         for receipt in receipts {
-            if self.are_trusted() && !self.state().equal.contains(&key_of(&receipt.request)) {
+            let key = key_of(&receipt.request);
+            if !self.are_trusted() || self.state().equal.contains(&key) {
+                continue;
+            }
+            let is_trial = !receipt.request.allows_exits;
+            if is_trial && self.in_detail(&receipt.request).is_some_and(|it| it.digest(Audit::None) == receipt.digest) {
+                self.state().equal.insert(key);
+            } else {
                 self.compare(receipt, None);
             }
         }
@@ -110,14 +122,19 @@ impl Branches {
         self.state().distrust.is_none()
     }
 
-    /// Ends all snapshots. Returns labels and lines for the summary.
-    pub(crate) fn finish(&self) -> Vec<(&'static str, String)> {
-        let (mut state, mut lines) = (self.state(), Vec::new());
-        state.pool.clear();
+    /// Ends all snapshots, and waits until their processes and disks are gone.
+    pub(crate) fn clear(&self) {
+        self.state().pool.clear();
+    }
+
+    /// Returns labels and lines that say how snapshots were used.
+    pub(crate) fn summary(&self) -> Vec<(&'static str, String)> {
+        let (state, mut lines) = (self.state(), Vec::new());
         if state.branched > 0 {
             let (branched, equal, megabytes) =
                 (state.branched, state.equal.len(), state.pool.peak_bytes.div_ceil(1 << 20));
-            let line = format!("{branched} from snapshots of {megabytes} MiB; {equal} repeated from cold, and equal");
+            let line =
+                format!("{branched} runs from snapshots of {megabytes} MiB; {equal} repeated from cold, and equal");
             lines.push(("branches", line));
         }
         for (why, runs) in &state.cold {
@@ -130,32 +147,47 @@ impl Branches {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes a snapshot of this trunk out of the pool, or makes one.
-    fn snapshot(&self, trunk: RunRequest, is_needed: bool) -> Option<Frozen> {
-        let (key, mut state) = (key_of(&trunk), self.state());
+    fn in_detail(&self, request: &RunRequest) -> Option<Transcript> {
+        let key = key_of(request);
+        if let Some(known) = self.state().in_detail.get(&key) {
+            return Some(known.clone());
+        }
+        let cold = Transcript::of_cold_run(&RunRequest { audit: Audit::Detail, ..request.clone() })?;
+        let kept = &mut self.state().in_detail;
+        if kept.values().chain([&cold]).map(|run| run.0.len()).sum::<usize>() <= DETAIL_BYTES_MAX {
+            kept.insert(key, cold.clone());
+        }
+        Some(cold)
+    }
+
+    /// Takes a snapshot at one of a run's branch points out of the pool, or makes one.
+    fn snapshot(&self, request: &RunRequest, keys: &[u64], is_needed: bool) -> Option<Frozen> {
+        let mut state = self.state();
         if let Some(why) = state.distrust {
             return state.start_cold(why);
         }
-        let bytes_max = match state.pool.ask(key, is_needed) {
+        let (point, bytes_max) = match state.pool.ask(keys, is_needed) {
             Offer::Idle(frozen) => return Some(frozen),
-            Offer::Room(bytes) => bytes,
+            Offer::Room { point, bytes_max } => (point, bytes_max),
             Offer::Nothing => return None,
             Offer::Refusal(why) => return state.start_cold(&why),
         };
         let freeze = Freeze {
+            point,
             bytes_max,
             #[cfg(test)]
             forgets_contents: state.forgets_contents,
         };
         drop(state);
         // Any of its branches may be asked for the hash of its calls.
-        let frozen = Frozen::start(key, &RunRequest { freeze: Some(freeze), audit: Audit::Hash, ..trunk });
+        let frozen =
+            Frozen::start(keys[point], &RunRequest { freeze: Some(freeze), audit: Audit::Hash, ..request.clone() });
         let mut state = self.state();
         match frozen {
             Ok(frozen) if state.pool.admit(frozen.bytes) => Some(frozen),
             Ok(_) => state.start_cold(SNAPSHOTS_ARE_FULL),
             Err(why) => {
-                state.pool.refuse(key, &why);
+                state.pool.refuse(keys[point], &why);
                 state.start_cold(&why)
             }
         }
@@ -198,6 +230,15 @@ impl State {
         self.start_cold::<()>(why);
         self.pool.clear();
     }
+}
+
+/// Returns for each branch point of a run the digest of all that comes before it.
+fn keys_of_points(start: &RunRequest, whole: &RunRequest) -> Vec<u64> {
+    let mut keys = vec![key_of(start)];
+    for (point, leg) in trunk::legs(whole).iter().enumerate() {
+        keys.push(digest_of(keys[point], &serde_json::to_string(leg).unwrap_or_default()));
+    }
+    keys
 }
 
 /// The digest of a request, whatever it asks to be told of calls.

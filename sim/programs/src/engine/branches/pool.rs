@@ -1,7 +1,9 @@
-//! Which snapshots are kept, within a bound on their memory.
+//! At which branch points snapshots are made and kept, within a bound on their memory.
 //!
-//! Routes take turns in a campaign, so the snapshot that was used longest ago is needed next. One is therefore dropped only for
-//! a trunk that was asked for twice since it was last used.
+//! * A run branches from the last snapshot on its way that is not in use, and sends the requests from there on.
+//! * A snapshot takes a cold start. It is made once it would have saved earlier runs as much, so a single run is always cold.
+//! * Routes take turns in a campaign, so the snapshot that was used longest ago is needed next. One is therefore dropped only for
+//!   a point that was passed twice since it was last used.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -16,8 +18,15 @@ const BYTES_MAX: u64 = 4 << 30;
 /// Each has processes and descriptors, of which a container allows only so many.
 const SNAPSHOTS_MAX: usize = 48;
 
-/// When so many more attempts have failed than succeeded, no further trunk is frozen.
+/// When so many more attempts have failed than succeeded, no further run is frozen.
 const FAILURES_MAX: i64 = 3;
+
+/// What the start of the programs costs, counted in requests, and what each of the first two legs adds by loading code.
+const START_COST: usize = 20;
+const WARMING_COST: usize = 15;
+
+/// When the demand for more points is remembered, all of it is forgotten.
+const DEMANDS_MAX: usize = 100_000;
 
 pub(super) struct Pool<T> {
     bytes_max: u64,
@@ -31,15 +40,22 @@ pub(super) struct Pool<T> {
     largest_bytes: u64,
     /// Counts requests, and is the time of this module.
     now: u64,
-    asked_at: BTreeMap<u64, u64>,
-    /// Why these trunks are not frozen.
+    demands: BTreeMap<u64, Demand>,
+    /// Why runs are not frozen at these points.
     refused: BTreeMap<u64, String>,
     failures: i64,
 }
 
+/// How often and when runs have passed a point that lay beyond their snapshot.
+#[derive(Clone, Copy, Default)]
+struct Demand {
+    runs: usize,
+    last_at: u64,
+}
+
 struct Idle<T> {
     snapshot: T,
-    trunk: u64,
+    key: u64,
     bytes: u64,
     used_at: u64,
 }
@@ -47,8 +63,11 @@ struct Idle<T> {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Offer<T> {
     Idle(T),
-    /// A new snapshot may take so many bytes.
-    Room(u64),
+    /// A new snapshot is due at the point of this number.
+    Room {
+        point: usize,
+        bytes_max: u64,
+    },
     Refusal(String),
     /// A snapshot is not wanted, or not worth it yet.
     Nothing,
@@ -56,7 +75,7 @@ pub(super) enum Offer<T> {
 
 impl<T> Pool<T> {
     pub(super) fn within(bytes_max: u64) -> Self {
-        let (idle, asked_at, refused) = Default::default();
+        let (idle, demands, refused) = Default::default();
         Self {
             bytes_max,
             idle,
@@ -65,31 +84,67 @@ impl<T> Pool<T> {
             peak_bytes: 0,
             largest_bytes: 0,
             now: 0,
-            asked_at,
+            demands,
             refused,
             failures: 0,
         }
     }
 
-    /// With `is_needed`, there is room even for a trunk that is asked for the first time.
-    pub(super) fn ask(&mut self, trunk: u64, is_needed: bool) -> Offer<T> {
-        self.now += 1;
-        let asked_at = self.asked_at.insert(trunk, self.now).or(is_needed.then_some(self.now));
-        if let Some(place) = self.idle.iter().rposition(|idle| idle.trunk == trunk) {
-            return Offer::Idle(self.idle.remove(place).snapshot);
+    /// `keys` are those of a run's branch points. With `is_needed`, even the first run gets a snapshot.
+    pub(super) fn ask(&mut self, keys: &[u64], is_needed: bool) -> Offer<T> {
+        if self.bytes_max == 0 {
+            return Offer::Nothing;
         }
-        let Some(asked_at) = asked_at.filter(|_| self.bytes_max > 0) else { return Offer::Nothing };
+        self.now += 1;
+        let base = keys.iter().rposition(|key| self.idle.iter().any(|idle| idle.key == *key));
+        let needed = (is_needed && base.is_none()).then_some((keys.len() - 1, self.now));
+        let mut offer = Offer::Nothing;
+        if let Some((point, last_at)) = self.count_demand(keys, base).or(needed) {
+            match self.make_room(keys[point], last_at) {
+                Ok(()) => {
+                    for key in &keys[..=point] {
+                        self.demands.entry(*key).or_default().runs = 1;
+                    }
+                    return Offer::Room { point, bytes_max: self.bytes_max };
+                }
+                Err(why) => offer = Offer::Refusal(why),
+            }
+        }
+        let place = base.and_then(|base| self.idle.iter().rposition(|idle| idle.key == keys[base]));
+        place.map_or(offer, |place| Offer::Idle(self.idle.remove(place).snapshot))
+    }
+
+    /// Returns the point at which a snapshot pays best, if one does, and when that was last passed.
+    fn count_demand(&mut self, keys: &[u64], base: Option<usize>) -> Option<(usize, u64)> {
+        if self.demands.len() > DEMANDS_MAX {
+            self.demands.clear();
+        }
+        let cost = |point: usize| START_COST + WARMING_COST * point.min(2) + point;
+        let mut best = None;
+        for (point, key) in keys.iter().enumerate().skip(base.map_or(0, |base| base + 1)) {
+            let demand = self.demands.entry(*key).or_default();
+            let saving = demand.runs * (cost(point) - base.map_or(0, cost));
+            if saving >= cost(point) {
+                best = best.max(Some((!self.refused.contains_key(key), saving, point, demand.last_at)));
+            }
+            *demand = Demand { runs: demand.runs + 1, last_at: self.now };
+        }
+        best.map(|(_, _, point, last_at)| (point, last_at))
+    }
+
+    /// The error says why there is to be no snapshot at this point.
+    fn make_room(&mut self, key: u64, last_at: u64) -> Result<(), String> {
         let of_others = self.refused.values().next().filter(|_| self.failures >= FAILURES_MAX);
-        if let Some(why) = self.refused.get(&trunk).or(of_others) {
-            return Offer::Refusal(why.clone());
+        if let Some(why) = self.refused.get(&key).or(of_others) {
+            return Err(why.clone());
         }
         while !self.has_room(self.largest_bytes) {
-            if self.idle.first().is_none_or(|oldest| oldest.used_at >= asked_at) {
-                return Offer::Refusal(SNAPSHOTS_ARE_FULL.to_owned());
+            if self.idle.first().is_none_or(|oldest| oldest.used_at >= last_at) {
+                return Err(SNAPSHOTS_ARE_FULL.to_owned());
             }
             self.drop_oldest();
         }
-        Offer::Room(self.bytes_max)
+        Ok(())
     }
 
     /// Counts a new snapshot. Returns false if there is no room for it.
@@ -106,20 +161,20 @@ impl<T> Pool<T> {
         true
     }
 
-    pub(super) fn put_back(&mut self, trunk: u64, bytes: u64, snapshot: T) {
-        self.idle.push(Idle { snapshot, trunk, bytes, used_at: self.now });
+    pub(super) fn put_back(&mut self, key: u64, bytes: u64, snapshot: T) {
+        self.idle.push(Idle { snapshot, key, bytes, used_at: self.now });
     }
 
     /// A snapshot that was in use has failed, and is not put back.
-    pub(super) fn give_up(&mut self, trunk: u64, bytes: u64, why: &str) {
+    pub(super) fn give_up(&mut self, key: u64, bytes: u64, why: &str) {
         (self.count, self.bytes, self.failures) = (self.count - 1, self.bytes - bytes, self.failures + 1);
-        self.refuse(trunk, why);
+        self.refuse(key, why);
     }
 
-    /// This trunk is not frozen again.
-    pub(super) fn refuse(&mut self, trunk: u64, why: &str) {
+    /// No run is frozen at this point again.
+    pub(super) fn refuse(&mut self, key: u64, why: &str) {
         self.failures += 1;
-        self.refused.insert(trunk, why.to_owned());
+        self.refused.insert(key, why.to_owned());
     }
 
     pub(super) fn clear(&mut self) {
@@ -166,9 +221,9 @@ mod tests {
     /// Returns a letter for each request: it has `b`ranched, has `f`rozen its trunk, or was `c`old.
     fn served(pool: &mut Pool<()>, trunks: &[u64]) -> String {
         let serve = |trunk: &u64| {
-            let letter = match pool.ask(*trunk, false) {
+            let letter = match pool.ask(&[*trunk], false) {
                 Offer::Idle(()) => 'b',
-                Offer::Room(_) if pool.admit(10) => 'f',
+                Offer::Room { .. } if pool.admit(10) => 'f',
                 _ => return 'c',
             };
             pool.put_back(*trunk, 10, ());
@@ -186,13 +241,28 @@ mod tests {
     }
 
     #[test]
+    fn runs_branch_from_the_last_snapshot_on_their_way_until_a_later_one_pays() {
+        let (mut pool, keys) = (Pool::within(25), Vec::from_iter(0..=30));
+        assert_eq!(pool.ask(&keys[..=10], false), Offer::Nothing);
+        assert_eq!(pool.ask(&[0, 1, 2, 99], false), Offer::Room { point: 2, bytes_max: 25 });
+        for _ in 0..3 {
+            pool.put_back(2, 0, "early");
+            assert_eq!(pool.ask(&keys, false), Offer::Idle("early"));
+        }
+        pool.put_back(2, 0, "early");
+        assert_eq!(pool.ask(&keys, false), Offer::Room { point: 30, bytes_max: 25 });
+        pool.put_back(30, 0, "late");
+        assert_eq!(pool.ask(&keys, false), Offer::Idle("late"));
+    }
+
+    #[test]
     fn nothing_is_frozen_without_memory_or_after_several_failures() {
         assert_eq!(served(&mut Pool::within(0), &[1, 1]), "cc");
         let mut pool = Pool::<()>::within(25);
         for trunk in 1..=3 {
-            assert_eq!(pool.ask(trunk, true), Offer::Room(25));
+            assert_eq!(pool.ask(&[trunk], true), Offer::Room { point: 0, bytes_max: 25 });
             pool.refuse(trunk, "inotify");
         }
-        assert_eq!(pool.ask(4, true), Offer::Refusal("inotify".to_owned()));
+        assert_eq!(pool.ask(&[4], true), Offer::Refusal("inotify".to_owned()));
     }
 }

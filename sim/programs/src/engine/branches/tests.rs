@@ -54,15 +54,18 @@ fn verified(request: &RunRequest) -> RunRequest {
 fn each_branch_equals_its_cold_run_whatever_the_one_before_has_destroyed() {
     let Some((calm, killed)) = trial("", None).zip(trial("", Some(2))) else { return };
     let (calm, killed) = (verified(&calm), verified(&killed));
-    let freeze = Some(Freeze { bytes_max: 100 << 20, forgets_contents: false });
-    let mut frozen = Frozen::start(0, &RunRequest { freeze, ..trunk::of(&calm).unwrap() }).unwrap();
-    assert_eq!(key_of(&trunk::of(&calm).unwrap()), key_of(&trunk::of(&killed).unwrap()));
+    let [keys, others] = [&calm, &killed].map(|request| keys_of_points(&trunk::start(request).unwrap(), request));
+    assert_eq!((keys.len(), keys), (3, others));
     let colds = [&calm, &killed].map(|request| (request, Transcript::of_cold_run(request).unwrap()));
     assert!(colds[0].1.0.contains("found plain") && colds[1].1.0.contains("killed"), "{}", colds[0].1.0);
-    for (request, cold) in colds.iter().chain(&colds) {
-        let branch = frozen.branch(request).unwrap();
-        assert_eq!(branch.0.lines().zip(cold.0.lines()).find(|(one, other)| one != other), None);
-        assert!(branch.is_done());
+    for point in [1, 2] {
+        let freeze = Some(Freeze { point, bytes_max: 100 << 20, forgets_contents: false });
+        let mut frozen = Frozen::start(0, &RunRequest { freeze, ..calm.clone() }).unwrap();
+        for (request, cold) in colds.iter().chain(&colds) {
+            let branch = frozen.branch(request).unwrap();
+            assert_eq!(branch.0.lines().zip(cold.0.lines()).find(|(one, other)| one != other), None);
+            assert!(branch.is_done());
+        }
     }
 }
 
@@ -76,7 +79,7 @@ fn the_sample_catches_a_planted_mistake_in_the_rollback() {
             assert!(branches.run(&request).unwrap().0.contains("found plain"));
         }
         assert_eq!(branches.run(&request).is_none(), is_planted);
-        assert_eq!(branches.finish().iter().any(|(_, line)| line.ends_with(DIFFERS)), is_planted);
+        assert_eq!(branches.summary().iter().any(|(_, line)| line.ends_with(DIFFERS)), is_planted);
     }
 }
 
@@ -99,7 +102,7 @@ fn what_a_snapshot_cannot_hold_starts_cold_and_is_named() {
     ] {
         let (Some(request), branches) = (trial(argument, None), branches(bytes_max, false)) else { return };
         assert!(branches.run(&verified(&request)).is_none());
-        let summary = branches.finish();
+        let summary = branches.summary();
         assert!(matches!(&summary[..], [("cold", line)] if line.ends_with(why)), "{summary:?}");
     }
 }

@@ -24,6 +24,7 @@
 //!
 //! **Nothing counts before it was checked.** The nearest baseline is made again with another seed, clock and timing, and what
 //! then differs is noise. A violation is run again with the long rest, unless an earlier trial had the very same differences.
+//! The first trial of a route with each verdict is repeated from cold, and so are the baselines from which it differs.
 //!
 //! A hold that outlasts its sender's timeout is no race, and is not judged: silence and resets try that failure. A trial whose
 //! step never comes, or whose rows cannot be read, warns of that.
@@ -39,7 +40,6 @@ mod verdict;
 mod weight;
 
 use std::{
-    cell::RefCell,
     collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
@@ -116,10 +116,9 @@ struct Judge<'a> {
 
 /// Judges the run of a trial. The error says which calm run has failed.
 pub(crate) fn judge(runs: &Runs, plan: &Plan, trial: &Trial, run: &Played) -> Result<Option<Story>, String> {
-    let used = RefCell::new(Vec::new());
     let play = &|conditions, way, rest_us| {
         let script = Script::of(trial, way, rest_us);
-        let played = match conditions {
+        match conditions {
             Conditions::Calm => runs.play_once(&calm(plan, trial), script),
             Conditions::Varied => runs.play_varied(plan, trial, script, 0),
             Conditions::Restarted => {
@@ -127,13 +126,13 @@ pub(crate) fn judge(runs: &Runs, plan: &Plan, trial: &Trial, run: &Played) -> Re
                 runs.play_once(&Plan { faults, ..calm(plan, trial) }, script)
             }
             Conditions::OfTrial => runs.play_once(plan, script),
-        };
-        played.inspect(|played| used.borrow_mut().push(Arc::clone(played)))
+        }
     };
     let judge = Judge { play, plan, trial, rules: Rules::of(trial, &runs.test.ignored), rest_us: REST_US };
     let Some(finding) = judge.decide(run, &runs.examined)?.or_else(|| missed_step(trial, run)) else { return Ok(None) };
-    let used: Vec<Arc<Played>> = used.take();
-    let receipts = run.receipt.iter().chain(used.iter().filter_map(|played| played.receipt.as_ref()));
+    let baseline = |mismatch: &Mismatch| play(Conditions::Calm, mismatch.way, REST_US);
+    let baselines = finding.mismatches.iter().map(baseline).collect::<Result<Vec<_>, _>>()?;
+    let receipts = run.receipt.iter().chain(baselines.iter().filter_map(|calm| calm.receipt.as_ref()));
     runs.branches().confirm(digest_of(0, &(&trial.route, finding.verdict)), receipts);
     Ok(Some(story::of(plan, trial, run, &finding)))
 }

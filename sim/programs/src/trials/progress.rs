@@ -1,0 +1,61 @@
+//! How far the runs beside trials are, and how long they take. No run and no verdict depends on this.
+
+use std::{
+    collections::VecDeque,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use dacapo_core::{hooks::Clock as _, system::SystemClock};
+
+use super::runs::Runs;
+
+/// So many times of runs are remembered.
+const TIMES_MAX: usize = 16;
+
+#[derive(Default)]
+pub(super) struct Progress(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    stage: String,
+    runs: u64,
+    /// The real times of the latest runs.
+    times: VecDeque<Duration>,
+}
+
+impl Runs {
+    /// Says in a few words how far learning is.
+    pub fn progress(&self) -> String {
+        match &*self.progress.state() {
+            State { stage, runs: 0, .. } => stage.clone(),
+            State { stage, runs, .. } => format!("{stage}, calm run {runs}"),
+        }
+    }
+}
+
+impl Progress {
+    pub(super) fn set_stage(&self, stage: impl Into<String>) {
+        self.state().stage = stage.into();
+    }
+
+    /// Makes a run, and counts it.
+    pub(super) fn count<T>(&self, run: impl FnOnce() -> T) -> T {
+        self.state().runs += 1;
+        let clock = SystemClock::default();
+        let (began, result) = (clock.now().monotonic, run());
+        let times = &mut self.state().times;
+        times.push_front(Duration::from_micros(clock.now().monotonic.0 - began.0));
+        times.truncate(TIMES_MAX);
+        result
+    }
+
+    /// Returns the real times of the runs since the last call, the latest first.
+    pub(super) fn take_times(&self) -> VecDeque<Duration> {
+        std::mem::take(&mut self.state().times)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
