@@ -283,7 +283,7 @@ impl<S: Scenario> Engine<S> {
                 Line::Tables(raw) => run.raw_readings.push(raw),
                 Line::Fixtures(dump) => run.fixtures = Some(dump),
                 Line::Stop(stop) => hold::answer(stop, console.ok_or(ForkServerError::Ended)?)?,
-                Line::Frozen(_) => unreachable!("it is in no transcript"),
+                Line::Frozen(_) | Line::BranchPoint(_) => unreachable!("it is in no transcript"),
                 Line::Calls(hash) => calls.add(hash),
                 Line::Call(at_us, host, text) => calls.list(Timestamp(at_us), host, text),
                 // A trunk does not know that.

@@ -156,6 +156,8 @@ pub(crate) enum Line {
     End(u64, Ending),
     /// The run is frozen in so many bytes, and waits for the request of a branch.
     Frozen(u64),
+    /// A run that is to be frozen, or a branch, is at the branch point of this number.
+    BranchPoint(usize),
     /// A program has made further system calls: a hash of all that its life has made.
     Calls(u64),
     /// A system call: its time in microseconds, its host, and its text.

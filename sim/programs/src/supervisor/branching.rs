@@ -46,11 +46,12 @@ impl<'a> Run<'a> {
         }
         let point = self.branching.point;
         self.branching.point += 1;
+        self.tell_point(point)?;
         if let Some(freeze) = self.request.freeze.filter(|freeze| freeze.point == point) {
-            self.out.flush()?;
             let whole = self.keep(freeze)?;
             self.branching.is_branch = true;
             self.branching.follow(Box::leak(Box::new(whole.with_allowed_exits())));
+            self.tell_point(point)?;
         }
         let handover = if let Some(leg) = self.branching.legs.get(point) {
             Handover::Leg(leg.clone().into())
@@ -67,6 +68,15 @@ impl<'a> Run<'a> {
         if self.branching.is_branch {
             snapshot::exit(i32::from(!has_told_all));
         }
+    }
+
+    /// The engine takes the real time between these lines, to see where a snapshot pays.
+    fn tell_point(&mut self, point: usize) -> io::Result<()> {
+        if self.request.freeze.is_none() {
+            return Ok(());
+        }
+        self.tell(&Line::BranchPoint(point))?;
+        self.out.flush()
     }
 
     /// Freezes the run. Returns in each branch, with the request for that.

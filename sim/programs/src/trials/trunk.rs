@@ -58,7 +58,10 @@ pub(crate) fn start(request: &RunRequest) -> Option<RunRequest> {
         plan.faults.clone_from(&whole.faults);
     }
     let task = Task::Play(Script(vec![Move::BranchPoint]));
-    Some(RunRequest { plan, task, inspections: Vec::new(), allows_exits: false, ..request.clone() })
+    let mut start = RunRequest { plan, task, inspections: Vec::new(), allows_exits: false, ..request.clone() };
+    // Trials and calm runs differ in this, and neither uses it.
+    start.system.settle_us = 0;
+    Some(start)
 }
 
 /// Returns the legs of a run's trunk.

@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead as _, BufReader, Read as _};
 
-use dacapo_core::digest::digest_of;
+use dacapo_core::{digest::digest_of, hooks::Clock as _, system::SystemClock};
 
 use crate::{
     fork_server::{ForkServer, RunSocket},
@@ -15,8 +15,12 @@ const TRANSCRIPT_BYTES_MAX: usize = 64 << 20;
 
 /// How these kinds of [`Line`] begin. Decoding all lines twice would cost more than the branch itself.
 const FROZEN: &str = r#"[{"Frozen":"#;
+const POINT: &str = r#"[{"BranchPoint":"#;
 const CALLS: &str = r#"[{"Calls":"#;
 const SEEN: &str = r#"[{"Seen":"#;
+
+/// Branch points, each with the real microseconds that it took to get there from the one before.
+pub(super) type Costs = Vec<(usize, u64)>;
 
 /// The lines of a supervisor.
 #[derive(Clone, Default)]
@@ -30,6 +34,8 @@ pub(super) struct Frozen {
     /// The digest of all that it has done, and the memory that it holds.
     pub(super) key: u64,
     pub(super) bytes: u64,
+    /// What the pool has not been told yet.
+    pub(super) costs: Costs,
 }
 
 impl Frozen {
@@ -37,16 +43,18 @@ impl Frozen {
     pub(super) fn start(key: u64, request: &RunRequest) -> Result<Self, String> {
         let server = ForkServer::start(supervise).map_err(|error| error.to_string())?;
         let mut socket = server.begin().map_err(|error| error.to_string())?;
-        let mut so_far = Transcript::default();
-        let bytes = so_far.until_frozen(&mut socket, request)? + so_far.0.len() as u64;
-        Ok(Self { socket, server, so_far, key, bytes })
+        let (mut so_far, mut costs) = (Transcript::default(), Costs::new());
+        let bytes = so_far.until_frozen(&mut socket, request, &mut costs)? + so_far.0.len() as u64;
+        Ok(Self { socket, server, so_far, key, bytes, costs })
     }
 
     /// Carries out the rest of a run. After an error there is no further branch.
     pub(super) fn branch(&mut self, request: &RunRequest) -> Result<Transcript, String> {
-        let mut whole = self.so_far.clone();
+        let (mut whole, mut costs) = (self.so_far.clone(), Costs::new());
         self.server.resume(&mut self.socket);
-        whole.until_frozen(&mut self.socket, request)?;
+        whole.until_frozen(&mut self.socket, request, &mut costs)?;
+        // The first is the time of the rollback.
+        self.costs.extend(costs.into_iter().skip(1));
         match whole.ending() {
             Some(Ending::Broken(why)) => Err(why),
             _ => Ok(whole),
@@ -57,7 +65,7 @@ impl Frozen {
 impl Transcript {
     pub(super) fn of_cold_run(request: &RunRequest) -> Option<Self> {
         let (server, mut whole) = (ForkServer::start(supervise).ok()?, Self::default());
-        whole.extend(&mut server.begin().ok()?, request).ok()?;
+        whole.extend(&mut server.begin().ok()?, request, &mut Costs::new()).ok()?;
         (!matches!(whole.ending()?, Ending::Broken(_))).then_some(whole)
     }
 
@@ -78,8 +86,8 @@ impl Transcript {
         }
     }
 
-    fn until_frozen(&mut self, socket: &mut RunSocket, request: &RunRequest) -> Result<u64, String> {
-        let bytes = self.extend(socket, request).map_err(|error| error.to_string())?;
+    fn until_frozen(&mut self, socket: &mut RunSocket, request: &RunRequest, costs: &mut Costs) -> Result<u64, String> {
+        let bytes = self.extend(socket, request, costs).map_err(|error| error.to_string())?;
         socket.rest();
         bytes.ok_or_else(|| match self.ending() {
             Some(Ending::Broken(why)) => why,
@@ -88,12 +96,17 @@ impl Transcript {
     }
 
     /// Sends a request, and adds lines until the supervisor ends, or waits with a snapshot. Returns the size of that.
-    fn extend(&mut self, socket: &mut RunSocket, request: &RunRequest) -> io::Result<Option<u64>> {
+    fn extend(&mut self, socket: &mut RunSocket, request: &RunRequest, costs: &mut Costs) -> io::Result<Option<u64>> {
         request.send(&mut socket.stream)?;
         let mut lines = BufReader::new(socket.take((TRANSCRIPT_BYTES_MAX - self.0.len()) as u64));
+        let mut clock = SystemClock::default();
         while let length @ 1.. = lines.read_line(&mut self.0)? {
             let start = self.0.len() - length;
-            if self.0[start..].starts_with(FROZEN)
+            if self.0[start..].starts_with(POINT)
+                && let Line::BranchPoint(point) = Line::decode(&self.0.split_off(start))?
+            {
+                costs.push((point, std::mem::take(&mut clock).now().monotonic.0));
+            } else if self.0[start..].starts_with(FROZEN)
                 && let Line::Frozen(bytes) = Line::decode(&self.0.split_off(start))?
             {
                 return Ok(Some(bytes));

@@ -29,7 +29,7 @@ use crate::{
 
 /// The numbers of the first branches that are compared with their cold runs, and the distance between later ones.
 const FIRST_SAMPLES: [u64; 2] = [2, 20];
-const SAMPLE_EVERY: u64 = 100;
+const SAMPLE_EVERY: u64 = 200;
 
 /// Runs in detail are remembered until they take so many bytes.
 const DETAIL_BYTES_MAX: usize = 64 << 20;
@@ -51,6 +51,8 @@ struct State {
     equal: BTreeSet<u64>,
     confirmed: BTreeSet<u64>,
     branched: u64,
+    /// The cold runs of branches that are being verified, until they are asked for.
+    second_runs: BTreeMap<u64, Transcript>,
     /// Cold runs in detail, by the digests of their requests. One confirms a finding, and gives its story and its page.
     in_detail: BTreeMap<u64, Transcript>,
     /// How many runs have started cold for each reason.
@@ -73,10 +75,12 @@ impl Branches {
         let is_verified = match request.audit {
             Audit::None => false,
             Audit::Hash if !self.state().equal.contains(&key_of(request)) => true,
+            Audit::Hash => return self.state().second_runs.remove(&key_of(request)).map(|cold| (cold.0, None)),
             Audit::Detail if self.state().branched > 0 => return self.in_detail(request).map(|cold| (cold.0, None)),
             _ => return None,
         };
-        let mut frozen = self.snapshot(request, &keys_of_points(&start, request), is_verified)?;
+        let keys = keys_of_points(&start, request);
+        let mut frozen = self.snapshot(request, &keys, is_verified)?;
         let is_sampled = self.state().count_branch();
         let request = RunRequest { audit: if is_sampled { Audit::Hash } else { request.audit }, ..request.clone() };
         let branch = match frozen.branch(&request) {
@@ -88,13 +92,21 @@ impl Branches {
                 return state.start_cold(&why);
             }
         };
+        for (point, us) in frozen.costs.drain(..) {
+            self.state().pool.note_cost(keys[point], us);
+        }
         self.state().pool.put_back(frozen.key, frozen.bytes, frozen);
         let receipt = Receipt { request, digest: branch.digest(Audit::None) };
         if !is_verified && !is_sampled && branch.is_done() {
             return Some((branch.0, Some(receipt)));
         }
         let with_calls = (receipt.request.audit == Audit::Hash).then(|| branch.digest(Audit::Hash));
-        self.compare(&receipt, with_calls).map(|cold| (cold.0, None))
+        let cold = self.compare(&receipt, with_calls)?;
+        if is_verified && with_calls == Some(cold.digest(Audit::Hash)) {
+            self.state().second_runs.insert(key_of(&receipt.request), cold);
+            return Some((branch.0, None));
+        }
+        Some((cold.0, None))
     }
 
     /// Compares the branches on which a finding rests with their cold runs, unless that was done for an equal finding.

@@ -2,6 +2,7 @@
 //!
 //! * A run branches from the last snapshot on its way that is not in use, and sends the requests from there on.
 //! * A snapshot takes a cold start. It is made once it would have saved earlier runs as much, so a single run is always cold.
+//!   That goes by real time, which changes no result: a log-in may cost as much as twenty other requests.
 //! * Routes take turns in a campaign, so the snapshot that was used longest ago is needed next. One is therefore dropped only for
 //!   a point that was passed twice since it was last used.
 
@@ -20,10 +21,6 @@ const SNAPSHOTS_MAX: usize = 48;
 
 /// When so many more attempts have failed than succeeded, no further run is frozen.
 const FAILURES_MAX: i64 = 3;
-
-/// What the start of the programs costs, counted in requests, and what each of the first two legs adds by loading code.
-const START_COST: usize = 20;
-const WARMING_COST: usize = 15;
 
 /// When the demand for more points is remembered, all of it is forgotten.
 const DEMANDS_MAX: usize = 100_000;
@@ -49,8 +46,10 @@ pub(super) struct Pool<T> {
 /// How often and when runs have passed a point that lay beyond their snapshot.
 #[derive(Clone, Copy, Default)]
 struct Demand {
-    runs: usize,
+    runs: u64,
     last_at: u64,
+    /// The least real time in which one has come there from the point before.
+    cost_us: Option<u64>,
 }
 
 struct Idle<T> {
@@ -119,15 +118,19 @@ impl<T> Pool<T> {
         if self.demands.len() > DEMANDS_MAX {
             self.demands.clear();
         }
-        let cost = |point: usize| START_COST + WARMING_COST * point.min(2) + point;
-        let mut best = None;
-        for (point, key) in keys.iter().enumerate().skip(base.map_or(0, |base| base + 1)) {
+        let (mut best, mut from_start_us, mut from_base_us) = (None, 0, 0);
+        for (point, key) in keys.iter().enumerate() {
             let demand = self.demands.entry(*key).or_default();
-            let saving = demand.runs * (cost(point) - base.map_or(0, cost));
-            if saving >= cost(point) {
+            from_start_us += demand.cost_us.unwrap_or(1);
+            if Some(point) <= base {
+                continue;
+            }
+            from_base_us += demand.cost_us.unwrap_or(1);
+            let saving = demand.runs * from_base_us;
+            if saving >= from_start_us {
                 best = best.max(Some((!self.refused.contains_key(key), saving, point, demand.last_at)));
             }
-            *demand = Demand { runs: demand.runs + 1, last_at: self.now };
+            (demand.runs, demand.last_at) = (demand.runs + 1, self.now);
         }
         best.map(|(_, _, point, last_at)| (point, last_at))
     }
@@ -145,6 +148,12 @@ impl<T> Pool<T> {
             self.drop_oldest();
         }
         Ok(())
+    }
+
+    /// A run has taken so long to get to this point from the one before.
+    pub(super) fn note_cost(&mut self, key: u64, us: u64) {
+        let least_us = self.demands.entry(key).or_default().cost_us.get_or_insert(us);
+        *least_us = us.min(*least_us);
     }
 
     /// Counts a new snapshot. Returns false if there is no room for it.
@@ -245,6 +254,7 @@ mod tests {
         let (mut pool, keys) = (Pool::within(25), Vec::from_iter(0..=30));
         assert_eq!(pool.ask(&keys[..=10], false), Offer::Nothing);
         assert_eq!(pool.ask(&[0, 1, 2, 99], false), Offer::Room { point: 2, bytes_max: 25 });
+        pool.note_cost(0, 50);
         for _ in 0..3 {
             pool.put_back(2, 0, "early");
             assert_eq!(pool.ask(&keys, false), Offer::Idle("early"));

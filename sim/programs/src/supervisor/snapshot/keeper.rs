@@ -6,10 +6,12 @@ use std::{
     sync::OnceLock,
 };
 
-use rustix::process::{Signal, WaitOptions, getpid, getppid, set_parent_process_death_signal};
+use rustix::process::{
+    Pid, PidfdFlags, Signal, WaitOptions, getpid, getppid, pidfd_open, set_parent_process_death_signal,
+};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::{ensure, system, unknown};
+use super::{descriptors::readiness, ensure, system, unknown};
 use crate::supervisor::process::{End, reap};
 
 /// Set only in the supervisor of a branch.
@@ -60,8 +62,17 @@ impl Branch {
 /// Waits for a child of the keeper. Returns none if that has not ended, or if this is no branch.
 pub(in crate::supervisor) fn reap_through_keeper(pid: u32, options: WaitOptions) -> Option<End> {
     let keeper = KEEPER.get()?;
+    if options.contains(WaitOptions::NOHANG) && is_running(pid) {
+        return None;
+    }
     send(keeper, &ToKeeper::Reap { pid, options: options.bits() }).ok()?;
     receive(keeper)?
+}
+
+/// Spares the keeper a question at each look at a busy process. Returns false if the kernel does not tell.
+fn is_running(pid: u32) -> bool {
+    let handle = Pid::from_raw(pid as i32).and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
+    handle.is_some_and(|handle| readiness(&handle.into()).is_ok_and(|events| events.is_empty()))
 }
 
 /// Ends a branch that cannot begin.

@@ -24,7 +24,7 @@
 //!
 //! **Nothing counts before it was checked.** The nearest baseline is made again with another seed, clock and timing, and what
 //! then differs is noise. A violation is run again with the long rest, unless an earlier trial had the very same differences.
-//! The first trial of a route with each verdict is repeated from cold, and so are the baselines from which it differs.
+//! The first trial of a route with each verdict is repeated from cold, and so are the baselines from which a violation differs.
 //!
 //! A hold that outlasts its sender's timeout is no race, and is not judged: silence and resets try that failure. A trial whose
 //! step never comes, or whose rows cannot be read, warns of that.
@@ -131,7 +131,8 @@ pub(crate) fn judge(runs: &Runs, plan: &Plan, trial: &Trial, run: &Played) -> Re
     let judge = Judge { play, plan, trial, rules: Rules::of(trial, &runs.test.ignored), rest_us: REST_US };
     let Some(finding) = judge.decide(run, &runs.examined)?.or_else(|| missed_step(trial, run)) else { return Ok(None) };
     let baseline = |mismatch: &Mismatch| play(Conditions::Calm, mismatch.way, REST_US);
-    let baselines = finding.mismatches.iter().map(baseline).collect::<Result<Vec<_>, _>>()?;
+    let is_violation = matches!(finding.verdict.severity(trial), Severity::Violation);
+    let baselines = finding.mismatches.iter().filter(|_| is_violation).map(baseline).collect::<Result<Vec<_>, _>>()?;
     let receipts = run.receipt.iter().chain(baselines.iter().filter_map(|calm| calm.receipt.as_ref()));
     runs.branches().confirm(digest_of(0, &(&trial.route, finding.verdict)), receipts);
     Ok(Some(story::of(plan, trial, run, &finding)))
