@@ -92,6 +92,9 @@ pub struct Action {
     /// The story of the violation tells it.
     #[serde(skip_serializing_if = "is_default")]
     pub is_told: bool,
+    /// It is one of the few told steps that decide the outcome, such as a stale read and the write that rests on it.
+    #[serde(skip_serializing_if = "is_default")]
+    pub is_deciding: bool,
 }
 
 /// The kinds of actions.
