@@ -9,6 +9,7 @@ mod promote;
 mod rerun;
 pub(crate) mod save;
 mod show;
+pub(crate) mod state;
 mod table;
 
 use std::path::{Path, PathBuf};

@@ -5,6 +5,7 @@ use std::{fmt::Display, path::PathBuf};
 
 use dacapo_harness::{
     campaign::result::{SeedFailure, SeedResult},
+    finding::Identity,
     report::{FailureReport, Layout, Printer, Style, Violated},
 };
 use dacapo_reporting::run::Blamed;
@@ -12,6 +13,7 @@ use dacapo_sim::{Engine, Engines, Plan, bugbase::Added};
 
 use super::{accepted, host_logs, project, summary::CampaignInfo, summary_text::some_of};
 use crate::{
+    bugs::state::State,
     subject::Subject,
     terminal::{Terminal, bad, faint, strong},
 };
@@ -20,6 +22,12 @@ use crate::{
 pub(crate) struct SavedFailure {
     /// The bug.
     pub(crate) added: Added,
+    /// With all that differs in any of its seeds.
+    pub(crate) identity: Identity,
+    /// New or known.
+    pub(crate) state: State,
+    /// The file of the promoted bug that has come back.
+    pub(crate) regression: Option<PathBuf>,
     /// Other seeds of the campaign that found it.
     pub(crate) again: Vec<u64>,
     /// What its smallest plan breaks.

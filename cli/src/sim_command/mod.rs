@@ -23,6 +23,7 @@ pub(crate) mod replay;
 mod report;
 mod report_files;
 mod report_index;
+mod review;
 mod summary;
 mod summary_text;
 mod trials;

@@ -27,6 +27,7 @@ use super::{
     explore::SeedLine,
     profile,
     report::{Files, report},
+    review::Review,
     summary::CampaignInfo,
 };
 use crate::{
@@ -166,6 +167,8 @@ pub(crate) fn conclude(
         ended,
         bug: config.bug.map(dacapo_core::planted::Bug::name),
         expected: &expected,
+        review: &Review::default(),
+        cut: None,
         as_drawn: true,
         verbose,
         wall_s: ends.iter().map(|end| end.wall_s).fold(0.0, f64::max),

@@ -34,6 +34,7 @@ use super::{
     picture,
     repeat::Elsewhere,
     report::{Files, report},
+    review::Review,
     summary::CampaignInfo,
 };
 use crate::{
@@ -145,6 +146,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         ended,
         bug,
         expected: &[],
+        review: &Review::default(),
+        cut: None,
         as_drawn,
         verbose: arguments.verbose,
         wall_s,

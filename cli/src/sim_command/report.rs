@@ -10,6 +10,7 @@ use dacapo_harness::{
         result::{SeedFailure, SeedResult, violated_in},
         tally::Tally,
     },
+    finding::Identity,
     report::Violated,
 };
 
@@ -21,7 +22,7 @@ use super::{
     summary_text,
 };
 use crate::{
-    bugs::{self, save},
+    bugs::{self, save, state::State},
     diagnose::blame,
     exit::Usage,
     terminal::Terminal,
@@ -162,7 +163,20 @@ fn examined(
     let picture = has_time.then(draw).flatten();
     // Its step is one of the smallest plan's run.
     let blamed = blamed.filter(|_| small.is_some());
-    SavedFailure { added, again: Vec::new(), small, otherwise, bugs, picture, blamed }
+    let identity = Identity::of(&bug.plan, &bug.property, &bug.message);
+    let state = if added.is_new { State::New } else { State::Known };
+    SavedFailure {
+        added,
+        identity,
+        state,
+        regression: None,
+        again: Vec::new(),
+        small,
+        otherwise,
+        bugs,
+        picture,
+        blamed,
+    }
 }
 
 fn told<T>(terminal: &Terminal, result: anyhow::Result<T>) -> Option<T> {

@@ -15,6 +15,7 @@ use dacapo_harness::{
 use dacapo_sim::Engines;
 use serde::Serialize;
 
+use super::review::Review;
 use crate::{exit::Exit, provenance::Provenance, subject::Subject, terminal::Terminal};
 
 /// How a campaign was started and how it ended.
@@ -41,6 +42,10 @@ pub(crate) struct CampaignInfo<'a> {
     pub(crate) provenance: &'a Provenance,
     /// What it comes to.
     pub(crate) verdict: Verdict,
+    /// What has become of the project's earlier findings.
+    pub(crate) review: &'a Review,
+    /// What was left untried, if the campaign was cut short.
+    pub(crate) cut: Option<String>,
 }
 
 impl From<Conclusion> for Exit {

@@ -29,6 +29,7 @@
 //! | [`tested`] | whether a campaign has tested anything |
 //! | [`liveness`] | when a run without further faults must be complete |
 //! | [`campaign`] | many seeds |
+//! | `finding` | what makes two violations one finding |
 //! | `acceptance` | findings that do not fail a campaign |
 //! | `report` | a failure in words, for tests and the command line |
 //! | [`verify`](mod@verify) | running a plan twice and comparing |
@@ -53,6 +54,8 @@ pub mod engine;
 pub mod engines;
 pub mod explain;
 pub mod fault;
+#[doc(hidden)]
+pub mod finding;
 pub mod hangs;
 #[doc(hidden)]
 pub mod host_logs;

@@ -4,6 +4,7 @@
 
 mod request;
 mod stored;
+mod story;
 
 use std::collections::BTreeMap;
 
@@ -13,6 +14,7 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     request::Request,
     stored::{DETAIL, PACKETS},
+    story::{Pattern, Story, StoryStep},
 };
 use crate::words::shortened;
 
@@ -27,6 +29,8 @@ pub struct Detail {
     pub actions: Vec<Action>,
     /// What went over connections, as a pcapng file.
     pub packets: Vec<u8>,
+    /// What led to its violation.
+    pub story: Option<Story>,
 }
 
 /// Something that a program did.
@@ -156,7 +160,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 impl Detail {
     /// That of a run which was not observed.
-    pub const NONE: &'static Self = &Self { actions: Vec::new(), packets: Vec::new() };
+    pub const NONE: &'static Self = &Self { actions: Vec::new(), packets: Vec::new(), story: None };
 
     /// The action with this id, unless it was left out.
     pub fn action(&self, id: u64) -> Option<&Action> {

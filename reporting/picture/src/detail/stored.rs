@@ -25,7 +25,7 @@ impl Detail {
         let read = |text: String| text.lines().map(|line| Ok(serde_json::from_str(line)?)).collect();
         let note =
             |error| vec![Action::new(Kind::Note, format!("cannot read {DETAIL}: {error}; record the run again"))];
-        Self { actions: fs::read_to_string(file).and_then(read).unwrap_or_else(note), packets: Vec::new() }
+        Self { actions: fs::read_to_string(file).and_then(read).unwrap_or_else(note), ..Self::default() }
     }
 
     /// Writes its files into the directory of a run, if it is of programs.
