@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use clap::Command;
 
-/// The groups, each with its verbs.
+/// The groups, each with its verbs. `serviced` is in none, since it is only for those who come from the old platform.
 const GROUPS: &[(&str, &[&str])] = &[
     ("Start here", &["sim", "demo", "new", "doctor"]),
     ("Find bugs", &["replay", "shrink", "blame", "bugs", "search", "crash"]),
@@ -13,7 +13,6 @@ const GROUPS: &[(&str, &[&str])] = &[
         &[
             "serve",
             "service",
-            "serviced",
             "publish",
             "types",
             "retry",
@@ -66,7 +65,6 @@ const TASKS: &[(&str, &[&str])] = &[
 
 /// What `sim -h` has, each with a text that fits one line.
 const FIRST_FLAGS: &[(&str, &str)] = &[
-    ("scenario", "A built-in example [default: this directory's project, or bank]"),
     ("compose", "The services of a compose file"),
     ("program", "One Linux program; repeatable"),
     ("test", "Race and crash the requests of a test"),
@@ -74,7 +72,9 @@ const FIRST_FLAGS: &[(&str, &str)] = &[
     ("check", "Judge those: set, register, queue, bank"),
     ("workload", "Requests and invariants in Lua"),
     ("faults", "Only these kinds, such as power-cut"),
-    ("seeds", "How many runs [default: 100]"),
+    ("seeds", "How many runs [default: 100, or all trials]"),
+    ("seed", "The first seed; alone, only that one"),
+    ("time", "Run for this long, such as 90s or 15m"),
     ("report", "Write pages, plans and recordings there"),
 ];
 
@@ -142,7 +142,7 @@ mod tests {
         let command = Arguments::command_in_groups();
         let verbs: BTreeSet<&str> =
             command.get_subcommands().filter(|verb| !verb.is_hide_set()).map(Command::get_name).collect();
-        let grouped: Vec<&str> = GROUPS.iter().flat_map(|(_, verbs)| *verbs).copied().collect();
+        let grouped: Vec<&str> = GROUPS.iter().flat_map(|(_, verbs)| *verbs).copied().chain(["serviced"]).collect();
         assert_eq!(grouped.len(), verbs.len());
         assert_eq!(grouped.into_iter().collect::<BTreeSet<_>>(), verbs);
     }
@@ -155,6 +155,7 @@ mod tests {
         let short = sim.render_help().to_string();
         // `--json` is added later.
         assert!(short.lines().count() < 36, "{short}");
+        assert!(short.contains("--seed <") && short.contains("--time <"), "{short}");
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! `dacapo doctor`: checks whether this machine, this build and these settings are fit for simulations and for a bus.
 //!
-//! It changes nothing. A bus may be running meanwhile.
+//! It changes nothing. A bus may be running meanwhile. The verdict comes first. Without any setting of a bus, people see
+//! only the checks of the simulator, and errors.
 
 mod database;
 mod disk;
@@ -19,7 +20,7 @@ use crate::{
     exit::Exit,
     provenance::Provenance,
     seed::Seed,
-    settings::{self, SettingValue, Settings},
+    settings::{self, Origin, SettingValue, Settings},
     sim_command::{CampaignConfig, run_seed},
     subject::Subject,
     terminal::{Terminal, bad, faint, good, strong},
@@ -29,6 +30,8 @@ use crate::{
 const CLOCK_MIN: WallTime = WallTime(1_735_689_600_000_000);
 /// The seed that is run twice, to compare fingerprints.
 const SEED: Seed = Seed(1);
+/// The checks that matter without a bus.
+const OF_SIMULATOR: [&str; 6] = ["build", "space", "bugs", "determinism", "programs", "images"];
 
 /// The result of a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -61,12 +64,11 @@ struct Setting<'a> {
     setting: &'a SettingValue,
 }
 
-/// Prints the settings and the result of every check.
+/// Prints the verdict, the results of the checks, and the settings.
 pub(crate) fn run(terminal: &Terminal, arguments: &DoctorArguments) -> anyhow::Result<Exit> {
     let settings = settings::read(&arguments.settings)?;
     for (name, setting) in &settings.shown {
         terminal.object("setting", &Setting { name, setting });
-        terminal.line(format_args!("       {name:<36} {:<24} {}", setting.value.to_string(), faint(&setting.origin)));
     }
     let address = settings.db.as_deref().map(location::address).transpose()?.flatten();
     let of_store = match &address {
@@ -89,20 +91,48 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DoctorArguments) -> anyhow::R
         simulator::programs,
         simulator::images,
     ];
-    let mut worst = Health::Good;
-    for finding in [build(&settings)].into_iter().chain(of_store).chain(checks.iter().map(|check| check(&settings))) {
+    let mut findings = vec![build(&settings)];
+    findings.extend(of_store);
+    findings.extend(checks.iter().map(|check| check(&settings)));
+    for finding in &findings {
+        terminal.object("finding", finding);
+    }
+    let has_bus = settings.shown.values().any(|setting| setting.origin != Origin::Default);
+    findings.retain(|finding| has_bus || finding.health == Health::Bad || OF_SIMULATOR.contains(&finding.check));
+    terminal.sentence(verdict(&findings, has_bus));
+    terminal.line("");
+    for finding in &findings {
         let word = match finding.health {
             Health::Good => good("ok   "),
             Health::Mind => strong("warn "),
             Health::Bad => bad("error"),
         };
         terminal.line(format_args!("{word}  {:<12} {}", finding.check, finding.sentence));
-        terminal.object("finding", &finding);
-        if finding.health == Health::Bad {
-            worst = Health::Bad;
-        }
     }
-    Ok(if worst == Health::Bad { Exit::Failed } else { Exit::Passed })
+    terminal.line("");
+    if has_bus {
+        for (name, SettingValue { value, origin }) in &settings.shown {
+            terminal.line(format_args!("       {name:<36} {:<24} {}", value.to_string(), faint(origin)));
+        }
+    } else {
+        terminal.sentence(faint("With --db or --config, this also shows the checks and settings of `dacapo serve`."));
+    }
+    Ok(if findings.iter().any(|finding| finding.health == Health::Bad) { Exit::Failed } else { Exit::Passed })
+}
+
+/// Says whether the machine is ready, and names the checks that need attention.
+fn verdict(findings: &[Finding], has_bus: bool) -> String {
+    let named = |health| Vec::from_iter(findings.iter().filter(|it| it.health == health).map(|it| it.check));
+    let (errors, warnings) = (named(Health::Bad), named(Health::Mind));
+    if !errors.is_empty() {
+        return format!("{}: see the errors of {}", bad("not ready"), errors.join(", "));
+    }
+    let ready = match (has_bus, warnings.contains(&"programs")) {
+        (true, _) => format!("{}: this machine can run a bus with these settings", good("ready")),
+        (false, false) => format!("{}: this machine can simulate programs", good("ready")),
+        (false, true) => format!("{}: this machine cannot simulate every program", strong("partly ready")),
+    };
+    if warnings.is_empty() { ready } else { format!("{ready}; see the warnings of {}", warnings.join(", ")) }
 }
 
 fn build(_: &Settings) -> Finding {

@@ -228,7 +228,7 @@ fn doctor_shows_where_settings_come_from_and_what_is_wrong_with_them() {
     let ill = run(here, &["doctor", "--config", "dacapo.toml", "--set", "failures_max=3"]);
     let told = stdout(&ill);
     assert_eq!(code(&ill), 70, "{ill:?}");
-    assert!(told.contains("error  guarded"), "{told}");
+    assert!(told.starts_with("not ready: see the errors of guarded") && told.contains("error  guarded"), "{told}");
     let line = |name: &str| told.lines().find(|line| line.contains(name)).unwrap_or_default().to_owned();
     assert!(line("limits.grace").ends_with("dacapo.toml") && line("limits.failures_max").ends_with("--set"), "{told}");
     assert!(line("limits.heads_max").ends_with("default"), "{told}");

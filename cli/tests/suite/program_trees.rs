@@ -83,7 +83,8 @@ fn without_a_filter_glibc_is_simulated_with_a_warning_and_static_programs_are_re
     let mut doctor = std::process::Command::new(trial.scratch.join("unfiltered"));
     doctor.args([env!("CARGO_BIN_EXE_dacapo"), "doctor"]).env("DACAPO_CONTAINER_TOOL", "none");
     let text = stdout(&doctor.current_dir(trial.scratch.path()).output().expect("starts"));
-    assert!(text.contains("seccomp is refused"), "{text}");
+    assert!(text.starts_with("partly ready: ") && text.contains("seccomp is refused"), "{text}");
+    assert!(!text.contains("limits."), "no bus is set up: {text}");
 }
 
 #[test]
