@@ -45,7 +45,7 @@ pub mod survey;
 pub mod symbols;
 pub mod tree;
 
-pub use dacapo_picture::{calendar, declared, words};
+pub use dacapo_picture::{calendar, declared, story, words};
 
 /// The former name of [`outcomes`].
 #[deprecated(note = "renamed to `outcomes`")]

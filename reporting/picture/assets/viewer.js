@@ -90,7 +90,7 @@ function zone() {
   say(`Times in ${isLocal ? Intl.DateTimeFormat().resolvedOptions().timeZone : "UTC"}`);
 }
 if (isLocal) zoned();
-for (const button of all("button.zone")) button.hidden = !one("time, #q");
+for (const button of all("button.zone")) button.hidden = !one("time, #q[name=q]");
 
 // A time in a filter is meant in the zone that is shown. The filter says so, and so its link means the same to everyone.
 document.addEventListener("submit", ({ target: { elements: { q } } }) => {
@@ -391,6 +391,47 @@ for (const kind of ["submit", "change"]) filters?.addEventListener(kind, (event)
   space.classList.toggle("filtered", Boolean(filters.elements.host.value || filters.elements.text.value));
   all(".chunk", space).forEach(sieve);
 });
+
+// The page of a campaign shows what contains a text, and the findings of one state.
+function searchCampaign(form) {
+  const plain = (text) => text.toLowerCase().replace(/["`]/g, "").replace(/\s+/g, " ");
+  const items = all("[data-searched]");
+  let opened = [];
+  const reveal = (element) => {
+    for (let fold = element?.closest("details"); fold; fold = fold.parentElement.closest("details")) {
+      if (!fold.open) opened.push(fold);
+      fold.open = true;
+    }
+  };
+  const apply = () => {
+    const [text, state] = [plain(form.elements.text.value).trim(), form.elements.state?.value];
+    const hasText = (element) => plain(element.textContent).includes(text);
+    for (const fold of opened) fold.open = false;
+    opened = [];
+    for (const hit of all(".hit")) hit.classList.remove("hit");
+    for (const item of items) {
+      item.hidden = !hasText(item) || Boolean(state && item.dataset.state && item.dataset.state !== state);
+      const hits = text && !item.hidden ? all("[data-line]", item).filter(hasText) : [];
+      for (const hit of hits) hit.classList.add("hit");
+      reveal(hits[0]);
+    }
+    for (const part of all("[data-searched-part]")) part.hidden = !one("[data-searched]:not([hidden])", part);
+    const isInVain = text && items.every((item) => item.hidden);
+    form.elements.result.value = isInVain ? "Nothing contains that. Statements are kept only for runs that failed." : "";
+  };
+  // A link to a finding opens it, also if the search has hidden it.
+  const show = (hash) => {
+    const target = document.getElementById(hash.slice(1));
+    if (target?.closest("[hidden]")) { form.reset(); apply(); }
+    reveal(target);
+  };
+  form.hidden = false;
+  form.addEventListener("input", apply);
+  form.addEventListener("submit", (event) => { event.preventDefault(); event.stopPropagation(); });
+  for (const link of all("a[href^='#']")) link.addEventListener("click", () => show(link.hash));
+  show(location.hash);
+}
+all("[data-search]").forEach(searchCampaign);
 
 // Steps that are pages of their own: of a diagram's next window, or of two runs side by side.
 function follow(by) {

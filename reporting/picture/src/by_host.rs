@@ -138,7 +138,7 @@ impl<'a> ByHost<'a> {
         };
         let ends = self.column(&row.node).zip(named(&action.peer).and_then(|peer| self.column(peer)));
         html! {
-            div.row.story.action {
+            div .row .story[action.is_deciding] .action {
                 div.lines { (self.lines(&row, ends)) }
                 span.at { (action.at) }
                 span.host { (action.host) }

@@ -47,11 +47,11 @@ pub fn page_with(run: &Run, detail: &Detail, declared: Option<&Declared>, causes
         requests.is_some().then_some(("requests", "Requests")),
         Some(("diagram", "What happened")),
         (!causes.is_empty()).then_some(("causes", "Causes")),
-        (!run.manifest.faults.is_empty()).then_some(("faults", "Faults")),
+        (!run.manifest.faults.is_empty() && !run.is_trial()).then_some(("faults", "Faults")),
     ];
     let rows = Rows::story(run);
     let body = html! {
-        (sections::verdict(run))
+        (sections::verdict_with(run, detail))
         @if requests.is_some() { (requests::link()) }
         @if let Some(operations) = &operations { (operations) }
         @if let Some(requests) = &requests { (requests) }
@@ -73,7 +73,7 @@ pub fn page_with(run: &Run, detail: &Detail, declared: Option<&Declared>, causes
         @if !causes.is_empty() {
             section #causes { h2 { "Causes of these events" } @for graph in causes { (graph) } }
         }
-        div #faults { (sections::faults(&run.manifest)) }
+        @if !run.is_trial() { div #faults { (sections::faults(&run.manifest)) } }
         (sections::plan(run))
     };
     alone(&title, &parts.into_iter().flatten().collect::<Vec<_>>(), &body)

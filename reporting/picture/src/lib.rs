@@ -9,6 +9,7 @@
 //! | [`drawing`] | the picture of a run: one of the next two |
 //! | [`diagram`] | the bus's own records, as a space-time diagram |
 //! | [`by_host`] | the story: hosts, and what they did and said |
+//! | [`story`] | what led to a violation, with the steps of a race side by side |
 //! | [`bars`] | the operations of clients that lead to a violation |
 //! | [`detail`], [`requests`] | the messages and file calls of programs; the graph of each request |
 //! | [`file`](mod@file) | the page of a run as a single file |
@@ -34,4 +35,5 @@ pub mod requests;
 pub mod run;
 mod said;
 pub mod sections;
+pub mod story;
 pub mod words;

@@ -5,8 +5,10 @@ use maud::{Markup, html};
 
 use crate::{
     declared::Declared,
+    detail::Detail,
     frame::figure,
     run::{Knew, Known, Manifest, Run},
+    story,
     words::{count, encoded, grouped, span},
 };
 
@@ -22,6 +24,11 @@ pub fn head(run: &Run, base: Option<&str>) -> Markup {
 
 /// What is said of a run before anything is shown of it.
 pub fn verdict(run: &Run) -> Markup {
+    verdict_with(run, &Detail::of(run))
+}
+
+/// The verdict of a run whose detail is at hand.
+pub fn verdict_with(run: &Run, detail: &Detail) -> Markup {
     let manifest = &run.manifest;
     html! {
         @match &manifest.violation {
@@ -31,12 +38,9 @@ pub fn verdict(run: &Run) -> Markup {
                 div.card.bad.verdict {
                     @if violation.has_sentence() { p.sentence { "Promised: " (violation.sentence) } }
                     @else { p.sentence { (violation.seen()) } }
-                    @let story = violation.story();
-                    @if !story.is_empty() { ol.told { @for sentence in story {
-                        // What a program wrote is set in, below the line that it belongs to.
-                        @if sentence.starts_with(' ') { li.detail { (sentence) } } @else { li { (sentence) } }
-                    } } }
-                    @if violation.has_sentence() { p { (violation.seen()) } }
+                    (story::of_run(run, detail, None))
+                    // The story of a comparison with calm runs says what was seen.
+                    @if violation.has_sentence() && !story::is_of_comparison(run) { p { (violation.seen()) } }
                     @let timeline = violation.timeline();
                     @if !timeline.is_empty() { details.twin { summary { "Requests and faults as text" } ul.told { @for line in timeline { li { (line) } } } } }
                     p.faint { "What leads to it is marked below." }
@@ -63,7 +67,7 @@ pub fn facts(run: &Run, base: Option<&str>) -> Markup {
             @if run.has_bus() { (figure("Engine", &manifest.engine)) }
             (figure("Fingerprint", &manifest.fingerprint))
         }
-        (commands(manifest))
+        (commands(run))
         @if let Some(base) = base {
             p.actions {
                 @if run.has_bus() {
@@ -79,7 +83,8 @@ pub fn facts(run: &Run, base: Option<&str>) -> Markup {
     }
 }
 
-fn commands(manifest: &Manifest) -> Markup {
+fn commands(run: &Run) -> Markup {
+    let manifest = &run.manifest;
     html! {
         div.commands {
             @for (index, (what, command)) in manifest.commands.iter().enumerate() {
@@ -89,7 +94,7 @@ fn commands(manifest: &Manifest) -> Markup {
                     button type="button" data-copy=(command) data-what=(if index == 0 { "Replay command" } else { "Command" }) hidden { "Copy" }
                 }
             }
-            @if !manifest.provenance.is_empty() { p.faint.small { (manifest.provenance) ", profile " (manifest.profile)
+            @if !manifest.provenance.is_empty() { p.faint.small { (manifest.provenance) @if !run.is_trial() { ", profile " (manifest.profile) }
                 @if let Some(bug) = &manifest.bug { ", planted bug " (bug) } } }
         }
     }
@@ -180,7 +185,7 @@ pub fn faults(manifest: &Manifest) -> Markup {
                     tbody { @for fault in &manifest.faults { tr {
                         td.number.mono { (fault.id) }
                         td { (fault.family) }
-                        td { (fault.text) }
+                        td.breaks { (fault.text) }
                         td { @match fault.needed { Some(true) => span.chip.bad { "passes" }, Some(false) => span.chip.quiet { "fails too" }, None => span.faint { "not tried" } } }
                         @if can_leave_out { td.nowrap {
                             @let command = format!("{} --without-fault {}", manifest.replay, fault.id);
@@ -207,7 +212,7 @@ pub fn plan(run: &Run) -> Markup {
                         div.scroll { table {
                             thead { tr { th scope="col" .number { "#" } th scope="col" .number { "Time" } th scope="col" { "Customer" } th scope="col" { "Request" } } }
                             tbody { @for operation in &manifest.operations { tr {
-                                td.number.mono { (operation.id) } td.number.mono { (span(operation.at_us)) } td { (operation.customer) } td.mono { (operation.text) }
+                                td.number.mono { (operation.id) } td.number.mono { (span(operation.at_us)) } td { (operation.customer) } td.mono.breaks { (operation.text) }
                             } } }
                         } }
                     }

@@ -8,7 +8,7 @@ use dacapo_picture::{
     detail::Detail,
     drawing::Drawing,
     requests,
-    sections::{facts, faults, knowledge, plan, verdict},
+    sections::{facts, faults, knowledge, plan, verdict_with},
 };
 use maud::{Markup, html};
 
@@ -84,7 +84,7 @@ pub fn body(run: &Run, declared: Option<&Declared>, ask: &Ask, base: Option<&str
     let is_whole = to - from == rows.rows.len();
     let row_step = |index: usize| rows.rows.get(index).map(|row| row.step);
     Ok(html! {
-        (verdict(run))
+        (verdict_with(run, &detail))
         @if requests.is_some() { (requests::link()) }
         @if let Some(operations) = dacapo_picture::bars::section(run) { (operations) }
         @if let Some(requests) = &requests { (requests) }
@@ -113,7 +113,7 @@ pub fn body(run: &Run, declared: Option<&Declared>, ask: &Ask, base: Option<&str
         @if run.has_bus() { section aria-labelledby="moment" { (moment::choice(&choice)) } }
         @if let Some(node) = &node { (moment::panel(&Moment::of(&run.records, &Rows::of(run, quiet), node, step, declared), declared)) }
         (knowledge(run, declared, step, key, &|key| base.map(|base| format!("{base}/key/{}", encoded(key)))))
-        (faults(&run.manifest))
+        @if !run.is_trial() { (faults(&run.manifest)) }
         (plan(run))
     })
 }

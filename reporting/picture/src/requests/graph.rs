@@ -58,7 +58,7 @@ impl Layout {
         let time = if self.class == "wide" { node.times().0.to_string() + " " } else { String::new() };
         let below = format!("{time}{}: {}", node.who(), readable(node.result()));
         html! {
-            a .node .critical[node.action.is_some_and(|it| it.is_told)] .wrong[node.is_wrong()] data-p=(node.id) data-title=(node.who()) tabindex="0" {
+            a .node .critical[node.action.is_some_and(|it| it.is_deciding)] .wrong[node.is_wrong()] data-p=(node.id) data-title=(node.who()) tabindex="0" {
                 rect.box x=(x) y=(y) width=(width) height=(HEIGHT) rx="8" {}
                 @if has_letter { g class={ "glyph c" (node.column % 8) } {
                     circle cx=(x + 16) cy=(y + HEIGHT / 2) r="10" {}
@@ -81,7 +81,7 @@ pub(super) fn legend() -> Markup {
         p.legend {
             span.line { (sign(html! { path.edge d="M1 7H25" {} })) "cause" }
             span.line { (sign(html! { path.edge.guess d="M1 7H25" {} })) "guessed cause" }
-            span.line { (sign(html! { g.node.critical { rect.box x="2" y="2" width="22" height="10" rx="3" {} } })) "in the story" }
+            span.line { (sign(html! { g.node.critical { rect.box x="2" y="2" width="22" height="10" rx="3" {} } })) "decides the outcome" }
             span { "Time runs down. Choose a box for its whole text." }
         }
     }

@@ -129,7 +129,7 @@ fn timeline(nodes: &[Node<'_>], has_letters: bool) -> Markup {
     let share = |us: u64| u128::from(us) * 995 / u128::from(whole);
     html! { div.bars { @for node in nodes {
         @let (from, to) = node.times();
-        div .named[node.action.is_some_and(|it| it.is_told)] {
+        div .named[node.action.is_some_and(|it| it.is_deciding)] {
             span { @if has_letters { b { (Request::letter(node.column)) } " " } (node.who()) " " code { (node.name(120)) } @if node.is_guess() { " " span.chip.warn { "guess" } } }
             span.mono.faint { (from) @if to > from { ", " (span(to.0 - from.0)) } }
             svg viewBox="0 0 1000 18" preserveAspectRatio="none" aria-hidden="true" { rect x=(share(from.0 - begin)) y="3" width=(share(to.0 - from.0).max(4)) height="12" {} }

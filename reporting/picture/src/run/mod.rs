@@ -28,7 +28,7 @@ use std::{
 
 use dacapo_core::{
     store::StoreError,
-    trace::{self, Record, What},
+    trace::{self, InProgram, Record, What},
 };
 use serde::{Deserialize, Serialize};
 
@@ -281,6 +281,11 @@ impl Run {
     /// Whether a bus took part. Otherwise there are no events and no log, only hosts and what they said.
     pub fn has_bus(&self) -> bool {
         has_bus(&self.records)
+    }
+
+    /// Whether it is a trial of a recorded test, in which no fault is drawn.
+    pub fn is_trial(&self) -> bool {
+        self.records.iter().any(|record| matches!(record.what, What::Program(InProgram::Trial { .. })))
     }
 
     /// Where its log is, if a bus took part.
