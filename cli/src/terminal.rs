@@ -10,12 +10,15 @@ mod width;
 use std::{
     fmt::Display,
     io::{self, Write},
-    sync::atomic::{AtomicBool, Ordering},
+    sync::{
+        Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
 use anstyle::{AnsiColor, Style};
-use dacapo_core::{duration, json};
+use dacapo_core::{duration, json, readable::readable};
 pub(crate) use progress::{Activity, Progress, ProgressState, roughly};
 use serde::Serialize;
 
@@ -41,6 +44,8 @@ pub(crate) struct Terminal {
     closed: AtomicBool,
     /// It could not take all, as on a full disk.
     cut_short: AtomicBool,
+    /// The labels and texts of [`Terminal::learned`].
+    learned: Mutex<Vec<(String, String)>>,
 }
 
 #[derive(Serialize)]
@@ -54,7 +59,7 @@ struct JsonLine<'a, T> {
 impl Terminal {
     /// With `json`, stdout carries JSON Lines and [`line`](Self::line) prints nothing.
     pub(crate) fn new(json: bool) -> Self {
-        Self { json, closed: AtomicBool::new(false), cut_short: AtomicBool::new(false) }
+        Self { json, closed: AtomicBool::new(false), cut_short: AtomicBool::new(false), learned: Mutex::default() }
     }
 
     /// Whether JSON Lines were asked for.
@@ -93,6 +98,18 @@ impl Terminal {
     pub(crate) fn status(&self, name: &str, text: impl Display) {
         let text = width::wrapped(&text.to_string(), STATUS_WIDTH + 1, width::columns());
         self.line(format_args!("{} {text}", label(name, STATUS_WIDTH)));
+    }
+
+    /// What was learned of a test, for people and for programs. It is kept for the page of the campaign.
+    pub(crate) fn learned(&self, name: &str, text: &str) {
+        self.status(name, readable(text));
+        self.object("learned", &serde_json::json!({ "about": name, "text": text }));
+        self.learned.lock().unwrap_or_else(PoisonError::into_inner).push((name.to_owned(), readable(text).into()));
+    }
+
+    /// All such lines so far.
+    pub(crate) fn learned_lines(&self) -> Vec<(String, String)> {
+        self.learned.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// A command after such a label, in one line, so that it can be copied.

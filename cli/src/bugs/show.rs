@@ -53,15 +53,10 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments
         Some(false) => ", with uncommitted changes",
         _ => "",
     };
-    terminal.status(
-        "code",
-        format_args!(
-            "commit {}{clean}, version {}, profile {}",
-            bug.provenance.commit,
-            bug.provenance.version,
-            bug.plan.profile_name()
-        ),
-    );
+    let is_drawn = bug.plan.details().trial.is_none();
+    let profile = if is_drawn { format!(", profile {}", bug.plan.profile_name()) } else { String::new() };
+    let (commit, version) = (&bug.provenance.commit, &bug.provenance.version);
+    terminal.status("code", format_args!("commit {commit}{clean}, version {version}{profile}"));
     terminal.status("file", base.path(&bug).display());
     terminal.object("bug", &BugLine::of(base, &bug));
     Ok(Exit::Passed)

@@ -156,7 +156,7 @@ pub(crate) struct SimArguments {
     /// How many seeds to run [default: 100; 1 with --seed; at most 10000 with --until-covered]
     #[arg(short = 'n', long, value_name = "N", conflicts_with = "time", value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) seeds: Option<u64>,
-    /// The first seed: decimal, hexadecimal with 0x, or a commit hash
+    /// The first seed: decimal, hexadecimal with 0x, or a commit hash. A test has the same trials for every commit
     #[arg(long)]
     pub(super) seed: Option<Seed>,
     /// Run seeds for this long instead, such as 90s, 15m or 2h
@@ -177,7 +177,7 @@ pub(crate) struct SimArguments {
     /// requests overlap, or a program is not ready in time. Also, missing directories are not created for programs
     #[arg(long)]
     pub(super) strict: bool,
-    /// Print all counters: faults by kind, checks by property, coverage marks
+    /// Print all counters: faults by kind, checks by property, coverage marks. Also print each finding in full
     #[arg(short, long = "stats", alias = "verbose")]
     pub(super) verbose: bool,
     /// Write the campaign as a page (index.html) into this directory, with all counters. Each failure comes with its plans,
@@ -210,6 +210,13 @@ pub(crate) struct SimArguments {
     pub(super) share: PartitionArguments,
     #[command(flatten)]
     pub(super) run: RunArguments,
+}
+
+impl SimArguments {
+    /// The seed of `--seed`. The seeds of a test number its trials, so a commit hash chooses none of them.
+    pub(super) fn first_seed(&self, has_test: bool) -> Option<Seed> {
+        self.seed.filter(|seed| !has_test || u32::try_from(seed.0).is_ok())
+    }
 }
 
 /// `replay`

@@ -167,7 +167,7 @@ fn seed_count(arguments: &SimArguments, has_test: bool) -> Option<u64> {
     match (arguments.seeds, arguments.time) {
         (Some(seeds), _) => Some(seeds),
         (None, Some(_)) => None,
-        (None, None) if has_test && arguments.seed.is_none() => None,
+        (None, None) if has_test && arguments.first_seed(true).is_none() => None,
         (None, None) if arguments.until_covered.is_some() => Some(SEEDS_UNTIL_COVERED),
         // `--seed 42` alone means that seed only.
         (None, None) => Some(if arguments.seed.is_some() { 1 } else { SEEDS }),
@@ -195,7 +195,7 @@ fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>
         // It does not wait for what takes more seeds than it has.
         expected.retain(|mark| one_in(mark.name, &config.profile).is_none_or(|runs| runs < SEEDS_UNTIL_COVERED));
     }
-    let first = arguments.seed.unwrap_or(FIRST_SEED);
+    let first = arguments.first_seed(suite.is_some()).unwrap_or(FIRST_SEED);
     let exists = move |seed: &u64| suite.is_none_or(|suite| suite.has(*seed));
     let all_seeds = || (0..seeds.unwrap_or(u64::MAX)).map(move |place| first.plus(place).0).take_while(exists);
     let engine_of = |seed| config.engines.of(seed);
@@ -267,6 +267,7 @@ fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>
         cut: None,
         as_drawn: true,
         verbose: arguments.verbose,
+        is_replay: false,
         wall_s: watch.elapsed().as_secs_f64(),
         provenance: &provenance,
         verdict: Verdict::of_campaign(&tally, ended, &expected, never, arguments.strict),

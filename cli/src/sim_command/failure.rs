@@ -107,27 +107,17 @@ fn violation(
     info: &CampaignInfo<'_>,
 ) -> anyhow::Result<()> {
     let plan = Plan::from_json(&violated.plan)?;
-    let mut report = match kept {
-        Some(SavedFailure { small: Some(small), added: Added { bug, .. }, .. }) => FailureReport {
-            shrunk: bug.small.as_ref().map(|small| (&bug.plan, small.minimality)),
-            shrink_further: &["`dacapo shrink` with a longer --time may find a smaller one"],
-            faults_of: info.verbose.then_some(violated),
-            ..FailureReport::of(small, bug.smallest())
-        },
-        _ => FailureReport { faults_of: Some(violated), ..FailureReport::of(violated, &plan) },
-    };
-    report.with_records = info.verbose;
+    let mut report = report_of(violated, &plan, kept, info);
     let strong = |id: &String| out.styled(Style::Strong, id);
-    let mut commands = Vec::new();
-    // The seed of a trial would have the test recorded anew.
-    let saved_trial = kept.filter(|_| plan.details().trial.is_some());
-    let by_id = saved_trial.map(|it| format!("replay {}{}", it.added.bug.id, it.bugs));
-    commands.extend(by_id.or_else(|| info.as_drawn.then(|| replay_of_seed(result, info))).map(|it| ("repeat", it)));
-    if let Some(SavedFailure { added, again, otherwise, bugs, picture, blamed, .. }) = kept {
+    let is_trial = plan.details().trial.is_some();
+    let mut commands = Vec::from_iter(replay_of(result, kept.filter(|_| is_trial), info).map(|it| ("repeat", it)));
+    if let Some(SavedFailure { added, state, again, otherwise, bugs, picture, blamed, .. }) = kept {
         let bug = &added.bug;
-        let times = if added.is_new { "new".to_owned() } else { format!("found {} times", bug.count) };
+        let is_repeated = *state == State::Known && bug.count > 1;
+        let times = if is_repeated { format!("found {} times", bug.count) } else { state.word().to_owned() };
         report.facts.extend(blamed.as_ref().map(|blamed| ("decided", blamed.text.clone())));
         report.facts.push(("saved", format!("{} ({times}) in {}", strong(&bug.id), added.path.display())));
+        report.facts.extend(is_repeated.then(|| ("state", state.word().to_owned())));
         report.facts.extend((!again.is_empty()).then(|| ("other seeds", some_of(again.iter().map(u64::to_string)))));
         let history =
             picture.as_ref().map(|(page, _)| page.with_extension("history.json")).filter(|file| file.is_file());
@@ -141,7 +131,7 @@ fn violation(
         });
         commands.extend(info.subject.is_programs().then(|| ("step in", format!("replay {}{bugs} --hold", bug.id))));
         // A trial names its own moment.
-        commands.extend(saved_trial.is_none().then(|| ("explain", format!("blame {}{bugs}", bug.id))));
+        commands.extend((!is_trial).then(|| ("explain", format!("blame {}{bugs}", bug.id))));
         commands.extend(picture.as_ref().map(|(_, run)| ("view", format!("view {}", word(run.display())))));
     }
     if !result.left_out.is_empty() {
@@ -152,9 +142,41 @@ fn violation(
     }
     report.facts.push(("code", code(result, info)));
     report.commands = commands.into_iter().map(|(label, rest)| (label, format!("{} {rest}", program()))).collect();
-    report.commands.extend(accepted::advice(info.subject, report.violated, report.plan, report.shrunk.is_some()));
+    report.commands.extend(acceptance(&report, info));
     report.print(out);
     Ok(())
+}
+
+/// The report of the smallest plan that is known, without facts and commands.
+pub(super) fn report_of<'a>(
+    violated: &'a Violated,
+    plan: &'a Plan,
+    kept: Option<&'a SavedFailure>,
+    info: &CampaignInfo<'_>,
+) -> FailureReport<'a> {
+    let mut report = match kept {
+        Some(SavedFailure { small: Some(small), added: Added { bug, .. }, .. }) => FailureReport {
+            shrunk: bug.small.as_ref().map(|small| (&bug.plan, small.minimality)),
+            shrink_further: &["`dacapo shrink` with a longer --time may find a smaller one"],
+            faults_of: info.verbose.then_some(violated),
+            ..FailureReport::of(small, bug.smallest())
+        },
+        _ => FailureReport { faults_of: Some(violated), ..FailureReport::of(violated, plan) },
+    };
+    report.with_records = info.verbose;
+    report.regression = kept.and_then(|kept| kept.regression.as_deref());
+    report
+}
+
+/// The lines that say how to accept the finding of a report.
+pub(super) fn acceptance(report: &FailureReport<'_>, info: &CampaignInfo<'_>) -> Vec<(&'static str, String)> {
+    accepted::advice(info.subject, report.violated, report.plan, report.shrunk.is_some())
+}
+
+/// `replay` with the id of a bug, or else with the seed. The seed of a trial has the test recorded anew.
+pub(super) fn replay_of(result: &SeedResult, kept: Option<&SavedFailure>, info: &CampaignInfo<'_>) -> Option<String> {
+    let by_id = kept.map(|it| format!("replay {}{}", it.added.bug.id, it.bugs));
+    by_id.or_else(|| info.as_drawn.then(|| replay_of_seed(result, info)))
 }
 
 /// ` --engine stack`, unless that is the one that runs this scenario without the flag.
@@ -179,6 +201,9 @@ pub(super) fn run_flags(subject: &Subject, profile: &str) -> String {
 }
 
 fn code(result: &SeedResult, info: &CampaignInfo<'_>) -> String {
+    if info.subject.has_test() {
+        return format!("{}, fingerprint {:016x}", info.provenance.short(), result.fingerprint);
+    }
     let engine = info.subject.engine_words(result.engine);
     format!("{}, profile {}, {engine}, fingerprint {:016x}", info.provenance.short(), info.profile, result.fingerprint)
 }

@@ -171,6 +171,7 @@ pub(crate) fn conclude(
         cut: None,
         as_drawn: true,
         verbose,
+        is_replay: false,
         wall_s: ends.iter().map(|end| end.wall_s).fold(0.0, f64::max),
         provenance: &Provenance { commit: whole.commit, clean: ends.iter().map(|end| end.clean).min().flatten() },
         verdict: Verdict::of_campaign(&tally, ended, &expected, never, strict || ends.iter().any(|end| end.strict)),

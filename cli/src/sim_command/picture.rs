@@ -38,12 +38,19 @@ pub(super) fn of_bug(
             .subject
             .is_programs()
             .then(|| ("step into it".to_owned(), format!("{}{flag} --hold", command("replay"))));
-        hold.into_iter().chain([("find the step that decided it".to_owned(), command("blame") + flag)]).collect()
+        // A trial names its own moment.
+        let blame =
+            (!info.subject.has_test()).then(|| ("find the step that decided it".to_owned(), command("blame") + flag));
+        hold.into_iter().chain(blame).collect()
     };
     // The bug may have been found again by another plan that shrinks to the same.
     let is_original = Plan::from_json(&violated.plan)? == bug.plan;
     let found = Recording {
-        name: format!("{}, original plan", bug.id),
+        name: if bug.small.is_none() && info.subject.has_test() {
+            bug.id.clone()
+        } else {
+            format!("{}, original plan", bug.id)
+        },
         plan: &bug.plan,
         engine: bug.engine,
         subject: info.subject,

@@ -150,6 +150,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         cut: None,
         as_drawn,
         verbose: arguments.verbose,
+        is_replay: true,
         wall_s,
         provenance: &provenance,
         verdict,
@@ -178,17 +179,22 @@ fn announce(
     provenance: &Provenance,
 ) -> anyhow::Result<()> {
     let bug = plan.bug.map(Bug::name);
-    terminal.note(format_args!(
-        "{} seed {}, {}, profile {}, {}: {} operations, {} faults{}",
-        strong("replay"),
-        plan.seed,
-        plan.scenario,
-        plan.profile_name(),
-        subject.engine_words(engine),
-        plan.operation_count(),
-        plan.faults.len(),
-        bug.map(|bug| format!(", with the planted bug {bug}")).unwrap_or_default(),
-    ));
+    if let Some(trial) = plan.details().trial {
+        let route = dacapo_core::readable::readable(&trial.route);
+        terminal.note(format_args!("{} seed {}, {}: a trial of {route}", strong("replay"), plan.seed, plan.scenario));
+    } else {
+        terminal.note(format_args!(
+            "{} seed {}, {}, profile {}, {}: {} operations, {} faults{}",
+            strong("replay"),
+            plan.seed,
+            plan.scenario,
+            plan.profile_name(),
+            subject.engine_words(engine),
+            plan.operation_count(),
+            plan.faults.len(),
+            bug.map(|bug| format!(", with the planted bug {bug}")).unwrap_or_default(),
+        ));
+    }
     let mut directory = WorkDirectory::open()?;
     directory.record_start(&Begun {
         seed: Seed(plan.seed),

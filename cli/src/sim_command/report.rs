@@ -15,9 +15,11 @@ use dacapo_harness::{
 };
 
 use super::{
-    failure::{self, SavedFailure},
+    campaign_page::{self, CampaignPage},
+    failure::SavedFailure,
+    findings_text,
     junit::Junit,
-    picture, report_files, report_index,
+    picture, report_files,
     summary::{self, CampaignInfo},
     summary_text,
 };
@@ -54,23 +56,15 @@ pub(super) fn report(
     }
     summary_text::write_counts(terminal, tally, info);
     let found = by_bug(terminal, saver, tally, info);
-    for (result, saved) in &found {
-        terminal.line("");
-        told(terminal, failure::write(terminal, result, saved.as_ref(), info));
-    }
-    if !found.is_empty() {
-        tally.tested.print_incidents(terminal);
-        if tally.tested.routes.is_empty() {
-            terminal.line("");
-        }
-    }
-    summary_text::write_routes(terminal, tally, info);
+    findings_text::write(terminal, tally, &found, info);
+    let learned = terminal.learned_lines();
+    let page = CampaignPage { tally, found: &found, info, learned: &learned, has_pages_of_seeds: directory.is_some() };
     let seen = match found.iter().filter(|(result, _)| result.ends_campaign()).collect::<Vec<_>>()[..] {
         [(result, saved)] => saved.as_ref().and_then(|saved| saved.small.as_ref()).or(result.violated()),
         _ => None,
     };
     if let Some(directory) = directory {
-        terminal.status("report", directory.join(report_index::FILE).display());
+        terminal.status("report", directory.join(campaign_page::FILE).display());
         if info.subject.has_test() && found.iter().any(|(_, saved)| saved.is_some()) && is_in_sight(directory) {
             terminal.aside(format_args!(
                 "note: your test runner may collect the copies of tests in {}; remove them after use, or use \
@@ -78,11 +72,16 @@ pub(super) fn report(
                 directory.join("repeat").display()
             ));
         }
+    } else if info.subject.has_test()
+        && !info.is_replay
+        && let Some(file) = told(terminal, page.write_beside_runs())
+    {
+        terminal.status("report", file.display());
     }
     summary_text::write_verdict(terminal, tally, seen.map(|violated| violated.message.as_str()), info);
     junit.map(|junit| junit.write(tally, &found, info)).transpose()?;
     if let Some(directory) = directory {
-        report_files::write(directory, tally, &found, info)
+        report_files::write(directory, &page)
             .with_context(|| format!("cannot write the report to {}", directory.display()))?;
     }
     summary::write(terminal, tally, info);

@@ -2,17 +2,11 @@
 
 use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
 
-use dacapo_harness::campaign::tally::Tally;
-
-use super::{host_logs, picture, repeat, report::Found, report_index, summary::CampaignInfo};
+use super::{campaign_page::CampaignPage, host_logs, picture, repeat};
 
 /// The index; all counters; of each failure its plan, its recording and its picture; and of each bug what repeats it elsewhere.
-pub(super) fn write(
-    directory: &Path,
-    tally: &Tally,
-    found: &[Found<'_>],
-    info: &CampaignInfo<'_>,
-) -> anyhow::Result<()> {
+pub(super) fn write(directory: &Path, index: &CampaignPage<'_>) -> anyhow::Result<()> {
+    let CampaignPage { tally, found, info, .. } = *index;
     fs::create_dir_all(directory)?;
     let mut failures = String::new();
     for result in &tally.failed {
@@ -35,7 +29,7 @@ pub(super) fn write(
             }
         }
     }
-    fs::write(directory.join(report_index::FILE), report_index::page(tally, found, info)?)?;
+    index.write(directory)?;
     let sums = serde_json::json!({
         "seeds": tally.seeds, "fingerprint": tally.fingerprint, "events": tally.events, "records": tally.records,
         "operations": tally.operations, "faults": tally.faults, "checks": tally.checks, "marks": tally.marks,

@@ -36,6 +36,8 @@ pub(crate) struct CampaignInfo<'a> {
     pub(crate) as_drawn: bool,
     /// Whether to print every counter.
     pub(crate) verbose: bool,
+    /// Whether it is the one run of `replay`.
+    pub(crate) is_replay: bool,
     /// The wall-clock time.
     pub(crate) wall_s: f64,
     /// The code that was run.

@@ -31,7 +31,8 @@ pub(crate) fn write_counts(terminal: &Terminal, tally: &Tally, info: &CampaignIn
         }
     };
     terminal.status("seeds", format_args!("{} in {}, {outcome}", grouped(tally.seeds), span(info.wall_s)));
-    for sentence in tally.cut_short.sentences() {
+    // Those of a test stand below its findings.
+    for sentence in tally.cut_short.sentences().into_iter().filter(|_| !info.subject.has_test()) {
         terminal.status("accepted", sentence);
     }
     if info.verbose {
@@ -49,14 +50,21 @@ pub(crate) fn write_counts(terminal: &Terminal, tally: &Tally, info: &CampaignIn
 /// Prints the table of a recorded test. Its campaign goes on after a finding, so its warnings count beside those.
 pub(crate) fn write_routes(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
     if !tally.tested.routes.is_empty() {
-        tally.tested.routes.print(terminal);
+        // Beside violations, the page has the warnings in full.
+        if tally.failed.iter().any(|result| result.violated().is_some()) && !info.verbose && !info.is_replay {
+            tally.tested.routes.print_table(terminal);
+            tally.tested.routes.print_warnings_briefly(terminal);
+        } else {
+            tally.tested.routes.print(terminal);
+        }
         write_warnings(terminal, tally, info);
     }
 }
 
 fn write_warnings(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
     let seeds = count(tally.seeds, "seed", "seeds");
-    warn(terminal, &seeds, info.verdict.warnings(), "bus:untested(…)", "--strict, the campaign");
+    let exempt = if info.subject.has_test() { "" } else { "bus:untested(…)" };
+    warn(terminal, &seeds, info.verdict.warnings(), exempt, "--strict, the campaign");
     warn_of_parked(terminal, &seeds, &tally.tested.parked());
     warn_of_suspicious(terminal, &seeds, &tally.tested.suspicious(), "--check NAME");
 }
@@ -86,14 +94,18 @@ pub(crate) fn some_of(items: impl ExactSizeIterator<Item = String>) -> String {
 
 /// Prints the last line: whether it passed. `seen` is what the property saw, if there is just one bug.
 pub(crate) fn write_verdict(terminal: &Terminal, tally: &Tally, seen: Option<&str>, info: &CampaignInfo<'_>) {
+    let cut = info.cut.as_ref().map(|cut| format!("; {cut}")).unwrap_or_default();
+    terminal.sentence(verdict(tally, seen, info) + &cut);
+}
+
+fn verdict(tally: &Tally, seen: Option<&str>, info: &CampaignInfo<'_>) -> String {
     if let Some((word, why)) = without_failure(tally, info) {
         let style = match word {
             "passed" => good,
             "inconclusive" => bad,
             _ => strong,
         };
-        terminal.sentence(format_args!("{}: {why}", style(word)));
-        return;
+        return format!("{}: {why}", style(word));
     }
     let is_undecided = info.verdict.conclusion == Conclusion::Inconclusive;
     let failed: Vec<&SeedResult> =
@@ -101,20 +113,16 @@ pub(crate) fn write_verdict(terminal: &Terminal, tally: &Tally, seen: Option<&st
     let noun = if failed.len() == 1 { "seed" } else { "seeds" };
     if is_undecided {
         let seeds = some_of(failed.iter().map(|result| result.seed.to_string()));
-        terminal.sentence(format_args!(
-            "{}: {noun} {seeds} met a limit of the simulator or of a check",
-            bad("inconclusive")
-        ));
-        return;
+        return format!("{}: {noun} {seeds} met a limit of the simulator or of a check", bad("inconclusive"));
     }
     if let Some(mut findings) = failed.iter().map(|result| trials::finding(result)).collect::<Option<Vec<_>>>() {
         findings.sort();
         findings.dedup();
-        return terminal.sentence(format_args!("{}: {}", bad("failed"), some_of(findings.into_iter())));
+        return format!("{}: {}", bad("failed"), some_of(findings.into_iter()));
     }
     let named = |result: &SeedResult| format!("{} ({})", result.seed, result.failed().unwrap_or_default());
     let seen = seen.and_then(|seen| seen.lines().next()).map(|seen| format!(": {seen}")).unwrap_or_default();
-    terminal.sentence(format_args!("{}: {noun} {}{seen}", bad("failed"), some_of(failed.into_iter().map(named))));
+    format!("{}: {noun} {}{seen}", bad("failed"), some_of(failed.into_iter().map(named)))
 }
 
 /// The verdict in a word, and its reason; none if a seed has failed.
@@ -207,11 +215,17 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
         CampaignEnd::SeedsDone | CampaignEnd::FirstFailure | CampaignEnd::Interrupted | CampaignEnd::Incomplete => {}
         ended => terminal.status("stopped", ended.words()),
     }
-    terminal.status("code", format_args!("{}, profile {}", info.provenance.short(), info.profile));
+    terminal.status("code", code(info));
     if is_unoptimised() {
         terminal.status("build", "unoptimised, and slow; the fast one is `cargo run --release -- sim`");
     }
     terminal.status("fingerprint", tally.fingerprint);
+}
+
+/// The commit, and the profile if faults were drawn from one.
+pub(super) fn code(info: &CampaignInfo<'_>) -> String {
+    let commit = info.provenance.short();
+    if info.subject.has_test() { commit.to_string() } else { format!("{commit}, profile {}", info.profile) }
 }
 
 /// Cargo names the folder of a binary after its profile. Only a build script could learn more.

@@ -32,16 +32,16 @@ pub(super) fn learn<'a>(
     terminal.aside(programs.date_line());
     let how_far = || Some(format!("learning: {}", programs::learning_progress(programs)?));
     let suite = Activity::show(terminal, &how_far, |activity| {
-        let tell = |label: &str, line: &str| activity.aside(|| tell(terminal, label, line));
+        let tell = |label: &str, line: &str| activity.aside(|| terminal.learned(label, line));
         programs::suite(programs, &profile::named(&config.profile)?, &tell)
     })?;
-    if arguments.seed.is_none()
+    if arguments.first_seed(true).is_none()
         && arguments.seeds.is_none()
         && let Some((trials, time)) = Activity::show(terminal, &how_far, |_| suite.estimate())
     {
-        tell(terminal, "estimate", &estimate(trials, time, arguments.jobs.count(), arguments.verify));
+        terminal.learned("estimate", &estimate(trials, time, arguments.jobs.count(), arguments.verify));
     }
-    if let Some(Seed(first)) = arguments.seed.filter(|first| !suite.has(first.0)) {
+    if let Some(Seed(first)) = arguments.first_seed(true).filter(|first| !suite.has(first.0)) {
         return Err(Usage::error(format!(
             "the test has no trial {first}; its seeds number its trials from 1, so leave out --seed"
         )));
@@ -49,11 +49,6 @@ pub(super) fn learn<'a>(
     // A partition has to know all trials, and surveys the requests of the others now.
     arguments.share.partition.inspect(|_| _ = Activity::show(terminal, &how_far, |_| suite.has(u64::MAX)));
     Ok(Some(suite))
-}
-
-fn tell(terminal: &Terminal, label: &str, line: &str) {
-    terminal.status(label, readable(line));
-    terminal.object("learned", &serde_json::json!({ "about": label, "text": line }));
 }
 
 /// `time` is that of all trials in one job.
@@ -71,14 +66,14 @@ fn estimate(trials: u64, time: Duration, jobs: usize, is_verified: bool) -> Stri
 /// Says which runs have used snapshots, and why others could not.
 pub(super) fn tell_of_snapshots(terminal: &Terminal, suite: Option<&Suite>) {
     for (label, line) in suite.into_iter().flat_map(Suite::use_of_snapshots) {
-        tell(terminal, label, &line);
+        terminal.learned(label, &line);
     }
 }
 
 /// Says so if trials lie beyond a limit, or not all were run.
 pub(super) fn tell_of_the_rest(terminal: &Terminal, suite: Option<&Suite>, tally: &Tally) {
     for line in suite.into_iter().flat_map(Suite::left_out) {
-        tell(terminal, "left out", &line);
+        terminal.learned("left out", &line);
     }
     let done = match suite.filter(|_| !tally.is_part).map(Suite::count) {
         Some(Some(all)) if all > tally.seeds => format!("only {} of {all}", tally.seeds),

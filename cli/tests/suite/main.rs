@@ -4,6 +4,7 @@ mod bank_plans;
 mod bench;
 mod bugs;
 mod calm_runs;
+mod campaign_report;
 mod cli;
 mod clients;
 mod compose;

@@ -29,7 +29,7 @@ use dacapo_service::{
 };
 use serde::{Deserialize, Serialize};
 
-pub use self::routes::Routes;
+pub use self::routes::{RouteRow, Routes, TrialKind};
 use self::{
     clients::{Clients, Judges},
     parked::{Finder, Parked},
@@ -204,7 +204,11 @@ impl Tested {
     /// Prints the calls that the simulator refused, and how programs ended by themselves.
     #[doc(hidden)]
     pub fn print_incidents(&self, out: &dyn Printer) {
-        self.traffic.print_incidents(out);
+        // The calm runs of a test are refused the same calls, and pass. Any other refusal leaves its trial undecided.
+        if self.routes.is_empty() {
+            self.traffic.print_refusals(out);
+        }
+        self.traffic.print_exits(out);
     }
 
     /// The same figures for programs.

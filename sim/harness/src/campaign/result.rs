@@ -15,7 +15,7 @@ use crate::{
     report::{Telling, Violated},
     run::{Outcome, RunOptions, Runner},
     shapes::Shapes,
-    tested::{Tested, Tester},
+    tested::{Tested, Tester, TrialKind},
     verify::{Calls, Difference},
 };
 
@@ -70,6 +70,7 @@ pub(crate) struct Local {
     /// Faults that began, and that never did.
     pub(crate) families: BTreeMap<Family, (u64, u64)>,
     pub(crate) judged: Vec<Judged>,
+    trial_kind: Option<TrialKind>,
 }
 
 /// What went wrong in a run.
@@ -150,6 +151,8 @@ impl SeedResult {
         let accepted = self.accepted.as_ref().map(|it| format!("{} (accepted)", it.property));
         let violated = self.violated().map(|it| it.property.clone()).or(accepted);
         self.tested.routes.conclude(self.seed, violated.as_deref());
+        let has_failed = self.violated().is_some();
+        self.tested.routes.count(self.local.trial_kind, has_failed);
         self.tested.calls_differ = calls_differ;
         self
     }
@@ -213,6 +216,7 @@ impl SeedResult {
                 answers: (outcome.operations_succeeded, outcome.operations_refused, outcome.operations_skipped),
                 families,
                 judged: outcome.judged.clone(),
+                trial_kind: plan.details().trial.as_ref().map(TrialKind::of),
             },
         }
     }

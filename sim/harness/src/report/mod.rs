@@ -18,7 +18,10 @@ mod warning;
 use std::path::Path;
 
 use dacapo_core::Timestamp;
-use dacapo_picture::words::{count, says_more};
+use dacapo_picture::{
+    story::whole_sentences,
+    words::{count, says_more},
+};
 
 pub use self::{
     printer::{Layout, Plain, Printer, Style},
@@ -26,7 +29,7 @@ pub use self::{
     warning::{warn, warn_of_parked, warn_of_suspicious},
 };
 pub(crate) use self::{violated::story, warning::has_remedy};
-use crate::{plan::Plan, shrink::Minimality};
+use crate::{finding, plan::Plan, shrink::Minimality};
 
 /// All that is known of a violated property.
 pub struct FailureReport<'a> {
@@ -110,22 +113,27 @@ impl<'a> FailureReport<'a> {
         }
     }
 
+    /// Prints it as one of several findings: the story, and the commands. `remark` follows the headline.
+    #[doc(hidden)]
+    pub fn print_briefly(&self, out: &dyn Printer, remark: &str) {
+        let seen = self.print_headline(out, remark);
+        self.print_told(out);
+        if let Some(seen) = seen {
+            out.print(Layout::Item, &format!("  {seen}"));
+        }
+        if self.shrunk.is_some() {
+            self.print_plan(out);
+        }
+        self.commands.iter().for_each(|(label, command)| out.print(Layout::Command(label), command));
+    }
+
     /// Prints only its first part: what is violated, and what led to it.
     pub fn print_story(&self, out: &dyn Printer) {
-        let Violated { property, sentence, step, at_us, message, told, story, .. } = self.violated;
-        let (headline, seen) = if says_more(sentence, property) { (sentence, Some(message)) } else { (message, None) };
-        let seen = seen.filter(|_| !self.tells_trial());
-        let (violated, property) = (out.styled(Style::Bad, &"VIOLATED"), out.styled(Style::Strong, property));
-        out.print(Layout::Sentence, &format!("{violated} {property}: {headline}"));
-        if let Some(file) = self.regression {
-            let again = format!("this bug was fixed before: the regression {} fails again", file.display());
-            out.print(Layout::Sentence, &again);
-        }
+        let Violated { step, at_us, told, story, .. } = self.violated;
+        let seen = self.print_headline(out, "");
         out.blank();
         if !told.is_empty() {
-            for sentence in told {
-                out.print(Layout::Item, &format!("  {sentence}"));
-            }
+            self.print_told(out);
             out.blank();
         }
         let place = if *step == 0 { "at the end of the run".to_owned() } else { format!("at step {step}") };
@@ -140,6 +148,27 @@ impl<'a> FailureReport<'a> {
             }
         }
         out.blank();
+    }
+
+    /// Returns what the property saw, unless the headline or the story says that.
+    fn print_headline(&self, out: &dyn Printer, remark: &str) -> Option<&'a str> {
+        let Violated { property, sentence, message, .. } = self.violated;
+        let message = finding::told(message);
+        let (headline, seen) =
+            if says_more(sentence, property) { (sentence.as_str(), Some(message)) } else { (message, None) };
+        let (violated, property) = (out.styled(Style::Bad, &"VIOLATED"), out.styled(Style::Strong, property));
+        out.print(Layout::Sentence, &format!("{violated} {property}: {headline}{remark}"));
+        if let Some(file) = self.regression {
+            let again = format!("this bug was fixed before: the regression {} fails again", file.display());
+            out.print(Layout::Sentence, &again);
+        }
+        seen.filter(|_| !self.tells_trial())
+    }
+
+    fn print_told(&self, out: &dyn Printer) {
+        for sentence in whole_sentences(&self.violated.told) {
+            out.print(Layout::Item, &format!("  {sentence}"));
+        }
     }
 
     /// Whether the story is that of a trial, and no timeline. It has the message and the fault in itself.

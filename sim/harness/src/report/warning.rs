@@ -7,8 +7,8 @@ pub(crate) fn has_remedy(reason: &str) -> bool {
     reason.contains("; ")
 }
 
-/// Prints it, if there is anything to warn of. `runs` says what was run, `exempt` how to leave something out on purpose,
-/// and `strict` how to fail instead.
+/// Prints it, if there is anything to warn of. `runs` says what was run, `exempt` how to leave something out on purpose
+/// if there is a way, and `strict` how to fail instead.
 pub fn warn(out: &dyn Printer, runs: &str, warnings: &[String], exempt: &str, strict: &str) {
     if warnings.is_empty() {
         return;
@@ -20,7 +20,7 @@ pub fn warn(out: &dyn Printer, runs: &str, warnings: &[String], exempt: &str, st
     for line in warnings.iter().flat_map(|warning| warning.lines()) {
         out.print(Layout::Item, &format!("  {line}"));
     }
-    let advice = if warnings.iter().all(|warning| has_remedy(warning)) {
+    let advice = if exempt.is_empty() || warnings.iter().all(|warning| has_remedy(warning)) {
         String::new()
     } else {
         format!("Run more seeds, or extend the workload. If that is meant, name it in `{exempt}`. ")

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     engine::phases::simulator,
+    plan::{Aim, Trial},
     report::{Layout, Printer, Style},
 };
 
@@ -38,6 +39,65 @@ struct Route {
     has_warning: bool,
     /// Why no trial of it has shown anything, if none has.
     untested: Option<String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    kinds: BTreeMap<TrialKind, Trials>,
+}
+
+/// How many trials of one kind a route has had.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Trials {
+    run: u64,
+    failed: u64,
+}
+
+/// What a trial does to its request.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum TrialKind {
+    Hold,
+    Timing,
+    Provider,
+    Strike,
+    Webhook,
+}
+
+/// A route, as a page shows it.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy)]
+pub struct RouteRow<'a> {
+    pub name: &'a str,
+    route: &'a Route,
+}
+
+impl TrialKind {
+    pub(crate) fn of(trial: &Trial) -> Self {
+        match &trial.aim {
+            // Only a slow provider keeps a step waiting before its rival is sent.
+            Some(Aim::Hold(hold)) if hold.lead_us == 0 => Self::Hold,
+            Some(Aim::Hold(_) | Aim::Unavailable(_) | Aim::Silence(_)) => Self::Provider,
+            Some(Aim::Twice { .. } | Aim::Swapped { .. }) => Self::Webhook,
+            None if trial.tried.len() > 1 => Self::Timing,
+            None => Self::Strike,
+        }
+    }
+}
+
+impl<'a> RouteRow<'a> {
+    /// How many trials of this kind were run, and how many of them failed.
+    pub fn trials(self, kind: TrialKind) -> Option<(u64, u64)> {
+        self.route.kinds.get(&kind).map(|trials| (trials.run, trials.failed))
+    }
+
+    /// Why no trial has shown anything, if none has.
+    pub fn untested(self) -> Option<&'a str> {
+        self.route.untested.as_deref().filter(|_| self.route.violations.is_empty())
+    }
+
+    pub const fn has_warning(self) -> bool {
+        self.route.has_warning
+    }
 }
 
 /// The first trial with a warning.
@@ -60,13 +120,46 @@ impl Routes {
         self.routes.entry(route.to_owned()).or_insert(Route { untested: Some(why.to_owned()), ..Route::default() });
     }
 
+    pub fn rows(&self) -> impl Iterator<Item = RouteRow<'_>> {
+        self.routes.iter().map(|(name, route)| RouteRow { name, route })
+    }
+
+    /// The heading of each warning, and a sentence for each route or host that has it.
+    pub fn warnings(&self) -> impl Iterator<Item = (&str, Vec<String>)> {
+        let sentence = |Instance { seed, text }: &Instance| {
+            let seed = seed.map(|seed| format!(" (seed {seed})")).unwrap_or_default();
+            format!("{}{seed}", readable(text))
+        };
+        self.warnings.iter().map(move |(heading, all)| (heading.as_str(), all.values().map(sentence).collect()))
+    }
+
     /// Prints the table, and then the warnings.
     pub fn print(&self, out: &dyn Printer) {
+        self.print_table(out);
+        for (heading, sentences) in self.warnings() {
+            out.print(Layout::Sentence, &format!("{} {heading}", out.styled(Style::Strong, &"WARNING")));
+            for sentence in sentences {
+                out.print(Layout::Item, &format!("  {sentence}"));
+            }
+            out.blank();
+        }
+    }
+
+    /// Prints one line for each warning, which names its routes or hosts.
+    pub fn print_warnings_briefly(&self, out: &dyn Printer) {
+        for (heading, instances) in &self.warnings {
+            let about = Vec::from_iter(instances.keys().map(|about| readable(about))).join(", ");
+            out.print(Layout::Item, &format!("{} {heading} ({about})", out.styled(Style::Strong, &"WARNING")));
+        }
+    }
+
+    /// Prints a line for each route.
+    pub fn print_table(&self, out: &dyn Printer) {
         let name = |route: &str| shortened(&readable(route), ROUTE_CHARS_MAX);
         let Some(width) = self.routes.keys().map(|route| name(route).chars().count()).max() else { return };
         out.blank();
         out.print(Layout::Item, &out.styled(Style::Faint, &format!("  {:width$}  raced  struck  findings", "route")));
-        for (route, Route { raced, struck, violations, findings, has_warning, untested }) in &self.routes {
+        for (route, Route { raced, struck, violations, findings, has_warning, untested, .. }) in &self.routes {
             let violated = violations.iter().map(|name| out.styled(Style::Bad, name));
             let found =
                 findings.difference(violations).map(|name| format!("{} (if strict)", out.styled(Style::Strong, name)));
@@ -80,14 +173,6 @@ impl Routes {
             out.print(Layout::Item, &format!("  {:width$}  {raced:5}  {struck:6}  {findings}", name(route)));
         }
         out.blank();
-        for (warning, instances) in &self.warnings {
-            out.print(Layout::Sentence, &format!("{} {warning}", out.styled(Style::Strong, &"WARNING")));
-            for Instance { seed, text } in instances.values() {
-                let seed = seed.map(|seed| format!(" (seed {seed})")).unwrap_or_default();
-                out.print(Layout::Item, &format!("  {}{seed}", readable(text)));
-            }
-            out.blank();
-        }
     }
 
     /// Takes a record of its one run.
@@ -120,6 +205,13 @@ impl Routes {
         self.routes.values_mut().for_each(|route| route.violations.extend(violated.map(str::to_owned)));
     }
 
+    /// Counts its one run, if that is a trial.
+    pub(crate) fn count(&mut self, kind: Option<TrialKind>, has_failed: bool) {
+        for route in self.routes.values_mut() {
+            route.kinds.extend(kind.map(|kind| (kind, Trials { run: 1, failed: has_failed.into() })));
+        }
+    }
+
     pub(super) fn add(&mut self, other: &Self) {
         for (name, more) in &other.routes {
             let new = || Route { untested: more.untested.clone(), ..Route::default() };
@@ -127,6 +219,10 @@ impl Routes {
             (route.raced, route.struck) = (route.raced + more.raced, route.struck + more.struck);
             route.violations.extend(more.violations.clone());
             route.findings.extend(more.findings.clone());
+            for (kind, more) in &more.kinds {
+                let trials = route.kinds.entry(*kind).or_default();
+                *trials = Trials { run: trials.run + more.run, failed: trials.failed + more.failed };
+            }
             route.has_warning |= more.has_warning;
             route.untested = route.untested.take().min(more.untested.clone());
         }

@@ -152,13 +152,21 @@ impl Traffic {
         }
     }
 
-    pub(super) fn print_incidents(&self, out: &dyn Printer) {
-        let line = |(what, times): (&String, &u64)| format!("{what} ({})", count(*times, "time", "times"));
-        print(out, "refused", self.refused_calls.iter().map(line));
+    pub(super) fn print_refusals(&self, out: &dyn Printer) {
+        // Runtimes look there for a description of the hardware, and do without it.
+        let notable = self.refused_calls.iter().filter(|(what, _)| !what.contains("the real machine's /sys/"));
+        print(out, "refused", notable.map(with_times));
+    }
+
+    pub(super) fn print_exits(&self, out: &dyn Printer) {
         let more = self.exits.len().saturating_sub(ROWS_MAX);
         let more = (more > 0).then(|| format!("and {more} in other ways"));
-        print(out, "exits", self.exits.iter().take(ROWS_MAX).map(line).chain(more));
+        print(out, "exits", self.exits.iter().take(ROWS_MAX).map(with_times).chain(more));
     }
+}
+
+fn with_times((what, times): (&String, &u64)) -> String {
+    format!("{what} ({})", count(*times, "time", "times"))
 }
 
 fn print(out: &dyn Printer, label: &str, lines: impl Iterator<Item = String>) {

@@ -1,0 +1,162 @@
+//! The findings of a campaign by state, each with its story, and the search over them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::readable::readable;
+use dacapo_harness::{campaign::result::SeedResult, finding, report::Plain};
+use dacapo_reporting::{
+    run::{Detail, Run},
+    story,
+};
+use maud::{Markup, html};
+
+use super::CampaignPage;
+use crate::{
+    bugs::state::{QuietFinding, State},
+    diagnose::plan_text,
+    sim_command::{
+        failure::{self, SavedFailure, program},
+        report::Found,
+    },
+};
+
+/// The field of the search, and a choice of the states. The script shows them.
+pub(super) fn search(page: &CampaignPage<'_>) -> Markup {
+    let states = states(page);
+    html! { form.search data-search role="search" hidden {
+        input #q type="search" name="text" aria-label="Search" placeholder="Search routes, statements, commands";
+        @if !states.is_empty() { label.button { input type="radio" name="state" value="" checked; "all" } }
+        @for (state, number) in states {
+            label.button { input type="radio" name="state" value=(state.word()); (state.word()) " " b { (number) } }
+        }
+        output.faint name="result" {}
+    } }
+}
+
+/// The findings, if there are any. Within a state, the worst come first.
+pub(super) fn section(page: &CampaignPage<'_>) -> anyhow::Result<Option<Markup>> {
+    let (mut cards, mut properties) = (Vec::new(), BTreeSet::new());
+    for found in page.found {
+        let property = found.0.failed().filter(|property| properties.insert(*property));
+        cards.push((state_of(found), failing(found, property, page)?));
+    }
+    cards.extend(page.info.review.quiet.iter().map(|finding| (finding.state, quiet(finding))));
+    for sentence in accepted_without_test(page) {
+        let state = State::Accepted;
+        cards.push((state, html! { p.card data-searched data-state=(state.word()) { (chip(state)) " " (sentence) } }));
+    }
+    cards.sort_by_key(|(state, _)| *state);
+    Ok((!cards.is_empty()).then(|| {
+        html! { section #failures data-searched-part { h2 { "Findings" } @for (_, card) in &cards { (card) } } }
+    }))
+}
+
+pub(super) fn chip(state: State) -> Markup {
+    let colour = match state {
+        State::New | State::Known => "bad",
+        State::Undecided => "warn",
+        State::Accepted => "quiet",
+        State::Fixed => "good",
+    };
+    html! { span.chip.(colour) { (state.word()) } }
+}
+
+/// How many findings have each state.
+fn states(page: &CampaignPage<'_>) -> BTreeMap<State, usize> {
+    let quiet = page.info.review.quiet.iter().map(|finding| finding.state);
+    let accepted = accepted_without_test(page).into_iter().map(|_| State::Accepted);
+    let mut states = BTreeMap::new();
+    for state in page.found.iter().map(state_of).chain(quiet).chain(accepted) {
+        *states.entry(state).or_default() += 1;
+    }
+    states
+}
+
+fn state_of((result, saved): &Found<'_>) -> State {
+    match saved {
+        Some(saved) => saved.state,
+        None if result.violated().is_some() => State::New,
+        None => State::Undecided,
+    }
+}
+
+/// The accepted findings of a test are among those of the review.
+fn accepted_without_test(page: &CampaignPage<'_>) -> Vec<String> {
+    if page.info.subject.has_test() { Vec::new() } else { page.tally.cut_short.sentences() }
+}
+
+fn quiet(QuietFinding { identity, state, bug, reason }: &QuietFinding) -> Markup {
+    let differs = identity.differs().join(", ");
+    html! { div.card.settled data-searched data-state=(state.word()) {
+        (chip(*state)) " "
+        @if let Some(route) = &identity.route { b.mono { (readable(route)) } " " }
+        (identity.property) " " @if let Some(bug) = bug { span.faint.mono { (bug) } }
+        p.faint { @if !differs.is_empty() { (readable(&differs)) ": " } (readable(reason)) }
+    } }
+}
+
+/// One bug with all its seeds, or a failure that is no violation. The table of properties leads to the first of each.
+fn failing(found: &Found<'_>, first_of: Option<&str>, page: &CampaignPage<'_>) -> anyhow::Result<Markup> {
+    let (result, saved, state) = (found.0, found.1.as_ref(), state_of(found));
+    let report = Plain::default();
+    failure::write(&report, result, saved, page.info)?;
+    let report = report.text();
+    let violated = saved.and_then(|saved| saved.small.as_ref()).or(result.violated());
+    let route = saved.and_then(|saved| saved.identity.route.as_deref());
+    let message = violated.map_or(report.as_str(), |violated| finding::told(&violated.message));
+    let command = failure::replay_of(result, saved, page.info).map(|rest| format!("{} {rest}", program()));
+    Ok(html! {
+        details.card.bad.failure id=[saved.map(|saved| &saved.added.bug.id)] open[page.found.len() == 1] data-searched data-state=(state.word()) {
+            summary id=[first_of.map(|property| format!("of-{property}"))] {
+                (chip(state)) " "
+                @if let Some(route) = route { b.mono { (readable(route)) } " " }
+                (result.failed().unwrap_or_default())
+                span.gist.faint { (readable(message.lines().next().unwrap_or_default())) }
+            }
+            @if let Some(file) = saved.and_then(|saved| saved.regression.as_ref()) {
+                p.alert { "This bug was fixed before: the regression " (file.display()) " fails again." }
+            }
+            @let run = saved.filter(|_| page.info.subject.is_programs()).and_then(recorded);
+            @match (&run, violated) {
+                (Some((run, detail, address)), _) => (story::of_run(run, detail, Some(address))),
+                (None, Some(violated)) => (story::of_lines(&violated.told)),
+                (None, None) => {}
+            }
+            div.command-line {
+                @if let Some(saved) = saved.filter(|saved| saved.picture.is_some()) { a.button href={ (saved.added.bug.id) ".html" } { "See its run" } }
+                @if let Some(command) = &command { code { (command) } button type="button" data-copy=(command) data-what="Command" hidden { "Copy" } }
+            }
+            @if let Some((run, detail, _)) = &run { (story::statements(run, detail)) }
+            @if let Some(saved) = saved { (plan(result, saved, page)) }
+            details.twin open[violated.is_none()] { summary { "The report, with its commands" } pre.payload data-line { (report) } }
+        }
+    })
+}
+
+/// The recorded run of a bug, and the address of its page.
+fn recorded(saved: &SavedFailure) -> Option<(Run, Detail, String)> {
+    let run = Run::open(&saved.picture.as_ref()?.1).ok().filter(|run| run.manifest.violation.is_some())?;
+    let detail = Detail::of(&run);
+    Some((run, detail, format!("{}.html", saved.added.bug.id)))
+}
+
+/// The seeds that found a bug, and its plan unless that is a trial, which its story tells.
+fn plan(result: &SeedResult, saved: &SavedFailure, page: &CampaignPage<'_>) -> Markup {
+    let bug = &saved.added.bug;
+    html! {
+        @if page.has_pages_of_seeds { p.faint {
+            "Found by "
+            @for (index, seed) in [&result.seed].into_iter().chain(&saved.again).enumerate() {
+                @if index > 0 { ", " } a href={ "seed-" (seed) ".html" } { "seed " (seed) }
+            }
+            "."
+        } }
+        @if saved.identity.route.is_none() { details.twin open[bug.small.is_some()] {
+            summary { @match &bug.small {
+                Some(small) => { "The smallest plan has " (plan_text::size(&small.plan)) "; " (plan_text::minimality(small.minimality)) }
+                None => { "The plan was not shrunk, and has " (plan_text::size(&bug.plan)) }
+            } }
+            pre.payload { (plan_text::lines(bug.smallest()).join("\n")) }
+        } }
+    }
+}

@@ -1,0 +1,105 @@
+//! The routes of a test by kinds of trials, and what was not tested.
+
+use dacapo_core::readable::readable;
+use dacapo_harness::tested::{RouteRow, TrialKind};
+use maud::{Markup, html};
+
+use super::{CampaignPage, findings};
+
+/// The columns: the kind, its name, and what its trials do.
+const KINDS: [(TrialKind, &str, &str); 5] = [
+    (TrialKind::Hold, "Holds", "one step waits while a rival is served"),
+    (TrialKind::Timing, "Timings", "two requests start together"),
+    (TrialKind::Strike, "Strikes", "a host is killed or loses power, or a reply is lost"),
+    (TrialKind::Provider, "Providers", "a call to a provider fails or is slow"),
+    (TrialKind::Webhook, "Webhooks", "a webhook comes twice or out of order"),
+];
+
+/// The labels of the learned lines that name something as left out, each with what that means.
+const LEFT_OUT: [(&str, &str); 8] = [
+    ("left out", "Left out"),
+    ("differs", "Not tried, since a replay differs"),
+    ("stores", "Not read directly"),
+    ("noise", "Not compared, since calm runs differ"),
+    ("times", "Compared only as null or not"),
+    ("ignored", "Ignored as you asked"),
+    ("bookkeeping", "Taken for bookkeeping"),
+    ("note", "Note"),
+];
+
+pub(super) fn table(page: &CampaignPage<'_>) -> Markup {
+    html! { section data-searched-part {
+        h2 #routes { "Routes" }
+        div.scroll { table.routes {
+            thead { tr {
+                th scope="col" { "Route" }
+                @for (_, name, meaning) in KINDS { th scope="col" title=(meaning) { (name) } }
+                th scope="col" { "Findings" }
+            } }
+            tbody { @for row in page.tally.tested.routes.rows() { tr data-searched {
+                th.mono scope="row" { (readable(row.name)) }
+                @for (kind, name, _) in KINDS { @match row.trials(kind) {
+                    None => td.none.faint { "–" },
+                    Some((run, 0)) => td data-kind=(name) { span.chip.good[row.untested().is_none()] { (run) " run" } },
+                    Some((run, failed)) => td data-kind=(name) { span.chip.bad { (failed) " of " (run) " failed" } },
+                } }
+                td.found { (found_in(row, page)) }
+            } } }
+        } }
+        p.legend { @for (_, name, meaning) in KINDS { span { b { (name) } ": " (meaning) "." } } }
+    } }
+}
+
+/// Links to what was found in a route.
+fn found_in(row: RouteRow<'_>, page: &CampaignPage<'_>) -> Markup {
+    let failing = page.found.iter().filter_map(|(_, saved)| saved.as_ref());
+    html! {
+        @for saved in failing.filter(|saved| saved.identity.route.as_deref() == Some(row.name)) {
+            a href={ "#" (saved.added.bug.id) } { (saved.identity.property) } " "
+        }
+        @for quiet in page.info.review.quiet.iter().filter(|quiet| quiet.identity.route.as_deref() == Some(row.name)) {
+            span.nowrap { (quiet.identity.property) " " (findings::chip(quiet.state)) } " "
+        }
+        @if row.untested().is_some() { a.chip.warn href="#untested" { "untested" } " " }
+        @if row.has_warning() { a.chip.warn href="#warnings" { "warning" } }
+    }
+}
+
+pub(super) fn untested(page: &CampaignPage<'_>) -> Markup {
+    let (routes, info) = (&page.tally.tested.routes, page.info);
+    let mut gaps: Vec<(&str, &str)> = routes.rows().filter_map(|row| Some((row.name, row.untested()?))).collect();
+    let of_campaign = info.cut.iter().chain(&info.verdict.untested).chain(info.verdict.warnings());
+    gaps.extend(of_campaign.map(|sentence| ("The campaign", sentence.as_str())));
+    for (kind, name, _) in KINDS {
+        if routes.rows().all(|row| row.trials(kind).is_none()) {
+            gaps.push((name, why_none(kind, info.cut.is_some())));
+        }
+    }
+    let mut others = Vec::new();
+    for (label, line) in page.learned {
+        match LEFT_OUT.iter().find(|(own, _)| own == label) {
+            Some((_, meaning)) => gaps.push((*meaning, line.as_str())),
+            None => others.push((label.as_str(), line.as_str())),
+        }
+    }
+    let list = |lines: &[(&str, &str)]| {
+        html! { dl.reasons { @for (what, why) in lines { dt { (readable(what)) } dd { (readable(why)) } } } }
+    };
+    html! {
+        h2 #untested { "Not tested, and why" }
+        @if gaps.is_empty() { p.empty { "Every route had its trials." } } @else { (list(&gaps)) }
+        @if !others.is_empty() { details.twin { summary { "What else was learned from the test" } (list(&others)) } }
+    }
+}
+
+/// Why a campaign may have no trial of a kind.
+const fn why_none(kind: TrialKind, is_cut: bool) -> &'static str {
+    match kind {
+        _ if is_cut => "none was run before the campaign ended",
+        TrialKind::Hold => "no tried request has a step that can be held",
+        TrialKind::Strike => "the chosen faults allow none, or no request has an effect that can be seen",
+        TrialKind::Provider => "no request calls a service with `stands_in_for`, or the chosen faults lack `reset`",
+        TrialKind::Webhook => "no request looks like a webhook; --test-webhook names their routes",
+        _ => "no request could be tried",
+    }
+}

@@ -1,0 +1,101 @@
+//! The findings of a campaign on the terminal.
+//!
+//! A campaign of a test is brief, and so is one of programs with several findings: each finding has its story and one
+//! command, and the rest stands once below them. That command prints the whole report, as `--stats` does.
+
+use dacapo_core::readable::readable;
+use dacapo_harness::{Plan, campaign::tally::Tally};
+
+use super::{
+    failure::{self, SavedFailure, program},
+    report::Found,
+    summary::CampaignInfo,
+    summary_text::{self, some_of},
+};
+use crate::{
+    bugs::state::QuietFinding,
+    terminal::{Terminal, strong},
+};
+
+/// Lines behind their labels.
+type Lines = Vec<(&'static str, String)>;
+
+/// Prints all that stands between the counts and the verdict.
+pub(super) fn write(terminal: &Terminal, tally: &Tally, found: &[Found<'_>], info: &CampaignInfo<'_>) {
+    let saved: Vec<&SavedFailure> = found.iter().filter_map(|(_, saved)| saved.as_ref()).collect();
+    let is_long = info.subject.has_test() || (info.subject.is_programs() && saved.len() > 1);
+    let is_brief = is_long && !info.is_replay && !info.verbose;
+    let mut acceptances = Lines::new();
+    for one in found {
+        terminal.line("");
+        let written = if is_brief {
+            write_briefly(terminal, one, info, &mut acceptances)
+        } else {
+            failure::write(terminal, one.0, one.1.as_ref(), info)
+        };
+        if let Err(error) = written {
+            terminal.error(&error);
+        }
+    }
+    if !found.is_empty() {
+        tally.tested.print_incidents(terminal);
+        if tally.tested.routes.is_empty() {
+            terminal.line("");
+        }
+    }
+    summary_text::write_routes(terminal, tally, info);
+    write_review(terminal, info);
+    if is_brief {
+        write_saved(terminal, &saved, info);
+        for (label, line) in &acceptances {
+            terminal.command(label, line);
+        }
+    }
+}
+
+/// Prints the story and the command of a finding, and adds the lines that accept it.
+fn write_briefly(
+    terminal: &Terminal,
+    (result, saved): &Found<'_>,
+    info: &CampaignInfo<'_>,
+    acceptances: &mut Lines,
+) -> anyhow::Result<()> {
+    let (Some(violated), Some(saved)) = (result.violated(), saved) else {
+        return failure::write(terminal, result, None, info);
+    };
+    let plan = Plan::from_json(&violated.plan)?;
+    let mut report = failure::report_of(violated, &plan, Some(saved), info);
+    let replay = failure::replay_of(result, Some(saved), info);
+    report.commands.extend(replay.map(|replay| ("repeat", format!("{} {replay}", program()))));
+    report.print_briefly(terminal, &format!(" ({})", saved.state.word()));
+    for line in failure::acceptance(&report, info) {
+        if !acceptances.contains(&line) {
+            acceptances.push(line);
+        }
+    }
+    Ok(())
+}
+
+/// Prints the findings that do not fail the campaign.
+fn write_review(terminal: &Terminal, info: &CampaignInfo<'_>) {
+    for warning in &info.review.warnings {
+        terminal.item(format_args!("{}: {}", strong("WARNING"), readable(warning)));
+    }
+    for QuietFinding { identity, state, bug, reason } in &info.review.quiet {
+        let bug = bug.as_ref().map(|bug| format!(", {bug}")).unwrap_or_default();
+        terminal.status(state.word(), readable(&format!("{identity}{bug}: {reason}")));
+    }
+}
+
+fn write_saved(terminal: &Terminal, saved: &[&SavedFailure], info: &CampaignInfo<'_>) {
+    let Some(directory) = saved.first().and_then(|first| first.added.path.parent()) else { return };
+    let bugs = some_of(saved.iter().map(|it| format!("{} ({})", it.added.bug.id, it.state.word())));
+    terminal.status("saved", format_args!("{bugs} in {}, at {}", directory.display(), summary_text::code(info)));
+    // The page of a test's campaign leads to all pictures.
+    if saved.len() == 1 || !info.subject.has_test() {
+        let pages = saved.iter().filter_map(|it| it.picture.as_ref());
+        for (index, (page, _)) in pages.enumerate() {
+            terminal.status(if index == 0 { "picture" } else { "" }, page.display());
+        }
+    }
+}
