@@ -42,6 +42,7 @@ mod restore;
 mod rolling_update;
 mod scenario_files;
 mod search;
+mod secrets;
 mod seed;
 mod serve;
 mod service;

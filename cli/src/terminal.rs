@@ -46,6 +46,8 @@ pub(crate) struct Terminal {
     cut_short: AtomicBool,
     /// The labels and texts of [`Terminal::learned`].
     learned: Mutex<Vec<(String, String)>>,
+    /// A plan with secrets was printed, and stderr has said so.
+    has_warned: AtomicBool,
 }
 
 #[derive(Serialize)]
@@ -59,7 +61,13 @@ struct JsonLine<'a, T> {
 impl Terminal {
     /// With `json`, stdout carries JSON Lines and [`line`](Self::line) prints nothing.
     pub(crate) fn new(json: bool) -> Self {
-        Self { json, closed: AtomicBool::new(false), cut_short: AtomicBool::new(false), learned: Mutex::default() }
+        Self {
+            json,
+            closed: AtomicBool::new(false),
+            cut_short: AtomicBool::new(false),
+            has_warned: AtomicBool::new(false),
+            learned: Mutex::default(),
+        }
     }
 
     /// Whether JSON Lines were asked for.
@@ -122,6 +130,10 @@ impl Terminal {
         if self.json {
             self.out(|out| {
                 let line = serde_json::to_string(&JsonLine { v: JSON_VERSION, kind, body })?;
+                let (line, warning) = crate::secrets::masked_line(line);
+                if let Some(warning) = warning.filter(|_| !self.has_warned.swap(true, Ordering::Relaxed)) {
+                    self.note(format_args!("warning: {warning}"));
+                }
                 writeln!(out, "{}", json::one_line(line))
             });
         }

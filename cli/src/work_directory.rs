@@ -3,6 +3,7 @@
 //! * `seeds.jsonl`: a line for each seed, written before its run starts, so that a run that takes the machine down with it
 //!   can be repeated. Older lines go when the file grows beyond [`SEEDS_BYTES_MAX`].
 //! * `bugs/`: the saved failures, unless `--bugs` names another directory.
+//! * `.gitignore`: it keeps all that may hold secrets out of git.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -29,7 +30,7 @@ impl WorkDirectory {
 
     fn open_at(path: &Path) -> anyhow::Result<Self> {
         let help = || format!("cannot write to {}; use a working directory that you may write to", path.display());
-        fs::create_dir_all(path).with_context(help)?;
+        dacapo_harness::secrets::create_directory(path).with_context(help)?;
         let seeds_path = path.join("seeds.jsonl");
         if fs::metadata(&seeds_path).is_ok_and(|metadata| metadata.len() > SEEDS_BYTES_MAX) {
             fs::rename(&seeds_path, path.join("seeds.old.jsonl")).with_context(help)?;

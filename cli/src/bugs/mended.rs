@@ -37,7 +37,7 @@ pub(crate) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, change
         Nearby::Passes(tried) => Ok(format!("{}: it passes with {tried} other timings, too; {changes}", good("fixed"))),
         Nearby::Fails { plan, message, .. } => {
             let file = Path::new(DIRECTORY).join(format!("{}-retimed.json", bug.id));
-            fs::create_dir_all(DIRECTORY)?;
+            dacapo_harness::secrets::create_directory(DIRECTORY)?;
             fs::write(&file, plan.to_json())?;
             let engine = engine_flag(subject, bug.engine, Engines::Both.of(plan.seed));
             Ok(format!(

@@ -85,7 +85,7 @@ fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> an
     }
     if let Some(report) = &arguments.report {
         let text = serde_json::to_string_pretty(&campaigns)? + "\n";
-        fs::create_dir_all(report)
+        dacapo_harness::secrets::create_directory(report)
             .and_then(|()| fs::write(report.join("partitions.json"), text))
             .with_context(|| format!("cannot write the report to {}", report.display()))?;
     }

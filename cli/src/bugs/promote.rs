@@ -98,6 +98,9 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
         .with_context(|| format!("cannot write the regression {}", path.display()))?;
     let with = if mark.is_empty() { String::new() } else { format!(" with the mark {mark:?}") };
     terminal.line(format_args!("{} {}{with}", good("promoted to"), path.display()));
+    if subject.is_programs() {
+        terminal.aside(crate::secrets::what_is_committed(plan));
+    }
     terminal.object("promoted", &serde_json::json!({ "id": bug.id, "file": path.display().to_string(), "mark": mark }));
     Ok(Exit::Passed)
 }

@@ -133,7 +133,7 @@ fn save(arguments: &ShrinkArguments, known: Option<&KnownBug>, shrunk: &Shrunk) 
         }
     };
     let directory = out.parent().unwrap_or(Path::new(""));
-    fs::create_dir_all(directory)
+    dacapo_harness::secrets::create_directory(directory)
         .and_then(|()| fs::write(&out, shrunk.plan.to_json()))
         .with_context(|| format!("cannot write the smallest plan to {}", out.display()))?;
     Ok(Some(out))

@@ -56,7 +56,7 @@ impl FromArguments {
         let file = format!("{DIRECTORY}/{:016x}.json", digest_of(0, &text));
         // Another campaign may be reading the same excerpt.
         let unfinished = format!("{file}.{}", std::process::id());
-        fs::create_dir_all(DIRECTORY)
+        dacapo_harness::secrets::create_directory(DIRECTORY)
             .and_then(|()| files::write_like(store, Path::new(&unfinished), &text))
             .and_then(|()| fs::rename(&unfinished, &file))
             .with_context(|| format!("cannot write {file}; use a working directory that you may write to"))?;

@@ -94,7 +94,10 @@ pub(crate) fn suite<'a>(
     let save = |har: &str| {
         // It has the test's passwords.
         let open = |()| fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(RECORDING);
-        match fs::create_dir_all(".dacapo").and_then(open).and_then(|mut file| file.write_all(har.as_bytes())) {
+        match dacapo_harness::secrets::create_directory(".dacapo")
+            .and_then(open)
+            .and_then(|mut file| file.write_all(har.as_bytes()))
+        {
             Ok(()) => tell("recorded", RECORDING),
             Err(error) => tell("note", &format!("cannot save the recording as {RECORDING}: {error}")),
         }

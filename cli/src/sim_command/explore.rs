@@ -1,6 +1,6 @@
 //! `dacapo sim`: a campaign of many seeds, with processes as its workers.
 
-use std::{collections::BTreeSet, fs, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use dacapo_core::{planted::Bug, readable::readable};
 use dacapo_harness::{
@@ -182,7 +182,7 @@ fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>
     let reports = partition::report_directory(arguments);
     // Otherwise a long campaign might end without its report.
     if let Some(report) = &reports {
-        fs::create_dir_all(report)
+        dacapo_harness::secrets::create_directory(report)
             .map_err(|error| Usage::error(format!("cannot write the report to {}: {error}", report.display())))?;
     }
     let directory = WorkDirectory::open()?;

@@ -98,7 +98,7 @@ impl Junit {
     }
 
     fn save(&self, document: &str) -> anyhow::Result<()> {
-        let folder = self.path.parent().map_or(Ok(()), fs::create_dir_all);
+        let folder = self.path.parent().map_or(Ok(()), dacapo_harness::secrets::create_directory);
         let refused =
             |error: io::Error| Usage::error(format!("--junit: cannot write {}: {error}", self.path.display()));
         // A campaign that is killed must not leave half a file. A link or a device is written as it is.

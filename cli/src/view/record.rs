@@ -63,6 +63,8 @@ pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Ru
         beside,
         ..manifest
     };
+    dacapo_harness::secrets::create_directory(path)
+        .with_context(|| format!("cannot record the run in {}", path.display()))?;
     run::write_with(path, &manifest, outcome.records, &detail)
         .with_context(|| format!("cannot record the run in {}", path.display()))
 }

@@ -42,6 +42,7 @@ mod program_names;
 mod program_preparation;
 mod program_promises;
 mod program_roots;
+mod program_stories;
 mod program_system;
 mod program_trees;
 mod program_trial;

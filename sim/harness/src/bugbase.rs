@@ -23,6 +23,7 @@ use self::inputs::Inputs;
 use crate::{
     engine::Engine,
     plan::{Plan, PlanError},
+    secrets,
     shrink::{Kinds, Minimality},
 };
 
@@ -372,7 +373,10 @@ impl BugBase {
         let io = |source| BugBaseError::Io { doing: "write", path: path.to_owned(), source };
         let text = serde_json::to_string_pretty(bug).unwrap_or_else(|error| panic!("bugs are plain data: {error}"));
         let text = inputs.map(|inputs| inputs.added_to(&text)).unwrap_or(text);
-        fs::create_dir_all(&self.directory).map_err(io)?;
+        secrets::create_directory(&self.directory).map_err(io)?;
+        if !secrets::PlanSecrets::of(&bug.plan).places.is_empty() {
+            secrets::keep_out_of_git(path).map_err(io)?;
+        }
         // Whole or not at all, so that an interrupted campaign leaves no half bug. Two may save the same one at once.
         let unfinished = path.with_extension(format!("json.{}.unfinished", std::process::id()));
         fs::write(&unfinished, text + "\n").and_then(|()| fs::rename(&unfinished, path)).map_err(io)

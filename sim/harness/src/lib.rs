@@ -75,6 +75,8 @@ pub mod recording;
 #[doc(hidden)]
 pub mod report;
 pub mod run;
+#[doc(hidden)]
+pub mod secrets;
 pub mod seed;
 pub mod shapes;
 pub mod shrink;

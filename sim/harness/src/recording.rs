@@ -36,12 +36,16 @@ pub(crate) fn observed(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Resu
 /// Marks the actions that the story of a violation tells, and adds what a crash has left undone.
 pub(crate) fn mark_cause(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outcome, detail: &mut Detail) {
     let Some(violation) = outcome.violation.as_deref().filter(|_| !detail.actions.is_empty()) else { return };
-    let told = explain::told_actions(runner.scenario(), plan, &outcome.records, detail, violation);
-    detail.actions.iter_mut().for_each(|action| action.is_told = told.contains(&action.id));
+    explain::mark_actions(runner.scenario(), plan, &outcome.records, detail, violation);
+    let actions = detail.actions.len();
     explain::add_undone(detail, &outcome.records, || {
         let calm = (!plan.faults.is_empty()).then(|| Plan { faults: Vec::new(), ..plan.clone() })?;
         observed(runner, &calm, engine).ok().map(|(outcome, detail)| (outcome.records, detail))
     });
+    // What was left undone may complete a pattern.
+    if detail.actions.len() > actions {
+        explain::mark_actions(runner.scenario(), plan, &outcome.records, detail, violation);
+    }
 }
 
 /// Adds to the violation of a manifest what led to it. The outcome has all records of its run.

@@ -3,6 +3,7 @@
 mod branches;
 mod calm;
 mod fixtures;
+pub(crate) mod masking;
 mod trial;
 
 use std::{
@@ -213,7 +214,10 @@ impl<S: Scenario> Engine<S> {
         let mut run = Run::default();
         let mut observer = (request.audit == Audit::Detail).then(|| Observer::new(request));
         let (mut line, mut without_faults) = (String::new(), None);
-        let secrets = request.plan.details().trial.unwrap_or_default().secrets;
+        let secrets = match request.task {
+            crate::run_request::Task::Record => masking::given_secrets(&request.system.hosts, &request.plan),
+            _ => request.plan.details().trial.unwrap_or_default().secrets,
+        };
         let beyond_trunk = trunk::split(request).and_then(|_| request.plan.details().trial);
         while !recorder.is_closed() {
             line.clear();
@@ -329,6 +333,8 @@ const EXITS_OFTEN: u64 = 5;
 /// What is known of a run besides its records.
 #[derive(Debug, Default)]
 struct Run {
+    /// What differs from calm runs, if it is a trial.
+    differing: Vec<dacapo_picture::detail::meaning::Differing>,
     now_us: u64,
     ending: Option<Ending>,
     /// Operations that have begun and not ended.
@@ -524,6 +530,8 @@ impl<S: Scenario> Engine<S> {
         {
             *violation = phases::beyond_limits(violation.step, excuse);
         }
+        masking::mask_run(&mut recorded, &self.system.hosts, plan);
+        calls.set_differing(run.differing);
         let carried = Carried {
             recorded,
             simulated_us: run.now_us,

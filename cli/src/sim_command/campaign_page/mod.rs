@@ -41,7 +41,7 @@ impl CampaignPage<'_> {
     /// Writes it into a directory that has the pages of its bugs.
     pub(super) fn write(&self, directory: &Path) -> anyhow::Result<PathBuf> {
         let (file, page) = (directory.join(FILE), self.page()?);
-        let written = fs::create_dir_all(directory).and_then(|()| fs::write(&file, page));
+        let written = dacapo_harness::secrets::create_directory(directory).and_then(|()| fs::write(&file, page));
         written.with_context(|| format!("cannot write the page {}", file.display()))?;
         Ok(file)
     }

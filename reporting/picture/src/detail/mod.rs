@@ -2,9 +2,10 @@
 //!
 //! It stands beside the records, so it changes neither steps nor fingerprint.
 
+#[doc(hidden)]
+pub mod meaning;
 mod request;
 mod stored;
-mod story;
 
 use std::collections::BTreeMap;
 
@@ -14,7 +15,6 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     request::Request,
     stored::{DETAIL, PACKETS},
-    story::{Pattern, Story, StoryStep},
 };
 use crate::words::shortened;
 
@@ -29,8 +29,9 @@ pub struct Detail {
     pub actions: Vec<Action>,
     /// What went over connections, as a pcapng file.
     pub packets: Vec<u8>,
-    /// What led to its violation.
-    pub story: Option<Story>,
+    /// What differs from calm runs, if it is of a trial.
+    #[doc(hidden)]
+    pub differing: Vec<meaning::Differing>,
 }
 
 /// Something that a program did.
@@ -99,6 +100,10 @@ pub struct Action {
     /// It is one of the few told steps that decide the outcome, such as a stale read and the write that rests on it.
     #[serde(skip_serializing_if = "is_default")]
     pub is_deciding: bool,
+    /// What it does to data.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub meaning: meaning::Meaning,
 }
 
 /// The kinds of actions.
@@ -160,7 +165,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 impl Detail {
     /// That of a run which was not observed.
-    pub const NONE: &'static Self = &Self { actions: Vec::new(), packets: Vec::new(), story: None };
+    pub const NONE: &'static Self = &Self { actions: Vec::new(), packets: Vec::new(), differing: Vec::new() };
 
     /// The action with this id, unless it was left out.
     pub fn action(&self, id: u64) -> Option<&Action> {
@@ -236,6 +241,12 @@ impl Action {
 
     /// Its text within so many characters. A long statement first loses the quotes and columns that frameworks write.
     pub fn brief(&self, chars_max: usize) -> String {
+        shortened(&self.plain(chars_max), chars_max)
+    }
+
+    /// Its text, without those quotes and columns if it has more characters.
+    #[doc(hidden)]
+    pub fn plain(&self, chars_max: usize) -> String {
         let mut text = self.text.clone();
         let is_sql = ["select", "insert", "update", "delete"].contains(&&*text.get(..6).unwrap_or("").to_lowercase());
         if is_sql && text.chars().count() > chars_max && !self.object.is_empty() && !self.object.starts_with('/') {
@@ -247,7 +258,7 @@ impl Action {
                 text.replace_range("select ".len()..from, "…");
             }
         }
-        shortened(&text, chars_max)
+        text
     }
 }
 

@@ -23,8 +23,6 @@ mod timeline;
 mod trial;
 mod writes;
 
-use std::collections::BTreeSet;
-
 use dacapo_core::{
     Event,
     readable::readable,
@@ -126,16 +124,24 @@ pub(crate) fn explain_with(
     in_plain_text(&sentences)
 }
 
-/// The actions behind what [`explain_with`] tells.
-pub(crate) fn told_actions(
+/// Marks the actions behind what [`explain_with`] tells.
+pub(crate) fn mark_actions(
     scenario: &dyn Scenario,
     plan: &Plan,
     records: &[Record],
-    detail: &Detail,
+    detail: &mut Detail,
     violation: &Violation,
-) -> BTreeSet<u64> {
+) {
     let past = Past { detail, ..Past::of(scenario, records, violation) };
-    trial::cause(&past).map_or_else(|| Timeline::of(&past, plan).told, |cause| cause.told)
+    let (told, deciding) = if let Some(cause) = trial::cause(&past) {
+        (cause.told, cause.deciding)
+    } else {
+        let timeline = Timeline::of(&past, plan);
+        (timeline.told, timeline.deciding)
+    };
+    for action in &mut detail.actions {
+        (action.is_told, action.is_deciding) = (told.contains(&action.id), deciding.contains(&action.id));
+    }
 }
 
 fn in_plain_text(sentences: &[String]) -> Vec<String> {

@@ -59,6 +59,7 @@ pub(super) struct Timeline {
     /// The lines about the cause, and the actions behind them.
     cause: Vec<String>,
     pub(super) told: BTreeSet<u64>,
+    pub(super) deciding: BTreeSet<u64>,
 }
 
 impl Timeline {
@@ -97,7 +98,7 @@ impl Timeline {
         lines.extend(faults.into_iter().map(|(_, line)| line));
         lines.extend(output::lines(past, INCIDENTS_MAX, &cause));
         lines.sort_by_key(|line| line.steps[0]);
-        Self { lines, left_out, cause: cause.lines, told: cause.told }
+        Self { lines, left_out, cause: cause.lines, told: cause.told, deciding: cause.deciding }
     }
 
     /// The lines; those that belong to the one above begin with spaces.

@@ -61,6 +61,14 @@ impl Calls {
         self.detail = Some(detail);
     }
 
+    /// Adds to that detail what differs from calm runs.
+    #[doc(hidden)]
+    pub fn set_differing(&mut self, differing: Vec<dacapo_picture::detail::meaning::Differing>) {
+        if let Some(detail) = &mut self.detail {
+            detail.differing = differing;
+        }
+    }
+
     /// Whether each call is to be [listed](Self::list).
     pub fn wants_list(&self) -> bool {
         self.list_after.is_some()

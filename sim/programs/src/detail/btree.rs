@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_picture::words::clipped;
+use dacapo_picture::{
+    detail::meaning::{Access, Cell, Operation, Store},
+    words::clipped,
+};
 
 use crate::{
     protocols::{
@@ -18,7 +21,9 @@ use crate::{
 /// SQLite's default. Of files with other pages, no rows are told.
 pub(super) const PAGE_BYTES: usize = 4_096;
 
+/// Of the changes of one commit, so many are put into words, and so many are followed.
 const CHANGES_MAX: usize = 8;
+const ACCESSES_MAX: usize = 64;
 const VALUE_CHARS_MAX: usize = 40;
 
 /// The values of rows, by their ids.
@@ -35,37 +40,41 @@ struct Table {
     name: String,
     columns: Vec<String>,
     leaves: BTreeSet<u32>,
+    /// It stands for an index of that table.
+    is_index: bool,
 }
 
 impl Pages {
     /// Of a file of which more were used, no rows are told.
     pub(super) const MAX: usize = 4_096;
 
-    /// Takes a page that was read. Returns the name of its table, with the row if there is only one.
-    pub(super) fn read(&mut self, number: u32, page: &[u8]) -> Option<String> {
+    /// Takes a page that was read. Returns the name of its table, and the same with the row if there is only one.
+    pub(super) fn read(&mut self, number: u32, page: &[u8]) -> Option<(String, String)> {
         if self.all.len() < Self::MAX && !self.all.contains_key(&number) {
             self.all.insert(number, page.to_vec());
             self.tables = None;
         }
         self.tables = Some(self.take_tables());
         let table = self.tables.iter().flatten().find(|table| table.leaves.contains(&number))?;
-        Some(match &rows(number, page).collect::<Vec<_>>()[..] {
+        let words = match &rows(number, page).collect::<Vec<_>>()[..] {
+            [_, ..] if table.is_index => table.name.clone(),
             [(_, row)] if table.leaves.len() == 1 => format!("{} {}", table.name, table.row(row)),
             [] => format!("{} (empty)", table.name),
             _ => table.name.clone(),
-        })
+        };
+        Some((table.name.clone(), words))
     }
 
     /// Takes the pages of a transaction, and returns what they change.
-    pub(super) fn commit(&mut self, pages: BTreeMap<u32, Vec<u8>>) -> Vec<String> {
+    pub(super) fn commit(&mut self, pages: BTreeMap<u32, Vec<u8>>) -> (Vec<String>, Vec<Access>) {
         let before = self.take_tables();
         let replaced: BTreeMap<_, _> = pages.into_iter().map(|(n, page)| (n, self.all.insert(n, page))).collect();
         if self.all.len() >= Self::MAX {
             self.all.values_mut().for_each(|page| *page = Vec::new());
         }
         let mut changes = Vec::new();
-        for table in self.take_tables() {
-            let Some(was) = before.iter().find(|it| it.name == table.name) else { continue };
+        for table in self.take_tables().into_iter().filter(|table| !table.is_index) {
+            let Some(was) = before.iter().find(|it| it.name == table.name && !it.is_index) else { continue };
             let differs = |n: &&u32| replaced.contains_key(n) || was.leaves.contains(n) != table.leaves.contains(n);
             let old_page = |n: &u32| replaced.get(n).map_or(self.all.get(n), Option::as_ref);
             let old: Option<Vec<_>> = was.leaves.iter().filter(differs).map(|n| Some(rows(*n, old_page(n)?))).collect();
@@ -74,14 +83,16 @@ impl Pages {
             match old.zip(new) {
                 Some((old, new)) => changes
                     .extend(table.changes(&old.into_iter().flatten().collect(), &new.into_iter().flatten().collect())),
-                None => changes.push(format!("changes {}", table.name)),
+                None => changes.push((format!("changes {}", table.name), table.access(Operation::Change))),
             }
         }
+        let (mut changes, mut accesses): (Vec<_>, Vec<_>) = changes.into_iter().unzip();
+        accesses.truncate(ACCESSES_MAX);
         if changes.len() > CHANGES_MAX {
             let more = changes.split_off(CHANGES_MAX).len();
             changes.push(format!("and {more} more"));
         }
-        changes
+        (changes, accesses)
     }
 
     fn take_tables(&mut self) -> Vec<Table> {
@@ -96,7 +107,11 @@ impl Pages {
                     let has_ids = definition.as_ref().is_none_or(|it| it.has_rowid);
                     let leaves = self.leaves(root.parse().ok().filter(|_| has_ids)?);
                     let columns = definition.unwrap_or_default().columns.into_iter().map(|it| it.name).collect();
-                    Some(Table { name: name.clone(), columns, leaves })
+                    Some(Table { name: name.clone(), columns, leaves, is_index: false })
+                }
+                [Some(kind), _, Some(table), Some(root), ..] if kind == "index" => {
+                    let leaves = self.leaves(root.parse().ok()?);
+                    Some(Table { name: table.clone(), columns: Vec::new(), leaves, is_index: true })
                 }
                 _ => None,
             });
@@ -119,24 +134,43 @@ impl Pages {
 }
 
 impl Table {
-    fn changes(&self, old: &Rows, new: &Rows) -> Vec<String> {
-        let name = &self.name;
-        let changed = new.iter().filter(|(id, row)| old.get(id) != Some(row)).map(|(id, row)| match old.get(id) {
-            None => format!("inserts into {name} {}", self.row(row)),
-            Some(was) => {
-                let columns = self
-                    .columns
-                    .iter()
-                    .enumerate()
-                    .filter(|(n, _)| was.get(*n).zip(row.get(*n)).is_some_and(|(old, new)| old != new));
-                let all = columns.map(|(n, it)| format!("{it} {} → {}", self.value(was, n), self.value(row, n)));
-                // The end of a long row is in other pages, and an old row lacks the columns that were added.
-                let all = all.chain((was.len() != row.len()).then(|| "…".to_owned()));
-                format!("updates {name} row {id}: {}", all.collect::<Vec<_>>().join(", "))
+    fn changes(&self, old: &Rows, new: &Rows) -> Vec<(String, Access)> {
+        let (name, mut all) = (&self.name, Vec::new());
+        for (id, row) in new.iter().filter(|(id, row)| old.get(id) != Some(row)) {
+            if let Some(was) = old.get(id) {
+                all.push(self.update(*id, was, row));
+            } else {
+                let mut access = self.access(Operation::Insert);
+                let set = (0..self.columns.len().min(row.len())).filter(|n| row[*n].is_some());
+                access.written = set.map(|n| self.cell(row, n)).collect();
+                all.push((format!("inserts into {name} {}", self.row(row)), access));
             }
-        });
-        let deleted = old.iter().filter(|(id, _)| !new.contains_key(id));
-        changed.chain(deleted.map(|(_, row)| format!("deletes from {name} {}", self.row(row)))).collect()
+        }
+        for (_, row) in old.iter().filter(|(id, _)| !new.contains_key(id)) {
+            all.push((format!("deletes from {name} {}", self.row(row)), self.access(Operation::Delete)));
+        }
+        all
+    }
+
+    fn update(&self, id: i64, was: &[Option<String>], row: &[Option<String>]) -> (String, Access) {
+        let (mut access, mut words) = (self.access(Operation::Change), Vec::new());
+        access.conditions.push(("rowid".to_owned(), id.to_string()));
+        for n in (0..self.columns.len().min(was.len()).min(row.len())).filter(|n| was[*n] != row[*n]) {
+            words.push(format!("{} {} → {}", self.columns[n], self.value(was, n), self.value(row, n)));
+            access.replaced.push(self.cell(was, n));
+            access.written.push(self.cell(row, n));
+        }
+        // The end of a long row is in other pages, and an old row lacks the columns that were added.
+        words.extend((was.len() != row.len()).then(|| "…".to_owned()));
+        (format!("updates {} row {id}: {}", self.name, words.join(", ")), access)
+    }
+
+    fn access(&self, operation: Operation) -> Access {
+        Access::new(Store::Table, &self.name.to_lowercase(), operation)
+    }
+
+    fn cell(&self, row: &[Option<String>], n: usize) -> Cell {
+        (self.columns[n].clone(), row[n].clone().unwrap_or_default())
     }
 
     fn row(&self, row: &[Option<String>]) -> String {
@@ -199,9 +233,9 @@ mod tests {
             after("update t set n = -300 where n = 590; delete from t where n = 2; insert into t values (0.5, 'x')");
         let expected =
             ["updates t row 590: n 590 → -300", "inserts into t (n 0.5, password ***)", "deletes from t (n 2)"];
-        assert_eq!(pages.commit(file.clone()), expected);
+        assert_eq!(pages.commit(file.clone()).0, expected);
         assert_eq!(
-            pages.commit(after("update t set password = zeroblob(5000), n = 7 where n = 0.5")),
+            pages.commit(after("update t set password = zeroblob(5000), n = 7 where n = 0.5")).0,
             ["updates t row 601: n 0.5 → 7, …"]
         );
         for seed in 0..200 {
@@ -209,7 +243,7 @@ mod tests {
             for (page, drawn) in damaged.values_mut().zip((seed * 9..).map(mix)) {
                 page[(PAGE_BYTES - 100 + drawn as usize % 220) % PAGE_BYTES] = (drawn >> 32) as u8;
             }
-            assert!(pages.commit(damaged).len() <= CHANGES_MAX + 1);
+            assert!(pages.commit(damaged).0.len() <= CHANGES_MAX + 1);
         }
     }
 }

@@ -2,18 +2,24 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use dacapo_core::Timestamp;
-use dacapo_picture::detail::{Action, Effect, Kind};
+use dacapo_core::{Timestamp, digest::digest_of};
+use dacapo_picture::detail::{
+    Action, Effect, Kind,
+    meaning::{Access, Meaning, Operation, Store, Transaction},
+};
 use dacapo_preload::observed::{Call, Verb};
 
 use super::{
-    Observer, error_of,
+    Observer, accesses, error_of,
     pcapng::{self, Flow},
     ties::{Source, Thread, Tie},
 };
-use crate::protocols::{
-    conversation::{Conversation, Protocol, Said, size},
-    secrets,
+use crate::{
+    engine::masking::PATH_TOKENS_MAX,
+    protocols::{
+        conversation::{Conversation, Protocol, Said, size},
+        secrets,
+    },
 };
 
 /// A larger file that is sent as it is ends the reading of its connection.
@@ -48,6 +54,8 @@ struct Connection {
     bulk: Option<(usize, u64, u64)>,
     /// What the simulator has sent in the listener's name, and the caller has not read yet.
     forged: VecDeque<String>,
+    /// The action that has last named the recipient of a mail.
+    mail: Option<u64>,
 }
 
 /// What one end sends.
@@ -240,7 +248,56 @@ impl Observer {
         }
     }
 
-    fn say(&mut self, connection: &mut Connection, said: Said) {
+    /// What a call means for the data, as far as that is known before its reply.
+    fn meaning_of(&mut self, connection: &mut Connection, said: &Said) -> Meaning {
+        let (mut meaning, protocol) = (Meaning::default(), connection.conversation.protocol);
+        let Some((service, is_provider)) = self.services.get(connection.hosts[1]) else { return meaning };
+        meaning.transaction = Transaction::Open;
+        let operation = match protocol {
+            Protocol::Sql | Protocol::Redis => {
+                meaning.accesses = accesses::of_call(said, protocol);
+                return meaning;
+            }
+            Protocol::Lines if said.text.to_ascii_uppercase().starts_with("RCPT TO:") => {
+                connection.mail = Some(self.last_id + 1);
+                Operation::Change
+            }
+            Protocol::Http if *is_provider => {
+                let target = said.text.split(' ').nth(1).unwrap_or_default();
+                self.path_tokens.extend(secrets::in_path(target).take(PATH_TOKENS_MAX - self.path_tokens.len()));
+                match said.effect {
+                    Effect::Read => Operation::Read,
+                    _ if said.lacks_key => Operation::CallWithoutKey(digest_of(0, &said.text)),
+                    _ => Operation::Change,
+                }
+            }
+            _ => return meaning,
+        };
+        meaning.accesses.push(Access::new(Store::Provider, service, operation));
+        meaning
+    }
+
+    /// Tells the call that a reply answers what came of it.
+    fn conclude(&mut self, connection: &Connection, reply: &mut Said) {
+        let Some((id, ..)) = connection.calls.front().filter(|_| !reply.is_alone) else { return };
+        let row = reply.row.iter().map(|(column, value)| (column.clone(), self.shown(value))).collect();
+        let refused_mail = connection.mail.filter(|_| reply.text.starts_with(['4', '5']));
+        let mail = refused_mail.and_then(|id| self.actions.get(&id)).map(|it| it.meaning.accesses.clone());
+        let Some(call) = self.actions.get_mut(id) else { return };
+        if let Some(accesses) = mail {
+            (call.meaning.accesses, reply.is_error) = (accesses, true);
+        }
+        call.meaning.row = row;
+        accesses::add_reply(&mut call.meaning, &call.text, reply);
+    }
+
+    fn say(&mut self, connection: &mut Connection, mut said: Said) {
+        let meaning = if said.way == 0 {
+            self.meaning_of(connection, &said)
+        } else {
+            self.conclude(connection, &mut said);
+            Meaning::default()
+        };
         let (way, thread, protocol) = (said.way, connection.ways[said.way].sender, connection.conversation.protocol);
         let named: Vec<&str> = secrets::find(&said.text).into_iter().map(|range| &said.text[range]).collect();
         // Of a header, only the long words are secret: not `Bearer`, or the name of a cookie.
@@ -255,6 +312,7 @@ impl Observer {
         named.iter().filter(|_| protocol == Protocol::Http).for_each(|secret| self.remember(secret));
         let mut action = self.action(connection, way, Kind::Message, said.text);
         (action.effect, action.object, action.is_error) = (said.effect, said.object, said.is_error);
+        action.meaning = meaning;
         // Without a known protocol, a call is all up to the next reply.
         let takes_turns = matches!(protocol, Protocol::Lines | Protocol::Opaque);
         let (id, reader_tie) = if way == 0 {

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use dacapo_picture::{
-    detail::{Action, Effect, Kind},
+    detail::{
+        Action, Effect, Kind,
+        meaning::{Access, Operation, Store},
+    },
     words::count,
 };
 use dacapo_preload::observed::{Call, Verb};
@@ -72,6 +75,7 @@ impl Observer {
         let mut action = fold.action(&path, call);
         if is_of_sqlite {
             action.effect = Effect::Session;
+            action.meaning.accesses.clear();
         }
         action.machine.clone_from(&self.machines[thread.host]);
         if fold.id == 0 {
@@ -122,6 +126,17 @@ impl Fold {
         let object = if matches!(self.verb, Verb::Rename | Verb::Link) { &other } else { path };
         object.trim_end_matches(" (deleted)").clone_into(&mut action.object);
         (action.effect, action.inode, action.is_error) = (effect, call.object, call.result < 0);
+        action.meaning.is_empty = call.result == -i64::from(libc::ENOENT);
+        let operation = match self.verb {
+            Verb::Read => Operation::Read,
+            Verb::Open if action.meaning.is_empty => Operation::Read,
+            Verb::Rename | Verb::Truncate => Operation::Overwrite,
+            Verb::Create | Verb::Link => Operation::Insert,
+            Verb::Delete => Operation::Delete,
+            Verb::Write => Operation::Change,
+            _ => return action,
+        };
+        action.meaning.accesses.push(Access::new(Store::File, &action.object, operation));
         action
     }
 }

@@ -3,11 +3,13 @@
 //! | module | content |
 //! |---|---|
 //! | `connections` | messages, and which reply belongs to which call |
+//! | `accesses` | the rows and values of statements and commands |
 //! | `files` | calls on files, folded |
 //! | `sqlite`, `btree` | those of SQLite, as tables and rows |
 //! | `ties` | for which request a thread works |
 //! | `pcapng` | the packets, for Wireshark |
 
+mod accesses;
 mod btree;
 mod connections;
 mod files;
@@ -36,6 +38,7 @@ use self::{
     ties::{Source, Thread, Tie, Ties},
 };
 use crate::{
+    engine::masking::given_secrets,
     protocols::secrets,
     run_request::{RunRequest, Seen},
 };
@@ -47,7 +50,6 @@ const TEXT_CHARS_MAX: usize = 1_000;
 
 /// Secrets that are remembered, to be masked where they come again under no name. Short ones, plain words and paths are not.
 const SECRETS_MAX: usize = 256;
-const SECRET_BYTES_MIN: usize = 6;
 
 /// Follows one run.
 #[derive(Default)]
@@ -56,10 +58,17 @@ pub(crate) struct Observer {
     names: Vec<NodeName>,
     /// That of each program.
     machines: Vec<String>,
+    /// The service of each program, and whether it stands in for a public name.
+    services: Vec<(String, bool)>,
+    /// The tokens in the paths of calls to those.
+    path_tokens: BTreeSet<String>,
+    /// Hosts that are printing a traceback of Python, which ends with its exception.
+    tracing: BTreeSet<usize>,
     bus: Option<usize>,
     /// Hosts that have answered in SQL or as Redis.
     databases: BTreeSet<usize>,
     secrets: BTreeSet<String>,
+    secrets_max: usize,
     step: u64,
     now: Timestamp,
     has_begun: bool,
@@ -85,15 +94,15 @@ impl Observer {
         let mut observer = Self {
             names: hosts.iter().map(|host| host.name.clone()).chain(customers).collect(),
             machines: hosts.iter().map(|host| host.machine.clone()).collect(),
+            services: hosts.iter().map(|it| (it.service.to_string(), !it.network.public_names.is_empty())).collect(),
             capture: Capture::since(request.plan.details().epoch_us()),
             bus: hosts.iter().position(|host| host.is_bus),
             secrets: request.plan.details().trial.map(|trial| trial.secrets).unwrap_or_default(),
             racer: request.plan.details().trial.map(|_| hosts.len()),
             ..Self::default()
         };
-        for (_, value) in hosts.iter().flat_map(|host| &host.variables).filter(|(name, _)| secrets::is_secret(name)) {
-            observer.remember(value);
-        }
+        observer.secrets.extend(given_secrets(hosts, &request.plan));
+        observer.secrets_max = observer.secrets.len() + SECRETS_MAX;
         observer
     }
 
@@ -119,8 +128,11 @@ impl Observer {
             What::Program(InProgram::History(entry)) => self.ties.end(host, &Source::History(entry.process.clone())),
             What::Said { text } => {
                 let mut action = Action::new(Kind::Log, text.clone());
-                action.is_error = tells_of_error(text);
-                if let tie @ Tie { request: Some(_), .. } = self.ties.of(thread, &action) {
+                let is_exception = !text.starts_with(' ') && self.tracing.remove(&host);
+                self.tracing.extend(text.contains("Traceback (most recent call last)").then_some(host));
+                action.is_error = is_exception || tells_of_error(text);
+                let tie = self.ties.of(thread, &action);
+                if tie.request.is_some() || (action.is_error && self.has_begun) {
                     self.add(thread, tie, action);
                 }
             }
@@ -171,7 +183,13 @@ impl Observer {
         let mut actions: Vec<Action> = self.actions.into_values().collect();
         for action in &mut actions {
             action.is_of_database = databases.contains(action.host.as_str());
+            // A token may have been read from a database before a call has shown what it is.
+            let cells = action.meaning.row.iter_mut().map(|(_, value)| value);
+            for text in cells.chain([&mut action.text, &mut action.object]) {
+                *text = secrets::without(text, &self.path_tokens);
+            }
         }
+        self.secrets.append(&mut self.path_tokens);
         if let Some(left_out @ 1..) = self.last_id.checked_sub(ACTIONS_MAX) {
             let [before, after] = [&actions[ACTIONS_MAX as usize / 2 - 1], &actions[ACTIONS_MAX as usize / 2]];
             let (count, from, to) = (grouped(left_out), before.at, after.at);
@@ -200,6 +218,13 @@ impl Observer {
         (action.host, action.process, action.thread) = (self.name(thread.host), thread.process, thread.number);
         (action.request, action.cause, action.is_guess) = (tie.request, tie.cause, tie.is_guess);
         (action.text, action.object) = (self.shown(&action.text), self.shown(&action.object));
+        for access in &mut action.meaning.accesses {
+            access.object = secrets::without(&access.object, &self.secrets);
+        }
+        // How a stand-in keeps its data is no part of a story.
+        if self.services.get(thread.host).is_some_and(|(_, is_provider)| *is_provider) {
+            action.meaning.accesses.clear();
+        }
         self.files.end_fold(thread);
         self.actions.insert(action.id, action);
         if self.last_id > ACTIONS_MAX {
@@ -219,10 +244,7 @@ impl Observer {
     }
 
     fn remember(&mut self, secret: &str) {
-        let is_word = secret.len() < 2 * SECRET_BYTES_MIN
-            && [u8::is_ascii_lowercase, u8::is_ascii_digit].iter().any(|is| secret.as_bytes().iter().all(is));
-        if secret.len() >= SECRET_BYTES_MIN && !is_word && !secret.starts_with('/') && self.secrets.len() < SECRETS_MAX
-        {
+        if secrets::is_distinctive(secret) && self.secrets.len() < self.secrets_max {
             self.secrets.insert(secret.to_owned());
         }
     }

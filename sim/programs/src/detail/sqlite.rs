@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_picture::detail::{Action, Effect, Kind};
+use dacapo_picture::detail::{
+    Action, Effect, Kind,
+    meaning::{Access, Operation, Store},
+};
 use dacapo_preload::observed::{Call, Verb};
 
 use super::{
@@ -14,6 +17,8 @@ use crate::tables::sqlite::format::MAGIC;
 
 /// What stands before each page in the write-ahead log.
 const FRAME_BYTES: usize = 24;
+
+const COMMITS: &str = "commits to";
 
 #[derive(Default)]
 pub(super) struct Databases {
@@ -36,7 +41,8 @@ struct Database {
 }
 
 enum Meaning {
-    Reads(Option<String>),
+    /// The name of a table, and the same with what it holds.
+    Reads(Option<(String, String)>),
     Ends(&'static str),
 }
 
@@ -68,7 +74,11 @@ impl Observer {
         (action.machine, action.object) = key.clone();
         match (call.result >= 0).then(|| database.take(&path[name.len()..], call)).flatten() {
             Some(Meaning::Ends(verb)) => {
-                let changes = database.pages.commit(std::mem::take(&mut database.uncommitted)).join("; ");
+                let (changes, accesses) = database.pages.commit(std::mem::take(&mut database.uncommitted));
+                let changes = changes.join("; ");
+                if verb == COMMITS {
+                    action.meaning.accesses = accesses;
+                }
                 action.text = format!("{verb} {name}{}{changes}", if changes.is_empty() { "" } else { ": " });
                 action.effect = Effect::Write;
                 (database.reading, database.has_journaled) = Default::default();
@@ -77,13 +87,19 @@ impl Observer {
             }
             Some(Meaning::Reads(table)) if self.has_begun => {
                 action.effect = Effect::Read;
+                // Pages in the cache of a connection are read unseen.
+                action.meaning.accesses.push(Access::new(Store::Table, "", Operation::Read));
                 let tie = self.ties.of(thread, &Action::default());
                 let known = database.reading.remove(&thread).filter(|(request, ..)| *request == tie.request);
                 let (_, id, mut tables) = known.unwrap_or_else(|| (None, self.add(thread, tie, action), Vec::new()));
-                if let Some(table) = table.filter(|it| !tables.contains(it)) {
-                    tables.push(table);
+                if let Some((table, words)) = table.filter(|(_, words)| !tables.contains(words)) {
+                    tables.retain(|known| *known != table);
+                    tables.push(words);
                     let text = self.shown(&format!("reads {name}: {}", tables.join("; ")));
-                    self.actions.entry(id).and_modify(|action| action.text = text);
+                    if let Some(action) = self.actions.get_mut(&id) {
+                        action.text = text;
+                        action.meaning.accesses.push(Access::new(Store::Table, &table.to_lowercase(), Operation::Read));
+                    }
                 }
                 database.reading.insert(thread, (tie.request, id, tables));
             }
@@ -122,7 +138,7 @@ impl Database {
             ("-wal", Verb::Write) => {
                 let (number, is_last) = *self.frames.get(&offset)?;
                 self.write(number, call.data);
-                return is_last.then_some(Meaning::Ends("commits to"));
+                return is_last.then_some(Meaning::Ends(COMMITS));
             }
             // With a log, these are checkpoints.
             ("", Verb::Write) if self.frames.is_empty() => self.write(place, call.data),
@@ -130,7 +146,7 @@ impl Database {
             ("-journal", Verb::Write) => self.has_journaled = true,
             ("-journal", Verb::Delete | Verb::Truncate) | ("", Verb::Unlock) if !self.uncommitted.is_empty() => {
                 return Some(Meaning::Ends(if self.has_journaled || suffix.is_empty() {
-                    "commits to"
+                    COMMITS
                 } else {
                     "rolls back"
                 }));

@@ -9,7 +9,7 @@ use dacapo_core::{
 use dacapo_harness::{Plan, RunOptions, engine::phases, plan::Trial, recorder::Recorder, verify::Calls};
 use dacapo_properties::{Judged, Moment, Scenario};
 
-use super::{Engine, Run, unjudged};
+use super::{Engine, Run, masking, unjudged};
 use crate::{
     protocols::secrets::masked,
     run_request::{Ending, Exit, Probed, RunRequest, Task},
@@ -66,7 +66,10 @@ impl<S: Scenario> Engine<S> {
         match story {
             Ok(None) => {}
             Ok(Some(story)) => {
-                let (what, violation) = story.at(step + 1);
+                run.differing.clone_from(&story.differing);
+                let (mut what, violation) = story.at(step + 1);
+                // Warnings are counted as they are recorded.
+                masking::mask_record(&mut what, &masking::given_secrets(&self.system.hosts, plan));
                 recorder.record(Timestamp(run.now_us), &phases::simulator(), What::Program(what));
                 if let Some(violation) = violation {
                     recorder.accuse(violation);
@@ -109,7 +112,7 @@ impl Observed {
             What::Said { text } if is_of_test => self.recording.hear(&masked(text, secrets)),
             What::Said { text } if matches!(request.task, Task::Record) => {
                 if let Some(host) = request.system.hosts.iter().find(|host| host.name == *node) {
-                    self.recording.logs.hear(at.0, &host.service, text);
+                    self.recording.logs.hear(at.0, &host.service, &masked(text, secrets));
                 }
             }
             What::Said { text }

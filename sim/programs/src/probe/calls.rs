@@ -17,6 +17,7 @@ use crate::{
         http::{Message, Parser},
         mail::{Progress, Smtp},
         multipart,
+        web::idempotency_key,
     },
     run_request::Packet,
     trials::{evidence::Call, exchange::text_of, footprint::Resource, script::Part},
@@ -26,9 +27,6 @@ const CALLS_MAX: usize = 10_000;
 
 /// Of a longer body, the start and the length are compared.
 const BODY_BYTES_MAX: usize = 256 << 10;
-
-/// The headers for idempotency keys that do not have that word in their names.
-const KEY_HEADERS: [&str; 2] = ["paypal-request-id", "repeatability-request-id"];
 
 const JSON: &str = "application/json";
 
@@ -262,19 +260,4 @@ fn describe(request: &Message, call: &mut Call) {
         call.body = format!("{}… ({} bytes)", call.body, request.body_bytes);
     }
     call.idempotency_key = idempotency_key(request, &call.body).filter(|key| !key.is_empty());
-}
-
-/// The key in a header, or in a field of the body or the query.
-fn idempotency_key(request: &Message, body: &str) -> Option<String> {
-    let is_key = |name: &str| name.to_ascii_lowercase().contains("idempoten") || KEY_HEADERS.contains(&name);
-    if let Some((_, key)) = request.headers.iter().find(|(name, _)| is_key(name)) {
-        return Some(key.clone());
-    }
-    if let Ok(Value::Object(fields)) = serde_json::from_str(body)
-        && let Some((_, Value::String(key))) = fields.into_iter().find(|(name, _)| is_key(name))
-    {
-        return Some(key);
-    }
-    let mut fields = request.target.split(['?', '&']).chain(body.split('&')).filter_map(|field| field.split_once('='));
-    fields.find(|(name, _)| is_key(name) && !name.contains([' ', '"'])).map(|(_, key)| key.to_owned())
 }

@@ -40,6 +40,10 @@ pub(crate) struct Said {
     pub(crate) outcomes: Vec<Outcome>,
     /// Whether a transaction is open after a reply, if that says so.
     pub(crate) is_in_transaction: Option<bool>,
+    /// The columns and values of the first row of a reply.
+    pub(crate) row: Vec<(String, String)>,
+    /// It is a request of HTTP that is not safe to repeat, and has no idempotency key.
+    pub(crate) lacks_key: bool,
 }
 
 impl Said {

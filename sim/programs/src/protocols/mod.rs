@@ -13,9 +13,10 @@ pub(crate) mod multipart;
 mod mysql;
 mod postgres;
 mod redis;
-pub(crate) mod secrets;
 pub(crate) mod sql;
 mod tables;
 #[cfg(test)]
 mod tests;
-mod web;
+pub(crate) mod web;
+
+pub(crate) use dacapo_harness::secrets;

@@ -192,13 +192,14 @@ impl MySql {
     fn finish(&mut self, result: String, status: u64, said: &mut Vec<Said>) {
         let is_error = result.starts_with("ERROR");
         self.results.push(result);
+        let row = std::mem::take(&mut self.rows.named);
         (self.stage, self.rows) = Default::default();
         if status & MORE_RESULTS == 0 {
             self.due.pop_front();
             let outcomes = std::mem::take(&mut self.outcomes);
             let is_in_transaction = (!is_error && !outcomes.is_empty()).then_some(status & IN_TRANSACTION != 0);
             let reply = Said::reply(std::mem::take(&mut self.results).join("; "), is_error);
-            said.push(Said { outcomes, is_in_transaction, ..reply });
+            said.push(Said { outcomes, is_in_transaction, row, ..reply });
         }
     }
 }

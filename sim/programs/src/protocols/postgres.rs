@@ -196,7 +196,8 @@ impl Postgres {
         while self.due.pop_front().is_some_and(|due| due != Due::Ready) {}
         let text = Some(std::mem::take(&mut self.results).join("; ")).filter(|text| !text.is_empty());
         let reply = Said::reply(text.unwrap_or_else(|| "ok".to_owned()), std::mem::take(&mut self.has_failed));
-        Said { secrets: std::mem::take(&mut self.secrets), outcomes: std::mem::take(&mut self.outcomes), ..reply }
+        let row = std::mem::take(&mut self.rows.named);
+        Said { row, secrets: std::mem::take(&mut self.secrets), outcomes: std::mem::take(&mut self.outcomes), ..reply }
     }
 }
 

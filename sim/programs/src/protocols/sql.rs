@@ -14,7 +14,7 @@ const ROWS_MAX: u64 = 3;
 const TOKENS_MAX: usize = 4_000;
 
 /// A statement, or several, with these parameters for `$1` or `?`. In `MySQL` a backslash escapes, and `"` encloses a text.
-pub(super) fn statement(sql: &str, parameters: &[String], is_mysql: bool) -> Said {
+pub(crate) fn statement(sql: &str, parameters: &[String], is_mysql: bool) -> Said {
     let (mut said, mut next) = (Said::request(String::new(), Effect::Session), parameters.iter());
     let (mut verb, mut last, mut names_secret, mut table_end) = (String::new(), String::new(), false, 0);
     // The columns of an `INSERT`, and where its values are.
@@ -126,6 +126,8 @@ pub(super) type Column = (String, u32);
 pub(super) struct Rows {
     first: Vec<String>,
     count: u64,
+    /// The first row of the last result, with the names of its columns.
+    pub(super) named: Vec<(String, String)>,
 }
 
 impl Rows {
@@ -138,6 +140,10 @@ impl Rows {
             Some(_) if columns.get(n).is_some_and(|(name, _)| is_secret_column(name)) => MASK,
             Some(value) => value,
         });
+        if self.count == 1 {
+            self.named =
+                columns.iter().map(|(name, _)| name.to_lowercase()).zip(shown.clone().map(str::to_owned)).collect();
+        }
         self.first.push(format!("({})", shown.collect::<Vec<_>>().join(", ")));
     }
 
@@ -146,7 +152,7 @@ impl Rows {
     }
 
     pub(super) fn take(&mut self) -> String {
-        let Self { first, count: all } = std::mem::take(self);
+        let (first, all) = (std::mem::take(&mut self.first), std::mem::take(&mut self.count));
         match all {
             0 => "no rows".to_owned(),
             _ if all == first.len() as u64 => first.join(" "),

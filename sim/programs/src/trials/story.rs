@@ -6,6 +6,7 @@ use dacapo_harness::{
     plan::{Aim, Hold, Trial},
     tested::Routes,
 };
+use dacapo_picture::detail::meaning::Differing;
 use dacapo_properties::Violation;
 
 use super::{
@@ -28,6 +29,7 @@ pub(crate) struct Story {
     done: Vec<String>,
     difference: Vec<String>,
     steps: Vec<u64>,
+    pub(crate) differing: Vec<Differing>,
 }
 
 /// What was done to the first tried request: in short, and with bodies and statuses.
@@ -84,6 +86,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) ->
         done: tried.first().map(|heard| with_body(heard)).into_iter().chain([done.long]).collect(),
         difference,
         steps,
+        differing: differing(run, finding),
     }
 }
 
@@ -110,6 +113,22 @@ impl Story {
         let violation = heading.is_none().then(|| Violation { property, sentence, step, message: text.clone(), steps });
         (InProgram::Compared { warning: heading.map(|heading| (heading, about)), text, done, difference }, violation)
     }
+}
+
+/// Where the search for the cause begins. What differs after the first difference mostly follows from it, but calls are
+/// compared only at the end.
+fn differing(run: &Played, finding: &Finding) -> Vec<Differing> {
+    let mut all = Vec::new();
+    for differences in finding.mismatches.iter().map(|mismatch| &mismatch.differences) {
+        let is_first =
+            |it: &&Difference| it.part == differences[0].part || !matches!(it.origin, Origin::Response { .. });
+        for difference in differences.iter().filter(is_first) {
+            let mut differing = difference.differing(run);
+            differing.is_late = differences[0].part > Part::Look || matches!(difference.origin, Origin::Call { .. });
+            all.push(differing);
+        }
+    }
+    all
 }
 
 fn done_in_vain(trial: &Trial) -> Done {

@@ -33,17 +33,23 @@ pub(super) enum Why<'a> {
     Named,
 }
 
+/// A trial tells all its tried requests.
+pub(super) fn choose<'a, 'f>(facts: &'f Facts<'a, '_>, named: &[u64]) -> Focus<'a, 'f> {
+    let all: Vec<&Request<'a>> = facts.requests.values().filter(|it| !facts.is_trial || it.is_at(named)).collect();
+    let focus = explanation(facts, &all, named).unwrap_or(Focus { requests: Vec::new(), why: Why::Named });
+    if facts.is_trial { Focus { requests: all, ..focus } } else { focus }
+}
+
 /// The first explanation that fits a request that the violation rests on, or else one that fits any.
-pub(super) fn choose<'a, 'f>(facts: &'f Facts<'a, '_>, named: &[u64]) -> Option<Focus<'a, 'f>> {
-    let all: Vec<&Request<'a>> = facts.requests.values().collect();
+fn explanation<'a, 'f>(facts: &'f Facts<'a, '_>, all: &[&'f Request<'a>], named: &[u64]) -> Option<Focus<'a, 'f>> {
     // A host that fails does so for one of the requests that it has just worked for.
     let seen = facts.past.at(facts.past.violation.step);
     let is_last = |it: &&Action| seen.is_some_and(|seen| it.is_on(&seen.node) && it.at == seen.at);
     let is_named = |it: &&Request<'_>| it.is_at(named) || it.actions.iter().any(is_last);
     let named: Vec<&Request<'a>> = all.iter().copied().filter(is_named).collect();
-    let among = |some: &[&'f Request<'a>]| lost(facts, some).or_else(|| race(&all, some)).or_else(|| cut(some));
+    let among = |some: &[&'f Request<'a>]| lost(facts, some).or_else(|| race(all, some)).or_else(|| cut(some));
     let mut focus = if facts.past.violation.property == "starts_again" {
-        lost(facts, &all).or_else(|| cut(&all))
+        lost(facts, all).or_else(|| cut(all))
     } else {
         // A write that was not raced itself may still have been undone by another request's crash.
         let written: BTreeSet<_> = named
@@ -60,12 +66,12 @@ pub(super) fn choose<'a, 'f>(facts: &'f Facts<'a, '_>, named: &[u64]) -> Option<
         };
         let later: Vec<_> =
             all.iter().copied().filter(|it| is_between(it) && it.actions.iter().any(changes_it)).collect();
-        let others = || if written.is_empty() { among(&all) } else { lost(facts, &later).or_else(|| cut(&later)) };
+        let others = || if written.is_empty() { among(all) } else { lost(facts, &later).or_else(|| cut(&later)) };
         // A tried request may have been cut before it had done anything.
         let tried =
             named.iter().copied().find(|it| facts.is_trial && it.actions.iter().any(|it| it.kind == Kind::Stop));
         let tried = tried.map(|request| Focus { requests: vec![request], why: Why::Cut });
-        let weakest = || tried.or_else(|| overwritten(&all, &named)).or_else(|| plain(&named));
+        let weakest = || tried.or_else(|| overwritten(all, &named)).or_else(|| plain(&named));
         inherited(facts, &named).or_else(|| among(&named)).or_else(others).or_else(weakest)
     }?;
     focus.requests.sort_by_key(|request| request.step);

@@ -3,19 +3,29 @@
 //! | module | content |
 //! |---|---|
 //! | `focus` | which requests are told, and why |
-//! | `steps` | what they did, interleaved |
+//! | `trail` | what is wrong, and who else has used it |
+//! | `patterns` | the steps that decide, and their name |
+//! | `exception` | what a host has printed about a 5xx |
+//! | `choice` | which steps get a line |
+//! | `steps`, `abridge` | those lines |
 //! | `stall` | what each host of a stuck run did last |
 //! | `undone` | what a request that a crash has cut would have gone on to do |
 
+mod abridge;
+mod choice;
+mod exception;
 mod focus;
+mod patterns;
 mod stall;
 mod steps;
+mod trail;
 mod undone;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_picture::detail::{Action, Kind, Request};
 
+use self::abridge::{abridged, without_times};
 pub(crate) use self::undone::add_undone;
 use super::Past;
 
@@ -34,6 +44,8 @@ pub(super) struct Cause<'a> {
     pub(super) lines: Vec<String>,
     /// The actions behind the lines.
     pub(super) told: BTreeSet<u64>,
+    /// Those of them that decide.
+    pub(super) deciding: BTreeSet<u64>,
 }
 
 /// The detail of a run, ready for questions.
@@ -45,18 +57,17 @@ struct Facts<'a, 'p> {
 }
 
 impl<'a> Cause<'a> {
-    /// `named` are steps of the requests that the violation rests on. Of a trial no other request is told.
+    /// `named` are steps of the requests that the violation rests on. In a trial they are the tried ones.
     pub(super) fn of(past: &Past<'a>, named: &[u64], is_trial: bool) -> Self {
         if past.detail.actions.is_empty() || past.is_about_events() {
             return Self::default();
         }
-        let mut facts =
+        let facts =
             Facts { past, requests: past.detail.requests(past.records), replies: past.detail.replies(), is_trial };
-        facts.requests.retain(|_, request| !is_trial || request.is_at(named));
         if past.is_stall() {
             return stall::tell(&facts);
         }
-        let mut cause = focus::choose(&facts, named).map(|focus| steps::tell(&facts, &focus)).unwrap_or_default();
+        let mut cause = steps::tell(&facts, focus::choose(&facts, named), named);
         if !is_trial {
             steps::add_last_of_host(&facts, &mut cause);
         }
@@ -83,20 +94,34 @@ impl<'a> Facts<'a, '_> {
     }
 
     /// `GET a → 7`, or `syncs /data/log`.
-    fn exchange(&self, action: &Action) -> String {
-        let brief = |it: &Action, chars_max| it.brief(if it.is_error { ERROR_CHARS_MAX } else { chars_max });
+    /// The `deciding` columns and values are the last to be left out.
+    fn exchange(&self, action: &Action, deciding: &BTreeSet<&str>) -> String {
+        let brief = |it: &Action, chars_max| {
+            if it.is_error { it.brief(ERROR_CHARS_MAX) } else { abridged(&it.plain(chars_max), deciding, chars_max) }
+        };
         let text = brief(action, TEXT_CHARS_MAX);
+        let result = |reply| named_row(action, reply, &text, deciding).unwrap_or_else(|| brief(reply, REPLY_CHARS_MAX));
         match self.reply(action) {
-            Some(reply) if reply.read_at.is_none() => {
-                format!("{text} → {} (never read)", brief(reply, REPLY_CHARS_MAX))
-            }
+            Some(reply) if reply.read_at.is_none() => format!("{text} → {} (never read)", result(reply)),
             Some(reply) if reply.text.eq_ignore_ascii_case(&text) => text,
-            Some(reply) => format!("{text} → {}", brief(reply, REPLY_CHARS_MAX)),
+            Some(reply) => format!("{text} → {}", result(reply)),
             None if action.kind == Kind::Call => format!("{text} → no reply"),
             None if action.kind == Kind::Log => format!("prints: {text}"),
             None => text,
         }
     }
+}
+
+/// The only row of a reply with the names of its columns, unless the statement shows those. The deciding ones come first.
+fn named_row(call: &Action, reply: &Action, statement: &str, deciding: &BTreeSet<&str>) -> Option<String> {
+    let mut cells: Vec<_> = call.meaning.row.iter().collect();
+    let is_clear = !statement.contains(['*', '…']) && reply.text.chars().count() <= REPLY_CHARS_MAX;
+    if cells.len() < 2 || is_clear || reply.is_error || reply.text.contains(") (") {
+        return None;
+    }
+    cells.sort_by_key(|(column, value)| (without_times(value) != *value, !deciding.contains(column.as_str())));
+    let cells: Vec<String> = cells.iter().map(|(column, value)| format!("{column} {}", without_times(value))).collect();
+    Some(format!("({})", abridged(&cells.join(", "), deciding, REPLY_CHARS_MAX)))
 }
 
 /// What is alike in all actions of one kind: the verb, and the object without its numbers.

@@ -70,7 +70,12 @@ fn last_request<'a>(facts: &Facts<'a, '_>) -> Option<Cause<'a>> {
         _ => "What A did last:".to_owned(),
     };
     let lines = [head].into_iter().chain(last.iter().rev().map(line)).collect();
-    Some(Cause { requests: vec![request.clone()], lines, told: last.iter().map(|it| it.id).collect() })
+    Some(Cause {
+        requests: vec![request.clone()],
+        lines,
+        told: last.iter().map(|it| it.id).collect(),
+        ..Cause::default()
+    })
 }
 
 /// The last error that a host has written since a step, or else its last line.
@@ -129,7 +134,7 @@ fn calls(facts: &Facts<'_, '_>, own: &[&Action], failed: Option<&Request<'_>>) -
         let open: Vec<_> = made.filter(|it| !closed.contains(&it.connection)).collect();
         let newest = open.last().map(|it| format!(", the newest since {}", it.at)).unwrap_or_default();
         let open = count(open.len() as u64, "open connection", "open connections");
-        let exchange = facts.exchange(last);
+        let exchange = facts.exchange(last, &BTreeSet::new());
         lines.push(format!("it has {open} to {}{newest}; its last message, at {}: {exchange}", last.peer, last.at));
     }
     lines.extend(failing(facts, own));

@@ -1,78 +1,96 @@
 //! What some requests did, in the order of the run, in a few lines.
 
-use std::{cmp::Reverse, collections::BTreeSet};
+use std::collections::BTreeSet;
 
 use dacapo_core::trace::{InProgram, What};
 use dacapo_picture::{
-    detail::{Action, Effect, Kind, Request},
+    detail::{Action, Kind, Request, values},
     words::count,
 };
 
 use super::{
-    Cause, Facts, REPLY_CHARS_MAX, TEXT_CHARS_MAX,
+    Cause, ERROR_CHARS_MAX, Facts, REPLY_CHARS_MAX,
+    choice::{self, Choice},
     focus::{Focus, Why},
 };
 
-const STEPS_MAX: usize = 12;
+/// A trial tells no times, but a pause between two steps that is longer than any hold.
+const PAUSE_US: u64 = 3_000_000;
 const UNDONE_MAX: usize = 3;
 /// Of a host that has failed outside of a request.
 const LAST_STEPS_MAX: usize = 3;
 
-pub(super) fn tell<'a>(facts: &Facts<'a, '_>, focus: &Focus<'a, '_>) -> Cause<'a> {
-    let mut all: Vec<&Action> =
-        focus.requests.iter().flat_map(|request| steps_of(facts, request, &focus.why)).collect();
-    let is_race = matches!(focus.why, Why::Race(..));
-    all.retain(|it| !(is_race && it.text.eq_ignore_ascii_case("begin")));
-    all.extend(of_others(facts, &all).filter(|_| is_race));
-    // Where only locks tell one file from another, they matter. Otherwise they have done their job.
-    let locks: BTreeSet<_> = all.iter().filter(|it| it.kind == Kind::Lock).map(|it| (&it.object, it.inode)).collect();
-    let is_replaced = |path: &String| is_race && locks.iter().filter(|(own, _)| *own == path).count() > 1;
-    let stop = all.iter().find(|it| it.kind == Kind::Stop).map(|it| it.id);
-    let rank = |it: &Action| match (it.kind, it.effect) {
-        (Kind::Stop | Kind::Reply, _) => 7,
-        (Kind::Lock, Effect::Write) if !it.is_error && is_replaced(&it.object) => 6,
-        (Kind::File, _) if !it.is_error && !it.text.starts_with("truncates") && is_replaced(&it.object) => 6,
-        (Kind::Lock, _) => 0,
-        _ if matches!(focus.why, Why::Race(object, _) if object == it.object) => 6,
-        _ if it.is_error || facts.reply(it).is_some_and(|it| it.is_error) => 5,
-        (Kind::File, _) if it.text.starts_with("truncates") && locks.iter().any(|(path, _)| **path == it.object) => 0,
-        (Kind::Sync, _) if is_race => 1,
-        (Kind::File, _) if is_race && it.text.starts_with("creates") => 1,
-        (Kind::Sync, _) | (_, Effect::Write | Effect::Unknown) => 4,
-        (_, Effect::Control) => 3,
-        _ => 2,
-    };
-    let whole = all.len();
-    all.sort_by_key(|it| (Reverse(rank(it)), it.id.abs_diff(stop.unwrap_or(0))));
-    all.truncate(STEPS_MAX);
-    all.retain(|it| whole <= STEPS_MAX || rank(it) > 1);
-    all.sort_by_key(|it| it.id);
-    let mut lines = vec![heading(facts, focus, whole - all.len(), all.iter().any(|it| it.is_guess))];
-    for action in &all {
-        let letter = focus.requests.iter().position(|it| Some(it.step) == action.request).map_or('-', Request::letter);
-        let letter = if facts.is_trial && focus.requests.len() == 1 { ' ' } else { letter };
+pub(super) fn tell<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &[u64]) -> Cause<'a> {
+    let choice = choice::choose(facts, &focus, named);
+    let Some(mut previous) = choice.steps.first() else { return Cause::default() };
+    if let (Some(object), Why::Race(..), true) = (choice.decision.contested, &focus.why, facts.is_trial) {
+        focus.why = Why::Race(object, 0);
+    }
+    let (mut lines, deciding) = (vec![heading(facts, &focus, &choice)], deciding_words(facts, &choice));
+    for action in &choice.steps {
+        let (letter, whose) = owner(facts, &focus, action);
         let mark = if action.is_guess { '?' } else { ' ' };
-        lines.push(format!("    {letter}{mark} {}{}", line(facts, action), remark(facts, action, &focus.why)));
+        let when = match action.at.0.saturating_sub(previous.at.0) {
+            _ if !facts.is_trial => format!(" at {}", action.at),
+            us @ PAUSE_US.. if action.kind != Kind::Stop && whose.is_empty() => {
+                format!(" ({} s later)", us / 1_000_000)
+            }
+            _ => String::new(),
+        };
+        let (words, remark) = (words(facts, action, &deciding), remark(facts, action, &focus.why));
+        lines.push(format!("    {letter}{mark} {words}{remark}{whose}{when}"));
+        if action.at > previous.at {
+            previous = action;
+        }
     }
     if let Why::Lost(record) = focus.why
         && let What::Program(lost) = &record.what
     {
-        lines.push(format!("       {} {}: {lost}", record.at, record.node));
+        lines.push(format!("       {}: {lost}", record.node));
     }
-    let undone: Vec<_> =
-        focus.requests.iter().flat_map(|it| &it.actions).filter(|it| it.kind == Kind::Undone).collect();
+    let Choice { steps, mut undone, decision, .. } = choice;
+    let decides: BTreeSet<u64> = decision.steps.iter().map(|it| it.id).collect();
     if !undone.is_empty() {
-        let more =
-            Some(undone.len()).filter(|all| *all > UNDONE_MAX).map(|all| format!(" ({UNDONE_MAX} of {all} steps)"));
+        let more = (undone.len() > UNDONE_MAX).then(|| format!(" ({UNDONE_MAX} of {} steps)", undone.len()));
         lines.push(format!("Left undone, of what it does without faults{}:", more.unwrap_or_default()));
-        lines.extend(
-            undone.iter().take(UNDONE_MAX).map(|it| format!("       {}: {}", who(it), it.brief(TEXT_CHARS_MAX))),
-        );
+        undone.sort_by_key(|it| !decides.contains(&it.id));
+        undone.truncate(UNDONE_MAX);
+        undone.sort_by_key(|it| it.id);
+        lines.extend(undone.iter().map(|it| format!("       {}", words(facts, it, &deciding))));
     }
-    let own = all.iter().filter(|it| focus.requests.iter().any(|request| Some(request.step) == it.request));
+    lines.extend(decision.pattern);
     let first = focus.requests.iter().filter_map(|it| it.actions.iter().find(|it| !it.is_routine()));
-    let told = own.chain(first).map(|it| it.id).collect();
-    Cause { requests: focus.requests.iter().copied().cloned().collect(), lines, told }
+    let told = steps.iter().chain(first).map(|it| it.id).collect();
+    Cause { requests: focus.requests.into_iter().cloned().collect(), lines, told, deciding: decides }
+}
+
+/// The columns that differ, or else those that the deciding steps change; and the values that are inserted there.
+fn deciding_words<'a>(facts: &Facts<'a, '_>, choice: &Choice<'a>) -> BTreeSet<&'a str> {
+    let accesses = || choice.decision.steps.iter().flat_map(|it| &it.meaning.accesses);
+    let mut words: BTreeSet<&str> = facts.past.detail.differing.iter().flat_map(|it| values(&it.field)).collect();
+    if words.is_empty() {
+        words.extend(accesses().flat_map(|it| &it.replaced).map(|(column, _)| column.as_str()));
+    }
+    let inserted = accesses().filter(|it| it.replaced.is_empty()).flat_map(|it| &it.written);
+    let inserted: Vec<_> = inserted.filter(|(column, _)| words.contains(column.as_str())).collect();
+    words.extend(inserted.into_iter().flat_map(|(_, value)| values(value)));
+    words
+}
+
+/// The letter of a step, and words for its request if that is none of the told ones.
+fn owner(facts: &Facts<'_, '_>, focus: &Focus<'_, '_>, action: &Action) -> (char, String) {
+    let nth = focus.requests.iter().position(|it| Some(it.step) == action.request);
+    match (nth, action.request.and_then(|step| facts.requests.get(&step))) {
+        (Some(_), _) if facts.is_trial && focus.requests.len() == 1 => (' ', String::new()),
+        (Some(nth), _) => (Request::letter(nth), String::new()),
+        (None, Some(other)) if facts.is_trial => ('-', format!(" (for a later {})", route(other))),
+        (None, Some(other)) => ('-', format!(" (for {})", route(other))),
+        (None, None) => ('-', String::new()),
+    }
+}
+
+fn route(request: &Request<'_>) -> String {
+    request.asked.split(' ').take(2).collect::<Vec<_>>().join(" ")
 }
 
 /// Adds what the host that has failed did last, unless that is told already.
@@ -94,48 +112,10 @@ pub(super) fn add_last_of_host(facts: &Facts<'_, '_>, cause: &mut Cause<'_>) {
     }
 }
 
-/// The steps of a request that are worth a line. A call on an open file that it repeats is told once.
-fn steps_of<'a>(facts: &Facts<'a, '_>, request: &Request<'a>, why: &Why<'_>) -> Vec<&'a Action> {
-    let attempts = request.actions.iter().filter(|it| it.is_http() && it.cause.is_none()).count();
-    let (mut steps, mut seen) = (Vec::new(), BTreeSet::new());
-    for action in request.actions.iter().copied().filter(|it| !it.is_routine()) {
-        let is_own_request = action.is_http() && action.cause.is_none();
-        if is_own_request {
-            seen.retain(|(is_error, _)| *is_error);
-        }
-        let is_step = match action.kind {
-            Kind::Call => !is_own_request || attempts > 1,
-            Kind::Stop => true,
-            Kind::Reply => action.cause.and_then(|id| facts.past.detail.action(id)).is_some_and(|call| {
-                // An answer that comes before the work is done says much.
-                let mut later = request.actions.iter().filter(|it| it.cause == action.cause && it.id > action.id);
-                call.is_http()
-                    && (matches!(why, Why::Inherited(_) | Why::Lost(_)) || later.any(|it| it.effect == Effect::Write))
-            }),
-            Kind::Log | Kind::Connect | Kind::Close => {
-                action.is_error && action.cause.is_some() && seen.insert((true, &action.text))
-            }
-            _ => action.is_on_file() && (action.inode == 0 || seen.insert((false, &action.text))),
-        };
-        steps.extend(is_step.then_some(action));
-    }
-    steps
-}
-
-/// Who else has deleted or replaced a file between two locks on it.
-fn of_others<'a>(facts: &Facts<'a, '_>, own: &[&'a Action]) -> Option<&'a Action> {
-    let locks = || own.iter().filter(|it| it.kind == Kind::Lock && it.effect == Effect::Write && !it.is_error);
-    let is_same = |one: &Action, other: &Action| (&one.machine, &one.object) == (&other.machine, &other.object);
-    let old = locks().find(|old| locks().any(|new| is_same(old, new) && old.inode < new.inode))?;
-    let mut since =
-        facts.past.detail.actions.iter().filter(|it| is_same(it, old)).skip_while(|it| it.inode != old.inode);
-    since.find(|it| it.inode == 0 && !it.is_error).filter(|it| !own.contains(it))
-}
-
-fn heading(facts: &Facts<'_, '_>, focus: &Focus<'_, '_>, folded: usize, has_guess: bool) -> String {
+fn heading(facts: &Facts<'_, '_>, focus: &Focus<'_, '_>, Choice { steps, folded, .. }: &Choice<'_>) -> String {
     // The story of a trial has no lines that bear the letters.
-    let route = |it: &Request<'_>| it.asked.split(' ').take(2).collect::<Vec<_>>().join(" ");
     let letters = match focus.requests[..] {
+        [] => "others".to_owned(),
         [_] if facts.is_trial => "the request".to_owned(),
         [a, b] if facts.is_trial && route(a) != route(b) => format!("A ({}) and B ({})", route(a), route(b)),
         _ => ["A", "A and B", "A, B and C"][focus.requests.len().clamp(1, 3) - 1].to_owned(),
@@ -153,9 +133,11 @@ fn heading(facts: &Facts<'_, '_>, focus: &Focus<'_, '_>, folded: usize, has_gues
         Why::Cut => format!("What {letters} had done when it was cut off"),
         Why::Lost(_) | Why::Named => format!("What {letters} did"),
     };
-    let folded = (folded > 0).then(|| count(folded as u64, "step is folded", "steps are folded"));
-    let notes: Vec<String> = folded.into_iter().chain(has_guess.then(|| "?: the request is a guess".into())).collect();
-    if notes.is_empty() { format!("{head}:") } else { format!("{head} ({}):", notes.join("; ")) }
+    let mut notes = Vec::new();
+    notes.extend((*folded > 0).then(|| count(*folded as u64, "step is folded", "steps are folded")));
+    notes.extend(steps.iter().any(|it| it.request.is_none()).then(|| "- is background work".to_owned()));
+    notes.extend(steps.iter().any(|it| it.is_guess).then(|| "? marks a guessed request".to_owned()));
+    if notes.is_empty() { format!("{head}:") } else { format!("{head}: ({})", notes.join("; ")) }
 }
 
 fn who(action: &Action) -> String {
@@ -163,12 +145,21 @@ fn who(action: &Action) -> String {
     if has_peer { format!("{} → {}", action.host, action.peer) } else { action.host.clone() }
 }
 
+/// A step with its time.
 pub(super) fn line(facts: &Facts<'_, '_>, action: &Action) -> String {
+    format!("{} at {}", words(facts, action, &BTreeSet::new()), action.at)
+}
+
+fn words(facts: &Facts<'_, '_>, action: &Action, deciding: &BTreeSet<&str>) -> String {
     let text = match action.kind {
+        // A page of HTML says nothing in so few words.
+        Kind::Reply if action.is_error && !action.text.contains('<') => {
+            format!("responds with {}", action.brief(ERROR_CHARS_MAX))
+        }
         Kind::Reply => format!("responds with {}", action.brief(REPLY_CHARS_MAX)),
-        _ => facts.exchange(action),
+        _ => facts.exchange(action, deciding),
     };
-    format!("{} {}: {text}", action.at, who(action))
+    format!("{}: {text}", who(action))
 }
 
 /// What only a later step shows of an action.

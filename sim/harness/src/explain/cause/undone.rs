@@ -1,9 +1,11 @@
 //! Finds what a request that a crash has cut off would have gone on to do, in a run of the same plan without faults.
 
+use std::collections::BTreeMap;
+
 use dacapo_core::trace::Record;
 use dacapo_picture::detail::{Action, Detail, Effect, Kind, Request};
 
-use super::shape;
+use super::{shape, trail::touches};
 
 /// Adds that to the detail, for the request of the story. `calm` makes the other run, and is called only if there is one.
 pub(crate) fn add_undone(
@@ -31,12 +33,16 @@ fn undone(
     let nth = requests.values().filter(is_alike).position(|it| it.step == request.step)?;
     let (calm_records, calm) = calm()?;
     let calm_requests = calm.requests(&calm_records);
-    let mut rest = calm_requests.values().filter(is_alike).nth(nth)?.actions.iter().filter(|it| is_change(it));
+    let is_trial = !detail.differing.is_empty();
+    let whole = work_of(calm_requests.values().filter(is_alike).nth(nth)?, &calm, &calm_requests, is_trial);
+    let mut rest = whole.iter().filter(|it| is_change(it));
     // A later attempt begins anew.
     let attempt = |it: &&&Action| it.is_http() && it.cause.is_none();
     let from = request.actions.iter().rfind(|it| it.id < stop.id && attempt(it)).map_or(0, |it| it.id);
     let to = request.actions.iter().find(|it| it.id > stop.id && attempt(it)).map_or(u64::MAX, |it| it.id);
-    for done in request.actions.iter().filter(|it| (from..to).contains(&it.id) && is_change(it)) {
+    for done in
+        work_of(request, detail, &requests, is_trial).iter().filter(|it| (from..to).contains(&it.id) && is_change(it))
+    {
         match rest.clone().position(|it| shape(it) == shape(done)) {
             Some(place) => drop(rest.nth(place)),
             // Temporary files have other names in each run.
@@ -47,10 +53,26 @@ fn undone(
     let undone = rest.map(|it| {
         let mut action = Action::new(Kind::Undone, it.text.clone());
         (action.host, action.peer, action.object) = (it.host.clone(), it.peer.clone(), it.object.clone());
+        (action.machine, action.meaning) = (it.machine.clone(), it.meaning.clone());
         (action.at, action.request, action.cause) = (stop.at, stop.request, Some(from).filter(|id| *id > 0));
         action
     });
     Some(undone.collect())
+}
+
+/// The actions of a request. A trial waits for background work, so there all changes before the next request count too.
+fn work_of<'a>(
+    request: &Request<'_>,
+    detail: &'a Detail,
+    all: &BTreeMap<u64, Request<'_>>,
+    is_trial: bool,
+) -> Vec<&'a Action> {
+    let steps = request.step..all.range(request.step + 1..).next().map_or(u64::MAX, |(step, _)| *step);
+    let is_own = |action: &&Action| match action.request {
+        Some(step) => step == request.step,
+        None => is_trial && steps.contains(&action.step) && touches(&[action]).iter().any(|it| it.changes()),
+    };
+    detail.actions.iter().filter(is_own).collect()
 }
 
 fn is_change(action: &Action) -> bool {

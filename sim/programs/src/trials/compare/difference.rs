@@ -1,10 +1,11 @@
 //! One way in which a trial differs from a calm run.
 
 use dacapo_core::ServiceName;
-use dacapo_harness::plan::FieldPath;
+use dacapo_harness::plan::{FieldPath, PathStep};
+use dacapo_picture::detail::meaning::{Differing, Store};
 use serde_json::Value;
 
-use crate::trials::script::Part;
+use crate::trials::script::{Part, Played};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::trials) struct Difference {
@@ -99,6 +100,30 @@ pub(in crate::trials) struct Status {
 }
 
 impl Difference {
+    /// What the story of this run follows.
+    pub(in crate::trials) fn differing(&self, run: &Played) -> Differing {
+        let mut differing = Differing::default();
+        let mut fields =
+            self.path.iter().filter_map(|it| if let PathStep::Field(name) = it { Some(name) } else { None });
+        let field = if matches!(self.origin, Origin::Table { .. }) { fields.next() } else { fields.next_back() };
+        differing.field = field.cloned().unwrap_or_default();
+        match &self.origin {
+            Origin::Response { operation, .. } => {
+                differing.request = run.steps.get(operation).and_then(|steps| steps.first().copied());
+            }
+            Origin::Table { name, .. } => differing.object = Some((Store::Table, name.clone())),
+            Origin::Call { provider, .. } => differing.object = Some((Store::Provider, provider.to_string())),
+        }
+        match &self.change {
+            Change::Value { here, .. } => here.trim_matches('"').clone_into(&mut differing.value),
+            Change::Duplicates { counts } | Change::Copies { counts, .. } => {
+                differing.is_surplus = counts[0] > counts[1]
+            }
+            _ => {}
+        }
+        differing
+    }
+
     /// Whether the trial lacks a value, an item, a row or a call that the calm run has.
     pub(in crate::trials) const fn is_loss(&self) -> bool {
         match &self.change {

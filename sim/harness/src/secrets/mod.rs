@@ -1,11 +1,64 @@
 //! Finds passwords and tokens by the names of their fields, and masks them.
+//!
+//! `plan` finds those that a plan holds, and `git` keeps such files out of a repository.
+
+mod git;
+mod plan;
 
 use std::{collections::BTreeSet, ops::Range};
 
-pub(crate) const MASK: &str = "***";
+pub(crate) use self::git::keep_out_of_git;
+pub use self::{
+    git::create_directory,
+    plan::{PlanSecrets, of_flags},
+};
+
+/// What stands in the place of a secret.
+pub const MASK: &str = "***";
+
+/// A shorter secret is masked only in its field, since it would match other words.
+const SECRET_BYTES_MIN: usize = 6;
+
+/// So many letters and digits in a row make a part of a path a token.
+const TOKEN_BYTES_MIN: usize = 20;
+
+/// Whether a secret can be masked where it comes under no name. Short ones, plain words, numbers and paths cannot.
+pub fn is_distinctive(secret: &str) -> bool {
+    let is_word = secret.len() < 2 * SECRET_BYTES_MIN
+        && [u8::is_ascii_lowercase, u8::is_ascii_digit].iter().any(|is| secret.as_bytes().iter().all(is));
+    secret.len() >= SECRET_BYTES_MIN && !is_word && !secret.starts_with('/')
+}
+
+/// The secrets in a variable: its whole value, or the password and the tokens of a URL.
+pub fn of_variable(name: &str, value: &str) -> Vec<String> {
+    let mut all: Vec<String> = find(value).into_iter().map(|range| value[range].to_owned()).collect();
+    all.retain(|secret| is_distinctive(secret));
+    let last_word = name.rsplit(['_', '-', ':']).next().unwrap_or_default().to_ascii_lowercase();
+    // Under a name such as `TOKEN_STORE` or `SORT_KEY`, a plain word is a setting.
+    let is_password = last_word.contains("pass") || last_word == "secret";
+    if let Some((_, address)) = value.split_once("://") {
+        all.extend(in_path(address));
+    } else if is_distinctive(value) && (is_secret(name) || last_word == "key" && value.contains(char::is_numeric))
+        || is_password && value.len() >= SECRET_BYTES_MIN && !value.starts_with('/')
+    {
+        all.push(value.to_owned());
+    }
+    all
+}
+
+/// The parts of a URL that may grant access, as those of a chat's webhook do. Words, numbers and UUIDs are none.
+pub fn in_path(url: &str) -> impl Iterator<Item = String> {
+    let is_token = |part: &&str| {
+        let capitals = part.matches(char::is_uppercase).count();
+        let is_mixed = |word: &str| word.contains(char::is_numeric) && word.contains(char::is_alphabetic);
+        let has_long_word = part.split(['-', '_']).any(|word| word.len() >= TOKEN_BYTES_MIN && is_mixed(word));
+        has_long_word || (part.len() >= TOKEN_BYTES_MIN && capitals > part.len() / 5)
+    };
+    url.split(|it: char| !it.is_ascii_alphanumeric() && !matches!(it, '-' | '_')).filter(is_token).map(str::to_owned)
+}
 
 /// Whether a field or header of this name holds a secret.
-pub(crate) fn is_secret(name: &str) -> bool {
+pub fn is_secret(name: &str) -> bool {
     const PARTS: [&str; 12] = [
         "passw",
         "passphrase",
@@ -27,19 +80,19 @@ pub(crate) fn is_secret(name: &str) -> bool {
 }
 
 /// The same for a column or a key. One such as `tokens_left` only counts.
-pub(crate) fn is_secret_column(name: &str) -> bool {
+pub fn is_secret_column(name: &str) -> bool {
     is_secret(&name.to_ascii_lowercase().replace("tokens", ""))
 }
 
 /// Whether a file holds a secret, by its path or its first bytes.
-pub(crate) fn is_secret_file(path: &str, begin: &[u8]) -> bool {
+pub fn is_secret_file(path: &str, begin: &[u8]) -> bool {
     path.split(['/', '.']).any(is_secret)
         || matches!(path.rsplit_once('.'), Some((_, "env" | "key" | "pem")))
         || begin.starts_with(b"-----BEGIN")
 }
 
 /// Where the values of secret fields stand in JSON, a form, a query, a multipart body, a header or the inputs of a page.
-pub(crate) fn find(text: &str) -> Vec<Range<usize>> {
+pub fn find(text: &str) -> Vec<Range<usize>> {
     let is_of_name = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '_' | '-' | '%' | '[' | ']');
     let (mut found, mut at) = (Vec::new(), 0);
     while let Some(start) = text[at..].find(is_of_name).map(|start| at + start) {
@@ -54,8 +107,16 @@ pub(crate) fn find(text: &str) -> Vec<Range<usize>> {
 }
 
 /// The text without the values of secret fields, and without the `known` secrets.
-pub(crate) fn masked(text: &str, known: &BTreeSet<String>) -> String {
-    let mut ranges = find(text);
+pub fn masked(text: &str, known: &BTreeSet<String>) -> String {
+    replaced(text, find(text), known)
+}
+
+/// The text without the `known` secrets.
+pub fn without(text: &str, known: &BTreeSet<String>) -> String {
+    replaced(text, Vec::new(), known)
+}
+
+fn replaced(text: &str, mut ranges: Vec<Range<usize>>, known: &BTreeSet<String>) -> String {
     let is_word = |letter: char| letter.is_alphanumeric();
     for (at, secret) in known.iter().flat_map(|secret| text.match_indices(secret.as_str())) {
         let end = at + secret.len();
@@ -139,6 +200,22 @@ fn value_in(text: &str) -> Option<(&str, usize)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn variables_hold_secrets_by_their_names_and_in_urls() {
+        for (name, value, expected) in [
+            ("DB_PASS", "swordfish", "swordfish"),
+            ("PAY_KEY", "sk_test_4711", "sk_test_4711"),
+            ("DATABASE_URL", "pg://ann:made-up@db/shop", "made-up"),
+            ("HOOK", "https://chat.test/T01/bot7:aB3dE5gH7jK9mN1pQ3sT5/sendMessage", "aB3dE5gH7jK9mN1pQ3sT5"),
+            ("TOKEN_URL", "http://auth/v2/payment_method_configurations/123e4567-e89b-12d3-a456-426614174000", ""),
+            ("TOKEN_STORE", "memory", ""),
+            ("SORT_KEY", "created_at", ""),
+            ("PASSWORD_FILE", "/run/secrets/db", ""),
+        ] {
+            assert_eq!(of_variable(name, value).concat(), expected, "{name}");
+        }
+    }
 
     #[test]
     fn secrets_are_masked_in_every_usual_spelling() {

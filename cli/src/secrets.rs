@@ -1,0 +1,57 @@
+//! Keeps the secrets of plans out of `--json`, and says so where a plan has to leave with them.
+
+use std::collections::BTreeSet;
+
+use dacapo_harness::secrets::{self, PlanSecrets};
+use dacapo_sim::Plan;
+use serde_json::Value;
+
+use crate::terminal::count;
+
+/// How the scenario of programs begins, as a text of JSON. No other scenario has secrets.
+const OF_PROGRAMS: &str = "\"programs --";
+
+/// A line of `--json` without secrets outside its plan, and a warning if that plan has some.
+pub(crate) fn masked_line(line: String) -> (String, Option<String>) {
+    let Some(Ok(mut object)) = line.contains(OF_PROGRAMS).then(|| serde_json::from_str::<Value>(&line)) else {
+        return (line, None);
+    };
+    let plan = match object.get("plan").or_else(|| object.pointer("/violation/plan")) {
+        Some(Value::String(text)) => Plan::from_json(text).ok(),
+        Some(plan) => Plan::from_json(&plan.to_string()).ok(),
+        None if object.get("scenario").is_some() => None,
+        None => return (line, None),
+    };
+    let held = plan.as_ref().map(PlanSecrets::of).unwrap_or_default();
+    let warning = (!held.places.is_empty())
+        .then(|| format!("a plan in this output holds {}, since its replay needs them", held.places.join(", and ")));
+    let original = object.clone();
+    mask("", &mut object, &held.values);
+    (if object == original { line } else { object.to_string() }, warning)
+}
+
+/// What somebody publishes who commits this plan of programs.
+pub(crate) fn what_is_committed(plan: &Plan) -> String {
+    let requests = plan.details().trial.map_or(plan.operation_count(), |trial| trial.requests.len() as u64);
+    let content = format!(
+        "this file would commit the flags of your programs, and {} with headers and bodies",
+        count(requests, "request", "requests")
+    );
+    match &PlanSecrets::of(plan).places[..] {
+        [] => format!("note: {content}. No secret was recognised in it"),
+        places => {
+            format!("warning: {content}. It holds {}. Commit it only if those are made up", places.join(", and "))
+        }
+    }
+}
+
+fn mask(name: &str, value: &mut Value, known: &BTreeSet<String>) {
+    match (name, value) {
+        ("plan" | "file", _) => {}
+        ("scenario" | "command", Value::String(line)) => *line = secrets::without(line, &secrets::of_flags(line)),
+        (_, Value::String(text)) => *text = secrets::without(text, known),
+        (_, Value::Array(items)) => items.iter_mut().for_each(|item| mask(name, item, known)),
+        (_, Value::Object(members)) => members.iter_mut().for_each(|(name, member)| mask(name, member, known)),
+        _ => {}
+    }
+}

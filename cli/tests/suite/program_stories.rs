@@ -1,0 +1,148 @@
+//! A story follows the wrong value and names only the patterns that its steps show. Secrets leave only in a plan.
+
+#![cfg(target_os = "linux")]
+
+use std::{fs, process::Command};
+
+use serde_json::Value;
+
+use crate::{
+    clients::{assert_prints, printed},
+    program_trial::Trial,
+    programs::python,
+    support::{run, skip, stderr, stdout},
+};
+
+const APPLICATION: &str = include_str!("programs/mistakes.py");
+const PROVIDER: &str = "pay: { command: RUN pay, x-dacapo: { stands_in_for: pay.example } }";
+const PATH_TOKEN: &str = "aB3dE5gH7jK9mN1pQ3sT5";
+
+/// The application with these further services.
+fn system(name: &str, services: &str) -> Option<Trial> {
+    let (trial, command) = (Trial::of(&format!("stories-{name}")), format!("{} -SB mistakes.py", python()?));
+    let app = "app: { command: RUN app, volumes: ['data:/data'], environment: [MAIL_PASS=swordfish] }";
+    trial.write("mistakes.py", APPLICATION);
+    trial.write(
+        "compose.yaml",
+        &format!("volumes: {{ data: }}\nservices: {{ {app}, {services} }}").replace("RUN", &command),
+    );
+    Some(trial)
+}
+
+/// The trials of a test that posts to these routes.
+fn sim(trial: &Trial, routes: &str, flags: &str) -> (i32, String) {
+    let test = format!("curl -fsS -X POST 'app/{{{routes}}}'");
+    let words = ["sim", "--strict", "--no-shrink", "--test", &test].into_iter().chain(flags.split(' '));
+    printed(trial, &words.collect::<Vec<_>>())
+}
+
+/// All pages and logs of recorded runs.
+fn pages(trial: &Trial) -> String {
+    let files = fs::read_dir(trial.scratch.join(".dacapo/runs")).expect("is there").flatten();
+    files.filter_map(|file| fs::read_to_string(file.path()).ok()).collect()
+}
+
+fn has_redis() -> bool {
+    Command::new("redis-server")
+        .arg("--version")
+        .output()
+        .inspect_err(|_| skip("redis-server is not installed"))
+        .is_ok()
+}
+
+#[test]
+fn races_are_named_by_their_steps_and_a_500_has_its_exception() {
+    let Some(trial) = system("races", "") else { return };
+    let found = sim(&trial, "like,seat,users,stars", "-n 4");
+    let told = [
+        "Pattern: lost update of stock.likes",
+        "Pattern: check then insert in users",
+        "seats 0 → -1",
+        "IntegrityError: UNIQUE constraint failed: stars.name",
+    ];
+    assert_prints(&found, 1, &told);
+    assert_eq!(found.1.matches("Pattern:").count(), 2, "the seat loses no update: {}", found.1);
+}
+
+#[test]
+fn a_crash_between_two_commits_is_named() {
+    let Some(trial) = system("commits", "") else { return };
+    let found = sim(&trial, "team", "--faults crash-instance -n 4");
+    assert_prints(&found, 1, &["Left undone", "inserts into owners", "Pattern: several commits"]);
+}
+
+#[test]
+fn a_repeated_call_is_blamed_on_its_key_only_if_it_has_none() {
+    for (route, lacks_key) in [("pay", true), ("pay-with-key", false)] {
+        let Some(trial) = system(route, PROVIDER) else { return };
+        let found = sim(&trial, route, "-n 1");
+        assert_prints(&found, 1, &["pay-0: POST /hooks/***"]);
+        assert_eq!(found.1.contains("Pattern: a call without an idempotency key"), lacks_key, "{}", found.1);
+        assert!(!found.1.contains(PATH_TOKEN) && !pages(&trial).contains(PATH_TOKEN));
+    }
+}
+
+#[test]
+fn a_call_that_fails_in_the_background_is_told() {
+    let Some(trial) = system("background", PROVIDER) else { return };
+    assert_prints(&sim(&trial, "notify", "--faults reset -n 4"), 1, &["- app-0 → pay-0: POST /hooks/*** → 503"]);
+}
+
+#[test]
+fn a_worker_that_overtakes_a_commit_is_told() {
+    let services = "redis: { command: redis-server --protected-mode no }, \
+                    worker: { command: RUN worker, volumes: ['data:/data'], depends_on: [redis, app] }";
+    let Some(trial) = system("job", services).filter(|_| has_redis()) else { return };
+    let told = ["LPUSH jobs ann", "worker-0: reads /data/db", "Pattern: a job before its commit"];
+    assert_prints(&sim(&trial, "job", "--profile calm -n 4"), 1, &told);
+}
+
+#[test]
+fn a_sweeper_that_removes_the_lost_element_is_told() {
+    const CLIENT: &str = r#"say() { echo "{\"type\":\"$1\",\"f\":\"$2\",\"value\":$3}"; }
+        say invoke add 71; redis-cli -h redis SADD s 71 > /dev/null; say ok add 71; sleep 20
+        say invoke read null; say ok read "[$(redis-cli -h redis SMEMBERS s)]""#;
+    if !has_redis() {
+        return;
+    }
+    let trial = Trial::of("stories-sweeper");
+    trial.write("client.sh", CLIENT);
+    trial.write("sweeper.sh", "sleep 10; printf 'SET other 71\\nSREM s 71\\n' | redis-cli -h redis; sleep 999");
+    let mut words: Vec<&str> = "replay 1 --profile calm --lasting 3s --check set".split(' ').collect();
+    words.extend(["--program", "redis=redis-server --protected-mode no", "--program", "sweeper=/bin/sh sweeper.sh"]);
+    words.extend(["--client", "client=/bin/sh client.sh"]);
+    let found = printed(&trial, &words);
+    assert_prints(&found, 1, &["- sweeper-0 → redis-0: SREM s 71 → 1"]);
+    assert!(!found.1.contains("SET other"), "{}", found.1);
+}
+
+#[test]
+fn secrets_leave_only_in_a_plan_and_with_a_warning() {
+    let Some(trial) = system("secrets", "") else { return };
+    let has_secret = |text: &str| ["open-sesame", "swordfish", "sk_4711"].iter().any(|secret| text.contains(secret));
+    trial.write("test.sh", "curl -fsS app/like -d password=open-sesame");
+    let flags =
+        ["sim", "--json", "-n", "1", "--no-shrink", "--test", "sh test.sh", "--variable", "app:PAY_KEY=sk_4711"];
+    let output = run(trial.scratch.path(), &flags);
+    assert!(stderr(&output).contains("warning: a plan in this output holds"), "{output:?}");
+    let mut bug = String::new();
+    for line in stdout(&output).lines().chain(stdout(&run(trial.scratch.path(), &["bugs", "list", "--json"])).lines()) {
+        let mut object: Value = serde_json::from_str(line).expect("is JSON");
+        if let Some(plan) = object.pointer_mut("/violation/plan") {
+            trial.write("plan.json", plan.take().as_str().expect("is text"));
+        }
+        object["id"].as_str().unwrap_or_default().clone_into(&mut bug);
+        assert!(!has_secret(&object.to_string()), "{object}");
+    }
+    assert_prints(&printed(&trial, &["replay", "plan.json"]), 1, &["likes is 1, but 2"]);
+    assert!(pages(&trial).contains("logs in with *** ***") && !pages(&trial).contains("swordfish"));
+
+    trial.write(".dacapo/bugs/harmless.txt", "");
+    let script = "git init -q . && git ls-files --others --exclude-standard .dacapo";
+    let added = Command::new("sh").args(["-c", script]).current_dir(trial.scratch.path()).output().expect("starts");
+    assert_eq!(stdout(&added), ".dacapo/.gitignore\n.dacapo/bugs/harmless.txt\n");
+
+    trial.write("mistakes.py", &APPLICATION.replace("{sql('select likes from stock')[0][0] + 1}", "likes + 1"));
+    let told = ["would commit", "1 request", "passwords, tokens or cookies of the test"];
+    assert_prints(&printed(&trial, &["bugs", "promote", &bug]), 0, &told);
+}

@@ -1,0 +1,93 @@
+"""An application with one well-known mistake in each route, its worker, and its provider. It imports little, to start fast."""
+
+import _socket
+import _sqlite3
+import _thread
+import os
+import sys
+import time
+from typing import Any
+
+HOOK = "/hooks/aB3dE5gH7jK9mN1pQ3sT5"
+SCHEMA = """
+create table if not exists stock as select 1 as seats, 0 as likes;
+create table if not exists users (name);
+create table if not exists stars (name unique);
+create table if not exists owners (name);
+"""
+
+
+def sql(statement: str) -> list[Any]:
+    database = _sqlite3.connect("/data/db", isolation_level=None)
+    try:
+        return database.execute(statement).fetchall()
+    finally:
+        database.close()
+
+
+def send(host: bytes, port: int, text: str) -> None:
+    link = _socket.socket()
+    link.connect((host, port))
+    link.sendall(text.encode())
+    link.recv(999)
+    link.close()
+
+
+def call(header: str = "") -> None:
+    send(b"pay", 80, f"POST {HOOK} HTTP/1.1\r\n{header}Content-Length: 0\r\n\r\n")
+
+
+def redis(*words: str) -> None:
+    send(b"redis", 6379, f"*{len(words)}\r\n" + "".join(f"${len(word)}\r\n{word}\r\n" for word in words))
+
+
+def notify() -> None:
+    time.sleep(1)
+    call()
+
+
+def handle(path: str) -> int:
+    match path:
+        case "/like":
+            sql(f"update stock set likes = {sql('select likes from stock')[0][0] + 1}")
+        case "/seat" if sql("select 1 from stock where seats > 0"):
+            sql("update stock set seats = seats - 1")
+        case "/users" | "/stars" if not sql(f"select 1 from {path[1:]} where name = 'ann'"):
+            sql(f"insert into {path[1:]} values ('ann')")
+        case "/pay" | "/pay-with-key" if sql("select 1 from stock where seats > 0"):
+            call(f"Idempotency-Key: {os.urandom(4).hex()}\r\n" if path.endswith("key") else "")
+            sql("update stock set seats = 0")
+        case "/team":
+            sql("insert into stars values ('ann')")
+            sql("insert into owners values ('ann')")
+        case "/job":
+            redis("LPUSH", "jobs", "ann")
+            sql("insert into users values ('ann')")
+        case "/notify":
+            _thread.start_new_thread(notify, ())
+    return 200
+
+
+def serve(descriptor: int) -> None:
+    path = os.read(descriptor, 9999).decode().partition(" ")[2].partition(" ")[0]
+    try:
+        status = handle(path)
+    except _sqlite3.Error:
+        sys.excepthook(*sys.exc_info())
+        status = 500
+    os.write(descriptor, f"HTTP/1.0 {status} -\r\nContent-Length: 0\r\n\r\n".encode())
+    os.close(descriptor)
+
+
+while sys.argv[1] == "worker":
+    redis("BRPOP", "jobs", "0")
+    time.sleep(0.1)
+    sql("insert into owners select name from users")
+if sys.argv[1] == "app":
+    print("logs in with", os.environ["MAIL_PASS"], os.environ.get("PAY_KEY"), flush=True)
+    _sqlite3.connect("/data/db").executescript(SCHEMA)
+listener: Any = _socket.socket()
+listener.bind((b"0.0.0.0", 80))
+listener.listen()
+while True:
+    _thread.start_new_thread(serve, (listener._accept()[0],))

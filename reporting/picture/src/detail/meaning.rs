@@ -1,0 +1,107 @@
+//! What actions mean for the data, and which data is wrong. Stories are made from this while a run is in memory. It is not stored.
+
+/// A column with a value, as the text of its action has it. Keys and files have values without a column.
+pub type Cell = (String, String);
+
+/// What an action does to data, and what came of it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Meaning {
+    /// What it uses.
+    pub accesses: Vec<Access>,
+    /// The cells of the first row of its reply.
+    pub row: Vec<Cell>,
+    /// It has neither found nor changed anything.
+    pub is_empty: bool,
+    /// How its transaction stands afterwards.
+    pub transaction: Transaction,
+}
+
+/// The state of a transaction. An action outside of one commits itself.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Transaction {
+    /// All its changes count.
+    #[default]
+    Committed,
+    /// It goes on, or no reply says otherwise.
+    Open,
+    /// None of its changes count.
+    RolledBack,
+}
+
+/// The use of one table, key, file or provider.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Access {
+    /// What kind of thing the object is.
+    pub store: Store,
+    /// Its name. It is empty if that may be any of its store.
+    pub object: String,
+    /// What is done to it.
+    pub operation: Operation,
+    /// The values by which rows are chosen.
+    pub conditions: Vec<Cell>,
+    /// The values that the program has written out, as opposed to those that the store computes.
+    pub written: Vec<Cell>,
+    /// All columns that it changes, with their old values where those are known.
+    pub replaced: Vec<Cell>,
+}
+
+/// The kinds of objects.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Store {
+    /// A table of SQL.
+    Table,
+    /// A key of Redis.
+    Key,
+    /// A file.
+    File,
+    /// A service that stands in for a public name, or takes mails.
+    Provider,
+}
+
+/// What is done to an object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Operation {
+    /// It is read.
+    Read,
+    /// It gets a new row, or is made unless it exists.
+    Insert,
+    /// Values are replaced, whatever they were.
+    Overwrite,
+    /// It loses rows, or is removed.
+    Delete,
+    /// Any other change.
+    Change,
+    /// A call that is not safe to repeat, and has no idempotency key. Equal calls have equal digests.
+    CallWithoutKey(u64),
+}
+
+/// Something in which a trial differs from a calm run.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Differing {
+    /// The table or provider.
+    pub object: Option<(Store, String)>,
+    /// Or else the step at which the request was sent whose response differs.
+    pub request: Option<u64>,
+    /// The column or field, if one differs.
+    pub field: String,
+    /// Its value in the trial.
+    pub value: String,
+    /// The trial has more such rows or calls.
+    pub is_surplus: bool,
+    /// It may stem from a retry or a later request.
+    pub is_late: bool,
+}
+
+impl Access {
+    /// One without values.
+    pub fn new(store: Store, object: &str, operation: Operation) -> Self {
+        let (conditions, written, replaced) = Default::default();
+        Self { store, object: object.to_owned(), operation, conditions, written, replaced }
+    }
+}

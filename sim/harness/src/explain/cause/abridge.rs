@@ -1,0 +1,69 @@
+//! Shortens a statement, a row or a body so that the deciding values stay. Times go first, and then other items of its lists.
+
+use std::collections::BTreeSet;
+
+use dacapo_picture::{detail::values, words::shortened};
+
+const GAP: &str = "…";
+
+/// `deciding` are the columns and values that should stay.
+pub(super) fn abridged(text: &str, deciding: &BTreeSet<&str>, chars_max: usize) -> String {
+    if text.chars().count() <= chars_max {
+        return text.to_owned();
+    }
+    let decides = |item: &str| values(item).any(|word| deciding.contains(word));
+    let mut items: Vec<String> =
+        text.split(", ").map(|item| if decides(item) { item.to_owned() } else { without_times(item) }).collect();
+    // The first and the last item of a list also hold the words around it.
+    let is_spare = |n: &usize| {
+        let item = &items[*n];
+        let is_inside = item.matches('(').count() == item.matches(')').count() && !item.contains([';', '{', '}']);
+        is_inside && !decides(item) && !item.contains(") ") && !item.to_ascii_lowercase().contains(" where ")
+    };
+    let mut spare: Vec<usize> = (1..items.len()).filter(is_spare).collect();
+    spare.sort_by_key(|n| items[*n].contains(GAP));
+    while let Some(n) = spare.pop().filter(|_| joined(&items).chars().count() > chars_max) {
+        GAP.clone_into(&mut items[n]);
+    }
+    shortened(&joined(&items), chars_max)
+}
+
+/// The text with a gap for each date that has a time of day.
+pub(super) fn without_times(text: &str) -> String {
+    const FORM: &[u8] = b"0000-00-00T00:00";
+    let fits = |(byte, form): (&u8, &u8)| match form {
+        b'0' => byte.is_ascii_digit(),
+        b'T' => matches!(byte, b'T' | b' '),
+        _ => byte == form,
+    };
+    let (mut kept, mut rest) = (String::new(), text);
+    while let Some(at) = rest.as_bytes().windows(FORM.len()).position(|it| it.iter().zip(FORM).all(fits)) {
+        kept.extend([&rest[..at], GAP]);
+        rest = rest[at + FORM.len()..].trim_start_matches(|it: char| it.is_ascii_digit() || ":.+-Z".contains(it));
+    }
+    kept + rest
+}
+
+fn joined(items: &[String]) -> String {
+    let mut items: Vec<&str> = items.iter().map(String::as_str).collect();
+    items.dedup_by(|one, other| *one == GAP && *other == GAP);
+    items.join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_deciding_value_outlasts_times_and_other_columns() {
+        let text = "UPDATE t SET made = '2026-01-01 10:00:00.5+00', name = 'Änne', visits = 2, city = 'Leeds', \
+                    seen = '2026-01-01T10:00:01Z', age = 7 WHERE id = 1";
+        let within = |chars_max| abridged(text, &["visits"].into(), chars_max);
+        assert_eq!(within(200), text);
+        assert_eq!(
+            within(95),
+            "UPDATE t SET made = '…', name = 'Änne', visits = 2, city = 'Leeds', …, age = 7 WHERE id = 1"
+        );
+        assert_eq!(within(65), "UPDATE t SET made = '…', …, visits = 2, …, age = 7 WHERE id = 1");
+    }
+}

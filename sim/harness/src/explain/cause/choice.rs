@@ -1,0 +1,174 @@
+//! Chooses the steps that get a line. Those that decide always do, and so does a 5xx with its exception.
+
+use std::{cmp::Reverse, collections::BTreeSet};
+
+use dacapo_picture::detail::{Action, Effect, Kind, Request, meaning::Store};
+
+use super::{
+    Facts, exception,
+    focus::{Focus, Why},
+    patterns::{self, Decision},
+    trail::{Trail, is_same_work, touches},
+};
+
+const STEPS_MAX: usize = 12;
+/// A trial knows what is wrong, so it needs fewer, and fewer still if they have a pattern.
+const TRIAL_STEPS_MAX: usize = 8;
+const PATTERN_STEPS_MAX: usize = 4;
+
+/// Ranks say how much a step tells. This one is always told.
+const ESSENTIAL: u8 = 9;
+
+/// What a story tells.
+pub(super) struct Choice<'a> {
+    /// In the order of the run.
+    pub(super) steps: Vec<&'a Action>,
+    /// How many more there are.
+    pub(super) folded: usize,
+    pub(super) undone: Vec<&'a Action>,
+    pub(super) decision: Decision<'a>,
+}
+
+pub(super) fn choose<'a>(facts: &Facts<'a, '_>, focus: &Focus<'a, '_>, named: &[u64]) -> Choice<'a> {
+    let trail = Trail::follow(facts, &focus.requests, named);
+    let differing = facts.past.detail.differing.iter().find_map(|it| facts.requests.get(&it.request?));
+    let mut essential: Vec<&Action> =
+        focus.requests.iter().copied().chain(differing).flat_map(|it| exception::of(facts, it)).collect();
+    let mut all: Vec<&Action> = focus.requests.iter().flat_map(|it| steps_of(facts, it, &focus.why)).collect();
+    if matches!(focus.why, Why::Race(..)) {
+        all.retain(|it| !it.text.eq_ignore_ascii_case("begin"));
+        all.extend(of_others(facts, &all));
+    }
+    all.extend(&trail.others);
+    all.retain(|it| it.kind != Kind::Log || !essential.iter().any(|own| own.kind == Kind::Log && own.host == it.host));
+    let own = focus.requests.iter().flat_map(|request| request.actions.iter().copied());
+    let undone: Vec<&Action> = own.filter(|it| it.kind == Kind::Undone).collect();
+    let mut decision = patterns::decide(facts, &trail, &[&all[..], &undone].concat());
+    if !facts.is_trial {
+        decision.steps.extend(&trail.others);
+    }
+    essential.extend(decision.steps.iter().filter(|it| it.kind != Kind::Undone));
+    essential.extend(decision.steps.iter().filter_map(|step| content_of(step, &all)));
+    all.extend(&essential);
+    all.sort_by_key(|it| it.id);
+    all.dedup_by_key(|it| it.id);
+
+    let is_about_data = facts.is_trial && !matches!(focus.why, Why::Lost(_));
+    let (ranks, most) = match (is_about_data, &decision.pattern) {
+        (false, _) => (ranks_by_kind(facts, &all, &focus.why), STEPS_MAX),
+        (true, None) => (ranks_by_data(facts, &all, &trail), TRIAL_STEPS_MAX),
+        (true, Some(_)) => (ranks_by_data(facts, &all, &trail), PATTERN_STEPS_MAX),
+    };
+    let stop = all.iter().find(|it| it.kind == Kind::Stop).map_or(0, |it| it.id);
+    let rank_of = |step: &Action, rank| if essential.iter().any(|it| it.id == step.id) { ESSENTIAL } else { rank };
+    let mut ranked: Vec<(u8, &Action)> = all.iter().zip(ranks).map(|(it, rank)| (rank_of(it, rank), *it)).collect();
+    ranked.sort_by_key(|(rank, it)| (Reverse(*rank), it.id.abs_diff(stop)));
+    ranked.truncate(most.max(ranked.partition_point(|(rank, _)| *rank == ESSENTIAL)));
+    ranked.retain(|(rank, _)| all.len() <= most || *rank > 1);
+    let mut steps: Vec<&Action> = ranked.into_iter().map(|(_, step)| step).collect();
+    // A worker asks for its job before there is one.
+    steps.sort_by_key(|it| if it.request.is_none() { facts.done_at(it) } else { it.id });
+    if decision.steps.is_empty() {
+        let writes_wrong = |step: &Action| touches(&[step]).iter().any(|it| !it.is_read() && trail.is_wrong(*it));
+        decision.steps.extend(steps.iter().filter(|it| it.kind == Kind::Stop || writes_wrong(it)));
+    }
+    Choice { folded: all.len() - steps.len(), steps, undone, decision }
+}
+
+/// The write that says what a file holds after it was truncated, or replaced by another.
+fn content_of<'a>(step: &Action, all: &[&'a Action]) -> Option<&'a Action> {
+    let is_write = |it: &&Action| it.kind == Kind::File && it.text.starts_with("writes") && is_same_work(it, step);
+    let mut writes = all.iter().copied().filter(is_write);
+    match step.text.split_once(' ')? {
+        ("truncates", _) => writes.find(|it| it.id > step.id && it.object == step.object),
+        ("renames", paths) => writes.rfind(|it| it.id < step.id && paths.starts_with(&it.object)),
+        _ => None,
+    }
+}
+
+fn ranks_by_data<'a>(facts: &Facts<'a, '_>, all: &[&'a Action], trail: &Trail<'_>) -> Vec<u8> {
+    let mut writes = touches(all);
+    writes.retain(|it| !it.is_read() && trail.is_wrong(*it));
+    writes.truncate(STEPS_MAX);
+    let commits = writes.iter().filter_map(|it| facts.commit_of(it.action));
+    let completing: Vec<&Action> = commits.chain(writes.iter().filter_map(|it| content_of(it.action, all))).collect();
+    let rank = |step: &&Action| {
+        let used = touches(&[step]);
+        let is_call = used.iter().any(|it| it.access.store == Store::Provider);
+        let is_unanswered = step.kind == Kind::Call && facts.reply(step).is_none_or(|it| it.read_at.is_none());
+        match step.kind {
+            Kind::Stop => ESSENTIAL,
+            _ if is_call && (is_unanswered || facts.has_failed(step)) => 8,
+            _ if writes.iter().any(|it| it.action.id == step.id) => 7,
+            Kind::Reply => 6,
+            _ if facts.has_failed(step) && !step.meaning.is_empty => 6,
+            _ if is_call || used.iter().any(|it| trail.is_wrong(*it)) => 5,
+            _ if completing.iter().any(|it| it.id == step.id) => 4,
+            _ if step.meaning.is_empty && step.request.is_none() && step.effect > Effect::Read => 1,
+            _ if step.effect > Effect::Read => 3,
+            _ if step.effect == Effect::Read => 2,
+            _ => 1,
+        }
+    };
+    all.iter().map(rank).collect()
+}
+
+fn ranks_by_kind(facts: &Facts<'_, '_>, all: &[&Action], why: &Why<'_>) -> Vec<u8> {
+    let is_race = matches!(why, Why::Race(..));
+    // Where only locks tell one file from another, they matter. Otherwise they have done their job.
+    let locks: BTreeSet<_> = all.iter().filter(|it| it.kind == Kind::Lock).map(|it| (&it.object, it.inode)).collect();
+    let is_replaced = |path: &String| is_race && locks.iter().filter(|(own, _)| *own == path).count() > 1;
+    let rank = |it: &Action| match (it.kind, it.effect) {
+        (Kind::Stop | Kind::Reply, _) => 7,
+        (Kind::Lock, Effect::Write) if !it.is_error && is_replaced(&it.object) => 6,
+        (Kind::File, _) if !it.is_error && !it.text.starts_with("truncates") && is_replaced(&it.object) => 6,
+        (Kind::Lock, _) => 0,
+        _ if matches!(*why, Why::Race(object, _) if object == it.object) => 6,
+        _ if facts.has_failed(it) => 5,
+        (Kind::File, _) if it.text.starts_with("truncates") && locks.iter().any(|(path, _)| **path == it.object) => 0,
+        (Kind::Sync, _) if is_race => 1,
+        (Kind::File, _) if is_race && it.text.starts_with("creates") => 1,
+        (Kind::Sync, _) | (_, Effect::Write | Effect::Unknown) => 4,
+        (_, Effect::Control) => 3,
+        _ => 2,
+    };
+    all.iter().copied().map(rank).collect()
+}
+
+/// The steps of a request that are worth a line. A call on an open file that it repeats is told once.
+fn steps_of<'a>(facts: &Facts<'a, '_>, request: &Request<'a>, why: &Why<'_>) -> Vec<&'a Action> {
+    let attempts = request.actions.iter().filter(|it| it.is_http() && it.cause.is_none()).count();
+    let (mut steps, mut seen) = (Vec::new(), BTreeSet::new());
+    for action in request.actions.iter().copied().filter(|it| !it.is_routine()) {
+        let is_own_request = action.is_http() && action.cause.is_none();
+        if is_own_request {
+            seen.retain(|(is_error, _)| *is_error);
+        }
+        let is_step = match action.kind {
+            Kind::Call => !is_own_request || attempts > 1,
+            Kind::Stop => true,
+            Kind::Reply => action.cause.and_then(|id| facts.past.detail.action(id)).is_some_and(|call| {
+                // An answer that comes before the work is done says much.
+                let mut later = request.actions.iter().filter(|it| it.cause == action.cause && it.id > action.id);
+                call.is_http()
+                    && (matches!(why, Why::Inherited(_) | Why::Lost(_)) || later.any(|it| it.effect == Effect::Write))
+            }),
+            Kind::Log | Kind::Connect | Kind::Close => {
+                action.is_error && action.cause.is_some() && seen.insert((true, &action.text))
+            }
+            _ => action.is_on_file() && (action.inode == 0 || seen.insert((false, &action.text))),
+        };
+        steps.extend(is_step.then_some(action));
+    }
+    steps
+}
+
+/// Who else has deleted or replaced a file between two locks on it.
+fn of_others<'a>(facts: &Facts<'a, '_>, own: &[&'a Action]) -> Option<&'a Action> {
+    let locks = || own.iter().filter(|it| it.kind == Kind::Lock && it.effect == Effect::Write && !it.is_error);
+    let is_same = |one: &Action, other: &Action| (&one.machine, &one.object) == (&other.machine, &other.object);
+    let old = locks().find(|old| locks().any(|new| is_same(old, new) && old.inode < new.inode))?;
+    let mut since =
+        facts.past.detail.actions.iter().filter(|it| is_same(it, old)).skip_while(|it| it.inode != old.inode);
+    since.find(|it| it.inode == 0 && !it.is_error).filter(|it| !own.contains(it))
+}

@@ -1,0 +1,217 @@
+//! Follows the wrong value to all that have read and written it, on any host.
+//!
+//! **What is wrong.** In a trial, those are the tables and providers that differ from calm runs. If no table differs, and outside
+//! of trials, they are what was read for the responses that the violation rests on.
+//!
+//! **Who else is told.** In a trial: workers, callbacks and retries that use what is wrong, or rows of the told requests.
+//! Other runs are long, so there only changes count: those that name the wrong value, or else those that no request has caused.
+
+use std::collections::BTreeSet;
+
+use dacapo_picture::detail::{
+    Action, Kind, Request,
+    meaning::{Access, Cell, Operation, Store, Transaction},
+    values,
+};
+
+use super::Facts;
+
+/// Steps of others that are considered in a trial, and that are told elsewhere.
+const OTHERS_MAX: usize = 40;
+const SUSPECTS_MAX: usize = 3;
+
+/// One access of an action.
+#[derive(Clone, Copy)]
+pub(super) struct Touch<'a> {
+    pub(super) action: &'a Action,
+    pub(super) access: &'a Access,
+}
+
+/// What is wrong, and who has used it besides the told requests.
+#[derive(Default)]
+pub(super) struct Trail<'a> {
+    wrong: BTreeSet<(Store, &'a str)>,
+    pub(super) others: Vec<&'a Action>,
+}
+
+pub(super) fn touches<'a>(actions: &[&'a Action]) -> Vec<Touch<'a>> {
+    let of_one = |&action: &&'a Action| action.meaning.accesses.iter().map(move |access| Touch { action, access });
+    actions.iter().filter(|action| !action.is_of_database).flat_map(of_one).collect()
+}
+
+/// Whether two actions are parts of one piece of work.
+pub(super) fn is_same_work(one: &Action, other: &Action) -> bool {
+    let is_same_thread = (one.process, one.thread) == (other.process, other.thread);
+    (&one.host, one.request, one.cause) == (&other.host, other.request, other.cause)
+        && (one.request.is_some() || is_same_thread)
+}
+
+impl Touch<'_> {
+    pub(super) fn is_read(self) -> bool {
+        self.access.operation == Operation::Read
+    }
+
+    /// Whether it has changed something, at least within its transaction.
+    pub(super) fn changes(self) -> bool {
+        !(self.is_read() || self.action.meaning.is_empty || self.action.is_error)
+    }
+
+    /// Whether both use one server, one file of SQLite, or the files of one machine.
+    pub(super) fn shares_store(self, other: Self) -> bool {
+        let (one, two) = (self.action, other.action);
+        let is_sqlite = self.access.store == Store::Table && one.peer.is_empty();
+        (self.access.store, &one.peer, &one.machine) == (other.access.store, &two.peer, &two.machine)
+            && (!is_sqlite || one.object == two.object)
+    }
+
+    /// Whether both may use the same row, key or file.
+    pub(super) fn may_meet(self, other: Self) -> bool {
+        let names = [&self.access.object, &other.access.object];
+        let (own, others) = (self.rows(), other.rows());
+        let is_common = |column: &String| own.iter().any(|cell| cell.0 == *column && others.contains(cell));
+        let tells_apart = |(column, _): &Cell| others.iter().any(|cell| cell.0 == *column) && !is_common(column);
+        self.shares_store(other)
+            && (names[0] == names[1] || names.iter().any(|name| name.is_empty()))
+            && !own.iter().any(tells_apart)
+    }
+
+    /// The cells by which its rows are known.
+    pub(super) fn rows(&self) -> &[Cell] {
+        if self.access.operation == Operation::Insert { &self.access.written } else { &self.access.conditions }
+    }
+}
+
+impl<'a> Trail<'a> {
+    /// `named` are steps of the requests that the violation rests on.
+    pub(super) fn follow(facts: &Facts<'a, '_>, told: &[&Request<'a>], named: &[u64]) -> Self {
+        let mut trail = Self::default();
+        if facts.is_trial {
+            trail.find_differing(facts, told);
+            trail.others = trail.others_in_trial(facts, told);
+        } else {
+            let named: Vec<&Request<'a>> = facts.requests.values().filter(|it| it.is_at(named)).collect();
+            for used in named.iter().map(|request| touches(&request.actions)) {
+                if used.iter().all(|touch| touch.is_read()) {
+                    trail.blame(&used);
+                }
+            }
+            trail.others = trail.suspects(facts, told, &named);
+        }
+        trail
+    }
+
+    pub(super) fn is_wrong(&self, Touch { access, .. }: Touch<'_>) -> bool {
+        let changes_all = access.object.is_empty() && access.operation != Operation::Read;
+        let fits = |object: &str| object == access.object || object.is_empty() || changes_all;
+        self.wrong.iter().any(|(store, object)| *store == access.store && fits(object))
+    }
+
+    fn blame(&mut self, touches: &[Touch<'a>]) {
+        self.wrong.extend(touches.iter().map(|it| (it.access.store, it.access.object.as_str())));
+    }
+
+    fn find_differing(&mut self, facts: &Facts<'a, '_>, told: &[&Request<'a>]) {
+        let all = &facts.past.detail.differing;
+        self.wrong.extend(all.iter().filter_map(|it| it.object.as_ref()).map(|(store, name)| (*store, name.as_str())));
+        if self.wrong.iter().any(|(store, _)| *store == Store::Table) {
+            return;
+        }
+        let own: Vec<Touch<'_>> = told.iter().flat_map(|request| touches(&request.actions)).collect();
+        for differing in all {
+            let Some(request) = differing.request.and_then(|step| facts.requests.get(&step)) else { continue };
+            let mut reads = touches(&request.actions);
+            reads.retain(|touch| touch.is_read());
+            let has_value = |touch: &Touch<'_>| {
+                values(&facts.reply(touch.action).unwrap_or(touch.action).text).any(|it| it == differing.value)
+                    && own.iter().any(|it| !it.is_read() && it.may_meet(*touch))
+            };
+            if reads.iter().any(has_value) {
+                reads.retain(has_value);
+            }
+            self.blame(&reads);
+        }
+    }
+
+    fn others_in_trial(&self, facts: &Facts<'a, '_>, told: &[&Request<'a>]) -> Vec<&'a Action> {
+        let (Some(first), Some(last)) = (told.first(), told.last()) else { return Vec::new() };
+        let next = facts.requests.range(last.step + 1..).next().map_or(u64::MAX, |(step, _)| *step);
+        let is_late = facts.past.detail.differing.iter().any(|it| it.is_late);
+        let own: Vec<Touch<'_>> = told.iter().flat_map(|request| touches(&request.actions)).collect();
+        let (mut others, mut seen) = (Vec::new(), BTreeSet::new());
+        for action in facts.past.detail.actions.iter().filter(|it| it.step >= first.step && !is_of(told, it)) {
+            let used = touches(&[action]);
+            let is_relevant = if action.step < next {
+                let meets = |it: &Touch<'_>| own.iter().any(|own| own.may_meet(*it) && (own.changes() || it.changes()));
+                let is_call = |it: &Touch<'_>| it.access.store == Store::Provider;
+                let is_error = action.kind == Kind::Log && action.is_error && !action.is_routine();
+                is_error || used.iter().any(|it| self.is_wrong(*it) || meets(it) || is_call(it))
+            } else {
+                let request = action.request.and_then(|step| facts.requests.get(&step));
+                let is_retry = request.is_some_and(|request| request.asked == first.asked);
+                let is_own_work = is_retry || request.is_none();
+                is_late && is_own_work && used.iter().any(|it| self.is_wrong(*it) && (is_retry || it.changes()))
+            };
+            // A poll that finds the same again says nothing new.
+            let outcome = (&action.host, &action.text, facts.reply(action).map(|reply| &reply.text));
+            let is_news = used.iter().any(|it| it.changes() || it.access.store == Store::Provider);
+            if is_relevant && (seen.insert(outcome) || is_news) && others.len() < OTHERS_MAX {
+                others.push(action);
+            }
+        }
+        // A worker may have asked for its job long before.
+        let is_woken = |it: &&Action| facts.reply(it).is_some_and(|reply| reply.step >= first.step);
+        let earlier = facts.past.detail.actions.iter().take_while(|it| it.step < first.step).filter(is_woken);
+        let waiting = touches(&earlier.collect::<Vec<_>>());
+        let takes_job = |it: &&Touch<'_>| !it.action.meaning.is_empty && own.iter().any(|own| own.may_meet(**it));
+        others.extend(waiting.iter().filter(takes_job).map(|it| it.action));
+        others
+    }
+
+    fn suspects(&self, facts: &Facts<'a, '_>, told: &[&Request<'a>], named: &[&Request<'a>]) -> Vec<&'a Action> {
+        let (Some(first), Some(last)) = (named.first(), named.last()) else { return Vec::new() };
+        let steps = first.step..=last.end.map_or(u64::MAX, |(step, _)| step);
+        let between = facts.past.detail.actions.iter().filter(|it| steps.contains(&it.step) && !is_of(told, it));
+        let mut writes = touches(&between.collect::<Vec<_>>());
+        writes.retain(|it| it.changes() && self.is_wrong(*it));
+        // The first word of a request is its method.
+        let asked = named.iter().flat_map(|request| values(&request.asked).skip(1));
+        let wanted: BTreeSet<&str> = asked.filter(|value| facts.past.names(value)).collect();
+        let names_value = |it: &Touch<'_>| {
+            let is_value = |word: &str| wanted.contains(word) && !it.access.object.contains(word);
+            it.access.store != Store::File && values(&it.action.text).any(is_value)
+        };
+        let is_background = |it: &Touch<'_>| it.action.request.is_none();
+        let removes = |it: &Touch<'_>| it.access.operation == Operation::Delete;
+        writes.retain(|it| is_background(it) || (removes(it) && names_value(it)));
+        if writes.iter().any(names_value) {
+            // A sweeper need not name what it deletes.
+            writes.retain(|it| names_value(it) || (removes(it) && it.access.conditions.is_empty()));
+        }
+        writes.sort_by_key(|it| (!names_value(it), !removes(it)));
+        writes.iter().take(SUSPECTS_MAX).map(|it| it.action).collect()
+    }
+}
+
+impl<'a> Facts<'a, '_> {
+    /// The action with which a write has come to count, if it has.
+    pub(super) fn commit_of(&self, write: &'a Action) -> Option<&'a Action> {
+        let later = &self.past.detail.actions[self.past.detail.actions.partition_point(|it| it.id < write.id)..];
+        let mut own = later.iter().filter(|it| it.kind == write.kind && it.connection == write.connection);
+        let end = own.find(|it| it.meaning.transaction != Transaction::Open)?;
+        let has_happened = write.kind != Kind::Undone && !self.has_failed(write);
+        (has_happened && end.meaning.transaction == Transaction::Committed).then_some(end)
+    }
+
+    /// The place in the run at which an action was carried out. It may have waited for a lock.
+    pub(super) fn done_at(&self, action: &Action) -> u64 {
+        self.reply(action).map_or(action.id, |reply| reply.id)
+    }
+
+    pub(super) fn has_failed(&self, action: &Action) -> bool {
+        action.is_error || self.reply(action).is_some_and(|reply| reply.is_error)
+    }
+}
+
+fn is_of(requests: &[&Request<'_>], action: &Action) -> bool {
+    requests.iter().any(|request| Some(request.step) == action.request)
+}

@@ -1,0 +1,45 @@
+//! Keeps what may hold secrets out of git.
+//!
+//! A new `.dacapo` gets a `.gitignore` that names all but the saved bugs. A bug with secrets is added to it by name. The file
+//! is meant to be committed, so that it also protects a clone. A `.dacapo` that exists already is left as it is.
+
+use std::{
+    fs,
+    io::{self, Write as _},
+    path::Path,
+};
+
+const DIRECTORY: &str = ".dacapo";
+const FILE: &str = ".gitignore";
+
+const RULES: &str = "\
+# Recordings, runs and plans may hold passwords, tokens and rows of databases.
+/*
+!/.gitignore
+!/bugs/
+*.unfinished
+# Dacapo adds each saved bug in which it finds secrets.
+";
+
+/// Like [`fs::create_dir_all`], for a directory that may lie in `.dacapo`.
+pub fn create_directory(path: impl AsRef<Path>) -> io::Result<()> {
+    let new = work_directory(path.as_ref()).filter(|directory| !directory.exists());
+    fs::create_dir_all(&path)?;
+    new.map_or(Ok(()), |directory| fs::write(directory.join(FILE), RULES))
+}
+
+/// Adds a file to the `.gitignore` of the `.dacapo` that it lies in, if there is one.
+pub(crate) fn keep_out_of_git(file: &Path) -> io::Result<()> {
+    let (Some(directory), Some(name)) = (work_directory(file), file.file_name()) else { return Ok(()) };
+    let Ok(rules) = fs::read(directory.join(FILE)) else { return Ok(()) };
+    let rule = name.to_string_lossy().replace(['[', '\\', '!', '#', '\n'], "?");
+    if String::from_utf8_lossy(&rules).lines().any(|line| line == rule) {
+        return Ok(());
+    }
+    let line = format!("{}{rule}\n", if rules.ends_with(b"\n") { "" } else { "\n" });
+    fs::File::options().append(true).open(directory.join(FILE))?.write_all(line.as_bytes())
+}
+
+fn work_directory(path: &Path) -> Option<&Path> {
+    path.ancestors().find(|directory| directory.ends_with(DIRECTORY))
+}

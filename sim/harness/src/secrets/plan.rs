@@ -1,0 +1,89 @@
+//! The secrets that a plan holds. It needs them for its replay, so they are never masked in it.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::{find, is_distinctive, is_secret, is_secret_column, of_variable};
+use crate::plan::{Piece, Plan, Trial, TrialRequest};
+
+/// So many secrets of rows are masked wherever they come. The others are masked by the names of their columns.
+const OF_ROWS_MAX: usize = 200;
+
+/// What must not leave the machine with a plan.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct PlanSecrets {
+    /// Those that can be recognised in any text.
+    pub values: BTreeSet<String>,
+    /// Where the plan has secrets, in words. It is empty if none were found.
+    pub places: Vec<&'static str>,
+}
+
+impl PlanSecrets {
+    /// Looks at the flags of its programs, and at the requests and rows of its trial.
+    pub fn of(plan: &Plan) -> Self {
+        let mut secrets = Self { values: of_flags(&plan.scenario), places: Vec::new() };
+        if !secrets.values.is_empty() {
+            secrets.places.push("passwords or tokens in the flags of its programs");
+        }
+        if let Some(trial) = plan.details().trial {
+            secrets.add_rows(&trial);
+            if !trial.secrets.is_empty() || trial.requests.iter().any(sends_secret) {
+                secrets.places.push("passwords, tokens or cookies of the test");
+            }
+            secrets.values.extend(trial.secrets);
+        }
+        secrets.values.retain(|value| is_distinctive(value));
+        secrets
+    }
+
+    /// Any row counts, since a column of any name may hold a key or personal data.
+    fn add_rows(&mut self, trial: &Trial) {
+        let trial = serde_json::to_value(trial).unwrap_or_default();
+        let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
+        let (mut values, mut has_rows) = (BTreeSet::new(), false);
+        for table in trial["tables"].as_object().into_iter().flat_map(|tables| tables.values()) {
+            let (columns, rows) = (list(&table["columns"]), list(&table["rows"]));
+            has_rows |= !rows.is_empty();
+            for (n, _) in columns.iter().enumerate().filter(|(_, name)| name.as_str().is_some_and(is_secret_column)) {
+                values.extend(rows.iter().filter_map(|row| row[n].as_str()).map(str::to_owned));
+            }
+        }
+        self.values.extend(values.into_iter().take(OF_ROWS_MAX));
+        self.places.extend(has_rows.then_some("rows of the test's databases"));
+    }
+}
+
+/// The secrets in a command line. A variable of the shell only names one.
+pub fn of_flags(line: &str) -> BTreeSet<String> {
+    let mut all: BTreeSet<String> = find(line).into_iter().map(|range| line[range].to_owned()).collect();
+    let words: Vec<&str> = line.split_whitespace().map(|word| word.trim_matches(['\'', '"'])).collect();
+    for pair in words.windows(2) {
+        if let Some((name, value)) = pair[1].split_once('=') {
+            all.extend(of_variable(name, value));
+        } else if pair[0].starts_with("--") && !pair[0].contains('=') && !pair[1].starts_with('-') {
+            all.extend(of_variable(pair[0], pair[1]));
+        }
+    }
+    all.retain(|value| !value.starts_with(['$', '/']));
+    all
+}
+
+/// This also finds the secrets that are too short for [`Trial::secrets`].
+fn sends_secret(request: &TrialRequest) -> bool {
+    let has_field = |piece: &Piece| matches!(piece, Piece::Text(text) if !find(text).is_empty());
+    request.path.iter().chain(&request.body).any(has_field) || request.headers.iter().any(|(name, _)| is_secret(name))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_hold_secrets_unless_they_name_a_variable_or_a_file() {
+        let line = "--variable app:PAY_KEY=sk_4711x --program 'db=./db --password hunter22 --port 80' \
+                    --test 'TOKEN=$TOKEN PASSWORD_FILE=/run/a ./test pg://ann:pw@db'";
+        assert_eq!(Vec::from_iter(of_flags(line)), ["hunter22", "pw", "sk_4711x"]);
+    }
+}

@@ -1,0 +1,108 @@
+//! Masks the secrets of a run's programs in its records: those that they are given, and the tokens in their calls to providers.
+//!
+//! That happens after the run, so properties and the fingerprint see what the programs have really printed.
+
+use std::{collections::BTreeSet, fs, path::Path};
+
+use dacapo_core::trace::{InProgram, Record, What};
+use dacapo_harness::{Plan, recorder::Recorded};
+
+use crate::{
+    protocols::secrets::{self, PlanSecrets, is_distinctive, is_secret, without},
+    root::MountSource,
+    system::HostSpec,
+};
+
+/// Where the `secrets` of a compose file are mounted by default. A larger file there is no password or key.
+const SECRETS: &str = "/run/secrets";
+const FILE_BYTES_MAX: u64 = 16 << 10;
+
+/// Of the tokens in the paths of one run.
+pub(crate) const PATH_TOKENS_MAX: usize = 256;
+
+/// The secrets in the variables, commands and secret files of these hosts, and in the plan.
+pub(crate) fn given_secrets(hosts: &[HostSpec], plan: &Plan) -> BTreeSet<String> {
+    let (mut all, mut names) = (PlanSecrets::of(plan).values, BTreeSet::new());
+    for host in hosts {
+        names.insert(host.service.as_str());
+        for (name, value) in &host.variables {
+            let found = secrets::of_variable(name, value);
+            names.extend(found.is_empty().then_some(value.as_str()));
+            all.extend(found);
+        }
+        all.extend(secrets::of_flags(&host.code.to_string()).into_iter().filter(|it| is_distinctive(it)));
+        for content in secret_files(host) {
+            all.extend(content.lines().flat_map(|line| secrets::of_variable("secret", line.trim())));
+        }
+    }
+    // A password that is also the name of a user or a service would hide that name, and so give itself away.
+    all.retain(|secret| is_distinctive(secret) || !(names.contains(secret.as_str()) || is_secret(secret)));
+    all
+}
+
+pub(super) fn mask_run(recorded: &mut Recorded, hosts: &[HostSpec], plan: &Plan) {
+    if recorded.records.is_empty() && recorded.violation.is_none() {
+        return;
+    }
+    let mut known = given_secrets(hosts, plan);
+    if let Some(violation) = &mut recorded.violation {
+        // Findings are grouped and accepted by the route at the start of their message.
+        let route = plan.details().trial.map(|trial| trial.route).filter(|it| violation.message.starts_with(it));
+        let (route, rest) = violation.message.split_at(route.map_or(0, |route| route.len()));
+        violation.message = format!("{route}{}", without(rest, &known));
+    }
+    known.extend(path_tokens(&recorded.records, hosts).into_iter().take(PATH_TOKENS_MAX));
+    for record in &mut recorded.records {
+        mask_record(&mut record.what, &known);
+    }
+}
+
+pub(super) fn mask_record(what: &mut What, known: &BTreeSet<String>) {
+    let mask = |text: &mut String| *text = without(text, known);
+    match what {
+        What::Said { text }
+        | What::Message { text, .. }
+        | What::Stopped { reason: text }
+        | What::OperationAnswered { body: text, .. }
+        | What::Program(InProgram::Warning { text, .. } | InProgram::Exited { said: text, .. }) => mask(text),
+        What::OperationSent { path, body, .. } => [path, body].into_iter().for_each(mask),
+        What::Program(InProgram::Compared { text, done, difference, .. }) => {
+            done.iter_mut().chain(difference).chain([text]).for_each(mask);
+        }
+        _ => {}
+    }
+}
+
+fn path_tokens(records: &[Record], hosts: &[HostSpec]) -> BTreeSet<String> {
+    let mut tokens = BTreeSet::new();
+    for record in records {
+        if let What::Message { to, text } = &record.what
+            && hosts.iter().any(|host| host.name == *to && !host.network.public_names.is_empty())
+        {
+            tokens.extend(secrets::in_path(text.split(' ').nth(1).unwrap_or_default()));
+        }
+    }
+    tokens
+}
+
+fn secret_files(host: &HostSpec) -> Vec<String> {
+    let read = |file: &Path| {
+        let is_small = fs::metadata(file).is_ok_and(|it| it.is_file() && it.len() <= FILE_BYTES_MAX);
+        is_small.then(|| fs::read_to_string(file).ok()).flatten()
+    };
+    let mut contents = Vec::new();
+    for (_, bytes) in host.files.iter().filter(|(path, _)| path.starts_with(SECRETS)) {
+        contents.push(String::from_utf8_lossy(bytes).into_owned());
+    }
+    for (_, source) in host.copies.iter().filter(|(path, _)| path.starts_with(SECRETS)) {
+        contents.extend(read(source));
+    }
+    for mount in host.mounts.iter().filter(|mount| mount.target.starts_with(SECRETS)) {
+        match &mount.source {
+            MountSource::Text(text) => contents.push(text.clone()),
+            MountSource::Bind(source) => contents.extend(read(source)),
+            _ => {}
+        }
+    }
+    contents
+}
