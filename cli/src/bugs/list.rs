@@ -1,11 +1,14 @@
 //! `dacapo bugs list`.
 
+use dacapo_core::readable::readable;
+use dacapo_harness::{bugbase::standing::Standing, finding::State};
 use dacapo_sim::{BugBase, bugbase::KnownBug};
 use serde::Serialize;
 
 use super::all;
 use crate::{
     exit::Exit,
+    sim_command::some_of,
     terminal::{Terminal, count, faint, strong},
 };
 
@@ -31,13 +34,21 @@ pub(super) struct BugLine<'a> {
     file: String,
     commit: &'a str,
     command: &'a str,
+    #[serde(flatten)]
+    standing: Standing,
+    route: Option<String>,
+    differs: Vec<String>,
 }
 
 impl<'a> BugLine<'a> {
     /// The fields of a bug.
     pub(super) fn of(base: &BugBase, bug: &'a KnownBug) -> Self {
-        let small = bug.small.as_ref();
+        let (small, identity) = (bug.small.as_ref(), bug.identity());
+        let untried = || Standing::new(if bug.count == 1 { State::New } else { State::Known }, "");
         Self {
+            standing: Standing::saved_in(&base.path(bug)).unwrap_or_else(untried),
+            differs: identity.differs(),
+            route: identity.route,
             id: &bug.id,
             property: &bug.property,
             seed: bug.seed,
@@ -61,7 +72,7 @@ impl<'a> BugLine<'a> {
     }
 }
 
-/// Lists the saved failures.
+/// Lists the saved failures, each with the state that it had when it was last tried.
 pub(super) fn run(terminal: &Terminal, base: &BugBase) -> anyhow::Result<Exit> {
     let bugs = all(terminal, base)?;
     if bugs.is_empty() {
@@ -69,7 +80,12 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase) -> anyhow::Result<Exit> {
     }
     for bug in &bugs {
         let planted = bug.plan.bug.map(|bug| format!(", planted: {bug}")).unwrap_or_default();
-        terminal.line(format_args!("{}  {}{planted}", strong(&bug.id), bug.property));
+        let line = BugLine::of(base, bug);
+        terminal.line(format_args!("{}  {}{planted}: {}", strong(&bug.id), bug.identity(), line.standing.state.word()));
+        let differs = some_of(line.differs.iter().cloned());
+        for text in [&differs, &line.standing.reason].into_iter().filter(|text| !text.is_empty()) {
+            terminal.item(format_args!("              {}", readable(text)));
+        }
         let plan = bug.smallest();
         terminal.line(faint(format_args!(
             "              {} and {}, seed {}, found {}, last {}",
@@ -79,7 +95,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase) -> anyhow::Result<Exit> {
             count(bug.count, "time", "times"),
             bug.last_seen,
         )));
-        terminal.object("bug", &BugLine::of(base, bug));
+        terminal.object("bug", &line);
     }
     Ok(Exit::Passed)
 }

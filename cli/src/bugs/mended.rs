@@ -3,7 +3,7 @@
 use std::{env, fmt, fs, path::Path, sync::LazyLock};
 
 use dacapo_core::digest::digest_of;
-use dacapo_harness::{Engines, Plan, Runner, bugbase::inputs::Inputs, neighbours::Nearby};
+use dacapo_harness::{Engines, Outcome, Plan, Runner, bugbase::inputs::Inputs, neighbours::Nearby};
 use dacapo_sim::bugbase::KnownBug;
 
 use crate::{
@@ -28,6 +28,11 @@ pub(crate) fn nearby(runner: &dyn Runner, bug: &KnownBug, plan: &Plan, changes: 
 pub(crate) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, changes: &Changes) -> anyhow::Result<String> {
     match nearby {
         Nearby::Passes(_) if changes.is_other_setting() => Ok(changes.undecided()),
+        Nearby::Passes(tried) if bug.plan.details().trial.is_some() => Ok(format!(
+            "{}: it passes with {tried} other timings too, but an edit may only have moved its step; `dacapo bugs rerun` \
+             decides with new trials",
+            strong("undecided")
+        )),
         Nearby::Passes(tried) if !changes.is_any => Ok(format!(
             "{}, with {tried} other timings too, but none of its saved inputs has changed; look for another cause, such as \
              a library or a file of data",
@@ -51,6 +56,13 @@ pub(crate) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, change
     }
 }
 
+/// Says so if a plan that passes no longer reaches its fault. One that was not shrunk may have faults that never began.
+pub(crate) fn missed_fault(outcome: &Outcome, is_shrunk: bool) -> Option<String> {
+    let missed = outcome.faults.iter().find(|fault| fault.begun == 0)?;
+    let is_needed = is_shrunk || outcome.faults.iter().all(|fault| fault.begun == 0);
+    is_needed.then(|| format!("its plan no longer reaches its fault ({}), so it shows little", missed.description))
+}
+
 /// The version of what runs a scenario, such as `0.1.0+code.5f1c07aa.files.90be4d12`: with digests of this program and
 /// of the scenario's files. The commit of the working directory says nothing of either.
 pub(crate) fn version(subject: &Subject) -> String {
@@ -65,7 +77,7 @@ pub(crate) struct Changes {
     /// In general words.
     pub(crate) summary: &'static str,
     pub(crate) inputs: Differences,
-    is_any: bool,
+    pub(super) is_any: bool,
 }
 
 impl Changes {

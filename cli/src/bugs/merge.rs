@@ -36,13 +36,16 @@ pub(crate) struct MergeArguments {
     directories: Vec<PathBuf>,
     /// Write the report of the whole campaign into this directory, as `sim --report` does
     #[arg(long, value_name = "DIR")]
-    report: Option<PathBuf>,
+    pub(crate) report: Option<PathBuf>,
+    /// Write the result of the whole campaign as XML, as `sim --junit` does
+    #[arg(long, value_name = "FILE")]
+    pub(crate) junit: Option<PathBuf>,
     /// Print all counters: faults by kind, checks by property, coverage marks
     #[arg(short, long = "stats")]
-    verbose: bool,
+    pub(crate) verbose: bool,
     /// End as inconclusive instead of warning, as `sim --strict` does, also if the partitions were not strict
     #[arg(long)]
-    strict: bool,
+    pub(crate) strict: bool,
     /// Do not shrink the first failing plan
     #[arg(long)]
     no_shrink: bool,
@@ -98,8 +101,7 @@ fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> an
         }
         tell(terminal, merged);
         conclusions.push(if merged.name == partition::NAME {
-            let MergeArguments { verbose, strict, report, .. } = arguments;
-            partition::conclude(terminal, merged, &mut saver, *verbose, *strict, report.as_deref(), &journals)?
+            partition::conclude(terminal, merged, &mut saver, arguments, &journals)?
         } else {
             conclude_check(terminal, merged, arguments.strict)?
         });

@@ -3,10 +3,12 @@
 
 mod list;
 pub(crate) mod mended;
-mod merge;
+pub(crate) mod merge;
 pub(crate) mod planted;
 mod promote;
+mod recheck;
 mod rerun;
+pub(crate) mod retrial;
 pub(crate) mod save;
 mod show;
 pub(crate) mod state;
@@ -26,12 +28,15 @@ use crate::{
 /// Where failures are saved unless `--bugs` names another directory.
 pub(crate) const DIRECTORY: &str = ".dacapo/bugs";
 
+/// Where fixed bugs are promoted to, and where campaigns look for them.
+pub(crate) const REGRESSIONS: &str = "regressions";
+
 /// `bugs`
 #[derive(Debug, Args)]
 pub(crate) struct BugsArguments {
-    /// The directory in which failures are saved
-    #[arg(long, value_name = "DIR", default_value = DIRECTORY, global = true)]
-    pub(crate) bugs: PathBuf,
+    /// The directory in which failures are saved [default: .dacapo/bugs]
+    #[arg(long, value_name = "DIR", global = true)]
+    pub(crate) bugs: Option<PathBuf>,
     /// What to do with it
     #[command(subcommand)]
     pub(crate) verb: BugsVerb,
@@ -50,7 +55,7 @@ pub(crate) enum BugsVerb {
     Show(ShowArguments),
     /// Run the plans of bugs again, and print which still fail
     Rerun(RerunArguments),
-    /// Write a fixed bug into a directory of regressions, which tests replay
+    /// Write a fixed bug into a directory of regressions, which campaigns and tests replay
     Promote(PromoteArguments),
 }
 
@@ -83,17 +88,21 @@ pub(crate) struct PromoteArguments {
     #[arg(long, value_name = "MARK")]
     pub(crate) mark: Option<String>,
     /// The directory of regressions
-    #[arg(long, value_name = "DIR", default_value = "regressions")]
+    #[arg(long, value_name = "DIR", default_value = REGRESSIONS)]
     pub(crate) to: PathBuf,
 }
 
 /// Runs the verb.
 pub(crate) fn run(terminal: &Terminal, arguments: &BugsArguments) -> anyhow::Result<Exit> {
-    let base = BugBase::at(&arguments.bugs);
+    let directory = arguments.bugs.as_deref().unwrap_or(Path::new(DIRECTORY));
+    let base = BugBase::at(directory);
     match &arguments.verb {
         BugsVerb::List => list::run(terminal, &base),
-        BugsVerb::Merge(wanted) => merge::run(terminal, &arguments.bugs, wanted),
-        BugsVerb::Show(wanted) => show::run(terminal, &base, wanted, &flag(&arguments.bugs)),
+        BugsVerb::Merge(wanted) => merge::run(terminal, directory, wanted),
+        BugsVerb::Show(wanted) => show::run(terminal, &base, wanted, &flag(directory)),
+        BugsVerb::Rerun(_) if arguments.bugs.is_some() && !directory.is_dir() => {
+            Err(Usage::error(format!("--bugs: there is no directory {}; correct the path", directory.display())))
+        }
         BugsVerb::Rerun(wanted) => rerun::run(terminal, &base, wanted),
         BugsVerb::Promote(wanted) => promote::run(terminal, &base, wanted),
         BugsVerb::Planted(planted) => planted::run(terminal, planted),

@@ -1,4 +1,4 @@
-//! `dacapo bugs promote`: a fixed bug becomes a regression, a file that tests replay.
+//! `dacapo bugs promote`: a fixed bug becomes a regression, a file that campaigns and tests replay.
 //!
 //! A regression names a coverage mark that its plan must still reach: otherwise a later change could make the test pass
 //! without testing anything.
@@ -6,14 +6,22 @@
 use std::{collections::BTreeMap, fs};
 
 use anyhow::Context as _;
-use dacapo_harness::neighbours::Nearby;
+use dacapo_core::readable::readable;
+use dacapo_harness::{
+    bugbase::KnownBug,
+    finding::{State, told},
+    neighbours::Nearby,
+};
 use dacapo_sim::{
     BugBase, Engine, Outcome, Plan, RunOptions,
     marks::{Needs, marks},
 };
 use serde::Serialize;
 
-use super::{PromoteArguments, mended, named};
+use super::{
+    PromoteArguments, mended, named,
+    recheck::{Rechecked, Rechecker},
+};
 use crate::{
     exit::{Exit, Usage},
     subject::Subject,
@@ -66,6 +74,10 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
         terminal.note("only a fixed bug can be promoted: fix it first");
         return Ok(Exit::Violated);
     }
+    if plan.details().trial.is_some() && is_found_anew(terminal, base, &bug)? {
+        terminal.note("only a fixed bug can be promoted: fix it first");
+        return Ok(Exit::Violated);
+    }
     let reached: BTreeMap<&str, u64> = outcome.reached.counts().filter(|(_, count)| *count > 0).collect();
     let mark = match &arguments.mark {
         Some(mark) if reached.contains_key(mark.as_str()) => mark.clone(),
@@ -103,6 +115,21 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
     }
     terminal.object("promoted", &serde_json::json!({ "id": bug.id, "file": path.display().to_string(), "mark": mark }));
     Ok(Exit::Passed)
+}
+
+/// Whether new trials of its route still show a bug. If they cannot tell, its plan is still worth keeping.
+fn is_found_anew(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::Result<bool> {
+    match Rechecker::default().check(terminal, bug)? {
+        Rechecked::Fails(violated) => {
+            terminal.aside(format_args!("a new trial still shows {}: {}", bug.id, readable(told(&violated.message))));
+            Ok(true)
+        }
+        Rechecked::Quiet(standing) => {
+            terminal.aside(format_args!("{}: {}", standing.state.word(), readable(&standing.reason)));
+            standing.save_in(&base.path(bug));
+            Ok(standing.state == State::Accepted)
+        }
+    }
 }
 
 /// The most specific mark: one that not every campaign reaches, and of these the one that was reached least often.

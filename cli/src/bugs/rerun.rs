@@ -1,13 +1,23 @@
 //! `dacapo bugs rerun`: whether saved bugs still fail.
 
+use dacapo_core::readable::readable;
 use dacapo_harness::{
-    Runner, campaign::examination::Examination, engine::phases::BEYOND_LIMITS, neighbours::Nearby,
+    Runner,
+    bugbase::standing::Standing,
+    campaign::examination::Examination,
+    engine::phases::BEYOND_LIMITS,
+    finding::{State, told},
+    neighbours::Nearby,
     simulation::Acceptance,
 };
 use dacapo_sim::{BugBase, Plan, RunOptions, bugbase::KnownBug};
 use serde::Serialize;
 
-use super::{RerunArguments, all, mended, named};
+use super::{
+    RerunArguments, mended, named,
+    recheck::{Rechecked, Rechecker},
+    save,
+};
 use crate::{
     exit::{Exit, Usage},
     sim_command::accepted,
@@ -41,13 +51,24 @@ enum RerunResult {
 }
 
 impl RerunResult {
+    /// A trial that meets a limit, as when its request is refused now, leaves the verdict to new trials.
+    fn is_failure(&self, is_trial: bool) -> bool {
+        match self {
+            Self::PassesNow => false,
+            Self::FailsOtherwise { property, .. } => !(is_trial && property == BEYOND_LIMITS),
+            Self::StillFails { .. } | Self::FailsNearby { .. } => true,
+        }
+    }
+
     fn words(&self) -> String {
         match self {
-            Self::StillFails { message } => format!("{}: {message}", bad("still fails")),
+            Self::StillFails { message } => format!("{}: {}", bad("still fails"), told(message)),
             Self::FailsOtherwise { property, message } if property == BEYOND_LIMITS => {
                 format!("{}: {message}", bad("undecided"))
             }
-            Self::FailsOtherwise { property, message } => format!("{} {property}: {message}", bad("now violates")),
+            Self::FailsOtherwise { property, message } => {
+                format!("{} {property}: {}", bad("now violates"), told(message))
+            }
             Self::FailsNearby { .. } => "passes with this timing".to_owned(),
             Self::PassesNow => good("passes now"),
         }
@@ -65,11 +86,14 @@ struct RerunLine<'a> {
     /// The inputs that differ.
     differences: Vec<String>,
     accepted: Option<Acceptance>,
+    #[serde(flatten)]
+    standing: Standing,
+    warning: Option<String>,
 }
 
-/// What a bug comes to.
+/// What a bug means for the exit code.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum Ending {
     Passes,
     Accepted,
     Undecided,
@@ -78,19 +102,24 @@ enum Standing {
 
 /// Runs bugs again.
 pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &RerunArguments) -> anyhow::Result<Exit> {
-    let bugs = if arguments.ids.is_empty() {
-        all(terminal, base)?
+    let (bugs, unreadable) = if arguments.ids.is_empty() {
+        let contents = base.contents()?;
+        (contents.bugs, contents.unreadable)
     } else {
-        arguments.ids.iter().map(|id| named(base, id)).collect::<anyhow::Result<_>>()?
+        (arguments.ids.iter().map(|id| named(base, id)).collect::<anyhow::Result<_>>()?, Vec::new())
     };
-    // A bug that cannot be run does not keep the others from being told.
-    let results: Vec<_> = bugs.iter().map(|bug| one(terminal, base, bug)).collect();
-    let standings = results.into_iter().collect::<anyhow::Result<Vec<_>>>()?;
-    let [failing, undecided, accepted] = [Standing::Fails, Standing::Undecided, Standing::Accepted]
-        .map(|wanted| standings.iter().filter(|it| **it == wanted).count());
+    // A bug that cannot be read or run does not keep the others from being told.
+    let mut rechecker = Rechecker::default();
+    let results: Vec<_> = bugs.iter().map(|bug| one(terminal, base, bug, &mut rechecker)).collect();
+    let endings = results.into_iter().collect::<anyhow::Result<Vec<_>>>()?;
+    if !unreadable.is_empty() {
+        return Err(Usage::error(unreadable.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")));
+    }
+    let [failing, undecided, accepted] = [Ending::Fails, Ending::Undecided, Ending::Accepted]
+        .map(|wanted| endings.iter().filter(|it| **it == wanted).count());
     let bugs = count(bugs.len() as u64, "bug", "bugs");
     if failing == 0 && undecided > 0 {
-        terminal.line(format_args!("{}: {undecided} of {bugs} ran with other variables", bad("inconclusive")));
+        terminal.line(format_args!("{}: {undecided} of {bugs} stayed undecided", bad("inconclusive")));
         return Ok(Exit::Inconclusive);
     }
     if failing == 0 {
@@ -109,44 +138,99 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &RerunArgument
     Ok(Exit::Violated)
 }
 
-/// Runs the plans of a bug, and prints what they show.
-fn one(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::Result<Standing> {
+/// Runs the plans of a bug, prints what they show, and saves its state.
+fn one(terminal: &Terminal, base: &BugBase, bug: &KnownBug, rechecker: &mut Rechecker) -> anyhow::Result<Ending> {
     let subject = Subject::named(&bug.scenario)?;
-    let runner = subject.runner()?;
+    let (runner, is_trial) = (subject.runner()?, bug.plan.details().trial.is_some());
     let changes = mended::Changes::of(&subject, bug, &base.path(bug));
-    let mut found = rerun(&*runner, bug, &bug.plan)?;
-    let mut small = bug.small.as_ref().map(|small| rerun(&*runner, bug, &small.plan)).transpose()?;
-    let passes = found == RerunResult::PassesNow && small.as_ref().is_none_or(|it| *it == RerunResult::PassesNow);
-    let nearby = passes.then(|| mended::nearby(&*runner, bug, bug.smallest(), &changes));
-    if let Some(Nearby::Fails { message, .. }) = &nearby {
-        *small.as_mut().unwrap_or(&mut found) = RerunResult::FailsNearby { message: message.clone() };
+    let (mut found, warning) = rerun(&*runner, bug, &bug.plan)?;
+    let (mut small, of_small) = bug.small.as_ref().map(|small| rerun(&*runner, bug, &small.plan)).transpose()?.unzip();
+    let warning = of_small.unwrap_or(warning).filter(|_| !is_trial);
+    let fails = small.iter().chain([&found]).any(|result| result.is_failure(is_trial));
+    let accepted = if fails { acceptance(&subject, &*runner, bug)? } else { None };
+    let decision = match &accepted {
+        Some(acceptance) => Decision::quiet(Standing::new(State::Accepted, &acceptance.reason)),
+        None if fails => {
+            Decision::failing(None, if changes.inputs.is_empty() { String::new() } else { changes.to_string() })
+        }
+        None if is_trial && !changes.is_other_setting() => match rechecker.check(terminal, bug)? {
+            Rechecked::Fails(violated) => {
+                save::renew(base, bug.clone(), &subject, &violated);
+                let told = readable(told(&violated.message));
+                let words = format!("{}: a new trial shows it, and is its plan now: {told}", bad("not fixed"));
+                Decision::failing(Some(violated.message.clone()), words)
+            }
+            Rechecked::Quiet(standing) if standing.state == State::Accepted => Decision::quiet(standing),
+            // The test may no longer send the very request that has failed.
+            Rechecked::Quiet(standing) => Some(Decision::by_timings(&subject, &*runner, bug, &changes)?)
+                .filter(|nearby| nearby.ending == Ending::Fails)
+                .unwrap_or_else(|| Decision::quiet(standing)),
+        },
+        None => Decision::by_timings(&subject, &*runner, bug, &changes)?,
+    };
+    let Decision { standing, ending, words, nearby } = decision;
+    if let Some(message) = nearby {
+        *small.as_mut().unwrap_or(&mut found) = RerunResult::FailsNearby { message };
     }
-    terminal.line(format_args!("{}  {}", strong(&bug.id), bug.property));
+    standing.save_in(&base.path(bug));
+    terminal.line(format_args!("{}  {}", strong(&bug.id), bug.identity()));
     terminal.item(format_args!("  original plan  {}", found.words()));
     if let Some(small) = &small {
         terminal.item(format_args!("  smallest plan  {}", small.words()));
     }
-    if let Some(nearby) = &nearby {
-        terminal.item(format_args!("  {}", mended::verdict(&subject, nearby, bug, &changes)?));
-    } else if !changes.inputs.is_empty() {
-        terminal.item(format_args!("  {changes}"));
+    if !words.is_empty() {
+        terminal.item(format_args!("  {words}"));
     }
-    let accepted = if passes { None } else { acceptance(&subject, &*runner, bug)? };
-    let standing = match (&accepted, nearby) {
-        (Some(finding), _) => {
-            terminal.item(format_args!("  accepted: {}", finding.reason));
-            Standing::Accepted
-        }
-        (None, Some(Nearby::Passes(_))) if changes.is_other_setting() => Standing::Undecided,
-        (None, Some(Nearby::Passes(_))) => Standing::Passes,
-        _ => Standing::Fails,
-    };
+    if let Some(warning) = &warning {
+        terminal.item(format_args!("  {}: {warning}", strong("warning")));
+    }
     let (changes, differences) = (changes.summary, changes.inputs.all());
-    terminal.object(
-        "rerun",
-        &RerunLine { id: &bug.id, property: &bug.property, found, small, changes, differences, accepted },
-    );
-    Ok(standing)
+    let (id, property) = (&bug.id, &bug.property);
+    terminal
+        .object("rerun", &RerunLine { id, property, found, small, changes, differences, accepted, standing, warning });
+    Ok(ending)
+}
+
+/// What a bug comes to.
+struct Decision {
+    standing: Standing,
+    ending: Ending,
+    words: String,
+    /// The message of another plan that shows it.
+    nearby: Option<String>,
+}
+
+impl Decision {
+    fn failing(nearby: Option<String>, words: String) -> Self {
+        Self { standing: Standing::new(State::Known, ""), ending: Ending::Fails, words, nearby }
+    }
+
+    fn quiet(standing: Standing) -> Self {
+        let (ending, word) = match standing.state {
+            State::Fixed => (Ending::Passes, good("fixed")),
+            State::Accepted => (Ending::Accepted, "accepted".to_owned()),
+            other => (Ending::Undecided, bad(other.word())),
+        };
+        let words = format!("{word}: {}", readable(&standing.reason));
+        Self { standing, ending, words, nearby: None }
+    }
+
+    fn by_timings(
+        subject: &Subject,
+        runner: &dyn Runner,
+        bug: &KnownBug,
+        changes: &mended::Changes,
+    ) -> anyhow::Result<Self> {
+        let nearby = mended::nearby(runner, bug, bug.smallest(), changes);
+        let words = mended::verdict(subject, &nearby, bug, changes)?;
+        let (state, ending) = match nearby {
+            Nearby::Fails { message, .. } => return Ok(Self::failing(Some(message), words)),
+            Nearby::Passes(_) if changes.is_other_setting() => (State::Undecided, Ending::Undecided),
+            Nearby::Passes(_) if changes.is_any => (State::Fixed, Ending::Passes),
+            Nearby::Passes(_) => (State::Undecided, Ending::Passes),
+        };
+        Ok(Self { standing: Standing::new(state, format!("it passes; {changes}")), ending, words, nearby: None })
+    }
 }
 
 /// The accepted finding that a bug is, if a campaign would fail with neither of its plans.
@@ -163,10 +247,12 @@ fn acceptance(subject: &Subject, runner: &dyn Runner, bug: &KnownBug) -> anyhow:
     Ok(met)
 }
 
-fn rerun(runner: &dyn Runner, bug: &KnownBug, plan: &Plan) -> anyhow::Result<RerunResult> {
+/// Also returns the warning of a plan that passes without reaching its fault.
+fn rerun(runner: &dyn Runner, bug: &KnownBug, plan: &Plan) -> anyhow::Result<(RerunResult, Option<String>)> {
     let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
     let outcome = runner.run(plan, &options).map_err(|error| Usage::error(format!("{}: {error}", bug.id)))?;
-    Ok(match outcome.violation {
+    let warning = mended::missed_fault(&outcome, bug.small.is_some()).filter(|_| outcome.passed());
+    let result = match outcome.violation {
         None => RerunResult::PassesNow,
         Some(violation) if bug.is_like(runner.scenario(), plan, violation.property, &violation.message) => {
             RerunResult::StillFails { message: violation.message }
@@ -174,5 +260,6 @@ fn rerun(runner: &dyn Runner, bug: &KnownBug, plan: &Plan) -> anyhow::Result<Rer
         Some(violation) => {
             RerunResult::FailsOtherwise { property: violation.property.to_owned(), message: violation.message }
         }
-    })
+    };
+    Ok((result, warning))
 }

@@ -5,7 +5,7 @@ use std::{path::Path, sync::Once};
 use dacapo_harness::{
     Engine, Plan,
     bugbase::{
-        Added, Provenance as Origin,
+        Added, BugBase, KnownBug, Provenance as Origin,
         saver::{FailureSaver, Kept},
     },
     report::{FailureReport, Violated},
@@ -43,28 +43,43 @@ pub(crate) fn keep(
         terminal.note(note);
     };
     let kept = saver.keep(&*runner, plan.clone(), engine, violated, &|| origin(provenance, subject), &note)?;
-    for Added { bug, path, is_new } in kept.otherwise.iter().chain([&kept.added]) {
-        let small = bug.small.as_ref().map(|small| {
-            serde_json::json!({
-                "operations": small.plan.operation_count(),
-                "faults": small.plan.faults.len(),
-                "minimality": small.minimality,
-            })
-        });
-        terminal.object(
-            "bug",
-            &serde_json::json!({
-                "id": bug.id,
-                "seed": bug.seed,
-                "property": bug.property,
-                "file": path.display().to_string(),
-                "new": is_new,
-                "count": bug.count,
-                "small": small,
-            }),
-        );
-    }
+    kept.otherwise.iter().chain([&kept.added]).for_each(|added| tell(terminal, added));
     Ok(kept)
+}
+
+fn tell(terminal: &Terminal, Added { bug, path, is_new }: &Added) {
+    let small = bug.small.as_ref().map(|small| {
+        serde_json::json!({
+            "operations": small.plan.operation_count(),
+            "faults": small.plan.faults.len(),
+            "minimality": small.minimality,
+        })
+    });
+    terminal.object(
+        "bug",
+        &serde_json::json!({
+            "id": bug.id,
+            "seed": bug.seed,
+            "property": bug.property,
+            "file": path.display().to_string(),
+            "new": is_new,
+            "count": bug.count,
+            "small": small,
+        }),
+    );
+}
+
+/// Counts one more seed of a bug that was kept.
+pub(crate) fn count_again(terminal: &Terminal, saver: &FailureSaver, added: &mut Added) -> anyhow::Result<()> {
+    let counted = saver.count_again(&added.bug)?;
+    tell(terminal, &counted);
+    added.bug = counted.bug;
+    Ok(())
+}
+
+/// Gives a bug the plan that shows it today. In a directory that cannot be written, it keeps its former one.
+pub(crate) fn renew(base: &BugBase, bug: KnownBug, subject: &Subject, violated: &Violated) {
+    let _ = base.renew(bug, violated, origin(&Provenance::here(), subject), &inputs::of(subject));
 }
 
 /// Tells the saver what failures are found with. A wrong acceptance is refused before a campaign begins.

@@ -28,6 +28,9 @@ pub(crate) struct PlanArguments {
     /// Plant this bug and see it found; needs a build with `--features planted-bugs`
     #[arg(long, value_name = "NAME")]
     pub(crate) bug: Option<String>,
+    /// The seed is of a campaign with --strict
+    #[arg(long)]
+    pub(crate) strict: bool,
     /// The directory in which failures are saved
     #[arg(long, value_name = "DIR", default_value = DIRECTORY)]
     pub(crate) bugs: PathBuf,

@@ -65,7 +65,7 @@ impl PlanArguments {
 
     fn drawn(&self, terminal: &Terminal, seed: Seed) -> anyhow::Result<(Subject, NamedPlan)> {
         let subject = self.run.subject(terminal, self.scenario.as_deref())?;
-        let config = CampaignConfig::new(&subject, &self.run.profile_of(&subject), None, false)?;
+        let config = CampaignConfig::new(&subject, &self.run.profile_of(&subject), None, false)?.strict_if(self.strict);
         let plan = config.plan(&*subject.scenario()?, seed)?;
         Ok((subject, NamedPlan { plan, known: None, found_on: None }))
     }

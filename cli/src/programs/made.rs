@@ -12,7 +12,7 @@ use std::{
 
 use anyhow::{Context as _, bail, ensure};
 use dacapo_core::ServiceName;
-use dacapo_harness::{Plan, Profile, RunOptions, Runner, recorder::Keep};
+use dacapo_harness::{Family, Plan, Profile, RunOptions, Runner, finding::Place, recorder::Keep};
 use dacapo_programs::{
     ALL_TRIAL_PROPERTIES, BUILT_IN_PROPERTIES, Checker, Compose, ComposeError, Program, ProgramRunner, ProgramScenario,
     Test, TrialRuns, Warning, lua::LuaScenario, try_executable,
@@ -124,6 +124,16 @@ fn runs(named: &Programs) -> anyhow::Result<Arc<TrialRuns>> {
     let Made { programs, recovery, test, .. } = made(named)?;
     let runs = TrialRuns::of(&programs, recovery, test)?;
     Ok(Arc::clone(named.made.runs.get_or_init(|| runs)))
+}
+
+/// The places at which the trial of a plan can find a violation.
+pub(crate) fn visible(named: &Programs, plan: &Plan) -> anyhow::Result<BTreeSet<Place>> {
+    Ok(runs(named)?.visible(plan))
+}
+
+/// A kind of fault that a saved plan has, and that their campaign with this profile leaves out.
+pub(crate) fn left_out_of(named: &Programs, plan: &Plan, profile: &Profile) -> anyhow::Result<Option<Family>> {
+    Ok(dacapo_programs::left_out_of(plan, &made(named)?.programs, profile))
 }
 
 /// What trials judge: names and sentences.

@@ -1,8 +1,8 @@
 //! Where programs cannot be simulated.
 
-use std::path::PathBuf;
+use std::{collections::BTreeSet, path::PathBuf};
 
-use dacapo_harness::{Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner};
+use dacapo_harness::{Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner, finding::Place};
 use dacapo_properties::Scenario;
 
 use crate::exit::Usage;
@@ -91,6 +91,16 @@ pub(crate) fn warnings() -> Vec<(&'static str, &'static str)> {
 
 /// There are no programs to keep.
 pub(super) type Kept = ();
+
+/// The places at which the trial of a plan can find a violation.
+pub(crate) fn visible(_: &super::Programs, _: &Plan) -> anyhow::Result<BTreeSet<Place>> {
+    refused()
+}
+
+/// A kind of fault that a saved plan has, and that their campaign leaves out.
+pub(crate) fn left_out_of(_: &super::Programs, _: &Plan, _: &Profile) -> anyhow::Result<Option<Family>> {
+    refused()
+}
 
 /// What trials judge: names and sentences.
 pub(crate) fn trial_properties() -> &'static [(&'static str, &'static str)] {

@@ -25,8 +25,8 @@ use dacapo_harness::{plan::ImagePin, simulation::Acceptance};
 pub(crate) use discovery::compose_files;
 pub(crate) use flags::ProgramArguments;
 pub(crate) use made::{
-    Attended, CARRIED_IMAGES, Suite, can_meet, container_tool, draw, learning_progress, properties, runner, scenario,
-    suite, trial_properties, try_one, warnings,
+    Attended, CARRIED_IMAGES, Suite, can_meet, container_tool, draw, learning_progress, left_out_of, properties, runner, scenario, suite,
+    trial_properties, try_one, visible, warnings,
 };
 
 use crate::sim_command::ShapeArguments;
@@ -90,6 +90,14 @@ impl Programs {
             || self.workload.is_none()
                 && self.arguments.client.is_empty()
                 && *self.has_composed_test.get_or_init(|| self.composed().has_test)
+    }
+
+    /// Whether others start the same programs, and have them asked in the same way. Variables and images may differ.
+    pub(crate) fn is_like(&self, other: &Self) -> bool {
+        let files = |it: &Self| Vec::from_iter(it.arguments.compose.iter().map(|file| std::path::absolute(file).ok()));
+        let (own, others) = (&self.arguments, &other.arguments);
+        (files(self), &own.program, &own.client, &own.with_bus, &own.services, &self.workload)
+            == (files(other), &others.program, &others.client, &others.with_bus, &others.services, &other.workload)
     }
 
     /// The line that tells at which date their runs begin.

@@ -77,6 +77,12 @@ impl CampaignConfig {
         })
     }
 
+    /// The same with the plans of a strict campaign, or without.
+    pub(crate) fn strict_if(self, is_strict: bool) -> Self {
+        let (is_of_programs, has_test) = (self.subject.is_programs(), self.subject.has_test());
+        Self { strict_folders: is_strict && is_of_programs && !has_test, strict_trials: is_strict && has_test, ..self }
+    }
+
     /// The same with engines that can run its profile.
     pub(crate) fn fitted(self) -> anyhow::Result<Self> {
         Ok(Self { engines: self.engines.for_profile(&profile::named(&self.profile)?), ..self })

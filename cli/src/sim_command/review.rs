@@ -1,6 +1,36 @@
 //! What a campaign shows of the project's earlier findings.
+//!
+//! * A bug is **known** if its plan or any seed fails in its way. It is reported once, by the seed if there is one.
+//! * A finding **follows a rename**. If neither application nor test has its route any more, another route with the same property
+//!   and place takes it over. If no trial can see its place any more, another place with the same route and property does.
+//! * A saved bug that does not fail is **accepted**, **fixed** (`bugs::retrial`) or **undecided**. A fixed one stays so until it fails.
+//! * A promoted bug is named only if it fails, or could not be tried.
 
-use crate::bugs::state::QuietFinding;
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
+
+use dacapo_core::readable::readable;
+use dacapo_harness::{
+    BugBase, Plan,
+    bugbase::{Added, standing::Standing},
+    campaign::{
+        result::{SeedFailure, SeedResult, violated_in},
+        tally::Tally,
+    },
+    finding::{self, Identity, State},
+};
+
+use super::{
+    accepted,
+    earlier::{Earlier, Replay},
+    some_of,
+};
+use crate::{
+    bugs::{save, state::QuietFinding},
+    subject::Subject,
+};
 
 /// What has become of saved, promoted and accepted findings.
 #[derive(Default)]
@@ -9,4 +39,147 @@ pub(crate) struct Review {
     pub(crate) quiet: Vec<QuietFinding>,
     /// Sentences on acceptances that match nothing, and on bugs that do not fit the campaign.
     pub(crate) warnings: Vec<String>,
+    /// The failures that are earlier bugs, by their positions in the tally, each with its file if it is promoted.
+    known: BTreeMap<usize, Option<PathBuf>>,
+    /// When the first partition began. What was saved since then is new.
+    pub(super) began: Option<String>,
+}
+
+impl Review {
+    /// Adds the bugs to the tally that only their own plans have found, and saves the states of those that do not fail.
+    pub(super) fn of(all: &[Earlier], subject: &Subject, tally: &mut Tally, bugs: &Path) -> anyhow::Result<Self> {
+        for result in all.iter().filter_map(Earlier::failure) {
+            if position_of_same(subject, tally, result)?.is_none() {
+                tally.add_saved(explained(subject, result));
+            }
+        }
+        let (mut review, mut by_warning) = (Self::default(), BTreeMap::<String, Vec<String>>::new());
+        let identities: Vec<Option<Identity>> =
+            tally.failed.iter().map(|result| result.violated().map(Identity::of_violated)).collect();
+        let found = |is_it: &dyn Fn(&Identity) -> bool| identities.iter().position(|it| it.as_ref().is_some_and(is_it));
+        for earlier in all {
+            let mut position = match &earlier.replay {
+                _ if earlier.is_covered => None,
+                Replay::Fails { result, is_same: true } => position_of_same(subject, tally, result)?,
+                _ => found(&|later| earlier.identity.is_like(later)),
+            };
+            if position.is_none() && !earlier.is_covered {
+                position =
+                    found(&|later| is_renamed(earlier, later) && all.iter().all(|it| !it.identity.is_like(later)));
+                let (base, violated) = (BugBase::at(bugs), position.and_then(|it| tally.failed[it].violated()));
+                if let (Some(violated), Ok(bug)) = (violated, base.get(&earlier.name())) {
+                    save::renew(&base, bug, subject, violated);
+                }
+            }
+            if let Some(position) = position {
+                review.known.entry(position).or_insert_with(|| earlier.id.is_none().then(|| earlier.file.clone()));
+                continue;
+            }
+            if let Some(warning) = warning_of(earlier, subject) {
+                by_warning.entry(warning).or_default().push(earlier.name());
+            }
+            review.settle(earlier, tally, bugs);
+        }
+        for (warning, names) in by_warning {
+            review.warnings.push(readable(&format!("{}: {warning}", some_of(names.into_iter()))).to_string());
+        }
+        for (identity, reason) in tally.accepted.iter().cloned() {
+            if !review.quiet.iter().any(|saved| saved.state == State::Accepted && saved.identity.is_like(&identity)) {
+                review.quiet.push(QuietFinding { identity, state: State::Accepted, bug: None, reason });
+            }
+        }
+        review.quiet.sort_by_key(|finding| (finding.state, finding.identity.rank()));
+        Ok(review)
+    }
+
+    /// Names the acceptances that have matched nothing in a complete campaign.
+    pub(super) fn name_unused(&mut self, all: &[Earlier], subject: &Subject, tally: &Tally) -> anyhow::Result<()> {
+        let used = tally.cut_short.by_finding();
+        for acceptance in accepted::of(subject)? {
+            let is_replayed = all.iter().any(|it| matches!(&it.replay, Replay::Accepted(own) if *own == acceptance));
+            if !is_replayed && !used.contains_key(&acceptance) {
+                self.warnings.push(format!(
+                    "the acceptance of {} for {:?} ({}) matches nothing in this campaign; remove it if its finding is fixed",
+                    readable(&acceptance.property),
+                    acceptance.message,
+                    readable(&acceptance.reason),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// The state of the failure at this position of the tally, and the file of its promoted bug.
+    pub(super) fn of_failure(&self, position: usize, added: &Added) -> (State, Option<PathBuf>) {
+        let is_of_partition = self.began.as_ref().is_some_and(|began| *began <= added.bug.first_seen);
+        match self.known.get(&position) {
+            None if added.is_new || is_of_partition => (State::New, None),
+            known => (State::Known, known.cloned().flatten()),
+        }
+    }
+
+    /// Gives its state to a saved bug that was tried and does not fail. A partition leaves that to the merge.
+    fn settle(&mut self, earlier: &Earlier, tally: &Tally, bugs: &Path) {
+        let Earlier { id, identity, replay, retrial, .. } = earlier;
+        if id.is_none() || tally.is_part {
+            return;
+        }
+        let file = bugs.join(earlier.file.file_name().unwrap_or_default());
+        let accepted = tally.accepted.iter().find(|(later, _)| identity.is_like(later));
+        let mut standing = match (replay, accepted, retrial) {
+            (_, Some((_, reason)), _) => Standing::new(State::Accepted, reason),
+            (Replay::NotRun | Replay::Unfit(_), ..) => return,
+            (Replay::Accepted(acceptance), ..) if earlier.is_covered => {
+                Standing::new(State::Accepted, &acceptance.reason)
+            }
+            (Replay::Fails { .. }, ..) => Standing::new(State::Undecided, "its plan fails in another way now"),
+            (.., Some(retrial)) => retrial.standing(&identity.property, tally),
+            (Replay::Undecided(why), ..) => Standing::new(State::Undecided, why),
+            _ => Standing::new(State::Undecided, "its plan passes; `dacapo bugs rerun` tells whether it is fixed"),
+        };
+        if standing.state == State::Undecided && earlier.failure().is_none() {
+            standing = Standing::saved_in(&file).filter(|former| former.state == State::Fixed).unwrap_or(standing);
+        }
+        standing.save_in(&file);
+        let (identity, bug) = (identity.clone(), id.clone());
+        self.quiet.push(QuietFinding { identity, state: standing.state, bug, reason: standing.reason });
+    }
+}
+
+fn position_of_same(subject: &Subject, tally: &Tally, result: &SeedResult) -> anyhow::Result<Option<usize>> {
+    let scenario = subject.scenario()?;
+    let is_same = |other: &SeedResult| {
+        result.violated().zip(other.violated()).is_some_and(|(own, other)| finding::is_same(&*scenario, own, other))
+    };
+    Ok(tally.failed.iter().position(is_same))
+}
+
+/// With its story, if a further run tells that.
+fn explained(subject: &Subject, result: &SeedResult) -> SeedResult {
+    let again = || {
+        let plan = Plan::from_json(&result.violated()?.plan).ok()?;
+        violated_in(&*subject.runner().ok()?, &plan, result.engine).ok()?
+    };
+    let mut explained = result.clone();
+    explained.failure = again().map(SeedFailure::Violated).or(explained.failure);
+    explained
+}
+
+fn is_renamed(Earlier { identity, replay, retrial, .. }: &Earlier, later: &Identity) -> bool {
+    let Some(retrial) = retrial.as_ref().filter(|_| identity.property == later.property) else { return false };
+    if retrial.is_route_gone {
+        return matches!(replay, Replay::Undecided(_)) && identity.shares_place(later);
+    }
+    retrial.unseen.is_some() && identity.route == later.route
+}
+
+fn warning_of(earlier: &Earlier, subject: &Subject) -> Option<String> {
+    let is_promoted = earlier.id.is_none();
+    match &earlier.replay {
+        Replay::Unfit(why) => Some(format!("not tried in this campaign: {why}")),
+        Replay::Undecided(why) if is_promoted => Some(format!("undecided: {why}")),
+        // New trials decide a saved one.
+        Replay::Passes(missed) if is_promoted || !subject.has_test() => missed.clone(),
+        _ => None,
+    }
 }

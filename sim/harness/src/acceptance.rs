@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use crate::{
     fault::{Family, Fault, Harm},
+    finding::{self, Identity},
     plan::Plan,
     report::Violated,
 };
@@ -35,6 +36,9 @@ pub struct Acceptance {
     /// The [faults that it needs](Self::after()).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
+    /// [What may differ](Self::differs()) in a trial. If it is empty, anything may.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differs: Vec<String>,
     /// Why it is accepted.
     pub reason: String,
 }
@@ -42,7 +46,16 @@ pub struct Acceptance {
 impl Acceptance {
     /// Accepts the violations of a property that have this [message](Self::message).
     pub fn new(property: &str, message: &str, reason: &str) -> Self {
-        Self { property: property.to_owned(), message: message.to_owned(), after: None, reason: reason.to_owned() }
+        let [property, message, reason] = [property, message, reason].map(str::to_owned);
+        Self { property, message, after: None, differs: Vec::new(), reason }
+    }
+
+    /// Names a place that may differ from calm runs, as the report of a trial prints it: `likes of GET /stats`. A trial in which
+    /// a value differs that is not named is a finding of its own.
+    #[must_use]
+    pub fn differs(mut self, place: &str) -> Self {
+        self.differs.push(place.to_owned());
+        self
     }
 
     /// Accepts them only after faults of a kind, such as `power-cut` or `power-cut of db`. The plan is then run once more
@@ -71,6 +84,14 @@ impl Acceptance {
         Ok(self)
     }
 
+    /// The one that covers a finding of trials and no other, still without a reason.
+    #[doc(hidden)]
+    pub fn of_finding(identity: &Identity) -> Option<Self> {
+        // Many trials of a route find the same, each in other words.
+        let message = format!("{} was **", identity.route.as_ref()?);
+        Some(Self { differs: identity.differs(), ..Self::new(&identity.property, &message, "") })
+    }
+
     /// The one that fits a violation in this plan, still without a reason. Unless the plan is shrunk, its fault is a guess.
     /// There is none for a promise of the bus, which only a bug of Dacapo breaks.
     #[doc(hidden)]
@@ -78,9 +99,8 @@ impl Acceptance {
         if PROMISES.iter().any(|promise| promise.name == violated.property) {
             return None;
         }
-        // Many trials of a route find the same, each in other words.
-        if let Some(trial) = plan.details().trial.filter(|trial| violated.message.starts_with(&trial.route)) {
-            return Some(Self::new(&violated.property, &format!("{} **", trial.route), ""));
+        if let Some(own) = Self::of_finding(&Identity::of(plan, &violated.property, &violated.message)) {
+            return Some(own);
         }
         let line = |fault: &Fault| violated.faults.iter().find(|line| line.fault == fault.id);
         let likelihood = |fault: &&Fault| {
@@ -108,20 +128,29 @@ impl Acceptance {
         let [property, message, reason] =
             [&self.property, &self.message, &self.reason].map(|it| Value::from(it.as_str()));
         let after = self.after.as_deref().map(|it| format!(r#", "after": {}"#, Value::from(it))).unwrap_or_default();
-        format!(r#"{{ "property": {property}, "message": {message}{after}, "reason": {reason} }}"#)
+        let differs = match &self.differs[..] {
+            [] => String::new(),
+            places => format!(r#", "differs": {}"#, Value::from(places)),
+        };
+        format!(r#"{{ "property": {property}, "message": {message}{after}{differs}, "reason": {reason} }}"#)
     }
 
     /// The call that adds it to a simulation.
     pub(crate) fn to_rust(&self) -> String {
         let after = self.after.as_ref().map(|faults| format!(".after({faults:?})")).unwrap_or_default();
-        format!(".accept(Acceptance::new({:?}, {:?}, {:?}){after})", self.property, self.message, self.reason)
+        let differs = self.differs.iter().map(|place| format!(".differs({place:?})")).collect::<Vec<_>>().concat();
+        format!(".accept(Acceptance::new({:?}, {:?}, {:?}){after}{differs})", self.property, self.message, self.reason)
     }
 
     /// Whether a violation in this plan looks like it. Only a further run shows whether its faults are the cause.
     #[doc(hidden)]
     pub fn fits(&self, plan: &Plan, property: &str, message: &str) -> bool {
-        self.property == property
-            && pattern::matches(&self.message, message)
+        if self.property != property {
+            return false;
+        }
+        let identity = Identity::of(plan, property, message);
+        pattern::matches(&self.message, if identity.route.is_some() { finding::told(message) } else { message })
+            && (self.differs.is_empty() || identity.is_within(&self.differs))
             && (self.after.is_none() || !self.faults_in(plan).is_empty())
     }
 

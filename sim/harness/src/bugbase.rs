@@ -2,13 +2,16 @@
 //!
 //! Each file contains the violated property, the original plan, the smallest plan that fails the same way, and where
 //! they come from. Two failures are the same bug if they violate the same property in the same way, and the smallest plan
-//! of the first still fails; then the second one is only counted. Bugs are never deleted automatically: a fixed one is
+//! of the first still fails; then the second one is only counted. Those of trials are the same if they have the same
+//! route and property, and differ at the same place. Bugs are never deleted automatically: a fixed one is
 //! promoted to a regression.
 
 #[doc(hidden)]
 pub mod inputs;
 #[doc(hidden)]
 pub mod saver;
+#[doc(hidden)]
+pub mod standing;
 
 use std::{
     fs, io,
@@ -19,11 +22,13 @@ use dacapo_core::{digest::digest_of, text_file};
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
-use self::inputs::Inputs;
+use self::{inputs::Inputs, standing::Standing};
 use crate::{
     engine::Engine,
+    finding::Identity,
     plan::{Plan, PlanError},
     secrets,
+    report::Violated,
     shrink::{Kinds, Minimality},
 };
 
@@ -33,6 +38,9 @@ pub const VERSION: u32 = 5;
 
 /// How a bug's id begins, so that nobody takes it for a seed.
 const ID_PREFIX: &str = "bug-";
+
+/// Opens the member `provenance` in the file of a bug.
+const PROVENANCE: &str = "\n  \"provenance\": {";
 
 /// Where a finding comes from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,7 +91,8 @@ pub struct Finding {
 pub struct KnownBug {
     /// [`VERSION`].
     pub version: u32,
-    /// Its name: a short hash of the property and the smallest plan when it was found first.
+    /// Its name: a short hash of the property and the smallest plan when it was found first. For a trial, its route
+    /// and the fields that differ stand for the plan.
     pub id: String,
     /// The property that broke.
     pub property: String,
@@ -120,10 +129,26 @@ impl KnownBug {
 
     /// Whether a plan that violates this property with this message fails in the same way as the bug did.
     pub fn is_like(&self, scenario: &dyn Scenario, plan: &Plan, property: &str, message: &str) -> bool {
+        let identity = self.identity();
+        if identity.route.is_some() {
+            return identity.is_like(&Identity::of(plan, property, message));
+        }
         self.property == property && self.scenario == plan.scenario && self.plan.bug == plan.bug && {
             let kinds = Kinds::in_plans(scenario, &[&self.plan, plan]);
             kinds.of(property, message) == kinds.of(property, &self.message)
         }
+    }
+
+    /// What it is known by.
+    #[doc(hidden)]
+    pub fn identity(&self) -> Identity {
+        Identity::of(&self.plan, &self.property, &self.message)
+    }
+
+    /// The same bug with the plan that shows it today. An edit may have moved the steps of its former plans.
+    fn with_plan(self, plan: Plan, message: &str, provenance: Provenance) -> Self {
+        let (scenario, seed) = (plan.scenario.clone(), plan.seed);
+        Self { scenario, seed, plan, small: None, message: message.to_owned(), provenance, ..self }
     }
 
     fn is(&self, finding: &Finding) -> bool {
@@ -334,6 +359,7 @@ impl BugBase {
         }
         let is_same = |bug: &KnownBug| {
             bug.id == other.id
+                || bug.identity().is_like(&other.identity())
                 || (bug.property == other.property
                     && bug.engine == other.engine
                     && bug.smallest().is_like(other.smallest()))
@@ -341,7 +367,7 @@ impl BugBase {
         let Some(mut bug) = self.contents()?.bugs.into_iter().find(is_same) else { return self.save(other, true) };
         bug.count = bug.count.max(other.count);
         bug.last_seen = bug.last_seen.max(other.last_seen);
-        bug.small = smaller(bug.small, other.small);
+        bug.small = smaller(bug.small, other.small.filter(|small| small.plan.scenario == bug.scenario));
         self.save(bug, false)
     }
 
@@ -357,6 +383,19 @@ impl BugBase {
         let path = self.path(&bug);
         self.write(&path, &bug)?;
         Ok(path)
+    }
+
+    /// Gives a bug the plan that shows it today, with what that was found with.
+    #[doc(hidden)]
+    pub fn renew(
+        &self,
+        bug: KnownBug,
+        now: &Violated,
+        origin: Provenance,
+        inputs: &Inputs,
+    ) -> Result<(), BugBaseError> {
+        let bug = bug.with_plan(Plan::from_json(&now.plan)?, &now.message, origin);
+        self.write_with(&self.path(&bug), &bug, Some(inputs))
     }
 
     /// Saves what a bug was found with, if it is new.
@@ -377,10 +416,15 @@ impl BugBase {
         if !secrets::PlanSecrets::of(&bug.plan).places.is_empty() {
             secrets::keep_out_of_git(path).map_err(io)?;
         }
-        // Whole or not at all, so that an interrupted campaign leaves no half bug. Two may save the same one at once.
-        let unfinished = path.with_extension(format!("json.{}.unfinished", std::process::id()));
-        fs::write(&unfinished, text + "\n").and_then(|()| fs::rename(&unfinished, path)).map_err(io)
+        let text = Standing::saved_in(path).map(|standing| standing.added_to(&text)).unwrap_or(text);
+        replace(path, &(text + "\n")).map_err(io)
     }
+}
+
+/// Writes a file whole or not at all, so that an interrupted campaign leaves no half bug. Two may save the same one at once.
+fn replace(path: &Path, text: &str) -> io::Result<()> {
+    let unfinished = path.with_extension(format!("json.{}.unfinished", std::process::id()));
+    fs::write(&unfinished, text).and_then(|()| fs::rename(&unfinished, path))
 }
 
 /// The smaller of two plans; of equally small ones, the one that is known to be minimal.
@@ -397,7 +441,12 @@ fn smaller(one: Option<Small>, other: Option<Small>) -> Option<Small> {
 
 fn of(finding: Finding) -> KnownBug {
     let smallest = finding.small.as_ref().map_or(&finding.plan, |small| &small.plan);
-    let hash = digest_of(digest_of(0, &finding.property), &smallest.to_json());
+    let (identity, of_property) =
+        (Identity::of(&finding.plan, &finding.property, &finding.message), digest_of(0, &finding.property));
+    let hash = match &identity.route {
+        Some(route) => digest_of(of_property, &(route, identity.fields())),
+        None => digest_of(of_property, &smallest.to_json()),
+    };
     KnownBug {
         version: VERSION,
         id: id(hash),

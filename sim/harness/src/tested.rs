@@ -183,6 +183,11 @@ impl Tested {
         self.traffic.never_overlapped().filter(|_| self.routes.is_empty())
     }
 
+    /// The runs that excuses have left unjudged, in sentences.
+    pub(crate) fn unjudged(&self) -> impl Iterator<Item = String> {
+        self.warned.unjudged()
+    }
+
     /// The assertions of programs that some run had to meet and none did, in sentences.
     pub(crate) fn unmet_assertions(&self) -> impl Iterator<Item = String> {
         self.traffic.unmet_assertions()

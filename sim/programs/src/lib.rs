@@ -119,7 +119,7 @@ pub use self::{
     images::{CARRIED_IMAGES, container_tool},
     program::{Program, executable, program, try_executable},
     promise::{Promise, Seen, promise},
-    runner::{BUILT_IN_PROPERTIES, ProgramRunner, can_meet, draw, try_draw},
+    runner::{BUILT_IN_PROPERTIES, ProgramRunner, can_meet, draw, left_out_of, try_draw},
     scenario::ProgramScenario,
     simulation::Simulation,
     trials::{ALL_TRIAL_PROPERTIES, Runs as TrialRuns, Suite, TRIAL_PROPERTIES, Test},

@@ -6,12 +6,16 @@ use std::{
     time::Duration,
 };
 
-use dacapo_harness::{Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner, profile::Strength, verify::Calls};
+use dacapo_harness::{
+    Family, Outcome, Plan, PlanError, Profile, RunOptions, Runner, plan::Aim, profile::Strength, simulation::planned,
+    verify::Calls,
+};
 use dacapo_properties::Scenario;
 
 use crate::{
     engine::Engine,
     fork_server::ForkServerError,
+    left_out,
     program::Program,
     simulation::ASKED_FOR,
     swarm::{self, FAMILIES},
@@ -96,15 +100,48 @@ pub fn try_draw(
     seed: u64,
     profile: &Profile,
 ) -> Option<Result<Plan, String>> {
-    let mut profile = profile.clone();
-    if swarm::is_default(&profile.name) && !profile.name.contains(":faults=") {
-        profile.families.retain(|family, _| !ASKED_FOR.contains(family));
-        profile.families.insert(Family::Lookup, Strength { count_min: 1, count_max: 2 });
-    }
+    let profile = for_programs(profile);
     let meets_none = !profile.families.is_empty() && !profile.families.keys().any(|it| swarm::is_met(*it, scenario));
     if meets_none || profile.is_of_cluster() {
         return None;
     }
     let hosts: Vec<_> = programs.iter().flat_map(Program::hosts).collect();
     Some(swarm::draw(scenario, &hosts, seed, &profile))
+}
+
+/// A kind of fault that a saved plan has, and that a campaign of these programs with this profile leaves out.
+#[doc(hidden)]
+pub fn left_out_of(plan: &Plan, programs: &[Program], profile: &Profile) -> Option<Family> {
+    let hosts: Vec<_> = programs.iter().flat_map(Program::hosts).collect();
+    let kinds = for_programs(profile).families;
+    let is_chosen = |kind: Family| plan.profile_name() == profile.name || kinds.contains_key(&kind);
+    let trial = plan.details().trial.unwrap_or_default();
+    for fault in plan.faults.iter().filter(|fault| !planned::is_planned(fault)) {
+        let mut narrowed = fault.clone();
+        // Only a campaign that names power cuts demands durability.
+        let is_lenient =
+            trial.demands_durability && fault.family == Family::PowerCut && profile.family_permille < 1_000;
+        if !is_chosen(fault.family) || is_lenient || !left_out::narrow(&mut narrowed, &hosts) || narrowed != *fault {
+            return Some(fault.family);
+        }
+    }
+    // Providers fail where resets are allowed.
+    let call = match &trial.aim {
+        Some(Aim::Unavailable(call) | Aim::Silence(call)) => call,
+        Some(Aim::Hold(hold)) if hold.lead_us > 0 => &hold.step,
+        _ => return None,
+    };
+    let mut spared = hosts.iter().filter(|host| host.without.contains(&Family::Reset));
+    let is_spared = spared.any(|host| host.name == call.host || call.point.ends_with(&format!(" {}", host.service)));
+    (is_spared || !is_chosen(Family::Reset)).then_some(Family::Reset)
+}
+
+/// The profile with the kinds of faults that programs get by default.
+fn for_programs(profile: &Profile) -> Profile {
+    let mut profile = profile.clone();
+    if swarm::is_default(&profile.name) && !profile.name.contains(":faults=") {
+        profile.families.retain(|family, _| !ASKED_FOR.contains(family));
+        profile.families.insert(Family::Lookup, Strength { count_min: 1, count_max: 2 });
+    }
+    profile
 }

@@ -6,6 +6,8 @@ use dacapo_core::text_file;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::PROVENANCE;
+
 /// Digests by name; none for what was not there.
 pub type Digests = BTreeMap<String, Option<String>>;
 
@@ -34,8 +36,7 @@ impl Inputs {
 
     /// Adds them to the indented JSON of a bug. A detour through [`Value`] would sort all its members.
     pub(super) fn added_to(&self, bug: &str) -> String {
-        const OPENING: &str = "\n  \"provenance\": {";
         let inputs = serde_json::to_string_pretty(self).expect("inputs are plain data").replace('\n', "\n    ");
-        bug.replacen(OPENING, &format!("{OPENING}\n    \"inputs\": {inputs},"), 1)
+        bug.replacen(PROVENANCE, &format!("{PROVENANCE}\n    \"inputs\": {inputs},"), 1)
     }
 }

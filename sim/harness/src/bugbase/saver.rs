@@ -12,6 +12,7 @@ use super::{Added, BugBase, BugBaseError, Finding, KnownBug, Provenance, Small, 
 use crate::{
     acceptance::Acceptance,
     engine::Engine,
+    finding::Identity,
     plan::{Plan, PlanError},
     report::Violated,
     run::{RunOptions, Runner},
@@ -97,7 +98,8 @@ impl FailureSaver {
         self.shrinking = Shrinking::None;
     }
 
-    /// Saves a violation without any run, unless its very plan is saved, or this campaign has saved one like it.
+    /// Saves a violation without any run, unless its very plan or its finding of trials is saved, or this campaign has saved
+    /// one like it.
     pub fn keep_provisionally(
         &mut self,
         scenario: &dyn Scenario,
@@ -107,8 +109,9 @@ impl FailureSaver {
     ) -> Result<(), BugBaseError> {
         let plan = Plan::from_json(&violated.plan)?;
         let is_like = |bug: &KnownBug| bug.is_like(scenario, &plan, &violated.property, &violated.message);
+        let is_of_trial = Identity::of(&plan, &violated.property, &violated.message).route.is_some();
         let is_saved = self.provisional.iter().any(|added| is_like(&added.bug))
-            || self.base.contents()?.bugs.iter().any(|bug| bug.plan == plan && is_like(bug));
+            || self.base.contents()?.bugs.iter().any(|bug| (is_of_trial || bug.plan == plan) && is_like(bug));
         if !is_saved {
             let added = self.add(None, plan, None, violated, engine, origin)?;
             self.provisional.push(added);
@@ -118,12 +121,7 @@ impl FailureSaver {
 
     /// Removes what was saved provisionally and not [kept](Self::keep), unless another process has counted or shrunk it.
     pub fn withdraw_the_rest(&mut self) {
-        for Added { path, .. } in self.provisional.drain(..) {
-            if super::read(&path).is_ok_and(|bug| bug.count == 1 && bug.small.is_none()) {
-                // If it stays, a true failure is saved twice.
-                let _ = fs::remove_file(path);
-            }
-        }
+        self.provisional.drain(..).for_each(withdraw);
     }
 
     /// Whether smaller plans are wanted.
@@ -152,7 +150,7 @@ impl FailureSaver {
         origin: &dyn Fn() -> Provenance,
         note: &(dyn Fn(String) + Sync),
     ) -> Result<Kept, BugBaseError> {
-        let known = self.known(runner, &plan, violated)?;
+        let known = self.known(runner, &plan, violated, origin)?;
         let mut added = self.add(known, plan, None, violated, engine, origin)?;
         let is_small = added.bug.plan.details().trial.is_some_and(|it| it.requests.len() <= SMALL_TRIAL_REQUESTS_MAX);
         let is_due = self.shrinking == Shrinking::All || (self.shrinks() && !self.has_shrunk && !is_small);
@@ -171,12 +169,17 @@ impl FailureSaver {
         if let Some(other) = other {
             let small = Small { minimality: other.minimality, plan: other.plan.clone() };
             let violated = Violated { message: other.violation.message.clone(), ..violated.clone() };
-            otherwise = Some(match self.known(runner, &other.plan, &violated)? {
+            otherwise = Some(match self.known(runner, &other.plan, &violated, origin)? {
                 Some(bug) => Added { path: self.base.path(&bug), bug, is_new: false },
                 None => self.add(None, other.plan, Some(small), &violated, engine, origin)?,
             });
         }
         Ok(Kept { added, otherwise })
+    }
+
+    /// Counts one more seed of a bug that was kept.
+    pub fn count_again(&self, bug: &KnownBug) -> Result<Added, BugBaseError> {
+        self.base.count(bug.clone(), bug.last_seen.clone(), None)
     }
 
     fn shrink(
@@ -227,6 +230,9 @@ impl FailureSaver {
         if let Some(index) = self.provisional.iter().position(is_it) {
             return Ok(self.provisional.remove(index));
         }
+        // A later trial that has ended sooner must not keep the id of this finding.
+        let identity = Identity::of(&plan, &violated.property, &violated.message);
+        self.provisional.extract_if(.., |added| identity.is_like(&added.bug.identity())).for_each(withdraw);
         let Violated { property, sentence, message, .. } = violated.clone();
         let provenance = origin();
         let added =
@@ -238,30 +244,51 @@ impl FailureSaver {
     }
 
     /// The saved bug that a failure is: one that failed in the same way, and whose smallest plan still does. If that
-    /// passes now, its mistake was mended, and this is another.
+    /// passes now, its mistake was mended, and this is another. But a finding of trials stays the same, and gets the new plan.
     fn known(
         &mut self,
         runner: &dyn Runner,
         plan: &Plan,
         violated: &Violated,
+        origin: &dyn Fn() -> Provenance,
     ) -> Result<Option<KnownBug>, BugBaseError> {
-        let is_like = |bug: &KnownBug, message: &str| bug.is_like(runner.scenario(), plan, &violated.property, message);
+        let Violated { property, message, .. } = violated;
+        let is_of_trial = Identity::of(plan, property, message).route.is_some();
+        let is_like = |bug: &KnownBug, message: &str| bug.is_like(runner.scenario(), plan, property, message);
+        let is_repeated = |bug: &KnownBug| bug.plan == *plan && (!is_of_trial || bug.message == *message);
         // A finding that was saved and then accepted must not stand for one that only sounds the same.
         let is_apart = |bug: &KnownBug| {
             self.provisional.iter().any(|added| added.bug.id == bug.id)
-                || (bug.plan != *plan
+                || (!is_repeated(bug)
                     && self.accepted.iter().any(|it| it.fits(bug.smallest(), &bug.property, &bug.message)))
         };
-        let mut alike =
-            self.base.contents()?.bugs.into_iter().filter(|bug| is_like(bug, &violated.message) && !is_apart(bug));
-        Ok(alike.find(|bug| {
+        for bug in self.base.contents()?.bugs.into_iter().filter(|bug| is_like(bug, message) && !is_apart(bug)) {
+            if is_of_trial && is_repeated(&bug) && bug.small.is_none() {
+                return Ok(Some(bug));
+            }
             let now = self.now.entry(bug.id.clone()).or_insert_with(|| {
                 let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
                 // A plan that cannot be carried out any more shows nothing.
                 let violation = runner.run(bug.smallest(), &options).ok()?.violation?;
                 (violation.property == bug.property).then_some(violation.message)
             });
-            now.as_ref().is_some_and(|message| is_like(bug, message))
-        }))
+            if now.as_ref().is_some_and(|message| is_like(&bug, message)) {
+                return Ok(Some(bug));
+            }
+            if is_of_trial {
+                *now = Some(message.clone());
+                let bug = bug.with_plan(plan.clone(), message, origin());
+                self.base.write_with(&self.base.path(&bug), &bug, self.inputs.as_ref())?;
+                return Ok(Some(bug));
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn withdraw(Added { path, .. }: Added) {
+    if super::read(&path).is_ok_and(|bug| bug.count == 1 && bug.small.is_none()) {
+        // If it stays, a true failure is saved twice.
+        let _ = fs::remove_file(path);
     }
 }

@@ -11,6 +11,7 @@ use super::{
 use crate::{
     acceptance::Acceptance,
     engine::phases::BEYOND_LIMITS,
+    finding::Identity,
     plan::{Plan, PlanError},
     recorder::Keep,
     report::{Telling, Violated, difference},
@@ -70,7 +71,7 @@ impl Examination<'_> {
             (Some(limit), _) if limit.property == BEYOND_LIMITS => {
                 result.failure = Some(SeedFailure::Undecided(limit.message.clone()));
             }
-            (Some(_), Some(acceptance)) => {
+            (Some(violation), Some(acceptance)) => {
                 let faults = acceptance.faults_in(plan);
                 if !faults.is_empty() {
                     let rest = faults.iter().copied().fold(plan.clone(), Plan::without_fault);
@@ -80,6 +81,8 @@ impl Examination<'_> {
                     }
                 }
                 result.accepted = Some(acceptance.clone());
+                let identity = Identity::of(plan, violation.property, &violation.message);
+                result.accepted_as = identity.route.is_some().then_some(identity);
             }
             (Some(violation), None) => {
                 result.failure = Some(SeedFailure::Violated(Violated::seen(plan, outcome, violation, &of_faults)));

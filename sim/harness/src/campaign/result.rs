@@ -10,6 +10,7 @@ use crate::{
     acceptance::Acceptance,
     engine::{Engine, phases::BEYOND_LIMITS},
     fault::Family,
+    finding::Identity,
     marks::Reached,
     plan::{Plan, PlanError},
     report::{Telling, Violated},
@@ -53,6 +54,12 @@ pub struct SeedResult {
     /// The accepted finding that cut it short.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<Acceptance>,
+    /// What that finding is known by, if it is one of trials.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted_as: Option<Identity>,
+    /// Its plan is that of a saved or promoted bug, so its seed does not repeat it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_saved: bool,
     /// The faults of the seed that its plan lacks, since they lead to an accepted finding.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<u32>,
@@ -210,6 +217,8 @@ impl SeedResult {
             shapes: outcome.shapes.clone(),
             failure: None,
             accepted: None,
+            accepted_as: None,
+            is_saved: false,
             left_out: Vec::new(),
             local: Local {
                 noticed: outcome.noticed.is_some(),

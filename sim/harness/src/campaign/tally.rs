@@ -8,6 +8,7 @@ use super::result::SeedResult;
 use crate::{
     acceptance::CutShort,
     fault::Family,
+    finding::Identity,
     marks::{Chances, Mark, Reached},
     shapes::Shapes,
     tested::Tested,
@@ -50,6 +51,12 @@ pub struct Tally {
     pub cut_short: CutShort,
     /// The seeds that failed or are undecided.
     pub failed: Vec<SeedResult>,
+    /// So many of those are saved or promoted bugs, and no seeds. They stand first.
+    pub saved_failing: u64,
+    /// The trials that have run, by seed, each with the properties that it has judged in full.
+    pub trials: BTreeMap<u64, Vec<String>>,
+    /// The accepted findings of trials, each with its reason.
+    pub accepted: Vec<(Identity, String)>,
     /// The fingerprint of the library's reports: those of all runs, chained.
     pub(crate) chained: Fingerprint,
     /// The rest is summed up only over runs of this process. These are the runs whose disk lost something noticeably.
@@ -83,8 +90,29 @@ impl Tally {
         self.chances.add(result.engine, begun, |mark| result.marks.count(mark) > 0);
         self.add_run(&result);
         self.cut_short.0.extend(result.accepted.clone().map(|finding| (result.seed, finding)));
+        self.add_trial(&result);
         if result.failure.is_some() {
             self.failed.push(result);
+        }
+    }
+
+    /// Adds a saved or promoted bug that fails again.
+    pub fn add_saved(&mut self, result: SeedResult) {
+        self.failed.insert(self.saved_failing as usize, SeedResult { is_saved: true, ..result });
+        self.saved_failing += 1;
+    }
+
+    fn add_trial(&mut self, result: &SeedResult) {
+        let routes = &result.tested.routes;
+        if !routes.is_empty() {
+            let judged = result.checks.iter().filter(|(_, checks)| **checks > 0 && !routes.has_blind_trial());
+            self.trials.insert(result.seed, judged.map(|(name, _)| name.clone()).collect());
+        }
+        if let (Some(identity), Some(acceptance)) = (result.accepted_as.clone(), &result.accepted) {
+            match self.accepted.iter_mut().find(|(earlier, _)| earlier.is_like(&identity)) {
+                Some((earlier, _)) => earlier.extend(identity),
+                None => self.accepted.push((identity, acceptance.reason.clone())),
+            }
         }
     }
 
@@ -122,7 +150,7 @@ impl Tally {
 
     /// How many seeds ran to their end with every property held.
     pub fn passed(&self) -> u64 {
-        self.seeds.saturating_sub(self.failed.len() as u64 + self.cut_short.seeds())
+        self.seeds.saturating_sub(self.failed.len() as u64 - self.saved_failing + self.cut_short.seeds())
     }
 
     /// Whether some seed has reached the mark.

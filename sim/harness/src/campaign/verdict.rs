@@ -66,6 +66,16 @@ impl Verdict {
         Self::of(tally, CampaignEnd::SeedsDone, missed, (SEEDS_OF_CAMPAIGN, SEEDS_OF_CHECK), is_strict)
     }
 
+    /// Adds something that was not tested. It makes a strict campaign inconclusive, and is a warning in any other.
+    pub fn add_gap(&mut self, sentence: String) {
+        if self.is_strict {
+            self.untested.insert(0, sentence);
+            self.conclusion = self.conclusion.max(Conclusion::Inconclusive);
+        } else {
+            self.unreached.insert(0, sentence);
+        }
+    }
+
     /// What was not tested and does not change the conclusion, in sentences.
     pub fn warnings(&self) -> &[String] {
         if self.is_strict { &[] } else { &self.unreached }
@@ -80,8 +90,10 @@ impl Verdict {
         is_strict: bool,
     ) -> Self {
         let (mut untested, mut unreached) = (tally.gaps.clone(), Vec::new());
+        // A test is not to blame for the routes whose turn has not come.
+        let is_premature = !tally.tested.routes.is_empty() && (ended == CampaignEnd::Interrupted || tally.seeds == 0);
         // Coverage is judged over all partitions together.
-        if let Some(missed) = missed.filter(|_| !tally.is_part && tally.gaps.is_empty()) {
+        if let Some(missed) = missed.filter(|_| !is_premature && !tally.is_part && tally.gaps.is_empty()) {
             match tally.tested.only_unrouted() {
                 Some(unrouted) => unreached.push(unrouted.clone()),
                 None => untested = tally.tested.in_vain(),
@@ -93,6 +105,7 @@ impl Verdict {
             unreached.extend(tally.tested.unprepared());
             unreached.extend(tally.tested.calls_differ.clone());
             untested.extend(tally.tested.unmet_assertions().filter(|_| tally.seeds >= SEEDS_OF_CAMPAIGN));
+            untested.extend(tally.tested.unjudged().filter(|_| is_strict));
             // Partitions that were not strict may be merged strictly.
             untested.extend(tally.tested.routes.lenient_findings().filter(|_| is_strict));
             untested.extend(unreached.iter().filter(|_| is_strict).cloned().chain(missed));
@@ -147,6 +160,26 @@ mod tests {
         assert_eq!(of(100, &marks[..1]), Conclusion::Passed);
         assert_eq!(tally(100).missing(&marks), ["conflict"]);
         assert_eq!(of(0, &[]), Conclusion::Inconclusive);
+    }
+
+    #[test]
+    fn an_excuse_makes_only_a_strict_campaign_inconclusive() {
+        let mut tally = tally(1);
+        let warned = r#"{"succeeded": true, "called": {}, "warned": {"no_early_read": {"runs": 1, "first": []}}}"#;
+        tally.tested = serde_json::from_str(warned).unwrap();
+        let of =
+            |is_strict| Verdict::of_campaign(&tally, CampaignEnd::SeedsDone, &[], Vec::new(), is_strict).conclusion;
+        assert_eq!([false, true].map(of), [Conclusion::Passed, Conclusion::Inconclusive]);
+    }
+
+    #[test]
+    fn a_campaign_that_ends_before_its_first_trial_does_not_blame_the_test() {
+        let mut tally = tally(0);
+        tally.tested.routes.add_untried("POST /orders", "its turn has not come");
+        for ended in [CampaignEnd::Interrupted, CampaignEnd::TimeOver] {
+            let verdict = Verdict::of_campaign(&tally, ended, &[], Vec::new(), true);
+            assert!(verdict.untested.is_empty() && verdict.conclusion != Conclusion::Passed, "{verdict:?}");
+        }
     }
 
     #[test]

@@ -241,6 +241,16 @@ impl Routes {
             .then(|| format!("{} in the table would fail `sim --strict`", count(all as u64, "finding", "findings")))
     }
 
+    /// How many trials have raced, and how many were struck.
+    pub fn totals(&self) -> [u64; 2] {
+        self.routes.values().fold([0, 0], |[raced, struck], route| [raced + route.raced, struck + route.struck])
+    }
+
+    /// Whether a trial has missed its step, or could not read its rows.
+    pub fn has_blind_trial(&self) -> bool {
+        self.warnings.keys().any(|warning| warning.starts_with("step_is_missed") || warning.starts_with("rows_unread"))
+    }
+
     fn untested(&self) -> usize {
         self.routes.values().filter(|route| route.untested.is_some()).count()
     }

@@ -1,4 +1,5 @@
-//! The warnings about programs in one run or many. They fail no campaign, however strict, unless their property is demanded.
+//! The warnings about programs in one run or many. They fail no campaign unless their property is demanded. Those that
+//! excuse a run make a strict campaign inconclusive.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +10,12 @@ use serde::{Deserialize, Serialize};
 /// Instances of a warning that are named: the first ones that differ in more than numbers.
 const NAMED_MAX: usize = 3;
 const TEXT_CHARS_MAX: usize = 300;
+
+/// The warnings that leave a run unjudged: the property, the excuse, and what to do.
+const EXCUSES: [(&str, &str, &str); 2] = [
+    ("no_early_read", "an early read", "let each client wait for DACAPO_SECONDS, and then read"),
+    ("no_excused_assertion", "an excused assertion", "let each client handle a failed exchange before it asserts"),
+];
 
 /// By the names of their properties.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +54,13 @@ impl Warned {
             instances.runs += more.runs;
             instances.add(&more.first);
         }
+    }
+
+    /// The runs that excuses have left unjudged, in sentences.
+    pub(super) fn unjudged(&self) -> impl Iterator<Item = String> {
+        EXCUSES.iter().filter_map(|(property, excuse, remedy)| {
+            Some(format!("{excuse} left {} unjudged; {remedy}", count(self.0.get(*property)?.runs, "run", "runs")))
+        })
     }
 
     /// One text a warning: its property, and a further line for each instance.

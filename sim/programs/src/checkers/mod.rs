@@ -36,7 +36,7 @@ use dacapo_harness::{engine::phases::beyond_limits, simulation::Eventually};
 use dacapo_properties::{Property, Verdict, Violation};
 
 use self::delays::Delays;
-use crate::warning::Warning;
+use crate::{swarm::USUAL_RUN_US, warning::Warning};
 
 /// A property of the history that [clients](crate::Program::client) print. Each key is judged by itself.
 ///
@@ -176,7 +176,7 @@ struct Key<'a> {
     operations: Vec<&'a Operation>,
     /// The step at which the faults were over.
     healed: u64,
-    /// The run has [`Warning::EarlyRead`]. The other runs of its campaign judge losses.
+    /// The run has [`Warning::EarlyRead`], and this key was read early. The other runs of its campaign judge losses.
     has_read_early: bool,
     delays: &'a Delays,
 }
@@ -288,7 +288,10 @@ impl Checking {
         let (mut checks, mut doubt) = (0, None);
         for (name, operations) in keys {
             let of = name.map(|name| format!(" of {}", told(name))).unwrap_or_default();
-            let (healed, has_read_early) = (history.healed.unwrap_or(u64::MAX), self.has_read_early);
+            let healed = history.healed.unwrap_or(u64::MAX);
+            let last_read = operations.iter().rfind(|it| ["read", "dequeue", "drain"].iter().any(|f| it.is(f)));
+            let is_early = last_read.is_some_and(|read| read.began.at.0 >= USUAL_RUN_US && read.began.step < healed);
+            let has_read_early = self.has_read_early && is_early;
             match checker.judge(&Key { of, operations, healed, has_read_early, delays }) {
                 Ok(more) => checks += more,
                 Err(undecided @ Flaw::Undecided(_)) => doubt = doubt.or(Some(undecided)),

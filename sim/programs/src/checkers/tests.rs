@@ -300,3 +300,10 @@ fn long_histories_with_many_unknown_outcomes_are_judged() {
         assert_all(Checker::Register, &[(&random(seed, 1_000, 5, values), "passes")]);
     }
 }
+
+#[test]
+fn an_early_read_of_another_key_excuses_nothing() {
+    for history in ["add 1; wait; healed; early", "add 1; read = []; wait; healed; early"] {
+        assert!(matches!(checking(Checker::Set, history).judge(), Err(Flaw::Undecided(_))), "{history}");
+    }
+}

@@ -10,6 +10,9 @@ pub(super) fn read(item: &Field) -> Result<Acceptance, ComposeError> {
     let mut text = |key| fields.text(key).map(Option::unwrap_or_default);
     let mut finding = Acceptance::new(&text("property")?, &text("message")?, &text("reason")?);
     finding.after = fields.text("after")?;
-    fields.finish_ours("property, message, after, reason")?;
+    for place in fields.items("differs")? {
+        finding = finding.differs(place.text()?);
+    }
+    fields.finish_ours("property, message, after, differs, reason")?;
     finding.checked().map_err(|why| item.error(format!("cannot accept this finding: {why}")))
 }

@@ -1,7 +1,7 @@
 //! Carries out the runs beside trials. The trials of a request share their calm runs, so those are remembered.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     sync::{Arc, Mutex, OnceLock, PoisonError},
     time::Duration,
@@ -10,11 +10,13 @@ use std::{
 use dacapo_core::digest::digest_of;
 use dacapo_harness::{
     Plan, Settings,
+    finding::Place,
     plan::{self, Linux, PlanDetails, StoreKind, Trial},
 };
 
 use super::{
     Test,
+    compare::Rules,
     exchange::Exchange,
     judge::Examined,
     progress::Progress,
@@ -122,6 +124,18 @@ impl Runs {
     pub(crate) fn play_in_turn(&self, plan: &Plan, trial: &Trial) -> Result<Arc<Played>, String> {
         let way = if trial.tried.len() == 2 { Way::InTurn(&[0, 1]) } else { Way::InTurn(&[0]) };
         self.play_once(&calm(plan, trial), Script::of(trial, way, REST_US))
+    }
+
+    /// The places at which the trial of a plan can find a violation.
+    pub fn visible(&self, plan: &Plan) -> BTreeSet<Place> {
+        let Some(trial) = plan.details().trial else { return BTreeSet::new() };
+        let rules = Rules::of(&trial, &self.test.ignored);
+        let mut runs = vec![self.play_in_turn(plan, &trial)];
+        if trial.tried.len() == 1 {
+            // What a request deletes shows only where it is lost.
+            runs.push(self.play_once(&calm(plan, &trial), Script::of(&trial, Way::Lost, REST_US)));
+        }
+        runs.iter().flatten().flat_map(|run| rules.visible(&trial, run)).collect()
     }
 
     /// Adds the calm confirmation to the script of a plan that tries one request. The judge reports it if that run fails.

@@ -26,6 +26,8 @@ pub(crate) struct Story {
     /// The route or host by which warnings are grouped.
     about: String,
     text: String,
+    /// What the message of a violation has after the text.
+    last_line: String,
     done: Vec<String>,
     difference: Vec<String>,
     steps: Vec<u64>,
@@ -81,6 +83,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) ->
     Story {
         verdict,
         severity,
+        last_line: finding.last_line(trial),
         about: host.filter(|_| is_about_host).unwrap_or_else(|| trial.route.clone()),
         text: format!("{} {}; {}", trial.route, done.short, summary.join("; ")),
         done: tried.first().map(|heard| with_body(heard)).into_iter().chain([done.long]).collect(),
@@ -100,7 +103,7 @@ impl Story {
 
     /// Its record, which gets this step, and its violation if it is one.
     pub(crate) fn at(self, step: u64) -> (InProgram, Option<Violation>) {
-        let Self { verdict, severity, about, text, done, difference, steps } = self;
+        let Self { verdict, severity, about, text, last_line, done, difference, steps } = self;
         let (property, sentence) = verdict.words();
         let heading = match severity {
             Severity::Violation => None,
@@ -110,7 +113,13 @@ impl Story {
             }
             Severity::Warning => Some(format!("{property}: {sentence}")),
         };
-        let violation = heading.is_none().then(|| Violation { property, sentence, step, message: text.clone(), steps });
+        let violation = heading.is_none().then(|| Violation {
+            property,
+            sentence,
+            step,
+            message: text.clone() + &last_line,
+            steps,
+        });
         (InProgram::Compared { warning: heading.map(|heading| (heading, about)), text, done, difference }, violation)
     }
 }

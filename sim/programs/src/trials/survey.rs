@@ -112,12 +112,17 @@ impl Surveyor {
         self.trace_for(&trial, Way::AsTried, LONG_REST_US)
     }
 
-    /// Whether a read, a row or a call differs if the request is left out.
+    /// Whether a read, a row or a call differs if the request is left out. Bookkeeping does not count, since it only warns.
     fn shows_effect(&self, trial: &Trial) -> Result<bool, String> {
         let done = self.play(trial, DONE)?;
         let Ok(omitted) = self.play(&without_credentials(trial), Way::Omitted) else { return Ok(true) };
         let differences = Rules::of(trial, &self.runs.test.ignored).between(&done, &omitted);
-        Ok(differences.iter().any(|it| !matches!(it.origin, Origin::Response { is_read: false, .. })))
+        let state_tables = self.learned.state_tables(trial);
+        Ok(differences.iter().any(|difference| match &difference.origin {
+            Origin::Response { is_read, .. } => *is_read,
+            Origin::Table { name, .. } => state_tables.contains(name),
+            Origin::Call { .. } => true,
+        }))
     }
 
     fn is_as_usual(&self, trial: &Trial) -> bool {

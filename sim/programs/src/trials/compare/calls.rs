@@ -38,8 +38,8 @@ pub(super) const MAIL: &str = "MAIL";
 /// The calls that count at one route of a provider, in two runs.
 #[derive(Clone)]
 pub(super) struct RouteCalls<'a> {
-    provider: &'a ServiceName,
-    route: String,
+    pub(super) provider: &'a ServiceName,
+    pub(super) route: String,
     calls: [Vec<&'a Call>; 2],
     /// How many calls of the trial were in doubt, and have not arrived.
     lost_in_doubt: usize,

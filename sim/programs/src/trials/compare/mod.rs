@@ -11,7 +11,8 @@
 //!    | state | none is needed | exactly, but for the identifiers that it mentions (`references`) |
 //!
 //! 3. **Diff** (`diff`). `responses`, `rows` and `calls` each begin with what counts of them.
-//! 4. **Tell** each difference (`difference`, `sentence`), and all that was left out (`summary`). The judge weighs them.
+//! 4. **Tell** each difference (`difference`, `sentence`), and all that was left out (`summary`). The judge weighs them,
+//!    and a finding is known by their `places`.
 //!
 //! A trial of revision 0 is compared by its responses alone, and names its noise in an older form (`released`).
 
@@ -22,6 +23,7 @@ mod identifiers;
 mod mapping;
 mod markup;
 mod noise;
+mod places;
 mod references;
 mod released;
 mod responses;
@@ -40,6 +42,7 @@ pub(super) use self::{
     difference::{CallExcess, Difference, Origin},
     identifiers::is_hint,
     markup::inputs,
+    places::wrong_values,
     responses::shape,
     rules::Rules,
 };

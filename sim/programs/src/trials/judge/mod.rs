@@ -23,7 +23,7 @@
 //! call that is dropped.
 //!
 //! **Nothing counts before it was checked.** The nearest baseline is made again with another seed, clock and timing, and what
-//! then differs is noise. A violation is run again with the long rest, unless an earlier trial had the very same differences.
+//! then differs is noise. A violation is run again with the long rest. No verdict depends on another trial.
 //! The first trial of a route with each verdict is repeated from cold, and so are the baselines from which a violation differs.
 //!
 //! A hold that outlasts its sender's timeout is no race, and is not judged: silence and resets try that failure. A trial whose
@@ -40,13 +40,13 @@ mod verdict;
 mod weight;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use dacapo_core::digest::digest_of;
 use dacapo_harness::{
-    Harm, Plan,
+    Harm, Plan, finding,
     plan::{Aim, Hold, Trial},
 };
 
@@ -54,7 +54,7 @@ pub use self::verdict::{ALL_TRIAL_PROPERTIES, TRIAL_PROPERTIES};
 pub(crate) use self::verdict::{Kind, checked_properties};
 pub(super) use self::verdict::{Severity, Verdict};
 use super::{
-    compare::{Difference, Rules},
+    compare::{Difference, Rules, wrong_values},
     runs::{Runs, calm},
     script::{Heard, LONG_REST_US, Part, Played, REST_US, Script, Way},
     story::{self, Story},
@@ -83,8 +83,6 @@ pub(super) struct Mismatch {
 /// What the verdicts of a campaign have found out so far.
 #[derive(Default)]
 pub(super) struct Examined {
-    /// The violations that have outlasted the long rest: the digest of each, and the first seed that had it.
-    lasting: Mutex<BTreeMap<u64, u64>>,
     /// The noise that only trials have shown, in words.
     noise: Mutex<BTreeSet<String>>,
 }
@@ -162,6 +160,17 @@ impl Finding {
         Self { verdict, mismatches: Vec::new() }
     }
 
+    /// The last line of its message, which names the places that differ. A race is measured by the nearest order, since the
+    /// others differ by design. What is half done lies between its calm runs, so all of those count.
+    pub(super) fn last_line(&self, trial: &Trial) -> String {
+        let mismatches = match self.nearest() {
+            _ if trial.revision == 0 => &[],
+            Some(nearest) if Kind::of(trial).is_race() => std::slice::from_ref(nearest),
+            _ => &self.mismatches[..],
+        };
+        finding::last_line(&wrong_values(trial, mismatches.iter().flat_map(|mismatch| &mismatch.differences)))
+    }
+
     fn nearest(&self) -> Option<&Mismatch> {
         self.mismatches.iter().min_by_key(|mismatch| mismatch.differences.len())
     }
@@ -170,10 +179,6 @@ impl Finding {
 impl Examined {
     pub(super) fn noise(&self) -> MutexGuard<'_, BTreeSet<String>> {
         self.noise.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn lasting(&self) -> MutexGuard<'_, BTreeMap<u64, u64>> {
-        self.lasting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -193,14 +198,8 @@ impl Judge<'_> {
             }
         } else if finding.verdict == Verdict::ForgetsAtRestart {
             finding.verdict = self.unless_saved_late(&finding)?;
-        } else if finding.verdict.may_mend() {
-            let (digest, seed) = (self.digest(&finding), self.plan.seed);
-            let is_known = examined.lasting().get(&digest).is_some_and(|first| *first < seed);
-            if !is_known && self.mends_late(run)? {
-                (finding.verdict, self.rest_us) = (Verdict::MendsLate, REST_US);
-            } else if !is_known {
-                examined.lasting().insert(digest, seed);
-            }
+        } else if finding.verdict.may_mend() && self.mends_late(run)? {
+            (finding.verdict, self.rest_us) = (Verdict::MendsLate, REST_US);
         }
         self.unless_it_hides_a_repeated_call(run, finding).map(Some)
     }
@@ -283,14 +282,6 @@ impl Judge<'_> {
             Ok::<_, String>(differences.iter().any(|it| it.part == Part::Look && weight::is_of_response(it)))
         };
         Ok(!shows_after(LONG_REST_US)? && shows_after(REST_US)?)
-    }
-
-    /// It is equal for trials that do the same kind of harm to the same requests, with the same outcome.
-    fn digest(&self, finding: &Finding) -> u64 {
-        let differences = finding.mismatches.iter().flat_map(|mismatch| &mismatch.differences);
-        let sentences: Vec<String> = differences.map(|difference| difference.sentence(&BTreeSet::new())).collect();
-        let harms: Vec<_> = self.plan.faults.iter().map(|fault| (fault.family, fault.what.hosts())).collect();
-        digest_of(0, &(self.trial.sent().collect::<Vec<_>>(), Kind::of(self.trial), harms, finding.verdict, sentences))
     }
 
     /// The baseline in which all tried requests are sent as in the test.

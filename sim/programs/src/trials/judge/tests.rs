@@ -262,9 +262,9 @@ fn a_webhook_that_counts_twice_is_a_violation_only_if_it_is_named() {
 }
 
 #[test]
-fn a_later_trial_with_the_same_differences_is_not_run_again() {
+fn each_violation_gets_its_own_long_rest_whatever_was_judged_before() {
     let (trial, examined, repeats) = (&trying(&[1, 2], None), Examined::default(), Cell::new(0));
-    for (seed, seats, expected) in [(2, 1, 1), (3, 1, 1), (4, 0, 2), (2, 1, 3)] {
+    for (seed, seats, expected) in [(2, 1, 1), (3, 1, 2), (4, 0, 3)] {
         let run = || showing(seats).with_statuses(&[200, 200]);
         let play = &|conditions, way, _| {
             let is_repeat = conditions == Conditions::OfTrial;

@@ -1,0 +1,166 @@
+//! When a finding of trials is fixed. This is the whole policy.
+//!
+//! That its saved plan passes shows nothing, since any edit may move the step that it aims at. So the test is recorded anew, and:
+//!
+//! 1. It still has trials of the finding's route, and still sends its rival.
+//! 2. Their calm runs show each value that was wrong, and compare it.
+//! 3. All races of the route have run, or all strikes if the finding is of a strike. None fails, unless that is accepted.
+//! 4. One of them has reached its step, and has judged the property.
+//!
+//! Otherwise the finding is undecided.
+
+use std::collections::BTreeSet;
+
+use dacapo_harness::{
+    Plan,
+    bugbase::standing::Standing,
+    campaign::tally::Tally,
+    finding::{Identity, State},
+    plan::{Aim, Trial},
+};
+use dacapo_properties::Scenario;
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    programs::{self, Suite},
+    seed::Seed,
+    sim_command::CampaignConfig,
+    subject::Subject,
+    terminal::count,
+};
+
+/// All trials of today's test.
+pub(crate) struct FreshTrials {
+    pub(crate) config: CampaignConfig,
+    scenario: Box<dyn Scenario>,
+    entries: Vec<Entry>,
+    /// The routes of all requests.
+    sent: BTreeSet<String>,
+}
+
+struct Entry {
+    seed: u64,
+    route: String,
+    is_race: bool,
+}
+
+/// What today's test can show of one finding.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Retrial {
+    /// The trials that decide it.
+    pub(crate) seeds: Vec<u64>,
+    /// A wrong value that they cannot see.
+    pub(crate) unseen: Option<String>,
+    /// The test no longer sends its route.
+    pub(crate) is_route_gone: bool,
+    /// Any other reason why they cannot decide it.
+    pub(crate) obstacle: Option<String>,
+}
+
+impl FreshTrials {
+    /// Derives them, which takes calm runs of all routes.
+    pub(crate) fn of(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<Self> {
+        let (scenario, mut entries) = (config.subject.scenario()?, Vec::new());
+        let mut sent: BTreeSet<String> = suite.routes().into_keys().map(str::to_owned).collect();
+        for seed in (1..u64::MAX).take_while(|seed| suite.has(*seed)) {
+            // A route whose calm run fails has no trials.
+            let Ok(plan) = config.plan(&*scenario, Seed(seed)) else { continue };
+            let trial = plan.details().trial.unwrap_or_default();
+            sent.extend(trial.requests.iter().map(|request| request.route.clone()));
+            entries.push(Entry { seed, is_race: is_race(&plan, &trial), route: trial.route });
+        }
+        Ok(Self { config: config.clone(), scenario, entries, sent })
+    }
+
+    /// What they can show of the finding of a saved plan.
+    pub(crate) fn retrial(&self, saved: &Plan, identity: &Identity) -> anyhow::Result<Retrial> {
+        let trial = saved.details().trial.unwrap_or_default();
+        let (route, is_race) = (&trial.route, is_race(saved, &trial));
+        let own = self.entries.iter().filter(|entry| entry.route == *route && entry.is_race == is_race);
+        let seeds: Vec<u64> = own.map(|entry| entry.seed).collect();
+        let rival = trial.tried.get(1).and_then(|id| trial.request(*id)).map(|request| &request.route);
+        let is_gone = |route: &&String| !route.is_empty() && !self.sent.contains(*route);
+        let obstacle = match [route].into_iter().chain(rival).find(is_gone) {
+            Some(gone) => Some(format!("the test no longer sends {gone}; send it, or delete the bug's file")),
+            None if seeds.is_empty() => Some(format!("{route} is untested now; let it succeed, and read its effect")),
+            None if trial.is_strict && !self.config.strict_trials && !is_of_trials(&identity.property) => {
+                Some("a strict campaign has found it; add --strict".to_owned())
+            }
+            None => None,
+        };
+        let unseen = if obstacle.is_none() { self.unseen(&seeds, identity)? } else { None };
+        Ok(Retrial { seeds, unseen, is_route_gone: is_gone(&route), obstacle })
+    }
+
+    fn unseen(&self, seeds: &[u64], identity: &Identity) -> anyhow::Result<Option<String>> {
+        let mut visible = BTreeSet::new();
+        for seed in seeds {
+            if let (Subject::Programs(named), Some(_)) = (&self.config.subject, identity.unseen(&visible)) {
+                visible.extend(programs::visible(named, &self.config.plan(&*self.scenario, Seed(*seed))?)?);
+            }
+        }
+        Ok(identity.unseen(&visible))
+    }
+}
+
+impl Retrial {
+    /// Fixed or undecided, for a finding that the trials of this tally have not found again.
+    pub(crate) fn standing(&self, property: &str, tally: &Tally) -> Standing {
+        let trials = count(self.seeds.len() as u64, "new trial", "new trials");
+        match self.doubt(property, tally) {
+            Some(doubt) => Standing::new(State::Undecided, doubt),
+            None => Standing::new(State::Fixed, format!("{trials} of its route could see it, and passed")),
+        }
+    }
+
+    fn doubt(&self, property: &str, tally: &Tally) -> Option<String> {
+        if let Some(obstacle) = &self.obstacle {
+            return Some(obstacle.clone());
+        }
+        if let Some(place) = &self.unseen {
+            return Some(format!("its trials no longer see {place}; let the test read that, or delete the bug's file"));
+        }
+        if let Some(result) = tally.failed.iter().find(|it| !it.is_saved && self.seeds.contains(&it.seed)) {
+            let (seed, failure) = (result.seed, result.failed().unwrap_or_default());
+            return Some(format!("seed {seed} of its route fails in another way ({failure}); settle that first"));
+        }
+        let judged: Vec<&Vec<String>> = self.seeds.iter().filter_map(|seed| tally.trials.get(seed)).collect();
+        if judged.len() < self.seeds.len() {
+            return Some(format!("only {} of its {} trials have run", judged.len(), self.seeds.len()));
+        }
+        let is_judged = judged.into_iter().flatten().any(|name| name == property || !is_of_trials(property));
+        (!is_judged).then(|| format!("no trial of its route has judged {property}; use the flags that have found it"))
+    }
+}
+
+/// Whether nothing fails in a trial.
+pub(crate) fn is_race(plan: &Plan, trial: &Trial) -> bool {
+    plan.faults.is_empty() && !matches!(trial.aim, Some(Aim::Unavailable(_) | Aim::Silence(_)))
+}
+
+/// False for the properties of every program, which each run judges.
+fn is_of_trials(property: &str) -> bool {
+    programs::trial_properties().iter().any(|(name, _)| *name == property)
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use dacapo_harness::{Engine, campaign::result::SeedResult};
+
+    use super::*;
+
+    #[test]
+    fn fixed_needs_all_trials_one_that_judged_and_none_that_failed() {
+        let (retrial, mut tally) = (Retrial { seeds: vec![1, 2], ..Retrial::default() }, Tally::default());
+        let reason = |tally: &Tally| retrial.standing("as_if_in_turn", tally).reason;
+        tally.trials.insert(1, Vec::new());
+        assert_eq!(reason(&tally), "only 1 of its 2 trials have run");
+        tally.trials.insert(2, Vec::new());
+        assert!(reason(&tally).starts_with("no trial of its route has judged"));
+        tally.trials.insert(2, vec!["as_if_in_turn".to_owned()]);
+        assert_eq!(retrial.standing("as_if_in_turn", &tally).state, State::Fixed);
+        tally.add(SeedResult::harness(1, Engine::Event, String::new()));
+        assert!(reason(&tally).starts_with("seed 1 of its route fails"));
+    }
+}

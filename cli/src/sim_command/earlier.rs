@@ -1,0 +1,269 @@
+//! The project's saved and promoted bugs, which a campaign tries before its seeds.
+//!
+//! A plan runs on the campaign's code, images and variables, and is judged as strictly as its seeds. It does not *fit* if it is of
+//! other programs, has a fault that the campaign leaves out, or cannot be carried out. That only warns. These runs count neither as
+//! seeds nor in the fingerprint.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{bail, ensure};
+use dacapo_harness::{
+    BugBase, Engine, Engines, Family, Plan, RunOptions, Runner, Tester,
+    bugbase::KnownBug,
+    campaign::{examination::Examination, result::SeedResult},
+    finding::Identity,
+    neighbours,
+    simulation::{Acceptance, planned},
+};
+use serde::{Deserialize, Serialize};
+
+use super::{CampaignConfig, accepted, profile};
+use crate::{
+    bugs::{
+        REGRESSIONS, mended,
+        retrial::{FreshTrials, Retrial},
+    },
+    files,
+    programs::{self, Suite},
+    subject::Subject,
+    terminal::{Terminal, bad},
+};
+
+/// A saved or promoted bug, and what its plan does in a campaign. The journal of a partition keeps it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Earlier {
+    /// None if it is promoted.
+    pub(super) id: Option<String>,
+    pub(super) file: PathBuf,
+    /// Empty if it is promoted.
+    pub(super) first_seen: String,
+    pub(super) identity: Identity,
+    /// An acceptance covers it as it was saved.
+    pub(super) is_covered: bool,
+    pub(super) replay: Replay,
+    /// What the campaign's trials can show of it, if all of those are known.
+    pub(super) retrial: Option<Retrial>,
+    #[serde(skip)]
+    plan: Option<(Plan, Engine)>,
+    #[serde(skip)]
+    bug: Option<KnownBug>,
+}
+
+/// What the plan of a bug does.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Replay {
+    #[default]
+    NotRun,
+    /// Why it does not fit the campaign.
+    Unfit(String),
+    /// Why its run decides nothing.
+    Undecided(String),
+    /// With what it no longer reaches.
+    Passes(Option<String>),
+    Accepted(Acceptance),
+    /// `is_same` is false if that is another finding than the bug.
+    Fails {
+        result: Box<SeedResult>,
+        is_same: bool,
+    },
+}
+
+/// The part of a regression that a campaign needs.
+#[derive(Deserialize)]
+struct Regression {
+    story: String,
+    property: String,
+    #[serde(default)]
+    engine: Engine,
+    plan: serde_json::Value,
+}
+
+/// Reads the promoted bugs, and those saved in this directory.
+pub(super) fn read(directory: &Path, subject: &Subject) -> anyhow::Result<Vec<Earlier>> {
+    let unreadable = |file: &Path, why| Earlier { file: file.to_owned(), replay: Replay::Unfit(why), ..Earlier::default() };
+    let mut promoted = Vec::from_iter(fs::read_dir(REGRESSIONS).into_iter().flatten().flatten().map(|it| it.path()));
+    promoted.retain(|file| file.extension().is_some_and(|ending| ending == "json"));
+    promoted.sort();
+    let mut all = Vec::new();
+    for file in promoted {
+        all.push(Earlier::promoted(&file).unwrap_or_else(|error| unreadable(&file, format!("cannot read it: {error}"))));
+    }
+    // A directory that cannot be used is an error once there is something to save.
+    let (base, accepted) = (BugBase::at(directory), accepted::of(subject)?);
+    let contents = base.contents().unwrap_or_default();
+    all.extend(contents.unreadable.iter().map(|error| unreadable(directory, error.to_string())));
+    for bug in contents.bugs.into_iter().filter(|bug| bug.plan.bug.is_none()) {
+        // The original of a trial shares its calm runs with the campaign, and has all reads.
+        let plan = if bug.plan.details().trial.is_some() { &bug.plan } else { bug.smallest() };
+        all.push(Earlier {
+            id: Some(bug.id.clone()),
+            file: base.path(&bug),
+            first_seen: bug.first_seen.clone(),
+            identity: bug.identity(),
+            is_covered: accepted.iter().any(|it| it.fits(plan, &bug.property, &bug.message)),
+            plan: Some((plan.clone(), bug.engine)),
+            bug: Some(bug),
+            ..Earlier::default()
+        });
+    }
+    Ok(all)
+}
+
+/// Runs their plans, until the campaign is over.
+pub(super) fn replay(
+    terminal: &Terminal,
+    all: &mut [Earlier],
+    config: &CampaignConfig,
+    suite: Option<&Suite>,
+    is_over: &dyn Fn() -> bool,
+) -> anyhow::Result<()> {
+    if all.is_empty() {
+        return Ok(());
+    }
+    let (runner, accepted) = (config.subject.runner()?, accepted::of(&config.subject)?);
+    let replayer = Replayer { config, suite, runner: &*runner, accepted: &accepted };
+    for earlier in all.iter_mut().take_while(|_| !is_over()) {
+        let Some((plan, engine)) = &earlier.plan else { continue };
+        earlier.replay = replayer.replay(earlier, plan, *engine).unwrap_or_else(|why| Replay::Unfit(why.to_string()));
+        if let Replay::Fails { is_same: true, .. } = earlier.replay {
+            terminal.note(format_args!("{} {}: {}", bad("still fails"), earlier.name(), earlier.identity));
+        }
+    }
+    Ok(())
+}
+
+/// Finds out which trials of the campaign decide the saved trials that no longer fail as they did.
+pub(super) fn add_retrials(all: &mut [Earlier], config: &CampaignConfig, suite: &Suite) -> anyhow::Result<()> {
+    let mut fresh = None;
+    for Earlier { bug, file, identity, replay, retrial, .. } in all {
+        let is_settled = matches!(replay, Replay::NotRun | Replay::Unfit(_) | Replay::Fails { is_same: true, .. });
+        let Some(bug) = bug.as_ref().filter(|_| !is_settled) else { continue };
+        let fresh = match &mut fresh {
+            Some(fresh) => fresh,
+            none => none.insert(FreshTrials::of(config, suite)?),
+        };
+        let retrial = retrial.insert(fresh.retrial(&bug.plan, identity)?);
+        let changes = mended::Changes::of(&config.subject, bug, file);
+        if changes.is_other_setting() {
+            retrial.obstacle = Some(changes.to_string());
+        } else if let (Subject::Programs(now), Subject::Programs(then)) = (&config.subject, Subject::named(&bug.scenario)?)
+            && !(now.is_like(&then) && now.arguments.variable == then.arguments.variable)
+        {
+            retrial.obstacle = Some("it was found with other flags; `dacapo bugs rerun` uses those".to_owned());
+        }
+    }
+    Ok(())
+}
+
+impl Earlier {
+    /// Its id, or else its file.
+    pub(super) fn name(&self) -> String {
+        self.id.clone().unwrap_or_else(|| self.file.display().to_string())
+    }
+
+    /// The result of its plan, if that fails.
+    pub(super) fn failure(&self) -> Option<&SeedResult> {
+        if let Replay::Fails { result, .. } = &self.replay { Some(result) } else { None }
+    }
+
+    fn promoted(file: &Path) -> anyhow::Result<Self> {
+        let text = files::read(file, "a regression")?;
+        // The directory of a check in Rust also has bare plans.
+        let (plan, engine, identity) = if let Ok(Regression { story, property, engine, plan }) = serde_json::from_str(&text) {
+            let plan = Plan::from_json(&plan.to_string())?;
+            let (engine, identity) = (engine.named_in(plan.version), Identity::of(&plan, &property, &story));
+            (plan, engine, identity)
+        } else {
+            let plan = Plan::from_json(&text)?;
+            let engine = Engines::of_plan(&plan);
+            (plan, engine, Identity::default())
+        };
+        Ok(Self { file: file.to_owned(), identity, plan: Some((plan, engine)), ..Self::default() })
+    }
+}
+
+struct Replayer<'a> {
+    config: &'a CampaignConfig,
+    suite: Option<&'a Suite>,
+    runner: &'a dyn Runner,
+    accepted: &'a [Acceptance],
+}
+
+impl Replayer<'_> {
+    /// The error says why the plan does not fit.
+    fn replay(&self, earlier: &Earlier, saved: &Plan, engine: Engine) -> anyhow::Result<Replay> {
+        let (plan, engine) = (self.fitted(saved)?, self.config.subject.engine(engine));
+        let replay = self.run(earlier, &plan, engine)?;
+        // An edit may have moved its step, and no new trial aims at a route that the test has dropped.
+        let trial = self.suite.zip(plan.details().trial);
+        let is_dropped = trial.is_some_and(|(suite, trial)| !suite.routes().contains_key(trial.route.as_str()));
+        if is_dropped && matches!(replay, Replay::Passes(_)) {
+            let mut others = neighbours(&plan).filter_map(|other| self.run(earlier, &other, engine).ok());
+            return Ok(others.find(|other| matches!(other, Replay::Fails { .. })).unwrap_or(replay));
+        }
+        Ok(replay)
+    }
+
+    fn fitted(&self, saved: &Plan) -> anyhow::Result<Plan> {
+        let (subject, profile) = (&self.config.subject, profile::named(&self.config.profile)?);
+        let is_trial = saved.details().trial.is_some();
+        let left_out = match (subject, Subject::named(&saved.scenario)?) {
+            // A trial brings its requests, and needs no invariant.
+            (Subject::Programs(now), _) if is_trial && now.has_test() => programs::left_out_of(now, saved, &profile)?,
+            (Subject::Programs(now), Subject::Programs(then)) if !is_trial && !now.has_test() && now.is_like(&then) => {
+                programs::left_out_of(now, saved, &profile)?
+            }
+            _ if subject.is_programs() || subject.to_string() != saved.scenario => bail!("it is of another scenario"),
+            _ if saved.profile_name() == profile.name => None,
+            _ => {
+                let drawn = saved.faults.iter().filter(|fault| !planned::is_planned(fault)).map(|fault| fault.family);
+                let cluster = saved.mask.contains_key(&Family::Cluster).then_some(Family::Cluster);
+                drawn.chain(cluster).find(|kind| !profile.families.contains_key(kind))
+            }
+        };
+        if let Some(kind) = left_out {
+            bail!("it needs --faults {kind}");
+        }
+        let has_planned = saved.faults.iter().any(planned::is_planned) && !is_trial;
+        ensure!(!has_planned || !self.runner.scenario().planned().is_empty(), "the workload no longer plans its faults");
+        let mut plan = subject.adopt(saved.clone())?;
+        if subject.is_programs() {
+            let mut details = plan.details();
+            details.strict_folders = self.config.strict_folders;
+            if let Some(trial) = &mut details.trial {
+                trial.is_strict = self.config.strict_trials;
+            }
+            plan.set_details(&details);
+        }
+        plan.check(self.runner.scenario())?;
+        Ok(plan)
+    }
+
+    fn run(&self, earlier: &Earlier, plan: &Plan, engine: Engine) -> anyhow::Result<Replay> {
+        let (scenario, tester) = (self.runner.scenario(), Tester::of(self.runner.scenario()));
+        let options = tester.watching(RunOptions { engine, ..RunOptions::default() });
+        let run = Examination { accepted: self.accepted, ..Examination::PLAIN }.run(self.runner, plan, &options)?;
+        if let Some(why) = run.result.undecided() {
+            return Ok(Replay::Undecided(why.lines().next().unwrap_or_default().to_owned()));
+        }
+        if let Some(violated) = run.result.violated() {
+            let is_same = match &earlier.bug {
+                Some(bug) => {
+                    let as_saved = Plan { scenario: bug.scenario.clone(), ..plan.clone() };
+                    bug.is_like(scenario, &as_saved, &violated.property, &violated.message)
+                }
+                None => ["", violated.property.as_str()].contains(&earlier.identity.property.as_str()),
+            };
+            return Ok(Replay::Fails { result: Box::new(run.result), is_same });
+        }
+        let is_shrunk = earlier.bug.as_ref().is_some_and(|bug| bug.small.is_some());
+        let missed = tester.take().routes.has_blind_trial().then(|| "its plan no longer reaches its step".to_owned());
+        let missed = missed.or_else(|| mended::missed_fault(&run.outcome, is_shrunk));
+        Ok(run.result.accepted.map_or(Replay::Passes(missed), Replay::Accepted))
+    }
+}

@@ -1,0 +1,98 @@
+//! How much a campaign had to try, and what it has left untried.
+
+use dacapo_harness::campaign::{end::CampaignEnd, tally::Tally, verdict::Verdict};
+use serde::{Deserialize, Serialize};
+
+use super::{CampaignConfig, arguments::SimArguments, word};
+use crate::{
+    bugs::retrial::is_race,
+    programs::{Suite, compose_files},
+    seed::Seed,
+    terminal::count,
+};
+
+/// The journal of a partition keeps it, since partitions are judged when they are merged.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Extent {
+    has_test: bool,
+    /// How many trials the test has, once that is known.
+    trials: Option<u64>,
+    /// Whether it has races and strikes that `--seeds` or `--time` may have left out.
+    at_risk: [bool; 2],
+    /// The compose file beside which the example has run.
+    unused_file: Option<String>,
+}
+
+impl Extent {
+    /// That of a campaign which has ended.
+    pub(super) fn of(
+        arguments: &SimArguments,
+        config: &CampaignConfig,
+        suite: Option<&Suite>,
+        (tally, ended): (&Tally, CampaignEnd),
+    ) -> anyhow::Result<Self> {
+        let Some(suite) = suite else {
+            let is_fallback = arguments.scenario.is_none() && config.subject.is_example();
+            let unused_file = compose_files().into_iter().next().filter(|file| is_fallback && !file.starts_with(".."));
+            return Ok(Self { unused_file, ..Self::default() });
+        };
+        let is_limited = (arguments.seeds.is_some() || arguments.time.is_some()) && ended != CampaignEnd::Interrupted;
+        // To look for a strike takes calm runs, so it is done only where it can decide.
+        let may_decide = arguments.strict && tally.failed.is_empty() && tally.tested.never_called().is_empty();
+        let mut at_risk = [false; 2];
+        if is_limited && (tally.is_part || may_decide && tally.seeds > 0) {
+            let [_, struck] = tally.tested.routes.totals();
+            at_risk = [suite.has(1), struck > 0 || has_strike(config, suite)?];
+        }
+        Ok(Self { has_test: true, trials: suite.count(), at_risk, unused_file: None })
+    }
+
+    /// The end of the last line, if the campaign was cut short.
+    pub(super) fn cut(&self, tally: &Tally, ended: CampaignEnd) -> Option<String> {
+        if !self.has_test {
+            // Without a failure, the verdict itself says so.
+            let is_cut = matches!(ended, CampaignEnd::Interrupted | CampaignEnd::Incomplete) && !tally.failed.is_empty();
+            return is_cut.then(|| format!("cut short after {}", count(tally.seeds, "seed", "seeds")));
+        }
+        match self.trials {
+            _ if tally.is_part && ended == CampaignEnd::SeedsDone => None,
+            Some(all) if all <= tally.seeds => None,
+            Some(all) if !tally.is_part => Some(format!("cut short after {} of {all} trials", tally.seeds)),
+            _ => Some(format!("cut short after {}", count(tally.seeds, "trial", "trials"))),
+        }
+    }
+
+    /// Whether all was run that the campaign has.
+    pub(super) fn is_complete(&self, tally: &Tally, ended: CampaignEnd) -> bool {
+        let has_ended = matches!(ended, CampaignEnd::SeedsDone | CampaignEnd::TimeOver | CampaignEnd::Covered);
+        has_ended && !tally.is_part && self.cut(tally, ended).is_none() && (self.has_test || tally.seeds > 1)
+    }
+
+    /// Adds to a verdict what was left untried. The table of routes has those without a trial.
+    pub(super) fn judge(&self, mut verdict: Verdict, tally: &Tally, ended: CampaignEnd) -> Verdict {
+        if let Some(file) = &self.unused_file {
+            verdict.add_gap(format!(
+                "this was the example bank, and not {file}; test that with `dacapo sim --compose {} --test COMMAND`",
+                word(file)
+            ));
+        }
+        let is_cut = !tally.is_part && self.cut(tally, ended).is_some();
+        for ((kind, is_at_risk), tried) in ["race", "strike"].iter().zip(self.at_risk).zip(tally.tested.routes.totals()) {
+            if is_cut && is_at_risk && tried == 0 {
+                verdict.add_gap(format!("no {kind} was tried; raise --seeds or --time"));
+            }
+        }
+        verdict
+    }
+}
+
+fn has_strike(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<bool> {
+    if super::profile::named(&config.profile)?.families.is_empty() {
+        return Ok(false);
+    }
+    let scenario = config.subject.scenario()?;
+    let seeds = (1..u64::MAX).take_while(|seed| suite.has(*seed));
+    let mut plans = seeds.filter_map(|seed| config.plan(&*scenario, Seed(seed)).ok());
+    Ok(plans.any(|plan| !is_race(&plan, &plan.details().trial.unwrap_or_default())))
+}

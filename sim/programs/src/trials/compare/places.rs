@@ -1,0 +1,117 @@
+//! The places by which a finding is known: those that differ in a trial, and those that a comparison can see at all.
+
+use std::collections::BTreeSet;
+
+use dacapo_harness::{
+    finding::Place,
+    plan::{FieldClass, FieldPath, FieldScope, PathStep, Trial},
+};
+
+use super::{
+    Difference, Origin, Rules, calls,
+    difference::Change,
+    rows,
+    sentence::path_in_words,
+    tree::{Node, dotted, name_of},
+};
+use crate::{
+    protocols::secrets::masked,
+    trials::script::{Part, Played},
+};
+
+const STATUS: &str = "the status";
+
+/// Each wrong value with its places. Fields show one value if they have the same name, and are wrong in the same way.
+pub(in crate::trials) fn wrong_values<'a>(
+    trial: &Trial,
+    differences: impl Iterator<Item = &'a Difference>,
+) -> BTreeSet<BTreeSet<Place>> {
+    let mut values: Vec<(&Difference, BTreeSet<Place>)> = Vec::new();
+    for difference in differences {
+        let place = place_of(trial, difference);
+        match values.iter_mut().find(|(first, _)| is_same_value(first, difference)) {
+            Some((_, places)) => _ = places.insert(place),
+            None => values.push((difference, [place].into())),
+        }
+    }
+    values.into_iter().map(|(_, places)| places).collect()
+}
+
+impl Rules {
+    /// The places of a calm run at which a difference would be a violation.
+    pub(in crate::trials) fn visible(&self, trial: &Trial, calm: &Played) -> BTreeSet<Place> {
+        let mut visible = BTreeSet::new();
+        for heard in calm.heard.iter().filter(|heard| !matches!(heard.part, Part::Before | Part::Unheard)) {
+            let (route, mut paths) = (route_of(trial, heard.id), BTreeSet::new());
+            visible.insert(Place::in_response(STATUS, route));
+            if heard.answer.status < 400 && !self.is_unstable(&FieldScope::Request(heard.id), &[]) {
+                add_paths(&self.classified_response(heard), &mut Vec::new(), &mut paths);
+            }
+            visible.extend(paths.iter().map(|path| Place::in_response(&field_of(trial, path), route)));
+        }
+        for table in calm.readings.iter().flat_map(|reading| &reading.tables) {
+            let scope = FieldScope::Table(table.name.clone());
+            if trial.state_tables.contains(&table.name) && self.compares(&scope, &[]) {
+                let columns = table.columns.iter().filter(|it| self.compares(&scope, &rows::path_of(&it.name)));
+                visible.extend(columns.map(|column| Place::in_table(Some(&column.name), &table.name)));
+                visible.insert(Place::in_table(None, &table.name));
+            }
+        }
+        for calls in calls::by_route(self, [calm, calm], &|_| true) {
+            visible.insert(Place::of_calls(&masked(&calls.route, &trial.secrets), calls.provider.as_str()));
+        }
+        visible
+    }
+
+    fn compares(&self, scope: &FieldScope, path: &[PathStep]) -> bool {
+        !(self.ignores(scope, path)
+            || self.is_unstable(scope, path)
+            || self.at(scope, path).contains(&FieldClass::Noise))
+    }
+}
+
+fn is_same_value(one: &Difference, other: &Difference) -> bool {
+    let is_named = |it: &Difference| !dotted(&it.path).is_empty() && !matches!(it.origin, Origin::Call { .. });
+    // Two fields of one response or row are two values.
+    let is_neighbour = one.origin == other.origin && one.path != other.path;
+    one.change == other.change
+        && name_of(&one.path) == name_of(&other.path)
+        && is_named(one)
+        && is_named(other)
+        && !is_neighbour
+}
+
+fn place_of(trial: &Trial, Difference { origin, path, change, .. }: &Difference) -> Place {
+    match origin {
+        Origin::Response { operation, .. } => {
+            let field = if matches!(change, Change::Status { .. }) { STATUS.to_owned() } else { field_of(trial, path) };
+            Place::in_response(&field, route_of(trial, (operation % Trial::IDS) as u32))
+        }
+        Origin::Table { name, .. } => {
+            let column = path.iter().find_map(|it| if let PathStep::Field(name) = it { Some(&**name) } else { None });
+            Place::in_table(column.filter(|_| !matches!(change, Change::Duplicates { .. })), name)
+        }
+        Origin::Call { provider, route, .. } => Place::of_calls(&masked(route, &trial.secrets), provider.as_str()),
+    }
+}
+
+fn route_of(trial: &Trial, id: u32) -> &str {
+    trial.request(id).map_or("", |request| &request.route)
+}
+
+fn field_of(trial: &Trial, path: &[PathStep]) -> String {
+    masked(path_in_words(path).trim_end_matches("[]"), &trial.secrets)
+}
+
+/// Adds the paths of a tree at which it has no noise.
+fn add_paths(node: &Node, path: &mut FieldPath, paths: &mut BTreeSet<FieldPath>) {
+    if matches!(node, Node::Leaf(leaf) if leaf.is_noise) {
+        return;
+    }
+    paths.insert(path.clone());
+    for (step, child) in node.children() {
+        path.push(step.clone());
+        add_paths(child, path, paths);
+        path.pop();
+    }
+}
