@@ -30,6 +30,15 @@ pub(crate) fn advice(
     is_shrunk: bool,
 ) -> Vec<(&'static str, String)> {
     let Some(finding) = Acceptance::suggested(violated, plan, is_shrunk) else { return Vec::new() };
+    let mut lines = lines(subject, &finding);
+    if !lines.is_empty() && finding.after.is_some() && !is_shrunk && violated.faults.len() > 1 {
+        lines.push(("", "its fault is a guess; `shrink` finds the one that is needed".to_owned()));
+    }
+    lines
+}
+
+/// The lines that say where this acceptance belongs, and how it is written there.
+pub(super) fn lines(subject: &Subject, finding: &Acceptance) -> Vec<(&'static str, String)> {
     let json = finding.to_json();
     let (place, line) = match (subject, subject.workload()) {
         (Subject::Programs(programs), _) if !programs.arguments.compose.is_empty() => {
@@ -39,9 +48,5 @@ pub(crate) fn advice(
         (Subject::Programs(_), None) => ("a new file for --workload", format!("{COMMENT} {json}")),
         _ => return Vec::new(),
     };
-    let mut lines = vec![("accept", format!("add this with a reason to {place}:")), ("", line)];
-    if finding.after.is_some() && !is_shrunk && violated.faults.len() > 1 {
-        lines.push(("", "its fault is a guess; `shrink` finds the one that is needed".to_owned()));
-    }
-    lines
+    vec![("accept", format!("add this with a reason to {place}:")), ("", line)]
 }

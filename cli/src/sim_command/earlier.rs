@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::{bail, ensure};
+use anyhow::{anyhow, bail, ensure};
 use dacapo_harness::{
     BugBase, Engine, Engines, Family, Plan, RunOptions, Runner, Tester,
     bugbase::KnownBug,
@@ -85,13 +85,16 @@ struct Regression {
 
 /// Reads the promoted bugs, and those saved in this directory.
 pub(super) fn read(directory: &Path, subject: &Subject) -> anyhow::Result<Vec<Earlier>> {
-    let unreadable = |file: &Path, why| Earlier { file: file.to_owned(), replay: Replay::Unfit(why), ..Earlier::default() };
+    let unreadable =
+        |file: &Path, why| Earlier { file: file.to_owned(), replay: Replay::Unfit(why), ..Earlier::default() };
     let mut promoted = Vec::from_iter(fs::read_dir(REGRESSIONS).into_iter().flatten().flatten().map(|it| it.path()));
     promoted.retain(|file| file.extension().is_some_and(|ending| ending == "json"));
     promoted.sort();
     let mut all = Vec::new();
     for file in promoted {
-        all.push(Earlier::promoted(&file).unwrap_or_else(|error| unreadable(&file, format!("cannot read it: {error}"))));
+        all.push(
+            Earlier::promoted(&file).unwrap_or_else(|error| unreadable(&file, format!("cannot read it: {error}"))),
+        );
     }
     // A directory that cannot be used is an error once there is something to save.
     let (base, accepted) = (BugBase::at(directory), accepted::of(subject)?);
@@ -127,9 +130,10 @@ pub(super) fn replay(
     }
     let (runner, accepted) = (config.subject.runner()?, accepted::of(&config.subject)?);
     let replayer = Replayer { config, suite, runner: &*runner, accepted: &accepted };
-    for earlier in all.iter_mut().take_while(|_| !is_over()) {
+    for earlier in all {
         let Some((plan, engine)) = &earlier.plan else { continue };
-        earlier.replay = replayer.replay(earlier, plan, *engine).unwrap_or_else(|why| Replay::Unfit(why.to_string()));
+        let replay = if is_over() { Err(anyhow!("it was cut short")) } else { replayer.replay(earlier, plan, *engine) };
+        earlier.replay = replay.unwrap_or_else(|why| Replay::Unfit(why.to_string()));
         if let Replay::Fails { is_same: true, .. } = earlier.replay {
             terminal.note(format_args!("{} {}: {}", bad("still fails"), earlier.name(), earlier.identity));
         }
@@ -151,7 +155,8 @@ pub(super) fn add_retrials(all: &mut [Earlier], config: &CampaignConfig, suite: 
         let changes = mended::Changes::of(&config.subject, bug, file);
         if changes.is_other_setting() {
             retrial.obstacle = Some(changes.to_string());
-        } else if let (Subject::Programs(now), Subject::Programs(then)) = (&config.subject, Subject::named(&bug.scenario)?)
+        } else if let (Subject::Programs(now), Subject::Programs(then)) =
+            (&config.subject, Subject::named(&bug.scenario)?)
             && !(now.is_like(&then) && now.arguments.variable == then.arguments.variable)
         {
             retrial.obstacle = Some("it was found with other flags; `dacapo bugs rerun` uses those".to_owned());
@@ -174,15 +179,16 @@ impl Earlier {
     fn promoted(file: &Path) -> anyhow::Result<Self> {
         let text = files::read(file, "a regression")?;
         // The directory of a check in Rust also has bare plans.
-        let (plan, engine, identity) = if let Ok(Regression { story, property, engine, plan }) = serde_json::from_str(&text) {
-            let plan = Plan::from_json(&plan.to_string())?;
-            let (engine, identity) = (engine.named_in(plan.version), Identity::of(&plan, &property, &story));
-            (plan, engine, identity)
-        } else {
-            let plan = Plan::from_json(&text)?;
-            let engine = Engines::of_plan(&plan);
-            (plan, engine, Identity::default())
-        };
+        let (plan, engine, identity) =
+            if let Ok(Regression { story, property, engine, plan }) = serde_json::from_str(&text) {
+                let plan = Plan::from_json(&plan.to_string())?;
+                let (engine, identity) = (engine.named_in(plan.version), Identity::of(&plan, &property, &story));
+                (plan, engine, identity)
+            } else {
+                let plan = Plan::from_json(&text)?;
+                let engine = Engines::of_plan(&plan);
+                (plan, engine, Identity::default())
+            };
         Ok(Self { file: file.to_owned(), identity, plan: Some((plan, engine)), ..Self::default() })
     }
 }
@@ -230,7 +236,10 @@ impl Replayer<'_> {
             bail!("it needs --faults {kind}");
         }
         let has_planned = saved.faults.iter().any(planned::is_planned) && !is_trial;
-        ensure!(!has_planned || !self.runner.scenario().planned().is_empty(), "the workload no longer plans its faults");
+        ensure!(
+            !has_planned || !self.runner.scenario().planned().is_empty(),
+            "the workload no longer plans its faults"
+        );
         let mut plan = subject.adopt(saved.clone())?;
         if subject.is_programs() {
             let mut details = plan.details();

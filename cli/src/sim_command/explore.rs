@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use dacapo_core::{planted::Bug, readable::readable};
+use dacapo_core::{calendar, hooks::Clock as _, planted::Bug, readable::readable, system::SystemClock};
 use dacapo_harness::{
     bugbase::saver::{FailureSaver, Shrinking},
     campaign::{
@@ -13,7 +13,7 @@ use dacapo_harness::{
         verdict::Verdict,
     },
     marks::{Mark, one_in},
-    partition::Partition,
+    partition::{Partition, share::Share},
     report::Telling,
     simulation::Acceptance,
 };
@@ -27,6 +27,8 @@ use super::{
     Answer, CampaignConfig, accepted,
     alarm::Alarm,
     arguments::SimArguments,
+    earlier::{self, Earlier},
+    extent::Extent,
     junit::Junit,
     partition,
     pool::Pool,
@@ -131,6 +133,21 @@ struct Processes<'a> {
     trials: &'a dyn Fn() -> Option<u64>,
 }
 
+/// A campaign whose seeds have run.
+struct Finished<'a> {
+    config: &'a CampaignConfig,
+    suite: Option<&'a Suite>,
+    tally: Tally,
+    ended: CampaignEnd,
+    earlier: Vec<Earlier>,
+    share: Option<Share>,
+    expected: Vec<Mark>,
+    provenance: Provenance,
+    watch: Stopwatch,
+    /// The date of its beginning.
+    began: String,
+}
+
 /// Runs a campaign.
 pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<Exit> {
     let junit = arguments.junit.as_deref().map(Junit::begin).transpose()?;
@@ -149,8 +166,6 @@ fn config_of(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<Ca
     let is_too_long = arguments.keep_going || is_of_programs;
     CampaignConfig {
         telling: if is_too_long || is_attribution_off() { Telling::Story } else { Telling::Attributed },
-        strict_folders: is_of_programs && arguments.strict && !subject.has_test(),
-        strict_trials: arguments.strict && subject.has_test(),
         engines: if is_of_programs { Engines::Event } else { arguments.engine.engines() },
         ..CampaignConfig::new(
             &subject,
@@ -159,6 +174,7 @@ fn config_of(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<Ca
             arguments.verify,
         )?
     }
+    .strict_if(arguments.strict)
     .fitted()
 }
 
@@ -186,7 +202,7 @@ fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>
             .map_err(|error| Usage::error(format!("cannot write the report to {}: {error}", report.display())))?;
     }
     let directory = WorkDirectory::open()?;
-    let watch = Stopwatch::start();
+    let (watch, began) = (Stopwatch::start(), calendar::rfc3339_millis(SystemClock::default().now().wall));
     let suite = trials::learn(terminal, arguments, &config)?;
     let interrupt = Interrupt::listen()?;
     let seeds = seed_count(arguments, suite.is_some());
@@ -206,6 +222,8 @@ fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>
     if suite.is_none() {
         announce(terminal, arguments, &config, first, seeds);
     }
+    let is_over = || interrupt.asked() || arguments.time.is_some_and(|time| watch.elapsed() >= time);
+    let earlier = try_earlier(terminal, arguments, &config, suite, &is_over)?;
     let jobs = arguments.jobs.count();
     let jobs = jobs.min(seeds_here.map_or(jobs, |seeds| seeds.max(1) as usize));
     let shrinking = Shrinking::of(arguments.no_shrink, arguments.shrink_all);
@@ -242,6 +260,48 @@ fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>
     let mut tally = Tally::of(&config.profile);
     let ended = schedule.run(&mut processes, &mut tally)?;
     processes.finish(ended, &tally);
+    let finished =
+        Finished { config: &config, suite, tally, ended, earlier, share, expected, provenance, watch, began };
+    conclude(terminal, arguments, finished, &mut saver, Files { directory: reports.as_deref(), junit })
+}
+
+/// Runs the project's saved and promoted bugs. Of partitions the first does; one named seed and a planted bug run alone.
+fn try_earlier(
+    terminal: &Terminal,
+    arguments: &SimArguments,
+    config: &CampaignConfig,
+    suite: Option<&Suite>,
+    is_over: &dyn Fn() -> bool,
+) -> anyhow::Result<Vec<Earlier>> {
+    let is_one_seed = arguments.seeds.is_none() && seed_count(arguments, suite.is_some()) == Some(1);
+    if is_one_seed || config.bug.is_some() {
+        return Ok(Vec::new());
+    }
+    let mut all = earlier::read(&arguments.bugs, &config.subject)?;
+    if arguments.share.partition.is_none_or(Partition::is_first) {
+        earlier::replay(terminal, &mut all, config, suite, is_over)?;
+    }
+    Ok(all)
+}
+
+/// Judges a campaign, and reports it.
+fn conclude(
+    terminal: &Terminal,
+    arguments: &SimArguments,
+    finished: Finished<'_>,
+    saver: &mut FailureSaver,
+    files: Files<'_>,
+) -> anyhow::Result<Exit> {
+    let Finished { config, suite, mut tally, ended, mut earlier, share, expected, provenance, watch, began } = finished;
+    trials::complete(&mut tally, &trials::routes(suite));
+    let extent = Extent::of(arguments, config, suite, (&tally, ended))?;
+    if let Some(suite) = suite.filter(|suite| suite.count().is_some() && ended != CampaignEnd::Interrupted) {
+        earlier::add_retrials(&mut earlier, config, suite)?;
+    }
+    let mut review = Review::of(&earlier, &config.subject, &mut tally, &arguments.bugs)?;
+    if extent.is_complete(&tally, ended) {
+        review.name_unused(&earlier, &config.subject, &tally)?;
+    }
     if let Some(share) = share.filter(|_| ended != CampaignEnd::Interrupted) {
         share.end(&partition::End {
             inputs: (!tally.failed.is_empty()).then(|| crate::inputs::of(&config.subject)),
@@ -249,11 +309,13 @@ fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>
             clean: provenance.clean,
             strict: arguments.strict,
             routes: trials::routes(suite),
+            began: Some(began),
+            extent: extent.clone(),
+            earlier,
         })?;
     }
     trials::tell_of_snapshots(terminal, suite);
-    trials::tell_of_the_rest(terminal, suite, &tally);
-    trials::complete(&mut tally, &trials::routes(suite));
+    trials::tell_of_the_rest(terminal, suite, &tally, ended);
     tally.gaps.extend(suite.filter(|suite| !suite.has(1)).map(|_| Suite::EMPTY.to_owned()));
     let never = profile::never_began(&config.profile, config.engines, &tally);
     let info = CampaignInfo {
@@ -263,19 +325,19 @@ fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>
         ended,
         bug: arguments.bug.as_deref(),
         expected: &expected,
-        review: &Review::default(),
-        cut: None,
+        review: &review,
+        cut: extent.cut(&tally, ended),
         as_drawn: true,
         verbose: arguments.verbose,
         is_replay: false,
         wall_s: watch.elapsed().as_secs_f64(),
         provenance: &provenance,
-        verdict: Verdict::of_campaign(&tally, ended, &expected, never, arguments.strict),
+        verdict: extent.judge(Verdict::of_campaign(&tally, ended, &expected, never, arguments.strict), &tally, ended),
     };
     let carrier =
-        reports.as_ref().filter(|_| arguments.report_images && tally.failed.iter().any(|it| it.violated().is_some()));
+        files.directory.filter(|_| arguments.report_images && tally.failed.iter().any(|it| it.violated().is_some()));
     let carried = carrier.map(|report| super::repeat::carry_images(terminal, &report.join("repeat"), &config.subject));
-    report(terminal, Some(&mut saver), &tally, &info, Files { directory: reports.as_deref(), junit })?;
+    report(terminal, Some(saver), &tally, &info, files)?;
     suite.inspect(|suite| suite.end_snapshots());
     carried.transpose()?;
     Ok(info.verdict.conclusion.into())

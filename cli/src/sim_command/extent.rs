@@ -48,11 +48,16 @@ impl Extent {
         Ok(Self { has_test: true, trials: suite.count(), at_risk, unused_file: None })
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
     /// The end of the last line, if the campaign was cut short.
     pub(super) fn cut(&self, tally: &Tally, ended: CampaignEnd) -> Option<String> {
         if !self.has_test {
             // Without a failure, the verdict itself says so.
-            let is_cut = matches!(ended, CampaignEnd::Interrupted | CampaignEnd::Incomplete) && !tally.failed.is_empty();
+            let is_cut =
+                matches!(ended, CampaignEnd::Interrupted | CampaignEnd::Incomplete) && !tally.failed.is_empty();
             return is_cut.then(|| format!("cut short after {}", count(tally.seeds, "seed", "seeds")));
         }
         match self.trials {
@@ -78,7 +83,8 @@ impl Extent {
             ));
         }
         let is_cut = !tally.is_part && self.cut(tally, ended).is_some();
-        for ((kind, is_at_risk), tried) in ["race", "strike"].iter().zip(self.at_risk).zip(tally.tested.routes.totals()) {
+        for ((kind, is_at_risk), tried) in ["race", "strike"].iter().zip(self.at_risk).zip(tally.tested.routes.totals())
+        {
             if is_cut && is_at_risk && tried == 0 {
                 verdict.add_gap(format!("no {kind} was tried; raise --seeds or --time"));
             }

@@ -7,6 +7,7 @@ use dacapo_harness::{
     campaign::result::{SeedFailure, SeedResult},
     finding::Identity,
     report::{FailureReport, Layout, Printer, Style, Violated},
+    simulation::Acceptance,
 };
 use dacapo_reporting::run::Blamed;
 use dacapo_sim::{Engine, Engines, Plan, bugbase::Added};
@@ -110,7 +111,8 @@ fn violation(
     let mut report = report_of(violated, &plan, kept, info);
     let strong = |id: &String| out.styled(Style::Strong, id);
     let is_trial = plan.details().trial.is_some();
-    let mut commands = Vec::from_iter(replay_of(result, kept.filter(|_| is_trial), info).map(|it| ("repeat", it)));
+    let mut commands =
+        Vec::from_iter(replay_of(result, kept.filter(|_| is_trial || result.is_saved), info).map(|it| ("repeat", it)));
     if let Some(SavedFailure { added, state, again, otherwise, bugs, picture, blamed, .. }) = kept {
         let bug = &added.bug;
         let is_repeated = *state == State::Known && bug.count > 1;
@@ -142,7 +144,7 @@ fn violation(
     }
     report.facts.push(("code", code(result, info)));
     report.commands = commands.into_iter().map(|(label, rest)| (label, format!("{} {rest}", program()))).collect();
-    report.commands.extend(acceptance(&report, info));
+    report.commands.extend(acceptance(&report, kept, info));
     report.print(out);
     Ok(())
 }
@@ -169,7 +171,14 @@ pub(super) fn report_of<'a>(
 }
 
 /// The lines that say how to accept the finding of a report.
-pub(super) fn acceptance(report: &FailureReport<'_>, info: &CampaignInfo<'_>) -> Vec<(&'static str, String)> {
+pub(super) fn acceptance(
+    report: &FailureReport<'_>,
+    kept: Option<&SavedFailure>,
+    info: &CampaignInfo<'_>,
+) -> Vec<(&'static str, String)> {
+    if let Some(of_all_seeds) = kept.and_then(|kept| Acceptance::of_finding(&kept.identity)) {
+        return accepted::lines(info.subject, &of_all_seeds);
+    }
     accepted::advice(info.subject, report.violated, report.plan, report.shrunk.is_some())
 }
 
@@ -190,7 +199,10 @@ pub(crate) fn replay_of_seed(result: &SeedResult, info: &CampaignInfo<'_>) -> St
     let (engine, run) = (engine_flag(info.subject, result.engine, without), run_flags(info.subject, info.profile));
     let bug = info.bug.map(|bug| format!(" --bug {}", word(bug))).unwrap_or_default();
     let left_out = result.left_out.iter().map(|fault| format!(" --without-fault {fault}")).collect::<Vec<_>>().concat();
-    format!("replay {}{engine}{run}{bug}{left_out}", result.seed)
+    let details = result.violated().and_then(|it| Plan::from_json(&it.plan).ok()).map(|plan| plan.details());
+    let is_strict = details.is_some_and(|it| it.strict_folders || it.trial.is_some_and(|trial| trial.is_strict));
+    let strict = if is_strict { " --strict" } else { "" };
+    format!("replay {}{engine}{run}{strict}{bug}{left_out}", result.seed)
 }
 
 /// The flags with which a seed stands for a run of this scenario and profile, each with a space before it.

@@ -68,7 +68,7 @@ fn write_briefly(
     let replay = failure::replay_of(result, Some(saved), info);
     report.commands.extend(replay.map(|replay| ("repeat", format!("{} {replay}", program()))));
     report.print_briefly(terminal, &format!(" ({})", saved.state.word()));
-    for line in failure::acceptance(&report, info) {
+    for line in failure::acceptance(&report, Some(saved), info) {
         if !acceptances.contains(&line) {
             acceptances.push(line);
         }

@@ -10,21 +10,25 @@ use std::{
 
 use dacapo_harness::{
     campaign::{tally::Tally, verdict::Conclusion},
+    finding::{Identity, State, told},
     report::{Plain, Violated},
 };
 
 use super::{failure, report::Found, summary::CampaignInfo, summary_text};
-use crate::exit::Usage;
+use crate::{bugs::state::QuietFinding, exit::Usage};
 
 /// The case that stands for all that is no property: errors, and whether enough was tested.
 const CAMPAIGN: &str = "campaign";
 
 const UNFINISHED: &str = "the campaign did not end; see its output";
 
-/// What came of a case, unless it passed.
+/// The element with the text of a case that has passed.
+const NOTE: &str = "system-out";
+
+/// What came of a case, unless it simply passed.
 #[derive(Clone)]
 struct Flaw {
-    /// `failure`, `error` or `skipped`.
+    /// `failure`, `error` or `skipped`; or [`NOTE`].
     element: &'static str,
     message: String,
     text: String,
@@ -63,6 +67,7 @@ impl Junit {
 
     /// Writes the result.
     pub(super) fn write(&self, tally: &Tally, found: &[Found<'_>], info: &CampaignInfo<'_>) -> anyhow::Result<()> {
+        let findings = cases_of_findings(found, info)?;
         let never = || Flaw { element: "skipped", message: "it was never checked".to_owned(), text: String::new() };
         let checked = tally.checks.iter().map(|(name, checks)| (name.as_str(), (*checks == 0).then(never)));
         let built_in = info.subject.built_in_properties().iter();
@@ -80,6 +85,7 @@ impl Junit {
             flaw.message = format!("accepted: {}", finding.reason);
             flaw.text.extend([sentence.as_str(), "\n"]);
         }
+        cases.extend(findings.iter().map(|(name, flaw)| (name.as_str(), Some(flaw.clone()))));
         for (result, saved) in found {
             let plain = Plain::default();
             failure::write(&plain, result, saved.as_ref(), info)?;
@@ -111,6 +117,35 @@ impl Junit {
     }
 }
 
+/// A case for each finding of trials, and for each saved bug that does not fail. Its message begins with its state.
+fn cases_of_findings(found: &[Found<'_>], info: &CampaignInfo<'_>) -> anyhow::Result<BTreeMap<String, Flaw>> {
+    let mut cases = BTreeMap::new();
+    let mut add = |identity: &Identity, bug: Option<&String>, flaw| {
+        let mut name = identity.to_string();
+        if identity.route.is_none() || cases.contains_key(&name) {
+            name.extend([" ", &bug.cloned().unwrap_or_else(|| identity.differs().join(", "))]);
+        }
+        cases.insert(name, flaw);
+    };
+    for (result, saved) in found {
+        let Some((violated, saved)) = result.violated().zip(saved.as_ref()) else { continue };
+        if saved.identity.route.is_some() {
+            let (plain, message) = (Plain::default(), format!("{}: {}", saved.state.word(), told(&violated.message)));
+            failure::write(&plain, result, Some(saved), info)?;
+            add(&saved.identity, Some(&saved.added.bug.id), Flaw { element: "failure", message, text: plain.text() });
+        }
+    }
+    for QuietFinding { identity, state, bug, reason } in &info.review.quiet {
+        let element = if *state == State::Fixed { NOTE } else { "skipped" };
+        add(
+            identity,
+            bug.as_ref(),
+            Flaw { element, message: format!("{}: {reason}", state.word()), text: String::new() },
+        );
+    }
+    Ok(cases)
+}
+
 fn document(suite: &str, wall_s: f64, cases: &BTreeMap<&str, Option<Flaw>>) -> String {
     let count = |element| cases.values().flatten().filter(|flaw| flaw.element == element).count();
     let (tests, failures, errors, skipped) = (cases.len(), count("failure"), count("error"), count("skipped"));
@@ -122,6 +157,9 @@ fn document(suite: &str, wall_s: f64, cases: &BTreeMap<&str, Option<Flaw>>) -> S
         let _ = write!(xml, r#"    <testcase classname="{suite}" name="{}" time="0""#, escaped(name));
         let _ = match flaw {
             None => writeln!(xml, "/>"),
+            Some(Flaw { element: NOTE, message, .. }) => {
+                writeln!(xml, ">\n      <{NOTE}>{}</{NOTE}>\n    </testcase>", escaped(message))
+            }
             Some(Flaw { element, message, text }) => {
                 let (message, text) = (escaped(message), escaped(text));
                 writeln!(xml, ">\n      <{element} message=\"{message}\">{text}</{element}>\n    </testcase>")

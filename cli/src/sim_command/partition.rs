@@ -1,7 +1,7 @@
 //! `sim --partition`: what its journal holds, and the report over the journals of all partitions.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
 };
 
@@ -11,6 +11,7 @@ use dacapo_harness::{
     bugbase::{inputs::Inputs, saver::FailureSaver},
     campaign::{
         end::CampaignEnd,
+        result::SeedResult,
         tally::Tally,
         verdict::{Conclusion, Verdict},
     },
@@ -24,13 +25,17 @@ use serde::{Deserialize, Serialize};
 use super::{
     CampaignConfig,
     arguments::SimArguments,
+    earlier::Earlier,
     explore::SeedLine,
+    extent::Extent,
+    junit::Junit,
     profile,
     report::{Files, report},
     review::Review,
     summary::CampaignInfo,
 };
 use crate::{
+    bugs::merge::MergeArguments,
     exit::Usage,
     programs::{CARRIED_IMAGES, ImageChoice, Pins},
     provenance::Provenance,
@@ -83,6 +88,14 @@ pub(super) struct End {
     /// The routes of its test, each with why it would have had no trial.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) routes: BTreeMap<String, String>,
+    /// The date of its beginning.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) began: Option<String>,
+    #[serde(default, skip_serializing_if = "Extent::is_empty")]
+    pub(super) extent: Extent,
+    /// The saved and promoted bugs that it had.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) earlier: Vec<Earlier>,
 }
 
 /// Where a campaign writes its report, if anywhere.
@@ -123,11 +136,10 @@ pub(crate) fn conclude(
     terminal: &Terminal,
     merged: &Merged,
     saver: &mut FailureSaver,
-    verbose: bool,
-    strict: bool,
-    directory: Option<&Path>,
+    arguments: &MergeArguments,
     journals: &[PathBuf],
 ) -> anyhow::Result<Conclusion> {
+    let (directory, junit) = (arguments.report.as_deref(), arguments.junit.as_deref().map(Junit::begin).transpose()?);
     let (whole, ends): (Whole, Vec<End>) = (merged.campaign()?, merged.ends()?);
     let config = &whole.config;
     // Failures are shrunk and drawn here.
@@ -148,8 +160,11 @@ pub(crate) fn conclude(
     let beside =
         journals.iter().flat_map(|it| it.ancestors().skip(1).take(2)).map(|it| it.join("repeat").join(CARRIED_IMAGES));
     let carried: Vec<PathBuf> = beside.filter(|it| it.is_dir()).collect();
+    let began = ends.iter().filter_map(|end| end.began.clone()).min();
+    let earlier = earlier_of(&ends, began.as_deref().unwrap_or_default());
+    let failed = tally.failed.iter().chain(earlier.iter().filter_map(Earlier::failure));
     let config =
-        &CampaignConfig { subject: as_it_failed(terminal, &config.subject, &tally, &carried), ..config.clone() };
+        &CampaignConfig { subject: as_it_failed(terminal, &config.subject, failed, &carried), ..config.clone() };
     let expected = config.expected_marks()?;
     for end in &ends {
         super::trials::complete(&mut tally, &end.routes);
@@ -159,6 +174,13 @@ pub(crate) fn conclude(
     } else {
         CampaignEnd::TimeOver
     });
+    let extent = ends.first().map(|end| end.extent.clone()).unwrap_or_default();
+    let mut review = Review::of(&earlier, &config.subject, &mut tally, saver.directory())?;
+    review.began = began;
+    if extent.is_complete(&tally, ended) {
+        review.name_unused(&earlier, &config.subject, &tally)?;
+    }
+    let is_strict = arguments.strict || ends.iter().any(|end| end.strict);
     let never = profile::never_began(&config.profile, config.engines, &tally);
     let info = CampaignInfo {
         subject: &config.subject,
@@ -167,25 +189,37 @@ pub(crate) fn conclude(
         ended,
         bug: config.bug.map(dacapo_core::planted::Bug::name),
         expected: &expected,
-        review: &Review::default(),
-        cut: None,
+        review: &review,
+        cut: extent.cut(&tally, ended),
         as_drawn: true,
-        verbose,
+        verbose: arguments.verbose,
         is_replay: false,
         wall_s: ends.iter().map(|end| end.wall_s).fold(0.0, f64::max),
         provenance: &Provenance { commit: whole.commit, clean: ends.iter().map(|end| end.clean).min().flatten() },
-        verdict: Verdict::of_campaign(&tally, ended, &expected, never, strict || ends.iter().any(|end| end.strict)),
+        verdict: extent.judge(Verdict::of_campaign(&tally, ended, &expected, never, is_strict), &tally, ended),
     };
     let carrier = directory.filter(|_| !carried.is_empty());
     let written = carrier.map(|report| super::repeat::carry_images(terminal, &report.join("repeat"), &config.subject));
-    report(terminal, Some(saver), &tally, &info, Files { directory, junit: None })?;
+    report(terminal, Some(saver), &tally, &info, Files { directory, junit: junit.as_ref() })?;
     written.transpose()?;
     Ok(info.verdict.conclusion)
 }
 
+/// The bugs that any partition had before the first began, each once.
+fn earlier_of(ends: &[End], began: &str) -> Vec<Earlier> {
+    let mut names = BTreeSet::new();
+    let all = ends.iter().flat_map(|end| &end.earlier);
+    all.filter(|earlier| earlier.first_seen.as_str() < began && names.insert(earlier.name())).cloned().collect()
+}
+
 /// The subject with the images of the first violation, if they can be had. Without a violation, nothing runs here.
-fn as_it_failed(terminal: &Terminal, subject: &Subject, tally: &Tally, carried: &[PathBuf]) -> Subject {
-    let pins = tally.failed.iter().find_map(|it| Some(Plan::from_json(&it.violated()?.plan).ok()?.details().images));
+fn as_it_failed<'a>(
+    terminal: &Terminal,
+    subject: &Subject,
+    mut failed: impl Iterator<Item = &'a SeedResult>,
+    carried: &[PathBuf],
+) -> Subject {
+    let pins = failed.find_map(|it| Some(Plan::from_json(&it.violated()?.plan).ok()?.details().images));
     let choice =
         ImageChoice { is_outline: pins.is_none(), pins: pins.clone(), archives: carried.to_vec(), renews: false };
     let pinned = subject.clone().with_images(choice);

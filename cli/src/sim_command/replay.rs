@@ -159,6 +159,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     report(terminal, saver.borrow_mut().as_mut(), &tally, &info, Files::default())?;
     let has_passed = whole && exit == Exit::Passed && !ran_partly && !attended.was_entered();
     if let Some((changes, bug)) = known.filter(|_| has_passed && !terminal.is_json()) {
+        if let Some(missed) = mended::missed_fault(&ran.outcome, bug.small.is_some() && !arguments.as_found) {
+            terminal.sentence(format_args!("{}: {missed}", strong("warning")));
+        }
         terminal.sentence(mended::verdict(&subject, &mended::nearby(&*runner, &bug, &plan, &changes), &bug, &changes)?);
     }
     if arguments.view {
@@ -257,6 +260,9 @@ fn typed(arguments: &ReplayArguments, subject: &Subject, plan: &Plan) -> String 
     }
     for operation in &arguments.without_operation {
         flag("without-operation", &operation.to_string());
+    }
+    if given.strict {
+        command.push_str(" --strict");
     }
     if arguments.as_found {
         command.push_str(" --as-found");

@@ -1,10 +1,13 @@
 //! What a campaign or a replay ends with: its counts, each bug once, and the verdict.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use dacapo_harness::{
-    bugbase::saver::{FailureSaver, Kept},
+    bugbase::{
+        saver::{FailureSaver, Kept},
+        standing::Standing,
+    },
     campaign::{
         end::CampaignEnd,
         result::{SeedFailure, SeedResult, violated_in},
@@ -84,7 +87,7 @@ pub(super) fn report(
         report_files::write(directory, &page)
             .with_context(|| format!("cannot write the report to {}", directory.display()))?;
     }
-    summary::write(terminal, tally, info);
+    summary::write(terminal, tally, &found, info);
     Ok(())
 }
 
@@ -94,7 +97,7 @@ fn is_in_sight(directory: &Path) -> bool {
     below.is_relative() && below.iter().all(|name| name == "." || !name.as_encoded_bytes().starts_with(b"."))
 }
 
-/// Saves each failure, and puts those of one bug together. What cannot be done is an error beside the report: a full
+/// Saves each failure, puts those of one bug together, and the worst first. What cannot be done is an error beside the report: a full
 /// disk must not hide what was found.
 fn by_bug<'a>(
     terminal: &Terminal,
@@ -103,7 +106,7 @@ fn by_bug<'a>(
     info: &CampaignInfo<'_>,
 ) -> Vec<Found<'a>> {
     let mut found: Vec<Found<'a>> = Vec::new();
-    for result in &tally.failed {
+    for (position, result) in tally.failed.iter().enumerate() {
         let limit = |result: &SeedResult| result.undecided().map(|why| why.replace(char::is_numeric, ""));
         if limit(result).is_some() && found.iter().any(|(other, _)| limit(other) == limit(result)) {
             continue;
@@ -111,24 +114,25 @@ fn by_bug<'a>(
         let mut saved = None;
         if let Some(violated) = result.violated() {
             terminal.object("violation", &serde_json::json!({ "seed": result.seed, "violation": violated }));
-            if let Some(saver) = saver.as_deref_mut()
-                && let Some(kept) =
-                    told(terminal, save::keep(terminal, saver, info.subject, violated, result.engine, info.provenance))
-            {
+            if let Some(saver) = saver.as_deref_mut() {
+                let identity = Identity::of_violated(violated);
                 let mut known = found.iter_mut().filter_map(|(_, saved)| saved.as_mut());
-                if let Some(same) = known.find(|known| known.added.bug.id == kept.added.bug.id) {
-                    same.added.bug.count = kept.added.bug.count;
-                    same.again.push(result.seed);
+                if let Some(same) = known.find(|known| known.identity.is_like(&identity)) {
+                    told(terminal, save::count_again(terminal, saver, &mut same.added));
+                    same.add(result.seed, identity, info.review.of_failure(position, &same.added));
                     continue;
                 }
-                saved = Some(examined(
-                    terminal,
-                    saver,
-                    kept,
-                    violated,
-                    found.is_empty() && tally.tested.routes.is_empty(),
-                    info,
-                ));
+                let kept = save::keep(terminal, saver, info.subject, violated, result.engine, info.provenance);
+                if let Some(kept) = told(terminal, kept) {
+                    let mut known = found.iter_mut().filter_map(|(_, saved)| saved.as_mut());
+                    if let Some(same) = known.find(|known| known.added.bug.id == kept.added.bug.id) {
+                        same.added.bug.count = kept.added.bug.count;
+                        same.add(result.seed, identity, info.review.of_failure(position, &same.added));
+                        continue;
+                    }
+                    let is_first = found.is_empty() && tally.tested.routes.is_empty();
+                    saved = Some(examined(terminal, saver, kept, (position, violated), is_first, info));
+                }
             }
         }
         found.push((result, saved));
@@ -138,7 +142,21 @@ fn by_bug<'a>(
     if let Some(saver) = saver.filter(|_| found.iter().all(is_settled)) {
         saver.withdraw_the_rest();
     }
+    for saved in found.iter().filter_map(|(_, saved)| saved.as_ref()) {
+        Standing::new(saved.state, "").save_in(&saved.added.path);
+    }
+    found.sort_by_cached_key(|(_, saved)| (saved.is_none(), saved.as_ref().map(|it| (it.identity.rank(), it.state))));
     found
+}
+
+impl SavedFailure {
+    /// Takes another seed that has found it, with the state and the regression of that.
+    fn add(&mut self, seed: u64, identity: Identity, (state, regression): (State, Option<PathBuf>)) {
+        self.again.push(seed);
+        self.identity.extend(identity);
+        self.state = self.state.max(state);
+        self.regression = self.regression.take().or(regression);
+    }
 }
 
 /// Runs the smallest plan of a bug and draws it. Blame takes long, and is for the first bug alone.
@@ -146,7 +164,7 @@ fn examined(
     terminal: &Terminal,
     saver: &FailureSaver,
     kept: Kept,
-    violated: &Violated,
+    (position, violated): (usize, &Violated),
     is_first: bool,
     info: &CampaignInfo<'_>,
 ) -> SavedFailure {
@@ -162,20 +180,9 @@ fn examined(
     let picture = has_time.then(draw).flatten();
     // Its step is one of the smallest plan's run.
     let blamed = blamed.filter(|_| small.is_some());
-    let identity = Identity::of(&bug.plan, &bug.property, &bug.message);
-    let state = if added.is_new { State::New } else { State::Known };
-    SavedFailure {
-        added,
-        identity,
-        state,
-        regression: None,
-        again: Vec::new(),
-        small,
-        otherwise,
-        bugs,
-        picture,
-        blamed,
-    }
+    let identity = Identity::of_violated(violated);
+    let (state, regression) = info.review.of_failure(position, &added);
+    SavedFailure { added, identity, state, regression, again: Vec::new(), small, otherwise, bugs, picture, blamed }
 }
 
 fn told<T>(terminal: &Terminal, result: anyhow::Result<T>) -> Option<T> {

@@ -8,6 +8,7 @@ use dacapo_harness::{
         tally::Tally,
         verdict::{Conclusion, Verdict},
     },
+    finding::{Identity, State},
     marks::Mark,
     simulation::Acceptance,
     tested::Routes,
@@ -15,7 +16,7 @@ use dacapo_harness::{
 use dacapo_sim::Engines;
 use serde::Serialize;
 
-use super::review::Review;
+use super::{report::Found, review::Review};
 use crate::{exit::Exit, provenance::Provenance, subject::Subject, terminal::Terminal};
 
 /// How a campaign was started and how it ended.
@@ -92,6 +93,30 @@ struct Summary<'a, Traffic> {
     accepted: Vec<AcceptedFinding<'a>>,
     #[serde(skip_serializing_if = "Routes::is_empty")]
     trials: &'a Routes,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    findings: Vec<FindingLine<'a>>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    finding_warnings: &'a [String],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cut_short: Option<&'a str>,
+}
+
+/// A finding of trials, or a saved bug that does not fail.
+#[derive(Serialize)]
+struct FindingLine<'a> {
+    id: Option<&'a str>,
+    state: State,
+    route: Option<&'a str>,
+    property: &'a str,
+    differs: Vec<String>,
+    reason: &'a str,
+}
+
+impl<'a> FindingLine<'a> {
+    fn of(id: Option<&'a str>, identity: &'a Identity, state: State, reason: &'a str) -> Self {
+        let (route, property) = (identity.route.as_deref(), &identity.property);
+        Self { id, state, route, property, differs: identity.differs(), reason }
+    }
 }
 
 #[derive(Serialize)]
@@ -108,12 +133,16 @@ struct FailedSeed<'a> {
 }
 
 /// Writes it.
-pub(crate) fn write(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
+pub(crate) fn write(terminal: &Terminal, tally: &Tally, found: &[Found<'_>], info: &CampaignInfo<'_>) {
     let failed = tally
         .failed
         .iter()
         .map(|result| FailedSeed { seed: result.seed, property: result.failed().unwrap_or_default() })
         .collect();
+    let failing = found.iter().filter_map(|(_, saved)| saved.as_ref()).filter(|_| info.subject.has_test());
+    let failing = failing.map(|it| FindingLine::of(Some(&it.added.bug.id), &it.identity, it.state, ""));
+    let quiet =
+        info.review.quiet.iter().map(|it| FindingLine::of(it.bug.as_deref(), &it.identity, it.state, &it.reason));
     let exit = Exit::from(info.verdict.conclusion);
     let summary = Summary {
         passed: exit == Exit::Passed,
@@ -139,6 +168,9 @@ pub(crate) fn write(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>)
         parked: tally.tested.parked(),
         suspicious: tally.tested.suspicious(),
         trials: &tally.tested.routes,
+        findings: failing.chain(quiet).collect(),
+        finding_warnings: &info.review.warnings,
+        cut_short: info.cut.as_deref(),
         traffic: tally.tested.traffic(),
         accepted: tally
             .cut_short

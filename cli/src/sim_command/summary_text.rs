@@ -23,8 +23,11 @@ pub(crate) fn write_counts(terminal: &Terminal, tally: &Tally, info: &CampaignIn
         (0, _) => "all passed".to_owned(),
         _ => {
             let undecided = tally.failed.iter().filter_map(SeedResult::undecided).count() as u64;
-            let others =
-                [(failed - undecided, "failed"), (undecided, "undecided"), (tally.cut_short.seeds(), "cut short")];
+            let others = [
+                (failed - undecided - tally.saved_failing, "failed"),
+                (undecided, "undecided"),
+                (tally.cut_short.seeds(), "cut short"),
+            ];
             let others = others.into_iter().filter(|(seeds, _)| *seeds > 0);
             let all = [(tally.passed(), "passed")].into_iter().chain(others);
             all.map(|(seeds, how)| format!("{} {how}", grouped(seeds))).collect::<Vec<_>>().join(", ")

@@ -9,7 +9,8 @@ use std::{
 use dacapo_core::readable::readable;
 use dacapo_harness::{
     Plan,
-    campaign::{result::SeedResult, tally::Tally},
+    campaign::{end::CampaignEnd, result::SeedResult, tally::Tally},
+    finding::Identity,
 };
 
 use super::{CampaignConfig, arguments::SimArguments, profile};
@@ -71,11 +72,11 @@ pub(super) fn tell_of_snapshots(terminal: &Terminal, suite: Option<&Suite>) {
 }
 
 /// Says so if trials lie beyond a limit, or not all were run.
-pub(super) fn tell_of_the_rest(terminal: &Terminal, suite: Option<&Suite>, tally: &Tally) {
+pub(super) fn tell_of_the_rest(terminal: &Terminal, suite: Option<&Suite>, tally: &Tally, ended: CampaignEnd) {
     for line in suite.into_iter().flat_map(Suite::left_out) {
         terminal.learned("left out", &line);
     }
-    let done = match suite.filter(|_| !tally.is_part).map(Suite::count) {
+    let done = match suite.filter(|_| !tally.is_part && ended != CampaignEnd::Interrupted).map(Suite::count) {
         Some(Some(all)) if all > tally.seeds => format!("only {} of {all}", tally.seeds),
         Some(None) => format!("only {}", tally.seeds),
         _ => return,
@@ -102,17 +103,16 @@ pub(super) fn finding(result: &SeedResult) -> Option<String> {
     Some(format!("{} ({})", readable(&route), violated.property))
 }
 
-/// False if an earlier trial of the campaign has the same route and property. Only the first is reported, so only it is explained.
+/// False if an earlier trial of the campaign has the same finding. Only the first is reported, so only it is explained.
 pub(super) fn is_first_of_finding(result: &SeedResult) -> bool {
     // The workers of trials are threads of the campaign's process.
-    static FIRST_SEEDS: Mutex<BTreeMap<String, u64>> = Mutex::new(BTreeMap::new());
-    let Some(finding) = finding(result) else { return true };
+    static EXPLAINED: Mutex<Vec<(u64, Identity)>> = Mutex::new(Vec::new());
     // The properties of every program, such as `no_panic`, are grouped by their messages.
-    if programs::trial_properties().iter().all(|(name, _)| result.failed() != Some(name)) {
+    let Some(identity) = result.violated().map(Identity::of_violated).filter(|it| it.route.is_some()) else {
         return true;
-    }
-    let mut first_seeds = FIRST_SEEDS.lock().unwrap_or_else(PoisonError::into_inner);
-    let first = first_seeds.entry(finding).or_insert(result.seed);
-    *first = result.seed.min(*first);
-    *first == result.seed
+    };
+    let mut explained = EXPLAINED.lock().unwrap_or_else(PoisonError::into_inner);
+    let is_first = !explained.iter().any(|(seed, earlier)| *seed < result.seed && earlier.is_like(&identity));
+    explained.extend(is_first.then_some((result.seed, identity)));
+    is_first
 }

@@ -78,7 +78,7 @@ fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_passwor
     );
     assert_prints(&printed(&trial, &["replay", bug, "--test-ignore", "votes"]), 0, &[]);
     make_careful(&trial);
-    assert_prints(&printed(&trial, &["replay", bug]), 0, &["fixed: it passes with 6 other timings"]);
+    assert_prints(&printed(&trial, &["replay", bug]), 0, &["undecided: it passes with 6 other timings"]);
     assert_prints(&printed(&trial, &["bugs", "promote", bug]), 0, &["promoted to regressions/as_if_in_turn"]);
     trial.write("club.py", &include_str!("programs/club.py").replace("/votes", "/ballots"));
     assert_prints(&printed(&trial, &["replay", bug]), 3, &["POST /votes is refused there too (404)"]);

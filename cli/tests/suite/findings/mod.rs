@@ -3,3 +3,5 @@
 mod checks;
 #[cfg(target_os = "linux")]
 mod command;
+#[cfg(target_os = "linux")]
+mod lasting;

@@ -36,6 +36,12 @@ impl Partition {
     /// All seeds.
     pub const WHOLE: Self = Self { number: 1, of: 1 };
 
+    /// Whether it is number 1, which also does what a campaign does only once.
+    #[doc(hidden)]
+    pub const fn is_first(self) -> bool {
+        self.number == 1
+    }
+
     /// Its share of these seeds, each behind its place among all.
     ///
     /// The seeds of each engine are dealt out separately. Otherwise one of ten machines would get every tenth seed:
