@@ -27,8 +27,8 @@ use crate::{
     engine::Engine,
     finding::Identity,
     plan::{Plan, PlanError},
-    secrets,
     report::Violated,
+    secrets,
     shrink::{Kinds, Minimality},
 };
 

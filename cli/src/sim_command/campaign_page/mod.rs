@@ -12,7 +12,10 @@ use std::{
 };
 
 use anyhow::Context as _;
-use dacapo_harness::campaign::{tally::Tally, verdict::Conclusion};
+use dacapo_harness::{
+    campaign::{tally::Tally, verdict::Conclusion},
+    secrets,
+};
 use dacapo_reporting::{export, page::parts::figure};
 use maud::{Markup, html};
 
@@ -20,7 +23,6 @@ use super::{report::Found, summary::CampaignInfo, summary_text};
 use crate::{
     terminal::{count, grouped, span},
     view::record,
-    work_directory::WorkDirectory,
 };
 
 /// Its name in the report's directory.
@@ -41,14 +43,13 @@ impl CampaignPage<'_> {
     /// Writes it into a directory that has the pages of its bugs.
     pub(super) fn write(&self, directory: &Path) -> anyhow::Result<PathBuf> {
         let (file, page) = (directory.join(FILE), self.page()?);
-        let written = dacapo_harness::secrets::create_directory(directory).and_then(|()| fs::write(&file, page));
+        let written = secrets::create_directory(directory).and_then(|()| fs::write(&file, page));
         written.with_context(|| format!("cannot write the page {}", file.display()))?;
         Ok(file)
     }
 
     /// Writes it where runs are recorded.
     pub(super) fn write_beside_runs(&self) -> anyhow::Result<PathBuf> {
-        WorkDirectory::open()?;
         self.write(Path::new(record::DIRECTORY))
     }
 
@@ -67,7 +68,8 @@ impl CampaignPage<'_> {
         let parts = Vec::from_iter(parts.into_iter().filter_map(|(id, name, is_there)| is_there.then_some((id, name))));
         let body = html! { div.campaign {
             p.crumbs {
-                "Campaign of " (info.subject.to_string())
+                @let subject = info.subject.to_string();
+                "Campaign of " (secrets::without(&subject, &secrets::of_flags(&subject)))
                 @if !has_test { ", profile " (info.profile) }
                 @if let Some(bug) = info.bug { ", planted bug " (bug) }
             }
