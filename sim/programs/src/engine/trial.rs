@@ -67,10 +67,11 @@ impl<S: Scenario> Engine<S> {
             Ok(None) => {}
             Ok(Some(story)) => {
                 run.differing.clone_from(&story.differing);
-                let (mut what, violation) = story.at(step + 1);
+                let (compared, violation) = story.at(step + 1);
+                let mut what = What::Program(compared);
                 // Warnings are counted as they are recorded.
                 masking::mask_record(&mut what, &masking::given_secrets(&self.system.hosts, plan));
-                recorder.record(Timestamp(run.now_us), &phases::simulator(), What::Program(what));
+                recorder.record(Timestamp(run.now_us), &phases::simulator(), what);
                 if let Some(violation) = violation {
                     recorder.accuse(violation);
                 }

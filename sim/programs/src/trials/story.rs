@@ -103,7 +103,7 @@ impl Story {
 
     /// Its record, which gets this step, and its violation if it is one.
     pub(crate) fn at(self, step: u64) -> (InProgram, Option<Violation>) {
-        let Self { verdict, severity, about, text, last_line, done, difference, steps } = self;
+        let Self { verdict, severity, about, text, last_line, done, difference, steps, .. } = self;
         let (property, sentence) = verdict.words();
         let heading = match severity {
             Severity::Violation => None,
