@@ -25,8 +25,8 @@ use dacapo_harness::{plan::ImagePin, simulation::Acceptance};
 pub(crate) use discovery::compose_files;
 pub(crate) use flags::ProgramArguments;
 pub(crate) use made::{
-    Attended, CARRIED_IMAGES, Suite, can_meet, container_tool, draw, learning_progress, left_out_of, properties, runner, scenario, suite,
-    trial_properties, try_one, visible, warnings,
+    Attended, CARRIED_IMAGES, Suite, can_meet, container_tool, draw, learning_progress, left_out_of, properties,
+    runner, scenario, suite, trial_properties, try_one, visible, warnings,
 };
 
 use crate::sim_command::ShapeArguments;
