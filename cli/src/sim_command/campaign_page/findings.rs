@@ -54,9 +54,9 @@ pub(super) fn section(page: &CampaignPage<'_>) -> anyhow::Result<Option<Markup>>
 pub(super) fn chip(state: State) -> Markup {
     let colour = match state {
         State::New | State::Known => "bad",
-        State::Undecided => "warn",
         State::Accepted => "quiet",
         State::Fixed => "good",
+        _ => "warn",
     };
     html! { span.chip.(colour) { (state.word()) } }
 }
