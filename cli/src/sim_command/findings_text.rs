@@ -4,7 +4,7 @@
 //! command, and the rest stands once below them. That command prints the whole report, as `--stats` does.
 
 use dacapo_core::readable::readable;
-use dacapo_harness::{Plan, campaign::tally::Tally};
+use dacapo_harness::{Plan, campaign::tally::Tally, report::Violated};
 
 use super::{
     failure::{self, SavedFailure, program},
@@ -17,6 +17,9 @@ use crate::{
     terminal::{Terminal, strong},
 };
 
+/// From so many findings of a test on, the terminal leaves more to the page.
+const MANY: usize = 4;
+
 /// Lines behind their labels.
 type Lines = Vec<(&'static str, String)>;
 
@@ -25,11 +28,12 @@ pub(super) fn write(terminal: &Terminal, tally: &Tally, found: &[Found<'_>], inf
     let saved: Vec<&SavedFailure> = found.iter().filter_map(|(_, saved)| saved.as_ref()).collect();
     let is_long = info.subject.has_test() || (info.subject.is_programs() && saved.len() > 1);
     let is_brief = is_long && !info.is_replay && !info.verbose;
+    let has_many = info.subject.has_test() && saved.len() >= MANY;
     let mut acceptances = Lines::new();
     for one in found {
         terminal.line("");
         let written = if is_brief {
-            write_briefly(terminal, one, info, &mut acceptances)
+            write_briefly(terminal, one, info, has_many, &mut acceptances)
         } else {
             failure::write(terminal, one.0, one.1.as_ref(), info)
         };
@@ -47,6 +51,12 @@ pub(super) fn write(terminal: &Terminal, tally: &Tally, found: &[Found<'_>], inf
     write_review(terminal, info);
     if is_brief {
         write_saved(terminal, &saved, info);
+        if let [(_, how), _, _, ..] = &mut acceptances[..]
+            && has_many
+        {
+            how.insert_str(0, "the page has a line for each finding; for the first, ");
+            acceptances.truncate(2);
+        }
         for (label, line) in &acceptances {
             terminal.command(label, line);
         }
@@ -58,6 +68,7 @@ fn write_briefly(
     terminal: &Terminal,
     (result, saved): &Found<'_>,
     info: &CampaignInfo<'_>,
+    has_many: bool,
     acceptances: &mut Lines,
 ) -> anyhow::Result<()> {
     let (Some(violated), Some(saved)) = (result.violated(), saved) else {
@@ -65,6 +76,8 @@ fn write_briefly(
     };
     let plan = Plan::from_json(&violated.plan)?;
     let mut report = failure::report_of(violated, &plan, Some(saved), info);
+    let condensed = has_many.then(|| Violated { told: condensed(report.violated), ..report.violated.clone() });
+    report.violated = condensed.as_ref().unwrap_or(report.violated);
     let replay = failure::replay_of(result, Some(saved), info);
     report.commands.extend(replay.map(|replay| ("repeat", format!("{} {replay}", program()))));
     report.print_briefly(terminal, &format!(" ({})", saved.state.word()));
@@ -74,6 +87,13 @@ fn write_briefly(
         }
     }
     Ok(())
+}
+
+/// The story of a trial without the heading of its differences, and without the rows that its message does not name.
+/// Those mostly repeat what a response shows.
+fn condensed(Violated { told, message, .. }: &Violated) -> Vec<String> {
+    let is_further_row = |line: &str| line.starts_with("  `") && !message.contains(line.trim_start());
+    told.iter().filter(|line| !line.starts_with("What followed") && !is_further_row(line)).cloned().collect()
 }
 
 /// Prints the findings that do not fail the campaign.
@@ -97,5 +117,18 @@ fn write_saved(terminal: &Terminal, saved: &[&SavedFailure], info: &CampaignInfo
         for (index, (page, _)) in pages.enumerate() {
             terminal.status(if index == 0 { "picture" } else { "" }, page.display());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_condensed_story_keeps_calls_and_a_row_that_is_its_only_evidence() {
+        let told = ["What followed fits no calm run:", "  `a`: n is 1", "  `b`: n is 2", "  bank got two calls"];
+        let message = "POST /a was sent twice at once; `a`: n is 1".to_owned();
+        let violated = Violated { told: told.map(str::to_owned).into(), message, ..Violated::default() };
+        assert_eq!(condensed(&violated), [told[1], told[3]]);
     }
 }

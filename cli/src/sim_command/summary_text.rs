@@ -52,15 +52,19 @@ pub(crate) fn write_counts(terminal: &Terminal, tally: &Tally, info: &CampaignIn
 
 /// Prints the table of a recorded test. Its campaign goes on after a finding, so its warnings count beside those.
 pub(crate) fn write_routes(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
-    if !tally.tested.routes.is_empty() {
-        // Beside violations, the page has the warnings in full.
-        if tally.failed.iter().any(|result| result.violated().is_some()) && !info.verbose && !info.is_replay {
-            tally.tested.routes.print_table(terminal);
-            tally.tested.routes.print_warnings_briefly(terminal);
-        } else {
-            tally.tested.routes.print(terminal);
-        }
-        write_warnings(terminal, tally, info);
+    let routes = &tally.tested.routes;
+    if routes.is_empty() {
+        return;
+    }
+    if info.verbose || info.is_replay || tally.failed.iter().all(|result| result.violated().is_none()) {
+        routes.print(terminal);
+        return write_warnings(terminal, tally, info);
+    }
+    // Beside violations a warning has one line. The page has it in full.
+    routes.print_table(terminal);
+    routes.print_warnings_briefly(terminal);
+    for warning in [info.verdict.warnings(), &tally.tested.parked(), &tally.tested.suspicious()].concat() {
+        terminal.item(format_args!("{}: {}", strong("WARNING"), warning.lines().next().unwrap_or_default()));
     }
 }
 

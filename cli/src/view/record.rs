@@ -6,6 +6,7 @@ use std::{
 };
 
 use anyhow::Context as _;
+use dacapo_harness::secrets;
 use dacapo_reporting::{
     export,
     run::{self, Blamed, Fault, Manifest, Run},
@@ -55,6 +56,7 @@ pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Ru
         ..fault
     });
     let manifest = Manifest {
+        scenario: secrets::without(&plan.scenario, &secrets::of_flags(&plan.scenario)),
         provenance: provenance.to_string(),
         blamed,
         faults: faults.collect(),
@@ -63,8 +65,7 @@ pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Ru
         beside,
         ..manifest
     };
-    dacapo_harness::secrets::create_directory(path)
-        .with_context(|| format!("cannot record the run in {}", path.display()))?;
+    secrets::create_directory(path).with_context(|| format!("cannot record the run in {}", path.display()))?;
     run::write_with(path, &manifest, outcome.records, &detail)
         .with_context(|| format!("cannot record the run in {}", path.display()))
 }

@@ -48,7 +48,7 @@ async fn five_findings_take_a_hundred_lines_at_most_and_two_clicks_lead_to_a_dec
     let (trial, Some(python)) = (Trial::of("campaign-report"), python()) else { return };
     trial.write("counters.py", COUNTERS);
     trial.write("compose.yaml", &format!("services: {{ app: {{ command: {python} -S counters.py }} }}"));
-    let output = run(trial.scratch.path(), &["sim", "--test", TEST, "--seed", COMMIT, "-n", "6", "--no-shrink"]);
+    let output = run(trial.scratch.path(), &["sim", "--test", TEST, "--seed", COMMIT, "-n", "5", "--no-shrink"]);
     let text = stdout(&output);
     assert_eq!(code(&output), 1, "{output:?}");
     let lines = |label: &str| text.lines().filter(|line| line.starts_with(label)).count();

@@ -104,6 +104,9 @@ fn failing(found: &Found<'_>, first_of: Option<&str>, page: &CampaignPage<'_>) -
     let violated = saved.and_then(|saved| saved.small.as_ref()).or(result.violated());
     let route = saved.and_then(|saved| saved.identity.route.as_deref());
     let message = violated.map_or(report.as_str(), |violated| finding::told(&violated.message));
+    let gist = message.lines().next().unwrap_or_default();
+    let gist =
+        route.and_then(|route| gist.strip_prefix(route)).map_or_else(|| gist.to_owned(), |rest| format!("It{rest}"));
     let command = failure::replay_of(result, saved, page.info).map(|rest| format!("{} {rest}", program()));
     Ok(html! {
         details.card.bad.failure id=[saved.map(|saved| &saved.added.bug.id)] open[page.found.len() == 1] data-searched data-state=(state.word()) {
@@ -111,7 +114,7 @@ fn failing(found: &Found<'_>, first_of: Option<&str>, page: &CampaignPage<'_>) -
                 (chip(state)) " "
                 @if let Some(route) = route { b.mono { (readable(route)) } " " }
                 (result.failed().unwrap_or_default())
-                span.gist.faint { (readable(message.lines().next().unwrap_or_default())) }
+                span.gist.faint { (readable(&gist)) }
             }
             @if let Some(file) = saved.and_then(|saved| saved.regression.as_ref()) {
                 p.alert { "This bug was fixed before: the regression " (file.display()) " fails again." }
@@ -128,7 +131,7 @@ fn failing(found: &Found<'_>, first_of: Option<&str>, page: &CampaignPage<'_>) -
             }
             @if let Some((run, detail, _)) = &run { (story::statements(run, detail)) }
             @if let Some(saved) = saved { (plan(result, saved, page)) }
-            details.twin open[violated.is_none()] { summary { "The report, with its commands" } pre.payload data-line { (report) } }
+            details.twin open[violated.is_none()] { summary { "The report, with its commands" @if route.is_some() { " and the line that accepts it" } } pre.payload data-line { (report) } }
         }
     })
 }
