@@ -74,7 +74,6 @@ async fn five_findings_take_a_hundred_lines_at_most_and_two_clicks_lead_to_a_dec
     let shown = "document.querySelectorAll('.failure:not([hidden])').length";
     browser.fill("#q", "UPDATES votes").await;
     browser.shows(".failure[open] .step-of.hit", "updates votes").await;
-    browser.fill("#q", "POST /votes was sent").await;
     browser.until(&format!("{shown} === 1")).await;
     browser.fill("#q", "drop table").await;
     browser.shows(".search output", "Nothing contains that").await;

@@ -409,8 +409,12 @@ function searchCampaign(form) {
     for (const fold of opened) fold.open = false;
     opened = [];
     for (const hit of all(".hit")) hit.classList.remove("hit");
+    const chosen = items.filter((item) => !state || (item.dataset.state ?? state) === state);
+    // Most runs have all statements of the test, so those count only if no story has the text.
+    const told = chosen.filter((item) => (one(".statements", item) ? all(":scope > :not(.statements)", item) : [item]).some(hasText));
+    const shown = told.length ? told : chosen.filter(hasText);
     for (const item of items) {
-      item.hidden = !hasText(item) || Boolean(state && item.dataset.state && item.dataset.state !== state);
+      item.hidden = !shown.includes(item);
       const hits = text && !item.hidden ? all("[data-line]", item).filter(hasText) : [];
       for (const hit of hits) hit.classList.add("hit");
       reveal(hits[0]);

@@ -69,6 +69,8 @@ pub(super) fn untested(page: &CampaignPage<'_>) -> Markup {
     let (routes, info) = (&page.tally.tested.routes, page.info);
     let mut gaps: Vec<(&str, &str)> = routes.rows().filter_map(|row| Some((row.name, row.untested()?))).collect();
     let of_campaign = info.cut.iter().chain(&info.verdict.untested).chain(info.verdict.warnings());
+    // The routes that such a sentence counts are named above.
+    let of_campaign = of_campaign.filter(|sentence| !sentence.ends_with("the table says why"));
     gaps.extend(of_campaign.map(|sentence| ("The campaign", sentence.as_str())));
     for (kind, name, _) in KINDS {
         if routes.rows().all(|row| row.trials(kind).is_none()) {
