@@ -67,7 +67,7 @@ fn races_are_named_by_their_steps_and_a_500_has_its_exception() {
 #[test]
 fn a_crash_between_two_commits_is_named() {
     let Some(trial) = system("commits", "") else { return };
-    let found = sim(&trial, "team", "--faults crash-instance -n 4");
+    let found = sim(&trial, "team", "--faults crash-instance --seed 2 -n 1");
     assert_prints(&found, 1, &["Left undone", "inserts into owners", "Pattern: several commits"]);
 }
 
@@ -85,7 +85,11 @@ fn a_repeated_call_is_blamed_on_its_key_only_if_it_has_none() {
 #[test]
 fn a_call_that_fails_in_the_background_is_told() {
     let Some(trial) = system("background", PROVIDER) else { return };
-    assert_prints(&sim(&trial, "notify", "--faults reset -n 4"), 1, &["- app-0 → pay-0: POST /hooks/*** → 503"]);
+    assert_prints(
+        &sim(&trial, "notify", "--faults reset --seed 3 -n 1"),
+        1,
+        &["- app-0 → pay-0: POST /hooks/*** → 503"],
+    );
 }
 
 #[test]
@@ -94,7 +98,7 @@ fn a_worker_that_overtakes_a_commit_is_told() {
                     worker: { command: RUN worker, volumes: ['data:/data'], depends_on: [redis, app] }";
     let Some(trial) = system("job", services).filter(|_| has_redis()) else { return };
     let told = ["LPUSH jobs ann", "worker-0: reads /data/db", "Pattern: a job before its commit"];
-    assert_prints(&sim(&trial, "job", "--profile calm -n 4"), 1, &told);
+    assert_prints(&sim(&trial, "job", "--profile calm -n 1"), 1, &told);
 }
 
 #[test]

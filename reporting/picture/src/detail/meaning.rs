@@ -86,7 +86,7 @@ pub enum Operation {
 pub struct Differing {
     /// The table or provider.
     pub object: Option<(Store, String)>,
-    /// Or else the step at which the request was sent whose response differs.
+    /// Or else the step at which the later request was sent whose response differs.
     pub request: Option<u64>,
     /// The column or field, if one differs.
     pub field: String,

@@ -21,6 +21,9 @@ pub(super) fn cause<'a>(past: &Past<'a>) -> Option<Cause<'a>> {
         past.records.iter().any(|it| matches!(it.what, What::Program(InProgram::Trial { is_race: true, .. })));
     // The reads that differ come after them.
     let is_sent = |step: &u64| past.at(*step).is_some_and(|it| matches!(it.what, What::OperationSent { .. }));
-    let tried: Vec<u64> = past.violation.steps.iter().copied().filter(is_sent).take(1 + usize::from(is_race)).collect();
+    // A delay counts as a race, but has no rival.
+    let is_tried = |step: &u64| is_sent(step) && past.detail.differing.iter().all(|it| it.request != Some(*step));
+    let tried: Vec<u64> =
+        past.violation.steps.iter().copied().filter(is_tried).take(1 + usize::from(is_race)).collect();
     is_of_trial.then(|| Cause::of(past, &tried, true))
 }

@@ -132,7 +132,7 @@ impl Observer {
                 self.tracing.extend(text.contains("Traceback (most recent call last)").then_some(host));
                 action.is_error = is_exception || tells_of_error(text);
                 let tie = self.ties.of(thread, &action);
-                if tie.request.is_some() || (action.is_error && self.has_begun) {
+                if tie.request.is_some() || (action.is_error && self.has_begun && !self.is_provider(host)) {
                     self.add(thread, tie, action);
                 }
             }
@@ -222,7 +222,7 @@ impl Observer {
             access.object = secrets::without(&access.object, &self.secrets);
         }
         // How a stand-in keeps its data is no part of a story.
-        if self.services.get(thread.host).is_some_and(|(_, is_provider)| *is_provider) {
+        if self.is_provider(thread.host) {
             action.meaning.accesses.clear();
         }
         self.files.end_fold(thread);
@@ -231,6 +231,10 @@ impl Observer {
             self.actions.remove(&(self.last_id - ACTIONS_MAX / 2));
         }
         self.last_id
+    }
+
+    fn is_provider(&self, host: usize) -> bool {
+        self.services.get(host).is_some_and(|(_, is_provider)| *is_provider)
     }
 
     fn name(&self, host: usize) -> String {

@@ -92,7 +92,9 @@ impl Observer {
                 let tie = self.ties.of(thread, &Action::default());
                 let known = database.reading.remove(&thread).filter(|(request, ..)| *request == tie.request);
                 let (_, id, mut tables) = known.unwrap_or_else(|| (None, self.add(thread, tie, action), Vec::new()));
-                if let Some((table, words)) = table.filter(|(_, words)| !tables.contains(words)) {
+                let is_told =
+                    |words: &str| tables.iter().any(|it| it == words || it.starts_with(&format!("{words} (")));
+                if let Some((table, words)) = table.filter(|(_, words)| !is_told(words)) {
                     tables.retain(|known| *known != table);
                     tables.push(words);
                     let text = self.shown(&format!("reads {name}: {}", tables.join("; ")));

@@ -86,12 +86,25 @@ fn content_of<'a>(step: &Action, all: &[&'a Action]) -> Option<&'a Action> {
     }
 }
 
+/// The first changes that make a read of another stale, each with the reads before it.
+fn checks(all: &[&Action]) -> BTreeSet<u64> {
+    let (used, mut ids) = (touches(all), BTreeSet::new());
+    for (n, write) in used.iter().enumerate().filter(|(_, it)| it.changes()).take(STEPS_MAX) {
+        let reads = used[..n].iter().filter(|it| it.is_read() && !it.access.object.is_empty() && it.may_meet(*write));
+        if reads.clone().any(|read| !is_same_work(read.action, write.action)) {
+            ids.extend(reads.chain([write]).map(|it| it.action.id));
+        }
+    }
+    ids
+}
+
 fn ranks_by_data<'a>(facts: &Facts<'a, '_>, all: &[&'a Action], trail: &Trail<'_>) -> Vec<u8> {
     let mut writes = touches(all);
     writes.retain(|it| !it.is_read() && trail.is_wrong(*it));
     writes.truncate(STEPS_MAX);
     let commits = writes.iter().filter_map(|it| facts.commit_of(it.action));
     let completing: Vec<&Action> = commits.chain(writes.iter().filter_map(|it| content_of(it.action, all))).collect();
+    let checks = checks(all);
     let rank = |step: &&Action| {
         let used = touches(&[step]);
         let is_call = used.iter().any(|it| it.access.store == Store::Provider);
@@ -101,8 +114,9 @@ fn ranks_by_data<'a>(facts: &Facts<'a, '_>, all: &[&'a Action], trail: &Trail<'_
             _ if is_call && (is_unanswered || facts.has_failed(step)) => 8,
             _ if writes.iter().any(|it| it.action.id == step.id) => 7,
             Kind::Reply => 6,
+            _ if checks.contains(&step.id) => 6,
             _ if facts.has_failed(step) && !step.meaning.is_empty => 6,
-            _ if is_call || used.iter().any(|it| trail.is_wrong(*it)) => 5,
+            _ if is_call || step.is_http() || used.iter().any(|it| trail.is_wrong(*it)) => 5,
             _ if completing.iter().any(|it| it.id == step.id) => 4,
             _ if step.meaning.is_empty && step.request.is_none() && step.effect > Effect::Read => 1,
             _ if step.effect > Effect::Read => 3,

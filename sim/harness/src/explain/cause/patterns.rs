@@ -211,7 +211,10 @@ impl<'a> Evidence<'a, '_> {
             calls[n + 1..].iter().find(|it| it.access == first.access).map(|again| (first, again))
         })?;
         let mut decision = stale.first().map(|it| self.race(*it)).unwrap_or_default();
-        decision.steps.extend([first.action, again.action]);
+        for call in [*first, *again] {
+            let check = self.beside(call).rfind(|it| it.is_read() && it.action.id < call.action.id);
+            decision.steps.extend(check.iter().chain([&call]).map(|it| it.action));
+        }
         Some(decision.named("a call without an idempotency key", "Send a key that is the same for each attempt"))
     }
 
@@ -259,7 +262,8 @@ impl<'a> Evidence<'a, '_> {
                 let row = || write.rows().iter().chain(&write.action.meaning.row);
                 let wants_row = |it: &Touch<'_>| {
                     let is_missing = it.action.meaning.is_empty && write.access.operation == Operation::Insert;
-                    is_missing || it.action.kind == Kind::File || row().any(|cell| it.access.conditions.contains(cell))
+                    let reads_table = it.action.kind == Kind::File && it.is_read() && !it.access.object.is_empty();
+                    is_missing || reads_table || row().any(|cell| it.access.conditions.contains(cell))
                 };
                 let misses = |it: &Touch<'_>| it.may_meet(write) && is_early(it) && wants_row(it);
                 if let Some(read) = later.find(|it| it.action.host == taken.action.host && misses(it)) {

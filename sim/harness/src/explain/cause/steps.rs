@@ -85,7 +85,10 @@ fn owner(facts: &Facts<'_, '_>, focus: &Focus<'_, '_>, action: &Action) -> (char
         (Some(nth), _) => (Request::letter(nth), String::new()),
         (None, Some(other)) if facts.is_trial => ('-', format!(" (for a later {})", route(other))),
         (None, Some(other)) => ('-', format!(" (for {})", route(other))),
-        (None, None) => ('-', String::new()),
+        (None, None) => {
+            let callback = action.cause.and_then(|id| facts.past.detail.action(id)).filter(|call| call.is_http());
+            ('-', callback.map(|call| format!(" (for {} from {})", call.object, call.host)).unwrap_or_default())
+        }
     }
 }
 
@@ -137,7 +140,7 @@ fn heading(facts: &Facts<'_, '_>, focus: &Focus<'_, '_>, Choice { steps, folded,
     notes.extend((*folded > 0).then(|| count(*folded as u64, "step is folded", "steps are folded")));
     notes.extend(steps.iter().any(|it| it.request.is_none()).then(|| "- is background work".to_owned()));
     notes.extend(steps.iter().any(|it| it.is_guess).then(|| "? marks a guessed request".to_owned()));
-    if notes.is_empty() { format!("{head}:") } else { format!("{head}: ({})", notes.join("; ")) }
+    if notes.is_empty() { format!("{head}:") } else { format!("{head} ({}):", notes.join("; ")) }
 }
 
 fn who(action: &Action) -> String {

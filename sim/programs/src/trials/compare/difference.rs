@@ -108,6 +108,7 @@ impl Difference {
         let field = if matches!(self.origin, Origin::Table { .. }) { fields.next() } else { fields.next_back() };
         differing.field = field.cloned().unwrap_or_default();
         match &self.origin {
+            Origin::Response { .. } if matches!(self.part, Part::Tried(_)) => {}
             Origin::Response { operation, .. } => {
                 differing.request = run.steps.get(operation).and_then(|steps| steps.first().copied());
             }
