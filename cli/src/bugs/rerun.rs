@@ -6,8 +6,9 @@ use dacapo_harness::{
     bugbase::standing::Standing,
     campaign::examination::Examination,
     engine::phases::BEYOND_LIMITS,
-    finding::{State, told},
+    finding::{Identity, State, told},
     neighbours::Nearby,
+    report::Violated,
     simulation::Acceptance,
 };
 use dacapo_sim::{BugBase, Plan, RunOptions, bugbase::KnownBug};
@@ -16,6 +17,7 @@ use serde::Serialize;
 use super::{
     RerunArguments, mended, named,
     recheck::{Rechecked, Rechecker},
+    retrial::has_moved,
     save,
 };
 use crate::{
@@ -148,6 +150,12 @@ fn one(terminal: &Terminal, base: &BugBase, bug: &KnownBug, rechecker: &mut Rech
     let warning = of_small.unwrap_or(warning).filter(|_| !is_trial);
     let fails = small.iter().chain([&found]).any(|result| result.is_failure(is_trial));
     let accepted = if fails { acceptance(&subject, &*runner, bug)? } else { None };
+    if let RerunResult::StillFails { message } = &found
+        && has_moved(&bug.identity(), &Identity::of(&bug.plan, &bug.property, message))
+    {
+        let now = Violated { plan: bug.plan.to_json(), message: message.clone(), ..Violated::default() };
+        save::renew(base, bug.clone(), &subject, &now);
+    }
     let decision = match &accepted {
         Some(acceptance) => Decision::quiet(Standing::new(State::Accepted, &acceptance.reason)),
         None if fails => {

@@ -134,6 +134,12 @@ impl Retrial {
     }
 }
 
+/// Whether the plan of a finding differs at a new place instead of a former one, as after a field was renamed.
+pub(crate) fn has_moved(then: &Identity, now: &Identity) -> bool {
+    let [then, now] = [then, now].map(|identity| BTreeSet::from_iter(identity.differs()));
+    !then.is_subset(&now) && !now.is_subset(&then)
+}
+
 /// Whether nothing fails in a trial.
 pub(crate) fn is_race(plan: &Plan, trial: &Trial) -> bool {
     plan.faults.is_empty() && !matches!(trial.aim, Some(Aim::Unavailable(_) | Aim::Silence(_)))

@@ -28,7 +28,7 @@ use super::{
     some_of,
 };
 use crate::{
-    bugs::{save, state::QuietFinding},
+    bugs::{retrial::has_moved, save, state::QuietFinding},
     subject::Subject,
 };
 
@@ -63,13 +63,17 @@ impl Review {
                 Replay::Fails { result, is_same: true } => position_of_same(subject, tally, result)?,
                 _ => found(&|later| earlier.identity.is_like(later)),
             };
+            let replayed = earlier.failure().and_then(SeedResult::violated).map(Identity::of_violated);
+            let is_outdated = position.is_none() || replayed.is_some_and(|now| has_moved(&earlier.identity, &now));
             if position.is_none() && !earlier.is_covered {
                 position =
                     found(&|later| is_renamed(earlier, later) && all.iter().all(|it| !it.identity.is_like(later)));
-                let (base, violated) = (BugBase::at(bugs), position.and_then(|it| tally.failed[it].violated()));
-                if let (Some(violated), Ok(bug)) = (violated, base.get(&earlier.name())) {
-                    save::renew(&base, bug, subject, violated);
-                }
+            }
+            if is_outdated
+                && let Some(violated) = position.and_then(|position| tally.failed[position].violated())
+                && let Ok(bug) = BugBase::at(bugs).get(&earlier.name())
+            {
+                save::renew(&BugBase::at(bugs), bug, subject, violated);
             }
             if let Some(position) = position {
                 review.known.entry(position).or_insert_with(|| earlier.id.is_none().then(|| earlier.file.clone()));

@@ -49,6 +49,9 @@ fn a_bug_outlasts_edits_is_fixed_only_by_new_trials_and_is_noticed_when_it_retur
     let id = &found[found.find("bug-").expect("it is saved")..][..12];
     shelf.edit("shelf.py", "  lend(db)", "  db.execute('update shelf set coins = coins + 2'); lend(db)");
     shelf.says("bugs rerun", 1, &["not fixed: a new trial shows it"]);
+    shelf.edit("shelf.py", "'books'", "'stock'");
+    shelf.says("bugs rerun", 1, &["still fails"]);
+    shelf.says("bugs list", 0, &["known books of table shelf, stock of GET /shelf"]);
     shelf.edit("shelf.py", "/loans", "/rentals");
     shelf.edit("test.sh", "/loans", "/rentals");
     shelf.says("bugs rerun", 3, &["undecided: the test no longer sends POST /loans"]);
