@@ -8,6 +8,7 @@ import json
 import os
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 from typing import Any
 
@@ -37,7 +38,10 @@ def simulate(file: str, *flags: str, variables: dict[str, str] | None = None) ->
     """The last line of each kind that a campaign prints, and its processor seconds."""
     files = [f"--compose={HERE / name}" for name in file.split(",")]
     before, command = os.times(), ["dacapo", "sim", "--json", *files, *flags]
-    done = subprocess.run(command, env=os.environ | (variables or {}), stdout=subprocess.PIPE, check=False)
+    # A campaign would first try the bugs that an earlier one has saved.
+    with tempfile.TemporaryDirectory() as bugs:
+        command.append(f"--bugs={bugs}")
+        done = subprocess.run(command, env=os.environ | (variables or {}), stdout=subprocess.PIPE, check=False)
     lines = {line["kind"]: line for line in map(json.loads, done.stdout.splitlines())}
     if "summary" not in lines:
         raise RuntimeError(f"it ended with {done.returncode}")

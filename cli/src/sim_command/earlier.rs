@@ -28,6 +28,7 @@ use crate::{
     },
     files,
     programs::{self, Suite},
+    seed::Seed,
     subject::Subject,
     terminal::{Terminal, bad},
 };
@@ -235,11 +236,11 @@ impl Replayer<'_> {
         if let Some(kind) = left_out {
             bail!("it needs --faults {kind}");
         }
-        let has_planned = saved.faults.iter().any(planned::is_planned) && !is_trial;
-        ensure!(
-            !has_planned || !self.runner.scenario().planned().is_empty(),
-            "the workload no longer plans its faults"
-        );
+        for fault in saved.faults.iter().filter(|fault| planned::is_planned(fault) && !is_trial) {
+            let of_today = self.config.plan(self.runner.scenario(), Seed(saved.seed))?.faults;
+            let is_planned = of_today.iter().any(|other| planned::is_planned(other) && other.family == fault.family);
+            ensure!(is_planned, "the workload no longer plans its {}", fault.family);
+        }
         let mut plan = subject.adopt(saved.clone())?;
         if subject.is_programs() {
             let mut details = plan.details();
