@@ -9,6 +9,7 @@ mod behaviour;
 mod date;
 mod details;
 mod fields;
+mod fixture;
 mod image;
 mod linux;
 mod requests;
@@ -30,6 +31,7 @@ pub use self::{
     date::{parse_date, show_date},
     details::PlanDetails,
     fields::{FieldClass, FieldPath, FieldRule, FieldScope, PathStep, WordForm},
+    fixture::{Fixture, TableRows},
     image::ImagePin,
     linux::Linux,
     time_jump::TimeJump,

@@ -2,13 +2,13 @@
 //!
 //! It holds no expected answer. The engine derives calm runs from it and compares, so a saved trial stays valid after a fix.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::ServiceName;
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
-use super::{Aim, FieldRule, Linux, Plan, PlanError};
+use super::{Aim, FieldRule, Fixture, Linux, Plan, PlanError, TableRows};
 use crate::cast::Cast;
 
 /// How races are timed: `switch_every`, `switch_us` and `file_call_us` of [`Linux`], and [`Trial::gap_us`].
@@ -76,6 +76,9 @@ pub struct Trial {
     /// Texts that are masked in records.
     pub secrets: BTreeSet<String>,
     pub requests: Vec<TrialRequest>,
+    /// The tables of the requests' fixtures.
+    #[serde(skip_serializing_if = "is_default")]
+    pub tables: BTreeMap<u32, TableRows>,
 }
 
 /// A recorded request.
@@ -107,6 +110,9 @@ pub struct TrialRequest {
     /// Sending it once more than the test does changes what later requests get.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_intrusive: bool,
+    /// It is loaded where the request stands under `before`, or first under `tried`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fixture: Option<Fixture>,
 }
 
 /// A part of a path, a header or a body.
@@ -162,10 +168,12 @@ impl Trial {
         [&self.before, &self.tried, &self.look, &self.after].into_iter().flatten().copied()
     }
 
-    /// Drops the requests that have no part.
+    /// Drops the requests that have no part, and their tables.
     pub fn tidy(&mut self) {
         let sent: BTreeSet<u32> = self.sent().collect();
         self.requests.retain(|request| sent.contains(&request.id));
+        let loaded: BTreeSet<u32> = self.fixtures().flat_map(|fixture| &fixture.tables).copied().collect();
+        self.tables.retain(|key, _| loaded.contains(key));
     }
 
     pub(super) fn check(&self, scenario: &dyn Scenario) -> Result<(), PlanError> {
@@ -182,6 +190,7 @@ impl Trial {
         if let Some(aim) = &self.aim {
             aim.check(&self.tried, &Cast::of(scenario, 0).instances()).or_else(wrong)?;
         }
+        self.check_fixtures().or_else(wrong)?;
         let cast = scenario.cast();
         for TrialRequest { id, service, pause_us, work_us, .. } in &self.requests {
             if u64::from(*id) >= Self::IDS || *pause_us.max(work_us) > PAUSE_MAX_US {
@@ -216,6 +225,7 @@ impl TrialRequest {
             work_us: 0,
             is_signed: false,
             is_intrusive: false,
+            fixture: None,
         }
     }
 

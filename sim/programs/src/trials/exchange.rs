@@ -4,7 +4,7 @@ use dacapo_core::{ServiceName, digest::digest_of};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::compare::shape;
+use super::{compare::shape, context::Context};
 use crate::protocols::http::Message;
 
 /// The most requests of a recording, the largest body, and the most bytes of all bodies.
@@ -22,6 +22,7 @@ pub(crate) struct Exchange {
     /// Since the recording began.
     pub(super) sent_us: u64,
     pub(super) answered_us: u64,
+    pub(super) context: Context,
 }
 
 /// An answer as it is compared.

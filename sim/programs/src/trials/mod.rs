@@ -20,6 +20,7 @@
 
 mod compare;
 mod conflicts;
+pub(crate) mod context;
 mod effects;
 mod equivalence;
 mod estimate;

@@ -160,6 +160,7 @@ pub(super) fn calm(plan: &Plan, trial: &Trial) -> Plan {
         (trial.seed, trial.keeps_cookies, trial.asks_one_instance);
     bare.revision = trial.revision;
     bare.requests.clone_from(&trial.requests);
+    bare.tables.clone_from(&trial.tables);
     (details.trial, details.linux) = (Some(bare), Some(Linux::default()));
     let mut calm = Plan { settings: plan.settings.clone(), ..blank("") };
     calm.set_details(&details);

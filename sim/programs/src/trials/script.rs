@@ -32,6 +32,8 @@ pub(crate) enum Move {
     Send(Part, u32),
     /// The first of these ends the [trunk](super::trunk).
     BranchPoint,
+    /// The databases get the rows of this request's fixture, and the clocks its time.
+    Load(u32),
     /// Two at once, the second so many microseconds later.
     Together([(Part, u32); 2], i32),
     /// The first, and the second while the first one's step is held; after its response if that step never comes.
@@ -120,6 +122,15 @@ pub(crate) struct Moment {
     pub(crate) is_late: bool,
 }
 
+/// Why some rows of a fixture are missing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Unloaded {
+    /// The test's database is of another kind than the service's.
+    pub(crate) is_of_other_kind: bool,
+    /// It has no value of any row.
+    pub(crate) why: String,
+}
+
 /// What came of a script.
 #[derive(Debug, Default)]
 pub(crate) struct Played {
@@ -131,6 +142,8 @@ pub(crate) struct Played {
     /// Only of a run that is traced.
     pub(crate) accesses: Vec<Access>,
     pub(crate) readings: Vec<Reading>,
+    /// Why fixtures could not be loaded, by their requests.
+    pub(crate) unloaded: BTreeMap<u32, Unloaded>,
     pub(crate) calls: Vec<Call>,
     pub(crate) hit: Option<Hit>,
     /// The traffic that could not be read, in words.

@@ -1,0 +1,73 @@
+//! The rows and the time that a recorded request has found. Fixtures have most tables in common, so a trial stores each once.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{Trial, date::DATES_US};
+
+/// What is loaded into the running system before a request is sent.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Fixture {
+    /// What wall clocks show, in microseconds since 1970.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time_us: Option<u64>,
+    /// Keys of [`Trial::tables`]. These tables get exactly those rows, and all others stay as they are.
+    pub tables: Vec<u32>,
+}
+
+/// All rows of a table, as a test has seen them.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct TableRows {
+    /// `postgres`, `sqlite` or `mysql`.
+    pub kind: String,
+    /// The name that it has in the test. The service's database may have another.
+    pub database: String,
+    /// Empty for the usual one.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub schema: String,
+    pub table: String,
+    pub columns: Vec<String>,
+    /// A value is null, a number, a text as the database prints it, or `{"hex": "00ff"}`.
+    pub rows: Vec<Vec<Value>>,
+}
+
+impl Trial {
+    /// The tables of a fixture.
+    pub fn tables_of(&self, fixture: &Fixture) -> Vec<&TableRows> {
+        fixture.tables.iter().filter_map(|key| self.tables.get(key)).collect()
+    }
+
+    /// The fixtures of all its requests.
+    pub fn fixtures(&self) -> impl Iterator<Item = &Fixture> {
+        self.requests.iter().filter_map(|request| request.fixture.as_ref())
+    }
+
+    /// The error continues a sentence about the trial.
+    pub fn check_fixtures(&self) -> Result<(), String> {
+        for fixture in self.fixtures() {
+            if let Some(key) = fixture.tables.iter().find(|key| !self.tables.contains_key(key)) {
+                return Err(format!("loads table {key}, which it does not have"));
+            }
+            if fixture.time_us.is_some_and(|us| !DATES_US.contains(&us)) {
+                return Err("has a fixture whose time is not in the years 1980 to 2199".to_owned());
+            }
+        }
+        match self.tables.values().find(|it| it.rows.iter().any(|row| row.len() != it.columns.len())) {
+            Some(it) => Err(format!("has a row of {:?} that does not have one value for each column", it.table)),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Fixture {
+    /// A time that no clock of a run can show is left out.
+    pub fn new(time_us: Option<u64>, tables: Vec<u32>) -> Self {
+        Self { time_us: time_us.filter(|us| DATES_US.contains(us)), tables }
+    }
+}

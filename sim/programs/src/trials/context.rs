@@ -1,0 +1,39 @@
+//! What a recording knows of a request besides its bytes.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use dacapo_harness::plan::TableRows;
+use serde::{Deserialize, Serialize};
+
+/// The tables that a test has at one time. Equal tables share their memory.
+pub(crate) type Rows = Vec<Arc<TableRows>>;
+
+/// It is the default for a request of a test that speaks only HTTP. A saved recording has it under `_context`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Context {
+    /// The name of its test case, if that is known.
+    pub(crate) case: String,
+    pub(crate) case_has_failed: bool,
+    /// The rows before it, unless they are what the previous request of its case has left.
+    #[serde(skip)]
+    pub(crate) fixture: Option<Rows>,
+    /// The test's wall clock, in microseconds since 1970.
+    pub(crate) time_us: Option<u64>,
+    /// Only if a test client has served it in the test's own process.
+    pub(crate) client: Option<InProcess>,
+}
+
+/// What a hook has seen of a request.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct InProcess {
+    /// The framework's pattern for its path, if that is known.
+    pub(crate) route: String,
+    /// The tables that it has changed, in small letters and without their schemas.
+    pub(crate) written: BTreeSet<String>,
+    pub(crate) mocks: Vec<String>,
+    /// The settings that its case overrides.
+    pub(crate) settings: Vec<String>,
+    pub(crate) forced_authentication: bool,
+}
