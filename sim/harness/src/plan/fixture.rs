@@ -1,5 +1,7 @@
 //! The rows and the time that a recorded request has found. Fixtures have most tables in common, so a trial stores each once.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -28,6 +30,9 @@ pub struct TableRows {
     pub kind: String,
     /// The name that it has in the test. The service's database may have another.
     pub database: String,
+    /// The service that has this very database. If it is empty, the database is found by its tables.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub service: String,
     /// Empty for the usual one.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub schema: String,
@@ -35,6 +40,12 @@ pub struct TableRows {
     pub columns: Vec<String>,
     /// A value is null, a number, a text as the database prints it, or `{"hex": "00ff"}`.
     pub rows: Vec<Vec<Value>>,
+    /// The number that the database issues next for a column. By default it follows the highest in the rows.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub next_ids: BTreeMap<String, i64>,
+    /// Statements that make it, and may make the other tables of its database. They run only if one of those is missing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub definition: Vec<String>,
 }
 
 impl Trial {
