@@ -110,7 +110,7 @@ pub struct TrialRequest {
     /// Sending it once more than the test does changes what later requests get.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_intrusive: bool,
-    /// It is loaded where the request stands under `before`, or first under `tried`.
+    /// It is loaded once, before this request or a later one is sent.
     #[serde(default, skip_serializing_if = "is_default")]
     pub fixture: Option<Fixture>,
 }

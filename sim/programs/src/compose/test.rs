@@ -7,7 +7,7 @@ use super::{
     fields::{Field, Fields},
     service::Service,
 };
-use crate::trials::Test;
+use crate::trials::{Test, service::InService};
 
 /// So many ports of a range are published.
 const RANGE_MAX: usize = 100;
@@ -38,7 +38,10 @@ pub(super) fn service(
     services: &mut Fields,
     project: &mut Project,
 ) -> Result<Option<Service>, ComposeError> {
-    let Some((name, command)) = test.service().map_err(ComposeError)? else { return Ok(None) };
+    let Some(InService { service: name, command, variables, is_exec, .. }) = test.service().map_err(ComposeError)?
+    else {
+        return Ok(None);
+    };
     let Some((_, mut field)) = services.0.iter().find(|(other, _)| *other == name).cloned() else {
         let names: Vec<&str> = services.0.iter().map(|(name, _)| name.as_str()).collect();
         return Err(ComposeError(format!("the test names the service {name:?}; use one of: {}", names.join(", "))));
@@ -47,6 +50,10 @@ pub(super) fn service(
     choose_needed(&field, services)?;
     let mut service = Service::read(&name, &field, false, project)?
         .ok_or_else(|| field.error("is the test, but is skipped; name another"))?;
+    service.variables.extend(variables);
+    if is_exec {
+        (service.entrypoint, service.ours.entrypoint) = (Some(Vec::new()), None);
+    }
     if command.is_empty() {
         services.pass_over(&[&name]);
     } else {

@@ -172,6 +172,7 @@ impl Player {
                     }
                     note(Note::Stage(Stage::Idle));
                 }
+                Move::Greet(ref service, port) => self.greet(service, port).await,
                 Move::ShareResponse => self.state.borrow_mut().shares_response = true,
                 Move::Aim(Aim::Hold(ref aim)) => hold = Some(aim),
                 // The supervisor finds these in the script.
@@ -192,6 +193,23 @@ impl Player {
                     sleep(Duration::from_millis(1)).await;
                 }
             }
+        }
+    }
+
+    /// Asks each instance for what any browser asks for, twice at once, since a race needs two workers.
+    async fn greet(&self, service: &ServiceName, port: u16) {
+        let ask = async |to| loop {
+            let (from, headers) = (self.hosts.len(), vec![("host".to_owned(), "localhost".to_owned())]);
+            let attempt = Attempt { from, to, method: "GET", path: "/favicon.ico", headers, body: &[] };
+            let has_started = http::exchange(attempt, port).await.is_ok_and(|it| !matches!(it.status, 502..=504));
+            sleep(Duration::from_secs(1)).await;
+            if has_started {
+                break;
+            }
+        };
+        for to in (0..self.hosts.len()).filter(|n| self.hosts[*n] == *service) {
+            // The test's own requests show it if nobody answers.
+            _ = timeout(PATIENCE, async { tokio::join!(ask(to), ask(to)) }).await;
         }
     }
 

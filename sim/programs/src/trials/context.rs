@@ -18,6 +18,9 @@ pub(crate) struct Context {
     /// The rows before it, unless they are what the previous request of its case has left.
     #[serde(skip)]
     pub(crate) fixture: Option<Rows>,
+    /// Its scene takes values from earlier ones, as [`scenes`](super::scenes) describes.
+    #[serde(skip)]
+    pub(crate) borrows: bool,
     /// The test's wall clock, in microseconds since 1970.
     pub(crate) time_us: Option<u64>,
     /// Only if a test client has served it in the test's own process.
@@ -36,4 +39,21 @@ pub(crate) struct InProcess {
     /// The settings that its case overrides.
     pub(crate) settings: Vec<String>,
     pub(crate) forced_authentication: bool,
+    /// The rows before it.
+    #[serde(skip)]
+    pub(crate) rows: Rows,
+}
+
+impl InProcess {
+    /// The lower this is, the likelier the real service repeats the request.
+    pub(super) const fn obstacles(&self) -> (bool, usize) {
+        (self.forced_authentication, self.mocks.len() + self.settings.len())
+    }
+}
+
+impl Context {
+    /// The tables that a hook has seen the request change.
+    pub(super) fn written(&self) -> BTreeSet<String> {
+        self.client.as_ref().map(|client| client.written.clone()).unwrap_or_default()
+    }
 }

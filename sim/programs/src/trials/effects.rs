@@ -52,6 +52,8 @@ impl Learned {
         }
         all.retain(|resource, users| match (resource, users.routes_of_writing_reads.len()) {
             (Resource::Provider(_) | Resource::Opaque(_), _) | (_, 0) => false,
+            // The whole suite has shown otherwise.
+            (Resource::Table(name), _) if self.steps.iter().any(|step| step.written.contains(name)) => false,
             (_, 1) => !users.is_read && matches!(resource, Resource::File(_)),
             _ => 4 * users.writing_reads.len() >= 3 * users.reads.len(),
         });
@@ -102,7 +104,9 @@ impl Learned {
         for heard in &replay.heard {
             let (id, route) = (heard.id, &self.step(heard.id).route);
             let is_blank = heard.answer.location().is_some() || heard.answer.status == 204;
-            let changes = changing.contains(route) || is_blank && self.is_writing_read(id);
+            let changes = changing.contains(route)
+                || !self.request(id).is_read && !self.step(id).written.is_empty()
+                || is_blank && self.is_writing_read(id);
             let is_read = !changes && (reading.contains(route) || self.request(id).is_read);
             self.request_mut(id).is_read = is_read;
         }
@@ -166,6 +170,6 @@ impl Learned {
     fn may_miss(&self, victim: u32, id: u32) -> bool {
         let (effects, footprint) = (self.effects(id), &self.step(victim).footprint);
         let is_used = !effects.is_disjoint(&footprint.reads()) || !effects.is_disjoint(&footprint.writes());
-        victim > id && (effects.is_empty() || is_used)
+        victim > id && self.scene(id).contains(&victim) && (effects.is_empty() || is_used)
     }
 }

@@ -28,6 +28,7 @@ use super::{
     replay::Replay,
     routes,
     runs::Runs,
+    scenes,
     script::{Part, Played, SETTLE_US},
 };
 use crate::protocols::secrets::masked;
@@ -80,19 +81,30 @@ pub(super) struct Step {
     pub(super) unrepeatable: Option<String>,
     /// The texts in its fields, and the segments of its path that are not those of its route.
     pub(super) names: BTreeSet<String>,
+    /// The tables that a hook has seen it change in the recording.
+    pub(super) written: BTreeSet<String>,
     /// In the replay of the whole test.
     pub(super) footprint: Footprint,
 }
 
 impl Step {
-    fn as_recorded(Exchange { request, answer, .. }: &Exchange, route: String, is_read: bool) -> Self {
+    fn as_recorded(Exchange { request, answer, context, .. }: &Exchange, route: String, is_read: bool) -> Self {
         let segments = routes::path(request).split('/');
         let segments = segments.filter(|segment| request.method == "PUT" || !route.contains(segment)).map(decoded);
         let names = routes::fields(request).into_iter().map(|(_, value)| value).chain(segments);
         let names = names.filter(|name| (3..100).contains(&name.len())).collect();
         let (status, is_good) = (answer.status, Answer::of(answer).is_good());
         let (changes, is_refused) = (!is_read && is_good && !Answer::is_detour(status), !is_read && !is_good);
-        Self { route, changes, is_refused, recorded: status, status, names, ..Self::default() }
+        Self {
+            route,
+            changes,
+            is_refused,
+            recorded: status,
+            status,
+            names,
+            written: context.written(),
+            ..Self::default()
+        }
     }
 
     /// Whether the request has fared as in the replay of the whole test.
@@ -103,10 +115,13 @@ impl Step {
 
 impl Learned {
     pub(super) fn of(exchanges: Vec<Exchange>, runs: &Runs, blank: &mut Plan) -> Result<Self, String> {
+        if exchanges.is_empty() {
+            return Ok(Self::default());
+        }
         let (mut learned, exchanges) = Self::with_polls_as_waits(exchanges, &runs.test.reads)?;
         let has_cookies =
             exchanges.iter().any(|it| it.request.header("cookie").or(it.answer.header("set-cookie")).is_some());
-        learned.whole.keeps_cookies = !has_cookies && runs.test.har().is_some();
+        learned.whole.keeps_cookies = !has_cookies && runs.test.har().is_some() && learned.whole.tables.is_empty();
         let failed = |why| format!("a calm replay of the test has failed: {why}");
         let recorded: Vec<Answer> = exchanges.iter().map(|exchange| Answer::of(&exchange.answer)).collect();
         let mut replay = Replay::of(&mut learned.whole, &recorded, runs, blank).map_err(failed)?;
@@ -161,6 +176,7 @@ impl Learned {
             request.pause_us =
                 ((waited_us + PAUSE_GRAIN_US / 2) / PAUSE_GRAIN_US * PAUSE_GRAIN_US).clamp(least_us, PAUSE_MAX_US);
         }
+        scenes::attach(&mut whole, exchanges);
         let mut steps = Vec::new();
         for ((exchange, route), is_read) in pairs().zip(reads) {
             let is_named_read = is_named(exchange, route, named);
@@ -216,14 +232,18 @@ impl Learned {
                  sensitive data"
             } else {
                 "Only requests of HTTP are repeated, with the values that they copy from responses. What the test computes from \
-                 a response, or writes to a database or a file, is not; put such data into a `prepare` step"
+                 a response, or writes to a cache or a file, is not; put such data into a `prepare` step"
             };
+            let advice = replay.unloaded.values().next().map_or(advice, |unloaded| &unloaded.why);
             let secrets = flows::secrets_in(&self.whole.requests);
             let [line, said] = [&heard.line, &heard.answer.body].map(|text| clipped(&masked(text, &secrets), 300));
             return Err(format!(
                 "the test cannot be repeated from its request {} on, {line}: {how}\n  {said}\n{advice}",
                 heard.id
             ));
+        }
+        for unloaded in replay.unloaded.values() {
+            self.remark("note", format!("a fixture is not whole: {}", unloaded.why));
         }
         self.take_footprints(replay);
         Ok(())
@@ -232,7 +252,8 @@ impl Learned {
 
 /// Which requests only read, as far as can be told without a run.
 fn seeming_reads(exchanges: &[Exchange], routes: &[String], named: &[String]) -> Vec<bool> {
-    exchanges.iter().zip(routes).map(|(it, route)| routes::is_read(it, route) || is_named(it, route, named)).collect()
+    let is_read = |it: &Exchange, route| routes::is_read(it, route) && it.context.written().is_empty();
+    exchanges.iter().zip(routes).map(|(it, route)| is_read(it, route) || is_named(it, route, named)).collect()
 }
 
 fn is_named(exchange: &Exchange, route: &str, named: &[String]) -> bool {

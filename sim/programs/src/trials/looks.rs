@@ -130,7 +130,9 @@ impl Learned {
             }
             moves.push(Move::Send(Part::Before, id));
             // The test's own reads come first, since a page may show a message only once.
-            if let Some(tried) = tried.take_if(|_| self.whole.request(id + 1).is_none_or(|next| !next.is_read)) {
+            if let Some(tried) =
+                tried.take_if(|_| self.whole.request(id + 1).is_none_or(|next| !next.is_read || next.fixture.is_some()))
+            {
                 let mut reads = self.look(tried, &|done| done <= tried, &[], LOOK_MAX);
                 reads.retain(|read| self.may_look(*read, tried));
                 moves.push(Move::Rest(if id == tried { self.request(id).work_us } else { 0 }));

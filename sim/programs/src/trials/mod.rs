@@ -4,6 +4,7 @@
 //! | module | content |
 //! |---|---|
 //! | `exchange`, `recording`, `har` | requests with their answers: from the simulated network, or from a file |
+//! | `context`, `scenes`, `cases` | the rows before a request; the requests that share them; which of a suite are kept |
 //! | `logs` | what services print while a test is recorded |
 //! | `places`, `flows` | the values that an answer offers, and those that later requests use |
 //! | `routes` | which requests only read, and which are alike |
@@ -18,6 +19,7 @@
 //! | `compare` | how the responses, rows and calls of two runs differ |
 //! | `judge`, `story` | the verdict, and its words |
 
+mod cases;
 mod compare;
 mod conflicts;
 pub(crate) mod context;
@@ -47,9 +49,10 @@ pub(crate) mod recording;
 mod replay;
 pub(crate) mod routes;
 pub(crate) mod runs;
+mod scenes;
 pub(crate) mod script;
 mod second_object;
-mod service;
+pub(crate) mod service;
 mod sessions;
 pub(crate) mod settling;
 mod slice;
@@ -98,8 +101,8 @@ pub struct Test {
 }
 
 impl Test {
-    /// A command for the shell, or the name of a file that ends with `.har`. The command starts in the current directory, with
-    /// the variables of this process. With `docker compose run SERVICE`, that service of the compose file is the test.
+    /// A command for the shell, a file that ends with `.har`, or a directory of such files. The command starts in the current
+    /// directory, with the variables of this process. With `docker compose run SERVICE` or `exec`, it runs as that service.
     pub fn new(command: &str) -> Self {
         Self { command: command.trim().to_owned(), ..Self::default() }
             .within(&std::env::current_dir().unwrap_or_default())
@@ -145,11 +148,14 @@ impl Test {
         Self { directory: directory.to_owned(), ..self }
     }
 
-    /// Its file, if it is no command.
+    /// Its file or directory, if it is no command.
     fn har(&self) -> Option<PathBuf> {
         let file = self.directory.join(&self.command);
-        let is_har = file.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("har"));
-        (is_har && (file.exists() || !self.command.contains(' '))).then_some(file)
+        // A directory may have the name of a command.
+        if file.is_dir() {
+            return (self.command.contains('/') || !har::files_in(&file).is_empty()).then_some(file);
+        }
+        (har::is_har(&file) && (file.exists() || !self.command.contains(' '))).then_some(file)
     }
 }
 

@@ -73,7 +73,8 @@ struct Rank {
 impl Learned {
     pub(super) fn pairs(&self, targets: &[Target]) -> Pairs {
         let (racers, mut pairs) = (self.racers(targets), Pairs::default());
-        pairs.has_distant = racers.len() > DISTANCE_MAX + 1;
+        pairs.has_distant =
+            racers.windows(DISTANCE_MAX + 2).any(|it| self.scene(it[0].id).contains(&it[DISTANCE_MAX + 1].id));
         let mut paid = vec![0; targets.len()];
         for (rank, kinds) in self.conflicting(&racers) {
             let payer = kinds.into_iter().filter_map(Kind::target).min_by_key(|target| paid[*target]);
@@ -132,7 +133,8 @@ impl Learned {
         }
         let mut best: BTreeMap<[Kind<'_>; 2], Rank> = BTreeMap::new();
         for (position, first) in racers.iter().enumerate() {
-            for second in racers[position + 1..].iter().take(DISTANCE_MAX) {
+            let scene = self.scene(first.id);
+            for second in racers[position + 1..].iter().take(DISTANCE_MAX).take_while(|it| scene.contains(&it.id)) {
                 let Some(kinds) = Kind::of_pair(first.kind, second.kind) else { continue };
                 let Some(users) = first.usage.contested(&second.usage).map(|it| users[it].len()).min() else {
                     continue;

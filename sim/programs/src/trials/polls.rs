@@ -39,6 +39,7 @@ pub(super) fn as_waits(exchanges: Vec<Exchange>, reads: &[bool]) -> Vec<(Exchang
 fn waits_us(exchanges: &[Exchange], reads: &[bool]) -> Vec<u64> {
     let (mut repeated, mut last_change) = (BTreeMap::<_, Vec<&Exchange>>::new(), None);
     for (at, exchange) in exchanges.iter().enumerate() {
+        last_change.take_if(|_| exchange.context.fixture.is_some());
         if !reads[at] {
             last_change = Some(at);
         } else if let Some(change) = last_change {
@@ -72,7 +73,7 @@ fn repeats(later: &Exchange, earlier: &Exchange) -> bool {
     jar.extend(renewed.filter_map(|(_, cookie)| cookie.split(';').next()?.split_once('=')));
     let [own, others] = [later, earlier]
         .map(|it| it.request.headers.iter().filter(|(name, _)| name != "cookie" && name != "content-length"));
-    question(later) == question(earlier) && cookies(later) == jar && own.eq(others)
+    later.context.fixture.is_none() && question(later) == question(earlier) && cookies(later) == jar && own.eq(others)
 }
 
 fn cookies(exchange: &Exchange) -> BTreeMap<&str, &str> {
@@ -83,5 +84,5 @@ fn cookies(exchange: &Exchange) -> BTreeMap<&str, &str> {
 /// The earlier request at the later time, with the later response and the cookies of both.
 fn merged(earlier: Exchange, mut later: Exchange) -> Exchange {
     later.answer.headers.splice(..0, earlier.answer.headers.into_iter().filter(|(name, _)| name == "set-cookie"));
-    Exchange { request: earlier.request, ..later }
+    Exchange { request: earlier.request, context: earlier.context, ..later }
 }

@@ -27,7 +27,7 @@ const NAMES_MIN: usize = 5;
 pub(super) fn of(exchanges: &[Exchange]) -> Vec<String> {
     let (mut values, mut known, mut routes) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
     let mut names: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for Exchange { request, answer, .. } in exchanges {
+    for Exchange { request, answer, context, .. } in exchanges {
         let mut pattern = String::new();
         for (n, segment) in path(request).split('/').enumerate().skip(1) {
             let digits = segment.matches(char::is_numeric).count();
@@ -39,6 +39,10 @@ pub(super) fn of(exchanges: &[Exchange]) -> Vec<String> {
                 && !known.contains(&format!("{pattern}/{segment}"));
             pattern.extend(["/", if is_made || is_value { "{id}" } else { segment }]);
             known.insert(pattern.clone());
+        }
+        if let Some(declared) = context.client.as_ref().and_then(|it| declared(&it.route, path(request))) {
+            routes.push(format!("{} {declared}", request.method));
+            continue;
         }
         let route = format!("{} {pattern}", request.method);
         if let ("PUT" | "DELETE", Some((folder, name))) = (request.method.as_str(), route.rsplit_once('/')) {
@@ -125,6 +129,23 @@ pub(crate) fn called_in(body: Vec<u8>) -> String {
 pub(super) fn without_envelope(body: String) -> String {
     let call = serde_json::from_str::<serde_json::Value>(&body).ok().filter(|call| call.get("jsonrpc").is_some());
     call.map_or(body, |call| format!("{}{}", call["method"], call["params"]))
+}
+
+/// A path with `{id}` where a framework's pattern has a parameter. None if their segments do not pair up, as with a wildcard.
+fn declared(pattern: &str, path: &str) -> Option<String> {
+    let mut depth = 0;
+    // A regular expression may have slashes within its brackets.
+    let ends_segment = |sign: char| {
+        depth += i32::from("([".contains(sign)) - i32::from(")]".contains(sign));
+        sign == '/' && depth == 0
+    };
+    let mut parts = pattern.split(ends_segment).filter(|part| !part.trim_matches(['^', '$', '?']).is_empty());
+    let mut segments = Vec::new();
+    for segment in path.split('/') {
+        let part = if segment.is_empty() { "" } else { parts.next().filter(|part| !part.starts_with('*'))? };
+        segments.push(if part.starts_with(':') || part.contains(['<', '{', '(', '[']) { "{id}" } else { segment });
+    }
+    parts.next().is_none().then(|| segments.join("/"))
 }
 
 fn form(text: &str) -> Vec<(String, String)> {

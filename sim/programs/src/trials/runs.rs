@@ -19,6 +19,7 @@ use super::{
     judge::Examined,
     progress::Progress,
     recording::{self, Recording},
+    scenes,
     script::{Move, Part, Played, REST_US, Script, Way},
 };
 use crate::{
@@ -84,13 +85,15 @@ impl Runs {
     pub(super) fn record(&self, blank: &Plan) -> Result<(Vec<Exchange>, Vec<String>), String> {
         let plan = Plan { seed: RECORDING_SEED, ..blank.clone() };
         let run = self.engine.observe(plan, Task::Record, Some(recording::host(&self.test, &self.hosts)))?;
-        match run.test_failure {
+        let may_fail = self.test.service().is_ok_and(|named| named.is_some_and(|it| it.may_fail));
+        match run.test_failure.filter(|_| !may_fail) {
             Some(how) => Err(format!("the test fails without any fault: {how}{}", run.recording.advice(&self.hosts))),
             None => run.recording.finish(),
         }
     }
 
     pub(super) fn play(&self, plan: &Plan, mut script: Script) -> Result<Played, String> {
+        script = scenes::staged(script, &plan.details().trial.unwrap_or_default());
         self.expect_confirmation(plan, &mut script);
         Ok(self.progress.count(|| self.engine.observe(plan.clone(), Task::Play(script), None))?.played)
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_core::NodeName;
+use dacapo_core::{NodeName, ServiceName};
 use dacapo_harness::plan::{Aim, Piece, Trial};
 use serde::{Deserialize, Serialize};
 
@@ -10,6 +10,7 @@ use super::{
     evidence::{Call, Hit, Reading},
     exchange::Answer,
     footprint::Access,
+    scenes,
     settling::wait_us,
 };
 use crate::refusals::Refusals;
@@ -30,6 +31,8 @@ pub(crate) struct Script(pub(crate) Vec<Move>);
 #[derive(Debug, Clone, Hash, Serialize, Deserialize)]
 pub(crate) enum Move {
     Send(Part, u32),
+    /// Waits until this port answers a request. Many frameworks load their code only then, which no branch should repeat.
+    Greet(ServiceName, u16),
     /// The first of these ends the [trunk](super::trunk).
     BranchPoint,
     /// The databases get the rows of this request's fixture, and the clocks its time.
@@ -171,7 +174,7 @@ impl Script {
             writer.single(trial.tried[0], way, rest_us);
         }
         writer.later_requests();
-        Self(writer.moves)
+        scenes::staged(Self(writer.moves), trial)
     }
 
     /// This script, in a run that tells its accesses.

@@ -80,7 +80,7 @@ impl Cloner {
     fn add_clone(&mut self, id: u32) -> u32 {
         let mut clone = self.original(id).clone();
         self.last_id += 1;
-        clone.id = self.last_id;
+        (clone.id, clone.fixture) = (self.last_id, None);
         for piece in clone.pieces_mut() {
             let Piece::Flow { from, .. } = piece else { continue };
             for source in from {

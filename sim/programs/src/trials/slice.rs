@@ -11,7 +11,7 @@ use crate::protocols::secrets::is_secret;
 pub(super) const SHORT: usize = 30;
 
 /// Of a longer recording, so many follow the tried one.
-const AFTER_MAX: usize = 10;
+pub(super) const AFTER_MAX: usize = 10;
 
 /// The most reads of a look, and the most of one route.
 const LOOK_MAX: usize = 40;
@@ -20,12 +20,16 @@ const LOOK_OF_ROUTE_MAX: usize = 4;
 impl Learned {
     /// Trials of a request with ever more requests before it. The last has them all.
     pub(super) fn slices(&self, id: u32) -> Vec<Trial> {
-        let (count, all) = (self.steps.len(), (1..id).collect::<BTreeSet<_>>());
-        let after: Vec<u32> = (id + 1..=count as u32).take(if count <= SHORT { count } else { AFTER_MAX }).collect();
+        let (first, last) = self.scene(id).into_inner();
+        let count = (last + 1 - first) as usize;
+        let after: Vec<u32> = (id + 1..=last).take(if count <= SHORT { count } else { AFTER_MAX }).collect();
         let needed = [&after[..], &[id]].concat();
-        let changing = all.iter().copied().filter(|id| self.step(*id).changes).chain(needed.clone()).collect();
+        let changing = (first..id).filter(|id| self.step(*id).changes).chain(needed.clone()).collect();
         let mut befores = if count <= SHORT { vec![] } else { vec![self.needs(needed, id), self.needs(changing, id)] };
-        befores.push(all);
+        if first > 1 {
+            befores.push(self.needs((first..id).chain([id]).chain(after.clone()).collect(), id));
+        }
+        befores.push((1..id).collect());
         befores.dedup();
         befores.into_iter().map(|before| self.trial(before.into_iter().collect(), vec![id], after.clone())).collect()
     }
@@ -47,7 +51,7 @@ impl Learned {
 
     /// Whether the second request can be sent before the first.
     pub(super) fn are_independent(&self, ids: [u32; 2]) -> bool {
-        !self.uses_response(ids) && self.sources_between(ids).is_some()
+        self.scene(ids[0]).contains(&ids[1]) && !self.uses_response(ids) && self.sources_between(ids).is_some()
     }
 
     /// Whether the second request has a value of the first one's response.
@@ -79,14 +83,14 @@ impl Learned {
         race
     }
 
-    /// The different reads of the whole recording whose paths can be formed once the requests in `done` are answered.
+    /// The different reads of a request's scene whose paths can be formed once the requests in `done` are answered.
     pub(super) fn look(&self, id: u32, done: &dyn Fn(u32) -> bool, later: &[u32], most: usize) -> Vec<u32> {
         let can_be_formed = |read: &&TrialRequest| {
             read.path.iter().filter_map(Piece::source).all(done)
                 && read.pieces().filter_map(Piece::source).all(|source| done(source) || later.contains(&source))
         };
         let shows = |status| status < 500 && !Answer::is_detour(status);
-        let reads = self.whole.requests.iter().filter(|it| it.is_read && shows(self.step(it.id).status));
+        let reads = self.scene(id).map(|id| self.request(id)).filter(|it| it.is_read && shows(self.step(it.id).status));
         let mut reads: Vec<_> = reads.filter(|read| !self.is_for_provider(read.id)).filter(can_be_formed).collect();
         // What the test reads next is likeliest to show the effect.
         reads.sort_by_key(|read| if read.id > id { read.id - id } else { 3 * (id - read.id) });
@@ -130,7 +134,9 @@ impl Learned {
                     wanted.extend(from.iter().rev().take(2));
                 }
             }
-            let mut earlier = (1..id).filter(|other| self.step(*other).changes);
+            let first = *self.scene(id).start();
+            wanted.extend(self.request(first).fixture.is_some().then_some(first));
+            let mut earlier = (first..id).filter(|other| self.step(*other).changes);
             // What has changed the same object, and what has introduced a name that the test has chosen.
             let object = request.path.iter().rev().find_map(Piece::source);
             let is_of_object = |other: &u32| self.request(*other).path.iter().rev().find_map(Piece::source) == object;

@@ -39,6 +39,7 @@ use dacapo_picture::words::count;
 use super::{
     Test,
     estimate::Size,
+    cases::{Checker, Kept},
     exchange::Answer,
     flows, har, holds,
     learning::{Learned, listed},
@@ -70,6 +71,8 @@ pub struct Suite {
     allowed: Allowed,
     targets: Vec<Target>,
     targets_left_out: usize,
+    /// The routes of a test client that the service does not repeat, each with the reason.
+    lost_routes: BTreeMap<String, String>,
     /// By the positions of the targets.
     surveys: Vec<OnceLock<Result<Survey, String>>>,
     pairs: Pairs,
@@ -128,9 +131,14 @@ impl Suite {
         blank.profile.insert_str(0, &profile.name);
         change(&mut blank);
         runs.progress.set_stage("preparing the programs and recording the test");
-        let (exchanges, notes) = match runs.test.har() {
-            Some(file) => har::read(&file, &runs.hosts)?,
-            None => runs.record(&blank).inspect(|(exchanges, _)| save(&har::write(exchanges)))?,
+        let checker = Checker { runs: &runs, blank: &blank, tell };
+        let (exchanges, notes) = if let Some(file) = runs.test.har() {
+            har::read(&file, &runs.hosts)?
+        } else {
+            let (mut exchanges, notes) = runs.record(&blank)?;
+            checker.complete(&mut exchanges)?;
+            save(&har::write(&exchanges));
+            (exchanges, notes)
         };
         for note in notes.into_iter().chain(note_on(&runs.test)) {
             tell("note", &note);
@@ -138,6 +146,7 @@ impl Suite {
         if is_named && kinds.len() < profile.families.len() {
             tell("note", "of the faults that are named, trials have only crash-instance, reset and power-cut");
         }
+        let Kept { exchanges, lost_routes } = checker.keep(exchanges)?;
         runs.progress.set_stage("replaying the test");
         let mut learned = Learned::of(exchanges, &runs, &mut blank)?;
         learned.whole.demands_durability = is_named && kinds.contains(&Family::PowerCut);
@@ -154,6 +163,7 @@ impl Suite {
             surveyor: Surveyor { runs, blank, learned },
             targets,
             targets_left_out,
+            lost_routes,
             webhooks,
             numbered: Mutex::default(),
             backlog: OnceLock::new(),
@@ -233,7 +243,14 @@ impl Suite {
         // Of a route's requests, the last counts.
         steps.sort_by_key(|step| (step.changes, step.unrepeatable.is_some()));
         let why = |changes| if changes { "its turn has not come" } else { "it never succeeds in the test" };
-        steps.into_iter().map(|it| (it.route.as_str(), it.unrepeatable.as_deref().unwrap_or(why(it.changes)))).collect()
+        let mut routes: BTreeMap<&str, &str> =
+            steps.iter().map(|it| (it.route.as_str(), it.unrepeatable.as_deref().unwrap_or(why(it.changes)))).collect();
+        for (route, reason) in &self.lost_routes {
+            if !steps.iter().any(|step| step.changes && step.route == *route) {
+                routes.insert(route, reason);
+            }
+        }
+        routes
     }
 
     /// The plan of a trial.

@@ -66,9 +66,11 @@ impl Surveyor {
         let mut slices = self.learned.slices(id);
         let longest = slices.pop().expect("one slice has all earlier requests");
         for slice in slices.into_iter().filter(|slice| self.is_as_usual(slice)) {
+            let first = *self.learned.scene(id).start();
+            let has_whole_scene = (first..id).all(|earlier| slice.before.contains(&earlier));
             let survey = self.of_slice(slice)?;
             // A read may show nothing only because the slice lacks something.
-            if survey.trial.untested.is_none() {
+            if survey.trial.untested.is_none() || has_whole_scene {
                 return Ok(survey);
             }
         }

@@ -68,7 +68,9 @@ impl Learned {
         for mut requests in groups {
             // One that a read follows is likeliest to show its effect. In a short test, each trial has all reads.
             let kept_in_place = usize::from(self.steps.len() <= SHORT);
-            requests[kept_in_place..].sort_by_key(|id| !self.whole.request(id + 1).is_some_and(|next| next.is_read));
+            requests[kept_in_place..].sort_by_key(|id| {
+                !self.whole.request(id + 1).is_some_and(|next| next.is_read && next.fixture.is_none())
+            });
             let turn: &mut usize = of_routes.entry(&self.step(requests[0]).route).or_default();
             *turn += 1;
             if *turn <= TARGETS_OF_ROUTE_MAX {

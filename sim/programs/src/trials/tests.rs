@@ -5,6 +5,7 @@ use dacapo_harness::{draw::Stream, plan::Piece};
 use serde_json::json;
 
 use super::{
+    context::Context,
     exchange::{Answer, Exchange, REQUESTS_MAX},
     flows, har,
     learning::Learned,
@@ -17,13 +18,21 @@ use crate::{
 };
 
 /// Of `METHOD PATH BODY`, and the body of its answer.
-fn exchange(request: &str, answer: &str) -> Exchange {
+pub(super) fn exchange(request: &str, answer: &str) -> Exchange {
     let mut words = request.splitn(3, ' ').map(str::to_owned);
     let message = |body: String| Message { body_bytes: body.len() as u64, body: body.into(), ..Message::default() };
     let [method, target, body] = [(); 3].map(|()| words.next().unwrap_or_default());
     let request = Message { method, target, headers: vec![("host".into(), "localhost:8080".into())], ..message(body) };
     let answer = Message { status: 200, ..message(answer.to_owned()) };
-    Exchange { service: ServiceName::of("app"), port: 80, request, answer, sent_us: 0, answered_us: 0 }
+    Exchange {
+        service: ServiceName::of("app"),
+        port: 80,
+        request,
+        answer,
+        sent_us: 0,
+        answered_us: 0,
+        context: Context::default(),
+    }
 }
 
 fn learned(pairs: &[(&str, &str)]) -> Learned {
@@ -33,7 +42,7 @@ fn learned(pairs: &[(&str, &str)]) -> Learned {
     learned
 }
 
-fn hosts() -> Vec<HostSpec> {
+pub(super) fn hosts() -> Vec<HostSpec> {
     let spec = ProgramSpec::new(ServiceName::of("app"), 1, CodeSpec::Command(Vec::new()));
     Program { spec: ProgramSpec { published: vec![(8080, 80)], ..spec } }.hosts().collect()
 }

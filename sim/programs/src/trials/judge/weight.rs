@@ -1,6 +1,7 @@
 //! Which differences count, and which only warn.
 //!
 //! * Rows differ in *bookkeeping* if no request reads their table before its response, or if refused requests change it too.
+//!   Such a table stays state if more routes exist only to write it than write it when they refuse.
 //! * Rows are *repaired* if their table is right at the end of the test, and not because their object was deleted.
 //! * A call is *in doubt* if a fault kept its outcome from the caller. No caller can make it exactly once without a key. A 503
 //!   leaves no doubt.
@@ -13,7 +14,7 @@ use super::{Finding, Judge, Kind, Mismatch, Verdict};
 use crate::trials::{
     compare::{CallExcess, Difference, Origin},
     footprint::Resource,
-    learning::Learned,
+    learning::{Learned, Step},
     script::{Part, Played, Way},
 };
 
@@ -34,12 +35,33 @@ impl Learned {
             let before_response = step.footprint.accesses.iter().filter(|access| access.late_us.is_none());
             read.extend(before_response.flat_map(|access| &access.reads));
         }
-        for step in self.steps.iter().filter(|step| step.is_refused) {
-            read = &read - &step.footprint.writes();
-        }
+        let refusals: Vec<&Step> = self.steps.iter().filter(|it| it.is_refused || self.shows_form_again(it)).collect();
+        read.retain(|resource| !self.is_written_on_the_side(resource, &refusals));
         read.into_iter()
             .filter_map(|it| if let Resource::Table(name) = it { Some(name.clone()) } else { None })
             .collect()
+    }
+
+    /// Whether a form gets 200 where its route otherwise redirects and writes more, as a login with a wrong password does.
+    fn shows_form_again(&self, step: &Step) -> bool {
+        let mut redirected = self.steps.iter().filter(|it| matches!(it.status, 302 | 303) && it.route == step.route);
+        step.status == 200
+            && step.route.starts_with("POST ")
+            && redirected.any(|other| {
+                let [own, others] = [step, other].map(|it| it.footprint.writes());
+                own.len() < others.len() && own.is_subset(&others)
+            })
+    }
+
+    fn is_written_on_the_side(&self, resource: &Resource, refusals: &[&Step]) -> bool {
+        let writers = refusals.iter().filter(|step| step.footprint.writes().contains(resource));
+        let refusing: BTreeSet<&String> = writers.map(|step| &step.route).collect();
+        if refusing.is_empty() {
+            return false;
+        }
+        let sole = self.ids().filter(|id| self.step(*id).changes && self.effects(*id) == [resource].into());
+        let dedicated: BTreeSet<&String> = sole.map(|id| &self.step(id).route).collect();
+        dedicated.difference(&refusing).count() <= refusing.len()
     }
 }
 

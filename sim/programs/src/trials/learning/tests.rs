@@ -7,6 +7,7 @@ use super::*;
 use crate::{
     protocols::http::Message,
     trials::{
+        context::Context,
         footprint::{Access, AccessKind},
         places::Places,
         script::{Heard, Move, REST_US, Script, Way},
@@ -27,7 +28,15 @@ fn recording(lines: &[&str]) -> Vec<Exchange> {
         let status = answer[..3].parse().expect("it has a status");
         let answer = Message { status, body: answer[3..].trim().into(), ..Message::default() };
         let (service, sent_us) = (ServiceName::of("app"), second * SECOND_US);
-        exchanges.push(Exchange { service, port: 80, request, answer, sent_us, answered_us: sent_us });
+        exchanges.push(Exchange {
+            service,
+            port: 80,
+            request,
+            answer,
+            sent_us,
+            answered_us: sent_us,
+            context: Context::default(),
+        });
     }
     exchanges
 }

@@ -15,6 +15,7 @@ use crate::{
     system::CodeSpec,
     trials::{
         conflicts::Usage,
+        context::Context,
         equivalence::Timeline,
         exchange::Exchange,
         footprint::{Access, AccessKind, Footprint, Resource},
@@ -62,7 +63,15 @@ fn learned(lines: &[impl AsRef<str>]) -> Learned {
         let request = Message { method, target, body: body.into(), ..Message::default() };
         let status = parts[1][..3].parse().expect("it has a status");
         let answer = Message { status, body: parts[1][3..].trim().into(), ..Message::default() };
-        exchanges.push(Exchange { service, port: 80, request, answer, sent_us: 0, answered_us: 0 });
+        exchanges.push(Exchange {
+            service,
+            port: 80,
+            request,
+            answer,
+            sent_us: 0,
+            answered_us: 0,
+            context: Context::default(),
+        });
         footprints.push(footprint(parts[2]));
     }
     let mut learned = Learned::as_recorded(&exchanges, &[]).expect("no read is named");

@@ -1,0 +1,159 @@
+//! Whether the real service repeats a recorded request, and the likeliest reason if it does not.
+//!
+//! A request repeats if it gets its status and writes the tables that it has written in the test. A footprint lacks what cascades
+//! and triggers write, so one of those tables is enough if the response has the recorded outline.
+
+use std::collections::BTreeSet;
+
+use dacapo_picture::words::clipped;
+
+use super::Checker;
+use crate::{
+    protocols::secrets::is_secret,
+    trials::{
+        context::InProcess,
+        exchange::{Answer, Exchange},
+        footprint::{Footprint, Resource},
+        learning::Learned,
+        replay::in_order,
+        runs::calm,
+        script::{Move, Part, REST_US, Unloaded},
+    },
+};
+
+/// So much is shown of what stands behind a reason, such as the names of mocks.
+const DETAIL_CHARS_MAX: usize = 200;
+
+/// How a request has not repeated.
+#[derive(Debug, Clone)]
+pub(super) struct Miss {
+    pub(super) reason: Reason,
+    /// That of the service.
+    pub(super) status: u16,
+    pub(super) how: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Reason {
+    OtherDatabase,
+    Unloaded,
+    ForcedAuthentication,
+    SigningKey,
+    RateLimit,
+    Mock,
+    Settings,
+    Unknown,
+}
+
+/// What the service has done with a request.
+pub(super) struct Served<'a> {
+    pub(super) answer: &'a Answer,
+    pub(super) writes: BTreeSet<&'a Resource>,
+    /// Of the fixture of its scene.
+    pub(super) unloaded: Option<&'a Unloaded>,
+}
+
+impl Checker<'_> {
+    /// Sends these requests in one calm run. Returns an entry for each.
+    pub(super) fn check(&self, exchanges: &[Exchange]) -> Result<Vec<Option<Miss>>, String> {
+        let learned = Learned::as_recorded(exchanges, &[])?;
+        let mut script = in_order(learned.ids()).traced();
+        script.0.push(Move::Rest(REST_US));
+        let failed = |why| format!("a calm replay of the test has failed: {why}");
+        let run = self.runs.play(&calm(self.blank, &learned.whole), script).map_err(failed)?;
+        let mut all = Vec::new();
+        let footprints: Vec<_> = learned.ids().map(|id| Footprint::of(&run, Part::Before, id)).collect();
+        for (id, footprint) in learned.ids().zip(&footprints) {
+            let answer = run.answer_to(id).ok_or_else(|| failed(format!("it has ended before request {id}")))?;
+            all.push(Served {
+                answer,
+                writes: footprint.writes(),
+                unloaded: run.unloaded.get(learned.scene(id).start()),
+            });
+        }
+        Ok(misses(exchanges, &all))
+    }
+}
+
+pub(super) fn misses(exchanges: &[Exchange], served: &[Served<'_>]) -> Vec<Option<Miss>> {
+    let pairs = || exchanges.iter().zip(served);
+    let with_credentials = || pairs().filter(|(it, _)| it.answer.status < 400 && has_credentials(it));
+    let turned_away = with_credentials().filter(|(it, served)| served.turns_away() && served.difference(it).is_some());
+    let refuses_most = 2 * turned_away.count() > with_credentials().count();
+    pairs().map(|(exchange, served)| served.miss(exchange, refuses_most)).collect()
+}
+
+impl Served<'_> {
+    /// `refuses_most` says that the service turns most requests with credentials away. No single mock explains that.
+    fn miss(&self, exchange: &Exchange, refuses_most: bool) -> Option<Miss> {
+        let how = self.difference(exchange)?;
+        let InProcess { mocks, settings, forced_authentication, .. } =
+            exchange.context.client.clone().unwrap_or_default();
+        let is_refused = self.turns_away() && has_credentials(exchange);
+        let (reason, detail) = match self.unloaded {
+            Some(Unloaded { is_of_other_kind: true, why }) => (Reason::OtherDatabase, why.clone()),
+            _ if forced_authentication && self.turns_away() => (Reason::ForcedAuthentication, String::new()),
+            Some(Unloaded { why, .. }) => (Reason::Unloaded, why.clone()),
+            _ if self.answer.status == 429 => (Reason::RateLimit, String::new()),
+            _ if is_refused && refuses_most => (Reason::SigningKey, String::new()),
+            _ if !mocks.is_empty() => (Reason::Mock, mocks.join(", ")),
+            _ if !settings.is_empty() => (Reason::Settings, settings.join(", ")),
+            _ if is_refused && self.answer.status == 401 => (Reason::SigningKey, String::new()),
+            _ => (Reason::Unknown, exchange.context.case.clone()),
+        };
+        let how = if detail.is_empty() { how } else { format!("{how} ({})", clipped(&detail, DETAIL_CHARS_MAX)) };
+        Some(Miss { reason, status: self.answer.status, how })
+    }
+
+    fn difference(&self, exchange: &Exchange) -> Option<String> {
+        let recorded = Answer::of(&exchange.answer);
+        if !self.answer.repeats(&recorded) {
+            let got = match self.answer.status {
+                0 => "no response".to_owned(),
+                status if status == recorded.status => "another outcome".to_owned(),
+                status => status.to_string(),
+            };
+            return Some(format!("it got {} in the test, and {got} from the service", recorded.status));
+        }
+        let written = &exchange.context.client.as_ref()?.written;
+        let is_written = |table: &String| self.writes.contains(&Resource::Table(table.clone()));
+        let missing = written.iter().find(|table| !is_written(table))?;
+        let may_write =
+            written.iter().any(is_written) || self.writes.iter().any(|it| matches!(it, Resource::Opaque(_)));
+        let repeats = may_write && self.answer.outline() == recorded.outline();
+        (!repeats).then(|| format!("it wrote `{missing}` only in the test"))
+    }
+
+    /// A page sends an unknown user to its login.
+    const fn turns_away(&self) -> bool {
+        matches!(self.answer.status, 302 | 303 | 401 | 403)
+    }
+}
+
+impl Reason {
+    /// Its name, and what to do.
+    pub(super) const fn words(self) -> [&'static str; 2] {
+        match self {
+            Self::OtherDatabase => ["another kind of database", "Run the suite against the kind that the service uses"],
+            Self::Unloaded => {
+                ["rows that could not be loaded", "Let the service migrate its database before it starts"]
+            }
+            Self::ForcedAuthentication => ["forced authentication", "Let these cases log in, or send a real token"],
+            Self::SigningKey => [
+                "credentials that the service refuses",
+                "Give the suite and the service the same signing key and password hasher",
+            ],
+            Self::RateLimit => ["a rate limit", "Raise the service's limit in the compose file"],
+            Self::Mock => ["a mock", "If it replaces a provider, add a service with `stands_in_for`"],
+            Self::Settings => ["overridden settings", "Give the service those settings too"],
+            Self::Unknown => [
+                "no known reason",
+                "Compare the settings of suite and service. Files, caches and queues are no part of a fixture",
+            ],
+        }
+    }
+}
+
+fn has_credentials(exchange: &Exchange) -> bool {
+    exchange.request.headers.iter().any(|(name, _)| is_secret(name))
+}
