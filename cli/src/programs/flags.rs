@@ -93,7 +93,7 @@ pub(crate) struct ProgramArguments {
     /// with clients, else less]
     #[arg(long, value_name = "DURATION")]
     pub(crate) recover_within: Option<String>,
-    /// Record the HTTP requests of this passing test, such as "pytest e2e", or take them from a .har file; then race and crash
+    /// Record the HTTP requests of this passing test, also of a test client, or take them from .har files; then race and crash
     /// each, and compare with calm runs. Seeds number these trials [default: all]. Uses this directory's compose files
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["client", "workload"])]
     pub(crate) test: Option<String>,

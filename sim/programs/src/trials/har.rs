@@ -108,7 +108,7 @@ fn text_of(file: &Path) -> Result<String, String> {
         return Err(format!("it has more than {} MiB; record less", FILE_BYTES_MAX >> 20));
     }
     let bytes = fs::read(file).map_err(|error| error.to_string())?;
-    text_file::decode(&bytes).map(String::from).map_err(|error| error.to_string())
+    text_file::decode(&bytes).map_err(|error| error.to_string())
 }
 
 fn archive_of(text: &str, hosts: &[HostSpec]) -> Result<Archive, String> {
