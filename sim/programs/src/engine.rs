@@ -265,6 +265,7 @@ impl<S: Scenario> Engine<S> {
                         break;
                     }
                 }
+                Line::Hook(at_us, line) => run.observed.recording.take_event(at_us, &line),
                 Line::Probed(probed) => run.observed.take(probed),
                 Line::Struck => run.observed.played.struck = Some(recorder.step()),
                 Line::Heard(mut heard) => {

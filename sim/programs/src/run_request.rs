@@ -172,6 +172,8 @@ pub(crate) enum Line {
     Fixtures(Dump),
     /// Something was sent at this time, in microseconds.
     Packet(u64, Packet),
+    /// The [hook](crate::trials::hooks) of a test has written this line at this time, in microseconds.
+    Hook(u64, String),
     Probed(Probed),
     /// The last record is that of a call to a provider which is made to fail.
     Struck,

@@ -10,6 +10,7 @@ use crate::{
     hosted::{Hosted, Note},
     refusals,
     run_request::{Audit, Ending, Line, Seen},
+    trials::hooks,
     warning::Warning,
 };
 
@@ -75,6 +76,10 @@ impl Run<'_> {
     fn take(&mut self, n: usize, heard: Heard) -> io::Result<()> {
         match heard {
             Heard::Report(line) if line.starts_with(folds::BEGIN) => self.take_fold(n, &line),
+            Heard::Report(line) if line.starts_with(hooks::BEGIN) && self.specs.get(n).is_some_and(|it| it.is_test) => {
+                self.dump_for_hook(&line)?;
+                self.tell(&Line::Hook(self.plan_us(), line))
+            }
             Heard::Report(line) => self.take_report(n, &line),
             Heard::Line(line) => self.take_line(n, &line),
             Heard::Message(message) => self.take_message(n, message),

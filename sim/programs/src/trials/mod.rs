@@ -8,6 +8,7 @@
 //! | `logs` | what services print while a test is recorded |
 //! | `places`, `flows` | the values that an answer offers, and those that later requests use |
 //! | `routes` | which requests only read, and which are alike |
+//! | `hooks` | the requests of test clients, which never reach the network |
 //! | `static_files`, `polls` | the requests that are left out of a recording |
 //! | `learning`, with the steps that it lists | calm runs of the whole recording |
 //! | `gist`, `variation`, `summary` | whether a request fares as usual; how calm runs differ; what was learned, in words |
@@ -34,6 +35,7 @@ pub(crate) mod footprint;
 mod gist;
 mod har;
 mod holds;
+pub(crate) mod hooks;
 pub(crate) mod judge;
 mod learning;
 mod logs;

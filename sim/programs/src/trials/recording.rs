@@ -1,13 +1,16 @@
-//! Records the exchanges of a test from what its host sends and receives.
+//! Records the exchanges of a test from what its host sends and receives, and from its [hooks].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use dacapo_core::ServiceName;
+use dacapo_harness::plan::TableRows;
 use dacapo_picture::words::count;
 
 use super::{
     Test,
+    context::Context,
     exchange::{BODY_BYTES_MAX, Exchange, check_size, split_url},
+    hooks::{self, Cases},
     logs::Logs,
     static_files,
 };
@@ -35,6 +38,11 @@ pub(crate) struct Recording {
     others: BTreeSet<(Speech, String)>,
     /// The places of the exchanges that are left out as static files. Only their statuses are kept.
     static_files: BTreeSet<usize>,
+    cases: Cases,
+    /// For each exchange, the place of its case.
+    case_places: Vec<Option<usize>>,
+    /// Whether the test has changed a database since its last request.
+    has_new_rows: bool,
     bytes: usize,
     lines: VecDeque<String>,
     pub(crate) logs: Logs,
@@ -72,6 +80,7 @@ pub(super) fn host(test: &Test, others: &[HostSpec]) -> HostSpec {
         host.program.variables.retain(|(name, _)| !authority::VARIABLES.contains(&name.as_str()));
         authority::furnish(&mut host);
     }
+    hooks::furnish(&mut host.program);
     host
 }
 
@@ -105,7 +114,13 @@ impl Recording {
                 message.target = split_url(&message.target).map(|(_, path)| path.to_owned()).unwrap_or(message.target);
                 connection.open.push_back(self.exchanges.len());
                 let (service, request, answer) = (service.clone(), message, Message::default());
-                self.exchanges.push(Exchange { service, port, request, answer, sent_us: at_us, answered_us: at_us });
+                let mut context = Context::default();
+                if std::mem::take(&mut self.has_new_rows) {
+                    context.fixture = self.cases.rows_of_services();
+                }
+                self.case_places.push(self.cases.running());
+                let (sent_us, answered_us) = (at_us, at_us);
+                self.exchanges.push(Exchange { service, port, request, answer, sent_us, answered_us, context });
             } else if message.status == 101 {
                 connection.speech = Speech::Upgraded;
             } else if let Some(place) = connection.open.pop_front() {
@@ -116,6 +131,27 @@ impl Recording {
             self.others.insert((connection.speech, format!("{service}:{port}")));
         }
         Ok(())
+    }
+
+    /// Takes the line of a hook.
+    pub(crate) fn take_event(&mut self, at_us: u64, line: &str) {
+        self.cases.take(at_us, line);
+    }
+
+    /// Takes the tables that have changed since the last dump.
+    pub(crate) fn take_rows(&mut self, tables: Vec<TableRows>) {
+        self.has_new_rows = true;
+        self.cases.take_dump(tables);
+    }
+
+    pub(crate) fn take_note(&mut self, text: String) {
+        self.cases.note(text);
+    }
+
+    /// How many cases have ended, and how many requests were sent.
+    pub(crate) const fn progress(&self) -> (usize, usize) {
+        let (cases, requests) = self.cases.progress();
+        (cases, requests + self.exchanges.len())
     }
 
     /// Takes a line of the test's output.
@@ -130,8 +166,9 @@ impl Recording {
     pub(super) fn advice(&self, hosts: &[HostSpec]) -> String {
         let advice = match self.others.first() {
             Some((speech @ (Speech::Tls | Speech::Http2), whom)) => speech.note(whom),
-            _ if self.exchanges.is_empty() => {
-                let ports: BTreeSet<u16> = hosts.iter().flat_map(|host| &host.published).map(|(port, _)| *port).collect();
+            _ if self.progress().1 == 0 => {
+                let ports: BTreeSet<u16> =
+                    hosts.iter().flat_map(|host| &host.published).map(|(port, _)| *port).collect();
                 let ports = ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
                 format!(
                     "No request has reached a service. The test finds services by their names, and at localhost by the \
@@ -140,7 +177,8 @@ impl Recording {
                 )
             }
             _ => {
-                "The test has to pass against services that have just started, with only the data that `prepare` gives them."
+                "The test has to pass against services that have just started, with only the data that `prepare` gives \
+                 them. To try what was recorded anyway, append `|| true` to the command."
                     .to_owned()
             }
         };
@@ -150,7 +188,22 @@ impl Recording {
 
     /// The exchanges of a test that has passed, and notes about what else it did.
     pub(super) fn finish(mut self) -> Result<(Vec<Exchange>, Vec<String>), String> {
-        let mut notes: Vec<String> = self.others.iter().map(|(speech, whom)| speech.note(whom)).collect();
+        for (exchange, case) in self.exchanges.iter_mut().zip(&self.case_places) {
+            if let Some(case) = case {
+                self.cases.assign(*case, &mut exchange.context);
+            }
+        }
+        let dumped = self.cases.rows_of_services().unwrap_or_default();
+        let (of_hooks, mut notes) = self.cases.finish();
+        let of_cases = notes.len();
+        for (speech, whom) in &self.others {
+            // An application in the test's process talks to its stores, and fixtures repeat what a test writes to a database.
+            let is_expected =
+                !of_hooks.is_empty() || dumped.iter().any(|it| whom.split(':').next() == Some(it.service.as_str()));
+            if !is_expected {
+                notes.push(speech.note(whom));
+            }
+        }
         if let Some(Exchange { request, .. }) = self.exchanges.iter().find(|it| it.answer.status == 0) {
             let path = request.target.split('?').next().unwrap_or_default();
             notes.push(format!("requests without a whole response are left out, such as {} {path}", request.method));
@@ -159,19 +212,28 @@ impl Recording {
             let requests = count(self.static_files.len() as u64, "request", "requests");
             notes.push(format!("left out: {requests} for static files"));
         }
-        let all = self.exchanges.into_iter().enumerate();
-        let kept = all.filter(|(place, it)| it.answer.status != 0 && !self.static_files.contains(place));
-        self.exchanges = kept.map(|(_, exchange)| exchange).collect();
+        let (mut kept, mut fixture) = (Vec::new(), None);
+        for (place, mut exchange) in self.exchanges.into_iter().enumerate() {
+            // A request that is left out passes its fixture on.
+            fixture = exchange.context.fixture.take().or(fixture);
+            if exchange.answer.status != 0 && !self.static_files.contains(&place) {
+                exchange.context.fixture = fixture.take();
+                kept.push(exchange);
+            }
+        }
+        kept.extend(of_hooks);
         let why = match self.others.first() {
-            _ if !self.exchanges.is_empty() => return Ok((self.exchanges, notes)),
+            _ if !kept.is_empty() => return Ok((kept, notes)),
             _ if !self.static_files.is_empty() => "it asks only for static files, which are left out".to_owned(),
             Some((speech, whom)) if *speech != Speech::Unknown => speech.note(whom),
-            _ => "if it calls the application in its own process (a test client, supertest, httptest), point it at the \
-                  running service instead, such as http://localhost:8000; or click through the application in a browser, \
-                  and pass the saved HAR file"
+            _ => "if it calls the application in its own process, only the clients of Django, Starlette, FastAPI, httpx, Flask \
+                  and supertest are recorded, and only if no script replaces PYTHONPATH or NODE_OPTIONS. Point another \
+                  client at the running service, such as http://localhost:8000; or click through the application in a \
+                  browser, and pass the saved HAR file"
                 .to_owned(),
         };
-        Err(format!("the test has passed, but has sent no request of HTTP/1 that got a response: {why}"))
+        let lines = [format!("the test has passed, but has sent no request of HTTP/1 that got a response: {why}")];
+        Err([&lines[..], &notes[..of_cases]].concat().join("\n"))
     }
 }
 
@@ -186,8 +248,8 @@ impl Speech {
                 format!("what the test and {whom} send after an upgrade, as over a WebSocket, is not recorded")
             }
             Self::Unknown => format!(
-                "the test also talks to {whom} directly, not by HTTP. Trials do not repeat that: what it writes there is \
-                 missing, and what it checks there is not compared. Put its data into a `prepare` step"
+                "the test also talks to {whom} directly, not by HTTP. Trials repeat only the rows that it writes to \
+                 PostgreSQL, MySQL, MariaDB or SQLite. Put other data into a `prepare` step"
             ),
         }
     }

@@ -1,0 +1,112 @@
+"""A request of a test client with its response, and the rows before and after."""
+
+from __future__ import annotations
+
+import time
+from base64 import b64encode
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from itertools import count
+from typing import Any
+from urllib.parse import quote
+
+from . import databases, mocks
+from .events import emit, noting, pause
+
+# A recording takes no longer body.
+BODY_BYTES_MAX = 8 << 20
+
+numbers = count(1)
+
+# A request that the application sends while it serves one is not the test's.
+is_serving = ContextVar("is_serving", default=False)
+
+
+@contextmanager
+def serving() -> Iterator[None]:
+    token = is_serving.set(True)
+    try:
+        yield
+    finally:
+        is_serving.reset(token)
+
+
+def text(value: object) -> str:
+    return value.decode("latin-1") if isinstance(value, bytes) else str(value)
+
+
+def header_list(headers: Iterable[tuple[object, object]]) -> list[tuple[str, str]]:
+    return [(text(name).lower(), text(value)) for name, value in headers]
+
+
+def target_of(path: bytes, query: bytes) -> str:
+    """Takes a path that is decoded, and a query that is not."""
+    plain = "/:@!$&'()*+,;="
+    return (quote(path, plain) or "/") + ("?" + quote(query, plain + "%?[]") if query else "")
+
+
+class Exchange:
+    def __init__(self, method: str, target: str, headers: Iterable[tuple[object, object]]) -> None:
+        self.id = next(numbers)
+        self.method, self.target, self.request_headers = method, target, header_list(headers)
+        self.request_body, self.body = bytearray(), bytearray()
+        # A server responds in this way to an exception.
+        self.status = 500
+        self.headers: list[tuple[str, str]] = []
+        self.route: str | None = None
+        self.mocks = mocks.active()
+        self.settings: list[str] = []
+        self.forced_authentication = False
+
+    @classmethod
+    def of_wsgi(cls, environ: dict[str, Any]) -> Exchange:
+        fields = {name[5:]: value for name, value in environ.items() if name.startswith("HTTP_")}
+        fields.setdefault("HOST", environ.get("SERVER_NAME"))
+        fields["CONTENT_TYPE"] = environ.get("CONTENT_TYPE")
+        headers = [(name.replace("_", "-"), value) for name, value in fields.items() if value]
+        path, query = (text(environ.get(name, "")).encode("latin-1", "replace") for name in ("PATH_INFO", "QUERY_STRING"))
+        return cls(environ["REQUEST_METHOD"], target_of(path, query), headers)
+
+    @classmethod
+    def of_asgi(cls, scope: dict[str, Any]) -> Exchange:
+        query = text(scope.get("query_string", "")).encode("latin-1", "replace")
+        return cls(scope["method"], target_of(scope["path"].encode(), query), scope["headers"])
+
+    def begin(self) -> None:
+        with noting("a request was not recorded"):
+            names = databases.report_rows()
+            emit(
+                "request",
+                id=self.id,
+                time_ms=clock_ms(),
+                method=self.method,
+                target=self.target,
+                headers=self.request_headers,
+                databases=names,
+            )
+            pause()
+
+    def end(self) -> None:
+        with noting("a request was not recorded"):
+            databases.report_rows()
+            if max(len(self.request_body), len(self.body)) > BODY_BYTES_MAX:
+                raise ValueError(f"a body has more than {BODY_BYTES_MAX >> 20} MiB")
+            emit(
+                "response",
+                id=self.id,
+                request_body=b64encode(self.request_body).decode(),
+                status=self.status,
+                headers=self.headers,
+                body=b64encode(self.body).decode(),
+                route=self.route,
+                mocks=sorted(set(self.mocks)),
+                settings=sorted(set(self.settings)),
+                forced_authentication=self.forced_authentication,
+            )
+            pause()
+
+
+def clock_ms() -> int:
+    """Libraries that freeze the time cover this function. A mock of `time.time`, which may count its calls, does not."""
+    return max(time.time_ns() // 1_000_000, 0)

@@ -1,0 +1,1 @@
+require("./jars.cjs").declare(require("node:test"), () => {});
