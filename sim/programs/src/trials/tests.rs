@@ -122,23 +122,23 @@ fn a_browsers_file_loses_static_files_and_other_sites_and_a_damaged_one_names_it
 
 #[test]
 fn the_files_of_a_folder_follow_each_other_as_they_began() {
-    let folder = tempfile::tempdir().expect("can be made");
+    let folder = dacapo_testkit::Scratch::new("archives");
     let write = |name: &str, text: &str| {
-        let file = folder.path().join(name);
+        let file = folder.join(name);
         std::fs::create_dir_all(file.parent().expect("has one"))
             .and_then(|()| std::fs::write(file, text))
             .expect("is written");
     };
     let at = |path: &str, sent_us| Exchange { sent_us, answered_us: sent_us, ..exchange(&format!("POST {path}"), "") };
-    assert!(har::read(folder.path(), &hosts()).expect_err("it is empty").contains("without a file"));
+    assert!(har::read(&folder, &hosts()).expect_err("it is empty").contains("without a file"));
     write("a/test.har", &har::write(&[at("/third", 2_000)]));
     write("b.har", &format!("\u{feff}{}", har::write(&[at("/first", 1_000), at("/second", 3_000)])));
     write("idle.har", &har::write(&[]));
     write(".dacapo/test.har", "{");
-    let (exchanges, _) = har::read(folder.path(), &hosts()).expect("all are whole");
+    let (exchanges, _) = har::read(&folder, &hosts()).expect("all are whole");
     assert_eq!(exchanges.iter().map(|it| &it.request.target).collect::<Vec<_>>(), ["/first", "/second", "/third"]);
     write("cut.har", "{");
-    assert!(har::read(folder.path(), &hosts()).expect_err("one is cut").contains("cut.har: it is no JSON"));
+    assert!(har::read(&folder, &hosts()).expect_err("one is cut").contains("cut.har: it is no JSON"));
 }
 
 #[test]

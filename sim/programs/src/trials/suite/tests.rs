@@ -311,3 +311,15 @@ fn lists_take_turns_and_the_likely_ones_end_first() {
     queue.add(Tier::Likely, "b".chars());
     assert_eq!(std::iter::from_fn(|| queue.pop()).collect::<String>(), "abcdyz");
 }
+
+#[test]
+fn a_rate_limiter_is_bookkeeping_and_a_table_that_one_refusal_touches_is_not() {
+    let learned = learned(&[
+        "POST /login -> 200 -> read:buckets,users write:buckets",
+        "POST /login -> 302 -> read:buckets,users write:buckets,sessions",
+        "POST /unlock -> 403 -> write:users",
+        "POST /name -> 200 -> write:users",
+        "POST /address -> 200 -> write:users",
+    ]);
+    assert_eq!(Vec::from_iter(learned.state_tables(&learned.whole)), ["users"]);
+}
