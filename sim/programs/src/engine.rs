@@ -283,6 +283,9 @@ impl<S: Scenario> Engine<S> {
                 }
                 Line::Tables(raw) => run.raw_readings.push(raw),
                 Line::Fixtures(dump) => run.fixtures = Some(dump),
+                Line::Rows(tables) => run.observed.recording.take_rows(tables),
+                Line::NoteOnRows(text) => run.observed.recording.take_note(text),
+                Line::Unloaded(id, why) => drop(run.observed.played.unloaded.insert(id, why)),
                 Line::Stop(stop) => hold::answer(stop, console.ok_or(ForkServerError::Ended)?)?,
                 Line::Frozen(_) => unreachable!("it is in no transcript"),
                 Line::Calls(hash) => calls.add(hash),

@@ -31,6 +31,10 @@ pub(crate) enum Note {
     ReadTables(Part),
     /// The player waits for the rest of its script.
     BranchPoint,
+    /// The fixture of this request is to be loaded before the player runs again.
+    Load(u32),
+    /// How the process has fared that loads a file of SQLite.
+    Written(Result<(), String>),
     /// The run cannot go on.
     End(Ending),
     /// This is added to the seeds of all programs.

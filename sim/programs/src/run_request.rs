@@ -7,7 +7,7 @@ use dacapo_core::{
     NodeName, ServiceName,
     trace::{self, Record},
 };
-use dacapo_harness::{Harm, Plan, engine::Branch};
+use dacapo_harness::{Harm, Plan, engine::Branch, plan::TableRows};
 use dacapo_properties::{Operation, of_programs::folds::Report};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
@@ -18,7 +18,7 @@ use crate::{
     trials::{
         evidence::{Call, Hit},
         footprint::Access,
-        script::{Heard, Moment, Script},
+        script::{Heard, Moment, Script, Unloaded},
     },
 };
 
@@ -170,6 +170,11 @@ pub(crate) enum Line {
     Stop(Stop),
     Tables(RawReading),
     Fixtures(Dump),
+    /// The tables of a recorded test that have changed, and a sentence on those that cannot be read.
+    Rows(Vec<TableRows>),
+    NoteOnRows(String),
+    /// The fixture of this request was not loaded whole.
+    Unloaded(u32, Unloaded),
     /// Something was sent at this time, in microseconds.
     Packet(u64, Packet),
     /// The [hook](crate::trials::hooks) of a test has written this line at this time, in microseconds.

@@ -187,6 +187,13 @@ impl Player {
                 Move::Expect(ref answer) => self.state.borrow_mut().confirmation = Some(answer.clone()),
                 Move::UnlessConfirmed(_) if self.is_confirmed.get() => {}
                 Move::UnlessConfirmed(ref moves) => Box::pin(self.play(moves)).await,
+                Move::Load(id) => {
+                    // The work of the last request belongs to the old rows.
+                    let settled = self.state.borrow_mut().settled.take();
+                    sleep(settled.map(|at| at.saturating_duration_since(Instant::now())).unwrap_or_default()).await;
+                    note(Note::Load(id));
+                    sleep(Duration::from_millis(1)).await;
+                }
                 Move::ReadTables(part) => {
                     note(Note::ReadTables(part));
                     // The supervisor ends this sleep only when it has read them.

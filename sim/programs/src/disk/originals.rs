@@ -1,17 +1,27 @@
 //! The files of a disk beside those with which it has begun, for the reader of tables. Looking fills nothing that is pending.
 
 use std::{
+    collections::{BTreeSet, VecDeque},
     fs,
     path::{Path, PathBuf},
 };
 
-use super::{Disk, SharedDisk, View, entry::Entry, metadata_below, names_in, view::MOUNTED};
+use super::{
+    Disk, SharedDisk, View,
+    entry::{Entry, Origin},
+    metadata_below, names_in,
+    view::MOUNTED,
+};
 use crate::{
     file::is_temporary,
     root::below,
     system::HostSpec,
     tables::{FileState, Files, server::Product, sqlite},
 };
+
+/// The search for databases that nobody has opened looks at so many files of a machine, and not into these folders.
+const SEARCHED_FILES_MAX: usize = 20_000;
+const FOLDERS_OF_CODE: [&str; 4] = [".git", "node_modules", "site-packages", "__pycache__"];
 
 /// The disk of a machine, and how its hosts see it.
 pub(crate) struct MachineFiles<'a> {
@@ -64,9 +74,42 @@ impl MachineFiles<'_> {
         stores
     }
 
+    /// The files of SQLite that programs have opened.
+    pub(crate) fn opened_sqlite(&self) -> Vec<PathBuf> {
+        self.stores().into_iter().filter(|(_, store)| matches!(store, Store::Sqlite)).map(|(path, _)| path).collect()
+    }
+
+    /// Searches all that the disk has begun with, and the working directories, from the top down.
+    pub(crate) fn unopened_sqlite(&self) -> BTreeSet<PathBuf> {
+        let mut waiting = VecDeque::from(self.disk.borrow().copied.clone());
+        for host in &self.hosts {
+            let Some(path) = host.spec.directory.as_ref().filter(|it| it.parent().is_some()) else { continue };
+            let path = host.view.on_disk(path);
+            let entry = host.lower(&path).and_then(|real| Entry::of(&real, Origin::Real(Vec::new())).ok()?);
+            waiting.extend(entry.map(|entry| (path, entry)));
+        }
+        let (mut found, mut seen) = (BTreeSet::new(), 0);
+        while let Some((path, entry)) = waiting.pop_front() {
+            seen += 1;
+            if !entry.is_folder() {
+                let is_database = sqlite::is_database(&FileState::Opened { real: entry.real, bytes: entry.size });
+                found.extend((is_database && self.state(&path) == FileState::Untouched).then_some(path));
+            } else if seen + waiting.len() < SEARCHED_FILES_MAX && !FOLDERS_OF_CODE.iter().any(|it| path.ends_with(it))
+            {
+                waiting.extend(entry.inside().unwrap_or_default().into_iter().map(|it| (path.join(&it.name), it)));
+            }
+        }
+        found
+    }
+
+    /// The path on the disk of the file that a host knows by this name.
+    pub(crate) fn path_of(&self, host: usize, name: &Path) -> Option<PathBuf> {
+        Some(self.hosts.iter().find(|it| it.place == host)?.view.on_disk(name))
+    }
+
     /// Where the bytes are of the file that a host knows by this name.
     pub(crate) fn file_of(&self, host: usize, name: &Path) -> Option<PathBuf> {
-        self.current(&self.hosts.iter().find(|it| it.place == host)?.view.on_disk(name))
+        self.current(&self.path_of(host, name)?)
     }
 
     fn lower(&self, path: &Path) -> Option<PathBuf> {

@@ -7,7 +7,12 @@ use crate::run_request::Line;
 
 impl Run<'_> {
     pub(super) fn tell_packets(&mut self) -> io::Result<()> {
+        // Earlier packets may wait for the end of the dump.
+        if self.is_dumping() {
+            return Ok(());
+        }
         for packet in self.network.sent.as_mut().map(std::mem::take).unwrap_or_default() {
+            self.dump_for_packet(&packet)?;
             let cause = self.probe_packet(&packet)?;
             self.count_message(&packet, cause);
             if self.request.captures {

@@ -8,6 +8,7 @@ use dacapo_harness::{
     engine::{disk_faults::DiskFaults, faults::Down},
     simulation::planned::is_planned,
 };
+use dacapo_preload::observed::steps::Telling;
 
 use super::{Run, US_NS, host, machines, preparation, process::Code};
 use crate::{assertions, run_request::Audit};
@@ -62,7 +63,7 @@ impl Run<'_> {
             {
                 host::set_clocks(
                     &process.page,
-                    self.details.epoch_us(),
+                    self.epoch_us(),
                     self.now_ns,
                     self.faults.clocks(&self.names[n], now_us),
                 );
@@ -190,7 +191,7 @@ impl Run<'_> {
     }
 
     pub(super) fn begin_life(&mut self, n: usize, code: Code) -> io::Result<()> {
-        let now_us = self.now_ns / US_NS;
+        let (now_us, epoch_us) = (self.now_ns / US_NS, self.epoch_us());
         let (name, life) = (&self.names[n], self.hosts[n].life + 1);
         let seed = self.chance.number("life", &(name.as_str(), life));
         let (mut clocks, spec) = (self.faults.clocks(name, self.plan_us()), self.specs.get(n));
@@ -214,8 +215,12 @@ impl Run<'_> {
                 self.request.attendance.as_ref().inspect(|attendance| page.life().attend(attendance.console));
                 host::write_directory(page, spec);
                 page.life().set_groups(&spec.groups);
+                if spec.is_test {
+                    // That shows which files of SQLite it uses.
+                    page.life().tell_steps(Telling::Files);
+                }
             }
-            host::set_clocks(page, self.details.epoch_us(), now_us * US_NS, clocks);
+            host::set_clocks(page, epoch_us, now_us * US_NS, clocks);
             host::write_names(page, names);
             disk
         })?;

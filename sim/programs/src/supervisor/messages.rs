@@ -34,11 +34,18 @@ impl Run<'_> {
     pub(super) fn read(&mut self, n: usize) -> io::Result<()> {
         let Some(process) = &mut self.hosts[n].process else { return Ok(()) };
         for heard in process.heard()? {
+            if self.tables.loader.takes(n, &heard, self.hosts[n].health_check.is_some()) {
+                continue;
+            }
             let name = &self.names[n];
             match heard {
                 Heard::Message(Message::Input(path)) => self.preparing.inputs.note(&String::from_utf8_lossy(&path)),
                 Heard::Message(Message::Call(call)) => {
                     self.tell(&Line::Call(self.plan_us(), name.clone(), text(&call)))?;
+                }
+                Heard::Message(Message::Step(_)) if self.tables.is_copying_at(n) => {}
+                Heard::Message(Message::Step(call)) if self.specs.get(n).is_some_and(|spec| spec.is_test) => {
+                    self.tables.dumper.take_call(&call);
                 }
                 Heard::Message(Message::Step(call)) => self.probe_call(n, &call)?,
                 Heard::Message(Message::Uncompiled(path)) => {
@@ -140,6 +147,8 @@ impl Run<'_> {
     fn take_note(&mut self, note: Note) -> io::Result<()> {
         match note {
             Note::Ready(n) => self.starts[n].awaits_probe = false,
+            Note::Load(id) => self.tables.loader.due = Some(id),
+            Note::Written(_) => unreachable!("the loader takes it"),
             Note::Reseed(offset) => self.reseed(offset),
             Note::ReadTables(part) => self.tables.due = Some(part),
             Note::BranchPoint => self.branching.is_due = true,

@@ -317,6 +317,7 @@ impl<'a> Run<'a> {
         self.deliver()?;
         self.take_turns()?;
         self.read_tables()?;
+        self.load_fixture()?;
         self.look_at_starts();
         let phase = self.phase;
         if self.ending.is_none() {
@@ -477,36 +478,37 @@ impl<'a> Run<'a> {
             .map(|(n, host)| (self.chance.number("turn", &(host.name.as_str(), host.life, self.now_ns)), n))
             .collect();
         ready.sort_unstable();
-        for (_, n) in ready {
-            let has_mail = self.mail.remove(&n);
-            self.clients.get_mut(&n).filter(|_| has_mail).into_iter().for_each(Client::receives);
-            self.check_health(n)?;
-            self.aim(n);
-            self.ask_for_steps(n);
-            let horizon_ns = self.horizon_ns(n);
-            let Some(turn) = self.turn(n, horizon_ns, has_mail)? else { continue };
-            self.take_asides(n)?;
-            let was_active = self.hosts[n].process.as_ref().is_some_and(process::Process::was_active);
-            let has_news = was_active || matches!(turn, Turn::Ended(_));
-            if has_news {
-                self.read(n)?;
-            }
-            if let Some((spec, process)) = self.specs.get(n).zip(self.hosts[n].process.as_ref()) {
-                self.machines.disk(&spec.machine)?.follow(process.page.life())?;
-            }
-            if has_news {
-                self.carry(n)?;
-                self.hear(n)?;
-                self.note_sent_frames(n);
-            }
-            if let Turn::Ended(end) = turn {
-                self.ended(n, &end)?;
-            }
-            self.strike(n)?;
-            self.strike_messages()?;
-            self.strike_tried()?;
+        ready.into_iter().try_for_each(|(_, n)| self.take_turn(n))
+    }
+
+    fn take_turn(&mut self, n: usize) -> io::Result<()> {
+        let has_mail = self.mail.remove(&n);
+        self.clients.get_mut(&n).filter(|_| has_mail).into_iter().for_each(Client::receives);
+        self.check_health(n)?;
+        self.aim(n);
+        self.ask_for_steps(n);
+        let horizon_ns = self.horizon_ns(n);
+        let Some(turn) = self.turn(n, horizon_ns, has_mail)? else { return Ok(()) };
+        self.take_asides(n)?;
+        let was_active = self.hosts[n].process.as_ref().is_some_and(process::Process::was_active);
+        let has_news = was_active || matches!(turn, Turn::Ended(_));
+        if has_news {
+            self.read(n)?;
         }
-        Ok(())
+        if let Some((spec, process)) = self.specs.get(n).zip(self.hosts[n].process.as_ref()) {
+            self.machines.disk(&spec.machine)?.follow(process.page.life())?;
+        }
+        if has_news {
+            self.carry(n)?;
+            self.hear(n)?;
+            self.note_sent_frames(n);
+        }
+        if let Turn::Ended(end) = turn {
+            self.ended(n, &end)?;
+        }
+        self.strike(n)?;
+        self.strike_messages()?;
+        self.strike_tried()
     }
 
     /// Takes what a process has given to the network.

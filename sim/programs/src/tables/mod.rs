@@ -14,8 +14,10 @@
 //! | `server`, `stream`, `logins` | what is the same for all servers; the connection; users and passwords |
 //! | `postgres`, `mysql` | the catalogue, the protocol and the pages of each |
 //! | `fixtures` | what a run has read of a server, less the fixtures |
+//! | `copying` | the rows that a recorded request carries: how they are dumped and loaded |
 //! | `values` | values as JSON, and rows as multisets |
 
+pub(crate) mod copying;
 pub(crate) mod fixtures;
 pub(crate) mod logins;
 pub(crate) mod mysql;

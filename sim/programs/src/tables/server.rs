@@ -39,6 +39,12 @@ pub(crate) enum Product {
     MySql,
 }
 
+impl Server {
+    pub(super) fn logins(&self, files: &dyn Files, accounts: &Accounts) -> Vec<Login> {
+        accounts.logins(&self.product.dialect().administrator(files, &self.folder))
+    }
+}
+
 impl Product {
     /// Each with a file in its data directory that it opens whenever it starts.
     pub(crate) const MARKERS: [(Self, &str); 2] = [(Self::Postgres, "postmaster.opts"), (Self::MySql, "ibdata1")];
@@ -79,6 +85,11 @@ pub(super) trait Dialect {
 
     /// Returns the rows of these statements. A refusal does not spoil the session.
     fn query(&self, stream: &mut Stream<'_>, sql: &str) -> Result<Vec<Row>, Failure>;
+
+    /// Returns the rows of statements that are no part of a reading.
+    fn execute(&self, stream: &mut Stream<'_>, sql: &str) -> Result<Vec<Row>, Failure> {
+        self.query(stream, sql)
+    }
 
     /// Prepares the session, and selects the fields of a [`Relation`] for each table.
     fn tables_query(&self) -> &'static str;
@@ -144,7 +155,7 @@ impl Visit<'_> {
     /// Adds what may have changed in all its databases.
     pub(crate) fn read_changes(&mut self, accounts: &Accounts, raw: &mut RawReading) {
         let Server { product, folder, name: server, .. } = self.server;
-        let mut logins = accounts.logins(&product.dialect().administrator(self.files, folder));
+        let mut logins = self.server.logins(self.files, accounts);
         // The files tell what has changed only after the recovery.
         if self.link.was_down()
             && let Err(Failure::Unavailable(why)) = self.in_session(&mut logins, None, &|_| Ok(()))
@@ -177,7 +188,12 @@ impl Visit<'_> {
     }
 
     /// Does some work in a session, once the server has recovered.
-    fn in_session<T>(&mut self, logins: &mut [Login], database: Option<&str>, work: Work<'_, T>) -> Result<T, Failure> {
+    pub(super) fn in_session<T>(
+        &mut self,
+        logins: &mut [Login],
+        database: Option<&str>,
+        work: Work<'_, T>,
+    ) -> Result<T, Failure> {
         loop {
             match self.attempt(logins, database, work) {
                 Err(Failure::Unavailable(_)) if self.link.await_recovery() => {}
@@ -217,7 +233,7 @@ impl Visit<'_> {
 
 type Work<'a, T> = &'a dyn Fn(&mut Session<'_>) -> Result<T, Failure>;
 
-struct Session<'a> {
+pub(super) struct Session<'a> {
     dialect: &'static dyn Dialect,
     stream: Stream<'a>,
     files: &'a dyn Files,
@@ -225,6 +241,10 @@ struct Session<'a> {
 }
 
 impl Session<'_> {
+    pub(super) fn execute(&mut self, sql: &str) -> Result<Vec<Row>, Failure> {
+        self.dialect.execute(&mut self.stream, sql)
+    }
+
     fn query(&mut self, sql: &str) -> Result<Vec<Row>, Failure> {
         self.dialect.query(&mut self.stream, sql)
     }

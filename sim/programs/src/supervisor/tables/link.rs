@@ -46,7 +46,10 @@ impl<'a, 'run> HostLink<'a, 'run> {
         if self.error.is_some() || self.run.ending.is_some() {
             return Err(Failure::Broken("the run has ended".to_owned()));
         }
-        self.error = self.run.step_without_player(until_ns).err();
+        let run = &mut *self.run;
+        self.error =
+            if run.is_dumping() { run.step_alone(self.host, until_ns) } else { run.step_without_player(until_ns) }
+                .err();
         Ok(())
     }
 
@@ -79,7 +82,8 @@ impl<'a, 'run> HostLink<'a, 'run> {
 
     /// Waiting helps only if the host is starting.
     fn outage(&self, why: &str) -> Failure {
-        let is_starting = self.was_down() || matches!(self.run.request.task, Task::ReadFixtures(_));
+        let is_starting =
+            self.was_down() || self.run.tables.is_copying || matches!(self.run.request.task, Task::ReadFixtures(_));
         let has_ended = self.run.hosts[self.host].starts_ns == u64::MAX;
         if is_starting && !has_ended { Failure::Unavailable(why.to_owned()) } else { Failure::Broken(why.to_owned()) }
     }
@@ -136,7 +140,29 @@ impl Link for HostLink<'_, '_> {
 }
 
 impl Run<'_> {
-    fn step_without_player(&mut self, until_ns: u64) -> io::Result<()> {
+    /// Lets the time pass by which the clock of a host may be ahead of the run.
+    pub(super) fn catch_up(&mut self) -> io::Result<()> {
+        let until_ns = self.now_ns + self.request.plan.settings.latency_us.0 * US_NS;
+        while self.now_ns < until_ns {
+            self.step_without_player(until_ns)?;
+        }
+        Ok(())
+    }
+
+    /// Gives one host its next turn. To all others, and to the network, that is a pause.
+    fn step_alone(&mut self, n: usize, until_ns: u64) -> io::Result<()> {
+        let has_mail = self.mail.contains(&n) && self.hosts[n].process.is_some();
+        let due_ns = if has_mail { self.now_ns + US_NS } else { self.hosts[n].wakes_ns };
+        self.now_ns = due_ns.min(until_ns).max(self.now_ns + 1);
+        if due_ns <= self.now_ns {
+            let phase_ends_ns = std::mem::replace(&mut self.until_ns, self.now_ns);
+            self.take_turn(n)?;
+            self.until_ns = phase_ends_ns;
+        }
+        Ok(())
+    }
+
+    pub(super) fn step_without_player(&mut self, until_ns: u64) -> io::Result<()> {
         let (player, phase_ends_ns) = (self.customers(), std::mem::replace(&mut self.until_ns, until_ns));
         let player_wakes_ns = std::mem::replace(&mut self.hosts[player].wakes_ns, u64::MAX);
         let mut player_has_mail = self.mail.remove(&player);

@@ -1,8 +1,15 @@
 //! Reads the [tables](crate::tables) of all machines when a script asks for that. Its player waits meanwhile.
+//!
+//! `dumping` reads the fixtures of a test that is recorded, and `loading` gives one to the services.
 
+mod dumping;
 mod link;
+mod loading;
 
-use std::{fs, io, path::Path};
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
 
 use dacapo_preload::{
     message::Message,
@@ -13,13 +20,15 @@ use self::link::HostLink;
 use super::{Run, host, inbox::Heard};
 use crate::{
     disk::{MachineFiles, Store, Viewer},
-    run_request::{Ending, Line},
+    run_request::{Ending, Line, Task},
     system::{CodeSpec, HostSpec},
     tables::{
+        copying::{Access, DatabaseName, SQLITE},
         fixtures::{RawReading, Wanted},
         logins::Accounts,
         server::{Product, Server, Visit},
         sqlite,
+        stream::Failure,
     },
     trials::{evidence::Reading, script::Part},
 };
@@ -32,24 +41,46 @@ pub(super) struct TableReader {
     connected: Option<usize>,
     /// How long all readings have waited for servers to recover.
     waited_ns: u64,
+    servers: Option<Vec<Access>>,
+    /// A server is asked for the rows of a fixture, or given them.
+    is_copying: bool,
+    pub(super) dumper: dumping::Dumper,
+    pub(super) loader: loading::Loader,
+}
+
+/// A file of SQLite that belongs to the application.
+struct SqliteFile {
+    name: DatabaseName,
+    /// The hosts that see it, each with the path that it has there.
+    paths: Vec<(usize, PathBuf)>,
 }
 
 impl TableReader {
     /// What a server logs and does to its files while it is read is not the application's work.
     pub(super) fn hides(&self, host: usize, heard: &Heard) -> bool {
-        let is_of_socket = |call: Call<'_>| {
-            matches!(call.verb, Verb::Connect | Verb::Send | Verb::SendFile | Verb::Receive | Verb::Hangup)
-        };
-        match heard {
-            _ if self.connected != Some(host) => false,
-            Heard::Line(_) => true,
-            Heard::Message(Message::Observed(call)) => !Call::decode(call).is_some_and(is_of_socket),
-            _ => false,
-        }
+        self.connected == Some(host) && (matches!(heard, Heard::Line(_)) || is_call_on_file(heard))
+    }
+
+    /// Whether a server works for a fixture, which is in no footprint.
+    pub(super) fn is_copying_at(&self, host: usize) -> bool {
+        self.connected == Some(host) && self.is_copying
     }
 }
 
-impl Run<'_> {
+impl SqliteFile {
+    fn of(files: &MachineFiles<'_>, path: &Path) -> Option<Self> {
+        let (host, name) = viewers(files, path).next()?;
+        // A relative name is the same in every checkout.
+        let project = host.spec.directory.as_ref().filter(|folder| folder.parent().is_some());
+        let name = project.and_then(|folder| name.strip_prefix(folder).ok()).unwrap_or(&name).display().to_string();
+        Some(Self {
+            name: DatabaseName { kind: SQLITE.to_owned(), service: shown_name(host.spec), name },
+            paths: viewers(files, path).map(|(host, name)| (host.place, name)).collect(),
+        })
+    }
+}
+
+impl<'a> Run<'a> {
     /// Makes the reading that is due, if one is.
     pub(super) fn read_tables(&mut self) -> io::Result<()> {
         let Some(part) = self.tables.due.take() else { return Ok(()) };
@@ -65,9 +96,8 @@ impl Run<'_> {
 
     /// The whole of a run in which only one server starts.
     pub(super) fn read_fixtures(&mut self, wanted: &Wanted) -> io::Result<Ending> {
-        let (server, all) = (&wanted.database.server, self.machines.files(self.specs));
-        let files = all.iter().find(|files| files.hosts.iter().any(|host| host.place == server.host));
-        let files = files.ok_or_else(|| io::Error::other("the database has no disk"))?;
+        let server = &wanted.database.server;
+        let files = &self.files_of(server.host);
         let mut link = HostLink::to(server, self);
         let result = Visit { server, files, link: &mut link }.read_fixtures(wanted);
         link.finish()?;
@@ -84,27 +114,67 @@ impl Run<'_> {
         store: &Store,
         raw: &mut RawReading,
     ) -> io::Result<()> {
-        // What the bus and the providers keep is not the application's state.
-        let is_ours = |host: &&Viewer<'_>| !host.spec.is_bus && host.spec.network.public_names.is_empty();
-        let mut viewers = files.hosts.iter().filter(is_ours).filter_map(|host| Some((host, host.name_of(path)?)));
-        let Store::Server { product, is_open } = *store else {
-            if let Some((host, name)) = viewers.next() {
-                // A relative name is the same in every checkout.
-                let project = host.spec.directory.as_ref().filter(|folder| folder.parent().is_some());
-                let name = project.and_then(|folder| name.strip_prefix(folder).ok()).unwrap_or(&name);
-                sqlite::read(files, path, &format!("{}:{}", shown_name(host.spec), name.display()), &mut raw.reading);
-            }
-            return Ok(());
-        };
-        let owner = viewers.max_by_key(|(host, name)| self.signs_of_server(host, name, product));
-        let Some((owner, _)) = owner.filter(|(host, _)| is_open || !self.is_listening(host.place)) else {
-            return Ok(());
-        };
-        let server = Server { product, host: owner.place, name: shown_name(owner.spec), folder: path.to_owned() };
+        if let Store::Sqlite = store
+            && let Some(SqliteFile { name: DatabaseName { service, name, .. }, .. }) = SqliteFile::of(files, path)
+        {
+            sqlite::read(files, path, &format!("{service}:{name}"), &mut raw.reading);
+        }
+        let Some(server) = self.server_of(files, path, store) else { return Ok(()) };
         let accounts = self.accounts(server.host, files);
         let mut link = HostLink::to(&server, self);
         Visit { server: &server, files, link: &mut link }.read_changes(&accounts, raw);
         link.finish()
+    }
+
+    fn server_of(&self, files: &MachineFiles<'_>, path: &Path, store: &Store) -> Option<Server> {
+        let Store::Server { product, is_open } = *store else { return None };
+        let owner = viewers(files, path).max_by_key(|(host, name)| self.signs_of_server(host, name, product));
+        let (owner, _) = owner.filter(|(host, _)| is_open || !self.is_listening(host.place))?;
+        Some(Server { product, host: owner.place, name: shown_name(owner.spec), folder: path.to_owned() })
+    }
+
+    /// The servers that fixtures are read from and loaded into. They are looked for once, when all programs have started.
+    fn servers(&mut self) -> &mut [Access] {
+        if self.tables.servers.is_none() {
+            let mut servers = Vec::new();
+            for files in self.machines.files(self.specs) {
+                let stores = files.stores();
+                let found = stores.iter().filter_map(|(path, store)| self.server_of(&files, path, store));
+                servers.extend(found.map(Access::new));
+            }
+            self.tables.servers = Some(servers);
+        }
+        self.tables.servers.get_or_insert_default()
+    }
+
+    /// Does some work for a fixture at one of the [servers](Self::servers).
+    fn visit<T>(
+        &mut self,
+        nth: usize,
+        work: impl FnOnce(&mut Access, &mut Visit<'_>) -> Result<T, Failure>,
+    ) -> io::Result<Result<T, Failure>> {
+        let mut access = self.servers()[nth].clone();
+        let (server, files) = (access.server.clone(), self.files_of(access.server.host));
+        // Clients may have named their users since.
+        access.add_logins(&files, &self.accounts(server.host, &files));
+        self.tables.is_copying = true;
+        let mut link = HostLink::to(&server, self);
+        let result = work(&mut access, &mut Visit { server: &server, files: &files, link: &mut link });
+        link.finish()?;
+        self.tables.is_copying = false;
+        self.servers()[nth] = access;
+        Ok(result)
+    }
+
+    /// Whether a server is dumped. Nothing else runs then.
+    pub(super) fn is_dumping(&self) -> bool {
+        self.tables.is_copying && matches!(self.request.task, Task::Record)
+    }
+
+    /// The files of a host's machine.
+    fn files_of(&self, n: usize) -> MachineFiles<'a> {
+        let mut all = self.machines.files(self.specs).into_iter();
+        all.find(|files| files.hosts.iter().any(|host| host.place == n)).expect("each program has a disk")
     }
 
     /// Which of the hosts that see a data directory runs its server. The strongest sign is the first.
@@ -142,6 +212,20 @@ impl Run<'_> {
         }
         accounts
     }
+}
+
+/// The hosts that see a path of the disk, each with its name for it. What the bus, the providers and the test keep is not the
+/// application's state.
+fn viewers<'a>(files: &'a MachineFiles<'a>, path: &Path) -> impl Iterator<Item = (&'a Viewer<'a>, PathBuf)> {
+    let is_ours = |spec: &HostSpec| !spec.is_bus && !spec.is_test && spec.network.public_names.is_empty();
+    files.hosts.iter().filter(move |host| is_ours(host.spec)).filter_map(move |host| Some((host, host.name_of(path)?)))
+}
+
+fn is_call_on_file(heard: &Heard) -> bool {
+    let is_of_socket = |call: Call<'_>| {
+        matches!(call.verb, Verb::Connect | Verb::Send | Verb::SendFile | Verb::Receive | Verb::Hangup)
+    };
+    matches!(heard, Heard::Message(Message::Observed(call)) if !Call::decode(call).is_some_and(is_of_socket))
 }
 
 fn arguments(spec: &HostSpec) -> &[String] {

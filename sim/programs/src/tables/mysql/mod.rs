@@ -6,7 +6,7 @@ mod wire;
 
 use std::path::{Path, PathBuf};
 
-pub(crate) use self::wire::user_of;
+pub(crate) use self::wire::{database_of, user_of};
 use super::{
     Files,
     logins::Login,
@@ -120,7 +120,7 @@ fn integer_bytes(type_name: &str) -> Option<usize> {
     all.into_iter().find(|(name, _)| *name == type_name).map(|(_, bytes)| bytes)
 }
 
-fn quoted(name: &str) -> String {
+pub(super) fn quoted(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 

@@ -10,6 +10,7 @@ use crate::tables::{
 
 /// `LONG_PASSWORD`, `CONNECT_WITH_DB`, `PROTOCOL_41`, `SECURE_CONNECTION`, `MULTI_STATEMENTS`, `MULTI_RESULTS`, `PLUGIN_AUTH`.
 const CAPABILITIES: u32 = 0x000b_8209;
+const CONNECT_WITH_DB: u8 = 8;
 const UTF8MB4: u8 = 45;
 const NONCE_BYTES: usize = 20;
 
@@ -17,6 +18,7 @@ const NONCE_BYTES: usize = 20;
 const PACKET_BYTES_MAX: usize = 0xff_ffff;
 
 const COM_QUIT: u8 = 1;
+const COM_INIT_DB: u8 = 2;
 const COM_QUERY: u8 = 3;
 
 /// The first bytes of the server's packets. During a login, `END` asks for another plugin.
@@ -37,6 +39,22 @@ const MORE_RESULTS: usize = 8;
 pub(crate) fn user_of(bytes: &[u8]) -> Option<String> {
     let is_login = bytes.len() > 36 && little_endian::<4>(bytes, 0)? == (bytes.len() - 4) | 1 << 24;
     (is_login && bytes[13..32] == [0; 19]).then(|| c_string(&bytes[36..]))
+}
+
+/// The database that a packet of a client chooses, if it does.
+pub(crate) fn database_of(bytes: &[u8]) -> Option<String> {
+    if let Some(user) = user_of(bytes) {
+        let mut rest = bytes.get(36 + user.len() + 1..).filter(|_| bytes[4] & CONNECT_WITH_DB != 0)?;
+        let proof_bytes = number(&mut rest)?;
+        return rest.get(proof_bytes..).map(c_string);
+    }
+    match bytes.get(3..).filter(|_| little_endian::<3>(bytes, 0) == bytes.len().checked_sub(4))? {
+        [0, COM_INIT_DB, name @ ..] => Some(c_string(name)),
+        [0, COM_QUERY, sql @ ..] if sql.get(..4)?.eq_ignore_ascii_case(b"use ") => {
+            Some(c_string(&sql[4..]).split(';').next()?.trim().trim_matches('`').to_owned())
+        }
+        _ => None,
+    }
 }
 
 pub(super) fn log_in(stream: &mut Stream<'_>, login: &Login, database: &str) -> Result<(), Failure> {
@@ -75,6 +93,9 @@ pub(super) fn log_out(stream: &mut Stream<'_>) -> Result<(), Failure> {
 
 pub(super) fn query(stream: &mut Stream<'_>, sql: &str) -> Result<Vec<Row>, Failure> {
     let is_end = |packet: &[u8]| packet.len() < 9 && packet.starts_with(&[END]);
+    if sql.len() + 1 >= PACKET_BYTES_MAX {
+        return Err(Failure::Refused("a row has more than 16 MiB".to_owned()));
+    }
     send(stream, 0, &[&[COM_QUERY], sql.as_bytes()].concat())?;
     let mut rows = Vec::new();
     loop {
@@ -88,8 +109,7 @@ pub(super) fn query(stream: &mut Stream<'_>, sql: &str) -> Result<Vec<Row>, Fail
                 packet = receive(stream)?.1;
             }
         }
-        // No statement changes a row, so both kinds of packets have the status here.
-        if little_endian::<2>(&packet, 3).ok_or_else(Failure::malformed)? & MORE_RESULTS == 0 {
+        if status(&packet).ok_or_else(Failure::malformed)? & MORE_RESULTS == 0 {
             return Ok(rows);
         }
     }
@@ -122,16 +142,30 @@ fn receive(stream: &mut Stream<'_>) -> Result<(u8, Vec<u8>), Failure> {
     }
 }
 
+/// The flags in the packet that ends a result.
+fn status(packet: &[u8]) -> Option<usize> {
+    let Some(mut rest) = packet.strip_prefix(&[OK]) else { return little_endian::<2>(packet, 3) };
+    // The count of changed rows and the last id come first.
+    number(&mut rest)?;
+    number(&mut rest)?;
+    little_endian::<2>(rest, 0)
+}
+
+/// Takes a number whose first byte tells its length.
+fn number(bytes: &mut &[u8]) -> Option<usize> {
+    match *bytes.split_off_first()? {
+        NULL => Some(0),
+        0xfc => little_endian::<2>(bytes.split_off(..2)?, 0),
+        0xfd => little_endian::<3>(bytes.split_off(..3)?, 0),
+        0xfe => little_endian::<8>(bytes.split_off(..8)?, 0),
+        short => Some(short.into()),
+    }
+}
+
 fn row(mut packet: &[u8]) -> Option<Row> {
     let mut row = Row::new();
-    while let Some(&first) = packet.split_off_first() {
-        let length = match first {
-            NULL => 0,
-            0xfc => little_endian::<2>(packet.split_off(..2)?, 0)?,
-            0xfd => little_endian::<3>(packet.split_off(..3)?, 0)?,
-            0xfe => little_endian::<8>(packet.split_off(..8)?, 0)?,
-            short => short.into(),
-        };
+    while let Some(&first) = packet.first() {
+        let length = number(&mut packet)?;
         let value = packet.split_off(..length)?;
         row.push((first != NULL).then(|| value.to_vec()));
     }

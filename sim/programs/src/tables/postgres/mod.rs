@@ -105,6 +105,10 @@ impl Dialect for Postgres {
         result
     }
 
+    fn execute(&self, stream: &mut Stream<'_>, sql: &str) -> Result<Vec<Row>, Failure> {
+        wire::query(stream, sql)
+    }
+
     fn tables_query(&self) -> &'static str {
         TABLES
     }

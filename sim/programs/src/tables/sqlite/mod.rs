@@ -1,5 +1,6 @@
 //! The rows in which a file of SQLite differs from its original. Only pages that differ are decoded, and no lock is taken.
 
+mod dump;
 pub(crate) mod format;
 pub(crate) mod schema;
 mod snapshot;
@@ -13,6 +14,7 @@ use std::{
 
 use serde_json::Value;
 
+pub(crate) use self::dump::{dump, table_names};
 use self::{
     format::{Field, Page, fields},
     schema::Definition,
@@ -63,6 +65,15 @@ struct Tree {
     sql: String,
     /// The root is the first.
     pages: Vec<u32>,
+}
+
+/// A table, an index, a view or a trigger in the catalogue.
+struct Object {
+    kind: String,
+    name: String,
+    /// 0 if it has no pages.
+    root: u32,
+    sql: String,
 }
 
 /// A row that is not decoded yet.
@@ -122,25 +133,40 @@ impl Comparison {
     }
 }
 
+impl Object {
+    /// Whether it is a table of the application, and not a virtual one.
+    fn has_rows(&self) -> bool {
+        self.kind == "table" && self.root != 0 && !self.name.starts_with("sqlite_")
+    }
+}
+
 impl Database {
     fn of(snapshot: Snapshot) -> Option<Self> {
-        let catalogue = if snapshot.page_count == 0 { Vec::new() } else { snapshot.tree(1)? };
         let (mut database, mut indexes) = (Self { snapshot, tables: BTreeMap::new() }, Vec::new());
-        for record in database.records(&catalogue).ok()? {
-            let entry = fields(&record.bytes);
-            let [Field::Text(kind), Field::Text(name), _, Field::Integer(root), Field::Text(sql)] = entry[..] else {
-                continue;
-            };
-            let [kind, name, sql] = [kind, name, sql].map(|bytes| database.snapshot.text(bytes));
-            let name = name.to_lowercase();
-            if kind == "table" && root == 0 {
+        for object in database.objects()? {
+            let name = object.name.to_lowercase();
+            if object.has_rows() {
+                database.tables.insert(name, Tree { sql: object.sql, pages: database.snapshot.tree(object.root)? });
+            } else if object.kind == "table" && object.root == 0 {
                 indexes.extend(INDEX_SUFFIXES.map(|suffix| format!("{name}_{suffix}")));
-            } else if kind == "table" && !name.starts_with("sqlite_") {
-                database.tables.insert(name, Tree { sql, pages: database.snapshot.tree(root as u32)? });
             }
         }
         database.tables.retain(|name, _| !indexes.contains(name));
         Some(database)
+    }
+
+    /// All that a statement has made, in that order.
+    fn objects(&self) -> Option<Vec<Object>> {
+        let catalogue = if self.snapshot.page_count == 0 { Vec::new() } else { self.snapshot.tree(1)? };
+        let mut objects = Vec::new();
+        for record in self.records(&catalogue).ok()? {
+            let entry = fields(&record.bytes);
+            if let [Field::Text(kind), Field::Text(name), _, Field::Integer(root), Field::Text(sql)] = entry[..] {
+                let [kind, name, sql] = [kind, name, sql].map(|bytes| self.snapshot.text(bytes));
+                objects.push(Object { kind, name, root: root as u32, sql });
+            }
+        }
+        Some(objects)
     }
 
     fn pages(&self, table: &str) -> &[u32] {

@@ -1,0 +1,253 @@
+//! Gives the running services the rows and the time of a fixture. The player waits meanwhile, and the programs go on.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
+
+use dacapo_harness::plan::TableRows;
+use dacapo_preload::message::Message;
+
+use super::{SqliteFile, shown_name};
+use crate::{
+    disk::MachineFiles,
+    hosted::{Hosted, Note},
+    run_request::Line,
+    supervisor::{Run, SECOND_NS, US_NS, host, inbox::Heard, process::Code},
+    tables::{
+        copying::{
+            self, DatabaseName, SQLITE, Source,
+            placing::{self, Target},
+        },
+        sqlite,
+    },
+    trials::script::Unloaded,
+};
+
+/// Clocks are set so far past the fixture's time. That is rounded, and nothing that the test has made may lie in the future.
+const CLOCK_MARGIN_US: u64 = 2_000;
+
+/// How long the process may take that loads a file. It gives up waiting for a lock much sooner.
+const WRITER_MAX_NS: u64 = 30 * SECOND_NS;
+
+#[derive(Debug, Default)]
+pub(in crate::supervisor) struct Loader {
+    /// The request whose fixture the player has asked for.
+    pub(in crate::supervisor) due: Option<u32>,
+    /// What wall clocks would have shown when the run began, once a fixture has set them.
+    epoch_us: Option<u64>,
+    /// The databases that an earlier fixture has looked for.
+    targets: Vec<(Target, Place)>,
+    writer: Option<Writer>,
+}
+
+#[derive(Debug, Clone)]
+enum Place {
+    /// The server at this place among [`Run::servers`].
+    Server(usize),
+    /// A file, by each host that sees it and the path that it has there.
+    File(Vec<(usize, PathBuf)>),
+}
+
+/// The process that loads a file of SQLite.
+#[derive(Debug)]
+struct Writer {
+    host: usize,
+    result: Option<Result<(), String>>,
+    has_ended: bool,
+}
+
+/// The outer error ends the run. The inner one says why rows are missing.
+type Loaded<Why = String> = io::Result<Result<(), Why>>;
+
+impl Loader {
+    /// Takes what is heard of a host if it belongs to the loading of a file, and returns whether it does.
+    pub(in crate::supervisor) fn takes(&mut self, host: usize, heard: &Heard, has_health_check: bool) -> bool {
+        let (Some(writer), Heard::Message(message)) = (self.writer.as_mut().filter(|it| it.host == host), heard) else {
+            return false;
+        };
+        match message {
+            Message::Hosted(bytes) => {
+                if let Ok(Hosted::Note(Note::Written(result))) = serde_json::from_slice(bytes) {
+                    writer.result = Some(result);
+                }
+            }
+            Message::AddedEnded(_) if !writer.has_ended && (writer.result.is_some() || !has_health_check) => {
+                writer.has_ended = true;
+            }
+            Message::Step(_) => {}
+            _ => return super::is_call_on_file(heard),
+        }
+        true
+    }
+}
+
+impl Run<'_> {
+    /// What wall clocks count from, apart from faults.
+    pub(in crate::supervisor) fn epoch_us(&self) -> u64 {
+        self.tables.loader.epoch_us.unwrap_or_else(|| self.details.epoch_us())
+    }
+
+    /// Loads the fixture that is due, if one is.
+    pub(in crate::supervisor) fn load_fixture(&mut self) -> io::Result<()> {
+        let Some((id, trial)) = self.tables.loader.due.take().zip(self.details.trial.as_ref()) else { return Ok(()) };
+        let Some(fixture) = trial.request(id).and_then(|request| request.fixture.clone()) else { return Ok(()) };
+        let tables: Vec<TableRows> = trial.tables_of(&fixture).into_iter().cloned().collect();
+        let (unnamed, named): (Vec<_>, _) =
+            Source::all(&Vec::from_iter(&tables)).into_iter().partition(|source| source.name.service.is_empty());
+        // Workers must not meet the rows at another time than theirs.
+        self.set_time(fixture.time_us);
+        let mut result = Ok(());
+        for source in &named {
+            result = result.and(self.load_named(source)?.map_err(|why| Unloaded { is_of_other_kind: false, why }));
+        }
+        if !unnamed.is_empty() {
+            result = result.and(self.load_by_tables(&unnamed)?);
+        }
+        result.or_else(|unloaded| self.tell(&Line::Unloaded(id, unloaded)))
+    }
+
+    fn set_time(&mut self, time_us: Option<u64>) {
+        let Some(time_us) = time_us else { return };
+        self.tables.loader.epoch_us = Some((time_us + CLOCK_MARGIN_US).saturating_sub(self.now_ns / US_NS));
+        for host in &self.hosts {
+            if let Some(process) = &host.process {
+                let faults = self.faults.clocks(&host.name, self.plan_us());
+                host::set_clocks(&process.page, self.epoch_us(), self.now_ns, faults);
+            }
+        }
+    }
+
+    /// Loads rows into the very database from which they were read.
+    fn load_named(&mut self, source: &Source<'_>) -> Loaded {
+        let DatabaseName { kind, service, name } = &source.name;
+        let place = if kind == SQLITE {
+            let hosts = (0..self.specs.len()).filter(|n| shown_name(&self.specs[*n]) == *service);
+            Some(Place::File(hosts.map(|n| (n, PathBuf::from(name))).collect()))
+        } else {
+            self.servers().iter().position(|server| server.database(name) == source.name).map(Place::Server)
+        };
+        match place {
+            Some(place) => self.load_into(&source.name, &place, source),
+            None => Ok(Err(format!("{service} runs no database of the kind {kind}"))),
+        }
+    }
+
+    fn load_by_tables(&mut self, sources: &[Source<'_>]) -> Loaded<Unloaded> {
+        let (mut targets, mut unread) = (std::mem::take(&mut self.tables.loader.targets), None);
+        // Each search costs more than the one before.
+        if placed(&targets, sources).is_empty() {
+            targets = self.open_targets(&mut unread)?;
+        }
+        if placed(&targets, sources).is_empty() {
+            targets.extend(self.unopened_targets());
+        }
+        let mut chosen = placed(&targets, sources);
+        if chosen.is_empty() {
+            chosen.extend(targets.iter().filter_map(|it| Some((it, placing::by_definition(&it.0, sources)?))));
+        }
+        let mut result = if chosen.is_empty() { Err(unplaced(&targets, sources, unread)) } else { Ok(()) };
+        for ((target, place), source) in chosen {
+            let is_of_other_kind = target.name.kind != source.name.kind;
+            let loaded = self.load_into(&target.name, place, source)?;
+            result = result.and(loaded.map_err(|why| Unloaded { is_of_other_kind, why }));
+        }
+        self.tables.loader.targets = targets;
+        Ok(result)
+    }
+
+    /// The databases of all servers, and the files that programs have opened.
+    fn open_targets(&mut self, unread: &mut Option<String>) -> io::Result<Vec<(Target, Place)>> {
+        let mut targets = Vec::new();
+        for nth in 0..self.servers().len() {
+            match self.visit(nth, copying::Access::targets)? {
+                Ok(all) => targets.extend(all.into_iter().map(|target| (target, Place::Server(nth)))),
+                Err(why) => *unread = Some(format!("{} cannot be read: {why}", self.servers()[nth].server.name)),
+            }
+        }
+        for files in self.machines.files(self.specs) {
+            targets.extend(files.opened_sqlite().iter().filter_map(|path| file_target(&files, path)));
+        }
+        Ok(targets)
+    }
+
+    /// Many services open their file only for a request.
+    fn unopened_targets(&self) -> Vec<(Target, Place)> {
+        let mut targets = Vec::new();
+        for files in self.machines.files(self.specs) {
+            targets.extend(files.unopened_sqlite().iter().filter_map(|path| file_target(&files, path)));
+        }
+        targets
+    }
+
+    fn load_into(&mut self, target: &DatabaseName, place: &Place, source: &Source<'_>) -> Loaded {
+        let mut result = Err("no program runs that sees it".to_owned());
+        match place {
+            Place::Server(nth) => {
+                let loaded = self.visit(*nth, |server, visit| server.load(visit, &target.name, source))?;
+                result = loaded.map_err(|why| why.to_string());
+            }
+            // A host may be allowed only to read it.
+            Place::File(paths) => {
+                for (host, path) in paths {
+                    if result.is_err() && self.hosts[*host].process.is_some() {
+                        result = self.write_file(*host, path, source)?;
+                    }
+                }
+            }
+        }
+        Ok(result
+            .map_err(|why| format!("the database {} of {} does not take the rows: {why}", target.name, target.service)))
+    }
+
+    fn write_file(&mut self, host: usize, path: &Path, source: &Source<'_>) -> Loaded {
+        self.catch_up()?;
+        let (path, tables) = (path.to_owned(), source.to_tables());
+        let write = move || {
+            let result =
+                Source::all(&Vec::from_iter(&tables)).iter().try_for_each(|it| copying::sqlite::load(&path, it));
+            // The service may not have synced the file that these rows build on.
+            rustix::fs::sync();
+            Hosted::Note(Note::Written(result)).send();
+            // Blocks of the supervisor's heap must not be used again.
+            std::mem::forget((path, tables));
+            0
+        };
+        let code = Code::Function(Vec::new(), Box::new(write));
+        if !self.hosts[host].process.as_mut().map_or(Ok(false), |process| process.add_code(code))? {
+            return Ok(Err("its host has no room for another process".to_owned()));
+        }
+        self.hosts[host].wakes_ns = self.now_ns;
+        self.tables.loader.writer = Some(Writer { host, result: None, has_ended: false });
+        let until_ns = self.now_ns + WRITER_MAX_NS;
+        while self.tables.loader.writer.as_ref().is_some_and(|it| !it.has_ended)
+            && self.now_ns < until_ns
+            && self.ending.is_none()
+        {
+            self.step_without_player(until_ns)?;
+        }
+        let result = self.tables.loader.writer.take().and_then(|writer| writer.result);
+        Ok(result.unwrap_or_else(|| Err("the process that writes them has not come to its end".to_owned())))
+    }
+}
+
+fn file_target(files: &MachineFiles<'_>, path: &Path) -> Option<(Target, Place)> {
+    let SqliteFile { name, paths } = SqliteFile::of(files, path)?;
+    Some((Target { name, tables: sqlite::table_names(files, path) }, Place::File(paths)))
+}
+
+fn placed<'a>(targets: &'a [(Target, Place)], sources: &'a [Source<'a>]) -> Vec<(&'a (Target, Place), &'a Source<'a>)> {
+    let all: Vec<&Target> = targets.iter().map(|(target, _)| target).collect();
+    targets.iter().filter_map(|it| Some((it, placing::by_tables(&it.0, &all, sources)?))).collect()
+}
+
+fn unplaced(targets: &[(Target, Place)], sources: &[Source<'_>], unread: Option<String>) -> Unloaded {
+    let is_of_same_kind =
+        |(target, _): &(Target, Place)| sources.iter().any(|source| source.name.kind == target.name.kind);
+    let lacking =
+        "no database of the services has the tables of the test; let a service or its `prepare` step make them";
+    Unloaded {
+        is_of_other_kind: unread.is_none() && !targets.is_empty() && !targets.iter().any(is_of_same_kind),
+        why: unread.unwrap_or_else(|| lacking.to_owned()),
+    }
+}

@@ -1,0 +1,86 @@
+//! Chooses the databases of the services that get the rows of a fixture.
+//!
+//! * Rows that were read from a service's own database go back there.
+//! * Test runners make databases with other names, or of another kind. Their rows go to the database that has most of their
+//!   tables. If several have as many, all get them, since nothing tells which one the service will use.
+//! * If none has the tables, the empty databases get them, provided that the fixture defines them.
+
+use std::collections::BTreeSet;
+
+use super::{DatabaseName, Source, TableName, name_of};
+
+/// A database of the services.
+#[derive(Debug, Clone)]
+pub(crate) struct Target {
+    pub(crate) name: DatabaseName,
+    pub(crate) tables: BTreeSet<TableName>,
+}
+
+/// Returns the database of the test whose rows a target gets, among all targets.
+pub(crate) fn by_tables<'a>(target: &Target, all: &[&Target], sources: &'a [Source<'a>]) -> Option<&'a Source<'a>> {
+    let mut chosen = None;
+    for source in sources {
+        let Some(own) = fit(source, target) else { continue };
+        // As `test_shop` is named after `shop`.
+        let is_named_after = source.name.name != target.name.name && source.name.name.contains(&target.name.name);
+        let is_best_target = all.iter().all(|other| fit(source, other) <= Some(own));
+        if is_best_target && chosen.is_none_or(|(_, best)| (own, is_named_after) > best) {
+            chosen = Some((source, (own, is_named_after)));
+        }
+    }
+    chosen.map(|(source, _)| source)
+}
+
+/// Returns the database of the test whose tables are made in a target.
+pub(crate) fn by_definition<'a>(target: &Target, sources: &'a [Source<'a>]) -> Option<&'a Source<'a>> {
+    let defined = sources.iter().filter(|source| !source.definitions(&target.name.kind).is_empty());
+    defined.max_by_key(|source| source.tables.len()).filter(|_| target.tables.is_empty())
+}
+
+/// How many tables both have, and whether they are of one kind. Returns nothing for less than half of the smaller one.
+fn fit(source: &Source<'_>, target: &Target) -> Option<(usize, bool)> {
+    let shared = source.tables.iter().filter(|table| target.tables.contains(&name_of(table))).count();
+    let is_enough = shared > 0 && shared * 2 >= source.tables.len().min(target.tables.len());
+    is_enough.then_some((shared, source.name.kind == target.name.kind))
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_harness::plan::TableRows;
+    use serde_json::json;
+
+    use super::*;
+
+    /// A database is its kind, its name and its tables. Returns the name of the source of each target.
+    fn placed(sources: &[&str], targets: &[&str]) -> Vec<String> {
+        let target = |words: &&str| {
+            let mut words = words.split(' ').map(str::to_owned);
+            let name =
+                DatabaseName { kind: words.next().unwrap(), name: words.next().unwrap(), service: String::new() };
+            Target { name, tables: words.map(|table| (String::new(), table)).collect() }
+        };
+        let mut tables: Vec<TableRows> = Vec::new();
+        for Target { name, tables: names } in sources.iter().map(target) {
+            let all = names.iter().map(|it| json!({"kind": name.kind, "database": name.name, "table": it.1}));
+            tables.extend(all.map(|table| serde_json::from_value::<TableRows>(table).unwrap()));
+        }
+        let (sources, targets) =
+            (Source::all(&Vec::from_iter(&tables)), targets.iter().map(target).collect::<Vec<_>>());
+        let all = Vec::from_iter(&targets);
+        all.iter().map(|it| by_tables(it, &all, &sources).map(|it| it.name.name.clone()).unwrap_or_default()).collect()
+    }
+
+    #[test]
+    fn rows_go_to_the_databases_with_most_of_their_tables() {
+        let services = ["postgres shop users orders", "postgres blog users posts", "postgres postgres"];
+        assert_eq!(placed(&["sqlite :memory: users orders", "sqlite .coverage file"], &services), [":memory:", "", ""]);
+        assert_eq!(placed(&["mysql test a"], &["mysql shop a", "mysql test a", "sqlite old a"]), ["test", "test", ""]);
+        assert_eq!(placed(&["mysql test a b versions"], &["mysql other c d versions"]), [""]);
+    }
+
+    #[test]
+    fn names_tell_databases_with_the_same_tables_apart() {
+        let tests = ["mysql east a", "mysql test_west a", "mysql test_east a"];
+        assert_eq!(placed(&tests, &["mysql east a", "mysql west a"]), ["test_east", "test_west"]);
+    }
+}

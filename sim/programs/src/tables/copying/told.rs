@@ -1,0 +1,95 @@
+//! Finds the tables of a dump that a recording does not have yet.
+//!
+//! Many suites make a database for each case or worker. One with the tables of an earlier one is told under that one's name,
+//! so a fixture has only the database that was used last.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::digest::digest_of;
+use dacapo_harness::plan::TableRows;
+
+use super::{DatabaseName, Dumped, TableName, name_of};
+
+#[derive(Debug, Default)]
+pub(crate) struct Told(BTreeMap<DatabaseName, BTreeMap<TableName, Digests>>);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+struct Digests {
+    rows: u64,
+    /// Of its next ids and its definition.
+    rest: u64,
+}
+
+/// What makes a table news.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Change {
+    Any,
+    /// An id that was issued and not used is no effect of a request.
+    OfRows,
+}
+
+impl Told {
+    /// Returns the tables that have changed. One that was dropped is empty.
+    pub(crate) fn news(&mut self, database: &DatabaseName, dumped: Dumped, change: Change) -> Vec<TableRows> {
+        let mut tables: BTreeMap<_, _> = dumped.tables.into_iter().map(|table| (name_of(&table), table)).collect();
+        let earlier = self.0.iter().find(|(other, told)| {
+            database.service.is_empty()
+                && other.service.is_empty()
+                && other.kind == database.kind
+                && told.keys().eq(tables.keys())
+        });
+        let database = earlier.map_or(database, |(name, _)| name).clone();
+        let told = self.0.entry(database.clone()).or_default();
+        for name in told.keys().filter(|name| !dumped.too_large.contains(name)) {
+            tables.entry(name.clone()).or_default();
+        }
+        let mut news = Vec::new();
+        for (name, mut table) in tables {
+            let now = Digests::of(&table);
+            if told.get(&name).is_none_or(|old| old.rows != now.rows || (change == Change::Any && *old != now)) {
+                told.insert(name.clone(), now);
+                (table.schema, table.table) = name;
+                DatabaseName { kind: table.kind, service: table.service, name: table.database } = database.clone();
+                news.push(table);
+            }
+        }
+        news
+    }
+}
+
+impl Dumped {
+    pub(crate) fn digest(&self) -> u64 {
+        digest_of(0, &self.tables.iter().map(|table| (name_of(table), Digests::of(table))).collect::<Vec<_>>())
+    }
+}
+
+impl Digests {
+    /// The order of rows does not count.
+    fn of(table: &TableRows) -> Self {
+        let rows = table.rows.iter().map(|row| digest_of(0, row)).fold(digest_of(0, &table.columns), u64::wrapping_add);
+        Self { rows, rest: digest_of(0, &(&table.next_ids, &table.definition)) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::ROWS_MAX, *};
+
+    #[test]
+    fn only_changed_tables_are_told_and_a_new_database_replaces_one_with_the_same_tables() {
+        let mut told = Told::default();
+        let mut news = |name: &str, tables: &[(&str, &[u8])]| {
+            let mut dumped = Dumped::default();
+            for (table, rows) in tables {
+                let rows = rows.iter().map(|n| vec![(*n).into()]).collect();
+                dumped.add((String::new(), (*table).to_owned()), vec!["n".to_owned()], rows);
+            }
+            let database = DatabaseName { kind: "sqlite".to_owned(), service: String::new(), name: name.to_owned() };
+            let all = told.news(&database, dumped, Change::Any);
+            all.iter().map(|it| format!("{}.{} {}", it.database, it.table, it.rows.len())).collect::<Vec<_>>()
+        };
+        assert_eq!(news("one", &[("a", &[1, 2]), ("b", &[]), ("large", &[0; ROWS_MAX + 1])]), ["one.a 2", "one.b 0"]);
+        assert_eq!(news("two", &[("a", &[2, 1]), ("b", &[3])]), ["one.b 1"]);
+        assert_eq!(news("one", &[("b", &[3])]), ["one.a 0"]);
+    }
+}
