@@ -286,6 +286,7 @@ impl<S: Scenario> Engine<S> {
                 Line::Rows(tables) => run.observed.recording.take_rows(tables),
                 Line::NoteOnRows(text) => run.observed.recording.take_note(text),
                 Line::Unloaded(id, why) => drop(run.observed.played.unloaded.insert(id, why)),
+                Line::ServiceDisk(disk) => run.observed.service_disk = Some(disk),
                 Line::Stop(stop) => hold::answer(stop, console.ok_or(ForkServerError::Ended)?)?,
                 Line::Frozen(_) => unreachable!("it is in no transcript"),
                 Line::Calls(hash) => calls.add(hash),

@@ -14,7 +14,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use crate::{
     attendance::{Attendance, Stop},
     system::{HostSpec, SystemSpec},
-    tables::fixtures::{Dump, RawReading, Wanted},
+    tables::{
+        copying::ServiceDisk,
+        fixtures::{Dump, RawReading, Wanted},
+    },
     trials::{
         evidence::{Call, Hit},
         footprint::Access,
@@ -173,6 +176,7 @@ pub(crate) enum Line {
     /// The tables of a recorded test that have changed, and a sentence on those that cannot be read.
     Rows(Vec<TableRows>),
     NoteOnRows(String),
+    ServiceDisk(ServiceDisk),
     /// The fixture of this request was not loaded whole.
     Unloaded(u32, Unloaded),
     /// Something was sent at this time, in microseconds.

@@ -188,9 +188,6 @@ impl Player {
                 Move::UnlessConfirmed(_) if self.is_confirmed.get() => {}
                 Move::UnlessConfirmed(ref moves) => Box::pin(self.play(moves)).await,
                 Move::Load(id) => {
-                    // The work of the last request belongs to the old rows.
-                    let settled = self.state.borrow_mut().settled.take();
-                    sleep(settled.map(|at| at.saturating_duration_since(Instant::now())).unwrap_or_default()).await;
                     note(Note::Load(id));
                     sleep(Duration::from_millis(1)).await;
                 }

@@ -102,6 +102,11 @@ impl MachineFiles<'_> {
         found
     }
 
+    /// Whether the disk itself has a file, and does not only show that of the real machine or of an image.
+    pub(crate) fn has_own(&self, path: &Path) -> bool {
+        self.current(path).is_some_and(|real| Some(real) != self.lower(path))
+    }
+
     /// The path on the disk of the file that a host knows by this name.
     pub(crate) fn path_of(&self, host: usize, name: &Path) -> Option<PathBuf> {
         Some(self.hosts.iter().find(|it| it.place == host)?.view.on_disk(name))

@@ -557,6 +557,7 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         if self.specs[n].is_test {
+            self.tell_service_disk(&self.specs[n], *end != End::Code(0))?;
             self.end(if matches!(end, End::Code(0)) { Ending::Done } else { Ending::TestFailed(host::describe(end)) });
             return Ok(());
         }

@@ -29,6 +29,7 @@ use crate::{
     run_request::Task,
     scenario::ProgramScenario,
     system::{HostSpec, SystemSpec},
+    tables::copying::ServiceDisk,
 };
 
 /// A run ends with its script or its test, and after this time at the latest.
@@ -48,6 +49,7 @@ pub(crate) struct Observed {
     pub(crate) recording: Recording,
     /// How the test has failed, if it has.
     pub(crate) test_failure: Option<String>,
+    pub(crate) service_disk: Option<ServiceDisk>,
     pub(crate) played: Played,
 }
 
@@ -84,7 +86,11 @@ impl Runs {
     /// Runs the test. Returns its exchanges, and notes.
     pub(super) fn record(&self, blank: &Plan) -> Result<(Vec<Exchange>, Vec<String>), String> {
         let plan = Plan { seed: RECORDING_SEED, ..blank.clone() };
-        let run = self.engine.observe(plan, Task::Record, Some(recording::host(&self.test, &self.hosts)))?;
+        let host = recording::host(&self.test, &self.hosts);
+        let mut run = self.engine.observe(plan.clone(), Task::Record, Some(host.clone()))?;
+        if let Some(disk) = run.service_disk.take() {
+            run = self.engine.observe(plan, Task::Record, Some(disk.receive(host, &self.hosts)))?;
+        }
         let may_fail = self.test.service().is_ok_and(|named| named.is_some_and(|it| it.may_fail));
         match run.test_failure.filter(|_| !may_fail) {
             Some(how) => Err(format!("the test fails without any fault: {how}{}", run.recording.advice(&self.hosts))),

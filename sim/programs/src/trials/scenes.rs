@@ -5,6 +5,10 @@
 //!   takes those that its rows do not have, such as a session in Redis.
 //! * A run with fixtures branches from the started system, and loads the fixture of each scene that it enters.
 
+#[cfg(test)]
+#[cfg(all(target_os = "linux", not(elsewhere)))]
+mod loading_tests;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,

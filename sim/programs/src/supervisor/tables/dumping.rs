@@ -39,11 +39,11 @@ pub(in crate::supervisor) struct Dumper {
     /// The digest of each server's rows when the test turned to it, since its last request.
     before: BTreeMap<usize, u64>,
     /// The files of SQLite that the test has opened, and whether it has written each since its last request.
-    files: BTreeMap<String, bool>,
+    pub(super) files: BTreeMap<String, bool>,
     /// A test client serves a request, so what the test's process sends is the application's.
     is_serving: bool,
-    /// The databases whose rows the hook of that request tells itself.
-    of_hook: Vec<String>,
+    /// The databases whose rows the hook of the last request tells itself; none before the first.
+    pub(super) of_hook: Option<Vec<String>>,
     at_start: BTreeMap<usize, Vec<Target>>,
     known: BTreeMap<DatabaseName, Known>,
     /// Of the last dump of each database of a server.
@@ -131,14 +131,15 @@ impl Run<'_> {
         let dumper = &mut self.tables.dumper;
         let change = match event.as_str() {
             "request" => {
-                dumper.of_hook = databases.unwrap_or_default();
+                dumper.of_hook = Some(databases.unwrap_or_default());
                 Change::Any
             }
             "response" => Change::OfRows,
             _ => return Ok(()),
         };
         dumper.is_serving = change == Change::Any;
-        let (of_hook, mut used, mut dumps) = (dumper.of_hook.clone(), std::mem::take(&mut dumper.used), Dumps::new());
+        let (of_hook, mut used, mut dumps) =
+            (dumper.of_hook.clone().unwrap_or_default(), std::mem::take(&mut dumper.used), Dumps::new());
         // A later dump replaces one with the same tables, so guesses come first.
         used.sort_by_key(|peer| !matches!(peer, Peer::Server(_, None)));
         for peer in used {

@@ -5,6 +5,7 @@
 mod dumping;
 mod link;
 mod loading;
+mod sharing;
 
 use std::{
     fs, io,
@@ -214,11 +215,18 @@ impl<'a> Run<'a> {
     }
 }
 
-/// The hosts that see a path of the disk, each with its name for it. What the bus, the providers and the test keep is not the
-/// application's state.
+/// What the bus, the providers and the test keep is not the application's state.
+fn is_of_application(spec: &HostSpec) -> bool {
+    !spec.is_bus && !spec.is_test && spec.network.public_names.is_empty()
+}
+
+/// The hosts of the application that see a path of the disk, each with its name for it.
 fn viewers<'a>(files: &'a MachineFiles<'a>, path: &Path) -> impl Iterator<Item = (&'a Viewer<'a>, PathBuf)> {
-    let is_ours = |spec: &HostSpec| !spec.is_bus && !spec.is_test && spec.network.public_names.is_empty();
-    files.hosts.iter().filter(move |host| is_ours(host.spec)).filter_map(move |host| Some((host, host.name_of(path)?)))
+    files
+        .hosts
+        .iter()
+        .filter(|host| is_of_application(host.spec))
+        .filter_map(move |host| Some((host, host.name_of(path)?)))
 }
 
 fn is_call_on_file(heard: &Heard) -> bool {

@@ -20,9 +20,6 @@ mod postgres;
 mod server;
 #[cfg(feature = "sqlite")]
 pub(crate) mod sqlite;
-#[cfg(test)]
-#[cfg(all(target_os = "linux", not(elsewhere)))]
-mod tests;
 pub(crate) mod told;
 
 #[cfg(not(feature = "sqlite"))]
@@ -35,10 +32,12 @@ pub(crate) mod sqlite {
 use std::{borrow::Cow, collections::BTreeSet};
 
 use dacapo_harness::plan::TableRows;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 pub(crate) use self::server::{Access, Known, database_of_client};
 use super::values;
+use crate::{root::MountSpec, system::HostSpec};
 
 /// A table with more rows is in no fixture. Each plan holds its fixtures, and each run loads them.
 pub(crate) const ROWS_MAX: usize = 5_000;
@@ -71,6 +70,14 @@ pub(crate) struct Dumped {
     pub(crate) tables: Vec<TableRows>,
     /// The tables that have more than [`ROWS_MAX`] rows.
     pub(crate) too_large: BTreeSet<TableName>,
+}
+
+/// The disk of a service, on which a test has to run since it opens a file of SQLite there.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ServiceDisk {
+    pub(crate) machine: String,
+    /// What shows the file to the test, if the service has it at another path.
+    pub(crate) mount: Option<MountSpec>,
 }
 
 /// A value of a fixture.
@@ -131,6 +138,18 @@ impl Dumped {
         if let Some(first) = self.tables.first_mut() {
             first.definition = statements;
         }
+    }
+}
+
+impl ServiceDisk {
+    /// Moves the host of a test there.
+    pub(crate) fn receive(self, mut test: HostSpec, others: &[HostSpec]) -> HostSpec {
+        for neighbour in others.iter().filter(|other| other.machine == self.machine && other.root.is_none()) {
+            // A second copy would undo the preparation.
+            test.program.copies.retain(|copy| !neighbour.copies.contains(copy));
+        }
+        test.program.mounts.extend(self.mount);
+        HostSpec { machine: self.machine, ..test }
     }
 }
 

@@ -1,0 +1,60 @@
+//! Finds out whether a test has opened a file of SQLite that, outside the simulator, it would share with a service.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
+
+use crate::{
+    disk::MachineFiles,
+    root::{MountSource, MountSpec, below},
+    run_request::Line,
+    supervisor::Run,
+    system::HostSpec,
+    tables::copying::ServiceDisk,
+};
+
+impl Run<'_> {
+    /// The test has ended. A test client that has got along with its own copy of the file keeps that.
+    pub(in crate::supervisor) fn tell_service_disk(&mut self, test: &HostSpec, has_failed: bool) -> io::Result<()> {
+        let dumper = &self.tables.dumper;
+        if dumper.files.is_empty() || (dumper.of_hook.is_some() && !has_failed) {
+            return Ok(());
+        }
+        let names: Vec<&Path> = dumper.files.keys().map(Path::new).collect();
+        let shared = self.machines.files(self.specs).iter().find_map(|files| service_disk(files, test, &names));
+        shared.map_or(Ok(()), |shared| self.tell(&Line::ServiceDisk(shared)))
+    }
+}
+
+/// `names` are the files of SQLite that the test has opened.
+fn service_disk(files: &MachineFiles<'_>, test: &HostSpec, names: &[&Path]) -> Option<ServiceDisk> {
+    let mut found = Vec::new();
+    for host in
+        files.hosts.iter().filter(|host| super::is_of_application(host.spec) && host.spec.machine != test.machine)
+    {
+        for name in names {
+            let is_mounted = |spec: &HostSpec| spec.mounts.iter().any(|mount| name.starts_with(&mount.target));
+            if host.spec.root.is_none() && test.root.is_none() || is_mounted(host.spec) && is_mounted(test) {
+                found.push((host.spec, files.path_of(host.place, name)?, None));
+            }
+            for (target, source) in binds(host.spec).filter(|_| test.root.is_none()) {
+                let Ok(rest) = name.strip_prefix(source) else { continue };
+                let folder = files.path_of(host.place, target)?;
+                let mount = MountSpec::new(source.clone(), MountSource::Installed(folder.clone()));
+                found.push((host.spec, below(&folder, rest), Some(mount)));
+            }
+        }
+    }
+    let (spec, _, mount) = found.into_iter().find(|(_, path, _)| files.has_own(path))?;
+    Some(ServiceDisk { machine: spec.machine.clone(), mount })
+}
+
+/// Where a host has files of the real machine, and which.
+fn binds(spec: &HostSpec) -> impl Iterator<Item = (&PathBuf, &PathBuf)> {
+    let mounted = spec.mounts.iter().filter_map(|mount| match &mount.source {
+        MountSource::Bind(source) => Some((&mount.target, source)),
+        _ => None,
+    });
+    mounted.chain(spec.copies.iter().map(|(target, source)| (target, source)))
+}
