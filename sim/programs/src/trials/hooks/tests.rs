@@ -184,3 +184,11 @@ fn a_projects_own_sitecustomize_still_runs() {
     assert_eq!(run(&script).0, "7 True\n");
     assert_eq!(run(&format!("{python} -c pass")).0, "");
 }
+
+#[test]
+fn the_example_of_the_manual_is_a_request_with_its_fixture() {
+    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/HOOKS.md")).expect("is there");
+    let lines: Result<Vec<Value>, _> = page.lines().filter(|it| it.starts_with(BEGIN)).map(str::parse).collect();
+    let (all, notes) = read(&lines.expect("is JSON"));
+    assert_eq!((fixture(&all[0]), &*all[0].answer.body, notes.len()), (json!([[["1", "5"]]]), &b"{}"[..], 0));
+}

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import closing, suppress
 from itertools import chain
 from typing import Any
-from weakref import WeakKeyDictionary, WeakSet
+from weakref import WeakKeyDictionary, WeakSet, ref
 
 from . import rows
 from .events import around, noting
@@ -22,10 +22,10 @@ KINDS = {"postgresql": "postgres", "mysql": "mysql", "mariadb": "mysql", "sqlite
 # A suite may make a database for each case. Only so many of the latest are looked at.
 SQLITE_DATABASES_MAX = 8
 
-# The path of each connection, oldest first. It is empty for a database in memory.
-sqlite_connections: WeakKeyDictionary[Any, str] = WeakKeyDictionary()
-# Files outlive their connections.
-sqlite_paths: list[str] = []
+# The path of each open connection. It is empty for a database in memory.
+sqlite_paths: WeakKeyDictionary[Any, str] = WeakKeyDictionary()
+# The path of each database, or its connection if it is in memory. The one that was used last comes first.
+recent_sqlites: list[str | ref[Any]] = []
 
 # The transactions of SQLAlchemy that have written, or that a session has joined.
 transactions: WeakSet[Any] = WeakSet()
@@ -64,21 +64,35 @@ def of_sqlalchemy() -> Iterator[Database]:
 
 
 def of_sqlite() -> Iterator[Database]:
-    for connection, path in reversed(list(sqlite_connections.items())[-SQLITE_DATABASES_MAX:]):
-        if not path or connection.in_transaction:
-            yield Database("sqlite", path or ":memory:", connection, False)
-    for path in filter(os.path.exists, sqlite_paths[::-1]):
-        with closing(sys.modules["sqlite3"].Connection(path, timeout=0)) as connection:
-            yield Database("sqlite", path, connection, False)
+    connections = list(sqlite_paths.items())
+    for place in list(recent_sqlites):
+        if not isinstance(place, str):
+            yield from (Database("sqlite", ":memory:", it, False) for it, _ in connections if it is place())
+        elif writers := [it for it, path in connections if path == place and it.in_transaction]:
+            yield Database("sqlite", place, writers[0], True)
+        elif os.path.exists(place):
+            with closing(sys.modules["sqlite3"].Connection(place, timeout=0)) as connection:
+                yield Database("sqlite", place, connection, False)
+
+
+def mark_used(place: str | ref[Any]) -> None:
+    recent_sqlites[:] = [place, *(it for it in recent_sqlites if it != place)][:SQLITE_DATABASES_MAX]
 
 
 def patch_sqlite(module: Any) -> None:
     class Connection(module.Connection):  # type: ignore[misc]
-        """Unlike its base, it can be referred to weakly."""
+        """Unlike its base, it can be patched, and referred to weakly."""
 
         def close(self) -> None:
-            sqlite_connections.pop(self, None)
+            sqlite_paths.pop(self, None)
             super().close()
+
+    def use(original: Any, connection: Any, *args: Any, **kwargs: Any) -> Any:
+        mark_used(sqlite_paths.get(connection) or ref(connection))
+        return original(connection, *args, **kwargs)
+
+    for method in ("cursor", "execute", "executemany", "executescript"):
+        around(Connection, method)(use)
 
     @around(module, "connect")
     def connect(original: Any, *args: Any, **kwargs: Any) -> Any:
@@ -92,9 +106,9 @@ def patch_sqlite(module: Any) -> None:
         with suppress(module.Error), closing(module.Cursor(connection)) as cursor:
             path = os.fsdecode(cursor.execute("pragma database_list").fetchall()[0][2])
             if isinstance(connection, Connection):
-                sqlite_connections[connection] = path
+                sqlite_paths[connection] = path
             if path:
-                sqlite_paths[:] = [*(it for it in sqlite_paths if it != path), path][-SQLITE_DATABASES_MAX:]
+                mark_used(path)
         return connection
 
 

@@ -5,6 +5,7 @@ The driver's own cursor is used, so that a test which counts the queries of its 
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from math import isinf
@@ -164,7 +165,6 @@ def reader_of(database: Database, cursor: Any) -> Reader:
     """A suite may make a new SQLite for each case. Those with the same tables count as one, and have the first one's name."""
     key = (database.kind, database.name)
     if database.kind == "sqlite":
-        cursor.row_factory = None
         key = (database.kind, str(cursor.execute("select name from sqlite_master where type = 'table' order by 1").fetchall()))
     if key not in readers:
         is_taken = any(it.name == database.name for it in readers.values())
@@ -176,7 +176,10 @@ def reader_of(database: Database, cursor: Any) -> Reader:
 def reading(database: Database) -> Iterator[Reader]:
     # Going back to a savepoint frees the locks of the reading, and keeps an error from ending the test's transaction.
     needs_savepoint = database.kind == "postgres" and database.is_in_transaction
-    with closing(database.connection.cursor()) as cursor:
+    connection = database.connection
+    # A cursor of SQLite that is made in this way returns plain tuples, and does not count as a use of its database.
+    cursor = sys.modules["sqlite3"].Cursor(connection) if database.kind == "sqlite" else connection.cursor()
+    with closing(cursor):
         reader = reader_of(database, cursor)
         if needs_savepoint:
             cursor.execute("savepoint dacapo")
