@@ -65,6 +65,8 @@ pub(crate) struct Engine<S> {
     prepared: Mutex<BTreeMap<Option<u64>, Result<Prepared, String>>>,
     fixtures: fixtures::KeptFixtures,
     pub(crate) branches: Arc<Branches>,
+    /// How many cases and requests the hooks of a running test have told.
+    pub(crate) recorded: Mutex<(usize, usize)>,
     /// Makes the calm runs that trials are compared with.
     runs: OnceLock<Result<Arc<Runs>, String>>,
 }
@@ -80,6 +82,7 @@ impl<S: Scenario> Engine<S> {
             prepared: Mutex::default(),
             fixtures: Mutex::default(),
             branches: Arc::default(),
+            recorded: Mutex::default(),
             runs: OnceLock::new(),
         })
     }
@@ -265,7 +268,7 @@ impl<S: Scenario> Engine<S> {
                         break;
                     }
                 }
-                Line::Hook(at_us, line) => run.observed.recording.take_event(at_us, &line),
+                Line::Hook(at_us, line) => self.take_event(&mut run.observed, at_us, &line),
                 Line::Probed(probed) => run.observed.take(probed),
                 Line::Struck => run.observed.played.struck = Some(recorder.step()),
                 Line::Heard(mut heard) => {

@@ -1,6 +1,9 @@
 //! The engine's part in a recorded test: runs that nobody judges, and the comparison at the end of a trial.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, PoisonError},
+};
 
 use dacapo_core::{
     NodeName, Timestamp,
@@ -47,6 +50,12 @@ impl<S: Scenario> Engine<S> {
             ) => why,
         };
         Err(run.refusals.excuse(&why).unwrap_or(why))
+    }
+
+    /// Takes the line of a hook.
+    pub(super) fn take_event(&self, observed: &mut Observed, at_us: u64, line: &str) {
+        observed.recording.take_event(at_us, line);
+        *self.recorded.lock().unwrap_or_else(PoisonError::into_inner) = observed.recording.progress();
     }
 
     /// Compares a trial that has run with calm runs, and records what that finds. Returns what was judged.

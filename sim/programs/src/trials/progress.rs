@@ -27,7 +27,11 @@ struct State {
 impl Runs {
     /// Says in a few words how far learning is.
     pub fn progress(&self) -> String {
+        let (cases, requests) = *self.engine.recorded.lock().unwrap_or_else(PoisonError::into_inner);
         match &*self.progress.state() {
+            State { runs: 0, .. } if cases + requests > 0 => {
+                format!("recording case {}, request {requests}", cases + 1)
+            }
             State { stage, runs: 0, .. } => stage.clone(),
             State { stage, runs, .. } => format!("{stage}, calm run {runs}"),
         }

@@ -38,8 +38,8 @@ use dacapo_picture::words::count;
 
 use super::{
     Test,
-    estimate::Size,
     cases::{Checker, Kept},
+    estimate::Size,
     exchange::Answer,
     flows, har, holds,
     learning::{Learned, listed},

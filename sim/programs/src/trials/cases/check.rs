@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use dacapo_picture::words::clipped;
 
-use super::Checker;
+use super::{Checker, requests};
 use crate::{
     protocols::secrets::is_secret,
     trials::{
@@ -56,6 +56,7 @@ pub(super) struct Served<'a> {
 impl Checker<'_> {
     /// Sends these requests in one calm run. Returns an entry for each.
     pub(super) fn check(&self, exchanges: &[Exchange]) -> Result<Vec<Option<Miss>>, String> {
+        self.runs.progress.set_stage(format!("checking {} against the service", requests(exchanges.len())));
         let learned = Learned::as_recorded(exchanges, &[])?;
         let mut script = in_order(learned.ids()).traced();
         script.0.push(Move::Rest(REST_US));

@@ -204,6 +204,7 @@ impl Case {
         let client = InProcess {
             route: response.route.unwrap_or_default(),
             written: rows::written(&sent.before, &after),
+            rows: sent.before.clone(),
             mocks: response.mocks,
             settings: response.settings,
             forced_authentication: response.forced_authentication,
