@@ -21,7 +21,7 @@ function begin(test, name) {
 
 /** @param {unknown} test @param {boolean} passed */
 function end(test, passed) {
-  if (current !== test) return;
+  if (!current || current !== test) return;
   current = undefined;
   emit("outcome", { passed });
 }

@@ -40,7 +40,7 @@ def header_list(headers: Iterable[tuple[object, object]]) -> list[tuple[str, str
     return [(text(name).lower(), text(value)) for name, value in headers]
 
 
-def target_of(path: bytes, query: bytes) -> str:
+def target_of(path: bytes, query: bytes | str) -> str:
     """Takes a path that is decoded, and a query that is not."""
     plain = "/:@!$&'()*+,;="
     return (quote(path, plain) or "/") + ("?" + quote(query, plain + "%?[]") if query else "")
@@ -70,7 +70,7 @@ class Exchange:
 
     @classmethod
     def of_asgi(cls, scope: dict[str, Any]) -> Exchange:
-        query = text(scope.get("query_string", "")).encode("latin-1", "replace")
+        query = scope.get("query_string", b"")
         return cls(scope["method"], target_of(scope["path"].encode(), query), scope["headers"])
 
     def begin(self) -> None:

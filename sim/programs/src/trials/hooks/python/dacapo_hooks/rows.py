@@ -95,7 +95,7 @@ class Reader:
                 table=table.name,
                 columns=table.columns,
                 definition=self.definition(table),
-                rows=rows and [[self.as_json(value) for value in row] for row in rows],
+                rows=None if rows is None else [[self.as_json(value) for value in row] for row in rows],
             )
 
     def as_json(self, value: Any) -> object:
