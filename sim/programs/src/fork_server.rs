@@ -91,6 +91,8 @@ impl ForkServer {
         let mut command = Command::new(std::env::current_exe()?);
         command.env_clear().env("LD_PRELOAD", PRELOAD).env("TMPDIR", std::env::temp_dir());
         command.env(VARIABLE, format!("call:{entry}")).env(SUPERVISE, what.to_string());
+        // To give memory back, this allocator reads the clock. In a simulated fork, that would depend on the inherited heap.
+        command.env("MIMALLOC_PURGE_DELAY", "-1");
         // Ctrl-C is for the caller, which may still want to finish its run. The server ends when its socket does.
         command.stdin(Stdio::null()).process_group(0);
         let fds = [(file.as_raw_fd(), LIBRARY_FD), (theirs.as_raw_fd(), REQUESTS_FD)];

@@ -207,6 +207,8 @@ pub(crate) struct Probed {
 pub(crate) enum Seen {
     /// A [`dacapo_preload::observed::Call`] of a host.
     Call(usize, #[serde(serialize_with = "write_bytes", deserialize_with = "read_bytes")] Vec<u8>),
+    /// Such a call while a fixture is loaded. It changes files, but is not the application's work.
+    Loading(usize, #[serde(serialize_with = "write_bytes", deserialize_with = "read_bytes")] Vec<u8>),
     /// Two sockets, each with its host and number, are connected.
     Connected { sockets: [(usize, u32); 2], hosts: [usize; 2], ports: [u32; 2] },
     /// The call of a socket is refused.

@@ -148,6 +148,7 @@ impl Observer {
             Seen::Refused { socket, hosts, port } => self.refused(socket, hosts, port),
             Seen::Reply(socket, text) => self.connections.expect(socket, text),
             Seen::Released(socket) => self.released(socket),
+            Seen::Loading(host, bytes) => self.sqlite.follow(&self.machines[host], &bytes),
             Seen::Waits(host, waits) => self.waits(host, waits),
             Seen::Call(host, bytes) => {
                 let Some(call) = Call::decode(&bytes) else { return };

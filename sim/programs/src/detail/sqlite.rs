@@ -46,12 +46,28 @@ impl Databases {
             *database = Database::default();
         }
     }
+
+    /// Learns the pages from a call that is not shown.
+    pub(super) fn follow(&mut self, machine: &str, bytes: &[u8]) {
+        let Some(call) = Call::decode(bytes).filter(|call| call.result >= 0) else { return };
+        let path = String::from_utf8_lossy(call.path);
+        let key = (machine.to_owned(), database_of(&path).to_owned());
+        if call.offset == Some(0) && call.data.starts_with(MAGIC) {
+            self.all.entry(key.clone()).or_default();
+        }
+        if let Some(database) = self.all.get_mut(&key)
+            && let Some(Meaning::Ends(_)) = database.take(&path[key.1.len()..], &call)
+        {
+            database.pages.commit(std::mem::take(&mut database.uncommitted));
+            (database.reading, database.has_journaled) = Default::default();
+        }
+    }
 }
 
 impl Observer {
     /// Tells what a call means if it is SQLite's, and returns whether it is.
     pub(super) fn on_sqlite(&mut self, thread: Thread, path: &str, call: &Call<'_>) -> bool {
-        let name = ["-journal", "-wal", "-shm"].iter().find_map(|end| path.strip_suffix(end)).unwrap_or(path);
+        let name = database_of(path);
         let key = (self.machines[thread.host].clone(), name.to_owned());
         if call.offset == Some(0) && call.data.starts_with(MAGIC) {
             self.sqlite
@@ -93,6 +109,11 @@ impl Observer {
         self.sqlite.last = Some(thread);
         true
     }
+}
+
+/// The path of the database to which a file may belong.
+fn database_of(path: &str) -> &str {
+    ["-journal", "-wal", "-shm"].iter().find_map(|end| path.strip_suffix(end)).unwrap_or(path)
 }
 
 impl Database {

@@ -35,6 +35,9 @@ impl Run<'_> {
         let Some(process) = &mut self.hosts[n].process else { return Ok(()) };
         for heard in process.heard()? {
             if self.tables.loader.takes(n, &heard, self.hosts[n].health_check.is_some()) {
+                if let Heard::Message(Message::Observed(call)) = heard {
+                    self.tell_seen(Seen::Loading(n, call))?;
+                }
                 continue;
             }
             let name = &self.names[n];

@@ -13,7 +13,7 @@ use crate::{
     disk::MachineFiles,
     hosted::{Hosted, Note},
     run_request::Line,
-    supervisor::{Run, SECOND_NS, US_NS, host, inbox::Heard, process::Code},
+    supervisor::{Run, SECOND_NS, US_NS, host, inbox::Heard, process::Code, snapshot},
     tables::{
         copying::{
             self, DatabaseName, SQLITE, Source,
@@ -203,15 +203,14 @@ impl Run<'_> {
     fn write_file(&mut self, host: usize, path: &Path, source: &Source<'_>) -> Loaded {
         self.catch_up()?;
         let (path, tables) = (path.to_owned(), source.to_tables());
-        let write = move || {
+        let write = move || -> i32 {
             let result =
                 Source::all(&Vec::from_iter(&tables)).iter().try_for_each(|it| copying::sqlite::load(&path, it));
             // The service may not have synced the file that these rows build on.
             rustix::fs::sync();
             Hosted::Note(Note::Written(result)).send();
-            // Blocks of the supervisor's heap must not be used again.
-            std::mem::forget((path, tables));
-            0
+            // What a process does at its usual end depends on the heap that it has inherited.
+            snapshot::exit(0)
         };
         let code = Code::Function(Vec::new(), Box::new(write));
         if !self.hosts[host].process.as_mut().map_or(Ok(false), |process| process.add_code(code))? {
