@@ -66,6 +66,8 @@ pub(crate) struct Engine<S> {
     prepared: Mutex<BTreeMap<Option<u64>, Result<Prepared, String>>>,
     fixtures: fixtures::KeptFixtures,
     pub(crate) branches: Arc<Branches>,
+    /// How many cases and requests the hooks of a running test have told.
+    pub(crate) recorded: Mutex<(usize, usize)>,
     /// Makes the calm runs that trials are compared with.
     runs: OnceLock<Result<Arc<Runs>, String>>,
 }
@@ -81,6 +83,7 @@ impl<S: Scenario> Engine<S> {
             prepared: Mutex::default(),
             fixtures: Mutex::default(),
             branches: Arc::default(),
+            recorded: Mutex::default(),
             runs: OnceLock::new(),
         })
     }
@@ -269,6 +272,7 @@ impl<S: Scenario> Engine<S> {
                         break;
                     }
                 }
+                Line::Hook(at_us, line) => self.take_event(&mut run.observed, at_us, &line),
                 Line::Probed(probed) => run.observed.take(probed),
                 Line::Struck => run.observed.played.struck = Some(recorder.step()),
                 Line::Heard(mut heard) => {
@@ -286,6 +290,10 @@ impl<S: Scenario> Engine<S> {
                 }
                 Line::Tables(raw) => run.raw_readings.push(raw),
                 Line::Fixtures(dump) => run.fixtures = Some(dump),
+                Line::Rows(tables) => run.observed.recording.take_rows(tables),
+                Line::NoteOnRows(text) => run.observed.recording.take_note(text),
+                Line::Unloaded(id, why) => drop(run.observed.played.unloaded.insert(id, why)),
+                Line::ServiceDisk(disk) => run.observed.service_disk = Some(disk),
                 Line::Stop(stop) => hold::answer(stop, console.ok_or(ForkServerError::Ended)?)?,
                 Line::Frozen(_) | Line::BranchPoint(_) => unreachable!("it is in no transcript"),
                 Line::Calls(hash) => calls.add(hash),

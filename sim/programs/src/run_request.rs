@@ -7,18 +7,21 @@ use dacapo_core::{
     NodeName, ServiceName,
     trace::{self, Record},
 };
-use dacapo_harness::{Harm, Plan, engine::Branch};
+use dacapo_harness::{Harm, Plan, engine::Branch, plan::TableRows};
 use dacapo_properties::{Operation, of_programs::folds::Report};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 use crate::{
     attendance::{Attendance, Stop},
     system::{HostSpec, SystemSpec},
-    tables::fixtures::{Dump, RawReading, Wanted},
+    tables::{
+        copying::ServiceDisk,
+        fixtures::{Dump, RawReading, Wanted},
+    },
     trials::{
         evidence::{Call, Hit},
         footprint::Access,
-        script::{Heard, Moment, Script},
+        script::{Heard, Moment, Script, Unloaded},
     },
 };
 
@@ -172,8 +175,16 @@ pub(crate) enum Line {
     Stop(Stop),
     Tables(RawReading),
     Fixtures(Dump),
+    /// The tables of a recorded test that have changed, and a sentence on those that cannot be read.
+    Rows(Vec<TableRows>),
+    NoteOnRows(String),
+    ServiceDisk(ServiceDisk),
+    /// The fixture of this request was not loaded whole.
+    Unloaded(u32, Unloaded),
     /// Something was sent at this time, in microseconds.
     Packet(u64, Packet),
+    /// The [hook](crate::trials::hooks) of a test has written this line at this time, in microseconds.
+    Hook(u64, String),
     Probed(Probed),
     /// The last record is that of a call to a provider which is made to fail.
     Struck,
@@ -198,6 +209,8 @@ pub(crate) struct Probed {
 pub(crate) enum Seen {
     /// A [`dacapo_preload::observed::Call`] of a host.
     Call(usize, #[serde(serialize_with = "write_bytes", deserialize_with = "read_bytes")] Vec<u8>),
+    /// Such a call while a fixture is loaded. It changes files, but is not the application's work.
+    Loading(usize, #[serde(serialize_with = "write_bytes", deserialize_with = "read_bytes")] Vec<u8>),
     /// Two sockets, each with its host and number, are connected.
     Connected { sockets: [(usize, u32); 2], hosts: [usize; 2], ports: [u32; 2] },
     /// The call of a socket is refused.

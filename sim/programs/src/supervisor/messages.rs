@@ -10,6 +10,7 @@ use crate::{
     hosted::{Hosted, Note},
     refusals,
     run_request::{Audit, Ending, Line, Seen},
+    trials::hooks,
     warning::Warning,
 };
 
@@ -33,11 +34,21 @@ impl Run<'_> {
     pub(super) fn read(&mut self, n: usize) -> io::Result<()> {
         let Some(process) = &mut self.hosts[n].process else { return Ok(()) };
         for heard in process.heard()? {
+            if self.tables.loader.takes(n, &heard, self.hosts[n].health_check.is_some()) {
+                if let Heard::Message(Message::Observed(call)) = heard {
+                    self.tell_seen(Seen::Loading(n, call))?;
+                }
+                continue;
+            }
             let name = &self.names[n];
             match heard {
                 Heard::Message(Message::Input(path)) => self.preparing.inputs.note(&String::from_utf8_lossy(&path)),
                 Heard::Message(Message::Call(call)) => {
                     self.tell(&Line::Call(self.plan_us(), name.clone(), text(&call)))?;
+                }
+                Heard::Message(Message::Step(_)) if self.tables.is_copying_at(n) => {}
+                Heard::Message(Message::Step(call)) if self.specs.get(n).is_some_and(|spec| spec.is_test) => {
+                    self.tables.dumper.take_call(&call);
                 }
                 Heard::Message(Message::Step(call)) => self.probe_call(n, &call)?,
                 Heard::Message(Message::Uncompiled(path)) => {
@@ -75,6 +86,10 @@ impl Run<'_> {
     fn take(&mut self, n: usize, heard: Heard) -> io::Result<()> {
         match heard {
             Heard::Report(line) if line.starts_with(folds::BEGIN) => self.take_fold(n, &line),
+            Heard::Report(line) if line.starts_with(hooks::BEGIN) && self.specs.get(n).is_some_and(|it| it.is_test) => {
+                self.dump_for_hook(&line)?;
+                self.tell(&Line::Hook(self.plan_us(), line))
+            }
             Heard::Report(line) => self.take_report(n, &line),
             Heard::Line(line) => self.take_line(n, &line),
             Heard::Message(message) => self.take_message(n, message),
@@ -135,6 +150,8 @@ impl Run<'_> {
     fn take_note(&mut self, note: Note) -> io::Result<()> {
         match note {
             Note::Ready(n) => self.starts[n].awaits_probe = false,
+            Note::Load(id) => self.tables.loader.due = Some(id),
+            Note::Written(_) => unreachable!("the loader takes it"),
             Note::Reseed(offset) => self.reseed(offset),
             Note::ReadTables(part) => self.tables.due = Some(part),
             Note::BranchPoint => self.branching.is_due = true,

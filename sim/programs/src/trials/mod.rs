@@ -4,9 +4,11 @@
 //! | module | content |
 //! |---|---|
 //! | `exchange`, `recording`, `har` | requests with their answers: from the simulated network, or from a file |
+//! | `context`, `scenes`, `cases` | the rows before a request; the requests that share them; which of a suite are kept |
 //! | `logs` | what services print while a test is recorded |
 //! | `places`, `flows` | the values that an answer offers, and those that later requests use |
 //! | `routes` | which requests only read, and which are alike |
+//! | `hooks` | the requests of test clients, which never reach the network |
 //! | `static_files`, `polls` | the requests that are left out of a recording |
 //! | `learning`, with the steps that it lists | calm runs of the whole recording |
 //! | `gist`, `variation`, `summary` | whether a request fares as usual; how calm runs differ; what was learned, in words |
@@ -18,8 +20,10 @@
 //! | `compare` | how the responses, rows and calls of two runs differ |
 //! | `judge`, `story` | the verdict, and its words |
 
+mod cases;
 mod compare;
 mod conflicts;
+pub(crate) mod context;
 mod effects;
 mod equivalence;
 mod estimate;
@@ -31,6 +35,7 @@ pub(crate) mod footprint;
 mod gist;
 mod har;
 mod holds;
+pub(crate) mod hooks;
 pub(crate) mod judge;
 mod learning;
 mod logs;
@@ -46,9 +51,10 @@ pub(crate) mod recording;
 mod replay;
 pub(crate) mod routes;
 pub(crate) mod runs;
+mod scenes;
 pub(crate) mod script;
 mod second_object;
-mod service;
+pub(crate) mod service;
 mod sessions;
 pub(crate) mod settling;
 mod slice;
@@ -97,8 +103,8 @@ pub struct Test {
 }
 
 impl Test {
-    /// A command for the shell, or the name of a file that ends with `.har`. The command starts in the current directory, with
-    /// the variables of this process. With `docker compose run SERVICE`, that service of the compose file is the test.
+    /// A command for the shell, a file that ends with `.har`, or a directory of such files. The command starts in the current
+    /// directory, with the variables of this process. With `docker compose run SERVICE` or `exec`, it runs as that service.
     pub fn new(command: &str) -> Self {
         Self { command: command.trim().to_owned(), ..Self::default() }
             .within(&std::env::current_dir().unwrap_or_default())
@@ -144,11 +150,14 @@ impl Test {
         Self { directory: directory.to_owned(), ..self }
     }
 
-    /// Its file, if it is no command.
+    /// Its file or directory, if it is no command.
     fn har(&self) -> Option<PathBuf> {
         let file = self.directory.join(&self.command);
-        let is_har = file.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("har"));
-        (is_har && (file.exists() || !self.command.contains(' '))).then_some(file)
+        // A directory may have the name of a command.
+        if file.is_dir() {
+            return (self.command.contains('/') || !har::files_in(&file).is_empty()).then_some(file);
+        }
+        (har::is_har(&file) && (file.exists() || !self.command.contains(' '))).then_some(file)
     }
 }
 

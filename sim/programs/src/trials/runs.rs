@@ -21,6 +21,7 @@ use super::{
     judge::Examined,
     progress::Progress,
     recording::{self, Recording},
+    scenes,
     script::{Move, Part, Played, REST_US, Script, Way},
 };
 use crate::{
@@ -30,6 +31,7 @@ use crate::{
     run_request::Task,
     scenario::ProgramScenario,
     system::{HostSpec, SystemSpec},
+    tables::copying::ServiceDisk,
 };
 
 /// A run ends with its script or its test, and after this time at the latest.
@@ -49,13 +51,14 @@ pub(crate) struct Observed {
     pub(crate) recording: Recording,
     /// How the test has failed, if it has.
     pub(crate) test_failure: Option<String>,
+    pub(crate) service_disk: Option<ServiceDisk>,
     pub(crate) played: Played,
 }
 
 /// An engine of its own, whose runs nobody watches.
 #[doc(hidden)]
 pub struct Runs {
-    engine: Engine<ProgramScenario>,
+    pub(super) engine: Engine<ProgramScenario>,
     pub(super) hosts: Vec<HostSpec>,
     pub(super) test: Test,
     pub(super) examined: Examined,
@@ -85,14 +88,20 @@ impl Runs {
     /// Runs the test. Returns its exchanges, and notes.
     pub(super) fn record(&self, blank: &Plan) -> Result<(Vec<Exchange>, Vec<String>), String> {
         let plan = Plan { seed: RECORDING_SEED, ..blank.clone() };
-        let run = self.engine.observe(plan, Task::Record, Some(recording::host(&self.test, &self.hosts)))?;
-        match run.test_failure {
+        let host = recording::host(&self.test, &self.hosts);
+        let mut run = self.engine.observe(plan.clone(), Task::Record, Some(host.clone()))?;
+        if let Some(disk) = run.service_disk.take() {
+            run = self.engine.observe(plan, Task::Record, Some(disk.receive(host, &self.hosts)))?;
+        }
+        let may_fail = self.test.service().is_ok_and(|named| named.is_some_and(|it| it.may_fail));
+        match run.test_failure.filter(|_| !may_fail) {
             Some(how) => Err(format!("the test fails without any fault: {how}{}", run.recording.advice(&self.hosts))),
             None => run.recording.finish(),
         }
     }
 
     pub(super) fn play(&self, plan: &Plan, mut script: Script) -> Result<Played, String> {
+        script = scenes::staged(script, &plan.details().trial.unwrap_or_default());
         self.expect_confirmation(plan, &mut script);
         Ok(self.progress.count(|| self.engine.observe(plan.clone(), Task::Play(script), None))?.played)
     }
@@ -174,6 +183,7 @@ pub(super) fn calm(plan: &Plan, trial: &Trial) -> Plan {
         (trial.seed, trial.keeps_cookies, trial.asks_one_instance);
     bare.revision = trial.revision;
     bare.requests.clone_from(&trial.requests);
+    bare.tables.clone_from(&trial.tables);
     (details.trial, details.linux) = (Some(bare), Some(Linux::default()));
     let mut calm = Plan { settings: plan.settings.clone(), ..blank("") };
     calm.set_details(&details);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_core::NodeName;
+use dacapo_core::{NodeName, ServiceName};
 use dacapo_harness::plan::{Aim, Piece, Trial};
 use serde::{Deserialize, Serialize};
 
@@ -10,6 +10,7 @@ use super::{
     evidence::{Call, Hit, Reading},
     exchange::Answer,
     footprint::Access,
+    scenes,
     settling::wait_us,
 };
 use crate::refusals::Refusals;
@@ -30,8 +31,12 @@ pub(crate) struct Script(pub(crate) Vec<Move>);
 #[derive(Debug, Clone, Hash, Serialize, Deserialize)]
 pub(crate) enum Move {
     Send(Part, u32),
+    /// Waits until this port answers a request. Many frameworks load their code only then, which no branch should repeat.
+    Greet(ServiceName, u16),
     /// The first of these ends the [trunk](super::trunk).
     BranchPoint,
+    /// The databases get the rows of this request's fixture, and the clocks its time.
+    Load(u32),
     /// Two at once, the second so many microseconds later.
     Together([(Part, u32); 2], i32),
     /// The first, and the second while the first one's step is held; after its response if that step never comes.
@@ -120,6 +125,15 @@ pub(crate) struct Moment {
     pub(crate) is_late: bool,
 }
 
+/// Why some rows of a fixture are missing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Unloaded {
+    /// The test's database is of another kind than the service's.
+    pub(crate) is_of_other_kind: bool,
+    /// It has no value of any row.
+    pub(crate) why: String,
+}
+
 /// What came of a script.
 #[derive(Debug, Default)]
 pub(crate) struct Played {
@@ -131,6 +145,8 @@ pub(crate) struct Played {
     /// Only of a run that is traced.
     pub(crate) accesses: Vec<Access>,
     pub(crate) readings: Vec<Reading>,
+    /// Why fixtures could not be loaded, by their requests.
+    pub(crate) unloaded: BTreeMap<u32, Unloaded>,
     pub(crate) calls: Vec<Call>,
     pub(crate) hit: Option<Hit>,
     /// The traffic that could not be read, in words.
@@ -158,7 +174,7 @@ impl Script {
             writer.single(trial.tried[0], way, rest_us);
         }
         writer.later_requests();
-        Self(writer.moves)
+        scenes::staged(Self(writer.moves), trial)
     }
 
     /// This script, in a run that tells its accesses.

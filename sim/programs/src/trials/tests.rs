@@ -5,6 +5,7 @@ use dacapo_harness::{draw::Stream, plan::Piece};
 use serde_json::json;
 
 use super::{
+    context::Context,
     exchange::{Answer, Exchange, REQUESTS_MAX},
     flows, har,
     learning::Learned,
@@ -17,13 +18,21 @@ use crate::{
 };
 
 /// Of `METHOD PATH BODY`, and the body of its answer.
-fn exchange(request: &str, answer: &str) -> Exchange {
+pub(super) fn exchange(request: &str, answer: &str) -> Exchange {
     let mut words = request.splitn(3, ' ').map(str::to_owned);
     let message = |body: String| Message { body_bytes: body.len() as u64, body: body.into(), ..Message::default() };
     let [method, target, body] = [(); 3].map(|()| words.next().unwrap_or_default());
     let request = Message { method, target, headers: vec![("host".into(), "localhost:8080".into())], ..message(body) };
     let answer = Message { status: 200, ..message(answer.to_owned()) };
-    Exchange { service: ServiceName::of("app"), port: 80, request, answer, sent_us: 0, answered_us: 0 }
+    Exchange {
+        service: ServiceName::of("app"),
+        port: 80,
+        request,
+        answer,
+        sent_us: 0,
+        answered_us: 0,
+        context: Context::default(),
+    }
 }
 
 fn learned(pairs: &[(&str, &str)]) -> Learned {
@@ -33,7 +42,7 @@ fn learned(pairs: &[(&str, &str)]) -> Learned {
     learned
 }
 
-fn hosts() -> Vec<HostSpec> {
+pub(super) fn hosts() -> Vec<HostSpec> {
     let spec = ProgramSpec::new(ServiceName::of("app"), 1, CodeSpec::Command(Vec::new()));
     Program { spec: ProgramSpec { published: vec![(8080, 80)], ..spec } }.hosts().collect()
 }
@@ -109,6 +118,27 @@ fn a_browsers_file_loses_static_files_and_other_sites_and_a_damaged_one_names_it
     ] {
         assert!(parse(entries).expect_err(why).contains(why));
     }
+}
+
+#[test]
+fn the_files_of_a_folder_follow_each_other_as_they_began() {
+    let folder = dacapo_testkit::Scratch::new("archives");
+    let write = |name: &str, text: &str| {
+        let file = folder.join(name);
+        std::fs::create_dir_all(file.parent().expect("has one"))
+            .and_then(|()| std::fs::write(file, text))
+            .expect("is written");
+    };
+    let at = |path: &str, sent_us| Exchange { sent_us, answered_us: sent_us, ..exchange(&format!("POST {path}"), "") };
+    assert!(har::read(&folder, &hosts()).expect_err("it is empty").contains("without a file"));
+    write("a/test.har", &har::write(&[at("/third", 2_000)]));
+    write("b.har", &format!("\u{feff}{}", har::write(&[at("/first", 1_000), at("/second", 3_000)])));
+    write("idle.har", &har::write(&[]));
+    write(".dacapo/test.har", "{");
+    let (exchanges, _) = har::read(&folder, &hosts()).expect("all are whole");
+    assert_eq!(exchanges.iter().map(|it| &it.request.target).collect::<Vec<_>>(), ["/first", "/second", "/third"]);
+    write("cut.har", "{");
+    assert!(har::read(&folder, &hosts()).expect_err("one is cut").contains("cut.har: it is no JSON"));
 }
 
 #[test]

@@ -15,6 +15,7 @@ use crate::{
     system::CodeSpec,
     trials::{
         conflicts::Usage,
+        context::Context,
         equivalence::Timeline,
         exchange::Exchange,
         footprint::{Access, AccessKind, Footprint, Resource},
@@ -62,7 +63,15 @@ fn learned(lines: &[impl AsRef<str>]) -> Learned {
         let request = Message { method, target, body: body.into(), ..Message::default() };
         let status = parts[1][..3].parse().expect("it has a status");
         let answer = Message { status, body: parts[1][3..].trim().into(), ..Message::default() };
-        exchanges.push(Exchange { service, port: 80, request, answer, sent_us: 0, answered_us: 0 });
+        exchanges.push(Exchange {
+            service,
+            port: 80,
+            request,
+            answer,
+            sent_us: 0,
+            answered_us: 0,
+            context: Context::default(),
+        });
         footprints.push(footprint(parts[2]));
     }
     let mut learned = Learned::as_recorded(&exchanges, &[]).expect("no read is named");
@@ -301,4 +310,16 @@ fn lists_take_turns_and_the_likely_ones_end_first() {
     queue.add(Tier::Likely, "acd".chars());
     queue.add(Tier::Likely, "b".chars());
     assert_eq!(std::iter::from_fn(|| queue.pop()).collect::<String>(), "abcdyz");
+}
+
+#[test]
+fn a_rate_limiter_is_bookkeeping_and_a_table_that_one_refusal_touches_is_not() {
+    let learned = learned(&[
+        "POST /login -> 200 -> read:buckets,users write:buckets",
+        "POST /login -> 302 -> read:buckets,users write:buckets,sessions",
+        "POST /unlock -> 403 -> write:users",
+        "POST /name -> 200 -> write:users",
+        "POST /address -> 200 -> write:users",
+    ]);
+    assert_eq!(Vec::from_iter(learned.state_tables(&learned.whole)), ["users"]);
 }
