@@ -205,7 +205,10 @@ impl Player {
         let ask = async |to| loop {
             let (from, headers) = (self.hosts.len(), vec![("host".to_owned(), "localhost".to_owned())]);
             let attempt = Attempt { from, to, method: "GET", path: "/favicon.ico", headers, body: &[] };
-            let has_started = http::exchange(attempt, port).await.is_ok_and(|it| !matches!(it.status, 502..=504));
+            let has_started = match http::exchange(attempt, port).await {
+                Ok(response) => !matches!(response.status, 502..=504),
+                Err(failure) => !matches!(failure, http::NoResponse::Other(_)),
+            };
             sleep(Duration::from_secs(1)).await;
             if has_started {
                 break;

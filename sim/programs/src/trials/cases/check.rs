@@ -9,7 +9,7 @@ use dacapo_picture::words::clipped;
 
 use super::{Checker, requests};
 use crate::{
-    protocols::secrets::is_secret,
+    protocols::secrets::{self, is_secret},
     trials::{
         context::InProcess,
         exchange::{Answer, Exchange},
@@ -100,6 +100,7 @@ impl Served<'_> {
             _ if !mocks.is_empty() => (Reason::Mock, mocks.join(", ")),
             _ if !settings.is_empty() => (Reason::Settings, settings.join(", ")),
             _ if is_refused && self.answer.status == 401 => (Reason::SigningKey, String::new()),
+            _ if self.answer.status < 404 && has_accepted_password(exchange) => (Reason::SigningKey, String::new()),
             _ => (Reason::Unknown, exchange.context.case.clone()),
         };
         let how = if detail.is_empty() { how } else { format!("{how} ({})", clipped(&detail, DETAIL_CHARS_MAX)) };
@@ -153,6 +154,11 @@ impl Reason {
             ],
         }
     }
+}
+
+/// A suite often hashes passwords in a cheaper way, which the service does not know.
+fn has_accepted_password(exchange: &Exchange) -> bool {
+    exchange.answer.status < 400 && !secrets::find(&String::from_utf8_lossy(&exchange.request.body)).is_empty()
 }
 
 fn has_credentials(exchange: &Exchange) -> bool {
