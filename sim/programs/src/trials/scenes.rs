@@ -24,6 +24,7 @@ use super::{
     learning::Learned,
     script::{Move, Part, SETTLE_US, Script},
     settling::wait_us,
+    slice::SHORT,
 };
 
 /// Numbers tables, so that each is stored once.
@@ -89,7 +90,9 @@ pub(super) fn staged(script: Script, trial: &Trial) -> Script {
     }
     let fronts: BTreeSet<_> = trial.requests.iter().map(|request| (&request.service, request.port)).collect();
     let mut moves: Vec<Move> = fronts.into_iter().map(|(service, port)| Move::Greet(service.clone(), port)).collect();
-    moves.push(Move::BranchPoint);
+    let is_of_trial = script.0.iter().any(|step| matches!(step, Move::BranchPoint));
+    // A long run of learning would gain little, and might be repeated from cold as a sample.
+    moves.extend((is_of_trial || trial.requests.len() <= SHORT).then_some(Move::BranchPoint));
     let (mut loaded, mut previous) = (None, None);
     for step in script.0 {
         let next = match step {

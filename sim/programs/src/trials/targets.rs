@@ -3,7 +3,10 @@
 //! Changing requests with one route and one footprint run the same code, so one of them stands for all. Where a footprint is not
 //! precise, the names of the fields tell them apart too. Requests to a provider are not tried.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use dacapo_core::ServiceName;
 use dacapo_harness::plan::TrialRequest;
@@ -77,7 +80,8 @@ impl Learned {
                 targets.push((*turn, Target { requests }));
             }
         }
-        targets.sort_by_key(|(turn, _)| *turn);
+        // In a suite of many routes, those that write most tables are likeliest to leave something half done.
+        targets.sort_by_key(|(turn, target)| (*turn, Reverse(self.step(target.requests[0]).written.len())));
         let left_out = all - targets.len();
         (targets.into_iter().map(|(_, target)| target).collect(), left_out)
     }

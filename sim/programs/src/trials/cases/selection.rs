@@ -78,7 +78,9 @@ impl Selection {
                     && !Answer::is_detour(status)
                     && (status < 400 || follows.is_some() || !written.is_empty())
                 {
-                    let alike = kinds.entry(Kind { route, status, written, follows }).or_default();
+                    // A test often follows the redirect of a form to a page that writes on the side.
+                    let rival = follows.filter(|_| exchange.request.method != "GET");
+                    let alike = kinds.entry(Kind { route, status, written, follows: rival }).or_default();
                     if alike.last().is_none_or(|other| *other < first) {
                         alike.push(at);
                         last_new = at;
@@ -89,6 +91,7 @@ impl Selection {
             let end = first + scene.len();
             scenes.resize(end, first..end.min(last_new + 1 + AFTER_MAX).min(first + room));
         }
+        drop_refused_forms(&mut kinds);
         let (all_kinds, mut kinds) = (kinds.len(), within_limits(kinds));
         for alike in &mut kinds {
             alike.sort_by_key(|at| (client(&all[*at]).obstacles(), at + 1 == scenes[*at].end, scenes[*at].len()));
@@ -242,6 +245,15 @@ impl Attempt {
 
 fn client(exchange: &Exchange) -> &InProcess {
     exchange.context.client.as_ref().expect("only requests of a test client are selected")
+}
+
+/// A form that writes nothing and gets 200 was refused, if its route otherwise writes and redirects.
+fn drop_refused_forms(kinds: &mut BTreeMap<Kind<'_>, Vec<usize>>) {
+    let accepted = kinds.keys().filter(|kind| matches!(kind.status, 302 | 303) && !kind.written.is_empty());
+    let forms: BTreeSet<&str> = accepted.map(|kind| kind.route).collect();
+    kinds.retain(|it, _| {
+        !(it.status == 200 && it.written.is_empty() && it.follows.is_none() && forms.contains(it.route))
+    });
 }
 
 /// Each route has its turn before any has another. Kinds that follow a change come first in a turn, since they bring that along.

@@ -59,8 +59,10 @@ impl Learned {
         if refusing.is_empty() {
             return false;
         }
-        let sole = self.ids().filter(|id| self.step(*id).changes && self.effects(*id) == [resource].into());
-        let dedicated: BTreeSet<&String> = sole.map(|id| &self.step(id).route).collect();
+        let changes = self.ids().filter(|id| self.step(*id).changes && self.effects(*id).contains(resource));
+        let (sole, wider): (Vec<u32>, Vec<u32>) = changes.partition(|id| self.effects(*id).len() == 1);
+        let routes = |ids: Vec<u32>| ids.into_iter().map(|id| &self.step(id).route).collect::<BTreeSet<_>>();
+        let dedicated = &routes(sole) - &routes(wider);
         dedicated.difference(&refusing).count() <= refusing.len()
     }
 }
