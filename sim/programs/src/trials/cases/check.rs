@@ -21,7 +21,7 @@ use crate::{
     },
 };
 
-/// So much is shown of what stands behind a reason, such as the names of mocks.
+/// So much is shown of what stands behind a reason, such as the error of a database.
 const DETAIL_CHARS_MAX: usize = 200;
 
 /// How a request has not repeated.
@@ -31,6 +31,8 @@ pub(super) struct Miss {
     /// That of the service.
     pub(super) status: u16,
     pub(super) how: String,
+    /// The mocks or the settings, if they are the reason.
+    pub(super) names: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -97,14 +99,19 @@ impl Served<'_> {
             Some(Unloaded { why, .. }) => (Reason::Unloaded, why.clone()),
             _ if self.answer.status == 429 => (Reason::RateLimit, String::new()),
             _ if is_refused && refuses_most => (Reason::SigningKey, String::new()),
-            _ if !mocks.is_empty() => (Reason::Mock, mocks.join(", ")),
-            _ if !settings.is_empty() => (Reason::Settings, settings.join(", ")),
+            _ if !mocks.is_empty() => (Reason::Mock, String::new()),
+            _ if !settings.is_empty() => (Reason::Settings, String::new()),
             _ if is_refused && self.answer.status == 401 => (Reason::SigningKey, String::new()),
             _ if self.answer.status < 404 && has_accepted_password(exchange) => (Reason::SigningKey, String::new()),
             _ => (Reason::Unknown, exchange.context.case.clone()),
         };
         let how = if detail.is_empty() { how } else { format!("{how} ({})", clipped(&detail, DETAIL_CHARS_MAX)) };
-        Some(Miss { reason, status: self.answer.status, how })
+        let names = match reason {
+            Reason::Mock => mocks,
+            Reason::Settings => settings,
+            _ => Vec::new(),
+        };
+        Some(Miss { reason, status: self.answer.status, how, names })
     }
 
     fn difference(&self, exchange: &Exchange) -> Option<String> {

@@ -130,7 +130,9 @@ fn lines_on_misses<'a>(misses: impl Iterator<Item = (&'a String, &'a Miss)>) -> 
     let mut lines = Vec::new();
     for (reason, all) in by_reason {
         let ((route, Miss { how, .. }), [name, advice]) = (all[0], reason.words());
-        lines.push(format!("{} with {name}, such as {route}: {how}. {advice}", requests(all.len())));
+        let names: BTreeSet<String> = all.iter().flat_map(|(_, miss)| miss.names.iter().cloned()).collect();
+        let names = if names.is_empty() { String::new() } else { format!(": {}", listed(names)) };
+        lines.push(format!("{} with {name}, such as {route}: {how}. {advice}{names}", requests(all.len())));
     }
     lines
 }

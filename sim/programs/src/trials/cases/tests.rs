@@ -46,7 +46,7 @@ fn with_token() -> Vec<Exchange> {
 }
 
 fn miss() -> Miss {
-    Miss { reason: Reason::Mock, status: 500, how: String::new() }
+    Miss { reason: Reason::Mock, status: 500, how: String::new(), names: vec!["charge".into()] }
 }
 
 #[test]
@@ -69,6 +69,7 @@ fn a_request_after_one_that_does_not_repeat_gets_its_own_rows() {
     selection.take(selection.next_attempts(), vec![Some(miss()), Some(miss())]);
     selection.take(selection.next_attempts(), vec![None]);
     assert!(selection.summary()[1].1.starts_with("1 request with a mock, such as POST /pay"));
+    assert!(selection.summary()[1].1.ends_with(": charge"));
     let kept = selection.finish();
     assert!(matches!(&kept.exchanges[..], [it] if it.request.target == "/refund" && it.context.fixture.is_some()));
     assert_eq!(Vec::from_iter(kept.lost_routes.keys()), ["POST /pay"]);
