@@ -95,7 +95,7 @@ pub(super) fn of_report(
 ) -> anyhow::Result<()> {
     let name = format!("seed-{}", result.seed);
     let plan = Plan::from_json(&violated.plan)?;
-    let replay = if info.as_drawn && !result.is_saved {
+    let replay = if info.as_drawn {
         format!("{} {}", program(), replay_of_seed(result, info))
     } else {
         let plan = directory.join(format!("plan-{}.json", result.seed));

@@ -4,14 +4,15 @@ use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
 
 use super::{campaign_page::CampaignPage, host_logs, picture, repeat};
 
-/// The index; all counters; of each failure its plan, its recording and its picture; and of each bug what repeats it elsewhere.
+/// The index; all counters; of each failed seed its plan, its recording and its picture; and of each bug what repeats it elsewhere.
 pub(super) fn write(directory: &Path, index: &CampaignPage<'_>) -> anyhow::Result<()> {
     let CampaignPage { tally, found, info, .. } = *index;
     fs::create_dir_all(directory)?;
     let mut failures = String::new();
     for result in &tally.failed {
         writeln!(failures, "{}", serde_json::to_string(result)?)?;
-        if let Some(violated) = result.violated() {
+        // The seed of a saved bug may stand for another plan today.
+        if let Some(violated) = result.violated().filter(|_| !result.is_saved) {
             fs::write(directory.join(format!("plan-{}.json", result.seed)), &violated.plan)?;
             picture::of_report(directory, result, violated, info)?;
         }

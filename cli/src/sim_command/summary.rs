@@ -130,6 +130,9 @@ struct AcceptedFinding<'a> {
 struct FailedSeed<'a> {
     seed: u64,
     property: &'a str,
+    /// The plan of a saved or promoted bug has failed, which this seed once drew.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    saved: bool,
 }
 
 /// Writes it.
@@ -137,7 +140,11 @@ pub(crate) fn write(terminal: &Terminal, tally: &Tally, found: &[Found<'_>], inf
     let failed = tally
         .failed
         .iter()
-        .map(|result| FailedSeed { seed: result.seed, property: result.failed().unwrap_or_default() })
+        .map(|result| FailedSeed {
+            seed: result.seed,
+            property: result.failed().unwrap_or_default(),
+            saved: result.is_saved,
+        })
         .collect();
     let failing = found.iter().filter_map(|(_, saved)| saved.as_ref()).filter(|_| info.subject.has_test());
     let failing = failing.map(|it| FindingLine::of(Some(&it.added.bug.id), &it.identity, it.state, ""));

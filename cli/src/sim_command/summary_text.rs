@@ -117,8 +117,8 @@ fn verdict(tally: &Tally, seen: Option<&str>, info: &CampaignInfo<'_>) -> String
     let is_undecided = info.verdict.conclusion == Conclusion::Inconclusive;
     let failed: Vec<&SeedResult> =
         tally.failed.iter().filter(|result| is_undecided || result.ends_campaign()).collect();
-    let noun = if failed.len() == 1 { "seed" } else { "seeds" };
     if is_undecided {
+        let noun = if failed.len() == 1 { "seed" } else { "seeds" };
         let seeds = some_of(failed.iter().map(|result| result.seed.to_string()));
         return format!("{}: {noun} {seeds} met a limit of the simulator or of a check", bad("inconclusive"));
     }
@@ -127,9 +127,30 @@ fn verdict(tally: &Tally, seen: Option<&str>, info: &CampaignInfo<'_>) -> String
         findings.dedup();
         return format!("{}: {}", bad("failed"), some_of(findings.into_iter()));
     }
-    let named = |result: &SeedResult| format!("{} ({})", result.seed, result.failed().unwrap_or_default());
     let seen = seen.and_then(|seen| seen.lines().next()).map(|seen| format!(": {seen}")).unwrap_or_default();
-    format!("{}: {noun} {}{seen}", bad("failed"), some_of(failed.into_iter().map(named)))
+    format!("{}: {}{seen}", bad("failed"), failed_plans(&failed))
+}
+
+/// Names the seeds and the saved plans that have failed. The seed of a saved plan may pass today.
+fn failed_plans(failed: &[&SeedResult]) -> String {
+    let (mut seeds, mut saved, mut parts) = (Vec::new(), Vec::new(), Vec::new());
+    for result in failed {
+        let property = result.failed().unwrap_or_default();
+        if result.is_saved {
+            saved.push(property.to_owned());
+        } else {
+            seeds.push(format!("{} ({property})", result.seed));
+        }
+    }
+    if !seeds.is_empty() {
+        let noun = if seeds.len() == 1 { "seed" } else { "seeds" };
+        parts.push(format!("{noun} {}", some_of(seeds.into_iter())));
+    }
+    if !saved.is_empty() {
+        let plans = count(saved.len() as u64, "saved plan", "saved plans");
+        parts.push(format!("{plans} ({})", some_of(saved.into_iter())));
+    }
+    parts.join(" and ")
 }
 
 /// The verdict in a word, and its reason; none if a seed has failed.
@@ -289,4 +310,19 @@ fn listed(terminal: &Terminal, label: &str, items: impl Iterator<Item = String>)
         line.push_str(&item);
     }
     flush(&mut line);
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_harness::Engine;
+
+    use super::*;
+
+    #[test]
+    fn a_saved_plan_is_not_named_by_its_seed() {
+        let [drawn, mut saved] = [3, 7].map(|seed| SeedResult::harness(seed, Engine::Event, String::new()));
+        saved.is_saved = true;
+        assert_eq!(failed_plans(&[&drawn]), "seed 3 (harness)");
+        assert_eq!(failed_plans(&[&saved, &drawn]), "seed 3 (harness) and 1 saved plan (harness)");
+    }
 }

@@ -146,10 +146,12 @@ fn recorded(saved: &SavedFailure) -> Option<(Run, Detail, String)> {
 /// The seeds that found a bug, and its plan unless that is a trial, which its story tells.
 fn plan(result: &SeedResult, saved: &SavedFailure, page: &CampaignPage<'_>) -> Markup {
     let bug = &saved.added.bug;
+    let mut seeds = Vec::from_iter((!result.is_saved).then_some(result.seed));
+    seeds.extend(&saved.again);
     html! {
-        @if page.has_pages_of_seeds { p.faint {
+        @if page.has_pages_of_seeds && !seeds.is_empty() { p.faint {
             "Found by "
-            @for (index, seed) in [&result.seed].into_iter().chain(&saved.again).enumerate() {
+            @for (index, seed) in seeds.iter().enumerate() {
                 @if index > 0 { ", " } a href={ "seed-" (seed) ".html" } { "seed " (seed) }
             }
             "."
