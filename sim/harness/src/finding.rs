@@ -6,6 +6,7 @@
 //! * Two violations are **one finding** if they have route, property and any place in common.
 //! * An acceptance **covers** a violation only if it names each wrong value. One value may show at several places.
 //! * A read may have been **renamed**. Once a trial no longer sends it, the same field of another response takes its place.
+//!   An acceptance follows only a field with a name, since every response has a body and a status.
 //!
 //! Other violations are told apart by the shapes of their messages (`shrink::Kinds`).
 //!
@@ -22,6 +23,10 @@ use crate::{plan::Plan, report::Violated, shrink::Kinds};
 const LAST_LINE: &str = "\nDiffers: ";
 const BETWEEN_VALUES: &str = " · ";
 const BETWEEN_PLACES: &str = " = ";
+
+/// These stand in the place of a field's name.
+const BODY: &str = "the body";
+const STATUS: &str = "the status";
 
 /// Stands for the properties that are not of trials.
 const OTHERS: &str = "";
@@ -158,7 +163,10 @@ impl Identity {
 
     /// Whether each wrong value shows at one of these places.
     pub(crate) fn is_within(&self, places: &[String]) -> bool {
-        self.values.iter().all(|value| places.iter().any(|place| self.shows_at(value, &Place(place.clone()))))
+        let covers = |place: &Place, value: &[Place]| {
+            if [BODY, STATUS].contains(&place.field()) { value.contains(place) } else { self.shows_at(value, place) }
+        };
+        self.values.iter().all(|value| places.iter().any(|place| covers(&Place(place.clone()), value)))
     }
 
     /// The fields that differ, without the reads that show them.
@@ -189,7 +197,12 @@ impl fmt::Display for Identity {
 impl Place {
     /// A field in the responses of a route; without a name, their whole body.
     pub fn in_response(field: &str, route: &str) -> Self {
-        Self::of(if field.is_empty() { "the body" } else { field }, route)
+        Self::of(if field.is_empty() { BODY } else { field }, route)
+    }
+
+    /// The status of a route's responses.
+    pub fn of_status(route: &str) -> Self {
+        Self::of(STATUS, route)
     }
 
     /// A column, or else whole rows.

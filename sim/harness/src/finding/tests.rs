@@ -51,6 +51,15 @@ fn a_finding_outlasts_edits_and_its_acceptance_covers_no_other_value() {
 }
 
 #[test]
+fn an_accepted_body_or_status_covers_that_of_no_other_route() {
+    for field in [BODY, STATUS] {
+        let [likes, money] = ["GET /likes", "GET /money"].map(|read| identity(&[read], &format!("{field} of {read}")));
+        assert!(likes.is_within(&likes.differs()), "{field}");
+        assert!(!money.is_within(&likes.differs()), "{field}");
+    }
+}
+
+#[test]
 fn each_wrong_value_must_still_be_seen_somewhere() {
     let found = identity(&["GET /a", "GET /b"], "ann of GET /a = ann of table t · bob of GET /b");
     let places = |texts: &[&str]| texts.iter().map(|text| Place((*text).to_owned())).collect();

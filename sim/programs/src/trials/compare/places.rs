@@ -19,8 +19,6 @@ use crate::{
     trials::script::{Part, Played},
 };
 
-const STATUS: &str = "the status";
-
 /// Each wrong value with its places. Fields show one value if they have the same name, and are wrong in the same way.
 pub(in crate::trials) fn wrong_values<'a>(
     trial: &Trial,
@@ -43,7 +41,7 @@ impl Rules {
         let mut visible = BTreeSet::new();
         for heard in calm.heard.iter().filter(|heard| !matches!(heard.part, Part::Before | Part::Unheard)) {
             let (route, mut paths) = (route_of(trial, heard.id), BTreeSet::new());
-            visible.insert(Place::in_response(STATUS, route));
+            visible.insert(Place::of_status(route));
             if heard.answer.status < 400 && !self.is_unstable(&FieldScope::Request(heard.id), &[]) {
                 add_paths(&self.classified_response(heard), &mut Vec::new(), &mut paths);
             }
@@ -84,8 +82,12 @@ fn is_same_value(one: &Difference, other: &Difference) -> bool {
 fn place_of(trial: &Trial, Difference { origin, path, change, .. }: &Difference) -> Place {
     match origin {
         Origin::Response { operation, .. } => {
-            let field = if matches!(change, Change::Status { .. }) { STATUS.to_owned() } else { field_of(trial, path) };
-            Place::in_response(&field, route_of(trial, (operation % Trial::IDS) as u32))
+            let route = route_of(trial, (operation % Trial::IDS) as u32);
+            if matches!(change, Change::Status { .. }) {
+                Place::of_status(route)
+            } else {
+                Place::in_response(&field_of(trial, path), route)
+            }
         }
         Origin::Table { name, .. } => {
             let column = path.iter().find_map(|it| if let PathStep::Field(name) = it { Some(&**name) } else { None });
