@@ -4,7 +4,8 @@
 //!
 //! 1. It still has trials of the finding's route, and still sends its rival.
 //! 2. Their calm runs show each value that was wrong, and compare it.
-//! 3. All races of the route have run, or all strikes if the finding is of a strike. None fails, unless that is accepted.
+//! 3. All races of the route have run, or all strikes if the finding is of a strike. None fails, unless that is accepted
+//!    and was found by comparing it with calm runs.
 //! 4. One of them has reached its step, and has judged the property.
 //!
 //! Otherwise the finding is undecided.
@@ -125,6 +126,15 @@ impl Retrial {
             let (seed, failure) = (result.seed, result.failed().unwrap_or_default());
             return Some(format!("seed {seed} of its route fails in another way ({failure}); settle that first"));
         }
+        // A run that ends early, as with a crash, is never compared.
+        for (acceptance, seeds) in tally.cut_short.by_finding() {
+            let other = &acceptance.property;
+            if !is_of_trials(other)
+                && let Some(seed) = seeds.iter().find(|seed| self.seeds.contains(seed))
+            {
+                return Some(format!("an accepted finding ({other}) cut seed {seed} of its route short"));
+            }
+        }
         let judged: Vec<&Vec<String>> = self.seeds.iter().filter_map(|seed| tally.trials.get(seed)).collect();
         if judged.len() < self.seeds.len() {
             return Some(format!("only {} of its {} trials have run", judged.len(), self.seeds.len()));
@@ -152,7 +162,7 @@ fn is_of_trials(property: &str) -> bool {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
-    use dacapo_harness::{Engine, campaign::result::SeedResult};
+    use dacapo_harness::{Engine, campaign::result::SeedResult, simulation::Acceptance};
 
     use super::*;
 
@@ -166,6 +176,12 @@ mod tests {
         assert!(reason(&tally).starts_with("no trial of its route has judged"));
         tally.trials.insert(2, vec!["as_if_in_turn".to_owned()]);
         assert_eq!(retrial.standing("as_if_in_turn", &tally).state, State::Fixed);
+        for (property, state) in [("no_error_in_race", State::Fixed), ("keeps_running", State::Undecided)] {
+            let mut result = SeedResult::harness(1, Engine::Event, String::new());
+            (result.failure, result.accepted) = (None, Some(Acceptance::new(property, "**", "known")));
+            tally.add(result);
+            assert_eq!(retrial.standing("as_if_in_turn", &tally).state, state, "{property}");
+        }
         tally.add(SeedResult::harness(1, Engine::Event, String::new()));
         assert!(reason(&tally).starts_with("seed 1 of its route fails"));
     }
