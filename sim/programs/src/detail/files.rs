@@ -129,7 +129,6 @@ impl Fold {
         action.meaning.is_empty = call.result == -i64::from(libc::ENOENT);
         let operation = match self.verb {
             Verb::Read => Operation::Read,
-            Verb::Open if action.meaning.is_empty => Operation::Read,
             Verb::Rename | Verb::Truncate => Operation::Overwrite,
             Verb::Create | Verb::Link => Operation::Insert,
             Verb::Delete => Operation::Delete,
