@@ -16,6 +16,7 @@ pub(crate) mod engine {
     pub(crate) struct Engine<S> {
         pub(crate) scenario: S,
         pub(crate) branches: std::sync::Arc<Branches>,
+        pub(crate) recorded: std::sync::Mutex<(usize, usize)>,
     }
 
     #[derive(Default)]
@@ -24,6 +25,7 @@ pub(crate) mod engine {
     #[derive(Debug)]
     pub(crate) enum Receipt {}
 
+    #[expect(clippy::unused_self, reason = "as on Linux")]
     impl Branches {
         pub(crate) fn confirm<'a>(&self, _: u64, _: impl IntoIterator<Item = &'a Receipt>) {}
 
