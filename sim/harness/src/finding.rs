@@ -65,7 +65,7 @@ pub struct Identity {
 }
 
 /// A field of a route's responses, a column of a table, or the calls to a route of a provider.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Place(String);
 
 /// The state of a finding. Those that need attention come first.

@@ -27,7 +27,7 @@ pub(crate) mod engine {
 
     #[expect(clippy::unused_self, reason = "as on Linux")]
     impl Branches {
-        pub(crate) fn confirm<'a>(&self, _: u64, _: impl IntoIterator<Item = &'a Receipt>) {}
+        pub(crate) fn confirm<'a>(&self, _: &[u64], _: impl IntoIterator<Item = &'a Receipt>) {}
 
         pub(crate) fn are_trusted(&self) -> bool {
             true

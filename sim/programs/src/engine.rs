@@ -519,7 +519,7 @@ impl<S: Scenario> Engine<S> {
         }
         let mut recorded = recorder.into_parts();
         if let Some((trial, violation)) = trial.as_ref().zip(recorded.violation.as_ref()) {
-            self.branches.confirm(digest_of(0, &(&trial.route, violation.property)), &run.observed.played.receipt);
+            self.branches.confirm(&[digest_of(0, &(&trial.route, violation.property))], &run.observed.played.receipt);
         }
         // A checker lacks its last read because the client is stuck, and that is what to tell.
         if let (Some(Ending::Stuck(locks)), Some(undecided)) = (&run.ending, recorded.violation.as_deref_mut())

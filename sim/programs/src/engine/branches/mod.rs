@@ -47,7 +47,7 @@ struct State {
     pool: Pool<Frozen>,
     /// Why no branch is trusted any more.
     distrust: Option<&'static str>,
-    /// The digests of the requests whose branches have equalled their cold runs, and of the findings that rest on such.
+    /// The digests of the requests whose branches have equalled their cold runs, and the marks of findings that rest on such.
     equal: BTreeSet<u64>,
     confirmed: BTreeSet<u64>,
     branched: u64,
@@ -110,8 +110,9 @@ impl Branches {
     }
 
     /// Compares the branches on which a finding rests with their cold runs, unless that was done for an equal finding.
-    pub(crate) fn confirm<'a>(&self, finding: u64, receipts: impl IntoIterator<Item = &'a Receipt>) {
-        if self.state().confirmed.contains(&finding) {
+    /// Two are equal if they have any of their `marks` in common.
+    pub(crate) fn confirm<'a>(&self, marks: &[u64], receipts: impl IntoIterator<Item = &'a Receipt>) {
+        if marks.iter().any(|mark| self.state().confirmed.contains(mark)) {
             return;
         }
         for receipt in receipts {
@@ -126,7 +127,7 @@ impl Branches {
                 self.compare(receipt, None);
             }
         }
-        self.state().confirmed.insert(finding);
+        self.state().confirmed.extend(marks);
     }
 
     /// Returns false once a branch has differed. What was derived from branches until then must be made again.

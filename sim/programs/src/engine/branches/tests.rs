@@ -88,8 +88,10 @@ fn a_finding_that_rests_on_a_wrong_branch_is_not_confirmed() {
     let (Some(request), branches) = (trial("", None), branches(1 << 30, true)) else { return };
     branches.state().branched = SAMPLE_EVERY;
     let (_, receipt) = [(); 3].map(|()| branches.run(&request)).into_iter().next_back().flatten().unwrap();
-    assert!(branches.are_trusted());
-    branches.confirm(1, &receipt);
+    branches.confirm(&[1, 2], None::<&Receipt>);
+    branches.confirm(&[2, 3], &receipt);
+    assert!(branches.are_trusted(), "an equal finding is not repeated");
+    branches.confirm(&[3], &receipt);
     assert!(!branches.are_trusted());
 }
 

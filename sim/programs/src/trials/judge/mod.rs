@@ -24,7 +24,7 @@
 //!
 //! **Nothing counts before it was checked.** The nearest baseline is made again with another seed, clock and timing, and what
 //! then differs is noise. A violation is run again with the long rest. No verdict depends on another trial.
-//! The first trial of a route with each verdict is repeated from cold, and so are the baselines from which a violation differs.
+//! The first trial of each finding is repeated from cold, and so are the baselines from which a violation differs.
 //!
 //! A hold that outlasts its sender's timeout is no race, and is not judged: silence and resets try that failure. A trial whose
 //! step never comes, or whose rows cannot be read, warns of that.
@@ -132,7 +132,7 @@ pub(crate) fn judge(runs: &Runs, plan: &Plan, trial: &Trial, run: &Played) -> Re
     let is_violation = matches!(finding.verdict.severity(trial), Severity::Violation);
     let baselines = finding.mismatches.iter().filter(|_| is_violation).map(baseline).collect::<Result<Vec<_>, _>>()?;
     let receipts = run.receipt.iter().chain(baselines.iter().filter_map(|calm| calm.receipt.as_ref()));
-    runs.branches().confirm(digest_of(0, &(&trial.route, finding.verdict)), receipts);
+    runs.branches().confirm(&finding.marks(trial), receipts);
     Ok(Some(story::of(plan, trial, run, &finding)))
 }
 
@@ -160,15 +160,29 @@ impl Finding {
         Self { verdict, mismatches: Vec::new() }
     }
 
-    /// The last line of its message, which names the places that differ. A race is measured by the nearest order, since the
-    /// others differ by design. What is half done lies between its calm runs, so all of those count.
+    /// The last line of its message, which names the places that differ.
     pub(super) fn last_line(&self, trial: &Trial) -> String {
+        finding::last_line(&self.wrong_values(trial))
+    }
+
+    /// Digests of which equal findings share one. Only violations are told apart by their places.
+    fn marks(&self, trial: &Trial) -> Vec<u64> {
+        let (kind, values) = (digest_of(0, &(&trial.route, self.verdict)), self.wrong_values(trial));
+        if values.is_empty() || self.verdict.severity(trial) != Severity::Violation {
+            return vec![kind];
+        }
+        values.iter().flatten().map(|place| digest_of(kind, place)).collect()
+    }
+
+    /// A race is measured by the nearest order, since the others differ by design. What is half done lies between its calm runs,
+    /// so all of those count.
+    fn wrong_values(&self, trial: &Trial) -> BTreeSet<BTreeSet<finding::Place>> {
         let mismatches = match self.nearest() {
             _ if trial.revision == 0 => &[],
             Some(nearest) if Kind::of(trial).is_race() => std::slice::from_ref(nearest),
             _ => &self.mismatches[..],
         };
-        finding::last_line(&wrong_values(trial, mismatches.iter().flat_map(|mismatch| &mismatch.differences)))
+        wrong_values(trial, mismatches.iter().flat_map(|mismatch| &mismatch.differences))
     }
 
     fn nearest(&self) -> Option<&Mismatch> {
