@@ -109,11 +109,14 @@ impl Runs {
     /// The same, unless it was played before.
     pub(super) fn play_once(&self, plan: &Plan, script: Script) -> Result<Arc<Played>, String> {
         let lock = || self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        let key = digest_of(0, &(plan.to_json(), &script, self.branches().are_trusted()));
+        let text = plan.to_json();
+        let key = digest_of(0, &(&text, &script, self.branches().are_trusted()));
         let kept = Arc::clone(lock().0.entry(key).or_default());
         let play = || {
             let played = self.play(plan, script)?;
             let mut all = lock();
+            // A receipt holds the plan, with all its fixtures.
+            all.1 += played.receipt.as_ref().map_or(0, |_| text.len());
             all.1 += played.heard.iter().map(|heard| heard.answer.body.len() + 1_024).sum::<usize>();
             all.1 += played.accesses.iter().map(|access| 64 * access.reads.len() + 1_024).sum::<usize>();
             all.1 += played.calls.iter().map(|call| call.body.len() + call.response.len()).sum::<usize>();

@@ -1,4 +1,4 @@
-//! The engine's end of a frozen run, and what a branches tell.
+//! The engine's end of a frozen run, and what its branches tell.
 
 use std::io::{self, BufRead as _, BufReader, Read as _};
 

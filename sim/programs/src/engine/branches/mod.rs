@@ -31,8 +31,8 @@ use crate::{
 const FIRST_SAMPLES: [u64; 2] = [2, 20];
 const SAMPLE_EVERY: u64 = 200;
 
-/// Runs in detail are remembered until they take so many bytes.
-const DETAIL_BYTES_MAX: usize = 64 << 20;
+/// Cold runs of each kind are remembered until they take so many bytes.
+const KEPT_BYTES_MAX: usize = 64 << 20;
 
 const DIFFERS: &str = "a branch differed from its cold run. That is a bug of Dacapo, and not of the programs. Earlier \
                        branches may have hidden a finding; DACAPO_SNAPSHOT_MB=0 repeats them cold";
@@ -103,7 +103,7 @@ impl Branches {
         let with_calls = (receipt.request.audit == Audit::Hash).then(|| branch.digest(Audit::Hash));
         let cold = self.compare(&receipt, with_calls)?;
         if is_verified && with_calls == Some(cold.digest(Audit::Hash)) {
-            self.state().second_runs.insert(key_of(&receipt.request), cold);
+            remember(&mut self.state().second_runs, key_of(&receipt.request), cold);
             return Some((branch.0, None));
         }
         Some((cold.0, None))
@@ -166,10 +166,7 @@ impl Branches {
             return Some(known.clone());
         }
         let cold = Transcript::of_cold_run(&RunRequest { audit: Audit::Detail, ..request.clone() })?;
-        let kept = &mut self.state().in_detail;
-        if kept.values().chain([&cold]).map(|run| run.0.len()).sum::<usize>() <= DETAIL_BYTES_MAX {
-            kept.insert(key, cold.clone());
-        }
+        remember(&mut self.state().in_detail, key, cold.clone());
         Some(cold)
     }
 
@@ -242,6 +239,13 @@ impl State {
         self.distrust.get_or_insert(why);
         self.start_cold::<()>(why);
         self.pool.clear();
+    }
+}
+
+/// Keeps a cold run if there is room. Otherwise it is made again when it is asked for.
+fn remember(kept: &mut BTreeMap<u64, Transcript>, key: u64, cold: Transcript) {
+    if kept.values().chain([&cold]).map(|run| run.0.len()).sum::<usize>() <= KEPT_BYTES_MAX {
+        kept.insert(key, cold);
     }
 }
 

@@ -96,6 +96,14 @@ fn a_finding_that_rests_on_a_wrong_branch_is_not_confirmed() {
 }
 
 #[test]
+fn cold_runs_that_nobody_asks_for_stay_within_their_bound() {
+    let mut kept = BTreeMap::new();
+    remember(&mut kept, 1, Transcript(" ".repeat(KEPT_BYTES_MAX)));
+    remember(&mut kept, 2, Transcript(" ".to_owned()));
+    assert!(kept.into_keys().eq([1]));
+}
+
+#[test]
 fn what_a_snapshot_cannot_hold_starts_cold_and_is_named() {
     for (argument, bytes_max, why) in [
         ("inotify", 1 << 30, "a descriptor of inotify, in app-0"),
