@@ -27,6 +27,8 @@ const DEMANDS_MAX: usize = 100_000;
 
 pub(super) struct Pool<T> {
     bytes_max: u64,
+    /// The variable is no number, so there are no snapshots.
+    is_misconfigured: bool,
     /// The longest unused is first.
     idle: Vec<Idle<T>>,
     /// The number and the memory of all snapshots, also of those in use.
@@ -77,6 +79,7 @@ impl<T> Pool<T> {
         let (idle, demands, refused) = Default::default();
         Self {
             bytes_max,
+            is_misconfigured: false,
             idle,
             count: 0,
             bytes: 0,
@@ -89,8 +92,18 @@ impl<T> Pool<T> {
         }
     }
 
+    fn of_variable(value: &str) -> Self {
+        match value.trim().parse::<u64>() {
+            Ok(megabytes) => Self::within(megabytes.saturating_mul(1 << 20)),
+            Err(_) => Self { is_misconfigured: true, ..Self::within(0) },
+        }
+    }
+
     /// `keys` are those of a run's branch points. With `is_needed`, even the first run gets a snapshot.
     pub(super) fn ask(&mut self, keys: &[u64], is_needed: bool) -> Offer<T> {
+        if self.is_misconfigured {
+            return Offer::Refusal(format!("{VARIABLE} is not a whole number of MiB, such as 2048"));
+        }
         if self.bytes_max == 0 {
             return Offer::Nothing;
         }
@@ -203,12 +216,11 @@ impl<T> Pool<T> {
 }
 
 impl<T> Default for Pool<T> {
-    /// A variable that is no number counts as 0, so that `off` works too.
     fn default() -> Self {
-        Self::within(match std::env::var(VARIABLE).ok().filter(|value| !value.is_empty()) {
-            Some(megabytes) => megabytes.trim().parse::<u64>().unwrap_or(0).saturating_mul(1 << 20),
-            None => (memory_bytes() / 4).min(BYTES_MAX),
-        })
+        match std::env::var(VARIABLE).ok().filter(|value| !value.is_empty()) {
+            Some(value) => Self::of_variable(&value),
+            None => Self::within((memory_bytes() / 4).min(BYTES_MAX)),
+        }
     }
 }
 
@@ -263,6 +275,13 @@ mod tests {
         assert_eq!(pool.ask(&keys, false), Offer::Room { point: 30, bytes_max: 25 });
         pool.put_back(30, 0, "late");
         assert_eq!(pool.ask(&keys, false), Offer::Idle("late"));
+    }
+
+    #[test]
+    fn a_bound_that_is_no_number_is_named_as_the_reason() {
+        let offer = |value: &str| Pool::<()>::of_variable(value).ask(&[1], true);
+        assert_eq!([offer("0"), offer("2\r")], [Offer::Nothing, Offer::Room { point: 0, bytes_max: 2 << 20 }]);
+        assert!(matches!(offer("2G"), Offer::Refusal(why) if why.starts_with(VARIABLE)));
     }
 
     #[test]
