@@ -30,7 +30,7 @@
 //! ```
 
 #![warn(clippy::undocumented_unsafe_blocks)]
-#![cfg_attr(any(not(target_os = "linux"), elsewhere), allow(dead_code, reason = "nothing is started"))]
+#![cfg_attr(any(not(target_os = "linux"), elsewhere), allow(dead_code, unused_imports, reason = "nothing is started"))]
 
 mod attendance;
 mod authority;
