@@ -196,7 +196,7 @@ pub(crate) struct SimArguments {
     /// Do not shrink the first failing plan
     #[arg(long)]
     pub(super) no_shrink: bool,
-    /// Shrink every failing plan, not only the first
+    /// Shrink every failing plan, not only the first, and small trials too
     #[arg(long, conflicts_with = "no_shrink")]
     pub(super) shrink_all: bool,
     /// The directory in which failures are saved

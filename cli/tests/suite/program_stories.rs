@@ -65,6 +65,13 @@ fn races_are_named_by_their_steps_and_a_500_has_its_exception() {
 }
 
 #[test]
+fn a_file_that_both_racers_have_missed_is_told() {
+    let Some(trial) = system("missing", "") else { return };
+    let found = sim(&trial, "visit", "-n 1");
+    assert_eq!((found.0, found.1.matches("finds no /data/visits").count()), (1, 2), "{}", found.1);
+}
+
+#[test]
 fn a_crash_between_two_commits_is_named() {
     let Some(trial) = system("commits", "") else { return };
     let found = sim(&trial, "team", "--faults crash-instance --seed 2 -n 1");

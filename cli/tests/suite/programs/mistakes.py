@@ -46,6 +46,17 @@ def notify() -> None:
     call()
 
 
+def visit() -> None:
+    try:
+        visits = int(os.read(os.open("/data/visits", os.O_RDONLY), 9))
+    except FileNotFoundError:
+        visits = 0
+    new = f"/data/{_thread.get_ident()}"
+    os.write(os.open(new, os.O_CREAT | os.O_TRUNC | os.O_WRONLY), b"%d" % (visits + 1))
+    os.rename(new, "/data/visits")
+    sql(f"update stock set likes = {visits + 1}")
+
+
 def handle(path: str) -> int:
     match path:
         case "/like":
@@ -57,6 +68,8 @@ def handle(path: str) -> int:
         case "/pay" | "/pay-with-key" if sql("select 1 from stock where seats > 0"):
             call(f"Idempotency-Key: {os.urandom(4).hex()}\r\n" if path.endswith("key") else "")
             sql("update stock set seats = 0")
+        case "/visit":
+            visit()
         case "/team":
             sql("insert into stars values ('ann')")
             sql("insert into owners values ('ann')")

@@ -1,6 +1,6 @@
 //! Calls on files in words. Reads or writes that follow each other are one action.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_picture::{
     detail::{
@@ -49,8 +49,10 @@ impl Observer {
     pub(super) fn on_file(&mut self, thread: Thread, call: &Call<'_>) {
         let (mut verb, mut path) = (call.verb, String::from_utf8_lossy(call.path).into_owned());
         let lock = (thread.host, thread.process, call.object);
-        let is_of_sqlite = self.on_sqlite(thread, &path, call);
+        let is_of_sqlite = !is_miss(call) && self.on_sqlite(thread, &path, call);
         match verb {
+            // Only trials are short enough to keep all that programs look for.
+            Verb::Open if is_miss(call) && self.racer.is_none() => return,
             Verb::Read | Verb::Open | Verb::Lock | Verb::LockShared | Verb::Unlock if is_of_sqlite => return,
             Verb::Read | Verb::Open if !self.has_begun || self.databases.contains(&thread.host) => return,
             // Python's cache of compiled modules is nobody's data.
@@ -92,6 +94,22 @@ impl Observer {
     }
 }
 
+/// Whether it tries to open a file that is not there.
+fn is_miss(call: &Call<'_>) -> bool {
+    call.verb == Verb::Open && call.result < 0
+}
+
+/// Programs look for many files in vain. That tells something only if the run also changes the file.
+pub(super) fn drop_idle_misses(actions: &mut Vec<Action>) {
+    let accesses = actions.iter().flat_map(|action| &action.meaning.accesses);
+    let changes = accesses.filter(|access| access.store == Store::File && access.operation != Operation::Read);
+    let changed: BTreeSet<String> = changes.map(|access| access.object.clone()).collect();
+    actions.retain(|action| {
+        let is_miss = action.kind == Kind::File && action.effect == Effect::Read && action.meaning.is_empty;
+        !is_miss || changed.contains(&action.object)
+    });
+}
+
 impl Fold {
     fn action(&self, path: &str, call: &Call<'_>) -> Action {
         let (other, bytes) = (String::from_utf8_lossy(call.data), count(self.bytes, "byte", "bytes"));
@@ -104,6 +122,7 @@ impl Fold {
         let inode = format!(" (inode {})", call.object);
         let (kind, effect, verb, rest) = match self.verb {
             Verb::Read => (Kind::File, Effect::Read, "read", content),
+            Verb::Open if is_miss(call) => (Kind::File, Effect::Read, "open", String::new()),
             Verb::Write => (Kind::File, Effect::Write, "write", content),
             Verb::Create => (Kind::File, Effect::Write, "create", String::new()),
             Verb::MakeFolder => (Kind::File, Effect::Write, "create", "/".to_owned()),
@@ -119,16 +138,18 @@ impl Fold {
         };
         let text = match call.result {
             0.. => format!("{verb}s {path}{rest}"),
+            _ if is_miss(call) => format!("finds no {path}"),
             _ if kind == Kind::Lock && call.result == -i64::from(libc::EAGAIN) => format!("finds {path}{rest} locked"),
             _ => format!("cannot {verb} {path}{rest}: {}", error_of(call)),
         };
         let mut action = Action::new(kind, text);
         let object = if matches!(self.verb, Verb::Rename | Verb::Link) { &other } else { path };
         object.trim_end_matches(" (deleted)").clone_into(&mut action.object);
-        (action.effect, action.inode, action.is_error) = (effect, call.object, call.result < 0);
+        (action.effect, action.inode, action.is_error) = (effect, call.object, call.result < 0 && !is_miss(call));
         action.meaning.is_empty = call.result == -i64::from(libc::ENOENT);
         let operation = match self.verb {
             Verb::Read => Operation::Read,
+            Verb::Open if is_miss(call) => Operation::Read,
             Verb::Rename | Verb::Truncate => Operation::Overwrite,
             Verb::Create | Verb::Link => Operation::Insert,
             Verb::Delete => Operation::Delete,

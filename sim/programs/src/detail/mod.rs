@@ -200,6 +200,7 @@ impl Observer {
             (note.id, note.step, note.at) = (before.id + 1, before.step, before.at);
             actions.insert(ACTIONS_MAX as usize / 2, note);
         }
+        files::drop_idle_misses(&mut actions);
         let mut detail = Detail::default();
         (detail.actions, detail.packets) = (actions, self.capture.finish(&self.names, &self.secrets));
         detail

@@ -85,6 +85,8 @@ fn opened(path: (usize, &[u8]), flags: i32, result: isize) {
     let Some(open) = open::get(result as i32) else {
         if result < 0 && flags & abi::O_CREAT != 0 && -result as i32 != errno::EROFS {
             of_path(Verb::Create, path, None, result);
+        } else if -result as i32 == errno::ENOENT {
+            of_path(Verb::Open, path, None, result);
         }
         return;
     };
