@@ -110,7 +110,10 @@ impl Run<'_> {
         }
         let mut peer = known.unwrap_or_else(|| self.peer_of(packet));
         match &mut peer {
-            Peer::Http if !self.tables.dumper.is_serving => self.dump_for_outside_request()?,
+            Peer::Http if !self.tables.dumper.is_serving => {
+                self.tell_service_disk(caller, false)?;
+                self.dump_for_outside_request()?;
+            }
             Peer::Server(nth, database) => {
                 self.turn_to_server(*nth)?;
                 *database = database_of_client(self.servers()[*nth].server.product, &packet.bytes).or(database.take());

@@ -8,31 +8,33 @@ use std::{
 use crate::{
     disk::MachineFiles,
     root::{MountSource, MountSpec, below},
-    run_request::Line,
+    run_request::{Ending, Line},
     supervisor::Run,
     system::HostSpec,
     tables::copying::ServiceDisk,
 };
 
 impl Run<'_> {
-    /// The test has ended. A test client that has got along with its own copy of the file keeps that.
+    /// Ends the recording if the test has to run on another disk, before a service can fail for lack of its rows.
+    /// A test client that gets along with its own copy of the file keeps that.
     pub(in crate::supervisor) fn tell_service_disk(&mut self, test: &HostSpec, has_failed: bool) -> io::Result<()> {
         let dumper = &self.tables.dumper;
-        if dumper.files.is_empty() || (dumper.of_hook.is_some() && !has_failed) {
+        let has_moved = self.specs.iter().any(|other| !other.is_test && other.machine == test.machine);
+        if has_moved || dumper.files.is_empty() || (dumper.of_hook.is_some() && !has_failed) {
             return Ok(());
         }
         let names: Vec<&Path> = dumper.files.keys().map(Path::new).collect();
         let shared = self.machines.files(self.specs).iter().find_map(|files| service_disk(files, test, &names));
-        shared.map_or(Ok(()), |shared| self.tell(&Line::ServiceDisk(shared)))
+        let Some(disk) = shared else { return Ok(()) };
+        self.end(Ending::Done);
+        self.tell(&Line::ServiceDisk(disk))
     }
 }
 
 /// `names` are the files of SQLite that the test has opened.
 fn service_disk(files: &MachineFiles<'_>, test: &HostSpec, names: &[&Path]) -> Option<ServiceDisk> {
     let mut found = Vec::new();
-    for host in
-        files.hosts.iter().filter(|host| super::is_of_application(host.spec) && host.spec.machine != test.machine)
-    {
+    for host in files.hosts.iter().filter(|host| super::is_of_application(host.spec)) {
         for name in names {
             let is_mounted = |spec: &HostSpec| spec.mounts.iter().any(|mount| name.starts_with(&mount.target));
             if host.spec.root.is_none() && test.root.is_none() || is_mounted(host.spec) && is_mounted(test) {

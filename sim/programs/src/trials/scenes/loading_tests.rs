@@ -71,8 +71,9 @@ impl Recorded {
         }
         let compose = Compose::read([scratch.join("compose.yaml")]).unwrap();
         let system = SystemSpec::of(compose.programs(), Duration::ZERO, Duration::ZERO);
-        let command =
-            format!("{client} < tables.sql && curl app && echo 'select * from users' | {client} && curl app/2");
+        let command = format!(
+            "sleep 1; {client} < tables.sql && curl app && echo 'select * from users' | {client} && curl app/2"
+        );
         let runs = Runs::start(system.clone(), Test::new(&command).within(&scratch.join("")), <_>::default()).unwrap();
         let (exchanges, _) = runs.record(&blank("")).unwrap();
         assert_eq!(exchanges[1].context.fixture, None, "the test has only read");
