@@ -2,8 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
-
 use super::{find, is_distinctive, is_secret, is_secret_column, of_variable};
 use crate::plan::{Piece, Plan, Trial, TrialRequest};
 
@@ -40,16 +38,13 @@ impl PlanSecrets {
 
     /// Any row counts, since a column of any name may hold a key or personal data.
     fn add_rows(&mut self, trial: &Trial) {
-        let trial = serde_json::to_value(trial).unwrap_or_default();
-        let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
-        let (mut values, mut has_rows) = (BTreeSet::new(), false);
-        for table in trial["tables"].as_object().into_iter().flat_map(|tables| tables.values()) {
-            let (columns, rows) = (list(&table["columns"]), list(&table["rows"]));
-            has_rows |= !rows.is_empty();
-            for (n, _) in columns.iter().enumerate().filter(|(_, name)| name.as_str().is_some_and(is_secret_column)) {
-                values.extend(rows.iter().filter_map(|row| row[n].as_str()).map(str::to_owned));
+        let mut values = BTreeSet::new();
+        for table in trial.tables.values() {
+            for (n, _) in table.columns.iter().enumerate().filter(|(_, name)| is_secret_column(name)) {
+                values.extend(table.rows.iter().filter_map(|row| row.get(n)?.as_str()).map(str::to_owned));
             }
         }
+        let has_rows = trial.tables.values().any(|table| !table.rows.is_empty());
         self.values.extend(values.into_iter().take(OF_ROWS_MAX));
         self.places.extend(has_rows.then_some("rows of the test's databases"));
     }
@@ -79,6 +74,16 @@ fn sends_secret(request: &TrialRequest) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rows_count_as_secrets_and_those_of_secret_columns_are_masked() {
+        let trial =
+            r#"{"tables": {"1": {"columns": ["name", "api_key"], "rows": [["ann", "k-4711x"], ["bob", null]]}}}"#;
+        let mut secrets = PlanSecrets::default();
+        secrets.add_rows(&serde_json::from_str(trial).unwrap());
+        assert_eq!(secrets.places, ["rows of the test's databases"]);
+        assert_eq!(Vec::from_iter(secrets.values), ["k-4711x"]);
+    }
 
     #[test]
     fn flags_hold_secrets_unless_they_name_a_variable_or_a_file() {
