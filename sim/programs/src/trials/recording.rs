@@ -227,9 +227,9 @@ impl Recording {
             _ if !self.static_files.is_empty() => "it asks only for static files, which are left out".to_owned(),
             Some((speech, whom)) if *speech != Speech::Unknown => speech.note(whom),
             _ => "if it calls the application in its own process, only the clients of Django, Starlette, FastAPI, httpx, Flask \
-                  and supertest are recorded, and only if no script replaces PYTHONPATH or NODE_OPTIONS. Point another \
-                  client at the running service, such as http://localhost:8000; or click through the application in a \
-                  browser, and pass the saved HAR file"
+                  and supertest are recorded, and only if no script replaces PYTHONPATH or NODE_OPTIONS. That takes \
+                  at least Python 3.8 or Node 16. Point another client at the running service, such as \
+                  http://localhost:8000; or click through the application in a browser, and pass the saved HAR file"
                 .to_owned(),
         };
         let lines = [format!("the test has passed, but has sent no request of HTTP/1 that got a response: {why}")];

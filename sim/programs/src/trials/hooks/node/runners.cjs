@@ -35,7 +35,7 @@ function fullName(test, parent) {
 
 /** @param {string} path @param {{ exports: any }} loaded */
 function patchModule(path, loaded) {
-  if (/\/jest-circus\/(build\/)?runner\.js$/.test(path)) {
+  if (/\/jest-(circus\/(build\/)?runner|jasmine2\/build\/index)\.js$/.test(path)) {
     loaded.exports = loaded.exports.default ?? loaded.exports;
     before(loaded, "exports", (_, _all, _project, environment, runtime) => patchJest(environment, runtime));
   } else if (/\/mocha\/lib\/runner\.c?js$/.test(path)) {
@@ -57,10 +57,23 @@ function patchJest(environment, runtime) {
   });
   const requireModule = runtime.requireModule;
   runtime.requireModule = function (/** @type {string[]} */ ...args) {
+    if (sandbox.jasmine?.getEnv) followJasmine(sandbox.jasmine.getEnv());
     const exported = requireModule.apply(this, args);
     sqlite.patchModule(args[1] ?? args[0] ?? "", exported);
     return exported;
   };
+}
+
+const followed = new WeakSet();
+
+/** Before version 27, jest ran its cases with Jasmine. @param {any} jasmine */
+function followJasmine(jasmine) {
+  if (followed.has(jasmine)) return;
+  followed.add(jasmine);
+  jasmine.addReporter?.({
+    specStarted: (/** @type {any} */ test) => begin(test.id, test.fullName),
+    specDone: (/** @type {any} */ test) => end(test.id, test.status !== "failed"),
+  });
 }
 
 /** Node does not export the class of its tests, but announces each test as an asynchronous resource. */
@@ -92,7 +105,7 @@ let ownMockCalls = 0;
 /** How often any mock function was called. Both runners number the calls, so one more call tells. */
 function mockCalls() {
   const probe = (jestMocker ?? sandbox.__vitest_index__?.vi)?.fn();
-  if (!probe) return 0;
+  if (!probe?.mock.invocationCallOrder) return 0;
   probe();
   return probe.mock.invocationCallOrder[0] - ++ownMockCalls;
 }

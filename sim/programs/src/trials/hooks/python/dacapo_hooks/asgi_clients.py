@@ -12,7 +12,9 @@ from .mocks import name_of
 
 
 def patch_starlette(module: Any) -> None:
-    around(module._TestClientTransport, "__init__")(wrap_application)
+    # Before version 0.21, the client was built on requests.
+    transport = getattr(module, "_ASGIAdapter", None) or module._TestClientTransport
+    around(transport, "__init__")(wrap_application)
 
 
 def patch_httpx(module: Any) -> None:

@@ -27,6 +27,10 @@ def patch(module: Any) -> None:
         finally:
             exchange.end()
 
+    # It came with version 3.1.
+    if not hasattr(module, "AsyncClientHandler"):
+        return
+
     @around(module.AsyncClientHandler, "__call__")
     async def call_async(original: Any, handler: Any, scope: dict[str, Any]) -> Any:
         if is_serving.get():
