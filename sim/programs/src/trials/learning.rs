@@ -52,6 +52,8 @@ pub(super) struct Learned {
     pub(super) providers: BTreeSet<ServiceName>,
     /// What requests write whatever they ask for, such as an access log.
     pub(super) housekeeping: BTreeSet<Resource>,
+    /// What the reads of a suite use that are not among the steps.
+    pub(super) read_elsewhere: BTreeSet<Resource>,
     /// The routes of the reads that disturb the test if they are sent more often, and how they do.
     pub(super) intrusions: BTreeMap<String, Deviation>,
     /// For the summary: items by their labels, and whole lines on what comparisons leave out.
@@ -114,11 +116,17 @@ impl Step {
 }
 
 impl Learned {
-    pub(super) fn of(exchanges: Vec<Exchange>, runs: &Runs, blank: &mut Plan) -> Result<Self, String> {
+    pub(super) fn of(
+        exchanges: Vec<Exchange>,
+        read_elsewhere: BTreeSet<Resource>,
+        runs: &Runs,
+        blank: &mut Plan,
+    ) -> Result<Self, String> {
         if exchanges.is_empty() {
             return Ok(Self::default());
         }
         let (mut learned, exchanges) = Self::with_polls_as_waits(exchanges, &runs.test.reads)?;
+        learned.read_elsewhere = read_elsewhere;
         let has_cookies =
             exchanges.iter().any(|it| it.request.header("cookie").or(it.answer.header("set-cookie")).is_some());
         learned.whole.keeps_cookies = !has_cookies && runs.test.har().is_some() && learned.whole.tables.is_empty();

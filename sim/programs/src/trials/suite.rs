@@ -146,9 +146,9 @@ impl Suite {
         if is_named && kinds.len() < profile.families.len() {
             tell("note", "of the faults that are named, trials have only crash-instance, reset and power-cut");
         }
-        let Kept { exchanges, lost_routes } = checker.keep(exchanges)?;
+        let Kept { exchanges, lost_routes, read_elsewhere } = checker.keep(exchanges)?;
         runs.progress.set_stage("replaying the test");
-        let mut learned = Learned::of(exchanges, &runs, &mut blank)?;
+        let mut learned = Learned::of(exchanges, read_elsewhere, &runs, &mut blank)?;
         learned.whole.demands_durability = is_named && kinds.contains(&Family::PowerCut);
         let webhooks = Webhooks::of(&learned, &runs.test.webhooks)?;
         learned.summary().iter().for_each(|(label, line)| tell(label, line));

@@ -17,7 +17,7 @@ use crate::{
         learning::Learned,
         replay::in_order,
         runs::calm,
-        script::{Move, Part, REST_US, Unloaded},
+        script::{Move, Part, Played, REST_US, Unloaded},
     },
 };
 
@@ -58,16 +58,11 @@ pub(super) struct Served<'a> {
 impl Checker<'_> {
     /// Sends these requests in one calm run. Returns an entry for each.
     pub(super) fn check(&self, exchanges: &[Exchange]) -> Result<Vec<Option<Miss>>, String> {
-        self.runs.progress.set_stage(format!("checking {} against the service", requests(exchanges.len())));
-        let learned = Learned::as_recorded(exchanges, &[])?;
-        let mut script = in_order(learned.ids()).traced();
-        script.0.push(Move::Rest(REST_US));
-        let failed = |why| format!("a calm replay of the test has failed: {why}");
-        let run = self.runs.play(&calm(self.blank, &learned.whole), script).map_err(failed)?;
+        let (learned, run) = self.send(exchanges)?;
         let mut all = Vec::new();
         let footprints: Vec<_> = learned.ids().map(|id| Footprint::of(&run, Part::Before, id)).collect();
         for (id, footprint) in learned.ids().zip(&footprints) {
-            let answer = run.answer_to(id).ok_or_else(|| failed(format!("it has ended before request {id}")))?;
+            let answer = run.answer_to(id).ok_or_else(|| failed(&format!("it has ended before request {id}")))?;
             all.push(Served {
                 answer,
                 writes: footprint.writes(),
@@ -76,6 +71,29 @@ impl Checker<'_> {
         }
         Ok(misses(exchanges, &all))
     }
+
+    /// What the service reads before it responds to these requests.
+    pub(super) fn read_by(&self, exchanges: &[Exchange]) -> Result<BTreeSet<Resource>, String> {
+        if exchanges.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        let (learned, run) = self.send(exchanges)?;
+        let accesses = learned.ids().flat_map(|id| Footprint::of(&run, Part::Before, id).accesses);
+        Ok(accesses.filter(|access| access.late_us.is_none()).flat_map(|access| access.reads).collect())
+    }
+
+    fn send(&self, exchanges: &[Exchange]) -> Result<(Learned, Played), String> {
+        self.runs.progress.set_stage(format!("checking {} against the service", requests(exchanges.len())));
+        let learned = Learned::as_recorded(exchanges, &[])?;
+        let mut script = in_order(learned.ids()).traced();
+        script.0.push(Move::Rest(REST_US));
+        let run = self.runs.play(&calm(self.blank, &learned.whole), script).map_err(|why| failed(&why))?;
+        Ok((learned, run))
+    }
+}
+
+fn failed(why: &str) -> String {
+    format!("a calm replay of the test has failed: {why}")
 }
 
 pub(super) fn misses(exchanges: &[Exchange], served: &[Served<'_>]) -> Vec<Option<Miss>> {

@@ -26,6 +26,7 @@ use self::{
 };
 use super::{
     exchange::{Exchange, REQUESTS_MAX},
+    footprint::Resource,
     learning::listed,
     runs::Runs,
 };
@@ -47,6 +48,8 @@ pub(super) struct Kept {
     pub(super) exchanges: Vec<Exchange>,
     /// The routes of which no change repeats, each with the reason.
     pub(super) lost_routes: BTreeMap<String, String>,
+    /// What the reads use that are not kept. Those tables are no bookkeeping.
+    pub(super) read_elsewhere: BTreeSet<Resource>,
 }
 
 impl Checker<'_> {
@@ -72,7 +75,11 @@ impl Checker<'_> {
             selection.take(attempts, self.check(&exchanges)?);
         }
         selection.summary().iter().for_each(|(label, line)| (self.tell)(label, line));
-        let mut kept = selection.finish();
+        let read_elsewhere = self.read_by(&selection.other_reads()).unwrap_or_else(|why| {
+            (self.tell)("note", &format!("a table that only other cases read counts as bookkeeping, since {why}"));
+            BTreeSet::new()
+        });
+        let mut kept = Kept { read_elsewhere, ..selection.finish() };
         kept.exchanges.splice(..0, outside);
         if kept.exchanges.is_empty() && !kept.lost_routes.is_empty() {
             return Err(

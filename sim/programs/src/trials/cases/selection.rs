@@ -8,6 +8,7 @@
 //! there, it is sent with its own rows, then after the request that has issued its credentials, and then in the next scene.
 
 use std::{
+    cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
     ops::Range,
 };
@@ -25,6 +26,9 @@ use crate::trials::{
 
 /// The most kinds of one route. Some are refusals, or differ only in the change before them.
 const KINDS_OF_ROUTE_MAX: usize = 2 * TARGETS_OF_ROUTE_MAX;
+
+/// The most reads that are sent only to see which tables they use.
+const OTHER_READS_MAX: usize = 100;
 
 /// Numbers are positions in the recording.
 pub(super) struct Selection {
@@ -192,7 +196,25 @@ impl Selection {
                 lost_routes.entry(self.routes[*at].clone()).or_insert(why);
             }
         }
-        Kept { exchanges: self.kept.iter().flat_map(|it| self.exchanges_of(it)).collect(), lost_routes }
+        let exchanges = self.kept.iter().flat_map(|it| self.exchanges_of(it)).collect();
+        Kept { exchanges, lost_routes, ..Kept::default() }
+    }
+
+    /// One read of each route that no kept scene has, with its rows. The longest response has likely used most tables.
+    pub(super) fn other_reads(&self) -> Vec<Exchange> {
+        let kept = self.kept.iter().flat_map(|attempt| &attempt.requests);
+        let mut known: BTreeSet<&String> = kept.map(|at| &self.routes[*at]).collect();
+        let mut reads: Vec<usize> = (0..self.all.len()).collect();
+        reads.retain(|&at| {
+            self.has_fixture(at)
+                && self.all[at].answer.status == 200
+                && routes::is_read(&self.all[at], &self.routes[at])
+        });
+        reads.sort_by_key(|&at| (client(&self.all[at]).obstacles(), Reverse(self.all[at].answer.body.len())));
+        reads.retain(|&at| known.insert(&self.routes[at]));
+        reads.truncate(OTHER_READS_MAX);
+        reads.sort_unstable();
+        reads.into_iter().flat_map(|at| self.exchanges_of(&Attempt { requests: vec![at], lender: None })).collect()
     }
 
     /// The kinds of which no request has repeated.

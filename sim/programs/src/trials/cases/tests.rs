@@ -12,6 +12,7 @@ use super::{
 use crate::trials::{
     context::InProcess,
     exchange::{Answer, Exchange, REQUESTS_MAX},
+    footprint::Resource,
     har,
     learning::Learned,
     routes,
@@ -73,6 +74,19 @@ fn a_request_after_one_that_does_not_repeat_gets_its_own_rows() {
     let kept = selection.finish();
     assert!(matches!(&kept.exchanges[..], [it] if it.request.target == "/refund" && it.context.fixture.is_some()));
     assert_eq!(Vec::from_iter(kept.lost_routes.keys()), ["POST /pay"]);
+}
+
+#[test]
+fn a_table_that_only_other_cases_read_is_no_bookkeeping() {
+    let mut all = [case(&["POST /jars", "GET /jars"]), case(&["GET /jars", "GET /lids", "GET /lids"])].concat();
+    all[4].answer.body = b"[1,2]".into();
+    let mut selection = Selection::of(all, REQUESTS_MAX);
+    selection.take(selection.next_attempts(), vec![None, None]);
+    let reads = selection.other_reads();
+    assert!(matches!(&reads[..], [it] if it.answer.body == b"[1,2]" && it.context.fixture.is_some()));
+
+    let learned = Learned { read_elsewhere: [Resource::Table("lids".to_owned())].into(), ..Learned::default() };
+    assert_eq!(Vec::from_iter(learned.state_tables(&learned.whole)), ["lids"]);
 }
 
 #[test]

@@ -30,7 +30,7 @@ impl Learned {
     /// The tables that are no bookkeeping in a trial. What only a tried webhook reads is its list of deliveries.
     pub(in crate::trials) fn state_tables(&self, trial: &Trial) -> BTreeSet<String> {
         let is_of_webhook = matches!(Kind::of(trial), Kind::Twice | Kind::Swapped);
-        let mut read = BTreeSet::new();
+        let mut read: BTreeSet<&Resource> = self.read_elsewhere.iter().collect();
         for step in self.steps.iter().filter(|step| !is_of_webhook || step.route != trial.route) {
             let before_response = step.footprint.accesses.iter().filter(|access| access.late_us.is_none());
             read.extend(before_response.flat_map(|access| &access.reads));
