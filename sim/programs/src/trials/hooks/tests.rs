@@ -177,6 +177,17 @@ fn supertest_is_recorded_under_each_runner_also_if_a_script_sets_node_options() 
 }
 
 #[test]
+fn older_libraries_are_patched_without_a_note() {
+    let Some(python) = python_with("sys") else { return };
+    let script = format!(
+        "mkdir starlette sqlalchemy; touch starlette/__init__.py sqlalchemy/__init__.py
+         echo 'class _ASGIAdapter: app = None' >starlette/testclient.py; echo 'class Connection: pass' >sqlalchemy/engine.py
+         {python} -c 'import sqlalchemy.engine, starlette.testclient as it; print(type(it._ASGIAdapter().app).__name__)'"
+    );
+    assert_eq!(run(&script).0, "Recorded\n");
+}
+
+#[test]
 fn a_projects_own_sitecustomize_still_runs() {
     let Some(python) = python_with("sys") else { return };
     let check = "import sys, sitecustomize; print(sitecustomize.OWN, 'dacapo_hooks' in sys.modules)";

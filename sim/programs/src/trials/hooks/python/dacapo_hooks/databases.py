@@ -124,7 +124,9 @@ def patch_engine(module: Any) -> None:
         if not statement.lstrip().lower().startswith("select"):
             remember_transaction(connection)
 
-    sys.modules["sqlalchemy.event"].listen(module.Engine, "after_cursor_execute", after_statement)
+    # Before version 1.4, a connection does not tell its transaction.
+    if hasattr(module.Connection, "get_transaction"):
+        sys.modules["sqlalchemy.event"].listen(module.Engine, "after_cursor_execute", after_statement)
 
 
 def patch_session(module: Any) -> None:
