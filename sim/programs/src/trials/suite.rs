@@ -39,7 +39,7 @@ use dacapo_picture::words::count;
 use super::{
     Test,
     cases::{Checker, Kept},
-    estimate::Size,
+    estimate::{Size, TIMED_WAYS},
     exchange::Answer,
     flows, har, holds,
     learning::{Learned, listed},
@@ -192,6 +192,9 @@ impl Suite {
         progress.set_stage("timing the runs of one request");
         progress.take_times();
         let survey = self.survey(middle).ok()?;
+        for way in TIMED_WAYS {
+            self.surveyor.play(&survey.trial, way).ok()?;
+        }
         let mut sample = self.drafts_without_rival(survey);
         sample.lists.extend(self.races_with_copy(survey).lists);
         let size = Size::of(&sample, self.targets.len(), self.pairs.chosen.len());

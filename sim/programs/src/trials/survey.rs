@@ -140,7 +140,7 @@ impl Surveyor {
     }
 
     /// The verdicts of strikes use the same runs.
-    fn play(&self, trial: &Trial, way: Way) -> Result<Arc<Played>, String> {
+    pub(super) fn play(&self, trial: &Trial, way: Way) -> Result<Arc<Played>, String> {
         self.runs.play_once(&calm(&self.blank, trial), Script::of(trial, way, REST_US))
     }
 
