@@ -62,8 +62,10 @@ impl Learned {
         let changes = self.ids().filter(|id| self.step(*id).changes && self.effects(*id).contains(resource));
         let (sole, wider): (Vec<u32>, Vec<u32>) = changes.partition(|id| self.effects(*id).len() == 1);
         let routes = |ids: Vec<u32>| ids.into_iter().map(|id| &self.step(id).route).collect::<BTreeSet<_>>();
-        let dedicated = &routes(sole) - &routes(wider);
-        dedicated.difference(&refusing).count() <= refusing.len()
+        let (sole, wider) = (routes(sole), routes(wider));
+        // A route that sometimes stops after this write may refuse with a good status.
+        let guarded = &refusing | &(&sole & &wider);
+        sole.difference(&guarded).count() <= guarded.len()
     }
 }
 

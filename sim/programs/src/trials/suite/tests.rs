@@ -317,6 +317,10 @@ fn a_rate_limiter_is_bookkeeping_and_a_table_that_one_refusal_touches_is_not() {
     let learned = learned(&[
         "POST /login -> 200 -> read:buckets,users write:buckets",
         "POST /login -> 302 -> read:buckets,users write:buckets,sessions",
+        "POST /invite -> 200 -> write:buckets",
+        "POST /invite -> 200 -> write:buckets,members",
+        "POST /verify -> 200 -> write:buckets",
+        "POST /remind -> 200 -> write:buckets",
         "POST /unlock -> 403 -> write:users",
         "POST /name -> 200 -> write:users",
         "POST /address -> 200 -> write:users",
