@@ -14,14 +14,17 @@ use std::{
 };
 
 use super::{Kept, check::Miss, lines_on_misses, requests};
-use crate::trials::{
-    context::InProcess,
-    exchange::{Answer, Exchange},
-    flows::secrets_of,
-    routes,
-    scenes::has_value,
-    slice::AFTER_MAX,
-    targets::TARGETS_OF_ROUTE_MAX,
+use crate::{
+    protocols::http::Message,
+    trials::{
+        context::InProcess,
+        exchange::{Answer, Exchange},
+        flows::secrets_of,
+        routes,
+        scenes::has_value,
+        slice::AFTER_MAX,
+        targets::TARGETS_OF_ROUTE_MAX,
+    },
 };
 
 /// The most kinds of one route. Some are refusals, or differ only in the change before them.
@@ -141,6 +144,9 @@ impl Selection {
         for attempt in attempts {
             let mut own: Vec<_> = results.by_ref().take(attempt.len()).collect();
             let is_unlent = attempt.lender.is_some() && own.remove(0).is_some();
+            if self.expect_queued(&attempt.requests, &own) {
+                continue;
+            }
             let mut rest = Attempt { requests: Vec::new(), lender: attempt.lender };
             for (&at, result) in attempt.requests.iter().zip(own).filter(|_| !is_unlent) {
                 let Some(miss) = result else {
@@ -160,6 +166,21 @@ impl Selection {
             }
             self.attempted.push(attempt);
         }
+    }
+
+    /// A suite often runs jobs at once, where the service queues them and answers 202. Such a change is checked again with
+    /// that status, and nothing flows from its response. Returns whether there is one.
+    fn expect_queued(&mut self, requests: &[usize], results: &[Option<Miss>]) -> bool {
+        let mut has_one = false;
+        for (&at, result) in requests.iter().zip(results) {
+            let exchange = &mut self.all[at];
+            let was_done = matches!(exchange.answer.status, 200 | 201 | 204) && !client(exchange).written.is_empty();
+            if was_done && result.as_ref().is_some_and(|miss| miss.status == 202) {
+                exchange.answer = Message { status: 202, ..Message::default() };
+                has_one = true;
+            }
+        }
+        has_one
     }
 
     /// Labels and lines for people.

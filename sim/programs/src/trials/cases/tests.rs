@@ -90,6 +90,14 @@ fn a_table_that_only_other_cases_read_is_no_bookkeeping() {
 }
 
 #[test]
+fn a_change_that_only_the_service_queues_is_checked_again_and_kept() {
+    let mut selection = Selection::of(case(&["POST /jars"]), REQUESTS_MAX);
+    selection.take(selection.next_attempts(), vec![Some(Miss { status: 202, ..miss() })]);
+    selection.take(selection.next_attempts(), vec![None]);
+    assert!(matches!(&selection.finish().exchanges[..], [it] if it.answer.status == 202));
+}
+
+#[test]
 fn kinds_beyond_the_limit_are_counted() {
     let mut selection = Selection::of([case(&["POST /a"]), case(&["POST /b"])].concat(), 1);
     selection.take(selection.next_attempts(), vec![None]);
