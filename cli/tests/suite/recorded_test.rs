@@ -127,7 +127,8 @@ fn what_memory_or_a_power_cut_loses_is_a_warning_unless_power_cuts_are_named() {
     make_careful(&trial);
     let told = ["POST /online 0 1 only warnings", "WARNING forgets_at_restart", "WARNING lost_at_power_cut"];
     assert_prints(&sim(&trial, &["--without", "crash-instance", "--seed", "2", "-n", "3"]), 0, &told);
-    assert_prints(&sim(&trial, &["--faults", "power-cut", "--seed", "4"]), 1, &["app lost its power", "shrink bug-"]);
+    let in_full = sim(&trial, &["--faults", "power-cut", "--seed", "4", "--stats"]);
+    assert_prints(&in_full, 1, &["app lost its power", "shrink bug-"]);
 }
 
 #[test]
