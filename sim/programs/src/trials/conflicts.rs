@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use dacapo_harness::plan::Trial;
+
 use super::{
     footprint::{Access, AccessKind, Footprint, Resource},
     learning::Learned,
@@ -21,6 +23,19 @@ impl Learned {
     /// That of a request in the replay of the whole test.
     pub(super) fn usage(&self, id: u32) -> Usage {
         self.usage_in(&self.step(id).footprint)
+    }
+
+    /// In a suite with fixtures, bookkeeping is left out too, unless the request writes nothing else. A race there only warns.
+    pub(super) fn usage_of_state(&self, trial: &Trial, footprint: &Footprint) -> Usage {
+        let all = self.usage_in(footprint);
+        if self.whole.tables.is_empty() {
+            return all;
+        }
+        let (state, mut usage) = (self.state_tables(trial), all.clone());
+        for resources in [&mut usage.reads, &mut usage.writes] {
+            resources.retain(|it| !matches!(it, Resource::Table(name) if !state.contains(name)));
+        }
+        if usage.is_precise() { usage } else { all }
     }
 
     /// What all requests write on the side, such as a log, is left out.

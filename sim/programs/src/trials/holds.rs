@@ -10,6 +10,7 @@ use dacapo_harness::plan::Hold;
 use super::{
     conflicts::Usage,
     footprint::{Access, AccessKind, Footprint, Resource},
+    races::LATER_HOLDS_MAX,
 };
 
 /// From when on a rival can be served.
@@ -50,6 +51,12 @@ pub(super) fn against(footprint: &Footprint, rival: &Usage, earliest: Earliest) 
         }
         for place in phase.likeliest(&places) {
             holds.add(phase.hold(&phase.accesses[place]), true);
+        }
+        // Not all places of a long request get a hold, and its first write may be that of a rate limiter.
+        if places.len() > LATER_HOLDS_MAX {
+            for &place in places.iter().filter(|place| phase.acts_on_a_read(**place)) {
+                holds.add(phase.hold(&phase.accesses[place]), false);
+            }
         }
         // The later a place is, the more the request has read by then.
         for place in places.into_iter().rev() {
@@ -111,6 +118,14 @@ impl Phase {
             hold.start_of_work = self.accesses.iter().find_map(|first| first.step.clone());
         }
         Some(hold)
+    }
+
+    /// Whether the access at this position is the first write of something that was read before.
+    fn acts_on_a_read(&self, place: usize) -> bool {
+        let earlier = &self.accesses[..place];
+        self.accesses[place].writes.iter().any(|written| {
+            earlier.iter().any(|it| it.reads.contains(written)) && !earlier.iter().any(|it| it.writes.contains(written))
+        })
     }
 
     /// The positions of the accesses before which a hold can matter.

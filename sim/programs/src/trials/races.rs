@@ -17,7 +17,7 @@ use super::{
 };
 
 /// The most holds for one rival, besides the likeliest.
-const LATER_HOLDS_MAX: usize = 8;
+pub(super) const LATER_HOLDS_MAX: usize = 8;
 
 /// The timings that switch between the threads of one instance most often. They find races in memory.
 pub(super) const TIMINGS_OF_THREADS: [usize; 2] = [1, 4];

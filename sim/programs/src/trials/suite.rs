@@ -379,7 +379,7 @@ impl Suite {
     }
 
     fn races_with_copy(&self, Survey { trial, footprint, .. }: &Survey) -> Drafts {
-        races::with_copy(trial, footprint, &self.surveyor.learned.usage_in(footprint))
+        races::with_copy(trial, footprint, &self.surveyor.learned.usage_of_state(trial, footprint))
     }
 
     /// Strikes, failures of providers, and holds for which nobody is sent.

@@ -327,3 +327,10 @@ fn a_rate_limiter_is_bookkeeping_and_a_table_that_one_refusal_touches_is_not() {
     ]);
     assert_eq!(Vec::from_iter(learned.state_tables(&learned.whole)), ["users"]);
 }
+
+#[test]
+fn a_long_request_is_held_before_the_first_write_of_each_table_that_it_has_read() {
+    let own = "read:buckets write:buckets read:users write:users write:a write:b write:c write:d write:e write:f";
+    let [_, later] = held(own, own, Earliest::Start);
+    assert!(later.starts_with("write:users write:f"), "{later}");
+}
