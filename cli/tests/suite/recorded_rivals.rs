@@ -19,7 +19,7 @@ fn theatre(name: &str) -> Option<Trial> {
 fn a_refused_request_comes_between_a_check_and_its_write() {
     const TEST: &str = "curl -s -X PUT app/seat/ann app/seat/bob; curl -s app/plays/";
     let Some(trial) = theatre("rivals-refused") else { return };
-    let found = printed(&trial, &["sim", "--profile", "calm", "--test", TEST, "--seed", "2"]);
+    let found = printed(&trial, &["sim", "--profile", "calm", "--test", TEST, "--seed", "2", "--shrink-all"]);
     let told = ["read of theatre.db and its write to guests", "guests is 2, but 1", "3 operations, 0 faults; minimal"];
     assert_prints(&found, 1, &told);
     let bug = &found.1[found.1.find("bug-").expect("it is saved")..][..12];
