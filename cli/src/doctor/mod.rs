@@ -122,7 +122,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DoctorArguments) -> anyhow::R
 
 /// Says whether the machine is ready, and names the checks that need attention.
 fn verdict(findings: &[Finding], has_bus: bool) -> String {
-    let named = |health| Vec::from_iter(findings.iter().filter(|it| it.health == health).map(|it| it.check));
+    let named = |health| findings.iter().filter(|it| it.health == health).map(|it| it.check).collect::<Vec<_>>();
     let (errors, warnings) = (named(Health::Bad), named(Health::Mind));
     if !errors.is_empty() {
         return format!("{}: see the errors of {}", bad("not ready"), errors.join(", "));

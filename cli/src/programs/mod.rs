@@ -94,7 +94,8 @@ impl Programs {
 
     /// Whether others start the same programs, and have them asked in the same way. Variables and images may differ.
     pub(crate) fn is_like(&self, other: &Self) -> bool {
-        let files = |it: &Self| Vec::from_iter(it.arguments.compose.iter().map(|file| std::path::absolute(file).ok()));
+        let files =
+            |it: &Self| it.arguments.compose.iter().map(|file| std::path::absolute(file).ok()).collect::<Vec<_>>();
         let (own, others) = (&self.arguments, &other.arguments);
         (files(self), &own.program, &own.client, &own.with_bus, &own.services, &self.workload)
             == (files(other), &others.program, &others.client, &others.with_bus, &others.services, &other.workload)

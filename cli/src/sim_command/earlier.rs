@@ -88,7 +88,8 @@ struct Regression {
 pub(super) fn read(directory: &Path, subject: &Subject) -> anyhow::Result<Vec<Earlier>> {
     let unreadable =
         |file: &Path, why| Earlier { file: file.to_owned(), replay: Replay::Unfit(why), ..Earlier::default() };
-    let mut promoted = Vec::from_iter(fs::read_dir(REGRESSIONS).into_iter().flatten().flatten().map(|it| it.path()));
+    let mut promoted =
+        fs::read_dir(REGRESSIONS).into_iter().flatten().flatten().map(|it| it.path()).collect::<Vec<_>>();
     promoted.retain(|file| file.extension().is_some_and(|ending| ending == "json"));
     promoted.sort();
     let mut all = Vec::new();

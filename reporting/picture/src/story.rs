@@ -63,7 +63,7 @@ pub fn of_run(run: &Run, detail: &Detail, address: Option<&str>) -> Markup {
     let is_trial = is_of_comparison(run);
     let is_step = |line: &String| line.starts_with("    ");
     let has_letter = |line: &String| line.starts_with("    A ") || line.starts_with("    A?");
-    let blocks = Vec::from_iter(lines.chunk_by(|one, other| is_step(one) == is_step(other)));
+    let blocks = lines.chunk_by(|one, other| is_step(one) == is_step(other)).collect::<Vec<_>>();
     let drawn = match steps.sides.len() {
         1.. if is_trial => blocks.iter().position(|block| is_step(&block[0])),
         2.. => blocks.iter().position(|block| block.iter().any(has_letter)),

@@ -65,7 +65,8 @@ impl CampaignPage<'_> {
             ("faults", "Faults", !has_test),
             ("unreached", "Never reached", !has_test),
         ];
-        let parts = Vec::from_iter(parts.into_iter().filter_map(|(id, name, is_there)| is_there.then_some((id, name))));
+        let parts =
+            parts.into_iter().filter_map(|(id, name, is_there)| is_there.then_some((id, name))).collect::<Vec<_>>();
         let body = html! { div.campaign {
             p.crumbs {
                 @let subject = info.subject.to_string();
@@ -125,7 +126,7 @@ impl CampaignPage<'_> {
     fn warnings(&self) -> Markup {
         let (tested, of_review) = (&self.tally.tested, &self.info.review.warnings);
         let (of_trials, parked, suspicious) =
-            (Vec::from_iter(tested.routes.warnings()), tested.parked(), tested.suspicious());
+            (tested.routes.warnings().collect::<Vec<_>>(), tested.parked(), tested.suspicious());
         html! {
             @if !of_trials.is_empty() || !of_review.is_empty() { section data-searched-part {
                 h2 #warnings { "Warnings" }

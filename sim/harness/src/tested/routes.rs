@@ -148,7 +148,7 @@ impl Routes {
     /// Prints one line for each warning, which names its routes or hosts.
     pub fn print_warnings_briefly(&self, out: &dyn Printer) {
         for (heading, instances) in &self.warnings {
-            let about = Vec::from_iter(instances.keys().map(|about| readable(about))).join(", ");
+            let about = instances.keys().map(|about| readable(about)).collect::<Vec<_>>().join(", ");
             out.print(Layout::Item, &format!("{} {heading} ({about})", out.styled(Style::Strong, &"WARNING")));
         }
     }

@@ -263,7 +263,7 @@ mod tests {
 
     #[test]
     fn runs_branch_from_the_last_snapshot_on_their_way_until_a_later_one_pays() {
-        let (mut pool, keys) = (Pool::within(25), Vec::from_iter(0..=30));
+        let (mut pool, keys) = (Pool::within(25), (0..=30).collect::<Vec<_>>());
         assert_eq!(pool.ask(&keys[..=10], false), Offer::Nothing);
         assert_eq!(pool.ask(&[0, 1, 2, 99], false), Offer::Room { point: 2, bytes_max: 25 });
         pool.note_cost(0, 50);

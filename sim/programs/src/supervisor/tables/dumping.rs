@@ -148,7 +148,7 @@ impl Run<'_> {
         for peer in used {
             match peer {
                 Peer::Server(nth, Some(name)) if !of_hook.contains(&name) => {
-                    dumps.extend(self.dump_database(nth, &name)?)
+                    dumps.extend(self.dump_database(nth, &name)?);
                 }
                 Peer::Server(nth, None) if of_hook.is_empty() => {
                     let earlier = self.tables.dumper.digests.clone();

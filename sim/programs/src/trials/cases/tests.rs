@@ -73,7 +73,7 @@ fn a_request_after_one_that_does_not_repeat_gets_its_own_rows() {
     assert!(selection.summary()[1].1.ends_with(": charge"));
     let kept = selection.finish();
     assert!(matches!(&kept.exchanges[..], [it] if it.request.target == "/refund" && it.context.fixture.is_some()));
-    assert_eq!(Vec::from_iter(kept.lost_routes.keys()), ["POST /pay"]);
+    assert_eq!(kept.lost_routes.keys().collect::<Vec<_>>(), ["POST /pay"]);
 }
 
 #[test]

@@ -118,7 +118,7 @@ impl Difference {
         match &self.change {
             Change::Value { here, .. } => here.trim_matches('"').clone_into(&mut differing.value),
             Change::Duplicates { counts } | Change::Copies { counts, .. } => {
-                differing.is_surplus = counts[0] > counts[1]
+                differing.is_surplus = counts[0] > counts[1];
             }
             _ => {}
         }

@@ -119,7 +119,7 @@ impl Recorded {
         let users = refused.iter_mut().find(|it| it.table == "users").unwrap();
         (users.rows[0][1], users.rows[1][1]) = ("sesame".into(), "sesame".into());
         let played = self.play(vec![self.tables.clone(), refused, renamed], host);
-        assert_eq!(Vec::from_iter(played.unloaded.keys()), [&2], "{:?}", played.unloaded);
+        assert_eq!(played.unloaded.keys().collect::<Vec<_>>(), [&2], "{:?}", played.unloaded);
         assert!(!played.unloaded[&2].why.contains("sesame"), "{:?}", played.unloaded);
         assert_eq!([&played.heard[0].answer.body, &played.heard[2].answer.body], [&self.expected; 2]);
     }
