@@ -10,7 +10,7 @@ use crate::trials::{exchange::Exchange, routes};
 /// So many requests are sent to each port.
 const SAMPLES_MAX: usize = 6;
 
-/// PostgreSQL, MySQL and Redis are not asked.
+/// The usual ports of databases, which are not asked.
 const PORTS_OF_STORES: [u16; 3] = [5432, 3306, 6379];
 
 /// Where a service listens.
