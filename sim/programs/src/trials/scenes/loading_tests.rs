@@ -64,7 +64,8 @@ struct Recorded {
 impl Recorded {
     /// `client` runs the statements of its input.
     fn of(name: &str, compose: &str, client: &str, [serial, trigger, kinds]: [&str; 3]) -> Self {
-        let scratch = Scratch::new(name);
+        // Simulated programs have temporary folders of their own.
+        let scratch = Scratch::below(std::env::current_exe().unwrap().parent().unwrap(), name);
         let tables = TABLES.replace("$serial", serial).replace("$trigger", trigger) + kinds;
         for (file, text) in [("compose.yaml", compose), ("app.py", APP), ("tables.sql", &tables), ("show.sql", SHOW)] {
             fs::write(scratch.join(file), text).unwrap();
@@ -125,12 +126,19 @@ impl Recorded {
     }
 }
 
+fn has_programs() -> bool {
+    ["/usr/bin/python3", "/usr/bin/curl"].iter().all(|path| Path::new(path).exists())
+}
+
 #[cfg(feature = "sqlite")]
 #[test]
 fn a_fixture_reaches_an_open_connection_to_sqlite() {
     const KINDS: &str = "
         create table kinds (a primary key, b, c, d) without rowid; insert into kinds values (x'00ff', 0.1, '07', 1 << 62);
         alter table kinds add e default 'late'; create virtual table words using fts5(word); insert into words values ('a');";
+    if !has_programs() {
+        return skip("Python or curl is not installed");
+    }
     let client =
         r#"/usr/bin/python3 -ISc 'import sqlite3, sys; sqlite3.connect("shop.db").executescript(sys.stdin.read())'"#;
     let trigger = "create trigger noted after insert on users begin insert into audit values (new.name); end";
@@ -165,8 +173,8 @@ services:
             h numeric, i float8, j interval, k int4range, l uuid default gen_random_uuid()) partition by list (a);
         create table part partition of other."All ""kinds" default; create view kinds as table other."All ""kinds";
         insert into kinds values (default, 'good', 1, '\x00ff', '{"a": "\""}', '{a,NULL}', now(), true, 1.50, 0.1, '1 mon', '[1,3)');"#;
-    if !Path::new("/usr/lib/postgresql").exists() {
-        return skip("PostgreSQL is not installed");
+    if !Path::new("/usr/lib/postgresql").exists() || !has_programs() {
+        return skip("PostgreSQL, Python or curl is not installed");
     }
     let own = ["int generated always as identity primary key", TRIGGER, KINDS];
     Recorded::of("copying-postgres", COMPOSE, "psql -v ON_ERROR_STOP=1 postgres://shop@db", own).assert_loads("db-0");
