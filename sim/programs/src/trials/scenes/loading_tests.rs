@@ -88,7 +88,8 @@ impl Recorded {
 
     /// Loads each fixture, and asks the service. Between the last two steps, a host loses its power.
     fn play(&self, fixtures: Vec<Vec<TableRows>>, host: &str) -> Played {
-        let (mut trial, mut moves) = (Trial::default(), Vec::new());
+        // As in a trial, the database gets time to start.
+        let (mut trial, mut moves) = (Trial::default(), vec![Move::Rest(1_000_000)]);
         for (id, tables) in (1..).zip(fixtures) {
             let keys: Vec<u32> = (trial.tables.len() as u32..).take(tables.len()).collect();
             trial.tables.extend(keys.iter().copied().zip(tables));
