@@ -50,13 +50,14 @@ const SHOW: &str = "
     insert into users (name) values (null);
     select * from users order by id; select * from likes; select * from audit; select * from kinds";
 
-const YEAR_2040_US: u64 = 2_210_000_000_000_000;
+/// Some servers support no date after January 2038.
+const YEAR_2036_US: u64 = 2_090_000_000_000_000;
 
 /// A system, and what its test has recorded.
 struct Recorded {
     engine: Engine<ProgramScenario>,
     tables: Vec<TableRows>,
-    /// The response that followed these rows, but in the year 2040.
+    /// The response that followed these rows, but in the year 2036.
     expected: String,
     _scratch: Scratch,
 }
@@ -81,7 +82,7 @@ impl Recorded {
         Self {
             engine: Engine::start(ProgramScenario::of("tables", &[], &[], None), system).unwrap(),
             tables: exchanges[0].context.fixture.iter().flatten().map(|table| (**table).clone()).collect(),
-            expected: format!("2040{}", String::from_utf8_lossy(&exchanges[0].answer.body[4..])),
+            expected: format!("2036{}", String::from_utf8_lossy(&exchanges[0].answer.body[4..])),
             _scratch: scratch,
         }
     }
@@ -95,7 +96,7 @@ impl Recorded {
             trial.tables.extend(keys.iter().copied().zip(tables));
             let mut request = TrialRequest::new(id, ServiceName::of("app"), 80, "GET".to_owned());
             (request.path, request.fixture) =
-                (vec![Piece::Text("/".into())], Some(Fixture::new(Some(YEAR_2040_US), keys)));
+                (vec![Piece::Text("/".into())], Some(Fixture::new(Some(YEAR_2036_US), keys)));
             trial.requests.push(request);
             moves.extend([Move::Load(id), Move::Send(Part::Before, id)]);
         }
