@@ -115,7 +115,8 @@ fn definition(session: &mut Session<'_>, kind: &str, name: &str) -> Result<Vec<S
     let rows = session.execute(&format!("show create {kind} {}", quoted(name)))?;
     let [_, second, third] = rows.first().map(texts).ok_or_else(Failure::malformed)?;
     let (mode, statement) = if kind == "table" { (String::new(), second) } else { (second, third) };
-    Ok(vec![format!("set sql_mode = '{mode}'"), statement])
+    // Without grant tables, MariaDB shows a definer that it does not take.
+    Ok(vec![format!("set sql_mode = '{mode}'"), statement.replacen(" DEFINER=`` ", " ", 1)])
 }
 
 fn without_quotation(text: &str) -> String {
