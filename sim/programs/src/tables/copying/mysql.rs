@@ -34,6 +34,14 @@ const OBJECTS: &str = "
 const TRIGGERS: &str = "
     select 'trigger', trigger_name from information_schema.triggers where trigger_schema = database() order by action_order, 2";
 
+/// A server may be set not to sync at each commit. MariaDB then does not sync at a flush either.
+const SYNC: [&str; 4] = [
+    "set @syncing = @@global.innodb_flush_log_at_trx_commit",
+    "set global innodb_flush_log_at_trx_commit = 1",
+    "flush local engine logs",
+    "set global innodb_flush_log_at_trx_commit = @syncing",
+];
+
 impl Copying for MySql {
     fn database_of_client(&self, bytes: &[u8]) -> Option<String> {
         database_of(bytes)
@@ -95,8 +103,7 @@ impl Copying for MySql {
             // An open transaction of the service prevents this. The ids are then only higher.
             session.attempt(&format!("alter table {} auto_increment = {next}", quoted(table)))?;
         }
-        // A server may be set not to sync at each commit.
-        session.attempt("flush local engine logs")
+        SYNC.iter().try_for_each(|sql| session.attempt(sql))
     }
 }
 
