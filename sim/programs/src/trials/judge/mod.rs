@@ -204,7 +204,10 @@ impl Judge<'_> {
         }
         let known = self.rules.clone();
         let finding = self.without_noise(run)?;
-        examined.noise().extend(self.rules.noise_since(&known));
+        // A saved trial of revision 0 knows noise by its name alone, which says nothing of the campaign's trials.
+        if self.trial.revision > 0 {
+            examined.noise().extend(self.rules.noise_since(&known));
+        }
         let Some(mut finding) = finding else { return self.unread_rows(run) };
         if excuses_power_cut(self.plan, self.trial) {
             if finding.verdict.may_mend() {

@@ -290,11 +290,14 @@ fn a_store_that_only_the_trial_cannot_read_is_a_warning() {
 
 #[test]
 fn noise_that_only_a_trial_shows_is_no_violation_and_is_listed() {
-    let (trial, examined) = (&trying(&[1, 2], None), Examined::default());
+    let (mut trial, examined) = (trying(&[1, 2], None), Examined::default());
     let run = |seats: u32| showing(seats).with_statuses(&[200, 200]);
     let play = &|conditions, _, _| Ok(Arc::new(run(if conditions == Conditions::Varied { 7 } else { 8 })));
-    let judge = Judge { play, plan: &blank(""), trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
-    assert!(judge.decide(&run(9), &examined).unwrap().is_none());
+    for revision in [0, Trial::REVISION] {
+        trial.revision = revision;
+        let judge = Judge { play, plan: &blank(""), trial: &trial, rules: Rules::of(&trial, &[]), rest_us: REST_US };
+        assert!(judge.decide(&run(9), &examined).unwrap().is_none());
+    }
     assert_eq!(Vec::from_iter(examined.noise().clone()), ["seats of GET /seats"]);
 }
 
