@@ -5,7 +5,7 @@ use super::Plan;
 
 /// The [revision](super::PlanDetails::revision) of the plans of programs that are drawn today.
 #[doc(hidden)]
-pub const REVISION: u32 = 1;
+pub const REVISION: u32 = 2;
 
 /// What holds in the runs of a plan. For a plan of programs that is drawn today, all of it does.
 #[doc(hidden)]
@@ -74,6 +74,17 @@ pub struct Behaviour {
 
     /// The couriers of services in Rust and Lua give a call back to the bus between two attempts.
     pub calls_pause: bool,
+
+    /// Health checks keep the times that they state.
+    pub health_times: bool,
+    /// A first start is prepared only if the start in a run does not add to it.
+    pub single_start: bool,
+    /// A test and its trials begin when the programs have come to rest.
+    pub rest_before_test: bool,
+    /// Programs find what scripts ask of a container, such as its first process, routes and mounts.
+    pub container_facts: bool,
+    /// Keys of a compose file take effect that release 0.2.0 ignored or read otherwise.
+    pub compose_keys: bool,
 }
 
 impl Plan {
@@ -87,7 +98,7 @@ impl Plan {
     pub fn behaviour(&self) -> Behaviour {
         let details = self.details();
         let (version_3, has_linux, revision_1) = (self.version >= 3, details.linux.is_some(), details.revision >= 1);
-        let version_4 = self.version >= 4;
+        let (version_4, revision_2) = (self.version >= 4, details.revision >= 2);
         Behaviour {
             waits_for_programs: version_3,
             cookies: version_3,
@@ -117,6 +128,11 @@ impl Plan {
             pending_folders: version_4,
             kept_listings: version_4,
             calls_pause: self.version >= 5,
+            health_times: revision_2,
+            single_start: revision_2,
+            rest_before_test: revision_2,
+            container_facts: revision_2,
+            compose_keys: revision_2,
         }
     }
 }
