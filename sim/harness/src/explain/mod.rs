@@ -99,7 +99,7 @@ pub(crate) fn explain_with(
     violation: &Violation,
 ) -> Vec<String> {
     let past = Past { detail, ..Past::of(scenario, records, violation) };
-    if let Some(sentences) = trial::sentences(&past) {
+    if let Some(sentences) = trial::sentences(&past, plan) {
         return in_plain_text(&sentences);
     }
     if !past.is_about_events() {
@@ -133,7 +133,7 @@ pub(crate) fn mark_actions(
     violation: &Violation,
 ) {
     let past = Past { detail, ..Past::of(scenario, records, violation) };
-    let (told, deciding) = if let Some(cause) = trial::cause(&past) {
+    let (told, deciding) = if let Some(cause) = trial::cause(&past, plan) {
         (cause.told, cause.deciding)
     } else {
         let timeline = Timeline::of(&past, plan);

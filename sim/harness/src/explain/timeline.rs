@@ -76,7 +76,7 @@ impl Timeline {
             faults.retain(|(_, line)| line.steps[0] <= past.violation.step.max(*last));
         }
         named.extend(worth_listing(past, &requests, is_long.then(|| LINES_MAX - faults.len().min(FAULTS_MAX))));
-        let cause = Cause::of(past, &named, false);
+        let cause = Cause::of(past, &named, None);
         named.extend(cause.requests.iter().map(|request| request.step));
         if is_long || !cause.lines.is_empty() {
             // What stops a host is the likelier cause, and of those the one that is nearest to the told requests.

@@ -28,6 +28,7 @@ use dacapo_picture::detail::{Action, Kind, Request};
 use self::abridge::{abridged, without_times};
 pub(crate) use self::undone::add_undone;
 use super::Past;
+use crate::plan::Trial;
 
 /// Of a statement or a call on a file, and of a reply.
 const TEXT_CHARS_MAX: usize = 120;
@@ -54,21 +55,28 @@ struct Facts<'a, 'p> {
     requests: BTreeMap<u64, Request<'a>>,
     replies: BTreeMap<u64, &'a Action>,
     is_trial: bool,
+    /// The tables that are no bookkeeping; empty if that is not known.
+    state_tables: BTreeSet<String>,
 }
 
 impl<'a> Cause<'a> {
     /// `named` are steps of the requests that the violation rests on. In a trial they are the tried ones.
-    pub(super) fn of(past: &Past<'a>, named: &[u64], is_trial: bool) -> Self {
+    pub(super) fn of(past: &Past<'a>, named: &[u64], trial: Option<&Trial>) -> Self {
         if past.detail.actions.is_empty() || past.is_about_events() {
             return Self::default();
         }
-        let facts =
-            Facts { past, requests: past.detail.requests(past.records), replies: past.detail.replies(), is_trial };
+        let facts = Facts {
+            past,
+            requests: past.detail.requests(past.records),
+            replies: past.detail.replies(),
+            is_trial: trial.is_some(),
+            state_tables: trial.map(|trial| trial.state_tables.clone()).unwrap_or_default(),
+        };
         if past.is_stall() {
             return stall::tell(&facts);
         }
         let mut cause = steps::tell(&facts, focus::choose(&facts, named), named);
-        if !is_trial {
+        if !facts.is_trial {
             steps::add_last_of_host(&facts, &mut cause);
         }
         cause

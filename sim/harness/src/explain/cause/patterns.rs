@@ -9,7 +9,8 @@
 //! | a call without an idempotency key | a provider takes the same call twice without a key, and that is one too many |
 //! | several commits | a host stops after one commit of a request and before another to the same store. Both objects are wrong |
 //!
-//! Any other read that misses a change is marked as deciding, and gets no name.
+//! Any other read that misses a change is marked as deciding, and gets no name. A race in bookkeeping, such as a rate limiter,
+//! explains a difference elsewhere only if there is no other race.
 
 use dacapo_picture::detail::{
     Action, Kind,
@@ -107,10 +108,21 @@ impl<'a> Evidence<'a, '_> {
                 all.extend(writes.map(|write| StaleRead { read, missed, write }));
             }
         }
+        let is_aside = |it: &StaleRead<'_>| self.is_bookkeeping(it.missed) || self.is_bookkeeping(it.write);
+        if !self.facts.past.detail.differing.is_empty() && !all.iter().all(is_aside) {
+            all.retain(|it| !is_aside(it));
+        }
         all.sort_by_key(|it| {
             (!it.write.may_meet(it.missed), !self.trail.is_wrong(it.write), it.read.access.object.is_empty())
         });
         all
+    }
+
+    /// Whether it uses a table whose rows only warn, and to which no wrong response leads.
+    fn is_bookkeeping(&self, touch: Touch<'_>) -> bool {
+        let (state, table) = (&self.facts.state_tables, &touch.access.object);
+        let is_known = touch.access.store == Store::Table && !table.is_empty() && !state.is_empty();
+        is_known && !state.contains(table) && !self.trail.is_wrong(touch)
     }
 
     /// The last read of the same data that has led to a write.
