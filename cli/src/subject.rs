@@ -97,6 +97,11 @@ impl Subject {
         if let Self::Programs(programs) = self { programs.images() } else { Pins::new() }
     }
 
+    /// What runs in the place of images that failed to come, in sentences.
+    pub(crate) fn substitutes(&self) -> &[String] {
+        if let Self::Programs(programs) = self { programs.substitutes() } else { &[] }
+    }
+
     /// Gets its images, and says what each service of its compose files runs.
     pub(crate) fn introduce(&self, terminal: &Terminal) -> anyhow::Result<()> {
         if let Self::Programs(programs) = self {

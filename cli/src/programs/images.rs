@@ -28,6 +28,11 @@ impl Programs {
         Ok(compose.runs().iter().cloned().chain(compose.notes().iter().map(|note| format!("note: {note}"))).collect())
     }
 
+    /// What runs in the place of images that failed to come, in sentences.
+    pub(crate) fn substitutes(&self) -> &[String] {
+        self.compose().ok().flatten().map(Compose::substitutes).unwrap_or_default()
+    }
+
     /// The images that its services run.
     pub(crate) fn images(&self) -> Pins {
         self.compose().ok().flatten().map(Compose::images).unwrap_or_default()

@@ -161,6 +161,10 @@ impl super::Programs {
         refused()
     }
 
+    pub(crate) fn substitutes(&self) -> &[String] {
+        &[]
+    }
+
     pub(crate) fn images(&self) -> super::Pins {
         self.choice.pins.clone().unwrap_or_default()
     }

@@ -1,5 +1,7 @@
 //! How much a campaign had to try, and what it has left untried.
 
+use std::collections::BTreeSet;
+
 use dacapo_harness::campaign::{end::CampaignEnd, tally::Tally, verdict::Verdict};
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +24,9 @@ pub(super) struct Extent {
     at_risk: [bool; 2],
     /// The compose file beside which the example has run.
     unused_file: Option<String>,
+    /// What has run in the place of images that failed to come, in sentences.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    substitutes: BTreeSet<String>,
 }
 
 impl Extent {
@@ -32,10 +37,11 @@ impl Extent {
         suite: Option<&Suite>,
         (tally, ended): (&Tally, CampaignEnd),
     ) -> anyhow::Result<Self> {
+        let substitutes = config.subject.substitutes().iter().cloned().collect();
         let Some(suite) = suite else {
             let is_fallback = arguments.scenario.is_none() && config.subject.is_example();
             let unused_file = compose_files().into_iter().next().filter(|file| is_fallback && !file.starts_with(".."));
-            return Ok(Self { unused_file, ..Self::default() });
+            return Ok(Self { unused_file, substitutes, ..Self::default() });
         };
         let is_limited = (arguments.seeds.is_some() || arguments.time.is_some()) && ended != CampaignEnd::Interrupted;
         // To look for a strike takes calm runs, so it is done only where it can decide.
@@ -45,7 +51,14 @@ impl Extent {
             let [_, struck] = tally.tested.routes.totals();
             at_risk = [suite.has(1), struck > 0 || has_strike(config, suite)?];
         }
-        Ok(Self { has_test: true, trials: suite.count(), at_risk, unused_file: None })
+        Ok(Self { has_test: true, trials: suite.count(), at_risk, unused_file: None, substitutes })
+    }
+
+    /// That of all partitions together. Each has fetched its own images.
+    pub(super) fn merged<'a>(mut parts: impl Iterator<Item = &'a Self>) -> Self {
+        let mut whole = parts.next().cloned().unwrap_or_default();
+        whole.substitutes.extend(parts.flat_map(|part| part.substitutes.clone()));
+        whole
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -81,6 +94,9 @@ impl Extent {
                 "this was the example bank, and not {file}; test that with `dacapo sim --compose {} --test COMMAND`",
                 word(file)
             ));
+        }
+        for sentence in &self.substitutes {
+            verdict.add_gap(sentence.clone());
         }
         let is_cut = !tally.is_part && self.cut(tally, ended).is_some();
         for ((kind, is_at_risk), tried) in ["race", "strike"].iter().zip(self.at_risk).zip(tally.tested.routes.totals())

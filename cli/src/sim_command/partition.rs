@@ -174,7 +174,7 @@ pub(crate) fn conclude(
     } else {
         CampaignEnd::TimeOver
     });
-    let extent = ends.first().map(|end| end.extent.clone()).unwrap_or_default();
+    let extent = Extent::merged(ends.iter().map(|end| &end.extent));
     let mut review = Review::of(&earlier, &config.subject, &mut tally, saver.directory())?;
     review.began = began;
     if extent.is_complete(&tally, ended) {

@@ -137,7 +137,11 @@ impl crate::hosted::Hosted {
 
 #[expect(clippy::unused_self, clippy::unnecessary_wraps, reason = "as on Linux")]
 impl crate::root::Root {
-    pub(crate) fn seal(&self, _: impl Fn(&std::path::Path) -> Option<crate::root::Attributes>) -> std::io::Result<()> {
+    pub(crate) fn seal(
+        &self,
+        _: &std::collections::BTreeMap<std::path::PathBuf, usize>,
+        _: impl Fn(&std::path::Path) -> Option<crate::root::Attributes>,
+    ) -> std::io::Result<()> {
         Ok(())
     }
 

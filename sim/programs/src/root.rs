@@ -1,6 +1,7 @@
 //! The files that a container begins with: the folder of its image, and what is mounted over that.
 
 use std::{
+    ffi::OsString,
     fs,
     path::{Component, Path, PathBuf},
 };
@@ -13,14 +14,14 @@ const LINKS_MAX: usize = 40;
 /// An unpacked image. It has to be sealed before a host runs in it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Root {
-    /// All its layers in one, without whiteouts and devices. The path has no links.
+    /// All its layers in one, without whiteouts, devices and pipes. The path has no links.
     pub(crate) folder: PathBuf,
     /// The file that has the attributes of all in the folder. It lies outside of that.
     pub(crate) index: PathBuf,
 }
 
 /// What an image says of a file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Attributes {
     pub(crate) user: u32,
     pub(crate) group: u32,
@@ -28,6 +29,13 @@ pub(crate) struct Attributes {
     pub(crate) mode: u32,
     /// In seconds since 1970.
     pub(crate) modified: i64,
+}
+
+/// A named pipe of an image.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Pipe {
+    pub(crate) path: OsString,
+    pub(crate) attributes: Attributes,
 }
 
 /// An entry of a host's mount table.
@@ -58,6 +66,11 @@ pub(crate) enum MountSource {
 }
 
 impl Root {
+    /// Returns the file that has each [`Pipe`], as JSON.
+    pub(crate) fn list_of_pipes(&self) -> PathBuf {
+        self.index.with_extension("pipes")
+    }
+
     /// Returns the real path of one in the image. Links are followed inside the image.
     pub(crate) fn resolve(&self, inside: &Path) -> PathBuf {
         let resolved = follow_links(inside, |path| fs::read_link(below(&self.folder, path)).ok());

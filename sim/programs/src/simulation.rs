@@ -53,6 +53,8 @@ pub struct Simulation {
     test: Test,
     /// What its compose files were read with.
     origin: Option<Origin>,
+    /// What runs in the place of images that failed to come, in sentences.
+    substitutes: Vec<String>,
 }
 
 impl Simulation {
@@ -70,6 +72,7 @@ impl Simulation {
             untested: Vec::new(),
             test: Test::default(),
             origin: None,
+            substitutes: Vec::new(),
         };
         let mut simulation = simulation.faults(Faults::swarm().without(ASKED_FOR));
         simulation.definition.profile.families.insert(Family::Lookup, Strength { count_min: 1, count_max: 2 });
@@ -93,6 +96,7 @@ impl Simulation {
         }
         simulation = compose.forbidden().iter().copied().fold(simulation, Self::always);
         simulation.test = compose.test().clone();
+        simulation.substitutes = compose.substitutes().to_vec();
         simulation.origin = Some(compose.origin.clone());
         simulation.details.date_us = compose.date_us();
         simulation.without.extend(compose.without());
@@ -371,7 +375,9 @@ impl Simulation {
             eprintln!("runs begin at {}; `.date(…)` sets another time", show_date(self.details.date_us));
         }
         if self.test.is_named() {
-            return self.check_trials(&self.test, (engine, system), which, environment);
+            return self
+                .check_trials(&self.test, (engine, system), which, environment)
+                .and_then(|checked| self.judge_substitutes(checked));
         }
         let attended = crate::hold::of_test(&engine)?;
         let check = Check {
@@ -384,7 +390,7 @@ impl Simulation {
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
             ..self.definition.check(attended.as_deref().unwrap_or(&engine))
         };
-        check.run(which, environment)
+        self.judge_substitutes(check.run(which, environment)?)
     }
 
     fn set_details(&self, plan: &mut Plan) {

@@ -2,6 +2,7 @@
 
 #![cfg(target_os = "linux")]
 
+mod building;
 mod project;
 
 use std::{env, fs, process::Command, time::Duration};
@@ -121,7 +122,7 @@ x-dacapo: {{ clients: {{ client: {{ image: example.test/other, command: sleep 4 
     let found = project.run(&format!("sim -n 1 --no-shrink {CALM}"));
     assert_prints(&found, 1, &["worker runs the image own", "built by podman", "keeps_running"]);
     let asked = project.asked();
-    let times = ["build --tag", "--format=docker --layers --target=last --build-arg=A=b", "pull ", "save "];
+    let times = ["build --tag", "--target=last --build-arg=A=b --format=docker --layers", "pull ", "save "];
     assert_eq!(times.map(|words| asked.matches(words).count()), [1; 4], "{asked}");
 
     project.image("linux", &json!({}), "second");

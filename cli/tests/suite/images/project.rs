@@ -13,8 +13,9 @@ use crate::{
 const MAKE: &str = r#"set -e
 rm -rf made; mkdir -p made/root/bin made/root/etc made/root/data; cd made
 cp "$(command -v busybox)" root/bin/
-for name in sh cat echo id sleep httpd wget touch test mkdir rm; do ln -s busybox root/bin/$name; done
+for name in sh cat echo id sleep httpd wget touch test mkdir rm stat; do ln -s busybox root/bin/$name; done
 echo 'ann:x:7:8::/home/ann:/bin/sh' > root/etc/passwd; echo "$3" > root/version
+mkfifo root/data/pipe; ln root/etc/passwd root/etc/twin
 tar -C root -cf layer.tar --owner 0 --group 0 .
 printf %s "$2" | sed "s/DIGEST/$(sha256sum layer.tar | cut -c-64)/" > config.json
 echo '[{"Config": "config.json", "RepoTags": ["'$1':latest"], "Layers": ["layer.tar"]}]' > manifest.json
@@ -24,11 +25,26 @@ tar -cf ../$1.tar manifest.json config.json layer.tar; rm -r ../made"#;
 const TOOL: &str = r#"#!/bin/sh
 echo "$*" >> asked
 case $* in
-    pull*) touch pulled ;;
-    build*) [ ! -e broken ] || { echo step 2 is wrong; exit 1; } ;;
-    *inspect*dacapo-build*) sha256sum tiny.tar | cut -c-64 ;;
+    pull*) [ ! -e broken ] || { echo Trying; echo too many requests; exit 1; }; touch pulled ;;
+    build*)
+        [ ! -e broken ] || { echo step 2 is wrong; exit 1; }
+        while shift && [ $# != 0 ]; do [ "$1" != --iidfile ] || sha256sum tiny.tar | cut -c-64 > "$2"; done ;;
     *inspect*) [ -e pulled ] && sha256sum tiny.tar | cut -c-64 ;;
     save*) cp tiny.tar "$3" ;;
+esac"#;
+
+/// Like a snap it opens nothing in the cache, and its builder loads only what it is told to. With the file `legacy` it has no
+/// buildx, and with `forgetful` it loads nothing.
+const DOCKER: &str = r#"#!/bin/sh
+echo "$*" >> asked
+case $* in
+    *.cache/*) exit 1 ;;
+    build*--load*)
+        [ ! -e legacy ] || { echo unknown flag: --load; exit 125; }
+        cat >> asked; [ -e forgetful ] || echo "$*" >> loaded ;;
+    build*) [ ! -e legacy ] || echo "$*" >> loaded ;;
+    *inspect*) grep -q "tag $4 " loaded && sha256sum tiny.tar | cut -c-64 ;;
+    save*) cat tiny.tar ;;
 esac"#;
 
 pub(super) struct Project {
@@ -60,9 +76,17 @@ impl Project {
     }
 
     pub(super) fn with_tool(self) -> Self {
-        self.trial.write("podman", TOOL);
-        fs::set_permissions(self.trial.scratch.join("podman"), fs::Permissions::from_mode(0o755)).expect("can be set");
-        Self { tool: "podman", ..self }
+        self.with_script("podman", TOOL)
+    }
+
+    pub(super) fn with_docker(self) -> Self {
+        self.with_script("docker", DOCKER)
+    }
+
+    fn with_script(self, tool: &'static str, script: &str) -> Self {
+        self.trial.write(tool, script);
+        fs::set_permissions(self.trial.scratch.join(tool), fs::Permissions::from_mode(0o755)).expect("can be set");
+        Self { tool, ..self }
     }
 
     /// What the tool was asked since the last call.

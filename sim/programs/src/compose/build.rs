@@ -1,32 +1,173 @@
 //! The image that a service asks for: its `image`, or its `build` as options of a container tool.
+//!
+//! A service with `build` is always built, as by `docker compose up --build`. A build may use the image of another service, by
+//! `service:NAME` in `additional_contexts`, or by that service's `image` in its Dockerfile. That one is then built first, also if it
+//! does not run.
+
+use std::time::Duration;
 
 use super::{
-    ComposeError, Project,
+    ComposeError, Project, built,
     fields::{Field, Fields},
     service::Service,
 };
-use crate::images::{Wanted, name, tool::Build};
+use crate::images::{
+    Pull, Wanted, name,
+    tool::{Base, Build},
+};
 
-/// A service that names the image which another builds gets that build.
-pub(super) fn wanted(service: &Service, all: &[&Service], project: &mut Project) -> Result<Wanted, ComposeError> {
+/// Builds that share their bases could double with each service.
+const BUILDS_MAX: usize = 256;
+
+/// A service that names the image which another builds gets that build. `defined` also has the services that do not run.
+pub(super) fn wanted(
+    service: &Service,
+    all: &[&Service],
+    defined: &Fields,
+    project: &mut Project,
+) -> Result<Wanted, ComposeError> {
     let name = service.image.clone().unwrap_or_else(|| format!("{}-{}", project.name, service.name).to_lowercase());
     let namesakes = all.iter().copied().filter(|it| it.image.as_ref().is_some_and(|it| name::is_same(it, &name)));
-    let builder = [service].into_iter().chain(namesakes).find(|it| it.context.is_some());
-    let may_pull = service.field.fields()?.text("pull_policy")?.is_none_or(|policy| policy != "never");
-    Ok(Wanted { build: builder.map(|it| read(it, project)).transpose()?, name, may_pull })
+    let Some(builder) = [service].into_iter().chain(namesakes).find(|it| it.context.is_some()) else {
+        return Ok(Wanted { name, build: None, pull: pull(service, project)? });
+    };
+    let mut builds = Builds { defined, project, waiting: Vec::new(), count: 0 };
+    Ok(Wanted { name, build: Some(builds.with_bases(builder.name.as_str(), &builder.field)?), pull: Pull::Never })
 }
 
-fn read(service: &Service, project: &mut Project) -> Result<Build, ComposeError> {
-    let mut fields = service.field.fields()?.map("build")?;
-    let (folder, address) =
-        (service.context.clone().unwrap_or_default(), fields.text("context")?.filter(|it| is_address(it)));
+fn pull(service: &Service, project: &mut Project) -> Result<Pull, ComposeError> {
+    let mut fields = service.field.fields()?;
+    let policy = fields.text("pull_policy")?.unwrap_or_default();
+    let period = match policy.as_str() {
+        "" | "missing" | "if_not_present" | "build" => return Ok(Pull::IfMissing),
+        "never" => return Ok(Pull::Never),
+        "always" => Some(Duration::ZERO),
+        "daily" => period("1d"),
+        "weekly" => period("1w"),
+        "refresh" => period(&fields.text("pull_refresh_after")?.unwrap_or_default()),
+        other => other.strip_prefix("every_").and_then(period),
+    };
+    if period.is_none() {
+        project
+            .notes
+            .push(format!("the `pull_policy` {policy:?} of {} is unknown, and taken as `missing`", service.name));
+    }
+    Ok(period.map_or(Pull::IfMissing, Pull::After))
+}
+
+/// Reads a duration such as `1d12h`.
+fn period(text: &str) -> Option<Duration> {
+    const UNITS: [(char, u64); 5] = [('w', 604_800), ('d', 86_400), ('h', 3_600), ('m', 60), ('s', 1)];
+    let mut seconds = 0_u64;
+    for part in text.split_inclusive(char::is_alphabetic) {
+        let (count, unit) = UNITS.iter().find_map(|(letter, unit)| Some((part.strip_suffix(*letter)?, unit)))?;
+        seconds = seconds.saturating_add(unit.saturating_mul(count.parse().ok()?));
+    }
+    Some(Duration::from_secs(seconds))
+}
+
+/// Reads the builds that one image needs.
+struct Builds<'a> {
+    defined: &'a Fields,
+    project: &'a mut Project,
+    /// The services whose builds wait for the one that is read.
+    waiting: Vec<String>,
+    count: usize,
+}
+
+impl<'a> Builds<'a> {
+    fn with_bases(&mut self, service: &str, field: &Field) -> Result<Build, ComposeError> {
+        if self.waiting.iter().any(|other| other == service) {
+            let circle = self.waiting.join(", ");
+            return Err(
+                field.error(format!("waits for a circle of builds among {circle}; give one of them another base"))
+            );
+        }
+        self.count += 1;
+        if self.count > BUILDS_MAX {
+            return Err(field.error(format!("is one of more than {BUILDS_MAX} builds for one image; use fewer bases")));
+        }
+        self.waiting.push(service.to_owned());
+        let mut build = read(service, field, self.project)?;
+        let mut images = self.sources(field)?;
+        for (name, place) in pairs(&mut field.fields()?.map("build")?, "additional_contexts")? {
+            images.retain(|image| !name::is_same(image, &name));
+            let place = place.unwrap_or_default();
+            if let Some((other, field)) = self.builder_of_context(&place, field)? {
+                build.bases.push(Base { name, is_context: true, build: self.with_bases(other, field)? });
+            } else {
+                let place = if place.contains(':') { place } else { self.project.path(&place).display().to_string() };
+                build.options.push(format!("--build-context={name}={place}"));
+            }
+        }
+        for name in images {
+            if let Some((other, field)) = self.builder_of_image(&name)? {
+                build.bases.push(Base { name, is_context: false, build: self.with_bases(other, field)? });
+            }
+        }
+        if build.pulls && !build.bases.is_empty() {
+            // No registry has today's base.
+            build.pulls = false;
+            self.project.ignored.entry("build.pull".to_owned()).or_default().insert(service.to_owned());
+        }
+        self.waiting.pop();
+        Ok(build)
+    }
+
+    /// The service that builds a value of `additional_contexts`.
+    fn builder_of_context(&mut self, place: &str, user: &Field) -> Result<Option<&'a (String, Field)>, ComposeError> {
+        if let Some(image) = place.strip_prefix("docker-image://") {
+            return self.builder_of_image(image);
+        }
+        let Some(service) = place.strip_prefix("service:") else { return Ok(None) };
+        match self.builders().find(|(name, _)| name == service) {
+            None => {
+                Err(user
+                    .error(format!("has the context {place:?}, and no such service has a `build`; name one that has")))
+            }
+            found => Ok(found),
+        }
+    }
+
+    fn builder_of_image(&mut self, image: &str) -> Result<Option<&'a (String, Field)>, ComposeError> {
+        // A digest means that very image.
+        if image.contains('@') || !name::is_valid(image) {
+            return Ok(None);
+        }
+        for builder @ (service, field) in self.builders() {
+            let own = field.fields()?.text("image")?;
+            let own = own.unwrap_or_else(|| format!("{}-{service}", self.project.name).to_lowercase());
+            // One that begins with its own name adds to a published image, which keeps that name.
+            if name::is_same(&own, image) && !self.sources(field)?.iter().any(|it| name::is_same(it, image)) {
+                return Ok(Some(builder));
+            }
+        }
+        Ok(None)
+    }
+
+    fn builders(&self) -> impl Iterator<Item = &'a (String, Field)> + use<'a> {
+        self.defined.0.iter().filter(|(_, field)| field.fields().is_ok_and(|mut it| it.take("build").is_some()))
+    }
+
+    /// The images and contexts that the Dockerfile of a service names.
+    fn sources(&mut self, field: &Field) -> Result<Vec<String>, ComposeError> {
+        let folder = self.project.path(&field.fields()?.map("build")?.text("context")?.unwrap_or_default());
+        Ok(built::stage(field, &folder, self.project)?.into_iter().flat_map(|stage| stage.sources).collect())
+    }
+}
+
+/// Reads all of a build but its further contexts.
+fn read(service: &str, field: &Field, project: &mut Project) -> Result<Build, ComposeError> {
+    let mut fields = field.fields()?.map("build")?;
+    fields.pass_over(&["additional_contexts"]);
+    let context = fields.text("context")?.unwrap_or_default();
+    let (folder, address) = (project.path(&context), Some(context).filter(|it| is_address(it)));
     let (inline, file, mut options) = (fields.text("dockerfile_inline")?, fields.text("dockerfile")?, Vec::new());
     if address.is_some() {
         options.extend(file.map(|file| format!("--file={file}")));
     } else if inline.is_none() {
         let path = super::normal(&folder.join(file.as_deref().unwrap_or("Dockerfile")));
         options.extend(file.map(|_| format!("--file={}", path.display())));
-        project.files.push(path);
     }
     for key in ["target", "network"] {
         options.extend(fields.text(key)?.filter(|it| !it.is_empty()).map(|value| format!("--{key}={value}")));
@@ -35,11 +176,10 @@ fn read(service: &Service, project: &mut Project) -> Result<Build, ComposeError>
         let value = value.or_else(|| project.variables.get(&name).cloned());
         options.extend(value.map(|value| format!("--build-arg={name}={value}")));
     }
-    for (name, place) in pairs(&mut fields, "additional_contexts")? {
-        let place = place.unwrap_or_default();
-        let place = if place.contains(':') { place } else { project.path(&place).display().to_string() };
-        options.push(format!("--build-context={name}={place}"));
+    if fields.read("no_cache", Field::flag)? == Some(true) {
+        options.push("--no-cache".to_owned());
     }
+    let pulls = fields.read("pull", Field::flag)? == Some(true);
     for (name, key) in pairs(&mut fields, "ssh")? {
         options.push(format!(
             "--ssh={name}{}",
@@ -52,9 +192,16 @@ fn read(service: &Service, project: &mut Project) -> Result<Build, ComposeError>
     }
     // The other keys are about caches, labels and the builder's own limits.
     for (key, _) in fields.0.iter().filter(|(key, _)| !key.starts_with("x-")) {
-        project.ignored.entry(format!("build.{key}")).or_default().insert(service.name.to_string());
+        project.ignored.entry(format!("build.{key}")).or_default().insert(service.to_owned());
     }
-    Ok(Build { context: address.unwrap_or_else(|| folder.display().to_string()), inline, options, variables })
+    Ok(Build {
+        context: address.unwrap_or_else(|| folder.display().to_string()),
+        inline,
+        options,
+        variables,
+        pulls,
+        bases: Vec::new(),
+    })
 }
 
 fn is_address(context: &str) -> bool {
@@ -87,4 +234,23 @@ fn secret(item: &Field, variables: &mut Vec<(String, String)>, project: &Project
         format!("env={variable}")
     };
     Ok(format!("--secret=id={},{source}", long.text("target")?.unwrap_or(name)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::dockerfile::Stage, *};
+
+    #[test]
+    fn a_period_may_have_several_units() {
+        assert_eq!(["1w1d2m", "12", "h"].map(period), [Some(Duration::from_secs(691_320)), None, None]);
+    }
+
+    #[test]
+    fn a_build_needs_the_images_of_the_stages_that_it_uses() {
+        let text = "ARG BASE=a\nFROM $BASE\nFROM b AS b\nFROM unused AS other\nFROM b\n\
+                    COPY --from=0 / /\nRUN --mount=type=bind,from=c,target=/c cat --from=nothing";
+        let sources = |target| Vec::from_iter(Stage::read(text, target, &[].into()).unwrap().sources);
+        assert_eq!(sources(None), ["a", "b", "c"]);
+        assert_eq!(sources(Some("other")), ["unused"]);
+    }
 }

@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{ComposeError, Project, dockerfile::Stage, normal, service::Service};
+use super::{ComposeError, Project, dockerfile::Stage, fields::Field, normal, service::Service};
 use crate::root::MountSource;
 
 /// Variables that say how the image has installed its programs. A `_` at the end stands for any rest.
@@ -30,7 +30,7 @@ impl Built {
     pub(super) fn of(service: &Service, words: &[String], project: &mut Project) -> Result<Self, ComposeError> {
         let Some(context) = service.context.as_deref().filter(|it| it.is_dir()) else { return Ok(Self::default()) };
         let files = project.files.len();
-        let image = Image { service, context, stage: stage(service, context, project)?.unwrap_or_default() };
+        let image = Image { service, context, stage: stage(&service.field, context, project)?.unwrap_or_default() };
         let directory = image.directory(words).unwrap_or_else(|why| {
             project.notes.push(format!("{} starts in its build context, not in {why}", service.name));
             context.to_owned()
@@ -62,8 +62,8 @@ impl Built {
 }
 
 /// None without a Dockerfile, which an installed command does not need.
-fn stage(service: &Service, context: &Path, project: &mut Project) -> Result<Option<Stage>, ComposeError> {
-    let build = &service.field.to_json()["build"];
+pub(super) fn stage(service: &Field, context: &Path, project: &mut Project) -> Result<Option<Stage>, ComposeError> {
+    let build = &service.to_json()["build"];
     let given = build["args"].as_object().into_iter().flatten().filter_map(|(name, value)| {
         Some((name.clone(), value.as_str().map(str::to_owned).or_else(|| project.variables.get(name).cloned())?))
     });

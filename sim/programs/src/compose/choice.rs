@@ -1,7 +1,8 @@
 //! What each service runs: its image, or an installed program.
 //!
 //! A file that can do without images does so, unless they are asked for. Once one service needs its image, the services with a
-//! stand-in run theirs too, where those can be had.
+//! stand-in run theirs too, where those can be had. What runs in the place of an image that failed to come is a *substitute*, with
+//! which no strict campaign passes.
 
 use std::{fmt::Write as _, sync::Arc};
 
@@ -26,6 +27,8 @@ use crate::{
 pub(super) struct Chosen {
     /// What each service runs.
     pub(super) lines: Vec<String>,
+    /// A sentence for each substitute.
+    pub(super) substitutes: Vec<String>,
     pub(super) places: Places,
 }
 
@@ -58,9 +61,10 @@ fn has_image(service: &Service) -> bool {
     service.image.is_some() || service.context.is_some()
 }
 
-/// Makes a program of each service. `ours` is the file's `x-dacapo`.
+/// Makes a program of each service. `defined` and `ours` are the file's `services` and `x-dacapo`.
 pub(super) fn programs(
     services: &[&Service],
+    defined: &Fields,
     ours: &mut Fields,
     options: &ComposeOptions,
     project: &mut Project,
@@ -71,19 +75,23 @@ pub(super) fn programs(
     let are_used = !places.archives.is_empty() || !otherwise.iter().all(|it| it.runs());
     let mut finder = Finder { options, places: &places, sources: None, known: Vec::new() };
     let (mut programs, mut lines, mut missing) = (Vec::new(), Vec::new(), Vec::new());
+    let mut substitutes = Vec::new();
     for (&service, otherwise) in services.iter().zip(otherwise) {
         let is_wanted = match &options.pins {
             Some(pins) => pins.contains_key(service.name.as_str()) || !otherwise.runs(),
             None => are_asked_for && has_image(service) || are_used && otherwise != Otherwise::Command,
         };
-        let wanted = is_wanted.then(|| build::wanted(service, services, project)).transpose()?;
+        let wanted = is_wanted.then(|| build::wanted(service, services, defined, project)).transpose()?;
         // Other systems simulate nothing, and need no image for that.
         if is_wanted && (options.is_outline || cfg!(not(target_os = "linux"))) {
             programs.push(container::outline(service, project));
             continue;
         }
         match wanted.map(|wanted| (finder.find(service, &wanted), wanted)) {
-            Some((Ok(Found { image, origin }), _)) => {
+            Some((Ok(Found { image, origin, failed_pull }), Wanted { name, .. })) => {
+                if let Some(why) = failed_pull {
+                    substitutes.push(substitute(service, &format!("an earlier {name}"), &why));
+                }
                 programs.push(container::program(service, Arc::clone(&image), project)?);
                 lines.push(format!(
                     "{} runs the image {} ({:.12}), {origin}",
@@ -101,9 +109,7 @@ pub(super) fn programs(
                 continue;
             }
             Some((Err(Lack::Missing(why)), Wanted { name, .. })) => {
-                project
-                    .notes
-                    .push(format!("the image {name} is not there: {}", why.lines().next().unwrap_or_default()));
+                substitutes.push(substitute(service, &format!("an installed stand-in for {name}"), &why));
             }
             None => {}
         }
@@ -121,7 +127,19 @@ pub(super) fn programs(
         }));
     }
     first_start::choose(services, &mut programs, project)?;
-    Ok((programs, Chosen { lines, places }))
+    project.notes.extend(substitutes.iter().cloned());
+    Ok((programs, Chosen { lines, substitutes, places }))
+}
+
+/// Says in one line what a service runs, and why. A tool gives its reason last, after its progress.
+fn substitute(service: &Service, what: &str, why: &str) -> String {
+    let mut lines = why.lines().map(|line| line.trim_start_matches([' ', '|'])).filter(|line| !line.is_empty());
+    let failure = lines.next().unwrap_or_default();
+    let reason = lines.next_back().map(|reason| format!(" ({reason})")).unwrap_or_default();
+    format!(
+        "{} runs {what}, since {failure}{reason}; let the container tool get the image, or name an archive that has it",
+        service.name
+    )
 }
 
 fn places(ours: &mut Fields, options: &ComposeOptions, project: &Project) -> Result<Places, ComposeError> {

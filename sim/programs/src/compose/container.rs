@@ -69,7 +69,7 @@ pub(super) fn program(service: &Service, image: Arc<Image>, project: &mut Projec
     }
     let volumes: Vec<PathBuf> = settings.volumes.iter().map(|it| inside(it)).collect();
     (spec.root, spec.image) = (Some(image.root.clone()), Some(image));
-    for key in ["group_add", "pull_policy"] {
+    for key in ["group_add", "pull_policy", "pull_refresh_after"] {
         project.ignored.entry(key.to_owned()).or_default().remove(service.name.as_str());
     }
     project.ignored.retain(|_, services| !services.is_empty());

@@ -1,8 +1,8 @@
-//! What a Dockerfile plainly says of the stage that is built: its variables, its working directory, and what it copies.
+//! What a Dockerfile plainly says of the stage that is built: its variables, its working directory, what it copies, and from where.
 //! Nothing is known of base images, and nothing is run.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     iter::Peekable,
     path::{Path, PathBuf},
     str::Chars,
@@ -27,6 +27,8 @@ pub(super) struct Stage {
     pub(super) directory: Option<PathBuf>,
     /// Paths in the context, each with where it is copied to.
     pub(super) copies: Vec<(PathBuf, PathBuf)>,
+    /// What it begins with, copies from or mounts. In the end these are images and contexts, also those of the stages that it needs.
+    pub(super) sources: BTreeSet<String>,
 }
 
 impl Stage {
@@ -42,7 +44,8 @@ impl Stage {
             let (verb, rest) = (verb.to_ascii_uppercase(), rest.trim());
             if verb == "FROM" {
                 let mut words = global.words(rest, escape, true).into_iter().filter(|word| !word.starts_with("--"));
-                let base = words.next().and_then(|name| named(&stages, &name)).unwrap_or_default();
+                let from = words.next().unwrap_or_default();
+                let base = named(&stages, &from).unwrap_or_else(|| Self { sources: [from].into(), ..Self::default() });
                 stages.push(Self { name: words.nth(1).unwrap_or(UNKNOWN.to_owned()), ..base });
             } else if let Some(stage) = stages.last_mut() {
                 stage.obey(&verb, rest, escape, [given, &global.arguments]);
@@ -50,7 +53,26 @@ impl Stage {
                 global.obey(&verb, rest, escape, [given, given]);
             }
         }
-        target.map_or_else(|| stages.last().cloned(), |target| named(&stages, target))
+        let built = target.map_or_else(|| stages.last().cloned(), |target| named(&stages, target))?;
+        Some(Self { sources: built.outer_sources(&stages), ..built })
+    }
+
+    /// Replaces the stages among its sources with what those need.
+    fn outer_sources(&self, stages: &[Self]) -> BTreeSet<String> {
+        let (mut left, mut seen, mut outer) = (Vec::from_iter(&self.sources), BTreeSet::new(), BTreeSet::new());
+        while let Some(source) = left.pop() {
+            if !seen.insert(source) {
+                continue;
+            }
+            let numbered = source.parse().ok().and_then(|n: usize| stages.get(n));
+            let stage = numbered.or_else(|| stages.iter().find(|it| it.name.eq_ignore_ascii_case(source)));
+            left.extend(stage.into_iter().flat_map(|stage| &stage.sources));
+            // A stage may be named after the image that it begins with.
+            if stage.is_none_or(|stage| stage.sources.contains(source)) {
+                outer.insert(source.clone());
+            }
+        }
+        outer
     }
 
     /// Its variables; without a value if that depends on the base image.
@@ -60,6 +82,10 @@ impl Stage {
 
     fn obey(&mut self, verb: &str, rest: &str, escape: char, [given, global]: [&Values; 2]) {
         let words = self.words(rest, escape, true);
+        for option in words.iter().map_while(|word| word.strip_prefix("--")) {
+            let mut parts = option.trim_start_matches("mount=").split(',');
+            self.sources.extend(parts.find_map(|part| part.strip_prefix("from=")).map(str::to_owned));
+        }
         let pair = |word: &String| word.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
         match (verb, rest.split_once(char::is_whitespace)) {
             ("ARG", _) => {

@@ -162,7 +162,8 @@ impl Compose {
         let tester = test::service(&test, &mut services, &mut project)?.filter(|_| options.pins.is_none());
         let services = project.services(&services, &clients)?;
         let all: Vec<&Service> = services.iter().chain(&tester).collect();
-        let (mut programs, chosen) = choice::programs(&all, &mut ours, options, &mut project)?;
+        let (mut programs, chosen) =
+            choice::programs(&all, &whole.fields()?.map("services")?, &mut ours, options, &mut project)?;
         let mut own = programs.split_off(services.len());
         sharing::join(tester.as_slice(), &mut own, &mut project)?;
         let test = test.run_by(own.pop());

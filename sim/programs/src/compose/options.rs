@@ -75,6 +75,12 @@ impl Compose {
         &self.chosen.lines
     }
 
+    /// A sentence for each service that runs something else, because its image failed to come.
+    #[doc(hidden)]
+    pub fn substitutes(&self) -> &[String] {
+        &self.chosen.substitutes
+    }
+
     /// The images of its services.
     #[doc(hidden)]
     pub fn images(&self) -> BTreeMap<String, ImagePin> {

@@ -1,7 +1,8 @@
 //! The index of an unpacked image: owner, mode and time of each file, by the number that is its real time of modification.
+//! The library's [`lower`](dacapo_preload::files::lower) describes the format.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fs::{self, File, Metadata},
     io,
     os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _},
@@ -11,7 +12,7 @@ use std::{
 use dacapo_preload::{
     abi::S_IFMT,
     files::{
-        lower::{Entry, FIRST_SECOND},
+        lower::{Entry, FIRST_SECOND, FIRST_SHARED},
         owners::real_mode,
     },
 };
@@ -20,18 +21,27 @@ use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, utimensat};
 use super::owners::Owner;
 use crate::root::{Attributes, Root, below};
 
-/// The first entry. It changes with the format.
-const HEADER: Entry = [u32::from_le_bytes(*b"indx"), 1, 0, 0];
+/// The first entry begins with this and the version of the format. Version 1 has no shared files.
+const MAGIC: u32 = u32::from_le_bytes(*b"indx");
+const VERSION: u32 = 2;
 
 impl Root {
     /// Numbers the files, makes them accessible, and writes the index. A file without attributes is root's. Afterwards folder
     /// and index may be moved, or copied with their times.
-    pub(crate) fn seal(&self, attributes: impl Fn(&Path) -> Option<Attributes>) -> io::Result<()> {
-        let (mut entries, mut left, mut linked) = (vec![HEADER], vec![PathBuf::from("/")], BTreeSet::new());
+    ///
+    /// Other images may have the real files of `shared` too. All must give such a file the same place and attributes.
+    pub(crate) fn seal(
+        &self,
+        shared: &BTreeMap<PathBuf, usize>,
+        attributes: impl Fn(&Path) -> Option<Attributes>,
+    ) -> io::Result<()> {
+        let (mut entries, mut left, mut linked) = (vec![Entry::default()], vec![PathBuf::from("/")], BTreeSet::new());
+        let mut places = vec![Entry::default(); shared.values().max().map_or(0, |last| last + 1)];
         while let Some(path) = left.pop() {
             let real = below(&self.folder, &path);
             let found = real.symlink_metadata()?;
-            if !found.is_dir() && found.nlink() > 1 && !linked.insert(found.ino()) {
+            let place = shared.get(&path).copied();
+            if place.is_none() && !found.is_dir() && found.nlink() > 1 && !linked.insert(found.ino()) {
                 continue;
             }
             let mode = if found.is_dir() { 0o755 } else { found.mode() };
@@ -43,27 +53,45 @@ impl Root {
             if found.is_dir() {
                 left.extend(super::names_in(&real)?.into_iter().map(|name| path.join(name)));
             }
-            let time = Timespec { tv_sec: FIRST_SECOND + entries.len() as i64, tv_nsec: 0 };
+            let mark = place.map_or(entries.len() as u32, |place| FIRST_SHARED + place as u32);
+            let time = Timespec { tv_sec: FIRST_SECOND + i64::from(mark), tv_nsec: 0 };
             let times = Timestamps { last_access: time, last_modification: time };
             utimensat(CWD, &real, &times, AtFlags::SYMLINK_NOFOLLOW)?;
+            if let Some(place) = place {
+                let [number, names, ..] = &mut places[place];
+                *names += 1;
+                if *names > 1 {
+                    continue;
+                }
+                *number = entries.len() as u32;
+            }
             entries.push([told.user, told.group, mode, told.modified.clamp(0, u32::MAX.into()) as u32]);
         }
+        entries[0] = [MAGIC, VERSION, entries.len() as u32, 0];
+        entries.extend(places);
         fs::write(&self.index, bytes(entries.as_flattened()))
     }
 
-    /// Whether it was sealed by this version, and has kept its times.
+    /// Whether it was sealed in a known format, and has kept its times.
     pub(crate) fn is_sealed(&self) -> bool {
-        self.entry(0).is_ok_and(|first| first == HEADER)
+        matches!(self.entry(0), Ok([MAGIC, 1..=VERSION, ..]))
             && self.folder.metadata().is_ok_and(|top| top.mtime() == FIRST_SECOND + 1)
     }
 
     /// Returns the owner and the time of one of its files.
     pub(super) fn told(&self, real: &Metadata) -> io::Result<(Owner, i64)> {
-        let origin = (real.mtime() - FIRST_SECOND) as u32;
-        let [user, group, mode, modified] = self.entry(origin).map_err(|_| {
-            io::Error::other(format!("{} has changed since it was unpacked; remove it", self.folder.display()))
-        })?;
+        let changed =
+            |_| io::Error::other(format!("{} has changed since it was unpacked; remove it", self.folder.display()));
+        let origin = self.number((real.mtime() - FIRST_SECOND) as u32).map_err(changed)?;
+        let [user, group, mode, modified] = self.entry(origin).map_err(changed)?;
         Ok((Owner { user, group, mode, origin }, modified.into()))
+    }
+
+    /// Returns the number of the file whose real time has this mark.
+    fn number(&self, mark: u32) -> io::Result<u32> {
+        let Some(place) = mark.checked_sub(FIRST_SHARED) else { return Ok(mark) };
+        let [_, _, first_place, _] = self.entry(0)?;
+        self.entry(first_place.saturating_add(place)).map(|[number, ..]| number)
     }
 
     fn entry(&self, number: u32) -> io::Result<Entry> {

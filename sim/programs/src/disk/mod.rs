@@ -13,6 +13,7 @@ mod losses;
 mod names;
 mod originals;
 mod owners;
+mod pipes;
 mod real;
 mod saved;
 mod setup;
@@ -38,7 +39,7 @@ use std::{
 
 use dacapo_disk::{Cut, Inode};
 use dacapo_preload::{
-    abi::{S_IFDIR, S_IFLNK, S_IFMT, S_IFREG},
+    abi::{S_IFDIR, S_IFIFO, S_IFLNK, S_IFMT, S_IFREG},
     files::{
         journal::{DURABLE, EVERYTHING, MAPPED, Record, What},
         machine::{self, JOURNAL, STATE},
@@ -285,6 +286,7 @@ impl Disk {
             }
             match mode & S_IFMT {
                 S_IFDIR => fs::create_dir(&real)?,
+                S_IFIFO => real::make_pipe(&real)?,
                 S_IFLNK => symlink(OsStr::from_bytes(bytes), &real)?,
                 _ => sparse::write(&real, bytes)?,
             }
@@ -296,7 +298,7 @@ impl Disk {
             if let Some((_, tree)) = &mut self.journal {
                 let named = Record { mode, ..Record::of(What::Name, file.0, DURABLE) };
                 tree.apply(&named, whole.as_os_str().as_bytes(), self.seed);
-                if mode & S_IFMT != S_IFDIR {
+                if !matches!(mode & S_IFMT, S_IFDIR | S_IFIFO) {
                     tree.apply(&Record::of(What::Write, file.0, 0), bytes, self.seed);
                     tree.apply(&Record::of(What::Sync, file.0, 0), &[], self.seed);
                 }

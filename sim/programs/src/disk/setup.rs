@@ -87,6 +87,7 @@ impl<'a> Setup<'a> {
         if self.is_saved {
             return Ok(());
         }
+        self.give(&image.folder, |it| it.view.put_pipes(it.disk, image, &host.mounts))?;
         for (path, source) in &host.copies {
             self.give(source, |it| it.new_name(path).and_then(|path| it.copy_bind(source, &path)))?;
         }

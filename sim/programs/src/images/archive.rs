@@ -13,9 +13,10 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
     config::{Config, digest, or_default},
+    json,
+    limits::Limits,
     store::{Scratch, Store},
     streams::{Compression, HEADER_BYTES_MAX, Watched, decompressed, spend},
-    unpack::Limits,
 };
 use crate::root::normal;
 
@@ -107,14 +108,16 @@ pub(super) fn read(path: &Path, mut scratch: Option<Scratch>, store: &Store) -> 
         _ => return Err(io::Error::other(format!("it has neither {DOCKER_INDEX} nor {OCI_INDEX}"))),
     };
     check_count(listed.len())?;
-    let packed =
-        |listed: Listed| Ok(Packed { config: archive.json(&listed.config)?, archive: Rc::clone(&archive), listed });
+    let packed = |listed: Listed| {
+        let config = Config::read(archive.bytes(&listed.config)?).map_err(|error| malformed(&listed.config, &error))?;
+        Ok(Packed { config, archive: Rc::clone(&archive), listed })
+    };
     listed.into_iter().map(packed).collect()
 }
 
 impl Archive {
     pub(super) fn open(&self, name: &Path) -> io::Result<Take<File>> {
-        let missing = || io::Error::other(format!("it has no file {}", name.display()));
+        let missing = || io::Error::new(io::ErrorKind::NotFound, format!("it has no file {}", name.display()));
         let (path, offset, length) = if let Some(members) = &self.members {
             let (offset, length) = members.get(&plain(name)).ok_or_else(missing)?;
             (self.path.clone(), *offset, *length)
@@ -130,7 +133,7 @@ impl Archive {
     }
 
     /// Reads a small file. One that is named by a digest has to fit that.
-    pub(super) fn bytes(&self, name: &Path) -> io::Result<Vec<u8>> {
+    fn bytes(&self, name: &Path) -> io::Result<Vec<u8>> {
         let (mut file, mut bytes) = (self.open(name)?, Vec::new());
         if file.limit() > JSON_BYTES_MAX {
             return Err(io::Error::other(format!("its {} has more than 4 MiB", name.display())));
@@ -144,8 +147,7 @@ impl Archive {
     }
 
     fn json<T: DeserializeOwned>(&self, name: &Path) -> io::Result<T> {
-        serde_json::from_slice(&self.bytes(name)?)
-            .map_err(|error| io::Error::other(format!("{}: {error}", name.display())))
+        json::read(&self.bytes(name)?).map_err(|error| malformed(name, &error))
     }
 
     fn of_layout(&self) -> io::Result<Vec<Listed>> {
@@ -167,6 +169,10 @@ impl Archive {
         }
         Ok(found)
     }
+}
+
+fn malformed(name: &Path, error: &serde_json::Error) -> io::Error {
+    io::Error::other(format!("{}: {error}", name.display()))
 }
 
 fn check_count(manifests: usize) -> io::Result<()> {

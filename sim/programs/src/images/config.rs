@@ -9,17 +9,16 @@ use sha2::{Digest as _, Sha256};
 /// The part of the file that decides a run. Tools rewrite the rest, such as history and dates.
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Config {
-    #[serde(flatten)]
-    pub(super) platform: Platform,
+    #[serde(default, deserialize_with = "or_default")]
+    os: String,
+    #[serde(default, deserialize_with = "or_default")]
+    architecture: String,
     #[serde(default, rename = "config", deserialize_with = "or_default")]
     pub(super) settings: Settings,
     pub(super) rootfs: Layers,
-}
-
-#[derive(Debug, Clone, Deserialize)]
-pub(super) struct Platform {
-    os: String,
-    architecture: String,
+    /// The whole file.
+    #[serde(skip)]
+    pub(super) text: Vec<u8>,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -33,9 +32,9 @@ pub(super) struct Layers {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(crate) struct Settings {
-    #[serde(deserialize_with = "or_default")]
+    #[serde(deserialize_with = "words")]
     pub(crate) entrypoint: Vec<String>,
-    #[serde(deserialize_with = "or_default")]
+    #[serde(deserialize_with = "words")]
     pub(crate) cmd: Vec<String>,
     #[serde(deserialize_with = "or_default")]
     pub(crate) env: Vec<String>,
@@ -60,18 +59,29 @@ pub(crate) struct HealthCheck {
 }
 
 impl Config {
+    pub(super) fn read(text: Vec<u8>) -> serde_json::Result<Self> {
+        super::json::read(&text).map(|config| Self { text, ..config })
+    }
+
+    /// Returns the reading of its file that has this pin. Version 0.2 has dropped keys in another case, and its plans pin that.
+    pub(super) fn as_pinned(&self, pin: &ImagePin) -> Option<Self> {
+        let exact = serde_json::from_slice(&self.text).map(|exact| Self { text: self.text.clone(), ..exact });
+        [self.clone()].into_iter().chain(exact).find(|config| pin.difference(&config.pin("")).is_none())
+    }
+
     pub(super) fn pin(&self, name: &str) -> ImagePin {
         let mut pin = ImagePin::default();
-        (pin.name, pin.platform) = (name.to_owned(), self.platform.name());
+        (pin.name, pin.platform) = (name.to_owned(), self.platform());
         pin.layers = digest(self.rootfs.diff_ids.join(" ").as_bytes());
         pin.settings = digest(&serde_json::to_vec(&self.settings).expect("settings are plain data"));
         pin
     }
-}
 
-impl Platform {
-    pub(super) fn name(&self) -> String {
-        format!("{}/{}", self.os, self.architecture)
+    /// As in Docker, a part that is left out is that of this machine.
+    pub(super) fn platform(&self) -> String {
+        let (os, architecture) = own_platform().split_once('/').unwrap_or_default();
+        let os = if self.os.is_empty() { os } else { &self.os };
+        format!("{os}/{}", if self.architecture.is_empty() { architecture } else { &self.architecture })
     }
 }
 
@@ -87,6 +97,14 @@ pub(super) fn digest(bytes: &[u8]) -> String {
 /// Go writes `null` for what is empty.
 pub(super) fn or_default<'de, D: Deserializer<'de>, T: Default + Deserialize<'de>>(from: D) -> Result<T, D::Error> {
     Option::deserialize(from).map(Option::unwrap_or_default)
+}
+
+/// Docker takes a text for a list of one.
+fn words<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String>, D::Error> {
+    match serde_json::Value::deserialize(from)? {
+        serde_json::Value::String(word) => Ok(vec![word]),
+        other => or_default(other).map_err(serde::de::Error::custom),
+    }
 }
 
 #[expect(clippy::zero_sized_map_values, reason = "Go writes a set as an object")]

@@ -30,8 +30,8 @@ fn add(image: &Packed, folder: &Path) -> io::Result<Listed> {
     let file = |digest: &str, ending: &str| {
         PathBuf::from(digest.trim_start_matches("sha256:").replace(|c: char| !c.is_ascii_hexdigit(), "") + ending)
     };
-    let text = image.archive.bytes(&image.listed.config)?;
-    let config = file(&digest(&text), ".json");
+    let text = &image.config.text;
+    let config = file(&digest(text), ".json");
     fs::write(folder.join(&config), text)?;
     let layers: Vec<PathBuf> = image.config.rootfs.diff_ids.iter().map(|id| file(id, ".layer")).collect();
     for (from, to) in image.listed.layers.iter().zip(&layers).filter(|(_, to)| !folder.join(to).exists()) {

@@ -5,14 +5,19 @@
 //! | `sources` | finds an image by its name, its build or its content |
 //! | `tool` | docker, podman and buildah |
 //! | `archive`, `export` | read and write archives |
-//! | `name`, `config` | names; settings, and the digests that pin an image |
-//! | `unpack`, `streams` | layers as one folder, within limits |
-//! | `store` | the cache |
+//! | `name`, `config`, `json` | names; settings, and the digests that pin an image |
+//! | `layer`, `streams`, `limits` | unpack one layer |
+//! | `tree` | layers as one folder |
+//! | `store`, `eviction` | the cache, and what leaves it |
 //! | `users` | an image's users and groups |
 
 mod archive;
 mod config;
+mod eviction;
 mod export;
+mod json;
+mod layer;
+mod limits;
 pub(crate) mod name;
 mod sources;
 mod store;
@@ -20,7 +25,7 @@ mod streams;
 #[cfg(test)]
 mod tests;
 pub(crate) mod tool;
-mod unpack;
+mod tree;
 pub(crate) mod users;
 
 use std::{
@@ -34,7 +39,7 @@ use dacapo_harness::plan::ImagePin;
 
 pub(crate) use self::{
     config::Settings,
-    sources::{Found, Lack, Places, Sources, Wanted},
+    sources::{Found, Lack, Places, Pull, Sources, Wanted},
     store::key,
 };
 use crate::{program::Program, root::Root};
@@ -61,7 +66,7 @@ pub(crate) fn pins(programs: &[Program]) -> BTreeMap<String, ImagePin> {
 #[doc(hidden)]
 pub fn container_tool() -> Result<&'static str, String> {
     let [chosen, path] = [tool::VARIABLE, "PATH"].map(|name| std::env::var(name).ok().filter(|it| !it.is_empty()));
-    tool::Tool::find(chosen.as_deref(), &path.unwrap_or_default()).map(|tool| tool.name)
+    tool::Tool::find(chosen.as_deref(), &path.unwrap_or_default()).map(|tool| tool.name())
 }
 
 /// Says what takes time. A test does not capture it, so nobody waits in silence.

@@ -18,7 +18,7 @@ pub(crate) fn is_same(one: &str, other: &str) -> bool {
 }
 
 /// Whether a tool would take it for a name, and not for an option.
-pub(super) fn is_valid(name: &str) -> bool {
+pub(crate) fn is_valid(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_alphanumeric())
         && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-/:@".contains(c))
 }

@@ -1,10 +1,12 @@
 //! Finds images: in the cache, in the archives that the user has named, and then with a container tool.
 
 use std::{
-    cell::OnceCell,
+    cell::{OnceCell, RefCell},
     fs, io,
+    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use dacapo_core::{digest::digest_of, readable::readable};
@@ -38,7 +40,16 @@ pub(crate) struct Places {
 pub(crate) struct Wanted {
     pub(crate) name: String,
     pub(crate) build: Option<Build>,
-    pub(crate) may_pull: bool,
+    pub(crate) pull: Pull,
+}
+
+/// When an image is pulled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pull {
+    Never,
+    IfMissing,
+    /// It is also pulled if the last pull is at least so long ago.
+    After(Duration),
 }
 
 #[derive(Debug, Clone)]
@@ -46,6 +57,8 @@ pub(crate) struct Found {
     pub(crate) image: Arc<Image>,
     /// Such as `from podman`.
     pub(crate) origin: String,
+    /// Why a pull that was due has failed. The image is then the one that the tool had before.
+    pub(crate) failed_pull: Option<String>,
 }
 
 /// Why there is no image.
@@ -64,11 +77,19 @@ pub(crate) struct Sources {
     /// Each with the archive that has it.
     packed: OnceCell<Result<Vec<(PathBuf, Packed)>, String>>,
     tool: OnceCell<Result<Tool, String>>,
+    /// What was built, each with its id.
+    built: RefCell<Vec<(Build, String)>>,
 }
 
 impl Sources {
     pub(crate) fn new(places: Places) -> io::Result<Self> {
-        Ok(Self { places, store: Store::of_user()?, packed: OnceCell::new(), tool: OnceCell::new() })
+        Ok(Self {
+            places,
+            store: Store::of_user()?,
+            packed: OnceCell::new(),
+            tool: OnceCell::new(),
+            built: RefCell::default(),
+        })
     }
 
     /// The image that has this name now, or that is built now.
@@ -77,50 +98,40 @@ impl Sources {
         if !name::is_valid(name) {
             return Err(Lack::Broken(format!("{name:?} is no name of an image; use one such as postgres:17")));
         }
-        if let Some((path, packed)) = self.in_archives(name)? {
+        if let Some((path, image)) = self.unpacked_from_archives(name)? {
             let caveat = match wanted.build {
                 Some(_) => ", not built",
                 None if name.contains('@') => ", by its name alone",
                 None => "",
             };
-            return Ok(Found {
-                image: self.unpack(packed, name)?.into(),
-                origin: format!("from {}{caveat}", path.display()),
-            });
+            let origin = format!("from {}{caveat}", path.display());
+            return Ok(Found { image: image.into(), origin, failed_pull: None });
         }
         let tool = self.tool()?;
-        let references = if let Some(build) = &wanted.build {
-            // The user's own tags stay as they are, and builds that run at once do not take each other's.
-            let tag = format!(
-                "localhost/dacapo-build:{:016x}",
-                digest_of(0, &(&build.context, &build.inline, &build.options))
-            );
-            tell(&format!("building {name} with {}", tool.name));
-            tool.build(build, &tag, &self.store.scratch().map_err(|error| self.unusable(name, &error))?.folder)
-                .map_err(Lack::Broken)?;
-            tool.references(&tag)
-        } else {
-            fetch(tool, name, wanted.may_pull)?
+        let Fetched { references, failed_pull } = match &wanted.build {
+            Some(build) => Fetched { references: vec![self.build(tool, build, name)?], failed_pull: None },
+            None => self.fetch(tool, name, wanted.pull)?,
         };
-        let references = references.ok_or_else(|| Lack::Missing(format!("{} does not have {name}", tool.name)))?;
         let id = &references[0];
-        let mut image =
-            self.store.with_id(id, name).map_or_else(|| self.unpack(&self.saved(tool, id, name)?, name), Ok)?;
-        store::note_id(&image, id);
+        let mut image = match self.store.with_id(id, name) {
+            Some(image) => image,
+            None => self.unpack(&self.saved(tool, id, name)?, name, Some(id))?,
+        };
         image.pin.references = references;
         let how = if wanted.build.is_some() { "built by" } else { "from" };
-        Ok(Found { image: image.into(), origin: format!("{how} {}", tool.name) })
+        Ok(Found { image: image.into(), origin: format!("{how} {}", tool.name()), failed_pull })
     }
 
     /// The image with this content, whatever it is called now.
     pub(crate) fn pinned(&self, pin: &ImagePin) -> Result<Found, Lack> {
         check_platform(&pin.name, &pin.platform)?;
-        let mut image = self.store.get(pin).map_or_else(|| self.unpack(&self.with_content(pin)?, &pin.name), Ok)?;
+        let mut image =
+            self.store.get(pin).map_or_else(|| self.unpack(&self.with_content(pin)?, &pin.name, None), Ok)?;
         image.pin.clone_from(pin);
-        Ok(Found { image: image.into(), origin: "as the plan pins it".to_owned() })
+        Ok(Found { image: image.into(), origin: "as the plan pins it".to_owned(), failed_pull: None })
     }
 
-    /// Writes these images into a folder. The cache has no layers, so they come from where they came before.
+    /// Writes these images into a folder. The cache has no tar files, so they come from where they came before.
     pub(crate) fn export<'a>(&self, pins: impl Iterator<Item = &'a ImagePin>, folder: &Path) -> io::Result<()> {
         let mut pins: Vec<_> = pins.collect();
         pins.sort_by_key(|pin| store::key(pin));
@@ -148,22 +159,82 @@ impl Sources {
             .collect()
     }
 
+    /// Builds an image after its bases, each once. Returns its id.
+    fn build(&self, tool: &Tool, build: &Build, name: &str) -> Result<String, Lack> {
+        if let Some((_, id)) = self.built.borrow().iter().find(|(other, _)| other == build) {
+            return Ok(id.clone());
+        }
+        for base in &build.bases {
+            let id = self.build(tool, &base.build, &base.name)?;
+            if !base.is_context {
+                // Compose does so too. Not every builder can be told in another way what a name means.
+                tool.tag(&id, &base.name).map_err(Lack::Broken)?;
+            }
+        }
+        tell(&format!("building {name} with {}", tool.name()));
+        let scratch = self.store.scratch().map_err(|error| self.unusable(name, &error))?;
+        let id = tool.build(build, &scratch.folder).map_err(Lack::Broken)?;
+        self.built.borrow_mut().push((build.clone(), id.clone()));
+        Ok(id)
+    }
+
+    /// Asks the tool for an image, and has it pulled if that is due.
+    fn fetch(&self, tool: &Tool, name: &str, pull: Pull) -> Result<Fetched, Lack> {
+        let (mut references, mut failed_pull, whole) = (tool.references(name), None, name::whole(name));
+        let is_due = match pull {
+            Pull::Never => false,
+            Pull::After(period) if references.is_some() && !name::is_of_content(name) => {
+                self.store.since_pull(&whole).is_none_or(|age| age >= period)
+            }
+            Pull::IfMissing | Pull::After(_) => references.is_none(),
+        };
+        if is_due {
+            failed_pull = tool.pull(name).err();
+            if failed_pull.is_none() {
+                self.store.note_pull(&whole);
+                references = tool.references(&whole);
+            }
+        }
+        match references {
+            Some(references) => Ok(Fetched { references, failed_pull }),
+            None => Err(Lack::Missing(failed_pull.unwrap_or_else(|| format!("{} does not have {name}", tool.name())))),
+        }
+    }
+
+    /// The image of this name with its archive. Archives that are unchanged are not opened, since they may be compressed.
+    fn unpacked_from_archives(&self, name: &str) -> Result<Option<(PathBuf, Image)>, Lack> {
+        let paths: Vec<PathBuf> = self.places.archives.iter().flat_map(|path| archives_at(path)).collect();
+        let stamps: Option<Vec<u64>> = paths.iter().map(|path| stamp_of_file(path)).collect();
+        let id = |path: &Path| Some(format!("{:016x}", digest_of(0, &(stamps.as_ref()?, path, name))));
+        for path in paths {
+            if let Some(image) = id(&path).and_then(|id| self.store.with_id(&id, name)) {
+                return Ok(Some((path, image)));
+            }
+        }
+        let Some((path, packed)) = self.in_archives(name)? else { return Ok(None) };
+        Ok(Some((path.clone(), self.unpack(packed, name, id(path).as_deref())?)))
+    }
+
     fn with_content(&self, pin: &ImagePin) -> Result<Packed, Lack> {
-        let difference = |packed: &Packed| pin.difference(&packed.config.pin(""));
-        if let Some((_, packed)) = self.packed()?.iter().find(|(_, packed)| difference(packed).is_none()) {
-            return Ok(packed.clone());
+        let difference = |packed: &Packed| pin.difference(&packed.config.pin("")).unwrap_or_default();
+        let as_pinned = |packed: &Packed| Some(Packed { config: packed.config.as_pinned(pin)?, ..packed.clone() });
+        if let Some(packed) = self.packed()?.iter().find_map(|(_, packed)| as_pinned(packed)) {
+            return Ok(packed);
         }
         let mut why = "no archive and no container tool has it".to_owned();
         for reference in pin.references.iter().filter(|it| name::is_of_content(it)) {
             let Ok(tool) = self.tool() else { break };
-            if let Ok(Some(references)) = fetch(tool, reference, reference.contains('@')) {
+            let pull = if reference.contains('@') { Pull::IfMissing } else { Pull::Never };
+            if let Ok(Fetched { references, .. }) = self.fetch(tool, reference, pull) {
                 let packed = self.saved(tool, &references[0], &pin.name)?;
-                let Some(other) = difference(&packed) else { return Ok(packed) };
-                why = format!("the one that {} gives has {other}", tool.name);
+                if let Some(packed) = as_pinned(&packed) {
+                    return Ok(packed);
+                }
+                why = format!("the one that {} gives has {}", tool.name(), difference(&packed));
             }
         }
         if let Some((path, packed)) = self.in_archives(&pin.name)? {
-            why = format!("the one in {} has {}", path.display(), difference(packed).unwrap_or_default());
+            why = format!("the one in {} has {}", path.display(), difference(packed));
         }
         Err(Lack::Missing(why))
     }
@@ -177,7 +248,7 @@ impl Sources {
             tags.iter().any(|it| name::is_same(it, wanted) || name::is_same(&format!("{own}:{it}"), wanted))
                 || tags.is_empty() && name::is_same(own, wanted)
         };
-        Ok(self.packed()?.iter().filter(has_name).min_by_key(|(_, it)| it.config.platform.name() != own_platform()))
+        Ok(self.packed()?.iter().filter(has_name).min_by_key(|(_, it)| it.config.platform() != own_platform()))
     }
 
     fn packed(&self) -> Result<&[(PathBuf, Packed)], Lack> {
@@ -204,18 +275,18 @@ impl Sources {
     }
 
     fn saved(&self, tool: &Tool, id: &str, name: &str) -> Result<Packed, Lack> {
-        tell(&format!("reading {name} from {}", tool.name));
+        tell(&format!("reading {name} from {}", tool.name()));
         let scratch = self.store.scratch().map_err(|error| self.unusable(name, &error))?;
         let file = scratch.folder.join("saved.tar");
         tool.save(id, &file).map_err(Lack::Broken)?;
         let all = archive::read(&file, Some(scratch), &self.store).map_err(|error| self.unusable(name, &error))?;
-        let best = all.into_iter().min_by_key(|it| it.config.platform.name() != own_platform());
+        let best = all.into_iter().min_by_key(|it| it.config.platform() != own_platform());
         best.ok_or_else(|| self.unusable(name, &io::Error::other("its archive has no image")))
     }
 
-    fn unpack(&self, packed: &Packed, name: &str) -> Result<Image, Lack> {
-        check_platform(name, &packed.config.platform.name())?;
-        self.store.put(packed, name).map_err(|error| self.unusable(name, &error))
+    fn unpack(&self, packed: &Packed, name: &str, id: Option<&str>) -> Result<Image, Lack> {
+        check_platform(name, &packed.config.platform())?;
+        self.store.put(packed, name, id).map_err(|error| self.unusable(name, &error))
     }
 
     fn unusable(&self, name: &str, error: &io::Error) -> Lack {
@@ -223,20 +294,27 @@ impl Sources {
             io::ErrorKind::FileTooLarge => "use a smaller image".to_owned(),
             io::ErrorKind::InvalidFilename => "give its files shorter names".to_owned(),
             _ if error.raw_os_error().is_some() => {
-                format!("check {}, or set XDG_CACHE_HOME to another directory", self.store.folder.display())
+                format!("check or delete {}, or set XDG_CACHE_HOME to another directory", self.store.folder.display())
             }
+            // The store of containerd can have an image without the files that it came in.
+            io::ErrorKind::NotFound => "remove it from the container tool, and pull or build it again".to_owned(),
             _ => "save or build it again".to_owned(),
         };
         Lack::Broken(readable(&format!("cannot unpack {name}: {error}; {advice}")).to_string())
     }
 }
 
-/// The references of an image, which is pulled if the tool lacks it.
-fn fetch(tool: &Tool, name: &str, may_pull: bool) -> Result<Option<Vec<String>>, Lack> {
-    match tool.references(name) {
-        None if may_pull => tool.pull(name).map(|()| tool.references(&name::whole(name))).map_err(Lack::Missing),
-        known => Ok(known),
-    }
+/// What a tool has of an image.
+struct Fetched {
+    /// Its id comes first.
+    references: Vec<String>,
+    failed_pull: Option<String>,
+}
+
+/// A digest that changes whenever the file does. A folder has none.
+fn stamp_of_file(path: &Path) -> Option<u64> {
+    let file = path.metadata().ok().filter(fs::Metadata::is_file)?;
+    Some(digest_of(0, &(file.dev(), file.ino(), file.len(), file.ctime(), file.ctime_nsec())))
 }
 
 fn check_platform(name: &str, platform: &str) -> Result<(), Lack> {

@@ -29,6 +29,9 @@ impl Compression {
         Ok(match source.fill_buf()? {
             [0x1f, 0x8b, ..] => Self::Gzip,
             [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Self::Zstd,
+            [0xfd, b'7', b'z', b'X', b'Z', 0, ..] | [b'B', b'Z', b'h', _, b'1', b'A', b'Y', b'&', ..] => {
+                return Err(io::Error::other("it is compressed with xz or bzip2, and only gzip and zstd are read"));
+            }
             _ => Self::None,
         })
     }

@@ -3,6 +3,7 @@
 use std::{
     fs,
     io::{self, Write as _},
+    os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
 };
 
@@ -14,10 +15,13 @@ use tar::{Builder, EntryType, Header};
 
 use super::{
     Image, archive,
-    config::{digest, own_platform},
-    export, name,
-    store::Store,
-    unpack::{Limits, Tree},
+    config::{Config, digest, own_platform},
+    export,
+    layer::Layer,
+    limits::{Budget, Limits},
+    name,
+    store::{Store, key, root_in},
+    tree::Tree,
     users,
 };
 
@@ -56,11 +60,38 @@ fn listing(folder: &Path) -> Vec<String> {
 }
 
 fn unpacked(scratch: &Scratch, layers: &[Vec<u8>], limits: Limits) -> io::Result<Vec<String>> {
-    let root = scratch.join("root");
-    let _ = fs::remove_dir_all(&root);
-    let mut tree = Tree::new(&root, limits)?;
-    layers.iter().try_for_each(|layer| tree.add(&mut &layer[..], &digest(layer)))?;
-    Ok(listing(&root))
+    let root = root_in(scratch.path());
+    let _ = fs::remove_dir_all(&root.folder);
+    let (mut tree, mut budget) = (Tree::new(limits), Budget::new(limits));
+    for layer in layers {
+        let folder = crate::cache::new_folder(scratch.path(), "layer")?;
+        tree.add(&Layer::unpack(&mut &layer[..], &digest(layer), &folder, &mut budget)?)?;
+    }
+    tree.write(&root)?;
+    Ok(listing(&root.folder))
+}
+
+/// A folder in the form of `docker save`, whose layers have their places as names.
+fn saved(folder: PathBuf, layers: &[&[&str]]) -> PathBuf {
+    fs::create_dir_all(&folder).unwrap();
+    let (mut names, mut digests) = (Vec::new(), Vec::new());
+    for (n, entries) in layers.iter().enumerate() {
+        fs::write(folder.join(n.to_string()), layer(entries)).unwrap();
+        names.push(n.to_string());
+        digests.push(digest(&layer(entries)));
+    }
+    fs::write(folder.join("config"), json!({ "rootfs": { "diff_ids": digests } }).to_string()).unwrap();
+    fs::write(folder.join("manifest.json"), json!([{ "Config": "config", "Layers": names }]).to_string()).unwrap();
+    folder
+}
+
+/// A child of another test may have inherited a lock for a moment. So this first waits until the cache and these roots are free.
+fn trim(store: &Store, unused: &[&Path]) {
+    for folder in unused.iter().filter_map(|root| root.parent()).chain([store.folder.as_path()]) {
+        let file = fs::File::open(folder).unwrap();
+        file.lock().and_then(|()| file.unlock()).unwrap();
+    }
+    store.trim();
 }
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {
@@ -93,7 +124,7 @@ fn store(scratch: &Scratch, name: &str, bytes_max: u64) -> Store {
 }
 
 fn put(store: &Store, archive: &Path) -> io::Result<Image> {
-    store.put(&archive::read(archive, None, store)?[0], "tiny")
+    store.put(&archive::read(archive, None, store)?[0], "tiny", None)
 }
 
 #[test]
@@ -146,6 +177,7 @@ fn no_name_link_or_whiteout_reaches_outside_the_folder() {
         let found = unpacked(&scratch, &layers, Limits::USUAL).map_or_else(|it| it.to_string(), |it| it.join(" "));
         assert_eq!((found.as_str(), listing(&scratch.join("out"))), (expected, vec!["own=mine".to_owned()]));
     }
+    fs::create_dir_all(scratch.join("root")).unwrap();
     fs::write(scratch.join("root/manifest.json"), r#"[{"Config": "../out/own", "Layers": []}]"#).unwrap();
     let refused = put(&store(&scratch, "cache", 0), &scratch.join("root")).unwrap_err();
     assert_eq!(refused.to_string(), "it has no file ../out/own");
@@ -229,6 +261,63 @@ fn beyond_its_bound_the_cache_loses_the_oldest_images_that_are_not_in_use() {
     used.lock_shared().unwrap();
     store.trim();
     assert_eq!(crate::cache::folders(&store.folder), ["fresh", "used"].map(|name| store.folder.join(name)));
+}
+
+#[test]
+fn an_edit_needs_only_its_layer_and_the_earlier_build_keeps_only_its_own() {
+    let scratch = Scratch::new("images-edit");
+    let (mut store, base) = (store(&scratch, "cache", u64::MAX), &["lib/big=1", "lib/gone=1"][..]);
+    let first = put(&store, &saved(scratch.join("first"), &[base, &["app=1"]])).unwrap();
+    let edited = saved(scratch.join("second"), &[base, &["app=2", "lib/.wh.gone="]]);
+    fs::remove_file(edited.join("0")).unwrap();
+    let second = put(&store, &edited).unwrap();
+    let inode = |image: &Image| image.root.folder.join("lib/big").metadata().unwrap().ino();
+    assert_eq!(inode(&first), inode(&second));
+
+    let (pin, root) = (first.pin.clone(), first.root.folder.clone());
+    fs::File::open(root.parent().unwrap()).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    trim(&store, &[]);
+    assert!(root.exists(), "it is in use");
+    drop(first);
+    trim(&store, &[&root]);
+    assert!(!root.exists());
+    fs::create_dir_all(root.join("app/of a killed process")).unwrap();
+    assert_eq!(listing(&store.get(&pin).unwrap().root.folder), ["app=1", "lib/big=1", "lib/gone=1"]);
+
+    store.bytes_max = 0;
+    trim(&store, &[&root]);
+    assert_eq!(crate::cache::folders(&store.folder).len(), 3, "the second image and its two layers");
+    assert_eq!(listing(&second.root.folder), ["app=2", "lib/big=1"]);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_plan_of_version_0_2_finds_its_image_in_that_cache_and_as_it_was_read() {
+    let scratch = Scratch::new("images-former");
+    let (store, text) = (store(&scratch, "cache", u64::MAX), r#"{"config": {"env": ["A=1"]}, "rootfs": {}}"#);
+    let pin = serde_json::from_str::<Config>(text).unwrap().pin("tiny");
+    let entry = store.folder.join(format!("{}-0000000001", key(&pin)));
+    let root = root_in(&entry);
+    fs::create_dir_all(&root.folder).unwrap();
+    root.seal(&std::collections::BTreeMap::new(), |_| None).unwrap();
+    fs::write(&root.index, b"indx\x01\0\0\0\0\0\0\0\0\0\0\0").unwrap();
+    fs::write(entry.join("config.json"), text).unwrap();
+    let image = store.get(&pin).unwrap();
+    assert_eq!((image.root, image.settings.env), (root, Vec::new()));
+}
+
+#[test]
+fn settings_and_layers_are_read_as_leniently_as_by_docker() {
+    let text = r#"{"Config": {"cmd": "a", "healthcheck": {"TEST": ["NONE"]}, "volumes": {"/Data": {}}}, "RootFS": {}}"#;
+    let config = Config::read(text.into()).unwrap();
+    assert_eq!(config.platform(), own_platform());
+    let settings = config.settings;
+    assert_eq!([settings.cmd, settings.healthcheck.test, settings.volumes], [["a"], ["NONE"], ["/Data"]]);
+
+    let scratch = Scratch::new("images-padding");
+    let cut_at = |end: usize| unpacked(&scratch, &[layer(&["a=123"])[..end].to_vec()], Limits::USUAL);
+    assert_eq!(cut_at(515).unwrap(), ["a=123"]);
+    assert_eq!(cut_at(514).unwrap_err().to_string(), "its layer 1 ends inside a file");
 }
 
 #[test]

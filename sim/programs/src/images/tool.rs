@@ -1,20 +1,27 @@
 //! The user's docker, podman or buildah. It pulls, builds and saves images, and never runs a service.
+//!
+//! * A tool is known by what it says of itself, since podman is often installed as `docker`.
+//! * The id of a build never comes from a tag that an earlier build may have left.
+//! * Docker gets no path in the cache, which its snap cannot open. It reads and writes through pipes.
 
 use std::{
     collections::VecDeque,
-    io::{self, BufRead as _, BufReader, IsTerminal as _},
+    fs::{self, File},
+    hash::{BuildHasher as _, RandomState},
+    io::{self, BufRead as _, BufReader, IsTerminal as _, Read, Write as _},
     path::{Path, PathBuf},
     process::{Command, Stdio},
+    thread,
 };
 
-use dacapo_core::readable::readable;
+use dacapo_core::{digest::digest_of, readable::readable};
 
 use super::{name, tell};
 
 /// Names the one tool to use, or `none`.
 pub(crate) const VARIABLE: &str = "DACAPO_CONTAINER_TOOL";
 
-const NAMES: [&str; 3] = ["docker", "podman", "buildah"];
+const COMMANDS: [&str; 4] = ["docker", "podman", "buildah", "podman-remote"];
 
 /// So many of its last lines are shown if a tool fails.
 const LINES_MAX: usize = 20;
@@ -30,115 +37,291 @@ pub(crate) struct Build {
     pub(crate) options: Vec<String>,
     /// The values of secrets, which may come from `.env`.
     pub(crate) variables: Vec<(String, String)>,
+    /// The images that it begins with are pulled, even if the tool has them.
+    pub(crate) pulls: bool,
+    pub(crate) bases: Vec<Base>,
+}
+
+/// The image of another service that a build uses. It is built first.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Base {
+    /// What the Dockerfile calls it.
+    pub(crate) name: String,
+    /// That is a name of `additional_contexts`, and not of an image.
+    pub(crate) is_context: bool,
+    pub(crate) build: Build,
+}
+
+impl Build {
+    /// The name under which the tool keeps its latest result. It is none of the user's, nor of another checkout.
+    fn tag(&self) -> String {
+        let own = digest_of(0, &(&self.context, &self.inline, &self.options));
+        let whole = self.bases.iter().fold(own, |digest, base| digest_of(digest, &(&base.name, base.build.tag())));
+        format!("localhost/dacapo-build:{whole:016x}")
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Docker,
+    Podman,
+    Buildah,
+}
+
+impl Kind {
+    /// Judges by what `version` has printed about the client. Docker's client may have podman as its server.
+    fn of(version: &str, file: &Path) -> Self {
+        let client = version.split("\nServer").next().unwrap_or_default().trim_start();
+        if client.contains("Image Spec:") {
+            Self::Buildah
+        } else if client.contains("Podman Engine") || client.starts_with("Version:") || file.ends_with("podman") {
+            Self::Podman
+        } else {
+            Self::Docker
+        }
+    }
+}
+
+/// What goes through the pipes of a command, besides its messages.
+#[derive(Clone, Copy)]
+enum Piped<'a> {
+    Nothing,
+    Input(&'a str),
+    Output(&'a Path),
 }
 
 #[derive(Debug)]
 pub(super) struct Tool {
-    pub(super) name: &'static str,
+    kind: Kind,
     file: PathBuf,
 }
 
 impl Tool {
     /// The first that is installed and works. The error says why there is none.
     pub(super) fn find(chosen: Option<&str>, path: &str) -> Result<Self, String> {
-        let mut why = match chosen {
-            None => "no docker, podman or buildah is in PATH".to_owned(),
-            Some("none") => format!("{VARIABLE} is none"),
-            Some(name) if NAMES.contains(&name) => format!("{VARIABLE} is {name}, which is not in PATH"),
-            Some(other) => format!("{VARIABLE} is {other:?}, and not docker, podman, buildah or none"),
+        let (commands, mut why) = match chosen {
+            None => (COMMANDS.to_vec(), "no docker, podman or buildah is in PATH".to_owned()),
+            Some("none") => return Err(format!("{VARIABLE} is none")),
+            Some(command) => (vec![command], format!("{VARIABLE} is {}, which is not in PATH", readable(command))),
         };
-        for name in NAMES.into_iter().filter(|name| chosen.is_none_or(|chosen| chosen == *name)) {
-            let mut files = std::env::split_paths(path).map(|folder| folder.join(name));
+        for command in commands {
+            let mut files = std::env::split_paths(path).map(|folder| folder.join(command));
             let Some(file) = files.find(|file| file.is_absolute() && file.is_file()) else { continue };
-            let tool = Self { name, file };
             // Docker's client fails at this if no engine runs.
-            match tool.ask(&["version"]) {
-                Ok(_) => return Ok(tool),
-                Err(said) => why = format!("{name} does not work ({said})"),
+            match ask(&file, &["version"]) {
+                Ok(version) => return Ok(Self { kind: Kind::of(&version, &file), file }),
+                Err(said) => why = format!("{command} does not work ({said})"),
             }
         }
         Err(why)
     }
 
+    pub(super) fn name(&self) -> &'static str {
+        match self.kind {
+            Kind::Docker => "docker",
+            Kind::Podman => "podman",
+            Kind::Buildah => "buildah",
+        }
+    }
+
     /// The id of an image that it has, and then the digests by which that can be pulled.
     pub(super) fn references(&self, image: &str) -> Option<Vec<String>> {
-        let said = self.ask(&if self.name == "buildah" {
+        let words = if self.kind == Kind::Buildah {
             ["inspect", "--type=image", "--format={{.FromImageID}}", image]
         } else {
             ["image", "inspect", "--format={{.Id}}{{range .RepoDigests}} {{.}}{{end}}", image]
-        });
+        };
+        let said = ask(&self.file, &words).ok()?;
         let is_useful = |it: &&str| name::is_of_content(it) && !it.starts_with("localhost/");
-        Some(said.ok()?.split_whitespace().filter(is_useful).map(str::to_owned).collect::<Vec<_>>())
-            .filter(|it| !it.is_empty())
+        let references: Vec<_> = said.split_whitespace().filter(is_useful).map(str::to_owned).collect();
+        (!references.is_empty()).then_some(references)
     }
 
     pub(super) fn pull(&self, image: &str) -> Result<(), String> {
-        tell(&format!("pulling {image} with {}", self.name));
-        self.run(&["pull", &name::whole(image)], &[], true)
+        tell(&format!("pulling {image} with {}", self.name()));
+        let mut command = self.command("pull");
+        if self.kind == Kind::Buildah {
+            // By default it is content with the image that it has.
+            command.arg("--policy=always");
+        }
+        command.arg(name::whole(image));
+        self.run(command, Piped::Nothing)
     }
 
-    pub(super) fn build(&self, build: &Build, tag: &str, scratch: &Path) -> Result<(), String> {
-        let mut words = vec!["build", "--tag", tag];
-        if self.name != "docker" {
-            // The format of OCI has no health checks, and buildah caches no steps by default.
-            words.extend(["--format=docker", "--layers"]);
+    pub(super) fn tag(&self, id: &str, name: &str) -> Result<(), String> {
+        ask(&self.file, &["tag", id, name])
+            .map(drop)
+            .map_err(|said| format!("`{} tag` has failed: {said}", self.name()))
+    }
+
+    /// Builds an image whose bases were built, and returns its id.
+    pub(super) fn build(&self, build: &Build, scratch: &Path) -> Result<String, String> {
+        let (mut needed, mut optional) = (build.options.clone(), Vec::new());
+        for base in &build.bases {
+            // The name of an image also has a tag, but a campaign in another checkout may move that.
+            let options = if base.is_context { &mut needed } else { &mut optional };
+            options.push(format!("--build-context={}=docker-image://{}", base.name, base.build.tag()));
         }
-        let file = scratch.join("Dockerfile").display().to_string();
-        if let Some(text) = &build.inline {
-            std::fs::write(&file, text).map_err(|error| format!("cannot write {file}: {error}"))?;
-            words.extend(["--file", &file]);
+        if self.kind == Kind::Docker {
+            // A builder in a container otherwise keeps its result to itself.
+            optional.push("--load".to_owned());
         }
-        words.extend(build.options.iter().chain([&build.context]).map(String::as_str));
-        self.run(&words, &build.variables, true)
+        let attempt = |options: &[String]| {
+            let mut command = self.command("build");
+            command.args(["--tag", &build.tag()]).args(options).envs(build.variables.iter().cloned());
+            match self.kind {
+                Kind::Docker => self.build_with_docker(command, build),
+                Kind::Podman | Kind::Buildah => self.build_with_buildah(command, build, scratch),
+            }
+        };
+        let id = match attempt(&[needed.as_slice(), &optional].concat()) {
+            // Docker without buildx refuses both, and needs neither.
+            Err(said) if optional.iter().any(|option| is_refused(option, &said)) => attempt(&needed),
+            result => result,
+        };
+        id?.ok_or_else(|| format!("`{} build` has left no image; use a builder that can load its result", self.name()))
     }
 
     pub(super) fn save(&self, id: &str, file: &Path) -> Result<(), String> {
-        if self.name == "buildah" {
-            self.run(&["push", id, &format!("docker-archive:{}", file.display())], &[], false)
-        } else {
-            self.run(&["save", "--output", &file.to_string_lossy(), id], &[], false)
-        }
-    }
-
-    /// What it prints, or the first line of its error.
-    fn ask(&self, words: &[&str]) -> Result<String, String> {
-        let output =
-            Command::new(&self.file).args(words).stdin(Stdio::null()).output().map_err(|error| error.to_string())?;
-        if output.status.success() {
-            return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
-        }
-        Err(readable(String::from_utf8_lossy(&output.stderr).trim().lines().next().unwrap_or_default()).to_string())
-    }
-
-    /// Runs what may take minutes. With `shows`, a person at a terminal sees its lines meanwhile.
-    fn run(&self, words: &[&str], variables: &[(String, String)], shows: bool) -> Result<(), String> {
-        let mut last = VecDeque::new();
-        let mut run = || {
-            let (output, input) = io::pipe()?;
-            let mut child = Command::new(&self.file)
-                .args(words)
-                .stdin(Stdio::null())
-                .envs(variables.iter().cloned())
-                .stdout(input.try_clone()?)
-                .stderr(input)
-                .spawn()?;
-            for line in BufReader::new(output).split(b'\n').map_while(Result::ok) {
-                let line = format!("  | {}", readable(String::from_utf8_lossy(&line).trim_end()));
-                if shows && io::stderr().is_terminal() {
-                    tell(&line);
-                }
-                last.truncate(LINES_MAX - 1);
-                last.push_front(line);
-            }
-            child.wait()
+        let mut command = self.command(if self.kind == Kind::Buildah { "push" } else { "save" });
+        match self.kind {
+            Kind::Docker => command.arg(id),
+            Kind::Podman => command.arg("--output").arg(file).args(["--quiet", id]),
+            Kind::Buildah => command.args(["--quiet", id, &format!("docker-archive:{}", file.display())]),
         };
-        match run() {
-            Ok(status) if status.success() => Ok(()),
-            Ok(_) => Err(last
-                .iter()
-                .rev()
-                .fold(format!("`{} {}` has failed", self.name, words[0]), |all, line| all + "\n" + line)),
-            Err(error) => Err(format!("cannot start {}: {error}", self.file.display())),
+        self.run(command, if self.kind == Kind::Docker { Piped::Output(file) } else { Piped::Nothing })
+    }
+
+    /// With the store of containerd, `--iidfile` may hold an id that the engine does not know. So the result gets a further tag
+    /// that no other build has, for a moment.
+    fn build_with_docker(&self, mut command: Command, build: &Build) -> Result<Option<String>, String> {
+        let unique = format!("{}-{:016x}", build.tag(), RandomState::new().hash_one(std::process::id()));
+        command.args(["--tag", &unique]).args(build.pulls.then_some("--pull"));
+        // An attestation has the time of the build, and would give an unchanged image a new id.
+        command.env("BUILDX_NO_DEFAULT_ATTESTATIONS", "1");
+        if !build.bases.is_empty() {
+            // Only the engine's own builder sees the engine's images. It has the name of the context.
+            let context = ask(&self.file, &["context", "show"]).unwrap_or_else(|_| "default".to_owned());
+            command.env("BUILDX_BUILDER", context.trim());
+        }
+        command.args(build.inline.as_ref().map(|_| "--file=-")).arg(&build.context);
+        self.run(command, build.inline.as_deref().map_or(Piped::Nothing, Piped::Input))?;
+        let id = self.references(&unique).and_then(|references| references.into_iter().next());
+        // If a build that ran at the same time has taken the other tag, the image would go with this one.
+        if self.references(&build.tag()).is_some_and(|latest| latest.first() == id.as_ref()) {
+            let _ = ask(&self.file, &["rmi", &unique]);
+        }
+        Ok(id)
+    }
+
+    /// Podman builds with the code of buildah.
+    fn build_with_buildah(
+        &self,
+        mut command: Command,
+        build: &Build,
+        scratch: &Path,
+    ) -> Result<Option<String>, String> {
+        let (id_file, dockerfile) = (scratch.join("id"), scratch.join("Dockerfile"));
+        // The format of OCI has no health checks, and buildah caches no steps by default.
+        command.args(["--format=docker", "--layers", "--iidfile"]).arg(&id_file);
+        if let Some(text) = &build.inline {
+            fs::write(&dockerfile, text).map_err(|error| format!("cannot write {}: {error}", dockerfile.display()))?;
+            command.arg("--file").arg(dockerfile);
+        }
+        command.args(build.pulls.then_some("--pull-always")).arg(&build.context);
+        self.run(command, Piped::Nothing)?;
+        let written = fs::read_to_string(id_file).unwrap_or_default();
+        let id = written.trim().trim_start_matches("sha256:");
+        Ok(name::is_of_content(id).then(|| id.to_owned()))
+    }
+
+    fn command(&self, verb: &str) -> Command {
+        let mut command = Command::new(&self.file);
+        command.arg(verb);
+        command
+    }
+
+    /// Runs what may take minutes. The error has its last lines.
+    fn run(&self, command: Command, piped: Piped<'_>) -> Result<(), String> {
+        let called = format!("`{} {}`", self.name(), command.get_args().next().unwrap_or_default().display());
+        match run(command, piped) {
+            Ok(None) => Ok(()),
+            Ok(Some(lines)) => Err(format!("{called} has failed{lines}")),
+            Err(error) => Err(format!("cannot run {called}: {error}")),
+        }
+    }
+}
+
+/// Whether the tool says that it does not know this option. A step of the build would not begin a line with that.
+fn is_refused(option: &str, said: &str) -> bool {
+    let refusal = format!("unknown flag: {}", option.split('=').next().unwrap_or(option));
+    said.lines().any(|line| line.trim_start_matches([' ', '|']).trim_start_matches("Error: ") == refusal)
+}
+
+/// What a tool prints, or the first line of its error.
+fn ask(file: &Path, words: &[&str]) -> Result<String, String> {
+    let output = Command::new(file).args(words).stdin(Stdio::null()).output().map_err(|error| error.to_string())?;
+    if output.status.success() {
+        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+    }
+    Err(readable(String::from_utf8_lossy(&output.stderr).trim().lines().next().unwrap_or_default()).to_string())
+}
+
+/// Returns the last lines of a command if it has failed.
+fn run(mut command: Command, piped: Piped<'_>) -> io::Result<Option<String>> {
+    let (messages, writer) = io::pipe()?;
+    command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
+    let mut child = match piped {
+        Piped::Nothing => command.spawn()?,
+        Piped::Input(_) => command.stdin(Stdio::piped()).spawn()?,
+        Piped::Output(_) => command.stdout(Stdio::piped()).spawn()?,
+    };
+    // It holds the writing end of the messages.
+    drop(command);
+    thread::scope(|scope| {
+        let lines = scope.spawn(|| last_lines(messages));
+        let mut kept = Ok(0);
+        if let (Piped::Input(text), Some(mut input)) = (piped, child.stdin.take()) {
+            // A tool that ends early says why.
+            let _ = input.write_all(text.as_bytes());
+        }
+        if let (Piped::Output(path), Some(mut output)) = (piped, child.stdout.take()) {
+            kept = File::create(path).and_then(|mut file| io::copy(&mut output, &mut file));
+            kept = kept.map_err(|error| io::Error::other(format!("cannot write {}: {error}", path.display())));
+        }
+        let status = child.wait()?;
+        kept?;
+        Ok(lines.join().ok().filter(|_| !status.success()))
+    })
+}
+
+/// Each begins with a line break. A person at a terminal sees all lines meanwhile.
+fn last_lines(messages: impl Read) -> String {
+    let mut last = VecDeque::new();
+    for line in BufReader::new(messages).split(b'\n').map_while(Result::ok) {
+        let line = format!("  | {}", readable(String::from_utf8_lossy(&line).trim_end()));
+        if io::stderr().is_terminal() {
+            tell(&line);
+        }
+        last.truncate(LINES_MAX - 1);
+        last.push_front(format!("\n{line}"));
+    }
+    last.into_iter().rev().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tool_is_known_by_its_client_and_not_by_its_name() {
+        for (version, kind) in [
+            ("Client:       Podman Engine\nVersion:      4.3.1\n", Kind::Podman),
+            ("Version:      3.4.4\nAPI Version:  3.4.4\n", Kind::Podman),
+            ("Version:         1.28.2\nImage Spec:      1.0.2\n", Kind::Buildah),
+            ("Client:\n Version: 27.0.1\n\nServer: linux/amd64\n Podman Engine:\n", Kind::Docker),
+        ] {
+            assert_eq!(Kind::of(version, "/usr/bin/docker".as_ref()), kind, "{version}");
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::Simulation;
-use crate::{compose::pins_in, images};
+use crate::{CheckError, Checked, compose::pins_in, images};
 
 impl Simulation {
     /// Reads its compose files again if its test is one of their services.
@@ -17,7 +17,17 @@ impl Simulation {
         self.programs.retain(|program| program.spec.is_bus);
         self.programs.splice(..0, compose.programs().iter().cloned());
         self.test = self.test.with_lists_of(compose.test());
+        self.substitutes = compose.substitutes().to_vec();
         self
+    }
+
+    /// A strict check does not pass with something else in the place of an image.
+    pub(super) fn judge_substitutes(&self, checked: Checked) -> Result<Checked, CheckError> {
+        let is_strict = self.details.strict_folders;
+        if is_strict && !self.substitutes.is_empty() {
+            return Err(CheckError::Inconclusive { missed: self.substitutes.clone(), seeds: checked.seeds.len() });
+        }
+        Ok(checked)
     }
 
     /// Names the images that are not those with which a saved plan was found.

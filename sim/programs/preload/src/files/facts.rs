@@ -63,6 +63,7 @@ fn tell(status: &mut Status, place: Option<&Place>, set: impl FnOnce(Option<Time
     if place.is_some_and(|place| place.found == Found::Own) || marks::number(status).is_some() {
         marks::told(status, set);
     } else if let Some((_, changed)) = lower::entry(status) {
+        status.set_links(lower::links(status));
         marks::tell_of_image(status, changed);
     } else if lower::is_image() || process.is_some() {
         [status.read, status.changed, status.touched] = [made_up::CHANGED; 3];

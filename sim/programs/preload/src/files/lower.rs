@@ -2,6 +2,10 @@
 //!
 //! The real time of modification of each file of an image is its number in the image's index, which has what programs are
 //! told. So nothing depends on who has unpacked the image, or on which file system.
+//!
+//! Images with a common layer share its real files, though each numbers them in its own way. The time of such a file is its place
+//! in a second table, which has its number and how many names it has in this image. The third word of the index says at which
+//! entry that table begins.
 
 use super::{
     owners::Owner,
@@ -18,6 +22,10 @@ use crate::{
 
 /// The real time of the file with the number 0, in seconds. No file that the kernel makes is as old.
 pub const FIRST_SECOND: i64 = 1 << 28;
+
+/// The first shared file has the time of this number. No image has as many files.
+#[doc(hidden)]
+pub const FIRST_SHARED: u32 = 1 << 24;
 
 /// An entry of the index: user, group, type with permissions, and the time of modification in seconds. The first is no file's.
 pub type Entry = [u32; 4];
@@ -78,9 +86,27 @@ pub(super) fn open() {
 
 /// Returns the owner and the time of the file with this real status, if it is the image's.
 pub(super) fn entry(status: &Status) -> Option<(Owner, abi::Timespec)> {
-    let origin = u32::try_from(status.changed.seconds.checked_sub(FIRST_SECOND)?).ok()?;
+    let origin = match shared(status) {
+        Some([number, ..]) => number,
+        None => mark(status)?,
+    };
     let [user, group, mode, seconds] = *INDEX.get().get(origin as usize)?;
     Some((Owner { user, group, mode, origin }, abi::Timespec { seconds: seconds.into(), nanoseconds: 0 }))
+}
+
+/// Returns how many names the file with this real status has. Those in other images do not count.
+pub(super) fn links(status: &Status) -> u32 {
+    shared(status).map_or(status.links(), |[_, names, ..]| names)
+}
+
+fn shared(status: &Status) -> Option<Entry> {
+    let (index, place) = (INDEX.get(), mark(status)?.checked_sub(FIRST_SHARED)?);
+    let [_, _, first_place, _] = *index.first()?;
+    index.get(first_place as usize + place as usize).copied()
+}
+
+fn mark(status: &Status) -> Option<u32> {
+    u32::try_from(status.changed.seconds.checked_sub(FIRST_SECOND)?).ok()
 }
 
 /// Whether no part of a path is a link in the image. A host may have put a folder in the place of one, and the kernel would

@@ -111,7 +111,7 @@ pub(super) fn create(file: u32, real: &CStr, folder: &[u8], mode: u32) {
 pub(super) fn copy(file: u32, status: &Status) {
     if let Some(((owner, _), entry)) = lower::entry(status).zip(entry(file)) {
         // The other names of a file still lead to the image's.
-        let is_same = status.is(abi::S_IFDIR) || status.links() == 1;
+        let is_same = status.is(abi::S_IFDIR) || lower::links(status) == 1;
         entry.set(Owner { origin: if is_same { owner.origin } else { 0 }, ..owner });
     }
 }

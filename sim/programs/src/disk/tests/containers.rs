@@ -47,7 +47,7 @@ impl Image {
         }
         fs::write(folder.join("etc/passwd"), "root:x:0:0::/:/bin/sh\napp:x:70:70::/:/bin/sh\n").unwrap();
         let root = Root { index: folder.with_extension("index"), folder };
-        root.seal(|path| {
+        root.seal(&std::collections::BTreeMap::new(), |path| {
             let (user, mode) = match path.to_str()? {
                 "/tmp" => (0, 0o1_777),
                 "/private" => (0, 0o700),

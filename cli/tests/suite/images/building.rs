@@ -1,0 +1,60 @@
+//! Today's code is what runs, and an edit costs little.
+
+use serde_json::json;
+
+use super::{CALM, CLIENT, project::Project, trace};
+use crate::clients::assert_prints;
+
+const WAITS: &str = "\nx-dacapo: { clients: { client: { command: sleep 1 } } }";
+
+#[test]
+fn bases_are_built_first_and_no_earlier_build_passes_for_todays() {
+    let services = "services:
+  app: { build: { dockerfile_inline: FROM middle, additional_contexts: { middle: 'service:middle' } }, command: sleep 999 }
+  middle: { build: { dockerfile_inline: FROM lowest }, profiles: [build] }
+  base: { build: { dockerfile_inline: FROM scratch }, image: lowest, scale: 0 }";
+    let compose = format!("{services}{WAITS}");
+    let Some(project) = Project::of("bases", &json!({}), &compose).map(Project::with_docker) else { return };
+    assert_prints(&trace(&project, ""), 0, &["built by docker"]);
+    let asked = project.asked();
+    let order = ["FROM scratch", " lowest\n", "FROM lowest", "middle=docker-image://", "FROM middle", "save "];
+    assert!(order.map(|words| asked.find(words).expect(&asked)).is_sorted(), "{asked}");
+
+    project.trial.write("forgetful", "");
+    assert_prints(&trace(&project, ""), 2, &["`docker build` has left no image"]);
+    project.trial.write("legacy", "");
+    assert_prints(&trace(&project, ""), 0, &["built by docker"]);
+    assert!(!project.asked().contains("save "), "the image is unchanged");
+
+    project.trial.write("compose.yaml", &compose.replace("service:middle", "service:app"));
+    assert_prints(&trace(&project, ""), 2, &["a circle of builds among app"]);
+    project.trial.write("compose.yaml", &compose.replace("service:middle", "service:nobody"));
+    assert_prints(&trace(&project, ""), 2, &["no such service has a `build`"]);
+}
+
+#[test]
+fn an_image_is_pulled_when_its_policy_says_so_and_a_failed_pull_passes_no_strict_campaign() {
+    let Some(project) = Project::of("pulls", &json!({}), "").map(Project::with_tool) else { return };
+    let campaign = |flags: &str| project.run(&format!("sim -n 1 {CALM} {flags}"));
+    project.trial.write("pulled", "");
+    for (policy, pulls) in [("missing", false), ("daily", true), ("daily", false), ("always", true)] {
+        let app = format!("services: {{ app: {{ image: tiny, pull_policy: {policy}, command: httpd -f -h / }} }}");
+        let client = "x-dacapo: { clients: { client: { command: busybox wget -qO- http://app/version } } }";
+        project.trial.write("compose.yaml", &format!("{app}\n{client}"));
+        assert_prints(&campaign("--strict"), 0, &[]);
+        assert_eq!(project.asked().contains("pull "), pulls, "{policy}");
+    }
+    project.trial.write("broken", "");
+    let told = ["app runs an earlier tiny, since `podman pull` has failed (too many requests)"];
+    assert_prints(&campaign(""), 0, &told);
+    assert_prints(&campaign("--strict"), 3, &told);
+}
+
+#[test]
+fn a_container_has_the_pipes_of_its_image_and_counts_only_its_own_links() {
+    let script = "echo through > /data/pipe & echo $(cat /data/pipe; stat -c %h /version /etc/twin)";
+    let settings = json!({ "Cmd": ["sh", "-c", script] });
+    let compose = format!("services: {{ a: {{ image: tiny }}, b: {{ image: tiny, volumes: [/data] }} }}{CLIENT}");
+    let Some(project) = Project::of("pipes", &settings, &compose) else { return };
+    assert_prints(&trace(&project, ""), 0, &["a-0 through 1 2", "b-0 through 1 2"]);
+}

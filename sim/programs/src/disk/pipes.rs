@@ -1,0 +1,34 @@
+//! The named pipes of an image. They are on the disk of each container, since all runs would share one in the image's folder.
+
+use std::{fs, io, path::Path};
+
+use dacapo_preload::abi::S_IFIFO;
+
+use super::{Disk, owners::Owner, view::View};
+use crate::root::{Attributes, MountSource, MountSpec, Pipe, Root};
+
+impl View {
+    /// Makes those that no mount hides.
+    pub(super) fn put_pipes(&self, disk: &mut Disk, image: &Root, mounts: &[MountSpec]) -> io::Result<()> {
+        // Version 0.2 has unpacked no pipes.
+        let Ok(list) = fs::read(image.list_of_pipes()) else { return Ok(()) };
+        let mut hidden = vec!["/dev".into()];
+        for mount in mounts.iter().filter(|mount| !shows_image(mount)) {
+            hidden.push(self.resolve(disk, &mount.target)?);
+        }
+        for Pipe { path, attributes } in serde_json::from_slice::<Vec<Pipe>>(&list)? {
+            let (path, Attributes { user, group, mode, modified }) = (Path::new(&path), attributes);
+            if hidden.iter().any(|folder| path.starts_with(folder)) {
+                continue;
+            }
+            self.provide(disk, path.parent().unwrap_or(path), true)?;
+            let owner = Owner { user, group, mode: S_IFIFO | mode, origin: 0 };
+            disk.make_owned(&self.on_disk(path), (owner, modified.clamp(0, u32::MAX.into())), &[])?;
+        }
+        Ok(())
+    }
+}
+
+fn shows_image(mount: &MountSpec) -> bool {
+    mount.copies_image && matches!(mount.source, MountSource::Image | MountSource::Volume(_) | MountSource::Anonymous)
+}
