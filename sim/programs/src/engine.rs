@@ -4,13 +4,14 @@ mod branches;
 mod calm;
 mod fixtures;
 pub(crate) mod masking;
+mod preparing;
+mod single_start;
 mod trial;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{self, BufRead, BufReader},
     os::unix::net::UnixStream,
-    path::Path,
     sync::{Arc, Mutex, OnceLock, PoisonError},
 };
 
@@ -20,9 +21,8 @@ use dacapo_core::{
     trace::{InProgram, Record, What},
 };
 use dacapo_harness::{
-    Outcome, Plan, PlanError, Profile, RunOptions, Runner, Settings,
+    Outcome, Plan, PlanError, Profile, RunOptions, Runner,
     engine::{Carried, phases},
-    plan,
     recorder::{Keep, Recorder},
     verify::Calls,
 };
@@ -34,12 +34,10 @@ use crate::{
     detail::Observer,
     fork_server::{ForkServer, ForkServerError},
     hold,
-    prepared::Prepared,
+    prepared::Variant,
     protocols::secrets::masked,
     refusals::Refusals,
-    run_request::{
-        Audit, Ending, Exit, Line, Preparation, RunRequest, Task, can_lose_power, fold_report, prepared_hosts,
-    },
+    run_request::{Audit, Ending, Exit, Line, RunRequest, SecondStart, Task, can_lose_power, fold_report},
     runner::{EVERYTHING_ENDS, KEEPS_RUNNING, STARTS_AGAIN},
     supervisor::supervise,
     swarm,
@@ -53,17 +51,14 @@ use crate::{
     },
 };
 
-/// The seed of every preparation. A run with the same would draw the same random numbers, such as ids, once more.
-const PREPARATION_SEED: u64 = u64::from_be_bytes(*b"prepared");
-
 /// Runs the programs of a scenario.
 pub(crate) struct Engine<S> {
     pub(crate) scenario: S,
     system: SystemSpec,
     /// Processes that wait for a run.
     servers: Mutex<Vec<ForkServer>>,
-    /// The result of the steps of preparation, or why there is none. They run before the first run of each date.
-    prepared: Mutex<BTreeMap<Option<u64>, Result<Prepared, String>>>,
+    /// The result of the steps of preparation, or why there is none. They run before the first run of each variant.
+    prepared: Mutex<BTreeMap<Variant, Result<preparing::Basis, String>>>,
     fixtures: fixtures::KeptFixtures,
     pub(crate) branches: Arc<Branches>,
     /// How many cases and requests the hooks of a running test have told.
@@ -92,75 +87,17 @@ impl<S: Scenario> Engine<S> {
         self.servers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Has the steps of preparation run, unless that was done.
-    fn prepare(&self, plan: &Plan) -> Result<(), PlanError> {
-        if prepared_hosts(&self.system.hosts).is_empty() {
-            return Ok(());
-        }
-        let date_us = plan.details().date_us;
-        let make = || {
-            Prepared::of(&self.system.hosts, date_us, |result| self.run_steps(result, date_us))
-                .map_err(|error| error.to_string())
-        };
-        let mut all = self.prepared.lock().unwrap_or_else(PoisonError::into_inner);
-        all.entry(date_us).or_insert_with(make).as_ref().map(drop).map_err(|why| PlanError::Malformed(why.clone()))
-    }
-
-    fn run_steps(&self, result: &Path, date_us: Option<u64>) -> io::Result<()> {
-        let (scenario, profile, mask, operations, faults, bug) = Default::default();
-        let (version, seed, settings) = (plan::VERSION, PREPARATION_SEED, Settings::plain());
-        let mut plan = Plan { version, seed, scenario, profile, settings, mask, operations, faults, bug };
-        let mut details = plan.details();
-        details.date_us = date_us;
-        // Installed programs are prepared as they were for the oldest plans.
-        if self.system.hosts.iter().any(|host| host.root.is_some()) {
-            details.revision = plan::REVISION;
-        }
-        plan.set_details(&details);
-        let request = RunRequest {
-            plan,
-            system: self.system.clone(),
-            task: Task::Workload,
-            inspections: Vec::new(),
-            branch: None,
-            preparation: Preparation::Make(result.to_owned()),
-            attendance: None,
-            audit: Audit::None,
-            captures: false,
-            can_lose_power: false,
-            allows_exits: false,
-            freeze: None,
-        };
-        let run = self.carry_out(&request, &mut unjudged(), &mut Calls::default(), None);
-        let run = run.map_err(|error| io::Error::other(format!("the preparation failed: {error}")))?;
-        match run.ending {
-            Some(Ending::Done) => Ok(()),
-            Some(Ending::Unusable(why)) => Err(io::Error::other(run.refusals.excuse(&why).unwrap_or(why))),
-            Some(Ending::Broken(why)) => Err(io::Error::other(format!("the preparation failed: {why}"))),
-            other => unreachable!("a preparation is done or unusable, not {other:?}"),
-        }
-    }
-
     fn request(&self, plan: Plan, options: &RunOptions) -> RunRequest {
-        let all = self.prepared.lock().unwrap_or_else(PoisonError::into_inner);
-        let prepared = all.get(&plan.details().date_us).and_then(|it| Some(it.as_ref().ok()?.folder.clone()));
-        drop(all);
+        let (system, preparation) = self.beginning(&plan);
         let trial = plan.details().trial;
         let plan = Plan { seed: trial.as_ref().map_or(plan.seed, |trial| trial.seed), ..plan };
         let script = trial.filter(|trial| !trial.tried.is_empty()).map(|it| Script::of(&it, Way::AsTried, REST_US));
         RunRequest {
-            task: script.map_or(Task::Workload, Task::Play),
-            system: self.system.clone(),
             inspections: phases::inspections(&self.scenario, &plan),
             branch: options.branch.map(|branch| (branch.after_step, branch.seed)),
             attendance: hold::of_comparison(),
-            audit: Audit::None,
-            captures: false,
             can_lose_power: can_lose_power(&plan),
-            allows_exits: false,
-            freeze: None,
-            preparation: prepared.map_or(Preparation::None, Preparation::Made),
-            plan,
+            ..RunRequest::plain(plan, system, preparation, script.map_or(Task::Workload, Task::Play))
         }
     }
 
@@ -290,6 +227,7 @@ impl<S: Scenario> Engine<S> {
                 }
                 Line::Tables(raw) => run.raw_readings.push(raw),
                 Line::Fixtures(dump) => run.fixtures = Some(dump),
+                Line::SecondStart(found) => run.second_start = Some(found),
                 Line::Rows(tables) => run.observed.recording.take_rows(tables),
                 Line::NoteOnRows(text) => run.observed.recording.take_note(text),
                 Line::Unloaded(id, why) => drop(run.observed.played.unloaded.insert(id, why)),
@@ -359,6 +297,7 @@ struct Run {
     observed: Observed,
     raw_readings: Vec<RawReading>,
     fixtures: Option<Dump>,
+    second_start: Option<SecondStart>,
 }
 
 #[derive(Debug, Default)]
@@ -394,6 +333,14 @@ impl Run {
                 (*times, *how) = (*times + 1, exit.to_string());
             }
             _ => {}
+        }
+    }
+
+    /// Why a run has ended before it has told what it was made for.
+    fn why_it_ended(&self) -> String {
+        match &self.ending {
+            Some(Ending::Unusable(why) | Ending::Broken(why)) => why.clone(),
+            _ => "it does not keep running".to_owned(),
         }
     }
 

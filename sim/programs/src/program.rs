@@ -16,7 +16,7 @@ use crate::{
     images::Image,
     root::{MountSpec, Root},
     signal,
-    system::{CodeSpec, Condition, FirstStart, HostSpec, Restart},
+    system::{CodeSpec, Condition, FirstStart, HealthTimes, HostSpec, Restart},
     topology::NetworkSpec,
 };
 
@@ -71,6 +71,7 @@ pub(crate) struct ProgramSpec {
     pub(crate) awaits_setup: bool,
     /// A command that succeeds on its host when it is ready.
     pub(crate) health: Option<Vec<String>>,
+    pub(crate) health_times: HealthTimes,
     /// What its first start waits for.
     pub(crate) needs: Vec<(ServiceName, Condition)>,
     pub(crate) restart: Restart,
@@ -130,6 +131,7 @@ impl ProgramSpec {
             without: Vec::new(),
             awaits_setup: false,
             health: None,
+            health_times: HealthTimes::default(),
             needs: Vec::new(),
             restart: Restart::Always,
             hostname: None,

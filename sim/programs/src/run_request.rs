@@ -1,6 +1,10 @@
 //! What a supervisor is told of a run, and what it tells back.
 
-use std::{collections::BTreeSet, io, path::PathBuf};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    path::PathBuf,
+};
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use dacapo_core::{
@@ -85,6 +89,8 @@ pub(crate) enum Task {
     Play(Script),
     /// The supervisor, which starts only the server of one database.
     ReadFixtures(Wanted),
+    /// Nobody. The prepared services start and stop, to show what a [`SecondStart`] does.
+    StartAgain,
 }
 
 /// What is told of the system calls of programs.
@@ -119,6 +125,24 @@ pub(crate) fn prepared_hosts(hosts: &[HostSpec]) -> &[HostSpec] {
 }
 
 impl RunRequest {
+    /// A run that nobody watches, and in which no machine loses its power.
+    pub(crate) const fn plain(plan: Plan, system: SystemSpec, preparation: Preparation, task: Task) -> Self {
+        Self {
+            plan,
+            system,
+            inspections: Vec::new(),
+            branch: None,
+            preparation,
+            audit: Audit::None,
+            attendance: None,
+            captures: false,
+            task,
+            can_lose_power: false,
+            allows_exits: false,
+            freeze: None,
+        }
+    }
+
     /// Sends it to a supervisor.
     pub(crate) fn send(&self, socket: &mut dyn io::Write) -> io::Result<()> {
         let text = serde_json::to_vec(self)?;
@@ -134,14 +158,14 @@ impl RunRequest {
         self
     }
 
-    /// Whether the steps of preparation are run, and not the plan.
+    /// Whether a part of the preparation is run, and not the plan.
     pub(crate) fn prepares(&self) -> bool {
-        matches!(self.preparation, Preparation::Make(_))
+        matches!(self.preparation, Preparation::Make(_)) || matches!(self.task, Task::StartAgain)
     }
 
     /// Whether a test is recorded or played.
     pub(crate) fn is_of_test(&self) -> bool {
-        !matches!(self.task, Task::Workload)
+        !matches!(self.task, Task::Workload | Task::StartAgain)
     }
 
     pub(crate) fn branch(&self) -> Option<Branch> {
@@ -175,6 +199,7 @@ pub(crate) enum Line {
     Stop(Stop),
     Tables(RawReading),
     Fixtures(Dump),
+    SecondStart(SecondStart),
     /// The tables of a recorded test that have changed, and a sentence on those that cannot be read.
     Rows(Vec<TableRows>),
     NoteOnRows(String),
@@ -192,6 +217,17 @@ pub(crate) enum Line {
     Moment(Moment),
     /// Something for the detail of a report, with its time in microseconds.
     Seen(u64, Seen),
+}
+
+/// What the prepared services have done when they started again. Hosts are their places.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct SecondStart {
+    /// What the start of a host has done, such as `adds to /data/notes`.
+    pub(crate) effects: BTreeMap<usize, String>,
+    /// Each caller with a host that it has reached.
+    pub(crate) calls: BTreeSet<[usize; 2]>,
+    /// The rows of each database, after the hosts that may have written them.
+    pub(crate) readings: Vec<(Vec<usize>, RawReading)>,
 }
 
 /// What is known only at the end of a trial's run. See [`Played`](crate::trials::script::Played).

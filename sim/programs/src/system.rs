@@ -105,13 +105,38 @@ impl fmt::Display for CodeSpec {
 
 /// What the preparation does for a program besides its steps.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct FirstStart {
     /// It is started, and stopped when it is ready. If it ends with 0 instead, no run starts it.
     pub(crate) is_prepared: bool,
+    /// The user has asked for that.
+    pub(crate) is_demanded: bool,
+    /// The project builds it, and it is no database.
+    pub(crate) is_own_code: bool,
     /// It is a database, which would take what a failed start has left for complete.
     pub(crate) must_succeed: bool,
     /// A command that only saves later starts some work. It runs as root, and may fail.
     pub(crate) compiler: Option<CodeSpec>,
+    /// Such a command that is not needed while the prepared start does its work.
+    pub(crate) spare_compiler: Option<CodeSpec>,
+}
+
+impl FirstStart {
+    /// Moves it from the preparation into each run.
+    pub(crate) fn postpone(&mut self) {
+        self.is_prepared = false;
+        self.compiler = self.compiler.take().or(self.spare_compiler.take());
+    }
+}
+
+/// What a health check states besides its command. As in Docker, a zero states nothing.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+pub(crate) struct HealthTimes {
+    pub(crate) interval_ns: Option<u64>,
+    pub(crate) timeout_ns: Option<u64>,
+    pub(crate) start_period_ns: Option<u64>,
+    pub(crate) start_interval_ns: Option<u64>,
+    pub(crate) retries: Option<u64>,
 }
 
 /// What a program waits for of all instances of another.

@@ -33,6 +33,8 @@ pub enum Warning {
     /// `no_early_read`: in a run that outages have made longer, clients read a set or a queue for the last time before the faults
     /// are over. That run is not judged for losses.
     EarlyRead,
+    /// `no_unhealthy_start`: a health check uses up its `retries` while the programs start. Compose would give up there.
+    Unhealthy,
 }
 
 impl Warning {
@@ -46,6 +48,7 @@ impl Warning {
         Self::ClientError,
         Self::CrashLoop,
         Self::EarlyRead,
+        Self::Unhealthy,
     ];
 
     /// The name of its property, and the sentence.
@@ -61,6 +64,7 @@ impl Warning {
             Self::ClientError => ("no_client_error", "no client ends with an error right after a good response"),
             Self::CrashLoop => ("no_crash_loop", "no server still ends again and again when a run is over"),
             Self::EarlyRead => ("no_early_read", "the last read of a set or a queue comes after the faults"),
+            Self::Unhealthy => ("no_unhealthy_start", "every health check succeeds within its retries"),
             Self::UnreadableAssertion => ("no_unreadable_assertion", "every assertion of a program can be read"),
         }
     }

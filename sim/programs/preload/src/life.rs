@@ -290,6 +290,18 @@ impl Life {
         true
     }
 
+    /// The number of the process that was added just now.
+    pub fn added_number(&self) -> i32 {
+        self.runner().number.get()
+    }
+
+    /// Kills a process that was added, and all of its session, in the next turn.
+    pub fn kill_added(&self, number: i32) {
+        for member in self.living().filter(|member| member.session.get() == number) {
+            signals::post(member, abi::SIGKILL, Origin::default());
+        }
+    }
+
     /// Returns a free place for a process. It stays free until it gets a number.
     pub(crate) fn free_member(&self) -> Option<(usize, &Member)> {
         let place = self.members.iter().position(|it| it.number.get() == 0 && !it.lent.is_awaited.get())?;
@@ -342,6 +354,11 @@ impl Life {
     /// The kernel's number of a process that has ended. Nobody goes on before it is gone, and its files with it.
     pub fn take_leaving(&self) -> Option<u32> {
         Some(self.leaving.swap(0, Relaxed)).filter(|real| *real != 0)
+    }
+
+    /// Whether a file has begun to be synced since the news of the disk were taken.
+    pub fn has_synced(&self) -> bool {
+        self.has_synced.get()
     }
 
     /// Whether a file was mapped to be written to, and whether one has begun to be synced, since this was last asked.

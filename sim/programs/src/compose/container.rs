@@ -6,12 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{
-    ComposeError, Project,
-    fields::Field,
-    mounts,
-    service::{self, Service},
-};
+use super::{ComposeError, Project, fields::Field, health, mounts, service::Service};
 use crate::{
     images::{Image, Settings, users},
     program::{Program, ProgramSpec},
@@ -53,9 +48,7 @@ pub(super) fn program(service: &Service, image: Arc<Image>, project: &mut Projec
     spec.steps = service.ours.steps.iter().cloned().map(CodeSpec::Command).collect();
     (spec.user, spec.groups) = (Some(user.ids), user.groups);
     spec.directory = Some(inside(&fields.text("working_dir")?.unwrap_or_else(|| settings.working_dir.clone())));
-    if service.inherits_health() {
-        spec.health = service::health_command(&settings.healthcheck.test).unwrap_or_default();
-    }
+    health::inherit(service, settings, &mut spec);
     let stop_signal = service.stop_signal.as_ref().map_or(Ok(settings.stop_signal.as_str()), Field::text)?;
     if !stop_signal.is_empty() {
         let wrong = |why| service.field.error(format!("needs another `stop_signal`: {why}"));

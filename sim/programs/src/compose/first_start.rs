@@ -2,6 +2,7 @@
 //!
 //! By default those are the servers among the images. A job, such as a migration, may leave its work in the memory of another
 //! service, and may not bear a second run. So it has its first start in each run, and so has all that depends on it.
+//! The engine takes out those whose second start turns out to change data.
 
 use std::fs;
 
@@ -39,7 +40,11 @@ pub(super) fn choose(
         }
         spec.first_start.must_succeed = is_database(services[n], spec);
         let compiles_itself = spec.first_start.is_prepared && matches!(spec.user, Some([0, _]));
-        spec.first_start.compiler = spec.image.as_deref().filter(|_| !compiles_itself).and_then(compiler);
+        let start = &mut spec.first_start;
+        start.is_demanded = services[n].ours.starts_once == Some(true);
+        start.is_own_code = services[n].context.is_some() && !start.must_succeed;
+        let compiler = spec.image.as_deref().and_then(compiler);
+        (start.compiler, start.spare_compiler) = if compiles_itself { (None, compiler) } else { (compiler, None) };
     }
     let names: Vec<&str> = programs.iter().filter(|it| it.spec.first_start.is_prepared).map(Program::name).collect();
     if !names.is_empty() {

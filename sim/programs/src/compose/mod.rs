@@ -9,6 +9,7 @@
 //! | `fields` | the entries of a map, each taken, ignored or refused |
 //! | `service`, `mounts` | what is said of a service, and of its volumes |
 //! | `keys`, `networks` | its variables and dependencies; its names and its network |
+//! | `health` | its health check |
 //! | `dockerfile`, `built` | what its Dockerfile says, and what an installed command takes of that |
 //! | `test` | a test to record, and published ports |
 //! | `accept` | accepted findings |
@@ -25,6 +26,7 @@ mod container;
 mod dockerfile;
 mod fields;
 mod first_start;
+mod health;
 mod images;
 mod installed;
 mod keys;

@@ -86,7 +86,8 @@ impl Service {
         deploy.finish()?;
         let mut spec =
             ProgramSpec::new(host_name(name, field).map(ServiceName::of)?, replicas, CodeSpec::Command(Vec::new()));
-        (spec.is_client, spec.restart, spec.health) = (is_client, restart, health(fields.map("healthcheck")?)?);
+        (spec.is_client, spec.restart) = (is_client, restart);
+        super::health::read(fields.map("healthcheck")?, &mut spec, &mut project.notes)?;
         networks::read(&mut fields, &mut ours, &mut spec, project)?;
         spec.published = fields.take("ports").as_ref().map(super::test::ports).unwrap_or_default();
         let context = |build: &Field| Ok(project.path(&build.fields()?.text("context")?.unwrap_or_default()));
@@ -109,12 +110,6 @@ impl Service {
         };
         keys::finish(fields, name, project)?;
         Ok(Some(service))
-    }
-
-    /// Whether it has the health check of its image, if there is one.
-    pub(super) fn inherits_health(&self) -> bool {
-        let mut check = self.field.fields().and_then(|mut it| it.map("healthcheck")).unwrap_or_default();
-        check.take("test").is_none() && check.read("disable", Field::flag) != Ok(Some(true))
     }
 
     /// Whether something is mounted at a folder or above it.
@@ -160,26 +155,5 @@ fn restart(field: Option<Field>) -> Result<Restart, ComposeError> {
         Some("on-failure" | "") => Ok(Restart::OnFailure),
         Some("always" | "unless-stopped" | "any") => Ok(Restart::Always),
         _ => Err(field.error("must be no, always, on-failure or unless-stopped")),
-    }
-}
-
-/// The command of the check. Its times and retries are those of a real machine, and do not count.
-fn health(mut fields: Fields) -> Result<Option<Vec<String>>, ComposeError> {
-    let (test, is_disabled) = (fields.take("test"), fields.read("disable", Field::flag)? == Some(true));
-    fields.pass_over(&["interval", "timeout", "retries", "start_period", "start_interval"]);
-    fields.finish()?;
-    let Some(test) = test.filter(|_| !is_disabled) else { return Ok(None) };
-    let words = if test.is_text() { vec!["CMD-SHELL".to_owned(), test.text()?.to_owned()] } else { test.words()? };
-    health_command(&words).map_err(|why| test.error(why))
-}
-
-/// The command of a check that is given as a list, as images have it too.
-pub(super) fn health_command(test: &[String]) -> Result<Option<Vec<String>>, &'static str> {
-    let shell = |script: &str| Some(["/bin/sh", "-c", script].map(str::to_owned).into());
-    match test.split_first().map(|(kind, rest)| (kind.as_str(), rest)) {
-        Some(("NONE", _)) => Ok(None),
-        Some(("CMD-SHELL", script) | ("CMD", script @ [])) => Ok(shell(&script.join(" "))),
-        Some(("CMD", words)) => Ok(Some(words.to_vec())),
-        _ => Err("must begin with CMD, CMD-SHELL or NONE"),
     }
 }

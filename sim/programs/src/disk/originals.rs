@@ -10,7 +10,7 @@ use super::{
     Disk, SharedDisk, View,
     entry::{Entry, Origin},
     metadata_below, names_in,
-    view::MOUNTED,
+    view::{MEMORY, MOUNTED},
 };
 use crate::{
     file::is_temporary,
@@ -72,6 +72,26 @@ impl MachineFiles<'_> {
             }
         }
         stores
+    }
+
+    /// The files that programs have opened or made, but for those of databases, of code, and in memory.
+    pub(crate) fn opened_plain_files(&self) -> Vec<PathBuf> {
+        let mut left_out = BTreeSet::from([PathBuf::from(MEMORY)]);
+        for (store, _) in self.stores() {
+            left_out
+                .extend(["", "-wal", "-shm", "-journal"].map(|end| PathBuf::from(format!("{}{end}", store.display()))));
+        }
+        let (mut found, mut waiting) = (Vec::new(), vec![PathBuf::from("/")]);
+        while let Some(path) = waiting.pop() {
+            if left_out.contains(&path) || FOLDERS_OF_CODE.iter().any(|name| path.ends_with(name)) {
+                continue;
+            }
+            match self.state(&path) {
+                FileState::Opened { .. } => found.push(path),
+                _ => waiting.extend(self.names(&path).iter().map(|name| path.join(name))),
+            }
+        }
+        found
     }
 
     /// The files of SQLite that programs have opened.

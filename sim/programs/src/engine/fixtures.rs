@@ -10,15 +10,16 @@ use dacapo_properties::Scenario;
 
 use super::{Engine, Run, unjudged};
 use crate::{
-    run_request::{Ending, RunRequest, Task},
+    prepared::Variant,
+    run_request::{RunRequest, Task},
     tables::fixtures::{Fixtures, Wanted},
 };
 
 /// When more rows are remembered, all are forgotten.
 const KEPT_ROWS_MAX: usize = 200_000;
 
-/// By the date of their preparation, and by what was asked for.
-pub(super) type KeptFixtures = Mutex<BTreeMap<(Option<u64>, Wanted), Fixtures>>;
+/// By their preparation, and by what was asked for.
+pub(super) type KeptFixtures = Mutex<BTreeMap<(Variant, Wanted), Fixtures>>;
 
 impl<S: Scenario> Engine<S> {
     pub(super) fn finish_readings(&self, plan: &Plan, run: &mut Run) {
@@ -32,19 +33,18 @@ impl<S: Scenario> Engine<S> {
         if kept.values().flatten().map(|dump| dump.row_count()).sum::<usize>() > KEPT_ROWS_MAX {
             kept.clear();
         }
-        let read = || self.read_fixtures(plan, wanted).map_err(|why| format!("when it starts alone, {why}"));
-        kept.entry((plan.details().date_us, wanted.clone())).or_insert_with(read).clone()
+        let read = || {
+            let calm = self.request(Plan { faults: Vec::new(), ..plan.clone() }, &RunOptions::default());
+            self.read_fixtures(calm, wanted).map_err(|why| format!("when it starts alone, {why}"))
+        };
+        kept.entry((self.variant(plan), wanted.clone())).or_insert_with(read).clone()
     }
 
-    fn read_fixtures(&self, plan: &Plan, wanted: &Wanted) -> Fixtures {
-        let calm = self.request(Plan { faults: Vec::new(), ..plan.clone() }, &RunOptions::default());
+    /// Reads them from the disks with which a run without faults begins.
+    pub(super) fn read_fixtures(&self, calm: RunRequest, wanted: &Wanted) -> Fixtures {
         let request = RunRequest { task: Task::ReadFixtures(wanted.clone()), attendance: None, ..calm };
-        let run =
+        let mut run =
             self.carry_out(&request, &mut unjudged(), &mut Calls::default(), None).map_err(|it| it.to_string())?;
-        match (run.fixtures, run.ending) {
-            (Some(dump), _) => Ok(Arc::new(dump)),
-            (None, Some(Ending::Unusable(why) | Ending::Broken(why))) => Err(why),
-            (None, _) => Err("it does not keep running".to_owned()),
-        }
+        run.fixtures.take().map(Arc::new).ok_or_else(|| run.why_it_ended())
     }
 }

@@ -52,10 +52,21 @@ pub(crate) struct Settings {
     pub(crate) exposed_ports: Vec<String>,
 }
 
+/// Its times are in nanoseconds. They are no part of the fixed form.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct HealthCheck {
     #[serde(default, rename = "Test", deserialize_with = "or_default")]
     pub(crate) test: Vec<String>,
+    #[serde(rename = "Interval", skip_serializing)]
+    pub(crate) interval: Option<i64>,
+    #[serde(rename = "Timeout", skip_serializing)]
+    pub(crate) timeout: Option<i64>,
+    #[serde(rename = "StartPeriod", skip_serializing)]
+    pub(crate) start_period: Option<i64>,
+    #[serde(rename = "StartInterval", skip_serializing)]
+    pub(crate) start_interval: Option<i64>,
+    #[serde(rename = "Retries", skip_serializing)]
+    pub(crate) retries: Option<i64>,
 }
 
 impl Config {

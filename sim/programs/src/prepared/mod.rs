@@ -32,6 +32,13 @@ pub(crate) struct Prepared {
     _in_use: File,
 }
 
+/// What a preparation takes from the plans that it is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Variant {
+    pub(crate) date_us: Option<u64>,
+    pub(crate) revision: u32,
+}
+
 /// Where the disk of a machine is in the folder of a result.
 pub(crate) fn disk_in(result: &Path, machine: &str) -> PathBuf {
     result.join("disks").join(machine)
@@ -58,6 +65,13 @@ pub(crate) fn warn_of_uncompiled(program: &str, path: &str) {
     }
 }
 
+/// Tells the user something, once in a process.
+pub(crate) fn tell_once(line: &str) {
+    if is_new(line) {
+        crate::images::tell(line);
+    }
+}
+
 /// Whether this process has not warned of something yet.
 fn is_new(subject: &str) -> bool {
     static TOLD: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
@@ -65,21 +79,21 @@ fn is_new(subject: &str) -> bool {
 }
 
 impl Prepared {
-    /// The result for these hosts and the date of their runs. If the cache has none that is still valid, `make` fills an empty folder.
+    /// The result for these hosts. If the cache has none that is still valid, `make` fills an empty folder.
     pub(crate) fn of(
         hosts: &[HostSpec],
-        date_us: Option<u64>,
+        variant: Variant,
         make: impl FnOnce(&Path) -> io::Result<()>,
     ) -> io::Result<Self> {
         let make = |result: &Path| {
             if hosts.iter().any(|host| host.first_start.is_prepared) {
-                crate::images::tell("preparing the first starts, once for all runs");
+                tell_once("preparing the first starts, once for all runs");
             }
             make(result)
         };
         Self::in_cache(
             &cache::of_kind("prepared", "the preparation")?,
-            dacapo_core::digest::digest_of(inputs::key(hosts)?, &date_us),
+            dacapo_core::digest::digest_of(inputs::key(hosts)?, &variant),
             make,
         )
         .inspect(Self::warn)
@@ -88,7 +102,7 @@ impl Prepared {
     /// Tells its warnings, each once in a process.
     fn warn(&self) {
         let text = fs::read_to_string(self.folder.join(WARNINGS)).unwrap_or_default();
-        text.lines().filter(|line| is_new(line)).for_each(crate::images::tell);
+        text.lines().for_each(tell_once);
     }
 
     fn in_cache(cache: &Path, key: u64, make: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<Self> {

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::Run;
+use super::{Run, rest::Sign};
 use crate::run_request::Line;
 
 impl Run<'_> {
@@ -12,6 +12,11 @@ impl Run<'_> {
             return Ok(());
         }
         for packet in self.network.sent.as_mut().map(std::mem::take).unwrap_or_default() {
+            let (from, to) = (packet.hosts[packet.way], packet.hosts[1 - packet.way]);
+            self.note_sign(from, Sign::Message { to, bytes: packet.bytes.len() });
+            if let Some(watch) = &mut self.second_start {
+                watch.take_packet(&packet);
+            }
             self.dump_for_packet(&packet)?;
             let cause = self.probe_packet(&packet)?;
             self.count_message(&packet, cause);

@@ -21,8 +21,8 @@ impl Run<'_> {
             let mut instances = (0..program.start).filter(|n| specs[*n].service == *service);
             self.await_ready(&instances.clone().collect::<Vec<_>>())?;
             let is_met = |n: usize| match condition {
-                Condition::Started => self.hosts[n].life > 0,
-                Condition::Healthy => !self.starts[n].awaits_health,
+                Condition::Started => self.hosts[n].life > 0 || self.starts[n].is_done,
+                Condition::Healthy => !self.starts[n].awaits_health || self.starts[n].is_done,
                 Condition::Completed => self.preparing.completed.contains(&n),
             };
             if !instances.all(is_met) {
@@ -78,7 +78,8 @@ impl Run<'_> {
             let is_awaited = run.preparing.starting.contains(&n) && run.preparing.running.contains(&n);
             !is_awaited || !run.starts[n].awaits_health && run.listens_outside(n)
         };
-        self.go_on(READY_WITHIN_NS, |run| run.preparing.spoiled.is_some() || hosts.iter().all(|n| is_ready(run, *n)))?;
+        let within_ns = READY_WITHIN_NS + self.granted.until_ns.saturating_sub(self.now_ns);
+        self.go_on(within_ns, |run| run.preparing.spoiled.is_some() || hosts.iter().all(|n| is_ready(run, *n)))?;
         self.preparing.starting.retain(|n| !hosts.contains(n));
         Ok(())
     }

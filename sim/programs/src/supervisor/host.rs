@@ -13,11 +13,11 @@ use dacapo_preload::{
 };
 
 use super::{
+    health::HealthCheck,
     inbox::Heard,
     linux::Reboots,
     output::LastOutput,
     process::{Code, End, Executable, Process, Shared, Turn},
-    readiness::HealthCheck,
     runtimes::Signs,
 };
 use crate::{

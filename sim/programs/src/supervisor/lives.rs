@@ -195,7 +195,7 @@ impl Run<'_> {
         let (name, life) = (&self.names[n], self.hosts[n].life + 1);
         let seed = self.chance.number("life", &(name.as_str(), life));
         let (mut clocks, spec) = (self.faults.clocks(name, self.plan_us()), self.specs.get(n));
-        if self.request.prepares() {
+        if self.request.prepares() && self.second_start.is_none() {
             clocks.wall_us -= preparation::EARLIER_US;
         }
         let extra = spec.iter().flat_map(|spec| &spec.extra_hosts).map(|(name, ip)| (name.as_str(), ip.to_bits()));
@@ -234,6 +234,9 @@ impl Run<'_> {
         if let Some(process) = self.hosts[n].process.as_ref().filter(|_| spec.is_some()) {
             if self.request.prepares() {
                 process.note_inputs();
+            }
+            if self.second_start.is_some() {
+                process.page.life().tell_steps(Telling::Files);
             }
             if self.request.audit != Audit::None {
                 process.audit(self.request.audit == Audit::List);

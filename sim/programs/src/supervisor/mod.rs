@@ -10,7 +10,7 @@
 //! | `starts` | when a program is ready, and what it means if it ends by itself |
 //! | `relapses` | servers that start again, and never work |
 //! | `runtimes`, `suspects` | how programs say that they have failed; what that means for the run |
-//! | `readiness` | what a first start waits for; health checks |
+//! | `readiness`, `health`, `rest` | what a first start waits for; health checks; when a test may begin |
 //! | `clients` | what clients are told, and the histories that they print |
 //! | `bus` | the records of the bus, and the programs at the other ends of its connections |
 //! | `phases` | from the start of the programs to the last look of the customers |
@@ -19,6 +19,7 @@
 //! | `probing`, `aimed` | what their requests use and call; the step that a trial holds or fails |
 //! | `branching`, `snapshot` | runs that begin alike; a frozen run that goes on many times |
 //! | `preparation` | the steps that run once, before all runs |
+//! | `first_starts`, `second_start` | the starts among those; what it changes if a service starts again |
 //! | `inbox`, `output`, `messages` | what hosts write and send |
 //! | `observed` | what the detail of a report is made from |
 //! | `hold`, `exec` | a run that waits for a person; their command inside a host |
@@ -38,6 +39,7 @@ mod effort;
 mod exec;
 mod first_starts;
 mod folds;
+mod health;
 mod hold;
 mod horizon;
 pub(crate) mod host;
@@ -60,7 +62,9 @@ pub(crate) mod process;
 mod readiness;
 mod recovery;
 mod relapses;
+mod rest;
 mod runtimes;
+mod second_start;
 mod snapshot;
 mod starts;
 mod suspects;
@@ -182,6 +186,9 @@ struct Run<'a> {
     until_ns: u64,
     /// Of each program's host.
     starts: Vec<Start>,
+    granted: health::Granted,
+    rest: rest::Rest,
+    second_start: Option<second_start::Watch>,
     /// By the places of their hosts.
     clients: BTreeMap<usize, Client>,
     bus: Option<Bus>,
@@ -236,6 +243,9 @@ impl<'a> Run<'a> {
             phase: Phase::Starting,
             until_ns: 0,
             starts: request.system.hosts.iter().map(|spec| Start::of(request, spec)).collect(),
+            granted: health::Granted::default(),
+            rest: rest::Rest::default(),
+            second_start: None,
             clients: clients.map(|(n, _)| (n, Client::default())).collect(),
             bus: Bus::of(request),
             attempts: Attempts::default(),
@@ -287,10 +297,11 @@ impl<'a> Run<'a> {
     }
 
     fn go(&mut self) -> io::Result<Ending> {
-        if let Task::ReadFixtures(wanted) = &self.request.task {
-            return self.read_fixtures(wanted);
+        match &self.request.task {
+            Task::ReadFixtures(wanted) => return self.read_fixtures(wanted),
+            Task::StartAgain => return self.start_again(),
+            _ => self.begin()?,
         }
-        self.begin()?;
         let mut moments = 0_u64;
         loop {
             moments += 1;
@@ -319,6 +330,7 @@ impl<'a> Run<'a> {
         self.read_tables()?;
         self.load_fixture()?;
         self.look_at_starts();
+        self.note_milestones();
         let phase = self.phase;
         if self.ending.is_none() {
             self.change_phase()?;
@@ -494,6 +506,9 @@ impl<'a> Run<'a> {
         let has_news = was_active || matches!(turn, Turn::Ended(_));
         if has_news {
             self.read(n)?;
+        }
+        if self.hosts[n].process.as_ref().is_some_and(|process| process.page.life().has_synced()) {
+            self.note_sign(n, rest::Sign::Sync);
         }
         if let Some((spec, process)) = self.specs.get(n).zip(self.hosts[n].process.as_ref()) {
             self.machines.disk(&spec.machine)?.follow(process.page.life())?;

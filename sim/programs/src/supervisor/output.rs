@@ -59,6 +59,7 @@ impl Run<'_> {
         if line.trim().is_empty() || self.take_assertion(n, &line)? || self.take_history(n, &line)? {
             return Ok(());
         }
+        self.note_sign(n, super::rest::Sign::Line { words: line.split_whitespace().count() });
         let failure = self.hosts[n].signs.see(self.now_ns, &line);
         self.say(n, line)?;
         failure.filter(|_| n < self.specs.len()).map_or(Ok(()), |(kind, line)| self.judge_failure(n, kind, line))

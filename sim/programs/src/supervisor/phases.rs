@@ -70,7 +70,7 @@ impl Run<'_> {
         self.enter(Phase::Faults, self.request.plan.settings.duration_us * US_NS);
         match &self.request.task {
             Task::Workload => self.start_customers(&self.request.plan.operations),
-            Task::Record | Task::ReadFixtures(_) => Ok(()),
+            Task::Record | Task::ReadFixtures(_) | Task::StartAgain => Ok(()),
             Task::Play(script) => self.start_player(script.clone()),
         }
     }

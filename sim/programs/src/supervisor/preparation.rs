@@ -49,7 +49,7 @@ pub(super) struct Preparing {
     /// A line for each host whose first start had to be repeated.
     pub(super) warnings: BTreeMap<usize, String>,
     /// How the last life of each host has ended by itself.
-    ends: BTreeMap<usize, End>,
+    pub(super) ends: BTreeMap<usize, End>,
 }
 
 impl Run<'_> {
@@ -131,7 +131,7 @@ impl Run<'_> {
         self.go_on(WARMS_UP_NS, |_| false)
     }
 
-    fn stop_program(&mut self, mut program: Range<usize>) -> io::Result<()> {
+    pub(super) fn stop_program(&mut self, mut program: Range<usize>) -> io::Result<()> {
         self.preparing.running.retain(|n| !program.contains(n));
         for n in program.clone() {
             if self.hosts[n].ends(Down::Leaving, self.now_ns) {

@@ -67,7 +67,11 @@ impl Run<'_> {
     }
 
     pub(super) fn probe_call(&mut self, n: usize, bytes: &[u8]) -> io::Result<()> {
-        let Some((probe, call)) = self.probe().zip(StepCall::decode(bytes)) else { return Ok(()) };
+        let Some(call) = StepCall::decode(bytes) else { return Ok(()) };
+        if let Some(watch) = &mut self.second_start {
+            watch.take_call(n, &call);
+        }
+        let Some(probe) = self.probe() else { return Ok(()) };
         if call.kind == StepKind::Held {
             return self.thread_is_held(n, call.thread);
         }

@@ -1,65 +1,22 @@
-//! When a host may start for the first time, and the signs by which programs say that they are ready.
+//! When a host may start for the first time, and how long clients and tests wait for servers.
 
-use std::io;
-
-use super::{Run, SECOND_NS, host, phases::Phase, process::Executable};
+use super::{Run, SECOND_NS, phases::Phase};
 use crate::{
-    program::ProgramSpec,
     run_request::{Ending, Task},
     system::Condition,
 };
 
-/// The wait before each health check.
-const CHECK_EVERY_NS: u64 = SECOND_NS / 4;
-
 /// Clients wait for so long for a program that does not listen. It may never do so.
 const LISTENS_WITHIN_NS: u64 = 5 * SECOND_NS;
 
-/// The health check of a life. It is repeated until it has succeeded once, since nothing depends on it afterwards.
-pub(super) struct HealthCheck {
-    command: Executable,
-    /// When it runs next; never, while it is running.
-    pub(super) due_ns: u64,
-}
-
 impl Run<'_> {
-    /// Gives a life that begins its health check, if that is still awaited.
-    pub(super) fn plan_health_check(&mut self, n: usize, spec: &ProgramSpec) {
-        let is_wanted = !self.request.prepares() || spec.first_start.is_prepared;
-        let words = spec.health.as_ref().filter(|_| self.starts[n].awaits_health && is_wanted);
-        let due_ns = self.now_ns + CHECK_EVERY_NS;
-        self.hosts[n].health_check =
-            words.map(|it| HealthCheck { command: host::command(it, &spec.variables), due_ns });
-    }
-
-    /// Starts the health check of a host that is about to have its turn, if it is due.
-    pub(super) fn check_health(&mut self, n: usize) -> io::Result<()> {
-        let host = &mut self.hosts[n];
-        if let (Some(check), Some(process)) = (&mut host.health_check, &mut host.process)
-            && check.due_ns <= self.now_ns
-        {
-            check.due_ns = if process.add(check.command.clone())? { u64::MAX } else { self.now_ns + CHECK_EVERY_NS };
-        }
-        Ok(())
-    }
-
-    pub(super) fn health_check_ended(&mut self, n: usize, is_healthy: bool) -> io::Result<()> {
-        let host = &mut self.hosts[n];
-        if is_healthy {
-            (host.health_check, self.starts[n].awaits_health) = (None, false);
-            return self.say(n, "is healthy".to_owned());
-        }
-        if let Some(check) = &mut host.health_check {
-            check.due_ns = self.now_ns + CHECK_EVERY_NS;
-            host.wakes_ns = host.wakes_ns.min(check.due_ns);
-        }
-        Ok(())
-    }
-
     /// Whether a host has started before, or nothing holds its first start back.
     pub(super) fn may_start(&self, n: usize) -> bool {
         if let Task::ReadFixtures(wanted) = &self.request.task {
             return n == wanted.database.server.host;
+        }
+        if self.request.prepares() {
+            return self.preparing.running.contains(&n);
         }
         let is_early =
             (self.clients.contains_key(&n) || self.specs[n].is_test || self.awaits_bus(n)) && self.origin_ns.is_none();
@@ -79,15 +36,21 @@ impl Run<'_> {
         })
     }
 
-    /// Until when clients wait for programs that do not listen yet, if they do.
+    pub(super) fn is_server(&self, n: usize) -> bool {
+        !self.clients.contains_key(&n) && !self.specs[n].is_test
+    }
+
+    /// Until when clients wait for programs that do not listen or rest yet, if they do.
     pub(super) fn awaits_servers_ns(&self) -> Option<u64> {
-        let servers = (0..self.starts.len()).filter(|n| !self.clients.contains_key(n) && !self.specs[*n].is_test);
+        let servers = (0..self.starts.len()).filter(|n| self.is_server(*n));
         let has_clients = !self.clients.is_empty() || self.request.is_of_test();
         let ends = servers.filter(|n| !self.starts[*n].is_settled()).map(|n| match self.hosts[n].process {
             Some(_) => self.starts[n].began_ns + LISTENS_WITHIN_NS,
             None => u64::MAX,
         });
-        ends.max().filter(|ends_ns| self.phase == Phase::Starting && has_clients && *ends_ns > self.now_ns)
+        ends.chain(self.rests_ns())
+            .max()
+            .filter(|ends_ns| self.phase == Phase::Starting && has_clients && *ends_ns > self.now_ns)
     }
 
     /// Why a host has never started, if one has not.

@@ -50,6 +50,8 @@ pub(super) struct Start {
     /// Its health check has not succeeded yet, or it has not said that its set-up is complete.
     pub(super) awaits_health: bool,
     pub(super) awaits_setup: bool,
+    /// Its health check is granted no time beyond this.
+    pub(super) grants_end_ns: Option<u64>,
     /// It has ended with 0 and is not started again, or it is a client that the plan leaves out.
     pub(super) is_done: bool,
     /// It has ended with an error and is not started again.
@@ -138,6 +140,11 @@ impl Start {
     /// Whether the time of the plan still waits for it.
     pub(super) fn is_awaited(&self) -> bool {
         (self.is_awaited && !self.is_up) || (!self.is_done && (self.awaits_health || self.awaits_setup))
+    }
+
+    /// How far it has come. The number never falls.
+    pub(super) fn milestones(&self) -> usize {
+        [self.was_up, !self.awaits_health, !self.awaits_setup, self.is_done].into_iter().map(usize::from).sum()
     }
 
     /// Whether it is as ready as it will get.
@@ -336,16 +343,17 @@ impl Run<'_> {
         }
         let is_starting = |other: usize| {
             let start = &self.starts[other];
-            let since_ns = if start.has_listened { start.began_ns } else { 0 };
+            let since_ns = if start.has_listened { start.began_ns } else { self.granted.sum_ns };
             other != n
                 && !self.clients.contains_key(&other)
                 && self.hosts[other].process.is_some()
                 && !self.listens(other)
                 && self.now_ns < since_ns + STARTING_NS
         };
-        let is_another_starting = (0..self.starts.len()).any(is_starting);
+        let is_held = self.is_start_held_by_check();
+        let is_another_starting = is_held || (0..self.starts.len()).any(is_starting);
         let Start { failing: Some(failing), is_excused, .. } = &mut self.starts[n] else { return };
-        if is_fault_on {
+        if is_fault_on || is_held {
             failing.since_ns = self.now_ns;
         }
         if !std::mem::take(&mut failing.is_new) || is_fault_on || *is_excused {

@@ -12,7 +12,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{logins::Login, server::Server, values};
-use crate::trials::evidence::{Reading, Table};
+use crate::trials::{
+    evidence::{Reading, Table},
+    script::Part,
+};
 
 /// A reading as the supervisor tells it. The tables of servers are still missing in it.
 #[derive(Debug, Serialize, Deserialize)]
@@ -72,6 +75,10 @@ pub(super) enum Selection {
 pub(crate) type Fixtures = Result<Arc<Dump>, String>;
 
 impl RawReading {
+    pub(crate) const fn empty(part: Part) -> Self {
+        Self { reading: Reading { part, tables: Vec::new(), unread: Vec::new() }, dumps: Vec::new() }
+    }
+
     pub(crate) fn finish(self, fixtures: &dyn Fn(Wanted) -> Fixtures) -> Reading {
         let Self { mut reading, dumps } = self;
         for mut dump in dumps {
@@ -93,6 +100,11 @@ impl Database {
 impl Dump {
     pub(crate) fn row_count(&self) -> usize {
         self.scans.values().map(|scan| scan.table.added.len()).sum()
+    }
+
+    /// Whether no table had to be read.
+    pub(crate) fn is_untouched(&self) -> bool {
+        self.scans.is_empty()
     }
 
     /// Counts the fixtures as removed wherever rows were read.

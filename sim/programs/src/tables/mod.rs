@@ -68,6 +68,12 @@ pub(crate) enum FileState {
     Missing,
 }
 
+/// Whether a text has something like `23:59:07`.
+pub(crate) fn has_time_of_day(text: &str) -> bool {
+    let fits = |(byte, form): (&u8, &u8)| if *form == b':' { byte == form } else { byte.is_ascii_digit() };
+    text.as_bytes().windows(8).any(|piece| piece.iter().zip(b"00:00:00").all(fits))
+}
+
 fn too_many_rows() -> String {
     format!("more than {} of its rows may have changed since the programs started", grouped(ROWS_MAX as u64))
 }

@@ -31,7 +31,7 @@ use crate::{
         sqlite,
         stream::Failure,
     },
-    trials::{evidence::Reading, script::Part},
+    trials::script::Part,
 };
 
 #[derive(Debug, Default)]
@@ -85,14 +85,41 @@ impl<'a> Run<'a> {
     /// Makes the reading that is due, if one is.
     pub(super) fn read_tables(&mut self) -> io::Result<()> {
         let Some(part) = self.tables.due.take() else { return Ok(()) };
-        let reading = Reading { part, tables: Vec::new(), unread: Vec::new() };
-        let mut raw = RawReading { reading, dumps: Vec::new() };
+        let mut raw = RawReading::empty(part);
         for files in self.machines.files(self.specs) {
             for (path, store) in files.stores() {
                 self.read_store(&files, &path, &store, &mut raw)?;
             }
         }
         self.tell(&Line::Tables(raw))
+    }
+
+    /// Reads each database by itself. Returns it after the hosts that may have written to it.
+    pub(super) fn read_each_store(&mut self) -> io::Result<Vec<(Vec<usize>, RawReading)>> {
+        let mut all = Vec::new();
+        for files in self.machines.files(self.specs) {
+            for (path, store) in files.stores() {
+                let mut writers = Vec::new();
+                if let Some(Server { host, .. }) = self.server_of(&files, &path, &store) {
+                    let calls = self.network.met.iter().filter(|[from, to]| *to == host && from != to);
+                    writers.extend(calls.map(|[from, _]| *from));
+                }
+                if writers.is_empty() {
+                    writers.extend(viewers(&files, &path).map(|(host, _)| host.place));
+                }
+                let mut raw = RawReading::empty(Part::Before);
+                if writers.iter().any(|n| self.hosts[*n].life > 0) {
+                    self.read_store(&files, &path, &store, &mut raw)?;
+                }
+                all.push((writers, raw));
+            }
+        }
+        Ok(all)
+    }
+
+    /// The hosts that run a server of SQL.
+    pub(super) fn hosts_of_databases(&mut self) -> Vec<usize> {
+        self.servers().iter().map(|access| access.server.host).collect()
     }
 
     /// The whole of a run in which only one server starts.

@@ -1,0 +1,89 @@
+//! Has the preparation run before the first run that needs it.
+
+use std::{io, path::Path, sync::PoisonError};
+
+use dacapo_harness::{Plan, PlanError, Settings, plan, verify::Calls};
+use dacapo_properties::Scenario;
+
+use super::{Engine, unjudged};
+use crate::{
+    prepared::{Prepared, Variant},
+    run_request::{Ending, Preparation, RunRequest, Task, prepared_hosts},
+    system::SystemSpec,
+};
+
+/// The seed of every preparation. A run with the same would draw the same random numbers, such as ids, once more.
+const PREPARATION_SEED: u64 = u64::from_be_bytes(*b"prepared");
+
+/// What runs begin from.
+pub(super) struct Basis {
+    /// It says which first starts are prepared.
+    pub(super) system: SystemSpec,
+    pub(super) prepared: Option<Prepared>,
+}
+
+impl<S: Scenario> Engine<S> {
+    /// Has the steps of preparation run, unless that was done.
+    pub(super) fn prepare(&self, plan: &Plan) -> Result<(), PlanError> {
+        if prepared_hosts(&self.system.hosts).is_empty() {
+            return Ok(());
+        }
+        let variant = self.variant(plan);
+        let make = || {
+            let plan = plan_of(variant);
+            let basis = self.basis_of(self.system.clone(), &plan)?;
+            if plan.behaviour().single_start { self.started_once(basis, &plan) } else { Ok(basis) }
+        };
+        let mut all = self.prepared.lock().unwrap_or_else(PoisonError::into_inner);
+        let made = all.entry(variant).or_insert_with(|| make().map_err(|error| error.to_string()));
+        made.as_ref().map(drop).map_err(|why| PlanError::Malformed(why.clone()))
+    }
+
+    /// The system and the preparation for the request of a run.
+    pub(super) fn beginning(&self, plan: &Plan) -> (SystemSpec, Preparation) {
+        let all = self.prepared.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(Ok(Basis { system, prepared })) = all.get(&self.variant(plan)) else {
+            return (self.system.clone(), Preparation::None);
+        };
+        (system.clone(), prepared.as_ref().map_or(Preparation::None, |it| Preparation::Made(it.folder.clone())))
+    }
+
+    /// Installed programs are prepared as they were for the oldest plans. Images came with revision 1.
+    pub(super) fn variant(&self, plan: &Plan) -> Variant {
+        let (details, has_images) = (plan.details(), self.system.hosts.iter().any(|host| host.root.is_some()));
+        Variant { date_us: details.date_us, revision: if has_images { details.revision.max(1) } else { 0 } }
+    }
+
+    /// Prepares a system, or finds its result in the cache. `plan` is that of the preparation.
+    pub(super) fn basis_of(&self, system: SystemSpec, plan: &Plan) -> io::Result<Basis> {
+        if prepared_hosts(&system.hosts).is_empty() {
+            return Ok(Basis { system, prepared: None });
+        }
+        let prepared = Prepared::of(&system.hosts, self.variant(plan), |result| self.run_steps(&system, plan, result))?;
+        Ok(Basis { system, prepared: Some(prepared) })
+    }
+
+    fn run_steps(&self, system: &SystemSpec, plan: &Plan, result: &Path) -> io::Result<()> {
+        let request =
+            RunRequest::plain(plan.clone(), system.clone(), Preparation::Make(result.to_owned()), Task::Workload);
+        let run = self.carry_out(&request, &mut unjudged(), &mut Calls::default(), None);
+        let run = run.map_err(|error| io::Error::other(format!("the preparation failed: {error}")))?;
+        match run.ending {
+            Some(Ending::Done) => Ok(()),
+            Some(Ending::Unusable(why)) => Err(io::Error::other(run.refusals.excuse(&why).unwrap_or(why))),
+            Some(Ending::Broken(why)) => Err(io::Error::other(format!("the preparation failed: {why}"))),
+            other => unreachable!("a preparation is done or unusable, not {other:?}"),
+        }
+    }
+}
+
+/// The plan under which a preparation runs.
+fn plan_of(variant: Variant) -> Plan {
+    let (scenario, profile, mask, operations, faults, bug) = Default::default();
+    let (version, seed, settings) = (plan::VERSION, PREPARATION_SEED, Settings::plain());
+    let mut plan = Plan { version, seed, scenario, profile, settings, mask, operations, faults, bug };
+    let mut details = plan.details();
+    (details.date_us, details.revision) = (variant.date_us, variant.revision);
+    plan.set_details(&details);
+    plan
+}
