@@ -71,6 +71,8 @@ pub(crate) struct ProgramSpec {
     pub(crate) awaits_setup: bool,
     /// A command that succeeds on its host when it is ready.
     pub(crate) health: Option<Vec<String>>,
+    /// That command with the `SHELL` of its image, if it is a script. Older plans do not use it.
+    pub(crate) health_in_shell: Option<Vec<String>>,
     pub(crate) health_times: HealthTimes,
     /// What its first start waits for.
     pub(crate) needs: Vec<(ServiceName, Condition)>,
@@ -131,6 +133,7 @@ impl ProgramSpec {
             without: Vec::new(),
             awaits_setup: false,
             health: None,
+            health_in_shell: None,
             health_times: HealthTimes::default(),
             needs: Vec::new(),
             restart: Restart::Always,

@@ -4,6 +4,7 @@
 
 mod building;
 mod project;
+mod starts;
 
 use std::{env, fs, process::Command, time::Duration};
 

@@ -14,7 +14,8 @@ fn only_a_service_whose_second_start_has_an_effect_has_its_first_in_each_run() {
   counts: { image: tiny, command: ['n=$$(cat /n); echo $$((n + 1)) > /n; echo is at $$(cat /n)'] }
   fails: { image: tiny, command: ['mkdir /once || exit 1'] }
   asked: { image: tiny, command: ['echo row >> /rows; echo has $$(cat /rows).'], x-dacapo: { first_start: once } }";
-    let settings = json!({ "Entrypoint": ["sh", "-c", "eval \"$0\"; exec httpd -f"], "ExposedPorts": { "80/tcp": {} } });
+    let settings =
+        json!({ "Entrypoint": ["sh", "-c", "eval \"$0\"; exec httpd -f"], "ExposedPorts": { "80/tcp": {} } });
     let Some(project) = Project::of("once", &settings, &format!("{services}{CLIENT}")) else { return };
     for is_cached in [false, true] {
         let run = trace(&project, "");
@@ -43,7 +44,8 @@ fn a_check_ends_at_its_timeout_and_one_without_retries_left_is_only_a_warning() 
     let services = "services:
   slow: { image: tiny, command: httpd -f, healthcheck: { test: sleep 2; true, interval: 3s, timeout: 1s, retries: 2, start_period: soon } }";
     let Some(project) = Project::of("timeouts", &json!({}), &format!("{services}{CLIENT}")) else { return };
-    let said = ["ended at its `timeout`", "has used up its `retries`", "are ready after 13.", "start_period` cannot be read"];
+    let said =
+        ["ended at its `timeout`", "has used up its `retries`", "are ready after 13.", "start_period` cannot be read"];
     assert_prints(&trace(&project, ""), 0, &said);
 }
 

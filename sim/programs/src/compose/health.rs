@@ -27,8 +27,7 @@ pub(super) fn read(mut fields: Fields, spec: &mut ProgramSpec, notes: &mut Vec<S
     };
     fields.finish()?;
     let Some(test) = test.filter(|_| !is_disabled) else { return Ok(()) };
-    let words = if test.is_text() { vec!["CMD-SHELL".to_owned(), test.text()?.to_owned()] } else { test.words()? };
-    spec.health = command(&words).map_err(|why| test.error(why))?;
+    spec.health = command(&words(&test)?).map_err(|why| test.error(why))?;
     Ok(())
 }
 
@@ -36,8 +35,15 @@ pub(super) fn read(mut fields: Fields, spec: &mut ProgramSpec, notes: &mut Vec<S
 pub(super) fn inherit(service: &Service, image: &Settings, spec: &mut ProgramSpec) {
     let check = &image.healthcheck;
     let mut own = service.field.fields().and_then(|mut it| it.map("healthcheck")).unwrap_or_default();
-    if own.take("test").is_none() && own.read("disable", Field::flag) != Ok(Some(true)) {
+    let own_test = own.take("test").and_then(|test| words(&test).ok());
+    if own_test.is_none() && own.read("disable", Field::flag) != Ok(Some(true)) {
         spec.health = command(&check.test).unwrap_or_default();
+    }
+    if let Some((kind, script)) = own_test.as_ref().unwrap_or(&check.test).split_first()
+        && kind == "CMD-SHELL"
+        && !image.shell.is_empty()
+    {
+        spec.health_in_shell = Some(image.shell.iter().cloned().chain([script.join(" ")]).collect());
     }
     let times = &mut spec.health_times;
     for (own, of_image) in [
@@ -49,6 +55,11 @@ pub(super) fn inherit(service: &Service, image: &Settings, spec: &mut ProgramSpe
     ] {
         *own = own.or(of_image.filter(|value| *value > 0).map(i64::unsigned_abs));
     }
+}
+
+/// A `test` as a list, which is the form that images have.
+fn words(test: &Field) -> Result<Vec<String>, ComposeError> {
+    if test.is_text() { Ok(vec!["CMD-SHELL".to_owned(), test.text()?.to_owned()]) } else { test.words() }
 }
 
 /// The command of a check that is given as a list.

@@ -46,6 +46,9 @@ pub(crate) struct Settings {
     pub(crate) stop_signal: String,
     #[serde(deserialize_with = "or_default")]
     pub(crate) healthcheck: HealthCheck,
+    /// What runs a health check that is a script. It is no part of the fixed form.
+    #[serde(deserialize_with = "or_default", skip_serializing)]
+    pub(crate) shell: Vec<String>,
     #[serde(deserialize_with = "keys")]
     pub(crate) volumes: Vec<String>,
     #[serde(deserialize_with = "keys")]

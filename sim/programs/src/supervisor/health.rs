@@ -61,7 +61,11 @@ impl Run<'_> {
     pub(super) fn plan_health_check(&mut self, n: usize, spec: &ProgramSpec) {
         let is_wanted = !self.request.prepares() || spec.first_start.is_prepared;
         let Some(words) = spec.health.as_ref().filter(|_| self.starts[n].awaits_health && is_wanted) else { return };
-        let times = if self.behaviour.health_times { spec.health_times } else { HealthTimes::default() };
+        let (words, times) = if self.behaviour.health_times {
+            (spec.health_in_shell.as_ref().unwrap_or(words), spec.health_times)
+        } else {
+            (words, HealthTimes::default())
+        };
         let (command, schedule) = (host::command(words, &spec.variables), Schedule::new(times, self.now_ns));
         // A program that keeps ending is not granted its time again with each life.
         self.starts[n].grants_end_ns.get_or_insert(self.now_ns + schedule.asked_ns());
