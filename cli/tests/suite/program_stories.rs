@@ -90,6 +90,14 @@ fn a_repeated_call_is_blamed_on_its_key_only_if_it_has_none() {
 }
 
 #[test]
+fn a_race_in_bookkeeping_is_not_blamed_for_a_repeated_call() {
+    let Some(trial) = system("bookkeeping", PROVIDER) else { return };
+    let found = sim(&trial, "refused,limited", "-n 1");
+    assert_prints(&found, 1, &["inserts into owners"]);
+    assert!(!found.1.contains("inserts into attempts"), "{}", found.1);
+}
+
+#[test]
 fn a_call_that_fails_in_the_background_is_told() {
     let Some(trial) = system("background", PROVIDER) else { return };
     assert_prints(

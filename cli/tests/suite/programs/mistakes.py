@@ -14,6 +14,7 @@ create table if not exists stock as select 1 as seats, 0 as likes;
 create table if not exists users (name);
 create table if not exists stars (name unique);
 create table if not exists owners (name);
+create table if not exists attempts (path);
 """
 
 
@@ -68,6 +69,13 @@ def handle(path: str) -> int:
         case "/pay" | "/pay-with-key" if sql("select 1 from stock where seats > 0"):
             call(f"Idempotency-Key: {os.urandom(4).hex()}\r\n" if path.endswith("key") else "")
             sql("update stock set seats = 0")
+        case "/refused":
+            sql("insert into attempts values ('refused')")
+            return 429
+        case "/limited" if not sql("select 1 from owners"):
+            sql("insert into attempts values ('limited')")
+            call()
+            sql(f"replace into owners (rowid, name) values (1, '{os.urandom(8).hex()}')")
         case "/visit":
             visit()
         case "/team":

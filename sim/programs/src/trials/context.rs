@@ -1,12 +1,25 @@
 //! What a recording knows of a request besides its bytes.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use dacapo_harness::plan::TableRows;
 use serde::{Deserialize, Serialize};
 
 /// The tables that a test has at one time. Equal tables share their memory.
 pub(crate) type Rows = Vec<Arc<TableRows>>;
+
+/// Tables by their names. That tells an insert, an update and a delete apart where no statement is seen.
+pub(crate) type Resized = BTreeMap<String, Resize>;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Resize {
+    Grown,
+    Shrunk,
+}
 
 /// It is the default for a request of a test that speaks only HTTP. A saved recording has it under `_context`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -35,6 +48,8 @@ pub(crate) struct InProcess {
     pub(crate) route: String,
     /// The tables that it has changed, in small letters and without their schemas.
     pub(crate) written: BTreeSet<String>,
+    /// Those of them that have another number of rows afterwards.
+    pub(crate) resized: Resized,
     pub(crate) mocks: Vec<String>,
     /// The settings that its case overrides.
     pub(crate) settings: Vec<String>,

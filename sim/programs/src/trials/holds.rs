@@ -3,6 +3,7 @@
 //! A hold matters only between two accesses that conflict with the rival; elsewhere it equals a calm order. Two reads in a row
 //! need no hold between them. The likeliest places are before the first write of something that was read, before the first write
 //! of all, and before the commits of those. The work before the response and the work after it each have such places.
+//! Writes of what the rival uses come first, since every transaction of SQLite conflicts by its reads.
 
 use dacapo_core::NodeName;
 use dacapo_harness::plan::Hold;
@@ -12,6 +13,9 @@ use super::{
     footprint::{Access, AccessKind, Footprint, Resource},
     races::LATER_HOLDS_MAX,
 };
+
+/// In a long request, the first writes of so many things that it has read are likely places.
+const LIKELY_CHECKS_MAX: usize = 3;
 
 /// From when on a rival can be served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,13 +53,13 @@ pub(super) fn against(footprint: &Footprint, rival: &Usage, earliest: Earliest) 
             }
             _ => {}
         }
-        for place in phase.likeliest(&places) {
+        for place in phase.likeliest(&places, rival) {
             holds.add(phase.hold(&phase.accesses[place]), true);
         }
         // Not all places of a long request get a hold, and its first write may be that of a rate limiter.
         if places.len() > LATER_HOLDS_MAX {
-            for &place in places.iter().filter(|place| phase.acts_on_a_read(**place)) {
-                holds.add(phase.hold(&phase.accesses[place]), false);
+            for (nth, &place) in places.iter().filter(|place| phase.acts_on_a_read(**place)).enumerate() {
+                holds.add(phase.hold(&phase.accesses[place]), nth < LIKELY_CHECKS_MAX);
             }
         }
         // The later a place is, the more the request has read by then.
@@ -67,21 +71,24 @@ pub(super) fn against(footprint: &Footprint, rival: &Usage, earliest: Earliest) 
 }
 
 /// The holds without a rival. After a request has told a queue or a provider, its job or webhook may overtake its next write.
-pub(super) fn alone(footprint: &Footprint) -> Vec<Hold> {
+/// That is unlikely to matter for a job that uses nothing of the rest of the request, such as one that only sends a mail.
+pub(super) fn alone(footprint: &Footprint) -> Holds {
     let [foreground, background] = Phase::both(footprint);
     let has_job = !background.accesses.is_empty();
+    let job = usage_of(&background.accesses);
     let mut holds = Holds::default();
     for phase in [foreground, background] {
         for (place, told) in phase.accesses.iter().enumerate() {
             let may_start_job = has_job && !phase.is_background;
             if told.has_lasting_effect() && (may_start_job || told.is_call_to_provider()) {
-                let mut rest = phase.accesses[place + 1..].iter();
-                let next_write = rest.find(|next| host(next) == host(told) && !next.writes.is_empty());
-                holds.add(next_write.and_then(|next| phase.hold(next)), true);
+                let rest = &phase.accesses[place + 1..];
+                let is_likely = told.is_call_to_provider() || job.conflicts_with(&usage_of(rest));
+                let next_write = rest.iter().find(|next| host(next) == host(told) && !next.writes.is_empty());
+                holds.add(next_write.and_then(|next| phase.hold(next)), is_likely);
             }
         }
     }
-    holds.likely
+    holds
 }
 
 impl Holds {
@@ -151,8 +158,11 @@ impl Phase {
         places
     }
 
-    fn likeliest(&self, places: &[usize]) -> Vec<usize> {
-        let writes = || places.iter().copied().filter(|place| !self.accesses[*place].writes.is_empty());
+    fn likeliest(&self, places: &[usize], rival: &Usage) -> Vec<usize> {
+        let mut writing: Vec<usize> =
+            places.iter().copied().filter(|place| !self.accesses[*place].writes.is_empty()).collect();
+        writing.sort_by_key(|place| writes_aside(&self.accesses[*place], rival));
+        let writes = || writing.iter().copied();
         let mut likeliest: Vec<usize> =
             [writes().find(|place| self.writes_what_was_read(*place)), writes().next()].into_iter().flatten().collect();
         for write in likeliest.clone() {
@@ -167,6 +177,20 @@ impl Phase {
         let mut reads = self.accesses[..place].iter().filter(|access| access.kind == AccessKind::Read);
         reads.any(|read| !read.reads.is_disjoint(&self.accesses[place].writes))
     }
+}
+
+fn usage_of(accesses: &[Access]) -> Usage {
+    let mut usage = Usage::default();
+    for access in accesses {
+        usage.add(Usage::of_access(access));
+    }
+    usage
+}
+
+/// Whether it writes only state that the rival does not use.
+fn writes_aside(access: &Access, rival: &Usage) -> bool {
+    let written = Usage::of_access(access).writes;
+    !written.is_empty() && written.is_disjoint(&rival.reads) && written.is_disjoint(&rival.writes)
 }
 
 fn host(access: &Access) -> Option<&NodeName> {

@@ -19,6 +19,7 @@ use dacapo_harness::{
 use dacapo_picture::words::clipped;
 
 use super::{
+    context::Resized,
     exchange::{Answer, Exchange},
     flows,
     footprint::{Footprint, Resource},
@@ -85,6 +86,7 @@ pub(super) struct Step {
     pub(super) names: BTreeSet<String>,
     /// The tables that a hook has seen it change in the recording.
     pub(super) written: BTreeSet<String>,
+    pub(super) resized: Resized,
     /// In the replay of the whole test.
     pub(super) footprint: Footprint,
 }
@@ -105,6 +107,7 @@ impl Step {
             status,
             names,
             written: context.written(),
+            resized: context.client.as_ref().map(|client| client.resized.clone()).unwrap_or_default(),
             ..Self::default()
         }
     }

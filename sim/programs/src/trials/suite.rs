@@ -397,8 +397,11 @@ impl Suite {
         drafts.add(Tier::Likely, &single, alone.into_iter().map(Form::Aim));
         drafts.add(Tier::Likely, &races::twice(trial), slow);
 
-        let holds = drafts.at_most(LONE_HOLDS_MAX, holds::alone(footprint));
-        drafts.add(Tier::Likely, &single, holds);
+        let holds = holds::alone(footprint);
+        let likely = drafts.at_most(LONE_HOLDS_MAX, holds.likely);
+        let later = drafts.at_most(LONE_HOLDS_MAX - likely.len(), holds.later);
+        drafts.add(Tier::Likely, &single, likely);
+        drafts.add(Tier::Later, &single, later);
         drafts
     }
 

@@ -12,6 +12,7 @@ use dacapo_core::ServiceName;
 use dacapo_harness::plan::TrialRequest;
 
 use super::{
+    context::Resized,
     flows::plain,
     footprint::{Footprint, Resource},
     learning::Learned,
@@ -42,6 +43,8 @@ struct Likeness<'a> {
     route: &'a str,
     status: u16,
     accesses: BTreeSet<(&'a str, Resource)>,
+    /// The accesses to SQLite all have one verb.
+    resized: &'a Resized,
     fields: BTreeSet<String>,
 }
 
@@ -59,14 +62,16 @@ impl Learned {
         self.targets = self.all_targets().0.iter().map(|target| target.requests[0]).collect();
     }
 
-    /// The targets, and how many are beyond the limit. Each route comes once before any comes again.
+    /// The targets, and how many are beyond the limit. Each route comes once, with its likeliest, before any comes again.
     pub(super) fn all_targets(&self) -> (Vec<Target>, usize) {
         let mut alike: BTreeMap<Likeness<'_>, Vec<u32>> = BTreeMap::new();
         for id in self.own_requests().filter(|id| self.step(*id).changes) {
             alike.entry(self.likeness(id)).or_default().push(id);
         }
         let mut groups: Vec<Vec<u32>> = alike.into_values().collect();
-        groups.sort();
+        // In a suite, the requests that write most tables are likeliest to leave something half done.
+        let breadth = |requests: &[u32]| Reverse(self.step(requests[0]).written.len());
+        groups.sort_by_key(|requests| (breadth(requests), requests[0]));
         let (all, mut of_routes, mut targets) = (groups.len(), BTreeMap::new(), Vec::new());
         for mut requests in groups {
             // One that a read follows is likeliest to show its effect. In a short test, each trial has all reads.
@@ -80,8 +85,7 @@ impl Learned {
                 targets.push((*turn, Target { requests }));
             }
         }
-        // In a suite of many routes, those that write most tables are likeliest to leave something half done.
-        targets.sort_by_key(|(turn, target)| (*turn, Reverse(self.step(target.requests[0]).written.len())));
+        targets.sort_by_key(|(turn, target)| (*turn, breadth(&target.requests)));
         let left_out = all - targets.len();
         (targets.into_iter().map(|(_, target)| target).collect(), left_out)
     }
@@ -127,6 +131,7 @@ impl Learned {
             route: &step.route,
             status: step.status,
             accesses: outline(&step.footprint, &self.housekeeping),
+            resized: &step.resized,
             fields,
         }
     }

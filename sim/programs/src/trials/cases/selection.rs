@@ -1,7 +1,8 @@
 //! Chooses the scenes of a suite by what its hooks have seen.
 //!
-//! Requests are of one *kind* if they have the same route, status and written tables, and follow a change of the same route.
-//! So a case in which two changes meet is kept for its rival. Plain reads, and refusals that follow no change and write nothing,
+//! Requests are of one *kind* if they have the same route, status and written tables, let the same tables grow and shrink, and
+//! follow a change of the same route. So a case in which two changes meet is kept for its rival.
+//! Plain reads, and refusals that follow no change and write nothing,
 //! have no kind: they are kept only within the scenes of others.
 //!
 //! A kind first gets the scene with the fewest mocks, and one with a later read if there is any. If its request does not repeat
@@ -17,7 +18,7 @@ use super::{Kept, check::Miss, lines_on_misses, requests};
 use crate::{
     protocols::http::Message,
     trials::{
-        context::InProcess,
+        context::{InProcess, Resized},
         exchange::{Answer, Exchange},
         flows::secrets_of,
         routes,
@@ -65,6 +66,7 @@ struct Kind<'a> {
     route: &'a str,
     status: u16,
     written: &'a BTreeSet<String>,
+    resized: &'a Resized,
     follows: Option<&'a str>,
 }
 
@@ -78,7 +80,7 @@ impl Selection {
             let first = scenes.len();
             let (mut follows, mut last_new) = (None, first);
             for (at, exchange) in (first..).zip(scene) {
-                let (route, written) = (routes[at].as_str(), &client(exchange).written);
+                let (route, InProcess { written, resized, .. }) = (routes[at].as_str(), client(exchange));
                 let would_change = !written.is_empty() || !routes::is_read(exchange, route);
                 let status = exchange.answer.status;
                 if would_change
@@ -87,7 +89,7 @@ impl Selection {
                 {
                     // A test often follows the redirect of a form to a page that writes on the side.
                     let rival = follows.filter(|_| exchange.request.method != "GET");
-                    let alike = kinds.entry(Kind { route, status, written, follows: rival }).or_default();
+                    let alike = kinds.entry(Kind { route, status, written, resized, follows: rival }).or_default();
                     if alike.last().is_none_or(|other| *other < first) {
                         alike.push(at);
                         last_new = at;
@@ -329,5 +331,6 @@ fn forget_housekeeping(all: &mut [Exchange], routes: &[String]) {
     writers.retain(|_, routes| 2 * routes.len() > reads && routes.iter().any(|route| *route != routes[0]));
     for client in all.iter_mut().filter_map(|it| it.context.client.as_mut()) {
         client.written.retain(|table| !writers.contains_key(table));
+        client.resized.retain(|table, _| !writers.contains_key(table));
     }
 }

@@ -10,7 +10,7 @@ use super::{
     selection::{Attempt, Selection},
 };
 use crate::trials::{
-    context::InProcess,
+    context::{InProcess, Resize},
     exchange::{Answer, Exchange, REQUESTS_MAX},
     footprint::Resource,
     har,
@@ -46,6 +46,12 @@ fn with_token() -> Vec<Exchange> {
     all
 }
 
+fn targets(all: &[Exchange]) -> Vec<u32> {
+    let mut learned = Learned::as_recorded(all, &[]).expect("no read is named");
+    learned.choose_targets(&[]);
+    learned.targets
+}
+
 fn miss() -> Miss {
     Miss { reason: Reason::Mock, status: 500, how: String::new(), names: vec!["charge".into()] }
 }
@@ -62,6 +68,24 @@ fn of_two_thousand_alike_cases_one_without_a_mock_and_with_a_read_is_kept() {
         Selection::of(all, REQUESTS_MAX).next_attempts(),
         [Attempt { requests: vec![2_002, 2_003], lender: None }]
     );
+}
+
+#[test]
+fn an_insert_and_a_delete_of_one_route_and_table_are_both_kept_and_tried() {
+    let mut all = [case(&["POST /jars"]), case(&["POST /jars"]), case(&["POST /jars"])].concat();
+    for (exchange, resize) in all.iter_mut().zip([Resize::Grown, Resize::Grown, Resize::Shrunk]) {
+        client(exchange).resized.insert("jars".into(), resize);
+    }
+    assert_eq!(targets(&all), [1, 3]);
+    assert_eq!(Selection::of(all, REQUESTS_MAX).next_attempts().len(), 2);
+}
+
+#[test]
+fn each_route_is_tried_with_the_request_that_writes_most_before_any_is_tried_again() {
+    let mut all = [case(&["POST /a"]), case(&["POST /a"]), case(&["POST /b"])].concat();
+    all[1].answer.status = 201;
+    client(&mut all[1]).written.insert("lids".into());
+    assert_eq!(targets(&all), [2, 3, 1]);
 }
 
 #[test]

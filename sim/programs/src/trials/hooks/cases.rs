@@ -201,9 +201,11 @@ impl Case {
         if static_files::is_left_out(&request, &answer, &self.exchanges) {
             return Ok(0);
         }
+        let (written, resized) = rows::written(&sent.before, &after);
         let client = InProcess {
             route: response.route.unwrap_or_default(),
-            written: rows::written(&sent.before, &after),
+            written,
+            resized,
             rows: sent.before.clone(),
             mocks: response.mocks,
             settings: response.settings,

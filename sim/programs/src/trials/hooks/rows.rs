@@ -8,7 +8,7 @@ use std::{
 use dacapo_core::digest::digest_of;
 use dacapo_harness::plan::TableRows;
 
-use crate::trials::context::Rows;
+use crate::trials::context::{Resize, Resized, Rows};
 
 /// About what a value takes in memory besides its text.
 const VALUE_BYTES: usize = 48;
@@ -61,18 +61,39 @@ impl Tables {
     }
 }
 
-/// The names of the tables whose rows differ.
-pub(super) fn written(before: &Rows, after: &Rows) -> BTreeSet<String> {
-    let mut names = BTreeSet::new();
+/// The names of the tables whose rows differ, and those with more or fewer rows.
+pub(super) fn written(before: &Rows, after: &Rows) -> (BTreeSet<String>, Resized) {
+    let (mut names, mut resized) = (BTreeSet::new(), Resized::new());
     for table in after.iter().filter(|table| !before.iter().any(|it| Arc::ptr_eq(it, table))) {
         let earlier = before.iter().find(|it| it.table == table.table && key(it) == key(table));
         if earlier.map_or(!table.rows.is_empty(), |it| it.rows != table.rows) {
             names.insert(table.table.to_lowercase());
         }
+        let earlier_rows = earlier.map_or(0, |it| it.rows.len());
+        if table.rows.len() != earlier_rows {
+            let resize = if table.rows.len() > earlier_rows { Resize::Grown } else { Resize::Shrunk };
+            resized.insert(table.table.to_lowercase(), resize);
+        }
     }
-    names
+    (names, resized)
 }
 
 fn key(table: &TableRows) -> [String; 5] {
     [&table.kind, &table.service, &table.database, &table.schema, &table.table].map(String::clone)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_update_resizes_no_table() {
+        let jars = |ids: &[u32]| {
+            let mut table = TableRows::default();
+            (table.table, table.rows) = ("Jars".into(), ids.iter().map(|id| vec![(*id).into()]).collect());
+            vec![Arc::new(table)]
+        };
+        let resize = |after: &[u32]| written(&jars(&[1]), &jars(after)).1.remove("jars");
+        assert_eq!([resize(&[1, 2]), resize(&[2]), resize(&[])], [Some(Resize::Grown), None, Some(Resize::Shrunk)]);
+    }
 }

@@ -163,10 +163,24 @@ fn a_rival_that_uses_the_response_meets_only_background_work() {
 
 #[test]
 fn a_job_or_a_webhook_may_overtake_the_next_write() {
-    let alone = |words| points(&holds::alone(&footprint(words)));
+    let alone = |words| points(&holds::alone(&footprint(words)).likely);
     assert_eq!(alone("call:bank read:users write:orders"), "write:orders");
     assert_eq!(alone("pending:orders set:queue commit:orders | read:orders"), "commit:orders");
     assert_eq!(alone("set:cache write:orders"), "");
+}
+
+#[test]
+fn the_holds_for_a_job_that_only_sends_a_mail_come_late() {
+    let holds = holds::alone(&footprint("write:users write:teams | call:mail"));
+    assert_eq!([points(&holds.likely), points(&holds.later)], ["", "write:teams"]);
+}
+
+#[test]
+fn bookkeeping_is_not_held_first_although_its_transaction_reads_all_tables() {
+    let mut own = footprint("read:buckets,users write:buckets write:users");
+    own.accesses[1].reads = own.accesses[0].reads.clone();
+    let state = Usage::of(&footprint("read:users write:users"));
+    assert_eq!(points(&holds::against(&own, &state, Earliest::Start).likely), "write:users");
 }
 
 #[test]
@@ -331,6 +345,7 @@ fn a_rate_limiter_is_bookkeeping_and_a_table_that_one_refusal_touches_is_not() {
 #[test]
 fn a_long_request_is_held_before_the_first_write_of_each_table_that_it_has_read() {
     let own = "read:buckets write:buckets read:users write:users write:a write:b write:c write:d write:e write:f";
-    let [_, later] = held(own, own, Earliest::Start);
-    assert!(later.starts_with("write:users write:f"), "{later}");
+    let [likely, later] = held(own, own, Earliest::Start);
+    assert_eq!(likely, "write:buckets write:users");
+    assert!(later.starts_with("write:f"), "{later}");
 }
