@@ -50,6 +50,7 @@ mod protocols;
 mod root;
 mod run_request;
 mod runner;
+mod runtime;
 mod scenario;
 mod signal;
 mod simulation;

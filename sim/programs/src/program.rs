@@ -15,6 +15,7 @@ use crate::{
     file::{self, FileError, Start},
     images::Image,
     root::{MountSpec, Root},
+    runtime::RuntimeSpec,
     signal,
     system::{CodeSpec, Condition, FirstStart, HealthTimes, HostSpec, Restart},
     topology::NetworkSpec,
@@ -90,6 +91,7 @@ pub(crate) struct ProgramSpec {
     /// The image in which it runs; none: it sees the files of the real machine.
     pub(crate) root: Option<Root>,
     pub(crate) mounts: Vec<MountSpec>,
+    pub(crate) runtime: RuntimeSpec,
     /// It does not share `/tmp` with the other hosts of its machine.
     pub(crate) has_own_tmp: bool,
     /// Folders that hide those of the real machine.
@@ -145,6 +147,7 @@ impl ProgramSpec {
             groups: Vec::new(),
             root: None,
             mounts: Vec::new(),
+            runtime: RuntimeSpec::default(),
             has_own_tmp: false,
             volumes: Vec::new(),
             links: Vec::new(),

@@ -3,6 +3,7 @@
 #![cfg(target_os = "linux")]
 
 mod building;
+mod container;
 mod project;
 mod starts;
 

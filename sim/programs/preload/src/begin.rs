@@ -109,6 +109,7 @@ fn begin_life(life: &Life) {
     }
     enter_disk();
     files::container::begin();
+    descriptors::kind::terminal::begin();
     if !trap::begin() {
         life.is_unfiltered.set(true);
         message::refuse(Refusal::Filter, &[]);

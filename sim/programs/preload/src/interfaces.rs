@@ -5,18 +5,22 @@ use core::sync::atomic::Ordering::Relaxed;
 use crate::{
     abi::{self, errno},
     raw::failed,
-    threads,
+    runtime, threads,
 };
 
 const NAME: u32 = 0x8910;
 const LIST: u32 = 0x8912;
 const FLAGS: u32 = 0x8913;
 const ADDRESS: u32 = 0x8915;
+const PEER: u32 = 0x8917;
 const BROADCAST: u32 = 0x8919;
 const MASK: u32 = 0x891b;
+const METRIC: u32 = 0x891d;
 const MTU: u32 = 0x8921;
 const HARDWARE: u32 = 0x8927;
 const INDEX: u32 = 0x8933;
+const QUEUE_LENGTH: u32 = 0x8942;
+const DEVICE_MAP: u32 = 0x8970;
 
 /// `struct ifreq`
 #[repr(C)]
@@ -76,6 +80,7 @@ impl Interface {
             FLAGS => put(0, &self.flags().to_ne_bytes()),
             MTU => put(0, &self.mtu().to_ne_bytes()),
             NAME | INDEX => put(0, &self.index.to_ne_bytes()),
+            METRIC | QUEUE_LENGTH | DEVICE_MAP => {}
             HARDWARE => {
                 let (kind, address) = self.hardware();
                 put(0, &kind.to_ne_bytes());
@@ -113,7 +118,9 @@ pub unsafe fn ask(command: u32, argument: usize) -> Option<isize> {
             list.bytes = (if list.requests.is_null() { all.len() } else { room } * size_of::<Request>()) as i32;
             Some(0)
         }
-        NAME | FLAGS | ADDRESS | BROADCAST | MASK | MTU | HARDWARE | INDEX => {
+        PEER | METRIC | QUEUE_LENGTH | DEVICE_MAP if !runtime::is_on() => None,
+        NAME | FLAGS | ADDRESS | PEER | BROADCAST | MASK | METRIC | MTU | HARDWARE | INDEX | QUEUE_LENGTH
+        | DEVICE_MAP => {
             // SAFETY: the caller guarantees a `struct ifreq`.
             let request = unsafe { &mut *(argument as *mut Request) };
             let is_meant = |interface: &&Interface| match command {

@@ -26,6 +26,7 @@
 //! | [`process`], `family`, `ipc` | what a process is told; `fork`, `exec`, `wait` and users; System V |
 //! | [`scheduling`], [`limits`] | priorities and capabilities; resource limits |
 //! | [`commands`], [`interfaces`] | `ioctl`, `fcntl` and `prctl`; the interfaces of a host |
+//! | [`runtime`], `routes` | what only a container has; its routing table |
 //! | [`calls`], `fixup`, `audit` | which of them answers a system call; bad pointers; a hash of all calls |
 //! | [`filter`], `gate`, `patch` | which calls the kernel gets, by the table in [`abi::nr`]; what is done without a filter |
 //! | [`exports`], `locks`, `musl`, [`trap`] | the two ways on which calls come here |
@@ -121,6 +122,10 @@ pub mod process;
 mod processor;
 #[cfg(target_os = "linux")]
 pub mod raw;
+#[cfg(target_os = "linux")]
+mod routes;
+#[cfg(target_os = "linux")]
+pub mod runtime;
 #[cfg(target_os = "linux")]
 pub mod scheduling;
 #[cfg(target_os = "linux")]

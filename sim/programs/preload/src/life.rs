@@ -30,6 +30,7 @@ use crate::{
     observed::Observed,
     orders::{self, HAS_ORDER, Orders},
     raw,
+    runtime::Runtime,
     shared_page::SharedPage,
     signals::{self, Origin},
     sockets::Sockets,
@@ -221,6 +222,7 @@ pub struct Life {
     pub(crate) exceptions: Exceptions,
     pub(crate) lower: Lower,
     pub(crate) mounts: Mounts,
+    pub(crate) runtime: Runtime,
     pub(crate) wanted: Wanted,
     /// How many files of Python's bytecode were not found.
     pub(crate) uncompiled: Held<u32>,
@@ -318,6 +320,7 @@ impl Life {
         let now_ns = self.page.now_ns.load(Relaxed);
         self.living().filter(|member| member.wake_ns.get() <= now_ns).for_each(|member| member.tell(news::TIME));
         if let signal @ 1..=64 = self.page.signal.swap(0, Relaxed) {
+            self.runtime.stop_signal.set(signal as i32);
             signals::post(&self.members[0], signal as i32, Origin::default());
         }
         self.page.clock_reads.store(0, Relaxed);

@@ -6,10 +6,11 @@ pub use crate::addrinfo::{Found, release, resolve};
 use crate::{
     addresses::LOOPBACK,
     addrinfo::{EAI_AGAIN, EAI_NONAME},
+    files::container,
     life::life,
     linux,
     message::Message,
-    raw,
+    raw, runtime,
     shared_page::{Name, SharedPage},
     threads::{self, turns},
 };
@@ -102,11 +103,14 @@ pub(crate) fn look_up(wanted: &[u8], found: &mut [u32]) -> Result<usize, c_int> 
         found[0] = LOOPBACK;
         return Ok(1);
     }
-    if addresses_of(page, wanted).next().is_none()
-        && let Some(address) = crate::files::container::address_of(wanted)
-    {
-        found[0] = address;
-        return Ok(1);
+    // In the runs of older plans, the file only adds names, each with one address.
+    let (reads_file, most) = if runtime::is_on() {
+        (container::has_own_hosts(), found.len())
+    } else {
+        (addresses_of(page, wanted).next().is_none(), 1)
+    };
+    if reads_file && let count @ 1.. = container::look_up(wanted, &mut found[..most]) {
+        return Ok(count);
     }
     let asks_server = || !linux::rules().has_name_server || !local(page).any(|name| is_same(name, wanted));
     if let delay_ns @ 1.. = page.lookup_ns.load(Relaxed)

@@ -6,7 +6,7 @@ use core::ffi::CStr;
 use crate::{
     abi::{self, IoVec, errno, nr},
     attended,
-    descriptors::{self, Kind},
+    descriptors::{self, Kind, kind::terminal},
     files::system::{self, Status},
     linux,
     message::{self, Message},
@@ -83,6 +83,10 @@ pub(crate) unsafe fn of_terminal(fd: i32, command: u32, place: usize) -> isize {
     if attended::is_command() {
         // SAFETY: the caller guarantees the same.
         return unsafe { attended::of_terminal(fd, command, place) };
+    }
+    if terminal::is_open_as(fd) {
+        // SAFETY: the caller guarantees the same.
+        return unsafe { terminal::control(command, place) };
     }
     if !(is_for_reports(fd) || linux::rules().has_terminal && is_open_as(fd)) {
         return failed(errno::ENOTTY);

@@ -66,6 +66,7 @@ pub(super) fn program(service: &Service, image: Arc<Image>, project: &mut Projec
         project.ignored.entry(key.to_owned()).or_default().remove(service.name.as_str());
     }
     project.ignored.retain(|_, services| !services.is_empty());
+    spec.runtime = super::runtime::read(service, project)?;
     mounts::of_container(service, &volumes, &mut spec, project);
     Ok(Program { spec })
 }

@@ -15,6 +15,7 @@
 //! | `accept` | accepted findings |
 //! | `options`, `choice` | what is asked of images; whether a service runs its image |
 //! | `build`, `container`, `first_start` | which image that is; the service in it; what is prepared of it |
+//! | `runtime` | the terminal, the init and the limits of a container |
 //! | `installed` | a service as an installed program |
 //! | `images` | what stands in for `postgres`, `redis` and `valkey` |
 
@@ -37,6 +38,7 @@ mod mounts;
 mod networks;
 mod obstacles;
 mod options;
+mod runtime;
 mod scalars;
 mod service;
 mod sharing;

@@ -173,7 +173,9 @@ impl Run<'_> {
             spec.variables.retain(|(name, _)| name != "PYTHONDONTWRITEBYTECODE");
         }
         self.tell_of_bus(&mut spec);
+        self.name_terminal(&mut spec);
         self.begin_life(n, host::code(&spec.code, &spec.variables, self.behaviour))?;
+        self.set_first_process(n);
         self.plan_health_check(n, &spec);
         self.starts[n].begins(self.now_ns);
         self.network.exchanges.begins(n);
@@ -224,6 +226,7 @@ impl Run<'_> {
             host::write_names(page, names);
             disk
         })?;
+        self.set_container(n);
         if let Some(process) = &self.hosts[n].process
             && self.request.audit == Audit::Detail
             && spec.is_none_or(|spec| !spec.is_bus)

@@ -6,6 +6,7 @@
 //! | `effort` | how much real time a turn may take |
 //! | `host` | a host through all its lives |
 //! | `lives` | hosts start and stop as the faults want it |
+//! | `container` | what a life in an image is told of its container |
 //! | `horizon` | how far a host may be ahead of the run |
 //! | `starts` | when a program is ready, and what it means if it ends by itself |
 //! | `relapses` | servers that start again, and never work |
@@ -35,6 +36,7 @@ mod branching;
 mod bus;
 mod capture;
 mod clients;
+mod container;
 mod effort;
 mod exec;
 mod first_starts;

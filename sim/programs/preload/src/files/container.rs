@@ -3,12 +3,12 @@
 use core::net::Ipv4Addr;
 
 use super::{
-    inodes, lower, made_up,
+    inodes, lower, made_up, marks,
     paths::{self, Found, Last, Place},
     pending,
     system::{self, Mapping},
 };
-use crate::{abi, raw, threads::stack::with_room};
+use crate::{abi, life::life, raw, threads::stack::with_room};
 
 /// Their paths. The supervisor mounts an empty file at each.
 pub const FILES: [&str; 3] = [HOSTS, "/etc/hostname", "/etc/resolv.conf"];
@@ -27,26 +27,36 @@ pub(crate) fn begin() {
         if let Some(place) = find(path).filter(|place| inodes::is_in_tmpfs(place.name())) {
             let fd = system::open(&place.upper(), abi::O_WRONLY | abi::CLOEXEC, 0) as i32;
             made_up::fill(path.as_bytes(), fd);
+            if path == HOSTS {
+                life().runtime.hosts_file.set(marks::number(&system::status_of(fd).unwrap_or_default()).unwrap_or(0));
+            }
             raw::close(fd);
         }
     }
 }
 
-/// Returns the address that the container's `/etc/hosts` has for a name.
-pub(crate) fn address_of(wanted: &[u8]) -> Option<u32> {
-    // SAFETY: the work follows no pointer but the borrowed name.
-    unsafe { with_room(|| search_hosts(wanted)) }.ok()?
+/// Returns whether `/etc/hosts` may differ from what the life began with. Otherwise a look-up need not read it.
+pub(crate) fn has_own_hosts() -> bool {
+    let file = life().runtime.hosts_file.get();
+    file == 0 || inodes::ctime(file).is_some()
 }
 
-fn search_hosts(wanted: &[u8]) -> Option<u32> {
+/// Fills in the addresses that the container's `/etc/hosts` has for a name. Returns their count.
+pub(crate) fn look_up(wanted: &[u8], found: &mut [u32]) -> usize {
+    // SAFETY: the work follows no pointer but those that it borrows.
+    unsafe { with_room(|| search_hosts(wanted, found)) }.ok().flatten().unwrap_or(0)
+}
+
+fn search_hosts(wanted: &[u8], found: &mut [u32]) -> Option<usize> {
     let (place, mut text) = (find(HOSTS)?, Mapping::new(HOSTS_BYTES_MAX)?);
     pending::fill(&place.upper());
     let fd = system::open(&place.upper(), abi::O_NOATIME | abi::CLOEXEC, 0) as i32;
     let length = system::read(fd, &mut text).max(0) as usize;
     raw::close(fd);
-    text[..length].split(|byte| *byte == b'\n').find_map(|line| {
+    let addresses = text[..length].split(|byte| *byte == b'\n').filter_map(|line| {
         let mut words = core::str::from_utf8(line).ok()?.split('#').next()?.split_ascii_whitespace();
         let address: Ipv4Addr = words.next()?.parse().ok()?;
         words.any(|name| name.as_bytes().eq_ignore_ascii_case(wanted)).then_some(address.to_bits())
-    })
+    });
+    Some(found.iter_mut().zip(addresses).map(|(to, address)| *to = address).count())
 }

@@ -3,16 +3,19 @@
 use core::sync::atomic::Ordering::Relaxed;
 
 use super::{
+    cgroup,
+    devices::{self, Layer, Subject},
     inodes, lower,
     machine::{disk, wall},
     made_up, marks, mounts, open, owners,
     paths::{self, Found, Last, PATH_MAX, Place},
-    pending, permissions, processes, real,
+    pending, permissions, processes, provided, real,
     system::{self, Status, done},
 };
 use crate::{
     abi::{self, Timespec, errno, nr},
-    raw, threads,
+    descriptors::kind::terminal,
+    raw, runtime, threads,
 };
 
 /// `newfstatat`, and its older forms.
@@ -31,7 +34,7 @@ pub unsafe fn status(folder: i32, path: &[u8], out: *mut Status, flags: i32) -> 
         let status = system::status(&place.merged(), flags & abi::AT_SYMLINK_NOFOLLOW)?;
         (place, status)
     };
-    tell(&mut status, Some(&place), |read, changed| {
+    tell(&mut status, Subject::Path(&place), |read, changed| {
         system::set_times(&place.merged(), read, Some(changed));
     });
     // SAFETY: the caller guarantees that `out` is writable for a whole `Status`; the write needs no alignment.
@@ -46,7 +49,7 @@ pub unsafe fn status(folder: i32, path: &[u8], out: *mut Status, flags: i32) -> 
 pub unsafe fn status_of(fd: i32, out: *mut Status) -> Result<isize, i32> {
     let mut status = system::status_of(fd)?;
     crate::output::disguise(fd, &mut status);
-    tell(&mut status, None, |read, changed| {
+    tell(&mut status, Subject::Open(fd), |read, changed| {
         system::set_times_of(fd, read, Some(changed));
     });
     // SAFETY: the caller guarantees that `out` is writable for a whole `Status`; the write needs no alignment.
@@ -55,16 +58,19 @@ pub unsafe fn status_of(fd: i32, out: *mut Status) -> Result<isize, i32> {
 }
 
 /// Makes a real status the one that programs are told. Returns whether more than owner and permissions may have changed.
-fn tell(status: &mut Status, place: Option<&Place>, set: impl FnOnce(Option<Timespec>, Timespec)) -> bool {
+fn tell(status: &mut Status, subject: Subject<'_>, set: impl FnOnce(Option<Timespec>, Timespec)) -> bool {
+    let place = if let Subject::Path(place) = subject { Some(place) } else { None };
     let (owner, inode) = (owners::of(status), owners::inode(status));
     let process = place.and_then(|place| processes::of(place.name())).filter(|(_, rest)| !rest.starts_with(b"/fd/"));
     status.set_mode(owner.mode);
     status.set_owner([owner.user, owner.group]);
-    if place.is_some_and(|place| place.found == Found::Own) || marks::number(status).is_some() {
+    let layer = if place.is_some_and(|place| place.found == Found::Own) || marks::number(status).is_some() {
         marks::told(status, set);
+        Layer::Own
     } else if let Some((_, changed)) = lower::entry(status) {
         status.set_links(lower::links(status));
         marks::tell_of_image(status, changed);
+        Layer::Image
     } else if lower::is_image() || process.is_some() {
         [status.read, status.changed, status.touched] = [made_up::CHANGED; 3];
         if status.is(abi::S_IFDIR) {
@@ -73,14 +79,16 @@ fn tell(status: &mut Status, place: Option<&Place>, set: impl FnOnce(Option<Time
         if let Some(users) = process.map(|(process, _)| process.users.get()) {
             status.set_owner([users.user(), users.group()]);
         }
+        Layer::Kernel
     } else {
         return false;
-    }
+    };
     status.number = inode.unwrap_or(status.number);
     // As in overlayfs, this says that the folders in it are not counted.
     if lower::is_image() && status.is(abi::S_IFDIR) {
         status.set_links(status.links().min(1));
     }
+    devices::tell(subject, layer, status);
     true
 }
 
@@ -124,7 +132,7 @@ pub unsafe fn extended(folder: i32, path: &[u8], flags: i32, mask: usize, out: *
         // SAFETY: `statx` has succeeded, so the kernel has filled all 256 bytes of an `Extended`. The caller guarantees
         // that `out` is aligned and not used by anything else.
         let out = unsafe { &mut *out };
-        out.tell(None, |read, changed| {
+        out.tell(Subject::Open(folder), |read, changed| {
             system::set_times_of(folder, read, Some(changed));
         });
         return Ok(0);
@@ -134,7 +142,7 @@ pub unsafe fn extended(folder: i32, path: &[u8], flags: i32, mask: usize, out: *
     // SAFETY: `statx` has succeeded for the path, so the kernel has filled all 256 bytes of an `Extended`. The caller
     // guarantees that `out` is aligned and not used by anything else.
     let out = unsafe { &mut *out };
-    out.tell(Some(&place), |read, changed| {
+    out.tell(Subject::Path(&place), |read, changed| {
         system::set_times(&place.merged(), read, Some(changed));
     });
     Ok(0)
@@ -142,7 +150,7 @@ pub unsafe fn extended(folder: i32, path: &[u8], flags: i32, mask: usize, out: *
 
 impl Extended {
     /// Changes what is said, as for `stat`.
-    fn tell(&mut self, place: Option<&Place>, set: impl FnOnce(Option<Timespec>, Timespec)) {
+    fn tell(&mut self, subject: Subject<'_>, set: impl FnOnce(Option<Timespec>, Timespec)) {
         // Its nanoseconds have 32 bits; what follows them is not ours.
         let time = |time: Timespec| Timespec { nanoseconds: time.nanoseconds & 0xffff_ffff, ..time };
         let mut status = Status::of(self.size, time(self.read), time(self.changed));
@@ -150,7 +158,7 @@ impl Extended {
         status.set_owner(self.owner);
         status.set_links(self.links);
         (status.number, status.blocks, status.block) = (self.number, self.blocks as i64, self.block.into());
-        let has_changed = tell(&mut status, place, set);
+        let has_changed = tell(&mut status, subject, set);
         (self.mode, self.owner, self.links) = (status.mode(), status.owner(), status.links());
         if !has_changed {
             return;
@@ -161,6 +169,9 @@ impl Extended {
         (self.number, self.blocks, self.block) = (status.number, status.blocks as u64, status.block as u32);
         if status.device != 0 {
             self.device = [(status.device >> 8) as u32, (status.device & 0xff) as u32];
+        }
+        if status.itself() != 0 {
+            self.itself = [status.itself() >> 8, status.itself() & 0xff];
         }
         self.mount = 1;
     }
@@ -193,6 +204,9 @@ pub fn access(folder: i32, path: &[u8], what: i32) -> Result<isize, i32> {
         let is_executable = status.is(abi::S_IFDIR) || status.mode() & 0o111 != 0;
         return if is_executable || what & permissions::EXECUTE == 0 { Ok(0) } else { Err(errno::EACCES) };
     }
+    if let Some(file) = provided::File::at(place.name()) {
+        return file.allows(what);
+    }
     let is_real = place.found == Found::Real && !place.is_system();
     let what = if is_real { what & !abi::W_OK } else { what };
     let file = place.merged();
@@ -208,8 +222,11 @@ pub fn read_link(folder: i32, path: &[u8], out: &mut [u8]) -> Result<isize, i32>
         return done(system::read_link(&place.merged(), out));
     }
     let mut text = [0; PATH_MAX];
-    let length = (done(place.read_lower_link(&mut text))? as usize).min(out.len());
-    out[..length].copy_from_slice(&text[..length]);
+    let length = done(place.read_lower_link(&mut text))? as usize;
+    let fd = processes::own_descriptor(place.name()).filter(|_| paths::is_in(place.name(), b"/proc"));
+    let target = if fd.is_some_and(terminal::is_open_as) { terminal::PATH.as_bytes() } else { &text[..length] };
+    let length = target.len().min(out.len());
+    out[..length].copy_from_slice(&target[..length]);
     Ok(length as isize)
 }
 
@@ -262,12 +279,19 @@ pub fn watch(watcher: usize, path: &[u8], what: usize) -> Result<isize, i32> {
 /// `out` points to a writable `struct statfs` (120 bytes).
 pub unsafe fn room(path: &[u8], out: *mut [u64; 15]) -> Result<isize, i32> {
     let place = existing(abi::AT_FDCWD, path, 0)?;
-    if place.is_system() {
+    let mut room = if paths::is_in(place.name(), cgroup::FOLDER) {
+        cgroup::ROOM
+    } else if runtime::is_on() && paths::is_in(place.name(), b"/dev") {
+        ROOM_IN_MEMORY
+    } else if place.is_system() {
         let file = place.lower();
         // SAFETY: the path is a C string inside `file`, and the caller guarantees a writable `struct statfs` at `out`.
         return done(unsafe { raw::call(nr::STATFS, [file.as_ptr() as usize, out as usize, 0, 0, 0, 0]) });
-    }
-    let mut room = if inodes::is_in_tmpfs(place.name()) { ROOM_IN_MEMORY } else { room_now() };
+    } else if inodes::is_in_tmpfs(place.name()) {
+        ROOM_IN_MEMORY
+    } else {
+        room_now()
+    };
     if permissions::is_writable(place.name()).is_err() {
         // `ST_VALID` and `ST_RDONLY`
         room[10] = 0x21;

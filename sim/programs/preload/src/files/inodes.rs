@@ -1,9 +1,9 @@
-//! What a machine knows of its files and cannot keep in the real ones: `st_ctime`, and whether a file is in memory.
+//! What a machine knows of its files and cannot keep in the real ones: `st_ctime`, and whether a file is in memory or in a volume.
 //!
 //! The table lies behind the machine's [`Disk`](super::machine::Disk), so it outlives the processes.
 
 use super::{machine, marks, mounts, paths, system::Status};
-use crate::{abi::Timespec, held::Held, linux, threads};
+use crate::{abi::Timespec, held::Held, linux, runtime, threads};
 
 /// A file's entry is reused after so many newer files. Only the pages that are used take room.
 const INODES_MAX: usize = 1 << 20;
@@ -19,6 +19,7 @@ pub(super) type Inodes = [Held<Inode>; INODES_MAX];
 pub(super) struct Inode {
     file: u32,
     is_in_memory: bool,
+    is_in_volume: bool,
     /// By the wall clock; 0 if the file is as it was made.
     ctime_ns: i64,
 }
@@ -42,7 +43,13 @@ pub(super) fn ctime(file: u32) -> Option<Timespec> {
 pub(super) fn locate(file: u32, path: &[u8]) {
     if file != 0 && is_in_tmpfs(path) {
         set(Inode { is_in_memory: true, ..get(file) });
+    } else if file != 0 && runtime::is_on() && mounts::place_of(path) != 0 {
+        set(Inode { is_in_volume: true, ..get(file) });
     }
+}
+
+pub(super) fn is_in_volume(file: u32) -> bool {
+    get(file).is_in_volume
 }
 
 pub(super) fn is_in_memory(file: u32) -> bool {
@@ -55,7 +62,12 @@ pub(super) fn is_in_tmpfs(path: &[u8]) -> bool {
 
 fn get(file: u32) -> Inode {
     let entry = machine::inodes().map(|all| all[file as usize % INODES_MAX].get());
-    entry.filter(|inode| inode.file == file).unwrap_or(Inode { file, is_in_memory: false, ctime_ns: 0 })
+    entry.filter(|inode| inode.file == file).unwrap_or(Inode {
+        file,
+        is_in_memory: false,
+        is_in_volume: false,
+        ctime_ns: 0,
+    })
 }
 
 fn set(inode: Inode) {

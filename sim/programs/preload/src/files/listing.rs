@@ -10,7 +10,7 @@ use core::{ffi::CStr, ops::Range};
 use super::{
     lower, owners,
     paths::{self, DELETED, Last, PATH_MAX, Place},
-    processes,
+    processes, provided,
     system::{self, Mapping, done},
 };
 use crate::{
@@ -261,6 +261,9 @@ fn each_lower(place: &Place, mut work: impl FnMut(u8, &[u8], u64)) {
             work(kind, name, file);
         }
     });
+    for (name, file) in provided::files_in(place.name()) {
+        work((file.mode() >> 12) as u8, name, 1);
+    }
     for process in life().living().take_while(|_| has_processes) {
         work(FOLDER, decimal(process.number.get() as u64, &mut [0; 20]), 1);
     }

@@ -1,12 +1,17 @@
 //! Files whose content is the run's, whatever the real machine has: random numbers, and what says how large it is.
 
-use core::sync::atomic::Ordering::Relaxed;
+use core::{
+    fmt::{self, Write as _},
+    sync::atomic::Ordering::Relaxed,
+};
 
 use super::{lower, mounts, processes, random, system, translation};
 use crate::{
     abi::{self, Timespec, nr},
     life::own,
-    limits, linux, loader, names, output,
+    limits, linux, loader,
+    message::Text,
+    names, output,
     process::{KERNEL_RELEASE, KERNEL_VERSION, decimal},
     raw, threads, time,
 };
@@ -23,11 +28,26 @@ const PROCESSORS: Content = Content::Text("0-1\n");
 const MOUNTS: Content = Content::Written(mounts::write);
 
 #[derive(Clone, Copy)]
-enum Content {
+pub(super) enum Content {
     Text(&'static str),
     /// What this writes to a file.
     Written(fn(i32)),
 }
+
+impl Content {
+    pub(super) fn write(self, fd: i32) {
+        match self {
+            Self::Text(text) => write(fd, &[text.as_bytes()]),
+            Self::Written(content) => content(fd),
+        }
+    }
+}
+
+/// Writes a formatted line to a file.
+macro_rules! put {
+    ($fd:expr, $($format:tt)*) => { $crate::files::made_up::write_formatted($fd, format_args!($($format)*)) };
+}
+pub(crate) use put;
 
 /// A machine with two processors and 8 GiB, on which the process takes 64 MiB.
 const FILES: &[(&str, Content)] = &[
@@ -114,11 +134,17 @@ pub fn open(path: &[u8], flags: i32) -> Option<isize> {
 
 /// Writes the content of one of them to a file.
 pub(super) fn fill(path: &[u8], fd: i32) {
-    match FILES.iter().find(|(known, _)| known.as_bytes() == path) {
-        Some((_, Content::Text(text))) => write(fd, &[text.as_bytes()]),
-        Some((_, Content::Written(content))) => content(fd),
-        None => {}
+    if let Some((_, content)) = FILES.iter().find(|(known, _)| known.as_bytes() == path) {
+        content.write(fd);
     }
+}
+
+#[inline(never)]
+pub(crate) fn write_formatted(fd: i32, line: fmt::Arguments<'_>) {
+    let mut text = Text::of(&[]);
+    // Writing to a `Text` cannot fail.
+    let _ = text.write_fmt(line);
+    raw::write(fd, &text);
 }
 
 pub(super) fn write(fd: i32, parts: &[&[u8]]) {
@@ -209,7 +235,7 @@ fn uptime(fd: i32) {
 }
 
 /// A new file with what `write` writes to it.
-fn with(write: impl FnOnce(i32)) -> isize {
+pub(super) fn with(write: impl FnOnce(i32)) -> isize {
     // SAFETY: the only pointer of `memfd_create` is the name, a C string literal. The flag 1 is `MFD_CLOEXEC`.
     let fd = unsafe { raw::call(nr::MEMFD_CREATE, [c"made up".as_ptr() as usize, 1, 0, 0, 0, 0]) };
     if fd >= 0 {

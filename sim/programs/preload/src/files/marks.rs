@@ -20,8 +20,10 @@ const NUMBER: i64 = 0x3_0000_0000;
 const SHIFT: i64 = 0x1_0000_0000;
 
 /// Each machine has one disk.
-const DEVICE: u64 = 0x801;
-const TMPFS_DEVICE: u64 = 0x1a;
+pub(super) const DEVICE: u64 = 0x801;
+pub(super) const TMPFS_DEVICE: u64 = 0x1a;
+/// To a container, its volumes and binds seem to be on another.
+pub(super) const VOLUME_DEVICE: u64 = 0x811;
 
 /// The times of last reads that programs have set, each with its file, by the low bits of that.
 pub(crate) type ReadTimes = [Held<(u32, Timespec)>; 1_024];

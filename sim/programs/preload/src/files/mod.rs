@@ -7,6 +7,8 @@
 //! | [`owners`], `permissions` | whose a file is, and who may do what |
 //! | `pending` | copies that are made when a program touches them |
 //! | `processes` | `/proc/PID` |
+//! | `provided`, `cgroup` | the files of the system that only a container has; its control group |
+//! | `mount_lists`, `devices` | how a container learns of its mounts |
 //! | [`open`] | open files |
 //! | [`transfer`] | reading, writing, syncing, and what goes wrong with it |
 //! | `mapped` | writing through memory |
@@ -22,7 +24,9 @@
 //! | `room` | a real file system that is full |
 //! | [`system`] | the system's own calls |
 
+mod cgroup;
 pub mod container;
+mod devices;
 pub mod facts;
 mod inodes;
 pub mod journal;
@@ -35,6 +39,7 @@ pub mod machine;
 pub mod made_up;
 pub(crate) mod mapped;
 pub mod marks;
+mod mount_lists;
 pub mod mounts;
 pub mod open;
 pub mod owners;
@@ -42,6 +47,7 @@ pub mod paths;
 pub(crate) mod pending;
 pub(crate) mod permissions;
 mod processes;
+mod provided;
 pub mod random;
 pub mod real;
 pub(crate) mod room;

@@ -5,7 +5,7 @@ use super::paths::is_in;
 use crate::{
     held::{Held, HeldText},
     life::{self, Life},
-    raw,
+    raw, runtime,
 };
 
 /// The most mounts of a host.
@@ -94,8 +94,16 @@ pub(super) fn is_busy(name: &[u8]) -> bool {
     all().iter().any(|mount| is_in(mount.target(), name))
 }
 
+/// Whether files of the image show through another mount than the root.
+pub(super) fn has_image_in_volume() -> bool {
+    all().iter().any(|mount| mount.options.get().shows_lower && !mount.target().is_empty())
+}
+
 /// Writes `/proc/mounts`.
 pub(super) fn write(fd: i32) {
+    if runtime::is_on() {
+        return super::mount_lists::write_short(fd);
+    }
     let line = |target: &[u8]| {
         let options = options_at(target);
         let is_tmpfs = options.is_in_memory || target == b"/dev/shm";

@@ -12,7 +12,7 @@ use super::{
     machine::{self, is_journaled, wall},
     made_up, marks, mounts, owners,
     paths::{self, Found, Last, Place},
-    pending, permissions, processes, real,
+    pending, permissions, processes, provided, real,
     system::{self, Status, done},
     translation::folder_of,
 };
@@ -20,7 +20,7 @@ use super::{
 pub use crate::former::{closes, duplicated};
 use crate::{
     abi::{self, errno, nr},
-    descriptors::{self, Kind},
+    descriptors::{self, Kind, kind::terminal},
     life::life,
     message::{self, Message, Refusal},
     raw,
@@ -65,6 +65,10 @@ impl Open {
     /// Whether it has one of these flags.
     pub fn is(&self, flags: u32) -> bool {
         self.flags.load(Relaxed) & flags != 0
+    }
+
+    pub(super) fn number(&self) -> u32 {
+        self.file.load(Relaxed)
     }
 
     pub(super) fn mount(&self) -> usize {
@@ -335,6 +339,12 @@ pub fn named(place: &Place, file: u32, mode: u32, flags: u64) {
 /// What belongs to the system is opened there. Only what concerns this process alone can be written to.
 fn open_system(place: &Place, flags: i32, mode: u32, writes: bool) -> Result<isize, i32> {
     let path = place.name();
+    if let Some(file) = provided::File::at(path) {
+        return file.open(flags);
+    }
+    if processes::own_descriptor(path).is_some_and(terminal::is_open_as) {
+        return terminal::open(flags);
+    }
     if writes
         && let Some(real) =
             real::behind(&place.lower(), &mut [0; paths::PATH_MAX]).filter(|_| paths::is_in(path, b"/proc"))

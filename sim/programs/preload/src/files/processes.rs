@@ -31,6 +31,16 @@ pub(super) fn of(path: &[u8]) -> Option<(&'static Member, &[u8])> {
     Some((life::current()?.member(number).filter(|process| process.is_alive())?, rest))
 }
 
+/// Returns the descriptor of this process that a path such as `/dev/stdin` or `/proc/self/fd/3` leads to.
+pub(super) fn own_descriptor(path: &[u8]) -> Option<i32> {
+    match path {
+        b"/dev/stdin" => Some(0),
+        b"/dev/stdout" => Some(1),
+        b"/dev/stderr" => Some(2),
+        _ => core::str::from_utf8(path.strip_prefix(b"/proc/self/fd/")?).ok()?.parse().ok(),
+    }
+}
+
 /// Whether the folder of another process has this.
 pub(super) fn has(rest: &[u8]) -> bool {
     rest.is_empty() || made_up(rest).is_some() || REAL.iter().any(|real| is_in(rest, real))

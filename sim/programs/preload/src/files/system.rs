@@ -64,7 +64,7 @@ impl Status {
         self.middle[if cfg!(target_arch = "x86_64") { 0 } else { 1 }]
     }
 
-    pub(super) const fn set_links(&mut self, links: u32) {
+    pub(crate) const fn set_links(&mut self, links: u32) {
         self.middle[if cfg!(target_arch = "x86_64") { 0 } else { 1 }] = links;
     }
 
@@ -77,13 +77,17 @@ impl Status {
         [self.middle[USER_AT], self.middle[USER_AT + 1]] = owner;
     }
 
-    pub(super) const fn set_mode(&mut self, mode: u32) {
+    pub(crate) const fn set_mode(&mut self, mode: u32) {
         self.middle[if cfg!(target_arch = "x86_64") { 2 } else { 0 }] = mode;
     }
 
     /// Which device it is, if it is one.
     pub(crate) const fn itself(&self) -> u32 {
         self.middle[if cfg!(target_arch = "x86_64") { 6 } else { 4 }]
+    }
+
+    pub(crate) const fn set_itself(&mut self, device: u32) {
+        self.middle[if cfg!(target_arch = "x86_64") { 6 } else { 4 }] = device;
     }
 
     /// Whether it is of this type (`S_IF…`).

@@ -5,7 +5,7 @@ use core::{ffi::CStr, mem::MaybeUninit, ops::Deref, sync::atomic::Ordering::Rela
 use super::{
     lower, mounts,
     paths::{PATH_MAX, is_in, is_system, root},
-    processes,
+    processes, provided,
 };
 use crate::{
     life::{life, own},
@@ -60,10 +60,13 @@ impl KernelPath {
 
     /// `/proc`, `/sys` and `/dev` are the kernel's under any root.
     fn set_lower(&mut self, name: &[u8]) {
-        if let Some((number, rest)) = processes::split(name) {
+        let is_system = is_system(name);
+        if is_system && provided::File::at(name).is_some() {
+            self.set(&[provided::STAND_IN]);
+        } else if let Some((number, rest)) = processes::split(name) {
             let real = life().member(number).map_or(0, |process| process.real.load(Relaxed));
             self.set(&[b"/proc/", decimal(real.into(), &mut [0; 20]), rest]);
-        } else if is_system(name) {
+        } else if is_system {
             self.set(&[name]);
         } else if mounts::options_at(name).shows_lower && (!lower::is_image() || lower::is_plain(folder_of(name))) {
             self.set(&[lower::root(), name]);

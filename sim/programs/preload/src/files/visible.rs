@@ -1,10 +1,10 @@
 //! What a host sees of `/proc`, `/sys` and `/dev`: a list of real files that concern only its own processes, and those of
-//! [`made_up`]. All else is not there.
+//! [`made_up`] and `provided`. All else is not there.
 
 use super::{
     made_up,
     paths::{is_in, is_system},
-    processes,
+    processes, provided,
 };
 
 /// Each with all that is in it.
@@ -32,6 +32,9 @@ const REAL: &[&[u8]] = &[
 
 /// Whether a host sees this path of the system.
 pub fn is_visible(path: &[u8]) -> bool {
+    if provided::File::at(path).is_some() || provided::is_folder(path) {
+        return true;
+    }
     if let Some((_, rest)) = processes::split(path) {
         return processes::has(rest) && processes::of(path).is_some();
     }

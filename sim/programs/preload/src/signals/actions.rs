@@ -7,6 +7,7 @@ use crate::{
     life::own,
     processor::SignalStack,
     raw::{Arguments, failed},
+    runtime,
     threads::{self, Thread},
 };
 
@@ -44,6 +45,14 @@ pub(super) enum Effect {
 static ACTIONS: [Held<Action>; 64] = [const { Held::new(Action::DEFAULT) }; 64];
 
 pub(super) fn effect(signal: i32) -> Effect {
+    match usual_effect(signal) {
+        Effect::End | Effect::Stop if runtime::spares_from(signal) => Effect::Nothing,
+        effect => effect,
+    }
+}
+
+/// Returns what a signal does to any process but the first of a container.
+fn usual_effect(signal: i32) -> Effect {
     let action = ACTIONS[signal as usize - 1].get();
     match (action.handler, signal) {
         (1, _) | (0, abi::SIGCHLD | abi::SIGCONT | abi::SIGURG | abi::SIGWINCH) => Effect::Nothing,
@@ -57,7 +66,7 @@ pub(super) fn set(signal: i32, action: Action) {
     let without = |set| set & !bit(signal);
     ACTIONS[signal as usize - 1].set(action);
     own().ignored.change(|ignored| without(ignored) | if action.handler == 1 { bit(signal) } else { 0 });
-    if matches!(effect(signal), Effect::Nothing) {
+    if matches!(usual_effect(signal), Effect::Nothing) {
         own().pending.change(without);
         threads::all().for_each(|thread| _ = thread.pending.change(without));
         crate::descriptors::kind::signalfd::refresh_all();

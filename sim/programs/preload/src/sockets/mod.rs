@@ -2,6 +2,7 @@
 //! end, and carries the bytes.
 
 pub(crate) mod ancillary;
+pub(crate) mod listing;
 mod options;
 mod table;
 

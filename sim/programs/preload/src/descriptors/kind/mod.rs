@@ -5,6 +5,7 @@ mod inotify;
 pub(crate) mod netlink;
 mod pidfd;
 pub(crate) mod signalfd;
+pub(crate) mod terminal;
 pub(crate) mod timerfd;
 
 use super::{Description, install, kind_of};
@@ -36,6 +37,8 @@ pub(crate) enum Kind {
     },
     /// The file of assertions.
     Reports,
+    /// A container's terminal that is open for reading.
+    Terminal,
 }
 
 /// Answers a call that makes one of the kinds in this directory, or that concerns one.
@@ -61,6 +64,7 @@ pub(crate) unsafe fn answer(me: usize, number: usize, arguments: Arguments) -> O
                 (Kind::Inotify(_), nr::READ) => inotify::read(me, arguments),
                 (Kind::Netlink, _) => netlink::answer(me, number, arguments)?,
                 (Kind::Reports, _) => output::report(number, arguments)?,
+                (Kind::Terminal, nr::WRITE | nr::WRITEV) => terminal::write(number, arguments),
                 (Kind::Signalfd { .. }, nr::READ) => signalfd::read(me, arguments),
                 (Kind::Pidfd { .. }, nr::READ | nr::READV) => failed(errno::EINVAL),
                 (kind, nr::WRITE | nr::WRITEV) if kind.is_eventfd() => failed(errno::EINVAL),
@@ -68,6 +72,7 @@ pub(crate) unsafe fn answer(me: usize, number: usize, arguments: Arguments) -> O
                     Kind::File
                     | Kind::Socket(_)
                     | Kind::Inotify(_)
+                    | Kind::Terminal
                     | Kind::Timerfd(_)
                     | Kind::Signalfd { .. }
                     | Kind::Pidfd { .. },
@@ -85,7 +90,7 @@ impl Kind {
     pub(super) const fn is_eventfd(self) -> bool {
         match self {
             Self::Timerfd(_) | Self::Signalfd { .. } | Self::Pidfd { .. } => true,
-            Self::File | Self::Socket(_) | Self::Inotify(_) | Self::Netlink | Self::Reports => false,
+            Self::File | Self::Socket(_) | Self::Inotify(_) | Self::Netlink | Self::Reports | Self::Terminal => false,
         }
     }
 
@@ -98,6 +103,7 @@ impl Kind {
             | Self::Inotify(_)
             | Self::Netlink
             | Self::Reports
+            | Self::Terminal
             | Self::Signalfd { .. }
             | Self::Pidfd { .. } => None,
         }
@@ -111,6 +117,7 @@ impl Kind {
             | Self::Inotify(_)
             | Self::Netlink
             | Self::Reports
+            | Self::Terminal
             | Self::Timerfd(_)
             | Self::Signalfd { .. }
             | Self::Pidfd { .. } => {}
@@ -127,6 +134,7 @@ impl Description {
             Kind::Inotify(_)
             | Kind::Netlink
             | Kind::Reports
+            | Kind::Terminal
             | Kind::Timerfd(_)
             | Kind::Signalfd { .. }
             | Kind::Pidfd { .. } => {}
@@ -142,6 +150,7 @@ impl Description {
             | Kind::Inotify(_)
             | Kind::Netlink
             | Kind::Reports
+            | Kind::Terminal
             | Kind::Timerfd(_)
             | Kind::Pidfd { .. } => {}
         }
@@ -155,6 +164,7 @@ impl Description {
             | Kind::Inotify(_)
             | Kind::Netlink
             | Kind::Reports
+            | Kind::Terminal
             | Kind::Timerfd(_)
             | Kind::Signalfd { .. }
             | Kind::Pidfd { .. } => {}
@@ -167,8 +177,13 @@ impl Description {
             Kind::Timerfd(timer) => timerfd::update(fd, self, timer),
             Kind::Pidfd { pid } => pidfd::refresh(fd, pid),
             // A `signalfd` is refreshed whenever the pending signals change.
-            Kind::File | Kind::Socket(_) | Kind::Inotify(_) | Kind::Netlink | Kind::Reports | Kind::Signalfd { .. } => {
-            }
+            Kind::File
+            | Kind::Socket(_)
+            | Kind::Inotify(_)
+            | Kind::Netlink
+            | Kind::Reports
+            | Kind::Terminal
+            | Kind::Signalfd { .. } => {}
         }
     }
 }

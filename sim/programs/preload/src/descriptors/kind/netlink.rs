@@ -1,4 +1,5 @@
-//! Sockets of `NETLINK_ROUTE`, as far as `getifaddrs` and its kin need them: the lists of interfaces and addresses.
+//! Sockets of `NETLINK_ROUTE`, as far as `getifaddrs` and its kin need them: the lists of interfaces and addresses. A container
+//! can also ask for its routes, and for one interface or route, as `ip` does.
 //!
 //! Each is a Unix socket that is connected to itself, so a request is answered by writing to it.
 
@@ -10,7 +11,8 @@ use crate::{
     life::own,
     process,
     raw::{self, Arguments, failed},
-    waiting,
+    routes::{self, Route},
+    runtime, waiting,
 };
 
 pub(crate) const AF_NETLINK: i32 = 16;
@@ -21,9 +23,22 @@ const NEW_LINK: u16 = 16;
 const GET_LINKS: u16 = 18;
 const NEW_ADDRESS: u16 = 20;
 const GET_ADDRESSES: u16 = 22;
+const NEW_ROUTE: u16 = 24;
+const GET_ROUTES: u16 = 26;
 
 /// `struct nlmsghdr`
 const HEAD: usize = 16;
+
+/// So much of a request is read. The program's stack may be small.
+const REQUEST_BYTES: usize = 96;
+
+// These are attributes of links and routes.
+const LINK_NAME: u16 = 3;
+const DESTINATION: u16 = 1;
+const OUTPUT_INTERFACE: u16 = 4;
+const GATEWAY: u16 = 5;
+const SOURCE: u16 = 7;
+const USER: u16 = 25;
 
 /// `socket`
 pub(crate) fn open(kind: i32, protocol: usize) -> isize {
@@ -96,13 +111,16 @@ unsafe fn tell_name(port: u32, out: usize, length: *mut u32, result: isize) -> i
 /// # Safety
 /// The parts are readable.
 unsafe fn ask(fd: i32, parts: &[IoVec]) -> isize {
-    let mut request = [0; HEAD + 1];
+    let mut request = [0; REQUEST_BYTES];
     // SAFETY: the caller guarantees the bytes of each part.
     let bytes = parts.iter().flat_map(|part| (0..part.len).map(|at| unsafe { *part.base.add(at) }));
     request.iter_mut().zip(bytes).for_each(|(to, from)| *to = from);
     let mut answer = Answer { bytes: [0; 512], length: 0, begun: 0, request };
     let wants = |family: i32| [0, family as u8].contains(&request[HEAD]);
     match u16::from_ne_bytes([request[4], request[5]]) {
+        GET_LINKS if !answer.is_list() => answer.one_link(),
+        GET_ROUTES if !answer.is_list() => answer.one_route(),
+        GET_ROUTES if runtime::is_on() => routes::all().filter(|_| wants(abi::AF_INET)).for_each(|it| answer.route(it)),
         GET_LINKS => Interface::all().iter().for_each(|interface| answer.link(interface)),
         GET_ADDRESSES => {
             Interface::all().iter().filter(|_| wants(abi::AF_INET)).for_each(|interface| answer.address(interface));
@@ -112,11 +130,13 @@ unsafe fn ask(fd: i32, parts: &[IoVec]) -> isize {
             }
         }
         other => {
-            let error = process::refuses_number(b"netlink request", other.into(), errno::EOPNOTSUPP) as i32;
-            answer.begin(ERROR, &[&error.to_ne_bytes(), &request[..HEAD]]);
+            process::refuses_number(b"netlink request", other.into(), errno::EOPNOTSUPP);
+            answer.error(errno::EOPNOTSUPP);
         }
     }
-    answer.begin(DONE, &[&[0; 4]]);
+    if answer.is_list() {
+        answer.begin(DONE, &[&[0; 4]]);
+    }
     raw::send(fd, &answer.bytes[..answer.length]);
     parts.iter().map(|part| part.len as isize).sum()
 }
@@ -127,15 +147,80 @@ struct Answer {
     length: usize,
     /// Where the last one begins.
     begun: usize,
-    request: [u8; HEAD + 1],
+    request: [u8; REQUEST_BYTES],
 }
 
 impl Answer {
+    /// Returns whether all entries of a kind are asked for. Outside of containers, each request is taken so.
+    fn is_list(&self) -> bool {
+        const DUMP: u16 = 0x300;
+        !runtime::is_on() || u16::from_ne_bytes([self.request[6], self.request[7]]) & DUMP != 0
+    }
+
+    /// Returns an attribute of the request, whose fixed part has so many bytes.
+    fn asked(&self, fixed_bytes: usize, kind: u16) -> Option<&[u8]> {
+        let mut rest = &self.request[HEAD + fixed_bytes..];
+        loop {
+            let length = usize::from(u16::from_ne_bytes(*rest.first_chunk()?));
+            let value = rest.get(4..length)?;
+            if rest[2..4] == kind.to_ne_bytes() {
+                return Some(value);
+            }
+            rest = rest.get(length.next_multiple_of(4)..)?;
+        }
+    }
+
+    fn one_link(&mut self) {
+        /// `struct ifinfomsg`
+        const FIXED_BYTES: usize = 16;
+        let index = &self.request[HEAD + 4..HEAD + 8];
+        let name = self.asked(FIXED_BYTES, LINK_NAME).and_then(|name| name.split(|byte| *byte == 0).next());
+        match Interface::all().iter().find(|it| index == it.index.to_ne_bytes() || name == Some(it.name)) {
+            Some(interface) => self.link(interface),
+            None => self.error(errno::ENODEV),
+        }
+    }
+
+    fn one_route(&mut self) {
+        /// `struct rtmsg`
+        const FIXED_BYTES: usize = 12;
+        let address = self.asked(FIXED_BYTES, DESTINATION).and_then(|address| address.try_into().ok());
+        let Some(route) = address.map(u32::from_be_bytes).and_then(routes::to) else {
+            return self.error(errno::ENETUNREACH);
+        };
+        self.route(route);
+        self.attribute(USER, &[&own().users.get().user().to_ne_bytes()]);
+    }
+
+    fn route(&mut self, route: Route) {
+        const MAIN_TABLE: u8 = 254;
+        const UNICAST: u8 = 1;
+        // Each pair says who has made a route, and how far it leads.
+        const BY_KERNEL_ON_LINK: (u8, u8) = (2, 253);
+        const AT_BOOT_ANYWHERE: (u8, u8) = (3, 0);
+        let (protocol, scope) = if self.is_list() && route.gateway == 0 { BY_KERNEL_ON_LINK } else { AT_BOOT_ANYWHERE };
+        self.begin(
+            NEW_ROUTE,
+            &[&[abi::AF_INET as u8, route.prefix, 0, 0, MAIN_TABLE, protocol, scope, UNICAST], &[0; 4]],
+        );
+        for (kind, address) in [(DESTINATION, route.destination), (GATEWAY, route.gateway), (SOURCE, route.source)] {
+            if address != 0 {
+                self.attribute(kind, &[&address.to_be_bytes()]);
+            }
+        }
+        self.attribute(OUTPUT_INTERFACE, &[&route.interface.to_ne_bytes()]);
+    }
+
+    fn error(&mut self, error: i32) {
+        let request = self.request;
+        self.begin(ERROR, &[&(-error).to_ne_bytes(), &request[..HEAD]]);
+    }
+
     fn link(&mut self, interface: &Interface) {
         let (kind, hardware) = interface.hardware();
         let flags = u32::from(interface.flags()).to_ne_bytes();
         self.begin(NEW_LINK, &[&[0; 2], &kind.to_ne_bytes(), &interface.index.to_ne_bytes(), &flags, &[0; 4]]);
-        self.attribute(3, &[interface.name, &[0]]);
+        self.attribute(LINK_NAME, &[interface.name, &[0]]);
         self.attribute(4, &[&interface.mtu().to_ne_bytes()]);
         self.attribute(1, &[&hardware]);
     }
@@ -154,8 +239,9 @@ impl Answer {
     fn begin(&mut self, kind: u16, body: &[&[u8]]) {
         const ONE_OF_MANY: u16 = 2;
         let (request, port) = (self.request, own().number.get().to_ne_bytes());
+        let flags = if self.is_list() { ONE_OF_MANY } else { 0 };
         self.begun = self.length;
-        self.push(&[&[0; 4], &kind.to_ne_bytes(), &ONE_OF_MANY.to_ne_bytes(), &request[8..12], &port]);
+        self.push(&[&[0; 4], &kind.to_ne_bytes(), &flags.to_ne_bytes(), &request[8..12], &port]);
         self.push(body);
     }
 

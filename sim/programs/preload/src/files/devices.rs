@@ -1,0 +1,75 @@
+//! On which device a container finds a file. `stat` and `fstat` must agree, since tools compare them to notice that a file was
+//! replaced. The path of an open file costs a call, so the kernel is asked for it only where nothing else tells.
+
+use super::{
+    inodes,
+    marks::{DEVICE, VOLUME_DEVICE},
+    mount_lists::device_at,
+    mounts, open,
+    paths::{self, PATH_MAX, Place},
+    processes, provided,
+    system::Status,
+    translation,
+};
+use crate::{abi, descriptors::kind::terminal, runtime, threads::stack::with_room};
+
+/// What a program asks about.
+#[derive(Clone, Copy)]
+pub(super) enum Subject<'a> {
+    Path(&'a Place),
+    Open(i32),
+}
+
+/// Where a file really is.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Layer {
+    Own,
+    Image,
+    Kernel,
+}
+
+/// Completes the status that a container is told.
+pub(super) fn tell(subject: Subject<'_>, layer: Layer, status: &mut Status) {
+    if !runtime::is_on() {
+        return;
+    }
+    match subject {
+        Subject::Open(fd) => tell_of_open(fd, layer, status),
+        Subject::Path(place) => match processes::own_descriptor(place.name()) {
+            Some(fd) if !status.is(abi::S_IFLNK) => tell_of_open(fd, layer, status),
+            _ => tell_of_path(place.name(), status),
+        },
+    }
+}
+
+fn tell_of_path(name: &[u8], status: &mut Status) {
+    if paths::is_system(name) {
+        provided::describe(name, status);
+    } else {
+        status.device = device_at(name);
+    }
+}
+
+fn tell_of_open(fd: i32, layer: Layer, status: &mut Status) {
+    match (layer, open::get(fd)) {
+        (Layer::Own, Some(open)) if inodes::is_in_volume(open.number()) => status.device = VOLUME_DEVICE,
+        (Layer::Own, Some(_)) => {}
+        (Layer::Image, _) if !mounts::has_image_in_volume() => status.device = DEVICE,
+        (Layer::Kernel, _) if terminal::is_open_as(fd) => terminal::describe(status),
+        (Layer::Kernel, _) if !status.is(abi::S_IFDIR) => {}
+        // SAFETY: the work follows no pointer of the program.
+        _ => _ = unsafe { with_room(|| ask_for_path(fd, status)) },
+    }
+}
+
+#[inline(never)]
+fn ask_for_path(fd: i32, status: &mut Status) {
+    let mut text = [0; PATH_MAX];
+    let length = match fd {
+        abi::AT_FDCWD => super::system::current_folder(&mut text) - 1,
+        _ => paths::path_of(fd, &mut text),
+    };
+    let length = translation::to_name_of(fd, &mut text, length.max(0) as usize);
+    // The calling process has the number 0 there.
+    tell_of_path(if text[..length] == *b"/proc/0/net" { b"/proc/net" } else { &text[..length] }, status);
+}

@@ -1,0 +1,71 @@
+//! `/proc/net/tcp` and its kin: the sockets that the processes of a container have open.
+
+use core::{
+    fmt,
+    sync::atomic::{AtomicU32, Ordering::Relaxed},
+};
+
+use super::{Socket, State, fate, table::sockets};
+use crate::{abi, addresses::as_long, files::made_up::put, life::life, shared_page::CONNECTED};
+
+// These are the kernel's numbers for the states of TCP, which it uses for UDP too.
+const ESTABLISHED: u8 = 1;
+const SYN_SENT: u8 = 2;
+const CLOSE: u8 = 7;
+const LISTEN: u8 = 10;
+
+/// Tools look for a socket's inode in `/proc/PID/fd`, which has real ones. Small numbers would match now and then.
+const FIRST_INODE: u64 = 4_000_000_000;
+
+/// Writes the table of the sockets with this domain and type. Listeners come first, as in Linux.
+pub(crate) fn write(fd: i32, domain: i32, kind: i32) {
+    let (width, remote) = if domain == abi::AF_INET { (13, "rem_address") } else { (37, "remote_address") };
+    put!(fd, "  sl  {:width$} {remote:width$} ", "local_address");
+    put!(fd, "st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n");
+    let meant = || sockets().filter(move |it| it.domain() == domain as u32 && it.kind.load(Relaxed) == kind as u32);
+    let listeners = meant().filter(|socket| socket.is(State::Listens));
+    let others = meant().filter(|socket| !socket.is(State::Listens));
+    let listed = listeners.chain(others).filter_map(|socket| Some((socket, state(socket)?)));
+    let user = life().members[0].users.get().user();
+    let rest = if kind == abi::SOCK_STREAM { "1 0000000000000000 100 0 0 10 0" } else { "2 0000000000000000 0" };
+    let nobody = [const { AtomicU32::new(0) }; 2];
+    for (line, (socket, state)) in listed.enumerate() {
+        let own = Endpoint(socket, &socket.own);
+        let peer = Endpoint(socket, if matches!(state, LISTEN | CLOSE) { &nobody } else { &socket.peer });
+        let inode = FIRST_INODE + u64::from(socket.number());
+        put!(fd, "{line:4}: {own} {peer} {state:02X} 00000000:00000000 00:00000000 00000000 ");
+        put!(fd, "{user:5}        0 {inode} {rest}\n");
+    }
+}
+
+/// Returns the state of a socket, if Linux would list it.
+fn state(socket: &Socket) -> Option<u8> {
+    if socket.has_datagrams() {
+        let is_bound = socket.own[1].load(Relaxed) != 0;
+        return is_bound.then_some(if socket.is(State::Connected) { ESTABLISHED } else { CLOSE });
+    }
+    match fate(socket)?.load(Relaxed) {
+        _ if socket.is(State::Listens) => Some(LISTEN),
+        _ if socket.is(State::Fresh) => None,
+        0 if socket.is(State::Calls) => Some(SYN_SENT),
+        0 | CONNECTED => Some(ESTABLISHED),
+        _ => None,
+    }
+}
+
+/// An address and a port of a socket. The kernel prints the words of an address as they lie in memory.
+struct Endpoint<'a>(&'a Socket, &'a [AtomicU32; 2]);
+
+impl fmt::Display for Endpoint<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(socket, [address, port]) = self;
+        if socket.domain() == abi::AF_INET as u32 {
+            write!(out, "{:08X}", address.load(Relaxed).to_be())?;
+        } else {
+            for word in as_long(address.load(Relaxed), socket.speaks()).as_chunks().0 {
+                write!(out, "{:08X}", u32::from_ne_bytes(*word))?;
+            }
+        }
+        write!(out, ":{:04X}", port.load(Relaxed))
+    }
+}
