@@ -2,6 +2,7 @@
 
 mod branches;
 mod calm;
+mod databases;
 mod fixtures;
 pub(crate) mod masking;
 mod preparing;

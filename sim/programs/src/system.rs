@@ -119,9 +119,27 @@ pub(crate) struct FirstStart {
     pub(crate) compiler: Option<CodeSpec>,
     /// Such a command that is not needed while the prepared start does its work.
     pub(crate) spare_compiler: Option<CodeSpec>,
+    pub(crate) stage: Stage,
+}
+
+/// In which preparation a host has its first start.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Stage {
+    /// In that of the whole system, if in any.
+    #[default]
+    Together,
+    /// In this one, in which no other host runs.
+    Alone,
+    /// In an earlier one, which has saved this disk.
+    After(PathBuf),
 }
 
 impl FirstStart {
+    /// The disk with which its preparation begins, if an earlier one has left that.
+    pub(crate) fn earlier_disk(&self) -> Option<&PathBuf> {
+        if let Stage::After(disk) = &self.stage { Some(disk) } else { None }
+    }
+
     /// Moves it from the preparation into each run.
     pub(crate) fn postpone(&mut self) {
         self.is_prepared = false;

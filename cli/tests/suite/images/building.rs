@@ -58,3 +58,26 @@ fn a_container_has_the_pipes_of_its_image_and_counts_only_its_own_links() {
     let Some(project) = Project::of("pipes", &settings, &compose) else { return };
     assert_prints(&trace(&project, ""), 0, &["a-0 through 1 2", "b-0 through 1 2"]);
 }
+
+#[test]
+fn an_edit_repeats_no_first_start_of_a_database_unless_that_needs_another_host() {
+    let services = "services:
+  app: { image: tiny, command: httpd -f -h /, expose: [80] }
+  db: { image: db, environment: [MAKE=echo own] }
+  follower: { image: db, environment: ['MAKE=wget -qO- http://app/version'] }
+x-dacapo: { images_from: [db.tar, tiny.tar], clients: { client: { command: sleep 1 } } }";
+    let script = "test -e /data/made || { sleep 1; $MAKE > /data/made; }; echo has $(cat /data/made); exec httpd -f";
+    let Some(project) = Project::of("edit", &json!({}), services) else { return };
+    project.named_image("db", "linux", &json!({ "Cmd": ["sh", "-c", script], "Volumes": { "/data": {} } }), "");
+    let results = || {
+        let all = std::fs::read_dir(project.trial.scratch.join(".cache/dacapo/prepared")).unwrap();
+        all.flatten().filter(|entry| entry.path().is_dir()).count()
+    };
+    assert_prints(&trace(&project, ""), 0, &["preparing the first start of db", "follower-0 has first"]);
+    let before = results();
+    project.image("linux", &json!({}), "second");
+    let edited = trace(&project, "");
+    assert_prints(&edited, 0, &["db-0 has own", "follower-0 has second"]);
+    assert!(!edited.1.contains("preparing the first start of"), "{}", edited.1);
+    assert_eq!(results(), before);
+}

@@ -67,9 +67,13 @@ impl Project {
     }
 
     pub(super) fn image(&self, os: &str, settings: &Value, version: &str) {
+        self.named_image("tiny", os, settings, version);
+    }
+
+    pub(super) fn named_image(&self, name: &str, os: &str, settings: &Value, version: &str) {
         let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
         let config = json!({ "os": os, "architecture": architecture, "config": settings, "rootfs": { "diff_ids": ["sha256:DIGEST"] } });
-        let words = ["-c", MAKE, "make", "tiny", &config.to_string(), version];
+        let words = ["-c", MAKE, "make", name, &config.to_string(), version];
         assert!(
             Command::new("sh").args(words).current_dir(self.trial.scratch.path()).status().expect("starts").success()
         );

@@ -59,11 +59,16 @@ impl<S: Scenario> Engine<S> {
         if prepared_hosts(&system.hosts).is_empty() {
             return Ok(Basis { system, prepared: None });
         }
-        let prepared = Prepared::of(&system.hosts, self.variant(plan), |result| self.run_steps(&system, plan, result))?;
+        let mut staged = system.clone();
+        let databases =
+            if plan.behaviour().single_start { self.prepare_databases(&mut staged, plan)? } else { Vec::new() };
+        let mut prepared =
+            Prepared::of(&staged.hosts, self.variant(plan), |result| self.run_steps(&staged, plan, result))?;
+        prepared.rests_on = databases;
         Ok(Basis { system, prepared: Some(prepared) })
     }
 
-    fn run_steps(&self, system: &SystemSpec, plan: &Plan, result: &Path) -> io::Result<()> {
+    pub(super) fn run_steps(&self, system: &SystemSpec, plan: &Plan, result: &Path) -> io::Result<()> {
         let request =
             RunRequest::plain(plan.clone(), system.clone(), Preparation::Make(result.to_owned()), Task::Workload);
         let run = self.carry_out(&request, &mut unjudged(), &mut Calls::default(), None);

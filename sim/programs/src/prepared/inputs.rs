@@ -13,7 +13,7 @@ use dacapo_core::digest::digest_of;
 use crate::{
     root::MountSource,
     run_request::prepared_hosts,
-    system::{CodeSpec, HostSpec},
+    system::{CodeSpec, HostSpec, Stage},
 };
 
 /// The file in the folder of a result that holds its inputs.
@@ -54,15 +54,33 @@ impl Inputs {
     }
 }
 
-/// A digest of all that decides the preparation of these hosts and is known before it runs.
+/// A digest of the images and the prepared disks that these hosts begin with.
+pub(super) fn edition(hosts: &[HostSpec]) -> u64 {
+    let mut edition = 0;
+    for host in prepared_hosts(hosts) {
+        // A disk that is prepared again may get its former path.
+        let disk =
+            host.first_start.earlier_disk().map(|disk| (disk, disk.metadata().and_then(|it| it.modified()).ok()));
+        edition = digest_of(edition, &(host.root.as_ref().map(|root| &root.folder), disk));
+    }
+    edition
+}
+
+/// A digest of all else that decides the preparation of these hosts and is known before it runs.
 pub(super) fn key(hosts: &[HostSpec]) -> io::Result<u64> {
-    let involved = prepared_hosts(hosts);
+    let mut involved = prepared_hosts(hosts).to_vec();
+    for HostSpec { program, .. } in &mut involved {
+        program.root = None;
+        if let Stage::After(disk) = &mut program.first_start.stage {
+            disk.clear();
+        }
+    }
     // A step can look up the name of any host, and sees the current directory also below a temporary folder.
     let names: Vec<_> = hosts.iter().map(|host| (host.name.as_str(), host.service.as_str())).collect();
     let user = rustix::process::geteuid().as_raw();
     let simulator = (env!("CARGO_PKG_VERSION"), dacapo_preload::LIBRARY);
-    let mut key = digest_of(0, &(serde_json::to_vec(involved)?, names, std::env::current_dir().ok(), user, simulator));
-    for host in involved {
+    let mut key = digest_of(0, &(serde_json::to_vec(&involved)?, names, std::env::current_dir().ok(), user, simulator));
+    for host in &involved {
         for code in host.steps.iter().chain([&host.code]) {
             let file = match code {
                 CodeSpec::Function(_) => std::env::current_exe()?,

@@ -1,6 +1,7 @@
 //! The results of preparations, which are kept between invocations in a cache folder of the user.
 //!
-//! A result is a folder `KEY-N` with the disks and the list of its [inputs].
+//! A result is a folder `KEY-EDITION-N` with the disks and the list of its [inputs]. The edition stands for its images. A result
+//! replaces those of other editions, so the cache does not grow with each build.
 
 mod inputs;
 
@@ -16,7 +17,7 @@ pub(crate) use self::inputs::Inputs;
 use crate::{
     cache::{self, folders, is_named, new_folder, remove_unless_used, renamed},
     run_request::{Preparation, RunRequest},
-    system::HostSpec,
+    system::{HostSpec, Stage},
 };
 
 /// So many results are kept, those that were used last. A database's has tens of megabytes.
@@ -29,6 +30,8 @@ pub(crate) const WARNINGS: &str = "warnings.txt";
 #[derive(Debug)]
 pub(crate) struct Prepared {
     pub(crate) folder: PathBuf,
+    /// The results that have the files which this one only names.
+    pub(crate) rests_on: Vec<Self>,
     _in_use: File,
 }
 
@@ -86,7 +89,9 @@ impl Prepared {
         make: impl FnOnce(&Path) -> io::Result<()>,
     ) -> io::Result<Self> {
         let make = |result: &Path| {
-            if hosts.iter().any(|host| host.first_start.is_prepared) {
+            if let Some(alone) = hosts.iter().find(|host| host.first_start.stage == Stage::Alone) {
+                tell_once(&format!("preparing the first start of {}, once for all runs", alone.service));
+            } else if hosts.iter().any(|host| host.first_start.is_prepared) {
                 tell_once("preparing the first starts, once for all runs");
             }
             make(result)
@@ -94,6 +99,7 @@ impl Prepared {
         Self::in_cache(
             &cache::of_kind("prepared", "the preparation")?,
             dacapo_core::digest::digest_of(inputs::key(hosts)?, &variant),
+            inputs::edition(hosts),
             make,
         )
         .inspect(Self::warn)
@@ -105,10 +111,10 @@ impl Prepared {
         text.lines().for_each(tell_once);
     }
 
-    fn in_cache(cache: &Path, key: u64, make: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<Self> {
+    fn in_cache(cache: &Path, key: u64, edition: u64, make: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<Self> {
         let failed = |error| io::Error::other(format!("cannot keep the preparation in {}: {error}", cache.display()));
         let _turn = cache::take_turn(cache, key).map_err(failed)?;
-        let name = format!("{key:016x}");
+        let (family, name) = (format!("{key:016x}"), format!("{key:016x}-{edition:016x}"));
         for folder in folders(cache).into_iter().filter(|folder| is_named(folder, &name)) {
             // The lock comes first: the folder may be removed until then.
             match Self::using(folder.clone()).ok().filter(|_| Inputs::are_unchanged(&folder)) {
@@ -122,12 +128,15 @@ impl Prepared {
             return Err(error);
         }
         made.folder = renamed(cache, &made.folder, &name).map_err(failed)?;
+        for replaced in folders(cache).iter().filter(|it| is_named(it, &family) && !is_named(it, &name)) {
+            remove_unless_used(cache, replaced);
+        }
         folders(cache).iter().skip(KEPT_MAX).for_each(|folder| remove_unless_used(cache, folder));
         Ok(made)
     }
 
     fn using(folder: PathBuf) -> io::Result<Self> {
-        Ok(Self { _in_use: cache::hold(&folder)?, folder })
+        Ok(Self { _in_use: cache::hold(&folder)?, folder, rests_on: Vec::new() })
     }
 }
 
@@ -157,7 +166,7 @@ mod tests {
                 inputs.note(self.folder.join("input").to_str().unwrap());
                 inputs.save(result)
             };
-            Prepared::in_cache(&self.folder.join("cache"), key, make).unwrap()
+            Prepared::in_cache(&self.folder.join("cache"), key, 0, make).unwrap()
         }
 
         fn kept(&self) -> usize {
@@ -187,7 +196,7 @@ mod tests {
     #[test]
     fn old_results_are_removed_and_a_failure_leaves_none() {
         let trial = Trial::new("pruned");
-        let failed = Prepared::in_cache(&trial.folder.join("cache"), 1, |_| Err(io::Error::other("no")));
+        let failed = Prepared::in_cache(&trial.folder.join("cache"), 1, 0, |_| Err(io::Error::other("no")));
         assert_eq!((failed.unwrap_err().to_string().as_str(), trial.kept()), ("no", 0));
         (0..2 * KEPT_MAX as u64).for_each(|key| drop(trial.get(key)));
         // A child of another test may hold a lock for a moment, between its `fork` and `exec`.

@@ -198,7 +198,7 @@ impl Run<'_> {
         let seed = self.chance.number("life", &(name.as_str(), life));
         let (mut clocks, spec) = (self.faults.clocks(name, self.plan_us()), self.specs.get(n));
         if self.request.prepares() && self.second_start.is_none() {
-            clocks.wall_us -= preparation::EARLIER_US;
+            clocks.wall_us -= preparation::earlier_us(self.specs);
         }
         let extra = spec.iter().flat_map(|spec| &spec.extra_hosts).map(|(name, ip)| (name.as_str(), ip.to_bits()));
         let names = host::all_names(self.specs, &self.names).filter(|(name, _)| extra.clone().all(|it| it.0 != *name));

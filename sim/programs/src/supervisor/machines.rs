@@ -61,7 +61,7 @@ impl Machines {
             disk.has_pending_folders = behaviour.pending_folders || request.prepares();
             let saved = match &request.preparation {
                 Preparation::Made(result) if n < prepared.len() => Some(prepared::disk_in(result, &host.machine)),
-                _ => None,
+                _ => host.first_start.earlier_disk().cloned(),
             };
             if let Some(saved) = saved.as_ref().filter(|_| is_first) {
                 disk.load(saved).map_err(|error| {

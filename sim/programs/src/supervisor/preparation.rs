@@ -19,11 +19,11 @@ use super::{
 use crate::{
     prepared::{self, Inputs},
     run_request::{Ending, prepared_hosts},
-    system::{CodeSpec, HostSpec},
+    system::{CodeSpec, HostSpec, Stage},
 };
 
 /// By so much the wall clock of a preparation is behind that of runs, so that they find nothing from their future.
-pub(super) const EARLIER_US: i64 = 3_600_000_000;
+const EARLIER_US: i64 = 3_600_000_000;
 
 /// The longest that a step may take.
 const STEP_MAX_MINUTES: u64 = 10;
@@ -50,6 +50,15 @@ pub(super) struct Preparing {
     pub(super) warnings: BTreeMap<usize, String>,
     /// How the last life of each host has ended by itself.
     pub(super) ends: BTreeMap<usize, End>,
+}
+
+/// Returns by how much the wall clock is behind. A database that is prepared alone is behind the other preparation, too.
+pub(super) fn earlier_us(hosts: &[HostSpec]) -> i64 {
+    if alone(hosts).is_some() { 2 * EARLIER_US } else { EARLIER_US }
+}
+
+fn alone(hosts: &[HostSpec]) -> Option<usize> {
+    hosts.iter().position(|host| host.first_start.stage == Stage::Alone)
 }
 
 impl Run<'_> {
@@ -84,7 +93,12 @@ impl Run<'_> {
             }
             started.push(program);
         }
-        if let Some(why) = self.await_first_starts()? {
+        let spoiled = self.await_first_starts()?;
+        if alone(hosts).is_some_and(|n| !self.has_started_by_itself(n)) {
+            // A result without a disk says so. The preparation of the whole system tells of what is wrong.
+            return self.preparing.inputs.save(result).map(|()| Ending::Done);
+        }
+        if let Some(why) = spoiled {
             return Ok(Ending::Unusable(why));
         }
         started.retain(|program| program.clone().any(|n| self.preparing.running.contains(&n)));
@@ -123,6 +137,13 @@ impl Run<'_> {
     pub(super) fn listens_outside(&self, n: usize) -> bool {
         let wanted = self.specs[n].port.map(u32::from);
         self.network.ports(n).any(|(port, is_open)| is_open && wanted.is_none_or(|wanted| wanted == port))
+    }
+
+    /// Whether it has got ready in its first life, and has missed no other host.
+    fn has_started_by_itself(&self, n: usize) -> bool {
+        let is_ready = !self.starts[n].awaits_health && self.listens_outside(n);
+        let has_called = (0..self.specs.len()).any(|other| other != n && self.network.has_called(n, other));
+        is_ready && !has_called && !self.preparing.ends.contains_key(&n)
     }
 
     fn start_program(&mut self, program: Range<usize>) -> io::Result<()> {

@@ -100,6 +100,11 @@ impl Network {
         self.at(world.now_ns + world.latency_ns(from, to.unwrap_or(from), call.identity, 0), Event::Call(call));
     }
 
+    /// Whether one host has tried to connect to another.
+    pub(in crate::supervisor) fn has_called(&self, from: Host, to: Host) -> bool {
+        self.calls.contains_key(&(from, to))
+    }
+
     /// A call reaches the other host, or is lost.
     pub(super) fn called(&mut self, call: Call, world: &World<'_>) {
         let Call { socket, from, identity, .. } = call;

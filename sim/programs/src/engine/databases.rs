@@ -1,0 +1,63 @@
+//! Prepares each database alone, so that a change of another service does not repeat its first start.
+//!
+//! The preparation of the whole system then starts it from that disk, and keeps only the files that it opens. A database is not
+//! prepared alone if it shares its machine, has steps, or was given `first_start: once`, since it may not bear a further start.
+//! The result is not used if the database has called another host, has ended, or did not get ready.
+
+use std::io;
+
+use dacapo_harness::Plan;
+use dacapo_properties::Scenario;
+
+use super::Engine;
+use crate::{
+    prepared::{self, Prepared},
+    program::ProgramSpec,
+    run_request::prepared_hosts,
+    system::{CodeSpec, HostSpec, Stage, SystemSpec},
+};
+
+/// With the seed of its next start, a database would draw the same ids twice.
+const SEED: u64 = u64::from_be_bytes(*b"database");
+
+impl<S: Scenario> Engine<S> {
+    /// Notes in the system from which results its databases begin, and returns those. `plan` is that of the preparation.
+    pub(super) fn prepare_databases(&self, system: &mut SystemSpec, plan: &Plan) -> io::Result<Vec<Prepared>> {
+        let (plan, mut results) = (Plan { seed: SEED, ..plan.clone() }, Vec::new());
+        for n in 0..system.hosts.len() {
+            if !may_start_alone(&system.hosts[n], &system.hosts) {
+                continue;
+            }
+            let alone = with_only(n, system);
+            let result = Prepared::of(&alone.hosts, self.variant(&plan), |to| self.run_steps(&alone, &plan, to))?;
+            let disk = prepared::disk_in(&result.folder, &system.hosts[n].machine);
+            if disk.exists() {
+                system.hosts[n].program.first_start.stage = Stage::After(disk);
+                results.push(result);
+            }
+        }
+        Ok(results)
+    }
+}
+
+fn may_start_alone(host: &HostSpec, all: &[HostSpec]) -> bool {
+    let start = &host.first_start;
+    let is_database = start.is_prepared && start.must_succeed;
+    let is_apart = host.instances == 1 && all.iter().filter(|other| other.machine == host.machine).count() == 1;
+    is_database && is_apart && !start.is_demanded && host.steps.is_empty() && prepared_hosts(all).len() > 1
+}
+
+/// The system in which all other hosts have only their names and addresses.
+fn with_only(database: usize, system: &SystemSpec) -> SystemSpec {
+    let mut alone = system.clone();
+    for (n, HostSpec { program, .. }) in alone.hosts.iter_mut().enumerate() {
+        if n == database {
+            program.first_start.stage = Stage::Alone;
+            continue;
+        }
+        let ProgramSpec { service, instances, hostname, aliases, network, published, .. } = program.clone();
+        let idle = ProgramSpec::new(service, instances, CodeSpec::Command(Vec::new()));
+        *program = ProgramSpec { published, hostname, aliases, network, ..idle };
+    }
+    alone
+}
