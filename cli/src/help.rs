@@ -33,7 +33,7 @@ const GROUPS: &[(&str, &[&str])] = &[
 
 /// The flags of `sim` by task, each with its name in the code.
 const TASKS: &[(&str, &[&str])] = &[
-    ("What to simulate", &["compose", "program", "services", "with_bus", "images", "images_from"]),
+    ("What to simulate", &["compose", "env_file", "program", "services", "with_bus", "images", "images_from"]),
     (
         "The workload and its checks",
         &[

@@ -87,6 +87,11 @@ impl Subject {
         }
     }
 
+    /// The same under a name that fits any checkout.
+    pub(crate) fn portable(&self) -> Self {
+        if let Self::Programs(programs) = self { programs.portable().into() } else { self.clone() }
+    }
+
     /// The same with other images.
     pub(crate) fn with_images(self, choice: ImageChoice) -> Self {
         if let Self::Programs(programs) = self { programs.with_images(choice).into() } else { self }

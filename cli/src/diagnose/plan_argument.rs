@@ -52,7 +52,7 @@ impl PlanArguments {
     pub(crate) fn find(&self, terminal: &Terminal) -> anyhow::Result<(Subject, NamedPlan)> {
         let (subject, mut named) = match self.what.parse::<Seed>() {
             Ok(seed) => self.drawn(terminal, seed)?,
-            Err(no_seed) => self.with_subject(terminal, self.saved(&no_seed.to_string())?)?,
+            Err(no_seed) => self.with_subject(terminal, self.saved(terminal, &no_seed.to_string())?)?,
         };
         if self.what.parse::<Seed>().is_err() && named.plan.details().images.is_empty() {
             subject.tell_values(terminal);
@@ -70,13 +70,13 @@ impl PlanArguments {
         Ok((subject, NamedPlan { plan, known: None, found_on: None }))
     }
 
-    fn saved(&self, no_seed: &str) -> anyhow::Result<NamedPlan> {
+    fn saved(&self, terminal: &Terminal, no_seed: &str) -> anyhow::Result<NamedPlan> {
         let path = Path::new(&self.what);
         if bugbase::is_id(&self.what) {
             return Ok(of(bugs::named(&BugBase::at(&self.bugs), &self.what)?));
         }
         if path.is_file() {
-            repeat::restore_times(path);
+            repeat::restore(terminal, path);
             return from_file(path);
         }
         Err(Usage::error(match recorded(path) {

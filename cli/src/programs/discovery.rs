@@ -12,7 +12,8 @@ const OVERRIDES: [&str; 4] =
     ["compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"];
 
 /// Those of `COMPOSE_FILE`; or else the first in this folder or above it, with its override.
-pub(crate) fn compose_files() -> Vec<String> {
+pub(crate) fn compose_files(env_files: &[String]) -> Vec<String> {
+    let variable = |name| variable(name, env_files);
     if let Some(files) = variable("COMPOSE_FILE") {
         return files.split(&variable("COMPOSE_PATH_SEPARATOR").unwrap_or(":".to_owned())).map(str::to_owned).collect();
     }
@@ -25,13 +26,17 @@ pub(crate) fn compose_files() -> Vec<String> {
     found.into_iter().flatten().flatten().collect()
 }
 
-/// Of this process, or of `.env`.
-fn variable(name: &str) -> Option<String> {
-    let in_file = || {
-        let text = text_file::decode(&fs::read(".env").ok()?).ok()?;
+/// Of this process, or of the last of these files that has it. Without any, that is `.env`.
+fn variable(name: &str, env_files: &[String]) -> Option<String> {
+    let in_file = |file: &str| {
+        let text = text_file::decode(&fs::read(file).ok()?).ok()?;
         let mut lines = text.lines().rev().filter_map(|line| line.trim().trim_start_matches("export ").split_once('='));
         let (_, value) = lines.find(|(own, _)| own.trim() == name)?;
         Some(value.split(" #").next()?.trim().trim_matches(['"', '\'']).to_owned())
     };
-    env::var(name).ok().or_else(in_file).filter(|value| !value.is_empty())
+    let in_files = || match env_files {
+        [] => in_file(".env"),
+        files => files.iter().rev().find_map(|file| in_file(file)),
+    };
+    env::var(name).ok().or_else(in_files).filter(|value| !value.is_empty())
 }

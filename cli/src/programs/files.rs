@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{Programs, flags::file_parts, surroundings::from_here};
+use super::{Programs, flags::file_parts, made::bound_entries, surroundings::from_here};
 use crate::scenario_files::HOW;
 
 impl Programs {
@@ -29,12 +29,19 @@ impl Programs {
 
     /// The links and the empty folders in what compose files bind.
     pub(crate) fn links_and_empty_folders(&self) -> BTreeSet<PathBuf> {
-        let mut open: Vec<PathBuf> = self.composed().files.iter().map(|path| from_here(path)).collect();
-        let mut found = BTreeSet::new();
+        let mut all = self.links_and_folders();
+        all.retain(|path| path.is_symlink() || bound_entries(path).is_ok_and(|inside| inside.is_empty()));
+        all
+    }
+
+    /// The links and all folders in what compose files bind, and the links that lead there.
+    pub(crate) fn links_and_folders(&self) -> BTreeSet<PathBuf> {
+        let composed = self.composed();
+        let mut open: Vec<PathBuf> = composed.files.iter().map(|path| from_here(path)).collect();
+        let mut found: BTreeSet<PathBuf> = composed.links.iter().map(|path| from_here(path)).collect();
         while let Some(folder) = open.pop() {
-            let Ok(entries) = std::fs::read_dir(&folder) else { continue };
-            let inside: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
-            found.extend(inside.is_empty().then_some(folder));
+            let Ok(inside) = bound_entries(&folder) else { continue };
+            found.insert(folder);
             let (links, others): (Vec<_>, Vec<_>) = inside.into_iter().partition(|path| path.is_symlink());
             found.extend(links);
             open.extend(others.into_iter().filter(|path| path.is_dir() && !is_output(path)));
@@ -60,10 +67,10 @@ impl Programs {
 /// Adds a file, or the files below a folder.
 fn add_all(path: &Path, files: &mut Vec<PathBuf>) {
     files.extend(path.is_file().then(|| path.to_owned()));
-    for entry in std::fs::read_dir(path).into_iter().flatten().flatten() {
+    for entry in bound_entries(path).unwrap_or_default() {
         // A link may lead in a circle.
-        if entry.file_type().is_ok_and(|kind| !kind.is_symlink()) && !is_output(&entry.path()) {
-            add_all(&entry.path(), files);
+        if !entry.is_symlink() && !is_output(&entry) {
+            add_all(&entry, files);
         }
     }
 }

@@ -24,6 +24,9 @@ pub(crate) struct ProgramArguments {
     /// Simulate the services of this compose file; a further file is laid over it
     #[arg(long, value_name = "FILE")]
     pub(crate) compose: Vec<String>,
+    /// Take the variables of compose files from this file instead of .env; a further file is laid over it
+    #[arg(long, value_name = "FILE")]
+    pub(crate) env_file: Vec<String>,
     /// Simulate this Linux program: its name, and the command that starts it, such as shop="./shop --port 80".
     /// shop:2=./shop runs two instances; repeatable
     #[arg(long, value_name = "NAME=COMMAND")]
@@ -130,8 +133,8 @@ impl ProgramArguments {
     #[cfg(target_os = "linux")]
     pub(super) fn apply(&self, programs: &mut [Program]) -> Result<(), String> {
         let mut try_change = |flag: &str, name: &str, change: &dyn Fn(Program) -> Result<Program, String>| {
-            let known: Vec<String> = programs.iter().map(|it| it.name().to_owned()).collect();
-            match programs.iter_mut().find(|it| it.name() == name) {
+            let known: Vec<String> = programs.iter().map(|it| it.written_name().to_owned()).collect();
+            match programs.iter_mut().find(|it| it.written_name() == name) {
                 Some(program) => {
                     *program = change(program.clone()).map_err(|error| format!("{flag} {name}: {error}"))?;
                     Ok(())
@@ -145,7 +148,11 @@ impl ProgramArguments {
             let (name, text) = flag.split_once(':').ok_or_else(|| wrong("there is no :"))?;
             let (file, words) = super::made::command(text, self.directory_of(name)).map_err(wrong)?;
             try_change("--prepare", name, &|it| {
-                it.try_prepare(&file, words.clone()).map_err(|error| error.to_string())
+                let prepared = match shlex::split(text).unwrap_or_default().split_first() {
+                    Some((file, words)) if it.has_image() => it.try_prepare(file.as_ref(), words.to_vec()),
+                    _ => it.try_prepare(&file, words.clone()),
+                };
+                prepared.map_err(|error| error.to_string())
             })?;
         }
         for flag in &self.stop_signal {
@@ -210,11 +217,11 @@ impl ProgramArguments {
             let (name, kinds) = flag.split_once(':').map_or((None, flag.as_str()), |(name, kinds)| (Some(name), kinds));
             let kinds = kinds.split(',').map(crate::sim_command::profile::family).collect::<Result<Vec<_>, _>>();
             let kinds = kinds.map_err(|error| format!("--without {flag}: {error}"))?;
-            let known: Vec<&str> = programs.iter().map(Program::name).collect();
+            let known: Vec<&str> = programs.iter().map(Program::written_name).collect();
             if let Some(name) = name.filter(|name| !known.contains(name)) {
                 return Err(format!("--without: there is no program {name}; the programs are: {}", known.join(", ")));
             }
-            for program in programs.iter_mut().filter(|it| name.is_none_or(|name| name == it.name())) {
+            for program in programs.iter_mut().filter(|it| name.is_none_or(|name| name == it.written_name())) {
                 *program = program.clone().without(kinds.clone());
             }
         }

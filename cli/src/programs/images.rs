@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use dacapo_programs::{Compose, ComposeOptions};
 
 use super::{Pins, Programs};
-use crate::exit::Usage;
+use crate::{exit::Usage, sim_command::repeat};
 
 impl Programs {
     /// Its compose files. The first call builds, pulls and unpacks their images.
@@ -50,6 +50,10 @@ impl Programs {
         (options.images, options.pins, options.test) =
             (arguments.images, self.choice.pins.clone(), arguments.test.clone());
         (options.renews, options.is_outline) = (self.choice.renews, self.choice.is_outline);
+        options.env_files = arguments.env_file.iter().map(PathBuf::from).collect();
+        if let Some(report) = repeat::report_here() {
+            (options.default_name, options.uncopied) = (Some(report.project), report.own_files);
+        }
         options
     }
 }

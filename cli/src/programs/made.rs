@@ -17,7 +17,7 @@ use dacapo_programs::{
     ALL_TRIAL_PROPERTIES, BUILT_IN_PROPERTIES, Checker, Compose, ComposeError, Program, ProgramRunner, ProgramScenario,
     Test, TrialRuns, Warning, lua::LuaScenario, try_executable,
 };
-pub(crate) use dacapo_programs::{Attended, CARRIED_IMAGES, Suite, can_meet, container_tool};
+pub(crate) use dacapo_programs::{Attended, CARRIED_IMAGES, Suite, bound_entries, can_meet, container_tool};
 use dacapo_properties::Scenario;
 use dacapo_service::lua::Script;
 
@@ -197,6 +197,8 @@ pub(super) fn composed(named: &Programs) -> Composed {
         values: compose.notes_on_values(),
 
         files: compose.files().to_vec(),
+        links: compose.links().iter().cloned().collect(),
+        name: Some(compose.name().to_owned()),
         accepted: compose.accepted().to_vec(),
         variables: compose.variables().to_vec(),
         contexts: compose.contexts().to_vec(),
@@ -276,12 +278,15 @@ fn test(named: &Programs, compose: Option<&Compose>) -> anyhow::Result<Test> {
 
 /// The programs of compose files and of flags, as all flags together say.
 fn programs(arguments: &ProgramArguments, composed: &[Program]) -> Result<Vec<Program>, String> {
+    if arguments.compose.is_empty() && !arguments.env_file.is_empty() {
+        return Err("--env-file has the variables of compose files; add --compose FILE, or use --variable".to_owned());
+    }
     let mut programs = composed.to_vec();
     let servers = arguments.program.iter().map(|flag| ("--program", flag));
     for (kind, flag) in servers.chain(arguments.client.iter().map(|flag| ("--client", flag))) {
         let program = program(kind, flag, arguments)?;
         let name = program.name();
-        if programs.iter().any(|other| other.name() == name) {
+        if programs.iter().any(|other| other.name() == name || other.written_name() == name) {
             return Err(format!("{kind} {flag}: there is a program {name} already; for two instances: {name}:2=…"));
         }
         programs.push(if kind == "--client" { program.client() } else { program });

@@ -36,6 +36,11 @@ pub(super) fn places(_: &super::Programs) -> (Vec<PathBuf>, Vec<PathBuf>) {
     (Vec::new(), Vec::new())
 }
 
+/// What a bind has of a real folder.
+pub(super) fn bound_entries(folder: &std::path::Path) -> std::io::Result<Vec<PathBuf>> {
+    folder.read_dir()?.map(|entry| Ok(entry?.path())).collect()
+}
+
 /// Carries out its plans.
 pub(crate) fn runner(_: &super::Programs) -> anyhow::Result<Box<dyn Runner>> {
     refused()

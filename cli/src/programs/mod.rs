@@ -79,7 +79,10 @@ pub(crate) struct Composed {
     date_us: Option<u64>,
     /// Notes on values that services get otherwise than they are written.
     pub(crate) values: Vec<String>,
+    /// The name of their project.
+    pub(crate) name: Option<String>,
     files: Vec<PathBuf>,
+    links: Vec<PathBuf>,
     contexts: Vec<PathBuf>,
 }
 

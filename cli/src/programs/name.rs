@@ -77,6 +77,17 @@ impl Programs {
         Ok(Self::new(arguments, workload))
     }
 
+    /// The same with relative paths for the files below the current directory, so that its name fits any checkout.
+    pub(crate) fn portable(&self) -> Self {
+        let mut arguments = self.arguments.clone();
+        for path in arguments.compose.iter_mut().chain(&mut arguments.env_file).chain(&mut arguments.images_from) {
+            *path = relative(Path::new(path)).display().to_string();
+        }
+        arguments.services = arguments.services.as_deref().map(relative);
+        let Self { name, arguments, workload, .. } = Self::new(arguments, self.workload.as_deref().map(relative));
+        Self { name, arguments, workload, ..self.clone() }
+    }
+
     /// Its flags as one types them.
     pub(crate) fn flags(&self) -> &str {
         &self.name[PREFIX.len()..]
@@ -105,6 +116,16 @@ impl ProgramArguments {
         let (repeatable, others): (Vec<_>, Vec<_>) = given.partition(|(_, value)| value.is_array());
         text.extend(repeatable.into_iter().chain(others).map(|(flag, value)| typed(flag, value)));
         text
+    }
+}
+
+/// A shell's `$PWD` may lead here through a link.
+fn relative(path: &Path) -> PathBuf {
+    let here = std::env::current_dir().unwrap_or_default();
+    let is_here = |folder: &&Path| folder.is_absolute() && folder.canonicalize().is_ok_and(|it| it == here);
+    match path.ancestors().find(is_here).and_then(|folder| path.strip_prefix(folder).ok()) {
+        Some(rest) if rest.as_os_str().is_empty() => ".".into(),
+        rest => rest.unwrap_or(path).to_owned(),
     }
 }
 

@@ -161,6 +161,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
 
 fn config_of(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<CampaignConfig> {
     let subject = arguments.run.subject(terminal, arguments.scenario.as_deref())?;
+    let subject = if arguments.share.partition.is_some() { subject.portable() } else { subject };
     let is_of_programs = subject.is_programs();
     // Finding out which faults are needed takes a run for each: too long for many failures, and for programs.
     let is_too_long = arguments.keep_going || is_of_programs;

@@ -40,7 +40,8 @@ impl Extent {
         let substitutes = config.subject.substitutes().iter().cloned().collect();
         let Some(suite) = suite else {
             let is_fallback = arguments.scenario.is_none() && config.subject.is_example();
-            let unused_file = compose_files().into_iter().next().filter(|file| is_fallback && !file.starts_with(".."));
+            let unused_file =
+                compose_files(&[]).into_iter().next().filter(|file| is_fallback && !file.starts_with(".."));
             return Ok(Self { unused_file, substitutes, ..Self::default() });
         };
         let is_limited = (arguments.seeds.is_some() || arguments.time.is_some()) && ended != CampaignEnd::Interrupted;

@@ -16,10 +16,12 @@ const SERVICES: &str = "services";
 const FLAGS: &str = "-- sim:";
 
 /// Its scenario; none if this folder is no project.
-pub(super) fn here() -> anyhow::Result<Option<Subject>> {
+pub(super) fn here(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
     let (workload, services) = (Path::new(WORKLOAD), Path::new(SERVICES));
     if !workload.is_file() {
-        return Ok(of_compose_files().filter(Subject::has_test));
+        let added = ProgramArguments { env_file: env_files.to_vec(), ..ProgramArguments::default() };
+        let has_test = |subject: &Subject| subject.clone().with(&added).is_ok_and(|it| it.has_test());
+        return Ok(of_compose_files(env_files).filter(has_test));
     }
     let text = files::read(workload, "the workload")?;
     let flags: Vec<&str> = text.lines().filter_map(|line| line.trim().strip_prefix(FLAGS)).collect();
@@ -32,12 +34,12 @@ pub(super) fn here() -> anyhow::Result<Option<Subject>> {
 }
 
 /// The services of the compose files that Compose would take here.
-pub(super) fn of_compose_files() -> Option<Subject> {
-    let arguments = ProgramArguments { compose: compose_files(), ..ProgramArguments::default() };
+pub(super) fn of_compose_files(env_files: &[String]) -> Option<Subject> {
+    let arguments = ProgramArguments { compose: compose_files(env_files), ..ProgramArguments::default() };
     arguments.are_given().then(|| Programs::new(arguments, None).into())
 }
 
 /// Whether a command that names no scenario would run the example here.
 pub(super) fn is_none_here() -> bool {
-    here().is_ok_and(|project| project.is_none())
+    here(&[]).is_ok_and(|project| project.is_none())
 }

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
 
 use anyhow::Context as _;
+use dacapo_core::readable::readable;
 use dacapo_harness::{Engines, Plan, bugbase::inputs::Inputs, report::Violated, shrink::Kinds};
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
@@ -28,14 +29,47 @@ struct Manifest {
     inputs: Inputs,
     /// What lay beside the programs, and was not copied.
     left: Vec<String>,
-    #[serde(default)]
-    times: scenario_files::Times,
+    /// What Compose called the project.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    project: Option<String>,
+    #[serde(flatten)]
+    layout: scenario_files::Layout,
 }
 
-/// Gives the files beside the plan of a report their times back, which a download has lost.
-pub(crate) fn restore_times(plan: &Path) {
-    if let Some(manifest) = manifest_of(plan) {
-        manifest.times.restore(&plan.with_file_name(""));
+/// How such a folder differs from the project that it is a copy of.
+#[cfg(target_os = "linux")]
+pub(crate) struct Report {
+    /// The name of the project, which by default is that of its folder.
+    pub(crate) project: String,
+    /// The files that the project did not have.
+    pub(crate) own_files: Vec<String>,
+}
+
+/// None unless the current directory is such a folder, with compose files.
+#[cfg(target_os = "linux")]
+pub(crate) fn report_here() -> Option<Report> {
+    let manifest: Manifest = serde_json::from_slice(&fs::read(MANIFEST).ok()?).ok()?;
+    let own_files = manifest.violations.into_keys().chain([MANIFEST, scenario_files::HOW].map(str::to_owned)).collect();
+    Some(Report { project: manifest.project?, own_files })
+}
+
+/// Gives the files beside the plan of a report back what a download has lost, and says what stays lost.
+pub(crate) fn restore(terminal: &Terminal, plan: &Path) {
+    let Some(Manifest { layout, .. }) = manifest_of(plan) else { return };
+    let directory = plan.with_file_name("");
+    if let Err(why) = layout.restore(&directory) {
+        terminal.aside(format_args!(
+            "note: cannot restore the report's {}; replay in a copy of the directory that belongs to you",
+            readable(&why)
+        ));
+    }
+    let lost = layout.lost_hidden_files(&directory);
+    if !lost.is_empty() {
+        terminal.aside(format_args!(
+            "note: the report has lost its hidden files ({}); copy them from the project, or upload it with \
+             `include-hidden-files: true`",
+            readable(&some_of(lost.into_iter()))
+        ));
     }
 }
 
@@ -48,9 +82,12 @@ fn manifest_of(plan: &Path) -> Option<Manifest> {
 /// Writes the folder: the plans of each bug, their files, and the commands.
 pub(super) fn write(directory: &Path, found: &[Found<'_>], info: &CampaignInfo<'_>) -> anyhow::Result<()> {
     fs::create_dir_all(directory)?;
-    let copy = scenario_files::copy(info.subject, directory)?;
+    let subject = info.subject.portable();
+    let copy = scenario_files::copy(&subject, directory)?;
     let left = copy.left.iter().map(|file| inputs::name(file)).collect();
-    let mut manifest = Manifest { inputs: inputs::of(info.subject), left, times: copy.times, ..Manifest::default() };
+    let project = subject.composed().name;
+    let mut manifest =
+        Manifest { inputs: inputs::of(&subject), left, project, layout: copy.layout, ..Manifest::default() };
     let version = crate::arguments::VERSION;
     let mut how = format!("Found by dacapo {version}, {}.\nTo repeat it, run in this directory:\n", info.provenance);
     for bug in found.iter().filter_map(|(_, saved)| Some(&saved.as_ref()?.added.bug)) {
@@ -75,6 +112,10 @@ pub(super) fn write(directory: &Path, found: &[Found<'_>], info: &CampaignInfo<'
         if !names.is_empty() {
             writeln!(how, "\n{what}:\n  {}", names.join("\n  "))?;
         }
+    }
+    if !manifest.inputs.images.is_empty() {
+        how += "\nWithout those images, or on another architecture, go to a checkout of the same commit. Replay the plan there by its\n\
+                path, and add --images to build them anew.\n";
     }
     if info.subject.is_programs() {
         fs::write(directory.join(MANIFEST), serde_json::to_string_pretty(&manifest)? + "\n")?;

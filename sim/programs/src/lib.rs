@@ -34,6 +34,7 @@
 
 mod attendance;
 mod authority;
+mod bound;
 #[cfg(feature = "bus")]
 mod bus;
 mod cache;
@@ -113,6 +114,7 @@ pub use dacapo_properties::{self, Operation, scenario::Draw};
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 pub use self::refusals::is_refused_filter;
 pub use self::{
+    bound::bound_entries,
     checkers::Checker,
     compose::{Compose, ComposeError, ComposeOptions},
     error::{FileError, ForkServerError},

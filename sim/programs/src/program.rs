@@ -33,6 +33,8 @@ pub struct Program {
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(crate) struct ProgramSpec {
     pub(crate) service: ServiceName,
+    /// Its name in a compose file, if plans have another.
+    pub(crate) written_name: Option<ServiceName>,
     pub(crate) instances: usize,
     pub(crate) code: CodeSpec,
     /// Its steps of preparation.
@@ -92,6 +94,8 @@ pub(crate) struct ProgramSpec {
     pub(crate) root: Option<Root>,
     pub(crate) mounts: Vec<MountSpec>,
     pub(crate) runtime: RuntimeSpec,
+    /// Its volumes with `driver_opts`, as they are without those.
+    pub(crate) plain_volumes: Vec<MountSpec>,
     /// It does not share `/tmp` with the other hosts of its machine.
     pub(crate) has_own_tmp: bool,
     /// Folders that hide those of the real machine.
@@ -105,6 +109,16 @@ pub(crate) struct ProgramSpec {
 }
 
 impl ProgramSpec {
+    pub(crate) fn written_name(&self) -> &ServiceName {
+        self.written_name.as_ref().unwrap_or(&self.service)
+    }
+
+    /// The names under which others find it, besides those of its hosts.
+    pub(crate) fn network_names(&self) -> impl Iterator<Item = &str> {
+        let further = self.aliases.iter().chain(&self.hostname).chain(&self.network.containers);
+        further.map(String::as_str).chain([self.service.as_str()])
+    }
+
     /// Its own port behind one of `localhost`.
     pub(crate) fn published_as(&self, port: u16) -> Option<u16> {
         self.published.iter().find(|(outer, _)| *outer == port).map(|(_, own)| *own)
@@ -114,6 +128,7 @@ impl ProgramSpec {
     pub(crate) fn new(service: ServiceName, instances: usize, code: CodeSpec) -> Self {
         Self {
             service,
+            written_name: None,
             instances,
             code,
             steps: Vec::new(),
@@ -148,6 +163,7 @@ impl ProgramSpec {
             root: None,
             mounts: Vec::new(),
             runtime: RuntimeSpec::default(),
+            plain_volumes: Vec::new(),
             has_own_tmp: false,
             volumes: Vec::new(),
             links: Vec::new(),
@@ -213,6 +229,18 @@ impl Program {
     /// Its name.
     pub fn name(&self) -> &str {
         self.spec.service.as_str()
+    }
+
+    /// Its name as the user has written it. Plans call a few services of compose files otherwise.
+    #[doc(hidden)]
+    pub fn written_name(&self) -> &str {
+        self.spec.written_name().as_str()
+    }
+
+    /// Whether it runs in an image, and so sees no file of the real machine.
+    #[doc(hidden)]
+    pub fn has_image(&self) -> bool {
+        self.spec.root.is_some()
     }
 
     /// Makes it a client: it starts when the other programs are ready, does its operations with any driver, prints their
@@ -316,7 +344,12 @@ impl Program {
     /// Like [`prepare`](Self::prepare), but returns why the file cannot be run.
     #[doc(hidden)]
     pub fn try_prepare(mut self, file: &Path, arguments: Vec<String>) -> Result<Self, FileError> {
-        self.spec.steps.push(command(file, arguments)?);
+        let step = if self.has_image() {
+            CodeSpec::Command([file.display().to_string()].into_iter().chain(arguments).collect())
+        } else {
+            command(file, arguments)?
+        };
+        self.spec.steps.push(step);
         Ok(self)
     }
 
@@ -393,6 +426,7 @@ impl Program {
             let name: NodeName = if program.is_bus { cast::bus() } else { cast::instance(&program.service, n) };
             let machine = program.shared_machine.clone().unwrap_or_else(|| name.to_string());
             let mut program = program.clone();
+            program.network.containers = program.network.containers.get(n).cloned().into_iter().collect();
             if program.root.is_some() && program.variables.iter().all(|(name, _)| name != "HOSTNAME") {
                 program.variables.push(("HOSTNAME".to_owned(), program.hostname.clone().unwrap_or(name.to_string())));
             }

@@ -76,6 +76,11 @@ impl Root {
         let resolved = follow_links(inside, |path| fs::read_link(below(&self.folder, path)).ok());
         resolved.map(|path| below(&self.folder, &path)).unwrap_or_default()
     }
+
+    /// Whether the image has a command in one of the folders of a `PATH`.
+    pub(crate) fn has_command(&self, name: &str, path: &str) -> bool {
+        path.split(':').any(|folder| self.resolve(&Path::new(folder).join(name)).is_file())
+    }
 }
 
 impl MountSpec {

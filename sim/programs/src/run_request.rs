@@ -158,6 +158,25 @@ impl RunRequest {
         self
     }
 
+    /// Gives the programs the volumes that the plan was found with.
+    pub(crate) fn with_volumes_of_plan(mut self) -> Self {
+        if self.system.hosts.iter().any(|host| !host.plain_volumes.is_empty()) && !self.plan.behaviour().compose_keys {
+            self.system.hosts.iter_mut().for_each(|host| host.program.ignore_drivers());
+        }
+        self
+    }
+
+    /// How the simulator behaves in this run.
+    pub(crate) fn behaviour(&self) -> dacapo_harness::plan::Behaviour {
+        let mut behaviour = self.plan.behaviour();
+        let mut roots = self.system.hosts.iter().filter_map(|host| host.root.as_ref()).peekable();
+        // One preparation of installed programs serves plans of any age, so it has today's names.
+        behaviour.compose_keys |= self.prepares() && roots.peek().is_none();
+        // A plan from before there were images can be given some.
+        behaviour.direct_exec = behaviour.direct_exec || roots.any(|root| !root.has_command("env", "/usr/bin"));
+        behaviour
+    }
+
     /// Whether a part of the preparation is run, and not the plan.
     pub(crate) fn prepares(&self) -> bool {
         matches!(self.preparation, Preparation::Make(_)) || matches!(self.task, Task::StartAgain)

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::system::HostSpec;
 
-/// What `host-gateway` stands for. Only programs in the machine's own network are found there.
+/// What `host-gateway` stands for. The published ports are there, and the programs in the machine's own network.
 pub(crate) const GATEWAY: Ipv4Addr = Ipv4Addr::new(172, 17, 0, 1);
 
 /// A program's place in the network.
@@ -16,6 +16,8 @@ pub(crate) struct NetworkSpec {
     pub(crate) mode: Mode,
     /// Addresses that it has besides the usual one. It takes the first for its own.
     pub(crate) addresses: Vec<Ipv4Addr>,
+    /// What Compose calls the container of each instance, unless the file names it. A host has only its own.
+    pub(crate) containers: Vec<String>,
     /// Names that only it has for other programs.
     pub(crate) links: Vec<(String, ServiceName)>,
     /// The names of the world outside that it stands in for. They are among its aliases too.

@@ -4,6 +4,7 @@
 
 mod building;
 mod container;
+mod ordinary;
 mod project;
 mod starts;
 

@@ -11,7 +11,7 @@ use crate::{
     linux,
     message::Message,
     raw, runtime,
-    shared_page::{Name, SharedPage},
+    shared_page::{NAME_BYTES_MAX, Name, SharedPage},
     threads::{self, turns},
 };
 
@@ -41,7 +41,23 @@ fn fit(name: &Name, wanted: &[u8]) -> Option<usize> {
 }
 
 fn is_same(name: &Name, wanted: &[u8]) -> bool {
-    letters(name).map(|letter| letter.to_ascii_lowercase()).eq(wanted.iter().map(u8::to_ascii_lowercase))
+    letters(name)
+        .map(|letter| letter.to_ascii_lowercase())
+        .eq(shortened(wanted).map(|letter| letter.to_ascii_lowercase()))
+}
+
+/// Returns a name as the table has it. One that is too long for that ends with a hash of the whole (FNV-1a).
+#[doc(hidden)]
+pub fn shortened(name: &[u8]) -> impl Iterator<Item = u8> + Clone {
+    let (mut digits, mut hash) = (0, 0x811c_9dc5_u32);
+    if name.len() > NAME_BYTES_MAX {
+        digits = 8;
+        for letter in name {
+            hash = (hash ^ u32::from(letter.to_ascii_lowercase())).wrapping_mul(0x0100_0193);
+        }
+    }
+    let end = (0..digits).map(move |n: usize| b'a' + ((hash >> (4 * n)) & 15) as u8);
+    name.iter().copied().take(NAME_BYTES_MAX - digits).chain(end)
 }
 
 /// Returns the names that a host finds without its name server.

@@ -37,7 +37,10 @@ pub(super) fn program(service: &Service, image: Arc<Image>, project: &mut Projec
     );
     variables.extend(service.variables.clone());
     let mut words = words(service, settings)?;
-    if starts_postgres(&words, &variables) && !service.ours.keeps_locks {
+    if starts_postgres(&words, &variables)
+        && !service.ours.keeps_locks
+        && image.root.has_command("sh", &variables["PATH"])
+    {
         spec.files.push((UNLOCK.0.into(), UNLOCK.1.into()));
         words.splice(..0, ["sh", UNLOCK.0].map(str::to_owned));
         project
@@ -83,10 +86,10 @@ fn inside(path: &str) -> PathBuf {
     super::normal(&Path::new("/").join(path))
 }
 
-/// The whole command. Another entrypoint does not get the image's command.
+/// The whole command. Another entrypoint does not get the image's command, but an empty one does.
 fn words(service: &Service, settings: &Settings) -> Result<Vec<String>, ComposeError> {
     let own = service.command.as_ref().filter(|it| !it.is_empty());
-    let command = own.or(service.entrypoint.is_none().then_some(&settings.cmd));
+    let command = own.or(service.entrypoint.as_ref().is_none_or(Vec::is_empty).then_some(&settings.cmd));
     let words = service.entrypoint.as_ref().unwrap_or(&settings.entrypoint).iter().chain(command.into_iter().flatten());
     Some(words.skip_while(|word| word.is_empty()).cloned().collect::<Vec<_>>())
         .filter(|words| !words.is_empty())

@@ -87,12 +87,14 @@ pub(super) fn suggested(service: &Service) -> String {
 /// The whole command. As in a container, another entrypoint does not get the image's command.
 fn words(service: &Service, stand_in: Option<&StandIn>) -> Result<Vec<String>, ComposeError> {
     let Service { entrypoint, command, ours, .. } = service;
-    let parts = match (&ours.entrypoint, &ours.command, stand_in.filter(|_| entrypoint.is_none())) {
+    let stand_in = stand_in.filter(|_| entrypoint.as_ref().is_none_or(Vec::is_empty));
+    let parts = match (&ours.entrypoint, &ours.command, stand_in) {
         (entrypoint, Some(command), _) => [entrypoint.as_ref(), Some(command)],
         (Some(entrypoint), None, _) => [Some(entrypoint), command.as_ref()],
-        (None, None, Some(image)) => {
-            [Some(&image.entrypoint), command.as_ref().filter(|it| !it.is_empty()).or(Some(&image.command))]
-        }
+        (None, None, Some(image)) => [
+            entrypoint.as_ref().or(Some(&image.entrypoint)),
+            command.as_ref().filter(|it| !it.is_empty()).or(Some(&image.command)),
+        ],
         (None, None, None) => [entrypoint.as_ref(), command.as_ref()],
     };
     let words: Vec<String> =

@@ -63,11 +63,11 @@ impl Loader<'_> {
 
     /// The project's name is that of the variable, of the last file that has one, or of its folder.
     fn name(&mut self, documents: &[Node]) -> Result<(), ComposeError> {
-        let Project { variables, folder, name, .. } = &mut *self.project;
+        let Project { variables, name, .. } = &mut *self.project;
         let mut own = documents.iter().rev().find_map(|document| document.get("name")).cloned();
         own.iter_mut().try_for_each(|own| variables.fill(own))?;
-        let of_folder = folder.file_name().and_then(|name| name.to_str());
-        let names = [variables.values.get(NAME).map(String::as_str), own.as_ref().and_then(Node::text), of_folder];
+        let names =
+            [variables.values.get(NAME).map(String::as_str), own.as_ref().and_then(Node::text), Some(name.as_str())];
         let mut first = names.into_iter().flatten().find(|it| !it.is_empty()).unwrap_or_default().to_lowercase();
         first.retain(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));
         first.trim_start_matches(['-', '_']).clone_into(name);
@@ -267,6 +267,10 @@ fn rebase(document: &mut Node, folder: &Path) {
     let is_relative = |node: &Node| node.text().is_some_and(|text| text.starts_with('.'));
     for (_, all) in document.entries_mut().filter(|(key, _)| key == "secrets" || key == "configs") {
         all.entries_mut().for_each(|(_, one)| change(one.get_mut("file")));
+    }
+    for (_, volume) in document.get_mut("volumes").into_iter().flat_map(Node::entries_mut) {
+        let device = volume.get_mut("driver_opts").and_then(|options| options.get_mut("device"));
+        change(device.filter(|it| is_relative(it)));
     }
     for (key, node) in merge::all_services(document).flat_map(|(_, service)| service.entries_mut()) {
         match (key.as_str(), &mut node.value) {

@@ -8,8 +8,9 @@
 //! | `obstacles` | what no simulation has |
 //! | `fields` | the entries of a map, each taken, ignored or refused |
 //! | `service`, `mounts` | what is said of a service, and of its volumes |
-//! | `keys`, `networks` | its variables and dependencies; its names and its network |
 //! | `health` | its health check |
+//! | `drivers` | volumes that are binds or in memory |
+//! | `keys`, `names`, `networks` | its variables and dependencies; its names; its network |
 //! | `dockerfile`, `built` | what its Dockerfile says, and what an installed command takes of that |
 //! | `test` | a test to record, and published ports |
 //! | `accept` | accepted findings |
@@ -25,6 +26,7 @@ mod built;
 mod choice;
 mod container;
 mod dockerfile;
+mod drivers;
 mod fields;
 mod first_start;
 mod health;
@@ -35,6 +37,7 @@ mod lenient;
 mod load;
 mod merge;
 mod mounts;
+mod names;
 mod networks;
 mod obstacles;
 mod options;
@@ -49,6 +52,7 @@ mod variables;
 mod yaml;
 
 use std::{
+    cell::RefCell,
     collections::{BTreeMap, BTreeSet},
     fs::File,
     io::{self, Read as _},
@@ -57,7 +61,7 @@ use std::{
 };
 
 use dacapo_core::{duration, text_file};
-use dacapo_harness::{Family, cast, plan::parse_date, simulation::Acceptance};
+use dacapo_harness::{Family, plan::parse_date, simulation::Acceptance};
 
 pub use self::options::ComposeOptions;
 pub(crate) use self::options::{Origin, pins_in};
@@ -67,13 +71,24 @@ use self::{
     service::Service,
     variables::Variables,
 };
-use crate::{checkers::Checker, program::Program, root::normal, system::Condition, trials::Test, warning::Warning};
+use crate::{
+    bound,
+    checkers::Checker,
+    program::Program,
+    root::{follow_links, normal},
+    system::Condition,
+    trials::Test,
+    warning::Warning,
+};
 
 /// Where commands are looked for after the user's `PATH`.
 const SEARCHED: [&str; 6] = ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
 
 /// Names files that take the place of `.env`.
 const ENV_FILES: &str = "COMPOSE_ENV_FILES";
+
+/// A note names so many paths.
+const PATHS_TOLD_MAX: usize = 5;
 
 const FILE_BYTES_MAX: u64 = 4 << 20;
 
@@ -108,6 +123,8 @@ pub struct Compose {
     notes_on_values: Vec<String>,
     stand_ins: BTreeMap<String, StandIn>,
     files: Vec<PathBuf>,
+    links: BTreeSet<PathBuf>,
+    name: String,
     contexts: Vec<PathBuf>,
     variables: Vec<String>,
     accepted: Vec<Acceptance>,
@@ -140,7 +157,7 @@ impl Compose {
     ) -> Result<Self, ComposeError> {
         let files: Vec<PathBuf> = files.into_iter().map(|file| file.as_ref().to_owned()).collect();
         let first = files.first().ok_or_else(|| ComposeError("there is no compose file; name one".to_owned()))?;
-        let mut project = Project::beside(first, variables)?;
+        let mut project = Project::beside(first, variables, options)?;
         let whole = Field::top(load::whole(&files, &mut project)?);
         let mut top = whole.fields()?;
         project.defined = mounts::defined(&mut top)?;
@@ -149,11 +166,7 @@ impl Compose {
         if services.0.is_empty() {
             return Err(whole.error("has no `services`; is it a compose file?"));
         }
-        for (name, volume) in top.map("volumes")?.0 {
-            let mut volume = volume.fields()?;
-            volume.ignore(&["driver", "driver_opts", "external", "labels", "name"], &name, &mut project.ignored);
-            volume.finish()?;
-        }
+        project.devices = drivers::read(top.map("volumes")?, &mut project)?;
         // The networks of services are told with those.
         top.pass_over(&["version", "name", "networks", "models"]);
         top.finish()?;
@@ -176,6 +189,8 @@ impl Compose {
         let mut compose = Self::of(programs, test, ours)?;
         (compose.chosen, compose.origin) = (chosen, Origin::of(&files, variables, options));
         sharing::join(&services, &mut compose.programs, &mut project)?;
+        names::tell_apart(&mut compose.programs, &mut project);
+        (compose.links, compose.name) = (project.links.take(), project.name.clone());
         compose.notes_on_values = project.notes_on_values().collect();
         (compose.notes, compose.stand_ins, compose.files) = (project.all_notes(), project.stand_ins, project.files);
         compose.contexts = services.into_iter().filter_map(|service| service.context).collect();
@@ -222,6 +237,8 @@ impl Compose {
             notes_on_values,
             stand_ins,
             files,
+            links: BTreeSet::new(),
+            name: String::new(),
             contexts,
             variables,
             accepted,
@@ -239,7 +256,16 @@ impl Compose {
     /// What differs from containers, in sentences: keys that are ignored, variables without a value, and other versions.
     pub fn notes(&self) -> Vec<String> {
         let versions = self.stand_ins.iter().filter_map(|(image, stand_in)| stand_in.difference(image));
-        self.notes.iter().cloned().chain(versions).collect()
+        self.notes.iter().cloned().chain(versions).chain(self.note_on_unreadable()).collect()
+    }
+
+    fn note_on_unreadable(&self) -> Option<String> {
+        let all = bound::left_out(&self.files, &self.programs.first()?.spec.uncopied);
+        let here = std::env::current_dir().unwrap_or_default();
+        let shown = |path: &PathBuf| path.strip_prefix(&here).unwrap_or(path).display().to_string();
+        let mut list: Vec<String> = all.iter().take(PATHS_TOLD_MAX).map(shown).collect();
+        list.extend((all.len() > PATHS_TOLD_MAX).then(|| "and more".to_owned()));
+        (!all.is_empty()).then(|| format!("runs begin without the data that you may not read: {}", list.join(", ")))
     }
 
     /// Its `checks`.
@@ -302,6 +328,18 @@ impl Compose {
         &self.files
     }
 
+    /// The symbolic links through which it names what it binds.
+    #[doc(hidden)]
+    pub fn links(&self) -> &BTreeSet<PathBuf> {
+        &self.links
+    }
+
+    /// The name of its project.
+    #[doc(hidden)]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     /// The contexts of its services' builds.
     #[doc(hidden)]
     pub fn contexts(&self) -> &[PathBuf] {
@@ -334,6 +372,7 @@ impl Compose {
 }
 
 /// What all services of a file have in common, and what is found out while they are read.
+#[derive(Default)]
 struct Project {
     /// That of the first file; relative paths begin there.
     folder: PathBuf,
@@ -343,6 +382,11 @@ struct Project {
     /// Where commands are looked for.
     search: Vec<PathBuf>,
     defined: mounts::Defined,
+    devices: drivers::Devices,
+    /// The names that binds leave out.
+    uncopied: Vec<String>,
+    /// The symbolic links that lead to binds.
+    links: RefCell<BTreeSet<PathBuf>>,
     ignored: Ignored,
     notes: Vec<String>,
     stand_ins: BTreeMap<String, StandIn>,
@@ -350,7 +394,7 @@ struct Project {
 }
 
 impl Project {
-    fn beside(file: &Path, given: &[(&str, &str)]) -> Result<Self, ComposeError> {
+    fn beside(file: &Path, given: &[(&str, &str)], options: &ComposeOptions) -> Result<Self, ComposeError> {
         let own = std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
         let values: BTreeMap<_, _> =
             own.chain(given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))).collect();
@@ -359,26 +403,34 @@ impl Project {
         search.extend(SEARCHED.map(PathBuf::from).into_iter().filter(|it| !search.contains(it)).collect::<Vec<_>>());
         let folder =
             std::path::absolute(file).ok().and_then(|file| file.parent()?.canonicalize().ok()).unwrap_or_default();
-        let (unset, named, defined, ignored, notes, stand_ins, files) = Default::default();
+        let of_folder = folder.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let mut project = Self {
+            name: options.default_name.as_deref().unwrap_or(of_folder).to_owned(),
             folder,
-            name: String::new(),
-            variables: Variables { values, unset, named, surprises: BTreeSet::new() },
+            variables: Variables { values, ..Variables::default() },
             search,
-            defined,
-            ignored,
-            notes,
-            stand_ins,
-            files,
+            uncopied: mounts::UNCOPIED.map(str::to_owned).into_iter().chain(options.uncopied.clone()).collect(),
+            ..Self::default()
         };
-        let named =
-            project.variables.values.contains_key(ENV_FILES).then(|| project.variables.get(ENV_FILES)).flatten();
-        let defaults: Vec<PathBuf> = match named.filter(|files| !files.is_empty()) {
-            Some(files) => files.split(',').map(PathBuf::from).collect(),
-            None => [project.path(".env")].into_iter().filter(|file| file.is_file()).collect(),
-        };
-        project.add_defaults(&defaults)?;
+        project.add_defaults(&project.env_files(&options.env_files)?)?;
         Ok(project)
+    }
+
+    /// The files of variables: those that are given, those that a variable names, or `.env`.
+    fn env_files(&self, given: &[PathBuf]) -> Result<Vec<PathBuf>, ComposeError> {
+        // A pipe would be empty for each reader but the first.
+        if let Some(file) = given.iter().find(|file| !file.is_file() && *file != Path::new("/dev/null")) {
+            let why = if file.exists() { "is no regular file" } else { "does not exist" };
+            return Err(ComposeError(format!("--env-file: {} {why}; name a file such as .env", file.display())));
+        }
+        if !given.is_empty() {
+            return Ok(given.to_vec());
+        }
+        let named = self.variables.values.contains_key(ENV_FILES).then(|| self.variables.get(ENV_FILES)).flatten();
+        Ok(match named.filter(|files| !files.is_empty()) {
+            Some(files) => files.split(',').map(PathBuf::from).collect(),
+            None => [self.path(".env")].into_iter().filter(|file| file.is_file()).collect(),
+        })
     }
 
     /// The whole path of one that a file names.
@@ -386,6 +438,17 @@ impl Project {
         let home = path.strip_prefix('~').zip(self.variables.values.get("HOME"));
         let whole = home.map_or_else(|| self.folder.join(path), |(rest, home)| format!("{home}{rest}").into());
         normal(&whole)
+    }
+
+    /// Where a path that is bound leads to.
+    fn bound(&self, path: &str) -> PathBuf {
+        let whole = self.path(path);
+        follow_links(&whole, |link| {
+            let target = link.read_link().ok()?;
+            self.links.borrow_mut().extend(link.starts_with(&self.folder).then(|| link.to_owned()));
+            Some(target)
+        });
+        whole.canonicalize().unwrap_or(whole)
     }
 
     fn text(&mut self, file: &Path) -> Result<String, ComposeError> {
@@ -416,17 +479,11 @@ impl Project {
     /// The services that run, in the order in which they can start, and then the clients.
     fn services(&mut self, services: &Fields, clients: &Fields) -> Result<Vec<Service>, ComposeError> {
         let all = services.0.iter().map(|it| (it, false)).chain(clients.0.iter().map(|it| (it, true)));
-        let (mut left, mut hosts) = (Vec::new(), BTreeMap::new());
+        let mut left: Vec<Service> = Vec::new();
         for ((name, field), is_client) in all.clone() {
             let Some(service) = Service::read(name, field, is_client, self)? else { continue };
-            let instances = (0..service.replicas).map(|n| cast::instance(&service.name, n).to_string());
-            for host in instances.chain([name.clone()]) {
-                if let Some(other) = hosts.insert(host.to_ascii_lowercase(), name) {
-                    return Err(field.error(format!("and `{other}` both have a host {host}; rename one of them")));
-                }
-            }
-            if name == "customer" || name == "customers" {
-                return Err(field.error("has the name of the simulator's own customers; rename it"));
+            if left.iter().any(|other| other.name == service.name) {
+                return Err(field.error("has the name of a service; rename the client"));
             }
             left.push(service);
             if left.iter().map(|it| it.replicas).sum::<usize>() > HOSTS_MAX {
@@ -452,9 +509,9 @@ impl Project {
             }
         }
         self.notes.extend(networks::surplus(&left));
-        networks::share(&mut left, services)?;
+        networks::share(&mut left, services, self)?;
         let mut ordered = ordered(left)?;
-        mounts::inherit(&mut ordered)?;
+        mounts::inherit(&mut ordered, services, self)?;
         Ok(ordered)
     }
 

@@ -9,6 +9,7 @@ use std::{
 use super::{
     ComposeError, Project,
     fields::{Field, Fields},
+    names,
     service::Service,
 };
 use crate::{
@@ -33,6 +34,9 @@ impl Deref for Mount {
     }
 }
 
+/// The names that a bind leaves out: they are large, and change between runs.
+pub(super) const UNCOPIED: [&str; 3] = [".git", ".dacapo", crate::CARRIED_IMAGES];
+
 /// The keys that define files for services, each with the folder in which those get them.
 const FILES: [(&str, &str); 2] = [("secrets", "/run/secrets"), ("configs", "/")];
 
@@ -51,7 +55,7 @@ pub(super) fn defined(top: &mut Fields) -> Result<Defined, ComposeError> {
 fn source_of(definition: &Field, project: &Project) -> Result<Source, ComposeError> {
     let mut fields = definition.fields()?;
     let source = match (fields.text("file")?, fields.text("content")?, fields.text("environment")?) {
-        (Some(file), ..) => Some(project.path(&file)).filter(|file| file.is_file()).map(bind),
+        (Some(file), ..) => Some(project.bound(&file)).filter(|file| file.is_file()).map(Source::Bind),
         (_, Some(content), _) => Some(Source::Text(content)),
         (.., variable) => variable.and_then(|name| project.variables.get(&name).cloned()).map(Source::Text),
     };
@@ -102,7 +106,7 @@ impl Mount {
             [target] => MountSpec::new(target, Source::Anonymous),
             [source, target, ref options @ ..] if options.len() < 2 => {
                 let is_bind = source.starts_with(['.', '/', '~']);
-                let source = if is_bind { bind(project.path(source)) } else { volume(source, "") };
+                let source = if is_bind { Source::Bind(project.bound(source)) } else { volume(source, "") };
                 with_options(MountSpec::new(target, source), &options.concat())
             }
             _ => return Err(field.error("has too many colons; use SOURCE:TARGET")),
@@ -146,7 +150,7 @@ fn long_form(field: &Field, project: &Project) -> Result<MountSpec, ComposeError
     let source = match (kind.as_deref(), long.text("source")?) {
         (Some("tmpfs"), _) => Source::Memory,
         (_, None) => Source::Anonymous,
-        (Some("bind"), Some(path)) => bind(project.path(&path)),
+        (Some("bind"), Some(path)) => Source::Bind(project.bound(&path)),
         (_, Some(name)) => volume(&name, &options.text("subpath")?.unwrap_or_default()),
     };
     let spec = MountSpec {
@@ -166,20 +170,11 @@ fn with_options(spec: MountSpec, options: &str) -> MountSpec {
     MountSpec { is_read_only: has("ro"), copies_image: !has("nocopy"), ..spec }
 }
 
-fn bind(path: PathBuf) -> Source {
-    Source::Bind(path.canonicalize().unwrap_or(path))
-}
-
 fn volume(name: &str, subpath: &str) -> Source {
     if name.is_empty() {
         return Source::Anonymous;
     }
     Source::Volume(Path::new(&name.replace('/', ":")).join(subpath).components().collect())
-}
-
-/// Returns the names that a bind leaves out: both are large, and change between runs.
-pub(super) fn uncopied() -> Vec<String> {
-    [".git", ".dacapo", crate::CARRIED_IMAGES].map(str::to_owned).into()
 }
 
 /// Whether a service has `read_only`.
@@ -188,11 +183,17 @@ pub(super) fn is_read_only(service: &Service) -> bool {
 }
 
 /// Adds to each service the volumes and binds of those that its `volumes_from` names.
-pub(super) fn inherit(services: &mut [Service]) -> Result<(), ComposeError> {
+pub(super) fn inherit(services: &mut [Service], all: &Fields, project: &Project) -> Result<(), ComposeError> {
     for n in 0..services.len() {
         for field in services[n].field.fields()?.items("volumes_from")? {
             let text = field.text()?;
-            let (name, mode) = text.split_once(':').unwrap_or((text, ""));
+            let (name, mode) = match text.split(':').collect::<Vec<_>>()[..] {
+                ["container", name, ref mode @ ..] if !matches!(name, "ro" | "rw") => (
+                    names::service_of(name, all, project).unwrap_or_default(),
+                    mode.first().copied().unwrap_or_default(),
+                ),
+                _ => text.split_once(':').unwrap_or((text, "")),
+            };
             let other = services.iter_mut().find(|other| other.name.as_str() == name);
             let other = other.ok_or_else(|| field.error("names no service that runs; mount a named volume instead"))?;
             for mount in other.mounts.iter_mut().filter(|mount| mount.source == Source::Anonymous) {
@@ -214,7 +215,7 @@ pub(super) fn inherit(services: &mut [Service]) -> Result<(), ComposeError> {
 
 /// Fills the mount table of a service that runs in an image, which declares these volumes.
 pub(super) fn of_container(service: &Service, volumes: &[PathBuf], spec: &mut ProgramSpec, project: &mut Project) {
-    spec.uncopied = uncopied();
+    spec.uncopied.clone_from(&project.uncopied);
     spec.mounts = service.mounts.iter().map(|mount| mount.spec.clone()).collect();
     for mount in &spec.mounts {
         if let Source::Bind(path) = &mount.source

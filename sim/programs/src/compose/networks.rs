@@ -2,11 +2,10 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use dacapo_core::ServiceName;
-
 use super::{
     ComposeError, Project,
     fields::{Field, Fields},
+    names,
     service::Service,
 };
 use crate::{
@@ -15,8 +14,8 @@ use crate::{
     topology::{GATEWAY, Mode},
 };
 
-/// A run knows names of 55 bytes, and that of a host ends with its number, such as `-63`.
-const NAME_BYTES_MAX: usize = 52;
+/// A run can spell out names of this length. It finds longer ones, but cannot tell them to a program.
+const NAME_BYTES_MAX: usize = 55;
 
 /// The names that a run knows, without those of a few customers.
 const NAMES_MAX: usize = 248;
@@ -31,11 +30,15 @@ pub(super) fn read(
     project: &mut Project,
 ) -> Result<(), ComposeError> {
     let name = spec.service.to_string();
-    let read = |field: &Field| host_name(field.text()?, field).map(str::to_owned);
+    let read = |field: &Field| names::alias(field.text()?, field);
+    let hostname = |field: &Field| names::checked(field.text()?, NAME_BYTES_MAX, field).map(str::to_owned);
     // Variables without a value leave such texts.
     let is_given = |field: &Field| field.text() != Ok("");
-    spec.hostname = fields.take("hostname").filter(is_given).as_ref().map(read).transpose()?;
-    let mut aliases: Vec<Field> = fields.take("container_name").into_iter().collect();
+    spec.hostname = fields.take("hostname").filter(is_given).as_ref().map(hostname).transpose()?;
+    let mut aliases: Vec<Field> = fields.take("container_name").filter(is_given).into_iter().collect();
+    if aliases.is_empty() {
+        spec.network.containers = (0..spec.instances).map(|n| names::of_container(project, &name, n)).collect();
+    }
     for (_, network) in fields.map("networks")?.0 {
         let mut network = network.fields()?;
         aliases.extend(network.items("aliases")?);
@@ -68,7 +71,7 @@ pub(super) fn read(
     // They are dependencies too, and are taken with those.
     for link in Fields(fields.0.clone()).items("links")? {
         if let Some((service, alias)) = link.text()?.split_once(':').filter(|(service, alias)| service != alias) {
-            spec.network.links.push((host_name(alias, &link)?.to_owned(), ServiceName::of(host_name(service, &link)?)));
+            spec.network.links.push((names::alias(alias, &link)?, names::of_service(service, &link)?));
         }
     }
     spec.extra_hosts = fields.read("extra_hosts", extra_hosts)?.unwrap_or_default();
@@ -85,7 +88,7 @@ pub(super) fn read(
 }
 
 /// Gives all services of a shared network the same mode, and lets them start after the one whose network it is.
-pub(super) fn share(services: &mut [Service], all: &Fields) -> Result<(), ComposeError> {
+pub(super) fn share(services: &mut [Service], all: &Fields, project: &Project) -> Result<(), ComposeError> {
     let mut owners = Vec::new();
     for service in &*services {
         let Mode::Of(wanted) = &service.spec.network.mode else {
@@ -93,8 +96,9 @@ pub(super) fn share(services: &mut [Service], all: &Fields) -> Result<(), Compos
             continue;
         };
         let wrong = |why: &str| service.field.error(format!("has the `network_mode` of `{wanted}`, which {why}"));
-        let found = all.0.iter().find(|(name, it)| name == wanted || it.to_json()["container_name"] == **wanted);
-        let (name, _) = found.ok_or_else(|| wrong("is no service of this file; correct the name"))?;
+        let found = all.0.iter().map(|(name, _)| name.as_str()).find(|name| name == wanted);
+        let found = found.or_else(|| names::service_of(wanted, all, project));
+        let name = found.ok_or_else(|| wrong("is no service of this file; correct the name"))?;
         let owner = services.iter().position(|other| other.name.as_str() == name);
         if owner.is_some_and(|n| services[n].replicas > 1 || services[n].spec.network.mode == Mode::None) {
             return Err(wrong("has several networks or none; give it one replica and a network"));
@@ -120,7 +124,8 @@ pub(super) fn surplus(services: &[Service]) -> Option<String> {
     let specs = services.iter().map(|service| &service.spec);
     let common: usize =
         specs.clone().map(|it| it.instances * (2 + it.aliases.len() + usize::from(it.hostname.is_some()))).sum();
-    let all = common + specs.map(|it| it.extra_hosts.len() + it.network.links.len()).max()?;
+    let containers: usize = specs.clone().map(|it| it.network.containers.len()).sum();
+    let all = common + containers + specs.map(|it| it.extra_hosts.len() + it.network.links.len()).max()?;
     (all > NAMES_MAX).then(|| {
         format!(
             "the hosts have {all} names, and those beyond {NAMES_MAX} may not be found; use fewer replicas or aliases"
@@ -151,7 +156,9 @@ fn address(field: &Field) -> Result<Ipv4Addr, ComposeError> {
 fn public_names(field: &Field) -> Result<Vec<String>, ComposeError> {
     let name = |item: &Field| {
         let name = item.text()?.trim_end_matches('.').to_ascii_lowercase();
-        if host_name(name.strip_prefix("*.").unwrap_or(&name), item).is_err() || name.parse::<IpAddr>().is_ok() {
+        let rest = name.strip_prefix("*.").unwrap_or(&name);
+        let is_name = rest.starts_with(char::is_alphanumeric) && names::alias(rest, item).is_ok();
+        if !is_name || name.len() > NAME_BYTES_MAX || name.parse::<IpAddr>().is_ok() {
             return Err(item.error(format!(
                 "has {name:?}; write a name of up to {NAME_BYTES_MAX} letters without scheme and port, such as api.example.com \
                  or \"*.example.com\""
@@ -164,16 +171,6 @@ fn public_names(field: &Field) -> Result<Vec<String>, ComposeError> {
         return Err(field.error(format!("has more than {PUBLIC_NAMES_MAX} names; join some, as in \"*.example.com\"")));
     }
     items.iter().map(name).collect()
-}
-
-pub(super) fn host_name<'a>(name: &'a str, field: &Field) -> Result<&'a str, ComposeError> {
-    let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'));
-    if !is_plain || !name.starts_with(|c: char| c.is_ascii_alphanumeric()) || name.len() > NAME_BYTES_MAX {
-        return Err(
-            field.error(format!("is no name of a host; use up to {NAME_BYTES_MAX} letters, digits, -, _ and ."))
-        );
-    }
-    Ok(name)
 }
 
 /// Reads a list of `NAME=ADDRESS` or `NAME:ADDRESS`, or a map. Hosts speak IPv4, so other addresses are left out.
@@ -192,7 +189,7 @@ fn extra_hosts(field: &Field) -> Result<Vec<(String, Ipv4Addr)>, ComposeError> {
             if let IpAddr::V4(address) = address {
                 // To a caller, 0.0.0.0 is its own host.
                 let address = if address.is_unspecified() { Ipv4Addr::LOCALHOST } else { address };
-                entries.push((host_name(name, &item)?.to_owned(), address));
+                entries.push((names::alias(name, &item)?, address));
             }
         }
     }

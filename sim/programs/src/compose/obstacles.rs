@@ -8,8 +8,7 @@ use super::{
     ComposeError, Project,
     fields::{Field, Fields},
     images::StandIn,
-    keys,
-    networks::host_name,
+    keys, names,
 };
 
 const SECOND_FILE: &str = "left-out.yaml";
@@ -95,7 +94,7 @@ impl Found {
             WATCHERS.iter().any(|part| image.rsplit('/').next().is_some_and(|last| last.contains(part)))
         });
         let mut lines = Vec::new();
-        let foreign = fields.take("network_mode").filter(|mode| is_foreign(mode, all));
+        let foreign = fields.take("network_mode").filter(|mode| is_foreign(mode, all, project));
         let keys = KEYS.iter().filter_map(|&(key, what)| Some((key, what, fields.take(key).filter(asks)?)));
         for (key, what, field) in keys.chain(foreign.map(|it| ("network_mode", "a container of another project", it))) {
             self.sentences.push(field.error(format!("asks for {what}")).0);
@@ -121,7 +120,7 @@ impl Found {
             lines.extend(kept);
         }
         if !lines.is_empty() {
-            self.lines.push(format!("{}:", host_name(name, field)?));
+            self.lines.push(format!("{}:", names::of_service(name, field)?));
             self.lines.extend(if is_useless { vec!["  x-dacapo: { skip: true }".to_owned()] } else { lines });
         }
         Ok(())
@@ -137,9 +136,9 @@ fn asks(field: &Field) -> bool {
     !field.is_null() && field.flag() != Ok(false) && field.to_json() != Value::Array(Vec::new())
 }
 
-fn is_foreign(mode: &Field, services: &Fields) -> bool {
+fn is_foreign(mode: &Field, services: &Fields, project: &Project) -> bool {
     let container = mode.text().ok().and_then(|mode| mode.strip_prefix("container:"));
-    container.is_some_and(|wanted| services.0.iter().all(|(_, it)| it.to_json()["container_name"] != wanted))
+    container.is_some_and(|wanted| names::service_of(wanted, services, project).is_none())
 }
 
 /// The source of a mount if it is a bind, and its target.
@@ -156,7 +155,7 @@ fn ends(mount: &Field) -> (Option<String>, String) {
 }
 
 /// Says what a path is if it cannot be bound. Names count too, so that a file is judged alike on all machines.
-fn kind(path: &Path) -> Option<&'static str> {
+pub(super) fn kind(path: &Path) -> Option<&'static str> {
     if ["docker.sock", "podman.sock", "containerd.sock"].iter().any(|name| path.ends_with(name)) {
         return Some("the socket of a container engine");
     }

@@ -29,6 +29,12 @@ pub struct ComposeOptions {
     pub test: Option<String>,
     /// No image is fetched, so the programs that need one cannot run.
     pub is_outline: bool,
+    /// Files of variables in the place of `.env`. Later ones count before earlier ones.
+    pub env_files: Vec<PathBuf>,
+    /// The name of a project that states none, in the place of that of its folder.
+    pub default_name: Option<String>,
+    /// Further names that binds leave out.
+    pub uncopied: Vec<String>,
 }
 
 /// All that a [`Compose`] was read with.

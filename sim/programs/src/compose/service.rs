@@ -12,7 +12,7 @@ use super::{
     fields::{Field, Fields},
     keys::{self, is_chosen, needs, variables},
     mounts::Mount,
-    networks::{self, host_name},
+    names, networks,
 };
 use crate::{
     program::ProgramSpec,
@@ -84,8 +84,7 @@ impl Service {
         let ignored = ["resources", "labels", "placement", "mode", "endpoint_mode", "update_config", "rollback_config"];
         deploy.ignore(&ignored, name, &mut project.ignored);
         deploy.finish()?;
-        let mut spec =
-            ProgramSpec::new(host_name(name, field).map(ServiceName::of)?, replicas, CodeSpec::Command(Vec::new()));
+        let mut spec = ProgramSpec::new(names::of_service(name, field)?, replicas, CodeSpec::Command(Vec::new()));
         (spec.is_client, spec.restart) = (is_client, restart);
         super::health::read(fields.map("healthcheck")?, &mut spec, &mut project.notes)?;
         networks::read(&mut fields, &mut ours, &mut spec, project)?;

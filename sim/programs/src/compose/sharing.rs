@@ -7,7 +7,7 @@ use std::{
     path::PathBuf,
 };
 
-use super::{ComposeError, Project, mounts::Mount, service::Service};
+use super::{ComposeError, Project, drivers, mounts::Mount, names, service::Service};
 use crate::{
     program::{Program, ProgramSpec},
     root::{MountSource, below},
@@ -32,8 +32,8 @@ pub(super) fn join(services: &[Service], programs: &mut [Program], project: &mut
         install(mount, spec, &mut homes, project);
     }
     note(project, "read-only in a container, but writable for an installed program", writable);
-    for (service, Program { spec }) in services.iter().zip(programs) {
-        spec.uncopied = super::mounts::uncopied();
+    for (service, Program { spec }) in services.iter().zip(&mut *programs) {
+        spec.uncopied.clone_from(&project.uncopied);
         if spec.root.is_none() && super::mounts::is_read_only(service) {
             project.ignored.entry("read_only".to_owned()).or_default().insert(service.name.to_string());
         }
@@ -44,6 +44,7 @@ pub(super) fn join(services: &[Service], programs: &mut [Program], project: &mut
             }
         }
     }
+    drivers::apply(services, programs, project);
     Ok(())
 }
 
@@ -72,7 +73,7 @@ fn set_machines(all: &[Mounted<'_>], programs: &mut [Program], project: &mut Pro
         }
     }
     for n in (0..programs.len()).filter(|n| is_shared[*n]) {
-        programs[n].spec.shared_machine = Some(programs[machines[n]].name().to_owned());
+        programs[n].spec.shared_machine = Some(names::of_machine(&programs[machines[n]]));
         programs[n].spec.has_own_tmp = true;
     }
     note(project, "binds that containers share, and of which an installed program has a copy", copied);

@@ -1,6 +1,7 @@
 //! Files as people write them, read into hosts. `cli/tests/suite/compose.rs` runs some.
 
 mod built;
+mod keys;
 mod loading;
 
 use std::{fs, path::PathBuf};
@@ -198,7 +199,8 @@ fn what_cannot_be_honoured_is_refused_by_name_and_line() {
         ("secrets: [s]", "names \"s\", which the file's `secrets` do not define"),
         ("scale: 65", "more than 64 hosts"),
         ("\tuser: me", "this is no YAML"),
-        ("\n  a-0: { command: sh }", "`services.a-0` and `a` both have a host a-0"),
+        ("\nx-dacapo: { clients: { a: sh } }", "`x-dacapo.clients.a` has the name of a service"),
+        ("\n  a/b: { command: sh }", "`services.a/b` is no name of a host"),
         ("\nx-dacapo: { checks: [sets] }", ":5: `x-dacapo.checks` cannot be used: there is no check \"sets\""),
         ("\ninclude: [other.yaml]", ":5: `include` names"),
         (&laughs, "the file is too large"),

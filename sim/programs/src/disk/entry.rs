@@ -15,7 +15,7 @@ use dacapo_preload::{
 use serde::{Deserialize, Serialize};
 
 use super::{names, names_in, owners::Owner, view::PUT_AT};
-use crate::root::Root;
+use crate::{bound::bound_entries, root::Root};
 
 /// Where a file comes from. That decides what the copy keeps of it.
 #[derive(Debug, Serialize, Deserialize)]
@@ -76,8 +76,13 @@ impl Entry {
             Origin::Real(left_out) | Origin::Bind(left_out) => left_out.as_slice(),
             Origin::Image(_) => &[],
         };
-        let names = names_in(&self.real)?.into_iter().filter(|name| left_out.iter().all(|it| name != it.as_str()));
-        names.filter_map(|name| Self::at(self.real.join(name), &self.origin).transpose()).collect()
+        // Only the services of compose files leave anything out.
+        let mut paths = match left_out {
+            [] => names_in(&self.real)?.into_iter().map(|name| self.real.join(name)).collect(),
+            _ => bound_entries(&self.real)?,
+        };
+        paths.retain(|path| left_out.iter().all(|name| !path.ends_with(name)));
+        paths.into_iter().filter_map(|path| Self::at(path, &self.origin).transpose()).collect()
     }
 
     fn at(real: PathBuf, origin: &Rc<Origin>) -> io::Result<Option<Self>> {
@@ -91,7 +96,9 @@ impl Entry {
             Origin::Real(_) | Origin::Saved => None,
             Origin::Bind(_) => {
                 let mode = found.mode() & if found.mode() & 0o002 == 0 { !0o6_020 } else { !0o6_000 };
-                Some((Owner::of(ANYBODY, mode), PUT_AT))
+                // A folder that not even its owner may read is empty, and is there to be filled.
+                let is_closed = found.is_dir() && mode & 0o500 != 0o500;
+                Some((Owner::of(ANYBODY, if is_closed { mode | 0o700 } else { mode }), PUT_AT))
             }
             Origin::Image(image) => {
                 Some(image.told(&found).map(|(owner, seconds)| (Owner { origin: 0, ..owner }, seconds))?)

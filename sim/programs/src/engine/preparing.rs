@@ -48,10 +48,12 @@ impl<S: Scenario> Engine<S> {
         (system.clone(), prepared.as_ref().map_or(Preparation::None, |it| Preparation::Made(it.folder.clone())))
     }
 
-    /// Installed programs are prepared as they were for the oldest plans. Images came with revision 1.
+    /// Installed programs are prepared as they were for the oldest plans, unless `driver_opts` change their disks. Images came with revision 1.
     pub(super) fn variant(&self, plan: &Plan) -> Variant {
         let (details, has_images) = (plan.details(), self.system.hosts.iter().any(|host| host.root.is_some()));
-        Variant { date_us: details.date_us, revision: if has_images { details.revision.max(1) } else { 0 } }
+        let has_drivers = self.system.hosts.iter().any(|host| !host.plain_volumes.is_empty());
+        let follows_plan = has_images || has_drivers && plan.behaviour().compose_keys;
+        Variant { date_us: details.date_us, revision: if follows_plan { details.revision.max(1) } else { 0 } }
     }
 
     /// Prepares a system, or finds its result in the cache. `plan` is that of the preparation.

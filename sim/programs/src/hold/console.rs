@@ -6,7 +6,7 @@ use std::{
     io::{self, IsTerminal as _},
     net::Shutdown,
     os::{fd::AsFd as _, unix::net::UnixStream},
-    path::{self, Path},
+    path,
     time::Duration,
 };
 
@@ -122,7 +122,7 @@ impl Console {
         const SPENT: &str = "the run cannot go on, since `exec` has changed it; replay it again";
         match action {
             Action::Exec(host, command) => {
-                let order = Order::Exec(find(&held.hosts, &host)?, with_defaults(command));
+                let order = Order::Exec(find(&held.hosts, &host)?, with_terminal(command));
                 self.is_spent = true;
                 let _terminal = Lent::new();
                 wire::send(socket, &order, &[io::stdin().as_fd(), io::stdout().as_fd(), io::stderr().as_fd()])?;
@@ -190,13 +190,8 @@ fn reply(socket: &UnixStream, held: &mut Held) -> io::Result<Next> {
     result.map(Next::Stay).map_err(io::Error::other)
 }
 
-/// No command means a shell. Programs need to know the kind of the terminal.
-fn with_defaults(mut command: Vec<String>) -> Vec<String> {
-    if command.is_empty() {
-        let shell: &[&str] =
-            if Path::new("/bin/bash").exists() { &[r"PS1=\h:\w\$ ", "/bin/bash", "--norc"] } else { &["/bin/sh"] };
-        command.extend(shell.iter().copied().map(str::to_owned));
-    }
+/// Programs need to know the kind of the terminal.
+fn with_terminal(command: Vec<String>) -> Vec<String> {
     let kind = env::var("TERM").ok().filter(|_| io::stdin().is_terminal());
     kind.map(|kind| format!("TERM={kind}")).into_iter().chain(command).collect()
 }

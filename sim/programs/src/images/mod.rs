@@ -59,7 +59,7 @@ pub(crate) struct Image {
 
 /// The images of those programs that have one.
 pub(crate) fn pins(programs: &[Program]) -> BTreeMap<String, ImagePin> {
-    programs.iter().filter_map(|it| Some((it.name().to_owned(), it.spec.image.as_ref()?.pin.clone()))).collect()
+    programs.iter().filter_map(|it| Some((it.written_name().to_owned(), it.spec.image.as_ref()?.pin.clone()))).collect()
 }
 
 /// The name of the tool that pulls and builds images for this process, or why there is none.

@@ -3,6 +3,7 @@
 //! The same functions as for services in Lua, but without events: invariants see what programs answer and say. What
 //! customers ask in the end is the list that the function of `bus:inspect` returns.
 
+mod renamed;
 #[cfg(test)]
 mod tests;
 
@@ -17,6 +18,7 @@ use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Dr
 use dacapo_service::lua::{LuaSettings, LuaWorkload, Script, ScriptError};
 use serde_json::Value;
 
+use self::renamed::Renamed;
 use crate::program::Program;
 
 /// Why there is no scenario in a workload.
@@ -35,6 +37,7 @@ pub enum LuaError {
 pub struct LuaScenario {
     name: &'static str,
     cast: Vec<(ServiceName, usize)>,
+    renamed: Renamed,
     workload: LuaWorkload,
     invariants: Vec<Invariant>,
 }
@@ -46,7 +49,13 @@ impl LuaScenario {
         let has_clients = programs.iter().any(|program| program.spec.is_client);
         let read = if has_clients { LuaWorkload::beside_clients } else { LuaWorkload::for_programs };
         let workload = read(workload, &LuaSettings::default())?;
-        let scenario = Self { name: intern(name), cast, invariants: Invariant::all(&workload, false), workload };
+        let scenario = Self {
+            name: intern(name),
+            cast,
+            renamed: Renamed::of(programs),
+            invariants: Invariant::all(&workload, false),
+            workload,
+        };
         // What is wrong with the workload is told before a campaign begins.
         planned::check(&scenario.planned()).map_err(LuaError::Workload)?;
         let asked = scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaError::Workload)?;
@@ -55,16 +64,16 @@ impl LuaScenario {
     }
 
     fn names(&self) -> Vec<&ServiceName> {
-        self.cast.iter().map(|(name, _)| name).collect()
+        self.cast.iter().map(|(name, _)| self.renamed.written(name)).collect()
     }
 
     fn operations(&self, seed: u64, customers: u32, count: usize, lasting: Duration) -> Result<Vec<Operation>, String> {
         let asked = self.workload.draw(seed, customers, count, lasting.as_secs_f64())?;
-        operations(asked, 1, &self.names(), customers)
+        Ok(self.renamed.for_plan(operations(asked, 1, &self.names(), customers)?))
     }
 
     fn asked_at_the_end(&self, operations: &[Operation]) -> Result<Vec<Operation>, String> {
-        inspections(&self.workload, operations, &self.names())
+        Ok(self.renamed.for_plan(inspections(&self.workload, &self.renamed.for_workload(operations), &self.names())?))
     }
 }
 
@@ -109,7 +118,7 @@ impl Scenario for LuaScenario {
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
-        self.invariants.iter().map(|invariant| invariant.property(&self.workload)).collect()
+        self.invariants.iter().map(|invariant| self.renamed.around(invariant.property(&self.workload))).collect()
     }
 
     fn untested(&self) -> Vec<String> {

@@ -32,7 +32,13 @@ fn scenario(text: &str) -> Result<LuaScenario, String> {
     let script = Script::of("workload.lua", text);
     let workload = LuaWorkload::for_programs(&script, &LuaSettings::default()).map_err(|error| error.to_string())?;
     let invariants = Invariant::all(&workload, false);
-    Ok(LuaScenario { name: "programs of a test", cast: vec![(ServiceName::of("notes"), 1)], invariants, workload })
+    Ok(LuaScenario {
+        name: "programs of a test",
+        cast: vec![(ServiceName::of("notes"), 1)],
+        renamed: super::Renamed::of(&[]),
+        invariants,
+        workload,
+    })
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! Time has to pass for a server to answer, but the command is to see the moment of the hold. So only that host runs, and
 //! those that it calls. The clock is never faster than the real one, and stands while the command waits for input.
 
-use std::{collections::BTreeSet, io, os::fd::OwnedFd, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{collections::BTreeSet, io, os::fd::OwnedFd, path::Path, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use dacapo_preload::{life::Life, linux::Point};
 
@@ -11,7 +11,7 @@ use super::{
     Run, US_NS, host,
     process::{Code, End, Turn},
 };
-use crate::{attendance::Order, hold::wire};
+use crate::{attendance::Order, hold::wire, system::HostSpec};
 
 /// How often the command looks at its real input and output.
 const POLL_EVERY_NS: u64 = 10_000_000;
@@ -20,12 +20,16 @@ const POLL_EVERY_NS: u64 = 10_000_000;
 const SIGNALLED: i32 = 128;
 
 impl Run<'_> {
-    /// Returns the command's exit code. The run cannot go on afterwards.
+    /// Returns the command's exit code. No command means a shell. The run cannot go on afterwards.
     pub(super) fn exec(&mut self, n: usize, words: &[String], stdio: Vec<OwnedFd>) -> io::Result<u8> {
+        let mut words = words.to_vec();
+        if words.iter().all(|word| word.contains('=')) {
+            words.extend(shell(&self.specs[n])?);
+        }
         if !std::mem::replace(&mut self.holding.is_spent, true) {
             self.leave_plan()?;
         }
-        self.start_command(n, Code::Command(host::command(words, &self.specs[n].variables), stdio))?;
+        self.start_command(n, Code::Command(host::command(&words, &self.specs[n].variables), stdio))?;
         let mut awake = BTreeSet::from([n]);
         loop {
             let (network, world) = self.network();
@@ -118,4 +122,16 @@ impl Run<'_> {
         (self.hosts[n].process, self.hosts[n].wakes_ns) = (None, u64::MAX);
         self.network.died(n, false);
     }
+}
+
+/// The command of the best shell that a host has.
+fn shell(host: &HostSpec) -> io::Result<Vec<String>> {
+    let has = |file: &Path| host.root.as_ref().map_or_else(|| file.exists(), |root| root.resolve(file).exists());
+    if has("/bin/bash".as_ref()) {
+        return Ok([r"PS1=\h:\w\$ ", "/bin/bash", "--norc"].map(str::to_owned).into());
+    }
+    if has("/bin/sh".as_ref()) {
+        return Ok(vec!["/bin/sh".to_owned()]);
+    }
+    Err(io::Error::other(format!("{} has no /bin/sh; name one of its programs, or copy its files", host.name)))
 }

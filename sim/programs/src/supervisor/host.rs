@@ -9,7 +9,8 @@ use dacapo_harness::{
 };
 use dacapo_preload::{
     linux::Point,
-    shared_page::{NAME_BYTES_MAX, SharedPage},
+    names,
+    shared_page::{NAMES_MAX, SharedPage},
 };
 
 use super::{
@@ -215,22 +216,48 @@ pub(crate) fn executable(path: &str, arguments: &[String], variables: &[(String,
     }
 }
 
+/// The names that a host can look up, each with its address. Its `extra_hosts` come last, and hide all others.
+pub(super) fn known_names<'a>(
+    specs: &'a [HostSpec],
+    hosts: &'a [NodeName],
+    host: usize,
+    behaviour: Behaviour,
+) -> Vec<(&'a str, u32)> {
+    let extra = specs.get(host).map_or(&[][..], |spec| &spec.extra_hosts);
+    let is_hidden = |name: &str| extra.iter().any(|(own, _)| own == name);
+    let mut known: Vec<_> = all_names(specs, hosts).filter(|(name, _)| !is_hidden(name)).collect();
+    known.extend(linked_names(specs, host));
+    for (n, spec) in specs.iter().enumerate().filter(|_| behaviour.compose_keys) {
+        let Some(container) = spec.network.containers.first() else { continue };
+        let is_free = !is_hidden(container) && known.iter().all(|(name, _)| name != container);
+        if is_free && known.len() + extra.len() < NAMES_MAX {
+            known.push((container, own_address(specs, n)));
+        }
+    }
+    known.extend(extra.iter().map(|(name, address)| (name.as_str(), address.to_bits())));
+    known
+}
+
 /// Each name with its address: those of hosts, of services, each of which is all its instances, and their aliases. The first
 /// name of an address is what its host calls itself.
-pub(super) fn all_names<'a>(specs: &'a [HostSpec], hosts: &'a [NodeName]) -> impl Iterator<Item = (&'a str, u32)> {
+fn all_names<'a>(specs: &'a [HostSpec], hosts: &'a [NodeName]) -> impl Iterator<Item = (&'a str, u32)> {
     let (all, specs) = (specs, specs.iter().enumerate());
     let own = specs.clone().filter_map(|(n, spec)| Some((spec.hostname.as_deref()?, n)));
     let services = specs.clone().filter(|(_, spec)| spec.hostname.as_deref() != Some(spec.service.as_str()));
     let services = services.filter(|(_, spec)| !spec.is_bus);
     let aliases = specs.flat_map(|(n, spec)| spec.aliases.iter().map(move |alias| (alias.as_str(), n)));
-    own.chain(hosts.iter().enumerate().map(|(n, host)| (host.as_str(), n)))
+    // Nobody calls the customers, so a program may have one of their names.
+    let is_taken =
+        |name: &str| all.iter().flat_map(|spec| spec.network_names()).any(|own| own.eq_ignore_ascii_case(name));
+    let hosts = hosts.iter().enumerate().map(|(n, host)| (host.as_str(), n));
+    own.chain(hosts.filter(move |(name, n)| *n < all.len() || !is_taken(name)))
         .chain(services.map(|(n, spec)| (spec.service.as_str(), n)))
         .chain(aliases)
         .map(|(name, n)| (name, own_address(all, n)))
 }
 
 /// The names that only this host has for others.
-pub(super) fn linked_names(specs: &[HostSpec], host: usize) -> impl Iterator<Item = (&str, u32)> {
+fn linked_names(specs: &[HostSpec], host: usize) -> impl Iterator<Item = (&str, u32)> {
     specs.get(host).into_iter().flat_map(|spec| &spec.network.links).flat_map(move |(name, service)| {
         (0..specs.len())
             .filter(move |n| specs[*n].service == *service)
@@ -239,12 +266,12 @@ pub(super) fn linked_names(specs: &[HostSpec], host: usize) -> impl Iterator<Ite
 }
 
 /// Tells a process these names.
-pub(super) fn write_names<'a>(page: &SharedPage, names: impl Iterator<Item = (&'a str, u32)>) {
-    for (place, (name, address)) in page.names.iter().zip(names) {
-        let length = name.len().min(NAME_BYTES_MAX);
+pub(super) fn write_names(page: &SharedPage, known: &[(&str, u32)]) {
+    for (place, &(name, address)) in page.names.iter().zip(known) {
+        let letters = names::shortened(name.as_bytes());
         place.address.store(address, Relaxed);
-        place.length.store(length as u8, Relaxed);
-        for (to, from) in place.bytes.iter().zip(name.bytes().take(length)) {
+        place.length.store(letters.clone().count() as u8, Relaxed);
+        for (to, from) in place.bytes.iter().zip(letters) {
             to.store(from, Relaxed);
         }
     }

@@ -200,9 +200,7 @@ impl Run<'_> {
         if self.request.prepares() && self.second_start.is_none() {
             clocks.wall_us -= preparation::earlier_us(self.specs);
         }
-        let extra = spec.iter().flat_map(|spec| &spec.extra_hosts).map(|(name, ip)| (name.as_str(), ip.to_bits()));
-        let names = host::all_names(self.specs, &self.names).filter(|(name, _)| extra.clone().all(|it| it.0 != *name));
-        let names = names.chain(host::linked_names(self.specs, n)).chain(extra.clone());
+        let names = host::known_names(self.specs, &self.names, n, self.behaviour);
         let machine = spec.map_or("customers", |host| &host.machine);
         self.machines.renew(machine, name, life)?;
         let (machines, rules, system) = (&self.machines, self.rules(n), &self.request.system);
@@ -223,7 +221,7 @@ impl Run<'_> {
                 }
             }
             host::set_clocks(page, epoch_us, now_us * US_NS, clocks);
-            host::write_names(page, names);
+            host::write_names(page, &names);
             disk
         })?;
         self.set_container(n);

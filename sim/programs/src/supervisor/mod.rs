@@ -135,7 +135,7 @@ fn read_request(mut socket: &UnixStream) -> io::Result<RunRequest> {
     socket.read_exact(&mut length)?;
     let mut text = vec![0; u64::from_le_bytes(length) as usize];
     socket.read_exact(&mut text)?;
-    Ok(serde_json::from_slice(&text)?)
+    Ok(serde_json::from_slice::<RunRequest>(&text)?.with_volumes_of_plan())
 }
 
 fn carry_out(socket: UnixStream) -> io::Result<()> {
@@ -229,7 +229,7 @@ impl<'a> Run<'a> {
             request,
             specs: &request.system.hosts,
             details: request.plan.details(),
-            behaviour: request.plan.behaviour(),
+            behaviour: request.behaviour(),
             out: BufWriter::new(socket),
             faults: FaultTable::of_plan(chance.clone(), &request.plan, request.plan.details().epoch_us()),
             aims: aims::Aim::all(&request.plan, &names),

@@ -84,8 +84,7 @@ fn names(host: &HostSpec, server: &HostSpec) -> bool {
         CodeSpec::Command(words) => words.get(1..).unwrap_or_default(),
         CodeSpec::Function(_) => &[],
     };
-    let others = server.aliases.iter().chain(&server.hostname).map(String::as_str);
-    let known: Vec<&str> = [server.service.as_str(), server.name.as_str()].into_iter().chain(others).collect();
+    let known: Vec<&str> = server.network_names().chain([server.name.as_str()]).collect();
     let mut texts = arguments.iter().chain(host.variables.iter().map(|(_, value)| value));
     host.needs.iter().any(|(service, _)| *service == server.service)
         || texts.any(|text| host_names(text).any(|name| known.contains(&name)))

@@ -314,9 +314,7 @@ fn service_of(site: &str, hosts: &[HostSpec]) -> Option<(ServiceName, u16)> {
         site.rsplit_once(':').and_then(|(name, port)| Some((name, port.parse().ok()?))).unwrap_or((site, 80));
     let mut servers = hosts.iter().filter(|host| !host.is_client && !host.is_bus);
     if !["localhost", "127.0.0.1", "[::1]", "0.0.0.0"].contains(&name) && !name.ends_with(".localhost") {
-        let is_named = |host: &&HostSpec| {
-            host.service.as_str() == name || host.aliases.iter().chain(&host.hostname).any(|alias| alias == name)
-        };
+        let is_named = |host: &&HostSpec| host.network_names().any(|own| own == name);
         return Some((servers.find(is_named)?.service.clone(), port));
     }
     let published = servers.clone().find_map(|host| Some((host.service.clone(), host.published_as(port)?)));

@@ -9,7 +9,7 @@ const PASSED_OVER: [&str; 9] =
 
 const USAGE: &str = "no container engine runs in a simulation, so a test can use Compose only as `docker compose run SERVICE \
                      [COMMAND]` or `docker compose exec SERVICE COMMAND`, with `-e NAME=VALUE`; put other options into the \
-                     compose file, and name that with --compose";
+                     compose file, and give --compose and --env-file to Dacapo";
 
 /// What a command of Compose asks for.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -119,9 +119,9 @@ fn names_have_the_length_and_the_number_that_a_run_knows() {
             "a".repeat(length)
         )
     };
-    assert_eq!(folder.hosts(&[&text(52)])[63].name.as_str().len(), 55);
-    assert!(folder.refusal(&text(53)).contains("use up to 52 letters"));
-    assert!(folder.read(&[text(1).as_bytes()]).unwrap().notes().concat().contains("the hosts have 256 names"));
+    assert_eq!(folder.hosts(&[&text(64)])[63].name.as_str().len(), 67);
+    assert!(folder.refusal(&text(65)).contains("use up to 64 letters"));
+    assert!(folder.read(&[text(1).as_bytes()]).unwrap().notes().concat().contains("the hosts have 320 names"));
 }
 
 #[test]

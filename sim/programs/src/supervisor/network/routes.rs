@@ -25,12 +25,23 @@ impl Network {
             (told.port, told.families) = (port.into(), SHORT);
             to
         } else if told.address == GATEWAY.to_bits() {
-            (0..world.specs.len()).find(|n| world.has_mode(*n, &Mode::Host))?
+            let (to, port) = self.behind_gateway(told.port, world)?;
+            told.port = port;
+            to
         } else {
             *self.addresses.get(&told.address)?
         };
         told.address = own_address(world.specs, to);
         world.has_route(caller, to).then_some(to)
+    }
+
+    /// The host and the port to which a port of the machine leads.
+    fn behind_gateway(&self, port: u32, world: &World<'_>) -> Option<(Host, u32)> {
+        let machine = (0..world.specs.len()).find(|n| world.has_mode(*n, &Mode::Host));
+        let is_taken = machine.is_some_and(|machine| self.listening(machine, port, world).is_some());
+        let mut others = (0..world.specs.len()).filter(|n| !world.has_mode(*n, &Mode::Host));
+        let published = others.find_map(|n| Some((n, world.specs[n].published_as(port as u16)?.into())));
+        published.filter(|_| world.behaviour.compose_keys && !is_taken).or(machine.map(|machine| (machine, port)))
     }
 
     /// The host that listens at a port in the network of this one.

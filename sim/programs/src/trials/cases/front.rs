@@ -78,9 +78,10 @@ impl Checker<'_> {
             }
         }
         if let Ok(Some(named)) = self.runs.test.service()
-            && fronts.iter().any(|front| front.service.as_str() == named.service)
+            && let Some(host) = self.runs.hosts.iter().find(|it| it.written_name().as_str() == named.service)
+            && fronts.iter().any(|front| front.service == host.service)
         {
-            fronts.retain(|front| front.service.as_str() == named.service);
+            fronts.retain(|front| front.service == host.service);
         }
         fronts
     }

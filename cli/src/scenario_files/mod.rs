@@ -1,15 +1,15 @@
 //! The files that a scenario is read from: scripts, workloads, programs. No commit says what they were.
 
+mod layout;
+
 use std::{
-    collections::BTreeMap,
     fs, io,
     path::{Component, Path, PathBuf},
-    time::SystemTime,
 };
 
 use dacapo_core::digest::digest_of;
-use serde::{Deserialize, Serialize};
 
+pub(crate) use self::layout::Layout;
 use crate::subject::Subject;
 
 /// Tells how to run a copy, and marks its folder as one.
@@ -94,26 +94,7 @@ pub(crate) struct Copied {
     pub(crate) needed: Vec<PathBuf>,
     /// What else lies beside its programs.
     pub(crate) left: Vec<PathBuf>,
-    pub(crate) times: Times,
-}
-
-/// When the originals of copied files were modified, by the path in the copy, each with a digest of its content. Programs see those
-/// times, and archives and artifact stores lose them.
-#[derive(Default, Serialize, Deserialize)]
-pub(crate) struct Times(BTreeMap<String, (SystemTime, u64)>);
-
-impl Times {
-    /// Gives their times back to the files that nobody has edited. An edited one must not pass for the source of old bytecode.
-    pub(crate) fn restore(&self, directory: &Path) {
-        for (path, (time, digest)) in &self.0 {
-            let Some(file) = in_place(path.into()).1.map(|path| directory.join(path)) else { continue };
-            let has_moved = file.symlink_metadata().is_ok_and(|it| it.is_file() && it.modified().ok() != Some(*time));
-            if has_moved && digest_of_file(&file) == *digest {
-                // In a directory that is read-only the run may still be the same.
-                let _ = fs::File::open(file).and_then(|file| file.set_modified(*time));
-            }
-        }
-    }
+    pub(crate) layout: Layout,
 }
 
 fn digest_of_file(file: &Path) -> u64 {
@@ -130,13 +111,13 @@ pub(crate) fn copy(subject: &Subject, directory: &Path) -> io::Result<Copied> {
         paths.dedup();
         left = around.others;
     }
-    let mut times = Times::default();
+    let mut layout = Layout::default();
     for (file, copy) in paths {
         let Some(path) = copy else {
             needed.push(file);
             continue;
         };
-        times.0.insert(path.display().to_string(), (file.metadata()?.modified()?, digest_of_file(&file)));
+        layout.note_file(&file, &path)?;
         let copy = directory.join(path);
         fs::create_dir_all(copy.parent().unwrap_or(directory))?;
         // Under another name first: the file may be its own copy, or the former copy read-only.
@@ -145,19 +126,15 @@ pub(crate) fn copy(subject: &Subject, directory: &Path) -> io::Result<Copied> {
         fs::rename(unfinished, copy)?;
     }
     if let Subject::Programs(programs) = subject {
-        // Links come last, so that nothing is written through one.
-        for path in programs.links_and_empty_folders().into_iter().filter_map(|path| in_place(path).1) {
-            let copy = directory.join(&path);
-            if copy.symlink_metadata().is_err() && path.canonicalize().ok() != directory.canonicalize().ok() {
-                fs::create_dir_all(copy.parent().unwrap_or(directory))?;
-                fs::read_link(&path)
-                    .map_or_else(|_| fs::create_dir(&copy), |target| std::os::unix::fs::symlink(target, &copy))?;
+        for path in programs.links_and_folders().into_iter().filter_map(|path| in_place(path).1) {
+            if path.is_symlink() || path.canonicalize().is_ok_and(|it| Some(it) != directory.canonicalize().ok()) {
+                layout.note_link_or_folder(&path)?;
             }
         }
     }
     left.retain(|path| path.is_absolute() || !directory.join(path).is_file());
-    times.restore(directory);
-    Ok(Copied { subject: copied, needed, left, times })
+    layout.complete(directory)?;
+    Ok(Copied { subject: copied, needed, left, layout })
 }
 
 /// A digest of their contents; none if the scenario is part of Dacapo.
@@ -169,21 +146,6 @@ pub(crate) fn digest(subject: &Subject) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_a_file_that_nobody_has_edited_gets_its_time_back() {
-        let folder = dacapo_testkit::Scratch::new("file-times");
-        let then = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(1_000_000);
-        let mut times = Times::default();
-        for name in ["same.py", "edited.py"] {
-            fs::write(folder.join(name), "x = 1").unwrap();
-            times.0.insert(name.to_owned(), (then, digest_of_file(&folder.join(name))));
-        }
-        fs::write(folder.join("edited.py"), "x = 2").unwrap();
-        times.restore(&folder);
-        let is_restored = |name| folder.join(name).metadata().unwrap().modified().unwrap() == then;
-        assert_eq!(["same.py", "edited.py"].map(is_restored), [true, false]);
-    }
 
     #[test]
     fn a_changed_script_is_noticed() {

@@ -1,0 +1,195 @@
+//! What programs see of copied files besides their content, and what the artifact stores of CI lose.
+//!
+//! Such a store gives all files one mode and a new time, drops empty folders, and drops a link or puts a copy in its place. So a
+//! report notes all that, and a replay restores it. Restoring never follows a link, never leaves the copy, and removes nothing
+//! that somebody has edited. Hidden files that a store has dropped stay lost, since it does that to keep secrets back.
+
+use std::{
+    collections::BTreeMap,
+    fs::{self, File, Permissions},
+    io,
+    os::unix::fs::{PermissionsExt as _, symlink},
+    path::{Path, PathBuf},
+    time::SystemTime,
+};
+
+use serde::{Deserialize, Serialize};
+
+use super::{digest_of_file, in_place};
+
+/// The bits of a mode that are kept. No download gets to set a user or a group.
+const MODE_BITS: u32 = 0o1777;
+
+/// Everything is noted by its path in the copy.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Layout {
+    /// When each file was modified, with a digest of its content.
+    times: BTreeMap<String, (SystemTime, u64)>,
+    /// The modes of the files.
+    modes: BTreeMap<String, u32>,
+    /// The folders in binds, with their modes.
+    folders: BTreeMap<String, u32>,
+    /// Where each link leads.
+    links: BTreeMap<String, String>,
+}
+
+impl Layout {
+    /// Notes a file whose copy has this path.
+    pub(super) fn note_file(&mut self, file: &Path, path: &Path) -> io::Result<()> {
+        let (found, path) = (file.metadata()?, path.display().to_string());
+        self.modes.insert(path.clone(), found.permissions().mode() & MODE_BITS);
+        self.times.insert(path, (found.modified()?, digest_of_file(file)));
+        Ok(())
+    }
+
+    pub(super) fn note_link_or_folder(&mut self, path: &Path) -> io::Result<()> {
+        let name = path.display().to_string();
+        let Ok(target) = path.read_link() else {
+            self.folders.insert(name, path.metadata()?.permissions().mode() & MODE_BITS);
+            return Ok(());
+        };
+        let own = name.trim_start_matches("./");
+        let is_below = |file: &String| {
+            file.trim_start_matches("./").strip_prefix(own).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        };
+        // A file that was read through a link, such as `.env`, was copied to the link's place.
+        if !self.times.keys().any(is_below) {
+            self.links.insert(name, target.display().to_string());
+        }
+        Ok(())
+    }
+
+    /// Completes a new copy. A link that leads nowhere or out of it is left to the replay, since an upload would follow it.
+    pub(super) fn complete(&self, directory: &Path) -> io::Result<()> {
+        for folder in self.folders.keys().filter_map(|path| inside(directory, path)) {
+            fs::create_dir_all(folder)?;
+        }
+        let top = directory.canonicalize()?;
+        for (path, target) in &self.links {
+            let Some(link) = inside(directory, path).filter(|link| !link.exists()) else { continue };
+            if link.with_file_name(target).canonicalize().is_ok_and(|end| end.starts_with(&top)) {
+                symlink(target, link)?;
+            }
+        }
+        self.times.keys().try_for_each(|path| self.restore_file(directory, path))
+    }
+
+    /// Restores as much as it can, and returns the first error.
+    pub(crate) fn restore(&self, directory: &Path) -> Result<(), String> {
+        let mut results = Vec::new();
+        results.extend(self.folders.iter().map(|(path, mode)| (path, restore_folder(directory, path, *mode))));
+        results.extend(self.times.keys().map(|path| (path, self.restore_file(directory, path))));
+        results.extend(self.links.iter().map(|(path, target)| (path, self.restore_link(directory, path, target))));
+        results.into_iter().try_for_each(|(path, result)| result.map_err(|error| format!("{path}: {error}")))
+    }
+
+    /// The hidden files that a copy lacks.
+    pub(crate) fn lost_hidden_files(&self, directory: &Path) -> Vec<String> {
+        let is_hidden = |path: &str| path.split('/').any(|name| name.starts_with('.') && name != ".");
+        let lost = self.times.keys().filter(|path| is_hidden(path) && !directory.join(path).exists());
+        lost.map(|path| path.trim_start_matches("./").to_owned()).collect()
+    }
+
+    fn restore_file(&self, directory: &Path, path: &str) -> io::Result<()> {
+        let Some(file) = inside(directory, path).filter(|file| file.is_file()) else { return Ok(()) };
+        if let Some(mode) = self.modes.get(path) {
+            set_mode(&file, mode | 0o400)?;
+        }
+        let (time, digest) = self.times[path];
+        // An edited file must not pass for the source of old bytecode.
+        if file.metadata()?.modified()? != time && digest_of_file(&file) == digest {
+            // Only installed programs see it, so the run may be the same without it.
+            let _ = File::open(file).and_then(|file| file.set_modified(time));
+        }
+        Ok(())
+    }
+
+    fn restore_link(&self, directory: &Path, path: &str, target: &str) -> io::Result<()> {
+        let Some(link) = inside(directory, path) else { return Ok(()) };
+        if link.exists() {
+            let (own, end) = (link.canonicalize()?, link.with_file_name(target).canonicalize());
+            if !end.is_ok_and(|end| !end.starts_with(own)) || !self.is_unedited(&link)? {
+                return Ok(());
+            }
+            if link.is_dir() { fs::remove_dir_all(&link) } else { fs::remove_file(&link) }?;
+        }
+        fs::create_dir_all(link.parent().unwrap_or(directory))?;
+        symlink(target, link)
+    }
+
+    /// Whether a file, or each one below a folder, has the content of a copied one.
+    fn is_unedited(&self, path: &Path) -> io::Result<bool> {
+        let found = path.symlink_metadata()?;
+        if found.is_dir() {
+            return path.read_dir()?.try_fold(true, |all, entry| Ok(all && self.is_unedited(&entry?.path())?));
+        }
+        let own = found.is_file().then(|| digest_of_file(path));
+        Ok(self.times.values().any(|(_, digest)| own == Some(*digest)))
+    }
+}
+
+fn restore_folder(directory: &Path, path: &str, mode: u32) -> io::Result<()> {
+    let Some(folder) = inside(directory, path) else { return Ok(()) };
+    fs::create_dir_all(&folder)?;
+    // Its owner has to fill it, and to remove it.
+    set_mode(&folder, mode | 0o700)
+}
+
+fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
+    if path.metadata()?.permissions().mode() & MODE_BITS == mode & MODE_BITS {
+        return Ok(());
+    }
+    fs::set_permissions(path, Permissions::from_mode(mode & MODE_BITS))
+}
+
+/// Where a copy has a path; none if that leads out of it, is a link, or leads through one.
+fn inside(directory: &Path, path: &str) -> Option<PathBuf> {
+    let mut whole = directory.to_owned();
+    for name in &in_place(path.into()).1? {
+        whole.push(name);
+        if whole.is_symlink() {
+            return None;
+        }
+    }
+    Some(whole).filter(|_| !path.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_testkit::Scratch;
+
+    use super::*;
+
+    #[test]
+    fn an_edited_file_gets_its_mode_back_but_neither_its_time_nor_a_link_in_its_place() {
+        let (folder, mut layout) = (Scratch::new("file-times"), Layout::default());
+        let then = SystemTime::UNIX_EPOCH + std::time::Duration::from_secs(1_000_000);
+        for (name, text) in [("same", "1"), ("edited", "2")] {
+            fs::write(folder.join(name), text).unwrap();
+            fs::write(folder.join(format!("{name}-link")), text).unwrap();
+            layout.times.insert(name.to_owned(), (then, digest_of_file(&folder.join("same"))));
+            layout.modes.insert(name.to_owned(), 0o4750);
+            layout.links.insert(format!("{name}-link"), "same".to_owned());
+        }
+        layout.restore(&folder).unwrap();
+        let state = |name: &str| {
+            let (found, link) = (folder.join(name).metadata().unwrap(), folder.join(format!("{name}-link")));
+            (found.permissions().mode() & 0o7777, found.modified().unwrap() == then, link.is_symlink())
+        };
+        assert_eq!(["same", "edited"].map(state), [(0o750, true, true), (0o750, false, false)]);
+    }
+
+    #[test]
+    fn nothing_is_restored_outside_the_copy() {
+        let (folder, mut layout) = (Scratch::new("layout-outside"), Layout::default());
+        fs::create_dir(folder.join("copy")).unwrap();
+        layout.links.insert("out".to_owned(), "..".to_owned());
+        for path in ["../a".to_owned(), "out/b".to_owned(), folder.join("c").display().to_string()] {
+            layout.links.insert(path, "copy".to_owned());
+        }
+        layout.restore(&folder.join("copy")).unwrap();
+        assert!(folder.join("copy/out").is_symlink());
+        assert_eq!(folder.read_dir().unwrap().count(), 1);
+    }
+}
