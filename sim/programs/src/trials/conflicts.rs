@@ -25,16 +25,19 @@ impl Learned {
         self.usage_in(&self.step(id).footprint)
     }
 
-    /// In a suite with fixtures, bookkeeping is left out too, unless the request writes nothing else. A race there only warns.
+    /// In a suite with fixtures, bookkeeping is left out too, since a race there only warns. If the request writes nothing else,
+    /// its last write counts: a rate limiter comes before the work, and the note that a mail was sent comes after it.
     pub(super) fn usage_of_state(&self, trial: &Trial, footprint: &Footprint) -> Usage {
         let all = self.usage_in(footprint);
         if self.whole.tables.is_empty() {
             return all;
         }
-        let (state, mut usage) = (self.state_tables(trial), all.clone());
-        for resources in [&mut usage.reads, &mut usage.writes] {
-            resources.retain(|it| !matches!(it, Resource::Table(name) if !state.contains(name)));
+        let mut tables: BTreeSet<Resource> = self.state_tables(trial).into_iter().map(Resource::Table).collect();
+        if !all.with_tables(&tables).is_precise() {
+            let last_write = footprint.accesses.iter().rfind(|access| !access.writes.is_disjoint(&all.writes));
+            tables.extend(last_write.into_iter().flat_map(|access| access.writes.iter().cloned()));
         }
+        let usage = all.with_tables(&tables);
         if usage.is_precise() { usage } else { all }
     }
 
@@ -57,6 +60,15 @@ impl Usage {
     pub(super) fn add(&mut self, other: Self) {
         self.reads.extend(other.reads);
         self.writes.extend(other.writes);
+    }
+
+    /// Leaves out all other tables.
+    fn with_tables(&self, tables: &BTreeSet<Resource>) -> Self {
+        let mut usage = self.clone();
+        for resources in [&mut usage.reads, &mut usage.writes] {
+            resources.retain(|it| !matches!(it, Resource::Table(_)) || tables.contains(it));
+        }
+        usage
     }
 
     /// What one of the two writes, and the other uses.

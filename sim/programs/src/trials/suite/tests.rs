@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use dacapo_core::{NodeName, ServiceName};
 use dacapo_harness::{
     Fault,
-    plan::{Aim, Hold, Piece, Step},
+    plan::{Aim, Hold, Piece, Step, TableRows},
 };
 
 use super::*;
@@ -181,6 +181,18 @@ fn bookkeeping_is_not_held_first_although_its_transaction_reads_all_tables() {
     own.accesses[1].reads = own.accesses[0].reads.clone();
     let state = Usage::of(&footprint("read:users write:users"));
     assert_eq!(points(&holds::against(&own, &state, Earliest::Start).likely), "write:users");
+}
+
+#[test]
+fn a_request_that_writes_only_bookkeeping_is_held_at_its_last_write() {
+    let mut learned = learned(&[
+        "POST /code -> 200 -> read:sessions,buckets write:buckets call:mail write:sessions",
+        "POST /login -> 403 -> write:buckets,sessions",
+    ]);
+    learned.whole.tables.insert(0, TableRows::default());
+    let own = &learned.step(1).footprint;
+    let holds = holds::against(own, &learned.usage_of_state(&learned.whole, own), Earliest::Start);
+    assert_eq!(points(&holds.likely), "write:sessions call:mail");
 }
 
 #[test]
