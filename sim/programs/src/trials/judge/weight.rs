@@ -43,9 +43,11 @@ impl Learned {
     }
 
     /// Whether a form gets 200 where its route otherwise redirects and writes more, as a login with a wrong password does.
+    /// An empty response shows no form: it confirms the change to a script.
     fn shows_form_again(&self, step: &Step) -> bool {
         let mut redirected = self.steps.iter().filter(|it| matches!(it.status, 302 | 303) && it.route == step.route);
         step.status == 200
+            && step.has_content
             && step.route.starts_with("POST ")
             && redirected.any(|other| {
                 let [own, others] = [step, other].map(|it| it.footprint.writes());

@@ -75,8 +75,8 @@ fn learned(lines: &[impl AsRef<str>]) -> Learned {
         footprints.push(footprint(parts[2]));
     }
     let mut learned = Learned::as_recorded(&exchanges, &[]).expect("no read is named");
-    for (step, footprint) in learned.steps.iter_mut().zip(footprints) {
-        step.footprint = footprint;
+    for ((step, footprint), exchange) in learned.steps.iter_mut().zip(footprints).zip(&exchanges) {
+        (step.footprint, step.has_content) = (footprint, !exchange.answer.body.is_empty());
     }
     learned.choose_targets(&[]);
     learned
@@ -341,7 +341,7 @@ fn lists_take_turns_and_the_likely_ones_end_first() {
 #[test]
 fn a_rate_limiter_is_bookkeeping_and_a_table_that_one_refusal_touches_is_not() {
     let learned = learned(&[
-        "POST /login -> 200 -> read:buckets,users write:buckets",
+        "POST /login -> 200 <form> -> read:buckets,users write:buckets",
         "POST /login -> 302 -> read:buckets,users write:buckets,sessions",
         "POST /invite -> 200 -> write:buckets",
         "POST /invite -> 200 -> write:buckets,members",
@@ -352,6 +352,15 @@ fn a_rate_limiter_is_bookkeeping_and_a_table_that_one_refusal_touches_is_not() {
         "POST /address -> 200 -> write:users",
     ]);
     assert_eq!(Vec::from_iter(learned.state_tables(&learned.whole)), ["users"]);
+}
+
+#[test]
+fn an_empty_response_in_place_of_a_redirect_makes_no_table_bookkeeping() {
+    let learned = learned(&[
+        "POST /pause -> 200 -> read:history write:jobs,history",
+        "POST /pause -> 302 -> write:jobs,history,reminders",
+    ]);
+    assert_eq!(Vec::from_iter(learned.state_tables(&learned.whole)), ["history"]);
 }
 
 #[test]
