@@ -13,7 +13,7 @@ use dacapo_harness::{
 
 use super::retrial::FreshTrials;
 use crate::{
-    programs,
+    programs::{self, Suite},
     seed::Seed,
     sim_command::{CampaignConfig, accepted, profile, run_seed},
     subject::Subject,
@@ -59,9 +59,7 @@ impl Recorded {
         let subject = Subject::named(&bug.scenario)?;
         let usual = CampaignConfig::new(&subject, bug.plan.profile_name(), None, false)?;
         let config = CampaignConfig { engines: Engines::Event, telling: Telling::Brief, strict_trials, ..usual };
-        let (Subject::Programs(named), true) = (&subject, subject.has_test()) else { bail!("no test is named") };
-        let suite = programs::suite(named, &profile::named(&config.profile)?, &|_, _| {})?;
-        Ok(Self { fresh: FreshTrials::of(&config, suite)?, results: BTreeMap::new() })
+        Ok(Self { fresh: FreshTrials::of(&config, suite_of(&config)?)?, results: BTreeMap::new() })
     }
 
     fn check(&mut self, bug: &KnownBug) -> anyhow::Result<Rechecked> {
@@ -83,9 +81,17 @@ impl Recorded {
             }
             tally.add(result.clone());
         }
+        tally.gaps.extend(suite_of(config)?.is_in_doubt().then(|| Suite::DOUBT.to_owned()));
         Ok(Rechecked::Quiet(match tally.accepted.iter().find(|(later, _)| identity.is_like(later)) {
             Some((_, reason)) => Standing::new(State::Accepted, reason),
             None => retrial.standing(&bug.property, &tally),
         }))
     }
+}
+
+/// Only the first call records the test.
+fn suite_of(config: &CampaignConfig) -> anyhow::Result<&Suite> {
+    let subject = &config.subject;
+    let (Subject::Programs(named), true) = (subject, subject.has_test()) else { bail!("no test is named") };
+    programs::suite(named, &profile::named(&config.profile)?, &|_, _| {})
 }

@@ -117,6 +117,11 @@ pub(crate) enum Suite {}
 
 impl Suite {
     pub(crate) const EMPTY: &str = "";
+    pub(crate) const DOUBT: &str = "";
+
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        match *self {}
+    }
 
     pub(crate) fn has(&self, _: u64) -> bool {
         match *self {}

@@ -296,6 +296,7 @@ fn conclude(
     let Finished { config, suite, mut tally, ended, mut earlier, share, expected, provenance, watch, began } = finished;
     trials::complete(&mut tally, &trials::routes(suite));
     let extent = Extent::of(arguments, config, suite, (&tally, ended))?;
+    extent.add_doubt(&mut tally);
     if let Some(suite) = suite.filter(|suite| suite.count().is_some() && ended != CampaignEnd::Interrupted) {
         earlier::add_retrials(&mut earlier, config, suite)?;
     }

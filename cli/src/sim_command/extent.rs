@@ -27,6 +27,8 @@ pub(super) struct Extent {
     /// What has run in the place of images that failed to come, in sentences.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     substitutes: BTreeSet<String>,
+    /// Its trials may have passed as wrong branches.
+    is_in_doubt: bool,
 }
 
 impl Extent {
@@ -52,7 +54,8 @@ impl Extent {
             let [_, struck] = tally.tested.routes.totals();
             at_risk = [suite.has(1), struck > 0 || has_strike(config, suite)?];
         }
-        Ok(Self { has_test: true, trials: suite.count(), at_risk, unused_file: None, substitutes })
+        let is_in_doubt = suite.is_in_doubt();
+        Ok(Self { has_test: true, trials: suite.count(), at_risk, unused_file: None, substitutes, is_in_doubt })
     }
 
     /// That of all partitions together. Each has fetched its own images.
@@ -64,6 +67,13 @@ impl Extent {
 
     pub(super) fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Keeps a campaign from passing, and its bugs from being fixed, if its trials are in doubt.
+    pub(super) fn add_doubt(&self, tally: &mut Tally) {
+        if self.is_in_doubt && !tally.gaps.iter().any(|gap| gap == Suite::DOUBT) {
+            tally.gaps.push(Suite::DOUBT.to_owned());
+        }
     }
 
     /// The end of the last line, if the campaign was cut short.
@@ -85,7 +95,8 @@ impl Extent {
     /// Whether all was run that the campaign has.
     pub(super) fn is_complete(&self, tally: &Tally, ended: CampaignEnd) -> bool {
         let has_ended = matches!(ended, CampaignEnd::SeedsDone | CampaignEnd::TimeOver | CampaignEnd::Covered);
-        has_ended && !tally.is_part && self.cut(tally, ended).is_none() && (self.has_test || tally.seeds > 1)
+        let is_whole = !tally.is_part && tally.gaps.is_empty();
+        has_ended && is_whole && self.cut(tally, ended).is_none() && (self.has_test || tally.seeds > 1)
     }
 
     /// Adds to a verdict what was left untried. The table of routes has those without a trial.
@@ -118,4 +129,22 @@ fn has_strike(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<bool> {
     let seeds = (1..u64::MAX).take_while(|seed| suite.has(*seed));
     let mut plans = seeds.filter_map(|seed| config.plan(&*scenario, Seed(seed)).ok());
     Ok(plans.any(|plan| !is_race(&plan, &plan.details().trial.unwrap_or_default())))
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_harness::campaign::verdict::Conclusion;
+
+    use super::*;
+
+    #[test]
+    fn a_partition_whose_branches_are_in_doubt_does_not_pass() {
+        for (journal, expected) in [("{}", Conclusion::Passed), (r#"{"is_in_doubt":true}"#, Conclusion::Inconclusive)] {
+            let (extent, mut tally) = (serde_json::from_str::<Extent>(journal).unwrap(), Tally::default());
+            tally.is_part = true;
+            extent.add_doubt(&mut tally);
+            let verdict = Verdict::of_campaign(&tally, CampaignEnd::SeedsDone, &[], Vec::new(), false);
+            assert_eq!(verdict.conclusion, expected);
+        }
+    }
 }

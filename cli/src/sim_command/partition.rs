@@ -168,6 +168,7 @@ pub(crate) fn conclude(
     let expected = config.expected_marks()?;
     for end in &ends {
         super::trials::complete(&mut tally, &end.routes);
+        end.extent.add_doubt(&mut tally);
     }
     let ended = ended.unwrap_or(if whole.seeds.is_some() || config.subject.has_test() {
         CampaignEnd::SeedsDone

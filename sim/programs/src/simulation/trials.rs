@@ -56,7 +56,11 @@ impl Simulation {
         for (label, line) in trials.suite.iter().flat_map(Suite::use_of_snapshots) {
             tell(label, &line);
         }
-        checked
+        let checked = checked?;
+        if trials.engine.branches.are_in_doubt() {
+            return Err(CheckError::Inconclusive { missed: vec![Suite::DOUBT.to_owned()], seeds: checked.seeds.len() });
+        }
+        Ok(checked)
     }
 }
 

@@ -114,6 +114,10 @@ impl Suite {
     pub const EMPTY: &str =
         "the test has no request that changes something and succeeds; add one, and a read that shows its effect";
 
+    /// Why its trials prove nothing, if it [is in doubt](Self::is_in_doubt).
+    pub const DOUBT: &str = "a branch has failed its check, so earlier ones may have hidden a finding; \
+                             run again with DACAPO_SNAPSHOT_MB=0";
+
     /// Records the test and learns from it. `change` gives all plans their settings; `tell` gets labels and lines for people, and
     /// `save` a new recording as HAR.
     pub fn learn(
@@ -178,6 +182,11 @@ impl Suite {
     /// Returns labels and lines that say which runs have used snapshots.
     pub fn use_of_snapshots(&self) -> Vec<(&'static str, String)> {
         self.surveyor.runs.branches().summary()
+    }
+
+    /// Whether its trials, or their choice, may rest on wrong branches.
+    pub fn is_in_doubt(&self) -> bool {
+        self.surveyor.runs.branches().are_in_doubt()
     }
 
     /// Ends the processes of its snapshots, and removes their disks.

@@ -4,7 +4,7 @@
 //! * Nothing of a branch is used before it has ended. If it fails, the run starts cold, and the summary says why.
 //! * A branch is compared with its cold run, line by line: if it is in the sample or is to be verified, with all system calls;
 //!   if it does not end as planned; and if a new finding rests on it.
-//! * After one difference, all runs start cold.
+//! * After one difference, all runs start cold. If an unchecked branch was used until then, the campaign cannot pass.
 
 mod frozen;
 mod pool;
@@ -34,8 +34,7 @@ const SAMPLE_EVERY: u64 = 200;
 /// Cold runs of each kind are remembered until they take so many bytes.
 const KEPT_BYTES_MAX: usize = 64 << 20;
 
-const DIFFERS: &str = "a branch differed from its cold run. That is a bug of Dacapo, and not of the programs. Earlier \
-                       branches may have hidden a finding; DACAPO_SNAPSHOT_MB=0 repeats them cold";
+const DIFFERS: &str = "a branch differed from its cold run. That is a bug of Dacapo, and not of the programs.";
 const DOES_NOT_REPEAT: &str = "two cold runs of one plan differ, so no branch can be checked; --verify shows where";
 
 /// The snapshots of one system, for all engines that run it.
@@ -51,6 +50,8 @@ struct State {
     equal: BTreeSet<u64>,
     confirmed: BTreeSet<u64>,
     branched: u64,
+    /// Some branch was used that had not been compared with its cold run.
+    has_used_unchecked: bool,
     /// The cold runs of branches that are being verified, until they are asked for.
     second_runs: BTreeMap<u64, Transcript>,
     /// Cold runs in detail, by the digests of their requests. One confirms a finding, and gives its story and its page.
@@ -98,6 +99,7 @@ impl Branches {
         self.state().pool.put_back(frozen.key, frozen.bytes, frozen);
         let receipt = Receipt { request, digest: branch.digest(Audit::None) };
         if !is_verified && !is_sampled && branch.is_done() {
+            self.state().has_used_unchecked = true;
             return Some((branch.0, Some(receipt)));
         }
         let with_calls = (receipt.request.audit == Audit::Hash).then(|| branch.digest(Audit::Hash));
@@ -133,6 +135,12 @@ impl Branches {
     /// Returns false once a branch has differed. What was derived from branches until then must be made again.
     pub(crate) fn are_trusted(&self) -> bool {
         self.state().distrust.is_none()
+    }
+
+    /// Returns whether a wrong branch may have hidden a finding. Programs that never run alike say nothing against branches.
+    pub(crate) fn are_in_doubt(&self) -> bool {
+        let state = self.state();
+        state.has_used_unchecked && state.distrust.is_some_and(|why| why != DOES_NOT_REPEAT)
     }
 
     /// Ends all snapshots, and waits until their processes and disks are gone.

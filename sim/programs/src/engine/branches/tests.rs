@@ -80,6 +80,7 @@ fn the_sample_catches_a_planted_mistake_in_the_rollback() {
         }
         assert_eq!(branches.run(&request).is_none(), is_planted);
         assert_eq!(branches.summary().iter().any(|(_, line)| line.ends_with(DIFFERS)), is_planted);
+        assert_eq!(branches.are_in_doubt(), is_planted);
     }
 }
 
