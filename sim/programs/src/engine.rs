@@ -60,7 +60,7 @@ pub(crate) struct Engine<S> {
     servers: Mutex<Vec<ForkServer>>,
     /// The result of the steps of preparation, or why there is none. They run before the first run of each variant.
     prepared: Mutex<BTreeMap<Variant, Result<preparing::Basis, String>>>,
-    fixtures: fixtures::KeptFixtures,
+    fixtures: Arc<fixtures::KeptFixtures>,
     pub(crate) branches: Arc<Branches>,
     /// How many cases and requests the hooks of a running test have told.
     pub(crate) recorded: Mutex<(usize, usize)>,
@@ -77,7 +77,7 @@ impl<S: Scenario> Engine<S> {
             system,
             servers,
             prepared: Mutex::default(),
-            fixtures: Mutex::default(),
+            fixtures: Arc::default(),
             branches: Arc::default(),
             recorded: Mutex::default(),
             runs: OnceLock::new(),

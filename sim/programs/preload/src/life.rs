@@ -206,8 +206,6 @@ pub struct Life {
     pub(crate) groups: Held<Groups>,
     /// The machine has refused the filter.
     pub(crate) is_unfiltered: Held<bool>,
-    /// Some thread has given way in a loop.
-    pub(crate) has_spun: Held<bool>,
     /// A file was mapped to be written to, and one has begun to be synced, since the supervisor last asked.
     pub(crate) has_mapped: Held<bool>,
     pub(crate) has_synced: Held<bool>,

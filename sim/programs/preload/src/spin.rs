@@ -41,9 +41,15 @@ static STATES: [Held<u64>; ROUND_MAX] = [const { Held::new(0) }; ROUND_MAX];
 pub(crate) struct Suspicion {
     is_raised: AtomicBool,
     is_proven: AtomicBool,
+    has_spun: AtomicBool,
 }
 
 impl Life {
+    /// Returns whether some thread has given way in a loop; at any time.
+    pub fn has_spun(&self) -> bool {
+        self.suspicion.has_spun.load(Relaxed)
+    }
+
     /// Returns whether a thread was found in a loop that nobody can end. That is only looked for while `is_suspected`.
     pub fn is_stuck(&self, is_suspected: bool) -> bool {
         self.suspicion.is_raised.store(is_suspected, Relaxed);
@@ -93,7 +99,7 @@ pub(crate) fn step(me: usize, frame: Frame) {
 fn give_way(me: usize, frame: Frame) {
     // Another thread may be watched meanwhile.
     let (watch, states) = (WATCH.get(), STATES.each_ref().map(Held::get));
-    if !life().has_spun.get() {
+    if !life().suspicion.has_spun.swap(true, Relaxed) {
         process::say(&[b"a thread waits in a loop without any call, and gives way"]);
     }
     turns::spin(me, !watch.has_given_way);

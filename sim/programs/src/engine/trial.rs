@@ -21,9 +21,10 @@ use crate::{
 };
 
 impl<S: Scenario> Engine<S> {
-    /// Lets its trials share these calm runs.
+    /// Lets its trials share these calm runs, with their snapshots and fixtures.
     pub(crate) fn sharing(self, runs: Arc<Runs>) -> Self {
-        Self { branches: Arc::clone(runs.branches()), runs: Ok(runs).into(), ..self }
+        let fixtures = Arc::clone(&runs.engine.fixtures);
+        Self { branches: Arc::clone(runs.branches()), fixtures, runs: Ok(runs).into(), ..self }
     }
 
     /// Records a test on a further host, or plays a script. The error says how the run has ended instead.

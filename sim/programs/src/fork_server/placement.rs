@@ -38,6 +38,8 @@ pub(super) struct Placement {
     processor: usize,
     claims: Vec<UnixDatagram>,
     last: Load,
+    /// A process that was born during the move may not be bound yet.
+    has_moved: bool,
 }
 
 /// The kernel's counters at one time.
@@ -46,8 +48,9 @@ struct Load {
     at: Duration,
     /// How long each processor has been idle.
     idle: BTreeMap<usize, Duration>,
-    /// How long each thread of the run has waited for its processor.
-    waited: BTreeMap<i32, Duration>,
+    /// How long each thread of the run has waited for its processor. That takes three files for each, so it is read only while
+    /// another processor is idle.
+    waited: Option<BTreeMap<i32, Duration>>,
 }
 
 impl Placement {
@@ -57,7 +60,7 @@ impl Placement {
         let allowed: Vec<_> = (this..CpuSet::MAX_CPU).chain(0..this).filter(|it| set.is_set(*it)).collect();
         let (processor, claims) = choose("dacapo", &allowed, core_of)?;
         bind(server, processor);
-        Some(Self { server, allowed, processor, claims, last: Load { at: now(), ..Load::default() } })
+        Some(Self { server, allowed, processor, claims, last: Load { at: now(), ..Load::default() }, has_moved: false })
     }
 
     /// Takes along the processes that the fork server has already.
@@ -69,16 +72,18 @@ impl Placement {
     pub(super) fn look(&mut self) -> Timespec {
         let at = now();
         if at >= self.last.at + LOOK_EVERY {
-            // This also binds a process that was born during a move.
-            let threads = bind_all(self.server, self.processor);
-            let waited = threads.into_iter().filter_map(|thread| Some((thread, waited(thread)?))).collect();
-            let load = Load { at, idle: idle(&fs::read_to_string("/proc/stat").unwrap_or_default()), waited };
+            let mut load = Load { at, idle: idle(&fs::read_to_string("/proc/stat").unwrap_or_default()), waited: None };
+            let could_move = !load.idle_since(&self.last, self.processor, &self.allowed).is_empty();
+            if std::mem::take(&mut self.has_moved) || could_move {
+                let threads = bind_all(self.server, self.processor);
+                load.waited = Some(threads.into_iter().filter_map(|thread| Some((thread, waited(thread)?))).collect());
+            }
             let better = load.better_than(&self.last, self.processor, &self.allowed);
             // Two runs that share a processor must not always move together.
             if RandomState::new().hash_one(at).is_multiple_of(2)
                 && let Some((processor, claims)) = choose("dacapo", &better, core_of)
             {
-                (self.processor, self.claims) = (processor, claims);
+                (self.processor, self.claims, self.has_moved) = (processor, claims, true);
                 bind_all(self.server, processor);
             }
             self.last = load;
@@ -90,16 +95,20 @@ impl Placement {
 impl Load {
     /// Returns the other processors that were mostly idle since an earlier load, if the run has waited for its own.
     fn better_than(&self, earlier: &Self, own: usize, allowed: &[usize]) -> Vec<usize> {
+        let Some((waited, before)) = self.waited.as_ref().zip(earlier.waited.as_ref()) else { return Vec::new() };
+        let since =
+            |(thread, now): (&i32, &Duration)| now.saturating_sub(before.get(thread).copied().unwrap_or_default());
+        let has_waited = waited.iter().map(since).sum::<Duration>() > self.at.saturating_sub(earlier.at) / 3;
+        if has_waited { self.idle_since(earlier, own, allowed) } else { Vec::new() }
+    }
+
+    fn idle_since(&self, earlier: &Self, own: usize, allowed: &[usize]) -> Vec<usize> {
         let passed = self.at.saturating_sub(earlier.at);
-        let since = |(thread, now): (&i32, &Duration)| {
-            now.saturating_sub(earlier.waited.get(thread).copied().unwrap_or_default())
-        };
-        let has_waited = self.waited.iter().map(since).sum::<Duration>() > passed / 3;
         let is_idle = |processor: &usize| {
             let both = self.idle.get(processor).zip(earlier.idle.get(processor));
             both.is_some_and(|(now, then)| now.saturating_sub(*then) > passed * 3 / 4)
         };
-        allowed.iter().copied().filter(|processor| has_waited && *processor != own && is_idle(processor)).collect()
+        allowed.iter().copied().filter(|processor| *processor != own && is_idle(processor)).collect()
     }
 }
 
@@ -184,7 +193,7 @@ mod tests {
         let load = |ms, [one, two]: [u64; 2], waited_ms| Load {
             at: Duration::from_millis(ms),
             idle: idle(&format!("cpu  1 1 1 1\ncpu0 9 9 9 0 9\ncpu1 9 9 9 {one} 9\ncpu2 9 9 9 {two} 9\nintr 5")),
-            waited: [(7, Duration::from_millis(waited_ms))].into(),
+            waited: Some([(7, Duration::from_millis(waited_ms))].into()),
         };
         let better = |now: Load, allowed: &[usize]| now.better_than(&load(1_000, [50, 50], 500), 0, allowed);
         assert_eq!(better(load(1_200, [52, 69], 600), &[0, 1, 2]), [2]);

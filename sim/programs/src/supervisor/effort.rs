@@ -1,11 +1,15 @@
 //! The real time that a turn takes, and when the supervisor gives up on it.
 //!
 //! Only a loop whose registers repeat is known to be endless. Any other work may end, and gets far longer.
+//!
+//! Each look interrupts the program, and each question steps it through hundreds of instructions. So both are rare, until a thread
+//! of the life has waited in a loop, which goes on until the next question. When they come changes no result.
 
 use std::time::Duration;
 
-/// How long the supervisor waits before it looks whether the process is still there.
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(2);
+/// A wait that outlasts the kernel's tick also sets no timer of the hardware, which is slow in a virtual machine.
+const USUAL: Pace = Pace { look_every: Duration::from_millis(16), first_question: 1, growth: 8 };
+const AFTER_SPIN: Pace = Pace { look_every: Duration::from_millis(2), first_question: 4, growth: 2 };
 
 /// After so much processor time without a wait, a process is examined for a loop that changes nothing.
 pub(super) const SUSPECT_AFTER: Duration = Duration::from_secs(5);
@@ -19,11 +23,25 @@ pub(super) const WAIT_MAX: Duration = Duration::from_secs(30);
 /// A process that has used so much processor time does not wait. Answering the supervisor takes less.
 const SIGN_OF_WORK: Duration = Duration::from_millis(100);
 
-/// After so many looks without a call, and each time that this has doubled, a process is asked where it is.
-const QUIET_LOOKS: u32 = 4;
+/// A process that makes no call is asked at least so often.
+const ASK_EVERY: Duration = Duration::from_millis(512);
 
-/// It is also asked after each so many.
-const ASK_EVERY: u32 = 256;
+/// How closely a life is watched.
+#[derive(Clone, Copy)]
+pub(super) struct Pace {
+    /// How long the supervisor waits before it looks whether the process is still there.
+    pub(super) look_every: Duration,
+    /// After so many looks without a call, a process is asked where it is.
+    first_question: u32,
+    /// It is asked again when its time without a call has grown by this factor.
+    growth: u32,
+}
+
+impl Pace {
+    pub(super) const fn of(has_spun: bool) -> Self {
+        if has_spun { AFTER_SPIN } else { USUAL }
+    }
+}
 
 /// What the supervisor sees of a life at one look.
 #[derive(Default, Clone, Copy)]
@@ -42,12 +60,13 @@ pub(super) struct Effort {
     pub(super) waited: Duration,
     worked_before_wait: Duration,
     last: Look,
-    /// Looks in a row between which no call was made.
-    quiet_looks: u32,
+    /// The real time without a call, and what it was at the last question.
+    quiet: Duration,
+    asked_at: Option<Duration>,
 }
 
 impl Effort {
-    pub(super) fn add(&mut self, look: Look) {
+    pub(super) fn add(&mut self, look: Look, pace: Pace) {
         if look.now_ns != self.last.now_ns {
             *self = Self::default();
         }
@@ -55,22 +74,32 @@ impl Effort {
         if look.runner.0 == last.runner.0 {
             self.worked += look.runner.1.saturating_sub(last.runner.1);
         }
-        self.waited += LOOK_EVERY;
+        self.waited += pace.look_every;
         if self.worked >= self.worked_before_wait + SIGN_OF_WORK {
             (self.waited, self.worked_before_wait) = (Duration::ZERO, self.worked);
         }
-        self.quiet_looks = if look.calls == last.calls { self.quiet_looks + 1 } else { 0 };
+        if look.calls == last.calls {
+            self.quiet += pace.look_every;
+        } else {
+            (self.quiet, self.asked_at) = (Duration::ZERO, None);
+        }
     }
 
-    /// Whether the process is now to be asked where it is.
-    pub(super) const fn asks(&self) -> bool {
-        let looks = self.quiet_looks;
-        looks >= QUIET_LOOKS && (looks.is_power_of_two() || looks.is_multiple_of(ASK_EVERY))
+    /// Returns whether the process is now to be asked where it is, and takes note of that.
+    pub(super) fn asks(&mut self, pace: Pace) -> bool {
+        let due = match self.asked_at {
+            None => pace.look_every * pace.first_question,
+            Some(last) => (last * pace.growth).min(last + ASK_EVERY),
+        };
+        if self.quiet >= due {
+            self.asked_at = Some(self.quiet);
+        }
+        self.quiet >= due
     }
 
     /// Whether it has been asked since its last call.
     pub(super) const fn has_asked(&self) -> bool {
-        self.quiet_looks > QUIET_LOOKS
+        self.asked_at.is_some()
     }
 }
 
@@ -81,10 +110,24 @@ mod tests {
     /// Returns the effort after two real minutes, in which a process has had this share of a processor.
     fn with_share(permille: u32) -> Effort {
         let mut effort = Effort::default();
-        for n in 0..=60_000 {
-            effort.add(Look { runner: (7, LOOK_EVERY * n * permille / 1_000), ..Look::default() });
+        for n in 0..=7_500 {
+            effort.add(Look { runner: (7, USUAL.look_every * n * permille / 1_000), ..Look::default() }, USUAL);
         }
         effort
+    }
+
+    #[test]
+    fn work_without_calls_is_questioned_rarely_unless_its_life_has_spun() {
+        for (has_spun, expected_ms) in [(false, [16, 128, 640, 1_152]), (true, [8, 16, 32, 64])] {
+            let (mut effort, pace, mut asked_ms) = (Effort::default(), Pace::of(has_spun), Vec::new());
+            for _ in 0..100 {
+                effort.add(Look::default(), pace);
+                asked_ms.extend(effort.asks(pace).then_some(effort.quiet.as_millis()));
+            }
+            assert_eq!(asked_ms[..4], expected_ms);
+            effort.add(Look { calls: 1, ..Look::default() }, pace);
+            assert!(!effort.asks(pace) && !effort.has_asked());
+        }
     }
 
     #[test]

@@ -61,6 +61,9 @@ impl Inbox {
         let (mut output, mut buffer) = (Vec::new(), [0; 16_384]);
         while let count @ 1.. = self.output.read_at(&mut buffer, self.output_read + output.len() as u64)? {
             output.extend_from_slice(&buffer[..count]);
+            if count < buffer.len() {
+                break;
+            }
         }
         let mut messages = vec![0; message_bytes - self.messages_read];
         self.messages.read_exact_at(&mut messages, self.messages_read as u64)?;

@@ -33,7 +33,7 @@ use rustix::{
 };
 
 use super::{
-    effort::{Effort, LOOK_EVERY, Look, SUSPECT_AFTER, WAIT_MAX, WORK_MAX},
+    effort::{Effort, Look, Pace, SUSPECT_AFTER, WAIT_MAX, WORK_MAX},
     inbox::{Heard, Inbox},
 };
 use crate::{disk::SharedDisk, hold::wire};
@@ -255,10 +255,11 @@ impl Process {
     }
 
     fn wait_for_word(&self, effort: &mut Effort) -> Option<End> {
-        let short = rustix::time::Timespec { tv_sec: 0, tv_nsec: LOOK_EVERY.as_nanos() as i64 };
         while self.page.rests.swap(0, SeqCst) == 0 {
+            let pace = Pace::of(self.page.life().has_spun());
+            let short = rustix::time::Timespec { tv_sec: 0, tv_nsec: pace.look_every.as_nanos() as i64 };
             if futex::wait(&self.page.rests, futex::Flags::empty(), 0, Some(&short)) == Err(Errno::TIMEDOUT)
-                && let Some(end) = self.look(effort)
+                && let Some(end) = self.look(effort, pace)
             {
                 self.kill();
                 return Some(end);
@@ -268,7 +269,7 @@ impl Process {
     }
 
     /// Looks after the process that has the turn. Returns how the life is to end, if it is.
-    fn look(&self, effort: &mut Effort) -> Option<End> {
+    fn look(&self, effort: &mut Effort, pace: Pace) -> Option<End> {
         let life = self.page.life();
         let (runner, calls) = life.progress();
         if let Some(end) = reap(runner, WaitOptions::NOHANG) {
@@ -281,9 +282,9 @@ impl Process {
             return None;
         }
         let now_ns = self.page.now_ns.load(Relaxed);
-        effort.add(Look { now_ns, runner: (runner, processor_time(runner)), calls });
+        effort.add(Look { now_ns, runner: (runner, processor_time(runner)), calls }, pace);
         if let Some(console) = &self.console {
-            if effort.asks() {
+            if effort.asks(pace) {
                 signal(runner, ASKS_FOR_PLACE);
             }
             // Ctrl-C cannot reach a process that never waits.
@@ -294,7 +295,7 @@ impl Process {
         if is_stuck || effort.worked > WORK_MAX {
             return Some(End::Hung(place_in_file(runner, life.place()).filter(|_| effort.has_asked())));
         }
-        if effort.asks() {
+        if effort.asks(pace) {
             signal(runner, ASKS_FOR_PLACE);
         }
         (effort.waited > WAIT_MAX).then_some(End::Strayed)

@@ -58,7 +58,7 @@ pub(crate) struct Observed {
 /// An engine of its own, whose runs nobody watches.
 #[doc(hidden)]
 pub struct Runs {
-    pub(super) engine: Engine<ProgramScenario>,
+    pub(crate) engine: Engine<ProgramScenario>,
     pub(super) hosts: Vec<HostSpec>,
     pub(super) test: Test,
     pub(super) examined: Examined,

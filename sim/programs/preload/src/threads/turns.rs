@@ -137,7 +137,6 @@ pub(crate) fn has_company() -> bool {
 
 /// A thread can get no further before another has run. Unless `is_new`, it has changed nothing since it last said so.
 pub(crate) fn spin(me: usize, is_new: bool) {
-    life().has_spun.set(true);
     if is_new {
         has_run();
     }
@@ -156,7 +155,7 @@ fn suspend(me: usize, state: State, due_ns: Option<u64>) {
 
 /// The running thread may have changed what others spin on.
 pub(super) fn has_run() {
-    if life().has_spun.get() {
+    if life().has_spun() {
         ready_all(|state| state == State::Spins);
         life().spread(news::MEMORY, Some(own()));
     }
