@@ -80,6 +80,8 @@ pub(super) struct Step {
     pub(super) status: u16,
     /// Whether its answer in the replay has found something.
     pub(super) has_content: bool,
+    /// Whether its response in the recording has a body.
+    pub(super) has_body: bool,
     /// Why it is not tried, although it has changed something in the recording.
     pub(super) unrepeatable: Option<String>,
     /// The texts in its fields, and the segments of its path that are not those of its route.
@@ -105,6 +107,7 @@ impl Step {
             is_refused,
             recorded: status,
             status,
+            has_body: !answer.body.is_empty(),
             names,
             written: context.written(),
             resized: context.client.as_ref().map(|client| client.resized.clone()).unwrap_or_default(),

@@ -47,7 +47,7 @@ impl Learned {
     fn shows_form_again(&self, step: &Step) -> bool {
         let mut redirected = self.steps.iter().filter(|it| matches!(it.status, 302 | 303) && it.route == step.route);
         step.status == 200
-            && step.has_content
+            && step.has_body
             && step.route.starts_with("POST ")
             && redirected.any(|other| {
                 let [own, others] = [step, other].map(|it| it.footprint.writes());

@@ -75,8 +75,8 @@ fn learned(lines: &[impl AsRef<str>]) -> Learned {
         footprints.push(footprint(parts[2]));
     }
     let mut learned = Learned::as_recorded(&exchanges, &[]).expect("no read is named");
-    for ((step, footprint), exchange) in learned.steps.iter_mut().zip(footprints).zip(&exchanges) {
-        (step.footprint, step.has_content) = (footprint, !exchange.answer.body.is_empty());
+    for (step, footprint) in learned.steps.iter_mut().zip(footprints) {
+        step.footprint = footprint;
     }
     learned.choose_targets(&[]);
     learned
