@@ -6,6 +6,7 @@ usage: python3 table.py [--seeds N] [FILE…], with `dacapo` and the drivers of 
 import argparse
 import json
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -30,13 +31,15 @@ ROWS = {
     "sqlite-wal-reset.yaml": "set",
 }
 CONTROL = {"CONTROL": "1", "FAULT": "crash-loop", "MISHAP": "pause", "SQLITE": "3.53.0"}
+# The control of these is an edit: the source file, a text in it, and what replaces that.
+EDITS = {"web/compose.yaml,web/installed.yaml": ("web/bank_app.py", "order by name", "order by name for update")}
 # The others are found within 100.
 SEEDS = {"sqlite-wal-reset.yaml": 2000}
 
 
-def simulate(file: str, *flags: str, variables: dict[str, str] | None = None) -> tuple[dict[str, Any], float]:
+def simulate(file: str, *flags: str, root: Path = HERE, variables: dict[str, str] | None = None) -> tuple[dict[str, Any], float]:
     """The last line of each kind that a campaign prints, and its processor seconds."""
-    files = [f"--compose={HERE / name}" for name in file.split(",")]
+    files = [f"--compose={root / name}" for name in file.split(",")]
     before, command = os.times(), ["dacapo", "sim", "--json", *files, *flags]
     # A campaign would first try the bugs that an earlier one has saved.
     with tempfile.TemporaryDirectory() as bugs:
@@ -48,6 +51,18 @@ def simulate(file: str, *flags: str, variables: dict[str, str] | None = None) ->
     return lines, sum(os.times()[2:4]) - sum(before[2:4])
 
 
+def run_control(file: str, seeds: int) -> dict[str, Any]:
+    flags = ["--seeds", str(seeds), "--no-shrink", "--keep-going"]
+    if file not in EDITS:
+        return simulate(file, *flags, variables=CONTROL)[0]
+    source, wrong, right = EDITS[file]
+    # Simulated hosts do not see the system's temporary directory.
+    with tempfile.TemporaryDirectory(dir=HERE.parent) as copy:
+        shutil.copytree(HERE, copy, dirs_exist_ok=True)
+        Path(copy, source).write_text((HERE / source).read_text().replace(wrong, right))
+        return simulate(file, *flags, root=Path(copy))[0]
+
+
 def row(file: str, seeds: int) -> str:
     found, _ = simulate(file, "--seeds", str(SEEDS.get(file, 100)))
     failed = found["summary"]["failed"]
@@ -57,8 +72,7 @@ def row(file: str, seeds: int) -> str:
     if small["faults"] > FAULTS_MAX:
         raise RuntimeError(f"its smallest plan has {small['faults']} faults")
     _, seconds = simulate(file, "--seeds", str(failed[0]["seed"]), "--no-shrink", "--keep-going")
-    seeds = max(seeds, failed[0]["seed"])
-    control, _ = simulate(file, "--seeds", str(seeds), "--no-shrink", "--keep-going", variables=CONTROL)
+    control = run_control(file, max(seeds, failed[0]["seed"]))
     if not control["summary"]["passed"]:
         raise RuntimeError(f"its control does not pass: {control['summary']['failed']}")
     return f"| {file} | {failed[0]['seed']} | {seconds:.0f} | {small['operations']} | {small['faults']} |"

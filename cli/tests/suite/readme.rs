@@ -12,6 +12,7 @@ pub(crate) mod pages;
 mod picture;
 #[expect(dead_code, reason = "that it compiles is what is tested")]
 mod program;
+mod reader;
 #[cfg(target_os = "linux")]
 mod tickets;
 mod tutorial;
@@ -133,6 +134,11 @@ fn the_sources_that_are_shown_are_those_that_are_tested() {
         ("docs/TESTING.md", "test", "cli/tests/suite/readme/greeting.rs"),
         ("README.md", "compose file", "examples/known/web/compose.yaml"),
         ("README.md", "test", "examples/known/web/test_bank.py"),
+        ("docs/TUTORIAL.md", "file bank_app.py", "examples/known/web/bank_app.py"),
+        ("docs/TUTORIAL.md", "file schema.sql", "examples/known/web/schema.sql"),
+        ("docs/TUTORIAL.md", "file Dockerfile", "examples/known/web/Dockerfile"),
+        ("docs/TUTORIAL.md", "file compose.yaml", "examples/known/web/compose.yaml"),
+        ("docs/TUTORIAL.md", "file test_bank.py", "examples/known/web/test_bank.py"),
         ("README.md", "server", "examples/tickets/tickets.py"),
         ("README.md", "workload", "examples/tickets/workload.lua"),
         ("docs/PROGRAMS.md", "test", "examples/shop/tests/suite/simulated/mod.rs"),

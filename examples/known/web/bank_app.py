@@ -30,9 +30,8 @@ def accounts() -> dict[str, int]:
 def transfer() -> tuple[dict[str, str], int]:
     asked = request.get_json()
     source, target, amount = asked["from"], asked["to"], asked["amount"]
-    lock = " for update" if os.environ.get("LOCK_ROWS") else ""
     with transaction() as rows:
-        rows.execute("select name, balance from accounts where name in %s order by name" + lock, [(source, target)])
+        rows.execute("select name, balance from accounts where name in %s order by name", [(source, target)])
         balances = dict(rows.fetchall())
         if balances[source] < amount:
             return {"error": "too little money"}, 409

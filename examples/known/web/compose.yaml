@@ -4,8 +4,6 @@ services:
     ports: ["8000:8000"]
     environment:
       DATABASE_URL: postgresql://bank:secret@db/bank
-      LOCK_ROWS: ${CONTROL:-}
-      PYTHONDONTWRITEBYTECODE: 1
     depends_on:
       db: { condition: service_healthy }
   db:

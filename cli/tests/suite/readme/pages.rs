@@ -99,7 +99,7 @@ impl Command {
 }
 
 /// A line as a shell splits it, up to a comment, a pipe or the next command.
-fn words(line: &str) -> Vec<String> {
+pub(super) fn words(line: &str) -> Vec<String> {
     let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
     for character in line.chars() {
         match (quote, character) {

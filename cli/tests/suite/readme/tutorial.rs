@@ -1,9 +1,16 @@
 //! The commands of the tutorial on the bus, as they stand, but with free ports.
 
-use std::process::Command;
+use std::{
+    process::Command,
+    thread,
+    time::{Duration, Instant},
+};
 
-use super::pages::Page;
-use crate::support::{Running, Scratch, code, run, stdout};
+use super::{
+    pages::Page,
+    reader::{assert_shows, code_of, follow},
+};
+use crate::support::{Running, Scratch, code, run, stderr, stdout};
 
 fn curl(arguments: &[&str]) -> String {
     // A service answers with 503 until it has reached its bus.
@@ -15,39 +22,45 @@ fn curl(arguments: &[&str]) -> String {
     stdout(&output)
 }
 
+/// Reads until a timer has had its effect.
+fn await_response(url: &str, shown: &str) {
+    let began = Instant::now();
+    while curl(&[url]) != shown {
+        assert!(began.elapsed() < Duration::from_secs(60), "{url} never responds with {shown}");
+        thread::sleep(Duration::from_millis(250));
+    }
+}
+
 #[test]
-fn a_new_service_is_simulated_served_and_seen_in_the_viewer() {
+fn a_service_with_a_timer_is_simulated_fixed_served_and_seen_in_the_viewer() {
     if Command::new("curl").arg("--version").output().is_err() {
         return crate::support::skip("curl is not installed");
     }
     let scratch = Scratch::new("tutorial");
-    let (mut here, mut printed, mut servers) = (scratch.path().to_owned(), String::new(), Vec::new());
+    let mut servers = Vec::new();
     // Each address of the page, and the one that stands in for it.
     let mut addresses: Vec<(String, String)> = Vec::new();
-    for command in Page::of("docs/TUTORIAL-BUS.md").commands() {
-        let real = |word: &String| addresses.iter().fold(word.clone(), |word, (shown, real)| word.replace(shown, real));
-        let words: Vec<String> = command.words.iter().map(real).collect();
+    follow(&Page::of("docs/TUTORIAL-BUS.md"), scratch.path(), |words, shown| {
+        let real = |word: &str| addresses.iter().fold(word.to_owned(), |word, (shown, real)| word.replace(shown, real));
+        let words: Vec<String> = words.iter().copied().map(real).collect();
         match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-            ["cd", folder] => here.push(folder),
-            ["curl", arguments @ ..] => printed += &curl(arguments),
-            ["dacapo", arguments @ .., "--listen", shown] => {
-                let mut server = Running::start(&here, &[arguments, &["--listen", "127.0.0.1:0"]].concat());
+            ["curl", url] => await_response(url, shown),
+            ["curl", arguments @ ..] => assert_eq!(curl(arguments), shown),
+            ["dacapo", arguments @ .., "--listen", address] => {
+                let mut server = Running::start(scratch.path(), &[arguments, &["--listen", "127.0.0.1:0"]].concat());
                 let line = server.line();
                 let url = ["viewer", "http", "bus"].iter().find_map(|name| line[name].as_str()).expect("says where");
-                addresses.push((format!("http://{shown}"), url.trim_end_matches('/').to_owned()));
+                addresses.push((format!("http://{address}"), url.trim_end_matches('/').to_owned()));
                 servers.push(server);
             }
             ["dacapo", arguments @ ..] => {
-                let output = run(&here, arguments);
-                assert_eq!(code(&output), 0, "{words:?}: {output:?}");
-                printed += &stdout(&output);
+                let output = run(scratch.path(), arguments);
+                assert_eq!(code(&output), code_of(shown), "{words:?}: {output:?}");
+                assert_shows(shown, &(stdout(&output) + &stderr(&output)));
             }
             _ => panic!("{words:?} is not tried"),
         }
-    }
-    for text in ["every property held", r#"{"added":3}{"taken":2}"#, "shelf-a@2"] {
-        assert!(printed.contains(text), "{text} is missing in {printed}");
-    }
-    let page = curl(&[&format!("{}/key/shelf-a", addresses.last().expect("the viewer listens").1)]);
-    assert!(["Added", "Taken", "count"].iter().all(|text| page.contains(text)), "{page}");
+    });
+    let page = curl(&[&format!("{}/key/order-2", addresses.last().expect("the viewer listens").1)]);
+    assert!(["Placed", "PaymentDue", "expired"].iter().all(|text| page.contains(text)), "{page}");
 }
