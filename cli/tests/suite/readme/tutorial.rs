@@ -23,6 +23,7 @@ fn curl(arguments: &[&str]) -> String {
 }
 
 /// Reads until a timer has had its effect.
+#[expect(clippy::disallowed_methods, reason = "a real bus fires its timers by the real clock")]
 fn await_response(url: &str, shown: &str) {
     let began = Instant::now();
     while curl(&[url]) != shown {
