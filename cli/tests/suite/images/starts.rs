@@ -20,7 +20,7 @@ fn only_a_service_whose_second_start_has_an_effect_has_its_first_in_each_run() {
     for is_cached in [false, true] {
         let run = trace(&project, "");
         assert_prints(&run, 0, &["seeds-0 has row.", "front-0 makes", "counts-0 is at 1", "asked-0 has row row."]);
-        assert_prints(&run, 0, &["a second start of seeds adds to /rows", "a second start of fails does not come up"]);
+        assert_prints(&run, 0, &["a second start of seeds changes /rows", "a second start of fails does not come up"]);
         assert!(!run.1.contains("db-0 makes") && run.1.contains("preparing") != is_cached, "{}", run.1);
     }
 }
