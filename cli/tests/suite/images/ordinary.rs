@@ -40,7 +40,7 @@ volumes: {{ site: {{ driver_opts: {{ type: none, o: bind, device: ./site }} }} }
     project.trial.write("ask", ask);
     project.trial.write(
         "w.lua",
-        "bus:workload(function() return { { at = 1.5, service = 'customer', path = '/version' } } end)
+        "bus:workload(function() return { { at = 1.5, service = 'customer', method = 'GET', path = '/version' } } end)
          bus:invariant('unanswered', function(seen) return seen.type ~= 'answer' or seen.service ~= 'customer' end)",
     );
     shell(&project, "mkdir site; echo bound > site/page");
@@ -120,5 +120,5 @@ fn partitions_of_two_checkouts_merge_although_their_paths_differ() {
         "$0" sim -n 2 --compose "$PWD/compose.yaml" --profile calm --lasting 2s --partition $n/2 --report ../parts || true; cd ..; done"#;
     shell(&project, script);
     let (_, merged) = project.run("bugs merge parts");
-    assert!(merged.contains("2 of 2 finished") && merged.contains("2 seeds"), "{merged}");
+    assert!(merged.contains("2 of 2 finished") && merged.contains("seeds 2 in"), "{merged}");
 }
