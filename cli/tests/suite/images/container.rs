@@ -54,7 +54,8 @@ is 'sh -c "kill \$\$"; echo $?' 143"#;
 fn a_restart_does_not_wait_for_a_process_1_that_ignores_it() {
     let Some(project) = project("stop", "", "mkdir /began || echo begins again") else { return };
     let workload =
-        "bus:workload(function() return {} end) bus:faults({ { at = 0.5, lasting = 0.1, restart = 'app-0' } })";
+        "bus:workload(function() return { { at = 1, service = 'db', method = 'GET', path = '/version' } } end)
+         bus:faults({ { at = 0.5, lasting = 0.1, restart = 'app-0' } })";
     project.trial.write("restart.lua", workload);
     assert_prints(&trace(&project, "--workload restart.lua"), 0, &["died of signal 15", "begins again"]);
 }
@@ -80,7 +81,7 @@ is 'netstat -ltn' 'State tcp 0 0 127.0.0.1:81 0.0.0.0:* LISTEN tcp 0 0 :::82 :::
 is 'netstat -tn' ':80 ESTABLISHED'
 is 'grep -c "0100007F:0051 00000000:0000 0A" /proc/1/net/tcp' 1
 kill $first; sleep 0.1; is 'grep -c :0051 /proc/net/tcp' 0
-is 'cd /proc/net; echo *' 'dev route tcp tcp6 udp udp6'"#;
+is 'cd /proc/net; echo *' 'dev if_inet6 route tcp tcp6 udp udp6'"#;
     assert_passes("sockets", "", SCRIPT);
 }
 
@@ -98,6 +99,7 @@ is 'grep -cF " /a\040b ext4 ro" /proc/mounts' 1"#;
 fn the_control_group_shows_the_limits_of_the_compose_file() {
     const SCRIPT: &str = "cd /sys/fs/cgroup; echo limits $(cat memory.max cpu.max pids.max)
 is 'stat -fc %t .; stat -c %a:%u:%d . cpu.max; ls ..; echo pids.*' '63677270 555:0:25 444:0:25 cgroup pids.current pids.max'
+is 'stat -Lc %i:%d /dev/stdin < cpu.max' $(stat -c %i:%d cpu.max)
 is 'echo 1 > memory.max' 'Read-only file system'";
     for (keys, words) in [
         (

@@ -111,6 +111,7 @@ pub mod names;
 pub mod observed;
 #[cfg(target_os = "linux")]
 pub mod orders;
+#[cfg(target_os = "linux")]
 pub mod output;
 #[cfg(target_os = "linux")]
 mod passwd;

@@ -56,7 +56,7 @@ fn tell_of_open(fd: i32, layer: Layer, status: &mut Status) {
         (Layer::Own, Some(_)) => {}
         (Layer::Image, _) if !mounts::has_image_in_volume() => status.device = DEVICE,
         (Layer::Kernel, _) if terminal::is_open_as(fd) => terminal::describe(status),
-        (Layer::Kernel, _) if !status.is(abi::S_IFDIR) => {}
+        (Layer::Kernel, _) if !status.is(abi::S_IFDIR) && status.mode() != provided::REGULAR => {}
         // SAFETY: the work follows no pointer of the program.
         _ => _ = unsafe { with_room(|| ask_for_path(fd, status)) },
     }
@@ -70,6 +70,11 @@ fn ask_for_path(fd: i32, status: &mut Status) {
         _ => paths::path_of(fd, &mut text),
     };
     let length = translation::to_name_of(fd, &mut text, length.max(0) as usize);
-    // The calling process has the number 0 there.
-    tell_of_path(if text[..length] == *b"/proc/0/net" { b"/proc/net" } else { &text[..length] }, status);
+    let path = &text[..length];
+    match path.strip_prefix(b"/memfd:").and_then(|rest| rest.strip_suffix(b" (deleted)")) {
+        Some(name) => provided::describe(name, status),
+        // The calling process has the number 0 there.
+        None if path == b"/proc/0/net" => provided::describe(b"/proc/net", status),
+        None => tell_of_path(path, status),
+    }
 }

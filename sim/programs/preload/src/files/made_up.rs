@@ -1,6 +1,7 @@
 //! Files whose content is the run's, whatever the real machine has: random numbers, and what says how large it is.
 
 use core::{
+    ffi::CStr,
     fmt::{self, Write as _},
     sync::atomic::Ordering::Relaxed,
 };
@@ -235,9 +236,14 @@ fn uptime(fd: i32) {
 }
 
 /// A new file with what `write` writes to it.
-pub(super) fn with(write: impl FnOnce(i32)) -> isize {
-    // SAFETY: the only pointer of `memfd_create` is the name, a C string literal. The flag 1 is `MFD_CLOEXEC`.
-    let fd = unsafe { raw::call(nr::MEMFD_CREATE, [c"made up".as_ptr() as usize, 1, 0, 0, 0, 0]) };
+fn with(write: impl FnOnce(i32)) -> isize {
+    named(c"made up", write)
+}
+
+/// Makes such a file under a name, which the kernel shows in its path.
+pub(super) fn named(name: &CStr, write: impl FnOnce(i32)) -> isize {
+    // SAFETY: the only pointer of `memfd_create` is the name, a borrowed C string. The flag 1 is `MFD_CLOEXEC`.
+    let fd = unsafe { raw::call(nr::MEMFD_CREATE, [name.as_ptr() as usize, 1, 0, 0, 0, 0]) };
     if fd >= 0 {
         write(fd as i32);
         system::seek(fd as i32, 0, 0);

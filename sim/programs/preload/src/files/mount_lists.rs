@@ -40,7 +40,7 @@ impl Entry {
         if options.is_in_memory {
             Self::whole(target, TMPFS_DEVICE, "tmpfs", access)
         } else if target.is_empty() {
-            Self { source: "/dev/root", ..Self::whole(b"/", DEVICE, "ext4", access) }
+            Self { source: "/dev/sda1", ..Self::whole(b"/", DEVICE, "ext4", access) }
         } else {
             Self { target, root: mount.source(), device: VOLUME_DEVICE, source: "/dev/sdb1", kind: "ext4", access }
         }

@@ -340,7 +340,7 @@ pub fn named(place: &Place, file: u32, mode: u32, flags: u64) {
 fn open_system(place: &Place, flags: i32, mode: u32, writes: bool) -> Result<isize, i32> {
     let path = place.name();
     if let Some(file) = provided::File::at(path) {
-        return file.open(flags);
+        return file.open(path, flags);
     }
     if processes::own_descriptor(path).is_some_and(terminal::is_open_as) {
         return terminal::open(flags);

@@ -10,10 +10,10 @@ use super::{
         Content::{self, Text, Written},
     },
     mount_lists,
-    paths::is_in,
+    paths::{is_in, link_of},
     processes,
-    system::{Status, done, last_name},
-    translation::folder_of,
+    system::{self, Status, done, last_name},
+    translation::{KernelPath, folder_of},
 };
 use crate::{
     abi::{self, AF_INET, AF_INET6, SOCK_DGRAM, SOCK_STREAM, errno},
@@ -26,6 +26,9 @@ use crate::{
 /// A regular file without a size, which every Linux has.
 pub(super) const STAND_IN: &[u8] = b"/proc/version";
 
+/// The type and the permissions of all but the terminal.
+pub(super) const REGULAR: u32 = abi::S_IFREG | 0o444;
+
 const OF_PROC: &[(&str, Content)] = &[("cgroups", Text(cgroup::CONTROLLERS))];
 
 const OF_PROCESS: &[(&str, Content)] = &[
@@ -36,6 +39,8 @@ const OF_PROCESS: &[(&str, Content)] = &[
 
 const OF_NETWORK: &[(&str, Content)] = &[
     ("dev", Text(TRAFFIC)),
+    // With any address here, Java would take IPv6 for usable between hosts.
+    ("if_inet6", Text("")),
     ("route", Written(routes::write)),
     ("tcp", Written(|fd| listing::write(fd, AF_INET, SOCK_STREAM))),
     ("tcp6", Written(|fd| listing::write(fd, AF_INET6, SOCK_STREAM))),
@@ -65,12 +70,17 @@ impl File {
         files_in(folder_of(path)).find(|(name, _)| *name == wanted).map(|(_, file)| file)
     }
 
-    pub(super) fn open(self, flags: i32) -> Result<isize, i32> {
+    pub(super) fn open(self, path: &[u8], flags: i32) -> Result<isize, i32> {
         match self {
             _ if flags & abi::O_DIRECTORY != 0 => Err(errno::ENOTDIR),
             Self::Terminal => terminal::open(flags),
             Self::Regular(_) if flags & (abi::O_WRONLY | abi::O_RDWR) != 0 => Err(errno::EROFS),
-            Self::Regular(content) => done(made_up::with(|fd| content.write(fd))),
+            Self::Regular(content) => {
+                // `fstat` recognises it by its mode, and finds its path in its name.
+                let fd = done(made_up::named(&KernelPath::of(&[path]), |fd| content.write(fd)))?;
+                system::set_mode(link_of(fd as i32).as_text(), REGULAR);
+                Ok(fd)
+            }
         }
     }
 
@@ -82,7 +92,7 @@ impl File {
 
     pub(super) const fn mode(self) -> u32 {
         match self {
-            Self::Regular(_) => abi::S_IFREG | 0o444,
+            Self::Regular(_) => REGULAR,
             Self::Terminal => terminal::MODE,
         }
     }
@@ -125,6 +135,7 @@ pub(super) fn describe(path: &[u8], status: &mut Status) {
     status.number = name.iter().fold(0, |hash, byte| threads::mix(hash ^ u64::from(*byte))) >> 33;
     (status.device, status.size, status.blocks, status.block) = (mount_lists::device_at(path), 0, 0, 1_024);
     status.set_owner([0; 2]);
+    status.set_links(1);
 }
 
 fn is_of_network(folder: &[u8]) -> bool {
