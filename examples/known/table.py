@@ -6,6 +6,7 @@ usage: python3 table.py [--seeds N] [FILE…], with `dacapo` and the drivers of 
 import argparse
 import json
 import os
+import py_compile
 import shutil
 import subprocess
 import sys
@@ -60,6 +61,8 @@ def run_control(file: str, seeds: int) -> dict[str, Any]:
     with tempfile.TemporaryDirectory(dir=HERE.parent) as copy:
         shutil.copytree(HERE, copy, dirs_exist_ok=True)
         Path(copy, source).write_text((HERE / source).read_text().replace(wrong, right))
+        # Otherwise each run would write the bytecode, and a power cut could tear it.
+        py_compile.compile(f"{copy}/{source}", doraise=True)
         return simulate(file, *flags, root=Path(copy))[0]
 
 
