@@ -68,7 +68,7 @@ services:
     scale: 2
   db:
     command: sleep 9
-    healthcheck: { test: "test -e /a" }
+    healthcheck: { test: "test -e /a", interval: 5s }
 "#;
 
 const LONG: &str = r#"
