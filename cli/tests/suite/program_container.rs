@@ -11,9 +11,9 @@ use crate::{
     support::{stderr, stdout},
 };
 
-/// No `personality`, a small `/dev/shm` with `noexec`, and a user that has no name and no home.
+/// Its filter, a small `/dev/shm` with `noexec`, and a user that has no name and no home.
 const DOCKER: &str = "mount -t tmpfs -o size=64m,noexec shm /dev/shm &&
-    HOME=/proc exec unshare --map-user=54321 --map-group=54321 ./no_personality \"$@\"";
+    HOME=/proc exec unshare --map-user=54321 --map-group=54321 ./confined \"$@\"";
 
 const NO_ROOM: &str = "mount -t tmpfs -o size=4m shm /dev/shm && mount --bind /dev/shm /var/tmp &&
     TMPDIR=/var/tmp exec \"$@\"";
@@ -23,7 +23,7 @@ const NO_EXECUTION: &str = "mount -t tmpfs -o noexec shm /dev/shm && mount --bin
 
 fn inside(test: &str, container: &'static str) -> Trial {
     let mut trial = Trial::of(test);
-    trial.compile("cc", "no_personality", include_str!("programs/no_personality.c")).expect("needs cc");
+    trial.compile("cc", "confined", include_str!("programs/confined.c")).expect("needs cc");
     trial.wrapper = vec!["unshare", "-rm", "sh", "-c", container, "sh"];
     trial
 }
@@ -83,7 +83,7 @@ fn a_function_of_a_test_has_the_same_stack_and_heap_without_personality() {
     for others in [":", "mkdir dacapo-disks-30-0 dacapo-disks-27000-0; export TMPDIR=/dev/shm/dacapo-disks-30-0"] {
         let machine = format!("mount -t tmpfs shm /dev/shm; cd /dev/shm; {others}; exec \"$@\"");
         let mut again = Command::new("unshare");
-        again.args(["-rm", "sh", "-ec", &machine, "sh"]).arg(trial.scratch.join("no_personality"));
+        again.args(["-rm", "sh", "-ec", &machine, "sh"]).arg(trial.scratch.join("confined"));
         again.arg(std::env::current_exe().expect("is known")).args(["--exact", NAME]);
         let output = again.env("ADDRESSES_OUTSIDE", addresses).output().expect("starts");
         assert!(stdout(&output).contains("1 passed"), "{}{}", stdout(&output), stderr(&output));
@@ -145,4 +145,25 @@ int main(int count, char **arguments) {
     is_told(trial.simulated("cksum /large"));
     assert_eq!(said(&trial.simulated("true")), ["is over"], "what is not opened takes no room");
     is_told(inside("noexec", NO_EXECUTION).simulated("cp /usr/bin/id /id; /id"));
+}
+
+#[test]
+fn trials_branch_from_snapshots_in_a_container() {
+    let Some(python) = crate::programs::python() else { return };
+    let trial = inside("branches", DOCKER);
+    trial.write("club.py", include_str!("programs/club.py"));
+    trial.write("compose.yaml", &format!("services: {{ app: {{ command: {python} -S club.py }} }}"));
+    trial.write(
+        "test.sh",
+        r#"set -e; ask() { curl -fsSL --compressed -b /jar -c /jar "$@"; }
+        ask app/login --data-urlencode "csrf=$(ask app/login | cut -d'"' -f6)" -d password=open-sesame
+        ask app/votes -d ''; ask app/club"#,
+    );
+    let mut command = Command::new(trial.wrapper[0]);
+    command.args(&trial.wrapper[1..]).arg(env!("CARGO_BIN_EXE_dacapo")).current_dir(trial.scratch.path());
+    command.args(["sim", "--test", "sh test.sh", "--test-read", "POST /login", "--seeds", "1", "--verify"]);
+    let output = command.output().expect("starts");
+    let text = stdout(&output) + &stderr(&output);
+    assert!(text.contains("runs from snapshots") && !text.contains("could not use a snapshot"), "{text}");
+    assert!(text.contains("votes is 1, but 2"), "{text}");
 }
