@@ -1,4 +1,6 @@
 //! The first tutorial, on its way without a container tool. `tools/nightly images` runs the same bank in its images.
+//!
+//! Only the first trial runs, before and after the fix. With `DACAPO_THOROUGH`, each command runs as it is printed.
 
 use std::{fs, path::Path};
 
@@ -20,6 +22,7 @@ fn an_update_is_lost_until_the_rows_are_locked() {
             _ if !is_installed => return,
             ["dacapo", "sim", .., "--strict"] if !runs_all_trials => return,
             ["dacapo", "sim", ..] if !runs_all_trials => first_trial_as_in_ci(scratch.path(), &words[1..]),
+            ["dacapo", "bugs", "rerun"] if !runs_all_trials => return assert_first_trial_passes(scratch.path()),
             ["dacapo", arguments @ ..] => with_drivers(scratch.path(), arguments, &[]),
             _ => panic!("{words:?} is not tried"),
         };
@@ -29,6 +32,11 @@ fn an_update_is_lost_until_the_rows_are_locked() {
             assert_shows(shown, &printed);
         }
     });
+}
+
+fn assert_first_trial_passes(directory: &Path) {
+    let passed = with_drivers(directory, &["sim", "--test", "pytest", "--seed", "1"], &[]).expect("it is installed");
+    assert_prints(&passed, 0, &["POST /transfers 1 0 none"]);
 }
 
 /// One run stands for the tutorial's first campaign, for its step in CI, and for the README's command.

@@ -51,7 +51,8 @@ pub(super) fn code_of(shown: &str) -> i32 {
 /// Asserts that what is shown was printed, in that order. `…` stands for any text. Spacing, numbers and ids may differ.
 #[track_caller]
 pub(super) fn assert_shows(shown: &str, printed: &str) {
-    assert_eq!(first_missing(shown, printed), None, "{printed}");
+    let printed = printed.replace(env!("CARGO_BIN_EXE_dacapo"), "dacapo");
+    assert_eq!(first_missing(shown, &printed), None, "{printed}");
 }
 
 fn first_missing<'a>(shown: &'a str, printed: &str) -> Option<&'a str> {

@@ -1,16 +1,12 @@
 //! The commands of the tutorial on the bus, as they stand, but with free ports.
 
-use std::{
-    process::Command,
-    thread,
-    time::{Duration, Instant},
-};
+use std::process::Command;
 
 use super::{
     pages::Page,
     reader::{assert_shows, code_of, follow},
 };
-use crate::support::{Running, Scratch, code, run, stderr, stdout};
+use crate::support::{Running, Scratch, code, postgres::until, run, stderr, stdout};
 
 fn curl(arguments: &[&str]) -> String {
     // A service answers with 503 until it has reached its bus.
@@ -20,16 +16,6 @@ fn curl(arguments: &[&str]) -> String {
     let output = output.expect("starts");
     assert_eq!(code(&output), 0, "{arguments:?}: {output:?}");
     stdout(&output)
-}
-
-/// Reads until a timer has had its effect.
-#[expect(clippy::disallowed_methods, reason = "a real bus fires its timers by the real clock")]
-fn await_response(url: &str, shown: &str) {
-    let began = Instant::now();
-    while curl(&[url]) != shown {
-        assert!(began.elapsed() < Duration::from_secs(60), "{url} never responds with {shown}");
-        thread::sleep(Duration::from_millis(250));
-    }
 }
 
 #[test]
@@ -45,7 +31,8 @@ fn a_service_with_a_timer_is_simulated_fixed_served_and_seen_in_the_viewer() {
         let real = |word: &str| addresses.iter().fold(word.to_owned(), |word, (shown, real)| word.replace(shown, real));
         let words: Vec<String> = words.iter().copied().map(real).collect();
         match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-            ["curl", url] => await_response(url, shown),
+            // The reader waits for the timer.
+            ["curl", url] => until(shown, || curl(&[url]) == shown),
             ["curl", arguments @ ..] => assert_eq!(curl(arguments), shown),
             ["dacapo", arguments @ .., "--listen", address] => {
                 let mut server = Running::start(scratch.path(), &[arguments, &["--listen", "127.0.0.1:0"]].concat());
