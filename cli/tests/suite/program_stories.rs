@@ -94,7 +94,7 @@ fn a_race_in_bookkeeping_is_not_blamed_for_a_repeated_call() {
     let Some(trial) = system("bookkeeping", PROVIDER) else { return };
     let found = sim(&trial, "refused,limited", "-n 1");
     assert_prints(&found, 1, &["inserts into owners"]);
-    assert!(!found.1.contains("inserts into attempts"), "{}", found.1);
+    assert!(!found.1.contains("updates attempts"), "{}", found.1);
 }
 
 #[test]

@@ -14,7 +14,7 @@ create table if not exists stock as select 1 as seats, 0 as likes;
 create table if not exists users (name);
 create table if not exists stars (name unique);
 create table if not exists owners (name);
-create table if not exists attempts (path);
+create table if not exists attempts as select 0 as used;
 """
 
 
@@ -70,10 +70,10 @@ def handle(path: str) -> int:
             call(f"Idempotency-Key: {os.urandom(4).hex()}\r\n" if path.endswith("key") else "")
             sql("update stock set seats = 0")
         case "/refused":
-            sql("insert into attempts values ('refused')")
+            sql("update attempts set used = used + 1")
             return 429
         case "/limited" if not sql("select 1 from owners"):
-            sql("insert into attempts values ('limited')")
+            sql("update attempts set used = used + 1")
             call()
             sql(f"replace into owners (rowid, name) values (1, '{os.urandom(8).hex()}')")
         case "/visit":
