@@ -94,7 +94,10 @@ impl Run<'_> {
             started.push(program);
         }
         let spoiled = self.await_first_starts()?;
-        if alone(hosts).is_some_and(|n| !self.has_started_by_itself(n)) {
+        // These ends are judged by real time, so no later campaign may build on them.
+        let has_stalled =
+            spoiled.is_some() && self.preparing.ends.values().any(|end| matches!(end, End::Hung(_) | End::Strayed));
+        if !has_stalled && alone(hosts).is_some_and(|n| !self.has_started_by_itself(n)) {
             // A result without a disk says so. The preparation of the whole system tells of what is wrong.
             return self.preparing.inputs.save(result).map(|()| Ending::Done);
         }
