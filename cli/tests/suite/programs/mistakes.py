@@ -15,6 +15,8 @@ create table if not exists users (name);
 create table if not exists stars (name unique);
 create table if not exists owners (name);
 create table if not exists attempts as select 0 as used;
+create table if not exists members (id integer primary key, email);
+create table if not exists badges (member references members (id), colour);
 """
 
 
@@ -69,6 +71,9 @@ def handle(path: str) -> int:
         case "/pay" | "/pay-with-key" if sql("select 1 from stock where seats > 0"):
             call(f"Idempotency-Key: {os.urandom(4).hex()}\r\n" if path.endswith("key") else "")
             sql("update stock set seats = 0")
+        case "/join" if not sql("select 1 from members"):
+            sql("insert into members (email) values ('ann')")
+            sql("insert into badges select max(id), 'green' from members")
         case "/refused":
             sql("update attempts set used = used + 1")
             return 429

@@ -11,7 +11,7 @@ use dacapo_properties::Violation;
 
 use super::{
     compare::{Difference, Origin},
-    evidence::Hit,
+    evidence::{Hit, Role},
     judge::{Finding, Kind, Severity, Verdict},
     script::{Heard, Part, Played, Way},
     strikes,
@@ -56,7 +56,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) ->
     };
     let (mut summary, mut difference) = (Vec::new(), Vec::new());
     let mut operations: Vec<u64> = tried.iter().map(|heard| heard.operation).collect();
-    for Told { condition, differences } in first_differences(trial, finding) {
+    for Told { condition, differences } in first_differences(trial, run, finding) {
         let is_retried = run.of(Part::Retry).next().is_some();
         let sentence = |it: &Difference| format!("{}{} {condition}", when(it, is_retried), it.sentence(&trial.secrets));
         summary.extend((summary.len() < 2).then(|| sentence(differences[0])));
@@ -188,14 +188,14 @@ fn done_to_one(plan: &Plan, trial: &Trial, run: &Played) -> Done {
 }
 
 /// Of each calm run: a difference in responses, one in rows and one in calls, and then more of the first part that differs.
-fn first_differences<'a>(trial: &Trial, finding: &'a Finding) -> Vec<Told<'a>> {
+fn first_differences<'a>(trial: &Trial, run: &Played, finding: &'a Finding) -> Vec<Told<'a>> {
     let mut told: Vec<Told<'_>> = Vec::new();
     for mismatch in &finding.mismatches {
         let (all, mut differences) = (&mismatch.differences, Vec::<&Difference>::new());
         for difference in all {
             let kind = std::mem::discriminant(&difference.origin);
             if differences.iter().all(|other| std::mem::discriminant(&other.origin) != kind) {
-                differences.push(difference);
+                differences.push(original_duplicate(run, difference, all).unwrap_or(difference));
             }
         }
         // Acceptances may quote the difference of a response.
@@ -214,6 +214,18 @@ fn first_differences<'a>(trial: &Trial, finding: &'a Finding) -> Vec<Told<'a>> {
         only.condition = "in any calm run";
     }
     told
+}
+
+/// A row that is made twice brings those along that refer to it, so the table with the fewest references says most.
+/// None unless `first` is a duplicate.
+fn original_duplicate<'a>(run: &Played, first: &Difference, all: &'a [Difference]) -> Option<&'a Difference> {
+    first.table_with_duplicate()?;
+    let references = |difference: &Difference| {
+        let name = difference.table_with_duplicate()?;
+        let table = run.readings.iter().flat_map(|reading| &reading.tables).find(|table| table.name == name)?;
+        Some(table.columns.iter().filter(|column| matches!(column.role, Role::Reference { .. })).count())
+    };
+    all.iter().filter(|it| it.part == first.part && references(it).is_some()).min_by_key(|it| references(it))
 }
 
 /// What is wrong, for the verdicts that rest on no difference.

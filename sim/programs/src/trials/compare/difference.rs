@@ -125,6 +125,14 @@ impl Difference {
         differing
     }
 
+    /// Its table, if the trial has a row of it twice.
+    pub(in crate::trials) fn table_with_duplicate(&self) -> Option<&str> {
+        match (&self.origin, &self.change) {
+            (Origin::Table { name, .. }, Change::Duplicates { .. }) => Some(name),
+            _ => None,
+        }
+    }
+
     /// Whether the trial lacks a value, an item, a row or a call that the calm run has.
     pub(in crate::trials) const fn is_loss(&self) -> bool {
         match &self.change {
