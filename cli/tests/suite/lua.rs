@@ -229,6 +229,11 @@ fn a_newcomer_finds_the_first_bug() {
     fs::rename(shop.join("my services"), shop.join("services")).expect("can be renamed");
 
     // What was found is told, also where nothing can be saved.
+    let seed = bug["plan"]["seed"].to_string();
+    let simulated = [&simulated[..], &["--seed", &seed]].concat();
+    let run = |directory: &Path, arguments: &[&str]| {
+        crate::support::dacapo(directory).args(arguments).env("DACAPO_NO_ATTRIBUTION", "1").output().expect("starts")
+    };
     fs::write(shop.join("taken"), "a file").expect("can be written");
     let unsaved = run(&shop, &[&simulated[..], &["--bugs", "taken/bugs"]].concat());
     assert_eq!(code(&unsaved), 1, "{unsaved:?}");

@@ -251,7 +251,7 @@ const SMALL: &[(Bug, u64, u64)] = &[
 #[test]
 fn failures_are_shrunk_to_a_handful_of_items_and_kept_once() {
     let Some(scratch) = scratch("planted-shrunk") else { return };
-    for (bug, operations_max, faults_max) in SMALL {
+    for (bug, operations_max, faults_max) in SMALL.iter().step_by(dacapo_testkit::repeats(2, 1)) {
         let name = bug.name();
         let found = |extra: &[&str]| {
             let arguments = ["sim", "-j1", "-n", "100", "--engine", "event", "--bug", name, "--json"];
