@@ -3,6 +3,8 @@
 //! Such a store gives all files one mode and a new time, drops empty folders, and drops a link or puts a copy in its place. So a
 //! report notes all that, and a replay restores it. Restoring never follows a link, never leaves the copy, and removes nothing
 //! that somebody has edited. Hidden files that a store has dropped stay lost, since it does that to keep secrets back.
+//!
+//! A link may lead anywhere, since it means a path in a container. So none is made where Dacapo itself writes.
 
 use std::{
     collections::BTreeMap,
@@ -67,7 +69,7 @@ impl Layout {
         }
         let top = directory.canonicalize()?;
         for (path, target) in &self.links {
-            let Some(link) = inside(directory, path).filter(|link| !link.exists()) else { continue };
+            let Some(link) = place_of_link(directory, path).filter(|link| !link.exists()) else { continue };
             if link.with_file_name(target).canonicalize().is_ok_and(|end| end.starts_with(&top)) {
                 symlink(target, link)?;
             }
@@ -106,7 +108,7 @@ impl Layout {
     }
 
     fn restore_link(&self, directory: &Path, path: &str, target: &str) -> io::Result<()> {
-        let Some(link) = inside(directory, path) else { return Ok(()) };
+        let Some(link) = place_of_link(directory, path) else { return Ok(()) };
         if link.exists() {
             let (own, end) = (link.canonicalize()?, link.with_file_name(target).canonicalize());
             if !end.is_ok_and(|end| !end.starts_with(own)) || !self.is_unedited(&link)? {
@@ -141,6 +143,16 @@ fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
         return Ok(());
     }
     fs::set_permissions(path, Permissions::from_mode(mode & MODE_BITS))
+}
+
+/// Where a copy has a link; none if that is the copy itself, or if a replay would save its results through it.
+fn place_of_link(directory: &Path, path: &str) -> Option<PathBuf> {
+    Path::new(path).file_name()?;
+    // Some file systems ignore the case of names.
+    if path.split('/').any(|name| name.eq_ignore_ascii_case(".dacapo")) {
+        return None;
+    }
+    inside(directory, path)
 }
 
 /// Where a copy has a path; none if that leads out of it, is a link, or leads through one.
@@ -178,6 +190,17 @@ mod tests {
             (found.permissions().mode() & 0o7777, found.modified().unwrap() == then, link.is_symlink())
         };
         assert_eq!(["same", "edited"].map(state), [(0o750, true, true), (0o750, false, false)]);
+    }
+
+    #[test]
+    fn no_link_leads_the_results_of_a_replay_elsewhere() {
+        let folder = Scratch::new("layout-results");
+        fs::create_dir(folder.join("copy")).unwrap();
+        for path in [".dacapo", "./.dacapo/seeds.jsonl", ".Dacapo/runs", "."] {
+            let layout = Layout { links: [(path.to_owned(), "..".to_owned())].into(), ..Layout::default() };
+            layout.restore(&folder.join("copy")).unwrap();
+            assert_eq!(folder.join("copy").read_dir().unwrap().count(), 0, "{path}");
+        }
     }
 
     #[test]

@@ -1,6 +1,11 @@
 //! The folder `repeat` of a report, which can be taken to another machine; and what a replay there may lack.
 
-use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Write as _,
+    fs,
+    path::Path,
+};
 
 use anyhow::Context as _;
 use dacapo_core::readable::readable;
@@ -100,12 +105,12 @@ pub(super) fn write(directory: &Path, found: &[Found<'_>], info: &CampaignInfo<'
             manifest.violations.insert(file, (bug.property.clone(), bug.message.clone()));
         }
     }
-    let images = info.subject.images().into_values().map(|pin| pin.name);
+    let images: BTreeSet<String> = info.subject.images().into_values().map(|pin| pin.name).collect();
     let set = manifest.inputs.variables.iter().filter(|(_, digest)| digest.is_some());
     for (what, names) in [
         ("Needed at the same path", copy.needed.iter().map(|file| inputs::name(file)).collect::<Vec<_>>()),
         ("Needed as installed programs", manifest.inputs.executables.keys().cloned().collect()),
-        ("Needed as images, which --report-images puts here", images.collect()),
+        ("Needed as images, which --report-images puts here", Vec::from_iter(images)),
         ("Needed as variables, with the values that they had", set.map(|(name, _)| name.clone()).collect()),
         ("Not copied, and perhaps needed", manifest.left.clone()),
     ] {
