@@ -113,12 +113,14 @@ impl RunArguments {
 
     /// The subject of a seed: that of the flags, the one that is `named`, that of the current folder, or the example.
     pub(crate) fn subject(&self, terminal: &Terminal, named: Option<&str>) -> anyhow::Result<Subject> {
+        const NO_SERVICES: &str = "--test needs services to ask, and no compose file is in this directory or above it; \
+                                   add --compose FILE or --program NAME=COMMAND";
         let subject = match (self.own_subject()?, named) {
             (Some(own), _) => own,
             (None, Some(name)) => Subject::named(name)?,
-(None, None) if self.programs.test.is_some() => project::of_compose_files(&self.programs.env_file).ok_or_else(|| {
-Usage::error("--test needs services to ask, and no compose file is in this directory or above it; add --compose FILE or --program NAME=COMMAND")
-})?,
+            (None, None) if self.programs.test.is_some() => {
+                project::of_compose_files(&self.programs.env_file)?.ok_or_else(|| Usage::error(NO_SERVICES))?
+            }
             (None, None) => project::here(&self.programs.env_file)?.unwrap_or_else(|| {
                 terminal
                     .aside("this is the example, a bank; for your own code see `dacapo new`, --services and --program");

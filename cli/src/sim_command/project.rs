@@ -19,9 +19,8 @@ const FLAGS: &str = "-- sim:";
 pub(super) fn here(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
     let (workload, services) = (Path::new(WORKLOAD), Path::new(SERVICES));
     if !workload.is_file() {
-        let added = ProgramArguments { env_file: env_files.to_vec(), ..ProgramArguments::default() };
-        let has_test = |subject: &Subject| subject.clone().with(&added).is_ok_and(|it| it.has_test());
-        return Ok(of_compose_files(env_files).filter(has_test));
+        // With `--env-file`, the example cannot be meant.
+        return Ok(of_compose_files(env_files)?.filter(|subject| !env_files.is_empty() || subject.has_test()));
     }
     let text = files::read(workload, "the workload")?;
     let flags: Vec<&str> = text.lines().filter_map(|line| line.trim().strip_prefix(FLAGS)).collect();
@@ -34,9 +33,16 @@ pub(super) fn here(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
 }
 
 /// The services of the compose files that Compose would take here.
-pub(super) fn of_compose_files(env_files: &[String]) -> Option<Subject> {
+pub(super) fn of_compose_files(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
     let arguments = ProgramArguments { compose: compose_files(env_files), ..ProgramArguments::default() };
-    arguments.are_given().then(|| Programs::new(arguments, None).into())
+    if arguments.are_given() {
+        return Ok(Some(Programs::new(arguments, None).into()));
+    }
+    // A file that cannot be read may be the one with `COMPOSE_FILE`.
+    for file in env_files {
+        files::read(Path::new(file), "the variables of --env-file")?;
+    }
+    Ok(None)
 }
 
 /// Whether a command that names no scenario would run the example here.

@@ -61,6 +61,14 @@ volumes: {{ site: {{ driver_opts: {{ type: none, o: bind, device: ./site }} }} }
 }
 
 #[test]
+fn a_misspelled_env_file_is_named_with_and_without_a_compose_file() {
+    let Some(project) = Project::of("misspelled", &json!({}), "services: { app: { image: tiny } }") else { return };
+    assert_prints(&project.run("sim --env-file absent.env"), 2, &["absent.env does not exist"]);
+    fs::remove_file(project.trial.scratch.join("compose.yaml")).unwrap();
+    assert_prints(&project.run("sim --test true --env-file absent.env"), 2, &["--env-file in absent.env"]);
+}
+
+#[test]
 fn steps_and_the_shell_of_a_hold_are_programs_of_the_image() {
     let services = format!("services: {{ app: {{ image: tiny, command: httpd -f }} }}{CLIENT}");
     let Some(project) = Project::of("own-programs", &json!({}), &services) else { return };

@@ -93,9 +93,10 @@ impl Variables {
             (Some('-' | '?'), Some(value)) => Ok(value),
             (Some('-'), None) | (Some('+'), Some(_)) => self.filled(letters.as_str(), earlier, depth + 1),
             (Some('+'), None) => Ok(String::new()),
-            (Some('?'), None) => {
-                Err(format!("the variable {name} is needed ({}); set it, or put it into .env", letters.as_str()))
-            }
+            (Some('?'), None) => Err(format!(
+                "the variable {name} is needed ({}); set it, or put it into .env or your --env-file",
+                letters.as_str()
+            )),
             _ => Err(format!(
                 "`${{{expression}}}` is no variable; use `${{NAME}}` or `${{NAME:-default}}`, and `$$` for a `$`"
             )),
