@@ -33,6 +33,10 @@ pub(crate) mod engine {
             true
         }
 
+        pub(crate) fn are_in_doubt(&self) -> bool {
+            false
+        }
+
         pub(crate) fn clear(&self) {}
 
         pub(crate) fn summary(&self) -> Vec<(&'static str, String)> {
