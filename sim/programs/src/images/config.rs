@@ -29,6 +29,7 @@ pub(super) struct Layers {
 }
 
 /// What the instructions of a Dockerfile have set. Saved plans hold a digest of this as JSON, so its form is fixed.
+/// What version 0.2 did not read is in that text only if the image states it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(crate) struct Settings {
@@ -46,8 +47,8 @@ pub(crate) struct Settings {
     pub(crate) stop_signal: String,
     #[serde(deserialize_with = "or_default")]
     pub(crate) healthcheck: HealthCheck,
-    /// What runs a health check that is a script. It is no part of the fixed form.
-    #[serde(deserialize_with = "or_default", skip_serializing)]
+    /// What runs a health check that is a script.
+    #[serde(deserialize_with = "words", skip_serializing_if = "Vec::is_empty")]
     pub(crate) shell: Vec<String>,
     #[serde(deserialize_with = "keys")]
     pub(crate) volumes: Vec<String>,
@@ -55,20 +56,20 @@ pub(crate) struct Settings {
     pub(crate) exposed_ports: Vec<String>,
 }
 
-/// Its times are in nanoseconds. They are no part of the fixed form.
+/// Its times are in nanoseconds.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct HealthCheck {
     #[serde(default, rename = "Test", deserialize_with = "or_default")]
     pub(crate) test: Vec<String>,
-    #[serde(rename = "Interval", skip_serializing)]
+    #[serde(rename = "Interval", skip_serializing_if = "is_unstated")]
     pub(crate) interval: Option<i64>,
-    #[serde(rename = "Timeout", skip_serializing)]
+    #[serde(rename = "Timeout", skip_serializing_if = "is_unstated")]
     pub(crate) timeout: Option<i64>,
-    #[serde(rename = "StartPeriod", skip_serializing)]
+    #[serde(rename = "StartPeriod", skip_serializing_if = "is_unstated")]
     pub(crate) start_period: Option<i64>,
-    #[serde(rename = "StartInterval", skip_serializing)]
+    #[serde(rename = "StartInterval", skip_serializing_if = "is_unstated")]
     pub(crate) start_interval: Option<i64>,
-    #[serde(rename = "Retries", skip_serializing)]
+    #[serde(rename = "Retries", skip_serializing_if = "is_unstated")]
     pub(crate) retries: Option<i64>,
 }
 
@@ -77,10 +78,18 @@ impl Config {
         super::json::read(&text).map(|config| Self { text, ..config })
     }
 
-    /// Returns the reading of its file that has this pin. Version 0.2 has dropped keys in another case, and its plans pin that.
+    /// Returns the reading of its file that has this pin. The plans of version 0.2 pin what that has read: no keys in another
+    /// case, no shell, and no times of the health check.
     pub(super) fn as_pinned(&self, pin: &ImagePin) -> Option<Self> {
         let exact = serde_json::from_slice(&self.text).map(|exact| Self { text: self.text.clone(), ..exact });
-        [self.clone()].into_iter().chain(exact).find(|config| pin.difference(&config.pin("")).is_none())
+        let former = exact.map(Self::without_shell_and_times);
+        [self.clone()].into_iter().chain(former).find(|config| pin.difference(&config.pin("")).is_none())
+    }
+
+    fn without_shell_and_times(mut self) -> Self {
+        self.settings.shell.clear();
+        self.settings.healthcheck = HealthCheck { test: self.settings.healthcheck.test, ..HealthCheck::default() };
+        self
     }
 
     pub(super) fn pin(&self, name: &str) -> ImagePin {
@@ -106,6 +115,12 @@ pub(super) fn own_platform() -> &'static str {
 
 pub(super) fn digest(bytes: &[u8]) -> String {
     format!("sha256:{:x}", Sha256::digest(bytes))
+}
+
+/// A tool may write a zero or leave it out.
+#[expect(clippy::ref_option, reason = "serde passes a reference to the field")]
+fn is_unstated(number: &Option<i64>) -> bool {
+    number.is_none_or(|number| number <= 0)
 }
 
 /// Go writes `null` for what is empty.

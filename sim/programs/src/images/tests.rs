@@ -307,6 +307,19 @@ fn a_plan_of_version_0_2_finds_its_image_in_that_cache_and_as_it_was_read() {
 }
 
 #[test]
+fn a_pin_has_the_shell_and_the_times_of_a_health_check_and_a_pin_without_them_gets_none() {
+    let read = |settings: &str| Config::read(format!(r#"{{"config": {settings}, "rootfs": {{}}}}"#).into()).unwrap();
+    let bare = read("{}").pin("tiny");
+    assert_eq!(read(r#"{"Healthcheck": {"Interval": 0}, "Shell": null}"#).pin("tiny"), bare);
+    for settings in [r#"{"Healthcheck": {"Interval": 5}}"#, r#"{"Shell": ["bash"]}"#] {
+        let config = read(settings);
+        assert!(read("{}").as_pinned(&config.pin("tiny")).is_none(), "{settings}");
+        let former = config.as_pinned(&bare).unwrap().settings;
+        assert_eq!((former.healthcheck.interval, former.shell), (None, Vec::new()));
+    }
+}
+
+#[test]
 fn settings_and_layers_are_read_as_leniently_as_by_docker() {
     let text = r#"{"Config": {"cmd": "a", "healthcheck": {"TEST": ["NONE"]}, "volumes": {"/Data": {}}}, "RootFS": {}}"#;
     let config = Config::read(text.into()).unwrap();
