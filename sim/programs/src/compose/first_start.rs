@@ -48,7 +48,11 @@ pub(super) fn choose(
     }
     let names: Vec<&str> = programs.iter().filter(|it| it.spec.first_start.is_prepared).map(Program::name).collect();
     if !names.is_empty() {
-        project.notes.push(format!("runs begin after a first start and stop of {} (`first_start`)", names.join(", ")));
+        project.notes.push(format!(
+            "runs begin after a first start and stop of {}, except where a second start is found to change data \
+             (`first_start`)",
+            names.join(", ")
+        ));
     }
     Ok(())
 }
