@@ -81,3 +81,16 @@ x-dacapo: { images_from: [db.tar, tiny.tar], clients: { client: { command: sleep
     assert!(!edited.1.contains("preparing the first start of"), "{}", edited.1);
     assert_eq!(results(), before);
 }
+
+#[test]
+fn a_service_that_names_the_image_of_another_runs_that_build_also_if_the_other_is_idle() {
+    let compose = "name: shop
+services:
+  app: { build: ., command: sleep 999 }
+  idle: { build: ., image: shop-jobs, deploy: { replicas: 0 } }
+  worker: { image: shop-jobs, command: sleep 999 }
+x-dacapo: { clients: { client: { image: shop-app, command: cat /version } } }";
+    let Some(project) = Project::of("default-name", &json!({}), compose).map(Project::with_tool) else { return };
+    assert_prints(&trace(&project, ""), 0, &["client runs the image shop-app"]);
+    assert!(!project.asked().contains("shop-"), "the tool may have earlier builds under these names");
+}

@@ -26,13 +26,31 @@ pub(super) fn wanted(
     defined: &Fields,
     project: &mut Project,
 ) -> Result<Wanted, ComposeError> {
-    let name = service.image.clone().unwrap_or_else(|| format!("{}-{}", project.name, service.name).to_lowercase());
-    let namesakes = all.iter().copied().filter(|it| it.image.as_ref().is_some_and(|it| name::is_same(it, &name)));
-    let Some(builder) = [service].into_iter().chain(namesakes).find(|it| it.context.is_some()) else {
+    let image_of = |it: &Service| it.image.clone().unwrap_or_else(|| default_image(it.name.as_str(), project));
+    let name = image_of(service);
+    let namesakes = all.iter().copied().filter(|it| name::is_same(&image_of(it), &name));
+    let running = [service].into_iter().chain(namesakes).find(|it| it.context.is_some());
+    let builder = running.map(|it| (it.name.as_str(), &it.field)).or_else(|| idle_builder(&name, defined, project));
+    let Some((builder, field)) = builder else {
         return Ok(Wanted { name, build: None, pull: pull(service, project)? });
     };
     let mut builds = Builds { defined, project, waiting: Vec::new(), count: 0 };
-    Ok(Wanted { name, build: Some(builds.with_bases(builder.name.as_str(), &builder.field)?), pull: Pull::Never })
+    Ok(Wanted { name, build: Some(builds.with_bases(builder, field)?), pull: Pull::Never })
+}
+
+/// The service that builds an image although it is skipped or has no replicas. Compose builds none of a profile that is off.
+fn idle_builder<'a>(image: &str, defined: &'a Fields, project: &Project) -> Option<(&'a str, &'a Field)> {
+    defined.0.iter().find_map(|(service, field)| {
+        let mut fields = field.fields().ok()?;
+        let own = fields.text("image").ok()?.unwrap_or_else(|| default_image(service, project));
+        let is_built = fields.take("build").is_some() && fields.take("profiles").is_none();
+        (is_built && name::is_same(&own, image)).then_some((service.as_str(), field))
+    })
+}
+
+/// What Compose calls the build of a service that has no `image`.
+fn default_image(service: &str, project: &Project) -> String {
+    format!("{}-{service}", project.name).to_lowercase()
 }
 
 fn pull(service: &Service, project: &mut Project) -> Result<Pull, ComposeError> {
@@ -136,7 +154,7 @@ impl<'a> Builds<'a> {
         }
         for builder @ (service, field) in self.builders() {
             let own = field.fields()?.text("image")?;
-            let own = own.unwrap_or_else(|| format!("{}-{service}", self.project.name).to_lowercase());
+            let own = own.unwrap_or_else(|| default_image(service, self.project));
             // One that begins with its own name adds to a published image, which keeps that name.
             if name::is_same(&own, image) && !self.sources(field)?.iter().any(|it| name::is_same(it, image)) {
                 return Ok(Some(builder));
