@@ -26,6 +26,16 @@ fn only_a_service_whose_second_start_has_an_effect_has_its_first_in_each_run() {
 }
 
 #[test]
+fn a_database_that_cannot_start_twice_is_told_of_each_run() {
+    let services = "services:
+  db: { image: tiny, command: sh -c 'mkdir /data/once && exec httpd -f' }
+  other: { image: tiny, command: httpd -f }";
+    let settings = json!({ "Volumes": { "/data": {} } });
+    let Some(project) = Project::of("twice", &settings, &format!("{services}{CLIENT}")) else { return };
+    assert_prints(&trace(&project, ""), 2, &["the second start of db-0 failed", "`first_start: each_run`"]);
+}
+
+#[test]
 fn a_health_check_has_the_times_and_the_shell_of_its_image_unless_the_service_states_others() {
     let check = json!({ "Test": ["CMD-SHELL", "test $OWN = shell"], "Interval": 40_000_000_000_u64 });
     let shell = ["busybox", "env", "OWN=shell", "sh", "-c"];

@@ -61,9 +61,12 @@ impl Run<'_> {
             format!("warning: the first start of {} failed, and was repeated: {how}, after {said:?}\n", self.names[n]);
         self.preparing.warnings.entry(n).or_insert(warning);
         if (spec.first_start.must_succeed || spec.restart == Restart::Never) && self.preparing.starting.contains(&n) {
+            let (which, advice) = match spec.first_start.earlier_disk() {
+                Some(_) => ("second", "If it can start only once on a disk, give it `first_start: each_run`"),
+                None => ("first", "If it only has to try again, give it `may_exit: true`"),
+            };
             self.preparing.spoiled.get_or_insert(format!(
-                "the first start of {} failed: {}\n  Its command: {}\n{}\n  If it only has to try again, give it `may_exit: true` \
-                 under its `x-dacapo`.",
+                "the {which} start of {} failed: {}\n  Its command: {}\n{}\n  {advice} under its `x-dacapo`.",
                 self.names[n],
                 host::describe(end),
                 spec.code,
