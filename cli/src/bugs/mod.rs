@@ -53,7 +53,7 @@ pub(crate) enum BugsVerb {
     Planted(planted::PlantedArguments),
     /// Print everything that is known about a bug
     Show(ShowArguments),
-    /// Run the plans of bugs again, and print which still fail
+    /// Run the plans of bugs again, one at a time, and print which still fail
     Rerun(RerunArguments),
     /// Write a fixed bug into a directory of regressions, which campaigns and tests replay
     Promote(PromoteArguments),

@@ -132,7 +132,11 @@ fn verdict(findings: &[Finding], has_bus: bool) -> String {
         (false, false) => format!("{}: this machine can simulate programs", good("ready")),
         (false, true) => format!("{}: this machine cannot simulate every program", strong("partly ready")),
     };
-    if warnings.is_empty() { ready } else { format!("{ready}; see the warnings of {}", warnings.join(", ")) }
+    match warnings[..] {
+        [] => ready,
+        [check] => format!("{ready}; the check `{check}` below has a warning"),
+        _ => format!("{ready}; the checks `{}` below have warnings", warnings.join("`, `")),
+    }
 }
 
 fn build(_: &Settings) -> Finding {

@@ -58,9 +58,9 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) ->
     let mut operations: Vec<u64> = tried.iter().map(|heard| heard.operation).collect();
     for Told { condition, differences } in first_differences(trial, run, finding) {
         let is_retried = run.of(Part::Retry).next().is_some();
-        let sentence = |it: &Difference| format!("{}{} {condition}", when(it, is_retried), it.sentence(&trial.secrets));
-        summary.extend((summary.len() < 2).then(|| sentence(differences[0])));
-        difference.extend(differences.iter().map(|it| format!("  {}", sentence(it))));
+        let framed = |it: &Difference, words: String| format!("{}{words} {condition}", when(it, is_retried));
+        summary.extend((summary.len() < 2).then(|| framed(differences[0], differences[0].sentence(&trial.secrets))));
+        difference.extend(differences.iter().map(|it| format!("  {}", framed(it, it.evidence(&trial.secrets)))));
         if let Origin::Response { operation, .. } = differences[0].origin {
             operations.push(operation);
         }
@@ -190,7 +190,17 @@ fn done_to_one(plan: &Plan, trial: &Trial, run: &Played) -> Done {
 /// Of each calm run: a difference in responses, one in rows and one in calls, and then more of the first part that differs.
 fn first_differences<'a>(trial: &Trial, run: &Played, finding: &'a Finding) -> Vec<Told<'a>> {
     let mut told: Vec<Told<'_>> = Vec::new();
-    for mismatch in &finding.mismatches {
+    let mut mismatches: Vec<_> = finding.mismatches.iter().collect();
+    // Only one order of two copies is told. The farther one also differs by whose cookies later requests carry.
+    if let [first, second, ..] = mismatches[..]
+        && trial.revision > 0
+        && is_copy(trial)
+        && second.way == Way::InTurn(&[1, 0])
+        && second.differences.len() < first.differences.len()
+    {
+        mismatches.swap(0, 1);
+    }
+    for mismatch in mismatches {
         let (all, mut differences) = (&mismatch.differences, Vec::<&Difference>::new());
         for difference in all {
             let kind = std::mem::discriminant(&difference.origin);

@@ -28,6 +28,16 @@ pub(super) fn abridged(text: &str, deciding: &BTreeSet<&str>, chars_max: usize) 
     shortened(&joined(&items), chars_max)
 }
 
+/// A step on a file that is too long loses the file's folders, which say less than the content after them.
+pub(super) fn without_folders(text: &str, path: &str, chars_max: usize) -> String {
+    match path.rsplit_once('/') {
+        Some((folders, name)) if folders.starts_with('/') && text.chars().count() > chars_max => {
+            text.replacen(&format!(" {path}: "), &format!(" {GAP}/{name}: "), 1)
+        }
+        _ => text.to_owned(),
+    }
+}
+
 /// The text with a gap for each date that has a time of day.
 pub(super) fn without_times(text: &str) -> String {
     const FORM: &[u8] = b"0000-00-00T00:00";
@@ -53,6 +63,13 @@ fn joined(items: &[String]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_step_loses_the_folders_of_its_file() {
+        let (text, path) = ("commits to /srv/shop/data/a.db: updates t row 1: n 1 → 2", "/srv/shop/data/a.db");
+        assert_eq!(without_folders(text, path, 100), text);
+        assert_eq!(without_folders(text, path, 50), "commits to …/a.db: updates t row 1: n 1 → 2");
+    }
 
     #[test]
     fn the_deciding_value_outlasts_times_and_other_columns() {

@@ -25,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_picture::detail::{Action, Kind, Request};
 
-use self::abridge::{abridged, without_times};
+use self::abridge::{abridged, without_folders, without_times};
 pub(crate) use self::undone::add_undone;
 use super::Past;
 use crate::plan::Trial;
@@ -105,7 +105,10 @@ impl<'a> Facts<'a, '_> {
     /// The `deciding` columns and values are the last to be left out.
     fn exchange(&self, action: &Action, deciding: &BTreeSet<&str>) -> String {
         let brief = |it: &Action, chars_max| {
-            if it.is_error { it.brief(ERROR_CHARS_MAX) } else { abridged(&it.plain(chars_max), deciding, chars_max) }
+            if it.is_error {
+                return it.brief(ERROR_CHARS_MAX);
+            }
+            abridged(&without_folders(&it.plain(chars_max), &it.object, chars_max), deciding, chars_max)
         };
         let text = brief(action, TEXT_CHARS_MAX);
         let result = |reply| named_row(action, reply, &text, deciding).unwrap_or_else(|| brief(reply, REPLY_CHARS_MAX));

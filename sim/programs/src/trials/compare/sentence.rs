@@ -16,17 +16,32 @@ use crate::protocols::secrets::{MASK, is_secret, is_secret_column, masked};
 
 const VALUE_CHARS_MAX: usize = 90;
 
+/// So much is shown of two long values before their first difference.
+const LEAD_CHARS: usize = 30;
+
 impl Difference {
     /// Such as `GET /cart: total is 8, but 10`. What follows the "but" is that of the calm run.
     pub(in crate::trials) fn sentence(&self, secrets: &BTreeSet<String>) -> String {
+        // Acceptances may quote the beginning of a field's value.
+        self.in_words(secrets, matches!(self.change, Change::Line { .. }))
+    }
+
+    /// The sentence for a story, which shows any two long values where they differ.
+    pub(in crate::trials) fn evidence(&self, secrets: &BTreeSet<String>) -> String {
+        self.in_words(secrets, true)
+    }
+
+    fn in_words(&self, secrets: &BTreeSet<String>, may_cut_beginning: bool) -> String {
         let [what, here, calm] = self.clauses().map(|clause| {
             let mut clause = masked(&clause, secrets);
             // Rows and calls hold keys that the test has never seen, under any name.
             if !matches!(self.origin, Origin::Response { .. }) && clause.contains(['"', '`']) {
                 clause = words::without_opaque(&clause, MASK);
             }
-            clipped(&clause, VALUE_CHARS_MAX)
+            clause
         });
+        let [here, calm] = if may_cut_beginning { near_difference([here, calm]) } else { [here, calm] };
+        let [what, here, calm] = [what, here, calm].map(|clause| clipped(&clause, VALUE_CHARS_MAX));
         let subject = match &self.origin {
             Origin::Response { line, .. } => line.clone(),
             Origin::Table { name, .. } => format!("`{name}`"),
@@ -79,6 +94,20 @@ impl Difference {
             },
         }
     }
+}
+
+/// Drops most of the common beginning of two values, if clipping would hide how they differ. An opening quote stays.
+fn near_difference(values: [String; 2]) -> [String; 2] {
+    let [one, other] = &values;
+    let common = one.chars().zip(other.chars()).take_while(|(a, b)| a == b).count();
+    let both_fit = values.iter().all(|value| value.chars().count() <= VALUE_CHARS_MAX);
+    if both_fit || one == other || common + LEAD_CHARS <= VALUE_CHARS_MAX {
+        return values;
+    }
+    values.map(|value| {
+        let quote = value.chars().next().filter(|first| matches!(first, '`' | '"'));
+        quote.into_iter().chain(['…']).chain(value.chars().skip(common - LEAD_CHARS)).collect()
+    })
 }
 
 /// Such as `items[].price`, or `<input.quantity> value`.
@@ -184,5 +213,20 @@ fn counted(number: usize, thing: &str) -> String {
         0 => format!("no {thing}"),
         1 => format!("one {thing}"),
         _ => format!("{} {thing}s", spelled(number)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_values_are_shown_where_they_differ() {
+        let pair = |before: &str, after: &str| [90, 80].map(|number| format!("`{before}{number}{after}`"));
+        let long = "ä".repeat(200);
+        assert_eq!(near_difference(pair(&long, ">")), pair(&format!("…{}", "ä".repeat(LEAD_CHARS)), ">"));
+        for whole in [pair("<", &long), pair(&"ä".repeat(80), ">")] {
+            assert_eq!(near_difference(whole.clone()), whole);
+        }
     }
 }

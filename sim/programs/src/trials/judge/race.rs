@@ -2,7 +2,7 @@
 //!
 //! The state must be that of some order. Only then do the racers' own responses matter.
 
-use dacapo_harness::plan::TrialRequest;
+use dacapo_harness::plan::{Piece, TrialRequest};
 
 use super::{
     Finding, IN_ORDER, Judge, Judgement, Kind, Mismatch, ONLY_FIRST, REVERSED, Verdict,
@@ -101,7 +101,12 @@ impl Judge<'_> {
     fn orders(&self) -> Vec<Way> {
         let first = self.trial.tried[0];
         // Of two copies, later requests use the values of the first, which may have been served last.
-        let is_used = self.trial.requests.iter().flat_map(TrialRequest::pieces).any(|it| it.source() == Some(first));
+        let is_of_first = |piece: &Piece| match piece {
+            // A cookie that it only renews is its value too: a session may hold a message for the next page.
+            Piece::Flow { from, .. } if self.trial.revision > 0 => from.contains(&first),
+            _ => piece.source() == Some(first),
+        };
+        let is_used = self.trial.requests.iter().flat_map(TrialRequest::pieces).any(is_of_first);
         let rival = self.trial.request(self.trial.tried[1]);
         let needs_first = rival.is_some_and(|rival| rival.pieces().any(|it| it.source() == Some(first)));
         if needs_first || self.is_copy() && !is_used { vec![IN_ORDER] } else { vec![IN_ORDER, REVERSED] }

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use dacapo_core::NodeName;
-use dacapo_harness::plan::Step;
+use dacapo_harness::plan::{Piece, Step};
 use serde_json::{Value, json};
 
 use super::*;
@@ -82,6 +82,24 @@ fn a_good_status_is_a_refusal_only_with_another_structure_and_without_an_effect(
     assert_eq!(race(1, "{}"), Some(Verdict::AsIfInTurn));
     assert_eq!(race(1, r#"{"sorry":["busy"]}"#), None);
     assert_eq!(race(0, r#"{"sorry":["busy"]}"#), Some(Verdict::AsIfInTurn));
+}
+
+#[test]
+fn later_requests_may_carry_the_renewed_cookie_of_either_copy() {
+    let mut trial = trying(&[2, 2], None);
+    let cookie = Piece::Flow { from: vec![2, 1], place: "cookie.sid".to_owned(), is_encoded: false, or: String::new() };
+    trial.requests[2].headers.push(("cookie".to_owned(), vec![cookie]));
+    let page = |message: &str, taken: u32| {
+        let run = showing(json!({ "message": message, "taken": taken }));
+        run.with_response(Part::Tried(0), 2, 200, "{}").with_response(Part::Tried(1), 2, 200, "{}")
+    };
+    let calm = |way| page(if way == REVERSED { "exists" } else { "added" }, 1);
+    for message in ["added", "exists"] {
+        assert_eq!(verdict(&trial, || page(message, 1), calm), None);
+        assert_eq!(verdict(&trial, || page(message, 2), calm), Some(Verdict::AsIfInTurn));
+    }
+    trial.revision = 0;
+    assert_eq!(verdict(&trial, || page("exists", 1), calm), Some(Verdict::AsIfInTurn));
 }
 
 #[test]
