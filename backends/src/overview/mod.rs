@@ -33,6 +33,9 @@ pub struct Overview {
     pub services: Vec<ServiceOverview>,
     /// Timers for keys that should have fired seconds ago: at most a page, the earliest first.
     pub overdue_timers: Vec<WaitingTimer>,
+    /// The timers for keys that follow those, the earliest first. Both together are at most a page.
+    #[serde(default)]
+    pub next_timers: Vec<WaitingTimer>,
     /// The log is a fork on which timers do not fire, so none is overdue.
     pub timers_held: bool,
     /// Timers for keys whose event the log has refused in the last two days: at most a page, the latest first.
@@ -120,11 +123,17 @@ impl Overview {
         Duration::from_micros(self.time.0.saturating_sub(time.0))
     }
 
+    /// How long after the overview that is.
+    pub fn time_until(&self, time: WallTime) -> Duration {
+        Duration::from_micros(time.0.saturating_sub(self.time.0))
+    }
+
     /// Leaves out what concerns other services than this one and its couriers.
     pub fn keep_only(&mut self, service: &ServiceName) {
         let couriers = format!("{service}.");
         self.services.retain(|it| it.name == *service || it.name.as_str().starts_with(&couriers));
         self.overdue_timers.retain(|timer| timer.source.as_str() == service.as_str());
+        self.next_timers.retain(|timer| timer.source.as_str() == service.as_str());
         self.failed_timers.retain(|timer| timer.source.as_str() == service.as_str());
         self.failed_ticks.retain(|tick| tick.service == *service);
     }
@@ -138,11 +147,20 @@ impl Overview {
     ) -> Result<Self, StoreError> {
         let backlogs = backlog::count(log, &facts, end, backlog::BUDGET).await?;
         let timers_held = timers::are_held(log).await?;
-        let overdue_timers = if timers_held { Vec::new() } else { timers::overdue(log, now).await? };
+        let [overdue_timers, next_timers] =
+            if timers_held { Default::default() } else { timers::waiting(log, now).await? };
         let failed_timers = timers::failed(log, now).await?;
         let failed_ticks = timers::failed_ticks(log, &facts, now).await?;
         let services = facts.into_iter().zip(backlogs).map(|(facts, backlog)| ServiceOverview::of(facts, backlog));
-        Ok(Self { time: now, services: services.collect(), overdue_timers, timers_held, failed_timers, failed_ticks })
+        Ok(Self {
+            time: now,
+            services: services.collect(),
+            overdue_timers,
+            next_timers,
+            timers_held,
+            failed_timers,
+            failed_ticks,
+        })
     }
 }
 

@@ -18,6 +18,9 @@ use super::Log;
 /// A timer that is later than this is overdue. Less is normal while many fire together, or a standby takes over.
 const OVERDUE_AFTER_US: u64 = 5_000_000;
 
+/// The latest time that a store can hold.
+const END_OF_TIME: WallTime = WallTime(i64::MAX as u64);
+
 /// How long a failure is shown: long enough that a daily timer which keeps failing never looks well.
 const FAILURES_SHOWN_US: u64 = 2 * 24 * 60 * 60 * 1_000_000;
 
@@ -110,11 +113,12 @@ pub(super) async fn are_held(log: &mut Log<'_>) -> Result<bool, StoreError> {
     Ok(latest.as_deref().and_then(Origin::of).is_some_and(|origin| origin.holds_timers))
 }
 
-pub(super) async fn overdue(log: &mut Log<'_>, now: WallTime) -> Result<Vec<WaitingTimer>, StoreError> {
-    let until = WallTime(now.0.saturating_sub(OVERDUE_AFTER_US));
-    let requests = NextTimers::answered_by(log.read(NextTimers::read(until, 0)).await?).unwrap_or_default();
-    let next = requests.iter().filter_map(|request| WaitingTimer::set_by(request));
-    Ok(next.filter(|timer| timer.due <= until).collect())
+/// One page of the timers that wait, the earliest first: those that are overdue, and the others.
+pub(super) async fn waiting(log: &mut Log<'_>, now: WallTime) -> Result<[Vec<WaitingTimer>; 2], StoreError> {
+    let requests = NextTimers::answered_by(log.read(NextTimers::read(END_OF_TIME, 0)).await?).unwrap_or_default();
+    let all = requests.iter().filter_map(|request| WaitingTimer::set_by(request));
+    let (overdue, next) = all.partition(|timer| timer.due.0 <= now.0.saturating_sub(OVERDUE_AFTER_US));
+    Ok([overdue, next])
 }
 
 pub(super) async fn failed(log: &mut Log<'_>, now: WallTime) -> Result<Vec<FailedTimer>, StoreError> {

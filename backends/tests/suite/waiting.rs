@@ -122,6 +122,7 @@ async fn timers_that_wait_are_overdue_or_have_failed_are_named() {
     let now = described(&server, "/v1/why", "Overview").await;
     let told = json!([now["overdue_timers"], now["failed_timers"][0]["name"], now["failed_ticks"][0]["timer"]]);
     assert_eq!(told, json!([[], "refused", "daily"]));
+    assert_eq!(now["next_timers"], key["timers"]);
     let tick = "dacapo_tick_failed_timestamp_seconds{service=\"shop\",timer=\"daily\"}";
     assert_metrics(&server, &[tick, "dacapo_timers_failed 1\n", "dacapo_timers_overdue 0\n"]).await;
 
@@ -130,6 +131,7 @@ async fn timers_that_wait_are_overdue_or_have_failed_are_named() {
     for (late_us, overdue) in [(1_000_000, 0), (6_000_000, 1)] {
         let then = Overview::of_store(&mut store, &standing, WallTime(FAR_US + late_us)).expect("can be read");
         assert_eq!((then.overdue_timers.len(), then.failed_timers.len(), then.failed_ticks.len()), (overdue, 0, 0));
+        assert_eq!(then.next_timers.len(), 1 - overdue);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_backends::overview::{FailedTick, Overview, ServiceOverview};
+use dacapo_backends::overview::{FailedTick, Overview, ServiceOverview, WaitingTimer};
 use dacapo_core::{Key, WallTime, duration, limits::PAGE_EVENTS_MAX, readable::readable, why::WaitingEvent};
 
 use crate::terminal::{Terminal, count, grouped, strong};
@@ -83,6 +83,7 @@ fn print_timers(terminal: &Terminal, overview: &Overview) {
         overdue.add(format!("{} of {}", timer.name, timer.source), &timer.key, Some(timer.due));
     }
     overdue.print(terminal, overview, "overdue");
+    print_next_timers(terminal, overview);
     let mut failed = Groups::default();
     for timer in &overview.failed_timers {
         failed.add(format!("{} of {}: {}", timer.name, timer.source, timer.reason), &timer.key, Some(timer.time));
@@ -91,6 +92,18 @@ fn print_timers(terminal: &Terminal, overview: &Overview) {
     for FailedTick { service, timer, cause, time, .. } in &overview.failed_ticks {
         let (timer, age) = (readable(timer), duration::show(overview.age(*time)));
         terminal.status("failed", format_args!("{timer} of {service}, {age} ago: the tick {}", cause.words()));
+    }
+}
+
+fn print_next_timers(terminal: &Terminal, overview: &Overview) {
+    const SHOWN_MAX: usize = 5;
+    for WaitingTimer { name, source, key, due, .. } in overview.next_timers.iter().take(SHOWN_MAX) {
+        let time = duration::show(overview.time_until(*due));
+        terminal.status("next", readable(&format!("{name} of {source} for {key}, in {time}")));
+    }
+    if overview.next_timers.len() > SHOWN_MAX {
+        let more = grouped((overview.next_timers.len() - SHOWN_MAX) as u64);
+        terminal.status("", format_args!("and at least {more} more, which --json lists"));
     }
 }
 

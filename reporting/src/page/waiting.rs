@@ -87,11 +87,15 @@ fn timers(context: &PageContext<'_>, overview: &Overview) -> Markup {
             th scope="row" { (timer.name) } td { (parts::service(context, timer.source.as_str())) } td { (parts::key(context, &timer.key)) }
             (age(overview, Some(timer.due))) td { span.chip.warn { "overdue" } " " (timer.event_type) }
         } }
+        @for timer in &overview.next_timers { tr {
+            th scope="row" { (timer.name) } td { (parts::service(context, timer.source.as_str())) } td { (parts::key(context, &timer.key)) }
+            (age(overview, None)) td { (timer.event_type) " in " (duration::show(overview.time_until(timer.due))) }
+        } }
     };
     html! {
         @if !rows.0.is_empty() { (table("Timers", &["Timer", "Set by", "Key", "Age", "State"], &rows)) }
         @else if overview.timers_held { p { "No timer fires on this fork." } }
-        @else { p { "No timer is overdue, or has failed in the last two days." } }
+        @else { p { "No timer is set, or has failed in the last two days." } }
     }
 }
 
