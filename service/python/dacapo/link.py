@@ -164,6 +164,8 @@ class Link:
 
     async def _open(self) -> None:
         await self._greet()
+        if self._failures:
+            log.warning("connected to the bus at %s", self.address)
         self._failures, self.trouble = 0, "it has not answered"
         self._usable.set()
 

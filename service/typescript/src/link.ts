@@ -205,6 +205,7 @@ export class Link {
     this.port = port;
     await this.owner.greet();
     if (this.port !== port) return;
+    if (this.failures > 0) this.settings.warn(`connected to the bus at ${this.address}`);
     [this.failures, this.trouble] = [0, NO_TROUBLE];
     this.ready.open();
   }
