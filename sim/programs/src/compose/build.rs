@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::{
     ComposeError, Project, built,
+    dockerfile::Stage,
     fields::{Field, Fields},
     service::Service,
 };
@@ -26,9 +27,8 @@ pub(super) fn wanted(
     defined: &Fields,
     project: &mut Project,
 ) -> Result<Wanted, ComposeError> {
-    let image_of = |it: &Service| it.image.clone().unwrap_or_else(|| default_image(it.name.as_str(), project));
-    let name = image_of(service);
-    let namesakes = all.iter().copied().filter(|it| name::is_same(&image_of(it), &name));
+    let name = service.image.clone().unwrap_or_else(|| default_image(service.name.as_str(), project));
+    let namesakes = all.iter().copied().filter(|it| is_built_as(it.name.as_str(), &it.field, &name, project));
     let running = [service].into_iter().chain(namesakes).find(|it| it.context.is_some());
     let builder = running.map(|it| (it.name.as_str(), &it.field)).or_else(|| idle_builder(&name, defined, project));
     let Some((builder, field)) = builder else {
@@ -42,10 +42,16 @@ pub(super) fn wanted(
 fn idle_builder<'a>(image: &str, defined: &'a Fields, project: &Project) -> Option<(&'a str, &'a Field)> {
     defined.0.iter().find_map(|(service, field)| {
         let mut fields = field.fields().ok()?;
-        let own = fields.text("image").ok()?.unwrap_or_else(|| default_image(service, project));
         let is_built = fields.take("build").is_some() && fields.take("profiles").is_none();
-        (is_built && name::is_same(&own, image)).then_some((service.as_str(), field))
+        (is_built && is_built_as(service, field, image, project)).then_some((service.as_str(), field))
     })
+}
+
+/// Whether Compose would give the build of a service this name: as its `image`, or among the `tags` of its `build`.
+fn is_built_as(service: &str, field: &Field, image: &str, project: &Project) -> bool {
+    let (settings, default) = (field.to_json(), default_image(service, project));
+    let tags = settings["build"]["tags"].as_array().into_iter().flatten().filter_map(|tag| tag.as_str());
+    tags.chain([settings["image"].as_str().unwrap_or(&default)]).any(|own| name::is_same(own, image))
 }
 
 /// What Compose calls the build of a service that has no `image`.
@@ -107,7 +113,9 @@ impl<'a> Builds<'a> {
         }
         self.waiting.push(service.to_owned());
         let mut build = read(service, field, self.project)?;
-        let mut images = self.sources(field)?;
+        let stage = self.stage(field)?;
+        build.binds = stage.binds;
+        let mut images = stage.sources;
         for (name, place) in pairs(&mut field.fields()?.map("build")?, "additional_contexts")? {
             images.retain(|image| !name::is_same(image, &name));
             let place = place.unwrap_or_default();
@@ -153,10 +161,10 @@ impl<'a> Builds<'a> {
             return Ok(None);
         }
         for builder @ (service, field) in self.builders() {
-            let own = field.fields()?.text("image")?;
-            let own = own.unwrap_or_else(|| default_image(service, self.project));
             // One that begins with its own name adds to a published image, which keeps that name.
-            if name::is_same(&own, image) && !self.sources(field)?.iter().any(|it| name::is_same(it, image)) {
+            if is_built_as(service, field, image, self.project)
+                && !self.stage(field)?.sources.iter().any(|it| name::is_same(it, image))
+            {
                 return Ok(Some(builder));
             }
         }
@@ -167,25 +175,26 @@ impl<'a> Builds<'a> {
         self.defined.0.iter().filter(|(_, field)| field.fields().is_ok_and(|mut it| it.take("build").is_some()))
     }
 
-    /// The images and contexts that the Dockerfile of a service names.
-    fn sources(&mut self, field: &Field) -> Result<Vec<String>, ComposeError> {
+    /// What the Dockerfile of a service says, if there is one.
+    fn stage(&mut self, field: &Field) -> Result<Stage, ComposeError> {
         let folder = self.project.path(&field.fields()?.map("build")?.text("context")?.unwrap_or_default());
-        Ok(built::stage(field, &folder, self.project)?.into_iter().flat_map(|stage| stage.sources).collect())
+        Ok(built::stage(field, &folder, self.project)?.unwrap_or_default())
     }
 }
 
 /// Reads all of a build but its further contexts.
 fn read(service: &str, field: &Field, project: &mut Project) -> Result<Build, ComposeError> {
     let mut fields = field.fields()?.map("build")?;
-    fields.pass_over(&["additional_contexts"]);
+    fields.pass_over(&["additional_contexts", "tags"]);
     let context = fields.text("context")?.unwrap_or_default();
     let (folder, address) = (project.path(&context), Some(context).filter(|it| is_address(it)));
     let (inline, file, mut options) = (fields.text("dockerfile_inline")?, fields.text("dockerfile")?, Vec::new());
     if address.is_some() {
         options.extend(file.map(|file| format!("--file={file}")));
     } else if inline.is_none() {
-        let path = super::normal(&folder.join(file.as_deref().unwrap_or("Dockerfile")));
-        options.extend(file.map(|_| format!("--file={}", path.display())));
+        // Where there is a `Containerfile`, the tools do not agree on which file they take.
+        let is_named = file.is_some() || folder.join("Containerfile").exists();
+        options.extend(is_named.then(|| format!("--file={}", built::dockerfile(&folder, file.as_deref()).display())));
     }
     for key in ["target", "network"] {
         options.extend(fields.text(key)?.filter(|it| !it.is_empty()).map(|value| format!("--{key}={value}")));
@@ -194,10 +203,10 @@ fn read(service: &str, field: &Field, project: &mut Project) -> Result<Build, Co
         let value = value.or_else(|| project.variables.get(&name).cloned());
         options.extend(value.map(|value| format!("--build-arg={name}={value}")));
     }
-    if fields.read("no_cache", Field::flag)? == Some(true) {
+    if is_on(&mut fields, "no_cache")? {
         options.push("--no-cache".to_owned());
     }
-    let pulls = fields.read("pull", Field::flag)? == Some(true);
+    let pulls = is_on(&mut fields, "pull")?;
     for (name, key) in pairs(&mut fields, "ssh")? {
         options.push(format!(
             "--ssh={name}{}",
@@ -218,8 +227,15 @@ fn read(service: &str, field: &Field, project: &mut Project) -> Result<Build, Co
         options,
         variables,
         pulls,
+        binds: false,
         bases: Vec::new(),
     })
+}
+
+/// An unset variable leaves the value empty.
+fn is_on(fields: &mut Fields, key: &str) -> Result<bool, ComposeError> {
+    let given = fields.take(key).filter(|field| !field.text().is_ok_and(str::is_empty));
+    given.map_or(Ok(false), |field| field.flag())
 }
 
 fn is_address(context: &str) -> bool {
@@ -256,11 +272,18 @@ fn secret(item: &Field, variables: &mut Vec<(String, String)>, project: &Project
 
 #[cfg(test)]
 mod tests {
-    use super::{super::dockerfile::Stage, *};
+    use super::*;
 
     #[test]
     fn a_period_may_have_several_units() {
         assert_eq!(["1w1d2m", "12", "h"].map(period), [Some(Duration::from_secs(691_320)), None, None]);
+    }
+
+    #[test]
+    fn a_mount_is_a_bind_unless_it_has_another_type() {
+        let binds = |mount| Stage::read(&format!("FROM a\nRUN {mount} make\nFROM b"), None, &[].into()).unwrap().binds;
+        let mounts = ["--mount=target=/a", "--mount=target=/a,type=bind", "--mount=type=cache", "--network=none"];
+        assert_eq!(mounts.map(binds), [true, true, false, false]);
     }
 
     #[test]

@@ -67,13 +67,19 @@ pub(super) fn stage(service: &Field, context: &Path, project: &mut Project) -> R
     let given = build["args"].as_object().into_iter().flatten().filter_map(|(name, value)| {
         Some((name.clone(), value.as_str().map(str::to_owned).or_else(|| project.variables.get(name).cloned())?))
     });
-    let (given, file) = (given.collect(), normal(&context.join(build["dockerfile"].as_str().unwrap_or("Dockerfile"))));
+    let (given, file) = (given.collect(), dockerfile(context, build["dockerfile"].as_str()));
     let text = match build["dockerfile_inline"].as_str() {
         Some(text) => text.to_owned(),
         None if file.is_file() => project.text(&file).or_else(|error| lossy(&file).ok_or(error))?,
         None => return Ok(None),
     };
     Ok(Stage::read(&text, build["target"].as_str().filter(|target| !target.is_empty()), &given))
+}
+
+/// The file that is built. Without a name that is `Dockerfile`, or else podman's `Containerfile`.
+pub(super) fn dockerfile(context: &Path, name: Option<&str>) -> PathBuf {
+    let is_podmans = !context.join("Dockerfile").exists() && context.join("Containerfile").exists();
+    normal(&context.join(name.unwrap_or(if is_podmans { "Containerfile" } else { "Dockerfile" })))
 }
 
 /// Builders take comments in any encoding.

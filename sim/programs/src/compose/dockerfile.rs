@@ -29,6 +29,8 @@ pub(super) struct Stage {
     pub(super) copies: Vec<(PathBuf, PathBuf)>,
     /// What it begins with, copies from or mounts. In the end these are images and contexts, also those of the stages that it needs.
     pub(super) sources: BTreeSet<String>,
+    /// A step binds files, in this stage or, in the end, in any.
+    pub(super) binds: bool,
 }
 
 impl Stage {
@@ -54,7 +56,7 @@ impl Stage {
             }
         }
         let built = target.map_or_else(|| stages.last().cloned(), |target| named(&stages, target))?;
-        Some(Self { sources: built.outer_sources(&stages), ..built })
+        Some(Self { sources: built.outer_sources(&stages), binds: stages.iter().any(|stage| stage.binds), ..built })
     }
 
     /// Replaces the stages among its sources with what those need.
@@ -84,6 +86,8 @@ impl Stage {
         let words = self.words(rest, escape, true);
         for option in words.iter().map_while(|word| word.strip_prefix("--")) {
             let mut parts = option.trim_start_matches("mount=").split(',');
+            let kind = parts.clone().find_map(|part| part.strip_prefix("type="));
+            self.binds |= option.starts_with("mount=") && kind.is_none_or(|kind| kind == "bind");
             self.sources.extend(parts.find_map(|part| part.strip_prefix("from=")).map(str::to_owned));
         }
         let pair = |word: &String| word.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));

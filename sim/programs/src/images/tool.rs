@@ -39,6 +39,8 @@ pub(crate) struct Build {
     pub(crate) variables: Vec<(String, String)>,
     /// The images that it begins with are pulled, even if the tool has them.
     pub(crate) pulls: bool,
+    /// A step reads files through `RUN --mount=type=bind`.
+    pub(crate) binds: bool,
     pub(crate) bases: Vec<Base>,
 }
 
@@ -224,6 +226,8 @@ impl Tool {
         let (id_file, dockerfile) = (scratch.join("id"), scratch.join("Dockerfile"));
         // The format of OCI has no health checks, and buildah caches no steps by default.
         command.args(["--format=docker", "--layers", "--iidfile"]).arg(&id_file);
+        // Its cache does not see what has changed behind a bind.
+        command.args(build.binds.then_some("--no-cache"));
         if let Some(text) = &build.inline {
             fs::write(&dockerfile, text).map_err(|error| format!("cannot write {}: {error}", dockerfile.display()))?;
             command.arg("--file").arg(dockerfile);
