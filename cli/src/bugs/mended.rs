@@ -78,6 +78,8 @@ pub(crate) struct Changes {
     pub(crate) summary: &'static str,
     pub(crate) inputs: Differences,
     pub(super) is_any: bool,
+    /// Says so if a service no longer has its image of then, only because it could not get the one that is asked for.
+    substitute: Option<String>,
 }
 
 impl Changes {
@@ -85,6 +87,7 @@ impl Changes {
     pub(crate) fn of(subject: &Subject, bug: &KnownBug, file: &Path) -> Self {
         let saved = Inputs::saved_in(file);
         let lacks_variables = saved.is_none() && !crate::inputs::of(subject).variables.is_empty();
+        let substitute = saved.as_ref().and_then(|then| substitute_since(then, subject));
         let inputs = saved.map(|then| Differences::since(&then, subject)).unwrap_or_default();
         let now = version(subject);
         let [then, now] = [&bug.provenance.version, &now].map(|it| it.split_once(".files.").unwrap_or((it, "")));
@@ -102,22 +105,34 @@ impl Changes {
             (false, true) => "the code of dacapo has changed since it was found",
             (false, false) => "its scripts or programs and the code of dacapo have changed since it was found",
         };
-        Self { summary, inputs, is_any: same != (true, true) }
+        Self { summary, inputs, is_any: same != (true, true), substitute }
     }
 
-    /// Whether this shell has other variables, so that a plan that passes says nothing of the bug.
+    /// Whether this shell has other variables, or a substitute runs, so that a plan that passes says nothing of the bug.
     pub(crate) fn is_other_setting(&self) -> bool {
-        !self.inputs.variables.is_empty()
+        !self.inputs.variables.is_empty() || self.substitute.is_some()
     }
 
     /// The verdict in that case.
     pub(crate) fn undecided(&self) -> String {
-        format!("{}: {self}; set them as they were, or delete the bug's file", bad("undecided"))
+        let advice = if self.substitute.is_some() { "" } else { "; set them as they were, or delete the bug's file" };
+        format!("{}: {self}{advice}", bad("undecided"))
     }
+}
+
+fn substitute_since(then: &Inputs, subject: &Subject) -> Option<String> {
+    let is_about_other_image = |sentence: &&String| {
+        let service = sentence.split(' ').next().unwrap_or_default();
+        then.images.get(service).is_some_and(|image| crate::inputs::of(subject).images.get(service) != Some(image))
+    };
+    subject.substitutes().iter().find(is_about_other_image).cloned()
 }
 
 impl fmt::Display for Changes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(substitute) = &self.substitute {
+            return f.write_str(substitute);
+        }
         f.write_str(self.summary)?;
         if self.inputs.is_empty() { Ok(()) } else { write!(f, " ({})", self.inputs) }
     }

@@ -51,6 +51,36 @@ fn an_image_is_pulled_when_its_policy_says_so_and_a_failed_pull_passes_no_strict
 }
 
 #[test]
+fn a_tag_a_containerfile_and_a_bind_lead_to_no_earlier_build() {
+    let services = "services:
+  base: { build: { dockerfile_inline: FROM scratch, tags: ['shop:dev'], no_cache: '' }, scale: 0 }
+  tagged: { image: 'shop:dev', command: sleep 999 }
+  app: { build: ., command: sleep 999 }";
+    let compose = format!("{services}{WAITS}");
+    let Some(project) = Project::of("earlier", &json!({}), &compose).map(Project::with_tool) else { return };
+    project.trial.write("Containerfile", "FROM shop:dev\nRUN --mount=type=bind,target=/in cp /in/version /");
+    assert_prints(&trace(&project, ""), 0, &["tagged runs the image shop:dev"]);
+    let asked = project.asked();
+    assert!(!asked.contains("pull "), "{asked}");
+    let uncached: Vec<&str> = asked.lines().filter(|line| line.contains("--no-cache")).collect();
+    let is_of_app = |line: &str| line.contains("/Containerfile") && line.contains("--build-context=shop:dev=");
+    assert!(matches!(uncached[..], [line] if is_of_app(line)), "{asked}");
+}
+
+#[test]
+fn no_bug_is_fixed_by_an_image_that_stands_in_for_a_failed_pull() {
+    let compose = "services: { app: { image: tiny, pull_policy: always, command: httpd -f -h / } }
+x-dacapo: { clients: { client: { command: sh -c 'test $$(wget -qO- http://app/version) != first' } } }";
+    let Some(project) = Project::of("substitute", &json!({}), compose).map(Project::with_tool) else { return };
+    assert_prints(&project.run(&format!("sim -n 1 --no-shrink {CALM}")), 1, &[]);
+    project.image("linux", &json!({}), "second");
+    project.trial.write("broken", "");
+    assert_prints(&project.run("bugs rerun"), 3, &["undecided: app runs an earlier tiny"]);
+    std::fs::remove_file(project.trial.scratch.join("broken")).unwrap();
+    assert_prints(&project.run("bugs rerun"), 0, &["fixed"]);
+}
+
+#[test]
 fn a_container_has_the_pipes_of_its_image_and_counts_only_its_own_links() {
     let script = "echo through > /data/pipe & echo $(cat /data/pipe; stat -c %h /version /etc/twin)";
     let settings = json!({ "Cmd": ["sh", "-c", script] });
