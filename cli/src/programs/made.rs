@@ -117,6 +117,12 @@ pub(crate) fn learning_progress(named: &Programs) -> Option<String> {
     named.made.runs.get().map(|runs| runs.progress())
 }
 
+/// Has every branch of their test compared with its cold run.
+pub(crate) fn verify_branches(named: &Programs) -> anyhow::Result<()> {
+    runs(named)?.verify_branches();
+    Ok(())
+}
+
 fn runs(named: &Programs) -> anyhow::Result<Arc<TrialRuns>> {
     if let Some(runs) = named.made.runs.get() {
         return Ok(Arc::clone(runs));

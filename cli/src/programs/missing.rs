@@ -157,6 +157,11 @@ pub(crate) fn learning_progress(_: &super::Programs) -> Option<String> {
     None
 }
 
+/// There are no branches.
+pub(crate) fn verify_branches(_: &super::Programs) -> anyhow::Result<()> {
+    refused()
+}
+
 /// The trials of their test.
 pub(crate) fn suite<'a>(_: &'a super::Programs, _: &Profile, _: &dyn Fn(&str, &str)) -> anyhow::Result<&'a Suite> {
     refused()

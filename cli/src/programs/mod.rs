@@ -26,7 +26,7 @@ pub(crate) use discovery::compose_files;
 pub(crate) use flags::ProgramArguments;
 pub(crate) use made::{
     Attended, CARRIED_IMAGES, Suite, can_meet, container_tool, draw, learning_progress, left_out_of, properties,
-    runner, scenario, suite, trial_properties, try_one, visible, warnings,
+    runner, scenario, suite, trial_properties, try_one, verify_branches, visible, warnings,
 };
 
 use crate::sim_command::ShapeArguments;

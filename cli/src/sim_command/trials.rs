@@ -31,6 +31,9 @@ pub(super) fn learn<'a>(
     let (Subject::Programs(programs), true) = (&config.subject, config.subject.has_test()) else { return Ok(None) };
     terminal.aside(format_args!("{} {}: learning from calm runs of the test", strong("sim"), programs.flags()));
     terminal.aside(programs.date_line());
+    if arguments.verify {
+        programs::verify_branches(programs)?;
+    }
     let how_far = || Some(format!("learning: {}", programs::learning_progress(programs)?));
     let suite = Activity::show(terminal, &how_far, |activity| {
         let tell = |label: &str, line: &str| activity.aside(|| terminal.learned(label, line));
@@ -78,7 +81,7 @@ pub(super) fn tell_of_the_rest(terminal: &Terminal, suite: Option<&Suite>, tally
     }
     let done = match suite.filter(|_| !tally.is_part && ended != CampaignEnd::Interrupted).map(Suite::count) {
         Some(Some(all)) if all > tally.seeds => format!("only {} of {all}", tally.seeds),
-        Some(None) => format!("only {}", tally.seeds),
+        Some(None) => format!("only {}, and the rest was not counted", tally.seeds),
         _ => return,
     };
     terminal.status("trials", format_args!("{done}; all of them run without --seed, --seeds and --time"));

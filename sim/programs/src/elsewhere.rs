@@ -29,6 +29,8 @@ pub(crate) mod engine {
     impl Branches {
         pub(crate) fn confirm<'a>(&self, _: &[u64], _: impl IntoIterator<Item = &'a Receipt>) {}
 
+        pub(crate) fn verify_all(&self) {}
+
         pub(crate) fn are_trusted(&self) -> bool {
             true
         }

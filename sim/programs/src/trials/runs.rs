@@ -81,6 +81,11 @@ impl Runs {
         Ok(Arc::new(Self { engine, hosts, test, examined, progress, kept }))
     }
 
+    /// Has every branch compared with its cold run. A wrong calm run could hide a finding, as a wrong trial could.
+    pub fn verify_branches(&self) {
+        self.branches().verify_all();
+    }
+
     pub(crate) fn branches(&self) -> &Arc<Branches> {
         &self.engine.branches
     }

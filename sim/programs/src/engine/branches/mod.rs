@@ -50,6 +50,8 @@ struct State {
     equal: BTreeSet<u64>,
     confirmed: BTreeSet<u64>,
     branched: u64,
+    /// Every branch is in the sample.
+    verifies_all: bool,
     /// Some branch was used that had not been compared with its cold run.
     has_used_unchecked: bool,
     /// The cold runs of branches that are being verified, until they are asked for.
@@ -130,6 +132,11 @@ impl Branches {
             }
         }
         self.state().confirmed.extend(marks);
+    }
+
+    /// From now on each branch is compared with its cold run, also that of a calm run.
+    pub(crate) fn verify_all(&self) {
+        self.state().verifies_all = true;
     }
 
     /// Returns false once a branch has differed. What was derived from branches until then must be made again.
@@ -235,7 +242,7 @@ impl State {
     /// Returns whether this one is in the sample.
     fn count_branch(&mut self) -> bool {
         self.branched += 1;
-        FIRST_SAMPLES.contains(&self.branched) || self.branched.is_multiple_of(SAMPLE_EVERY)
+        self.verifies_all || FIRST_SAMPLES.contains(&self.branched) || self.branched.is_multiple_of(SAMPLE_EVERY)
     }
 
     fn start_cold<T>(&mut self, why: &str) -> Option<T> {

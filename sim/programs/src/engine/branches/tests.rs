@@ -85,6 +85,22 @@ fn the_sample_catches_a_planted_mistake_in_the_rollback() {
 }
 
 #[test]
+fn a_verified_campaign_catches_a_wrong_calm_run_that_is_in_no_sample() {
+    let Some(trial) = trial("", None) else { return };
+    for is_verified in [false, true] {
+        let (branches, calm) = (branches(1 << 30, true), RunRequest { allows_exits: true, ..trial.clone() });
+        branches.state().branched = SAMPLE_EVERY;
+        if is_verified {
+            branches.verify_all();
+        }
+        for _ in 0..3 {
+            branches.run(&calm);
+        }
+        assert_eq!((branches.are_trusted(), branches.are_in_doubt()), (!is_verified, false));
+    }
+}
+
+#[test]
 fn a_finding_that_rests_on_a_wrong_branch_is_not_confirmed() {
     let (Some(request), branches) = (trial("", None), branches(1 << 30, true)) else { return };
     branches.state().branched = SAMPLE_EVERY;
