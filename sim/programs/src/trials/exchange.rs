@@ -98,6 +98,11 @@ impl Answer {
         matches!(self.status, 0 | 500..)
     }
 
+    /// Whether it is what an unhandled error leaves: a 500, or no response at all.
+    pub(crate) const fn is_unhandled(&self) -> bool {
+        matches!(self.status, 0 | 500)
+    }
+
     /// What tells a success from a refusal that has a good status too, as with a form that is shown again.
     pub(super) fn outline(&self) -> (u16, Vec<String>) {
         let fields = self.json().and_then(|body| Some(body.as_object()?.keys().cloned().collect()));

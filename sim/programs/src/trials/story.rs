@@ -242,8 +242,9 @@ fn original_duplicate<'a>(run: &Played, first: &Difference, all: &'a [Difference
 fn outcome(verdict: Verdict, run: &Played, tried: &[&Heard]) -> Option<String> {
     match verdict {
         Verdict::NoErrorInRace => {
-            let failed = tried.iter().find(|heard| heard.answer.status == 500)?;
-            Some(format!("{} answers 500, but never if they are sent in turn", failed.line))
+            let failed = tried.iter().find(|heard| heard.answer.is_unhandled())?;
+            let how = if failed.answer.status == 0 { "gets no response" } else { "answers 500" };
+            Some(format!("{} {how}, but never if they are sent in turn", failed.line))
         }
         Verdict::StepIsMissed => Some("if the application has changed, run the campaign again".to_owned()),
         Verdict::RowsUnread => {

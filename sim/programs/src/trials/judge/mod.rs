@@ -18,7 +18,7 @@
 //! does what a retry or two minutes mend, what any restart loses, what a power cut loses unless power cuts were named, a
 //! provider's failure that the application has recorded (`providers`), and a webhook that the user has not named.
 //!
-//! **Some findings fail only a strict campaign** (`verdict`): a 500 that only a race causes; two requests that are both
+//! **Some findings fail only a strict campaign** (`verdict`): a 500 or a missing response that only a race causes; two requests that are both
 //! confirmed, although they exclude each other; a host that never starts after a power cut; a call without a timeout; a failed
 //! call that is dropped.
 //!
@@ -211,7 +211,8 @@ impl Judge<'_> {
         let Some(mut finding) = finding else { return self.unread_rows(run) };
         if excuses_power_cut(self.plan, self.trial) {
             if finding.verdict.may_mend() {
-                finding.verdict = if stays_silent(run) { Verdict::StartsAgain } else { Verdict::LostAtPowerCut };
+                finding.verdict =
+                    if stays_silent(self.trial, run) { Verdict::StartsAgain } else { Verdict::LostAtPowerCut };
             }
         } else if finding.verdict == Verdict::ForgetsAtRestart {
             finding.verdict = self.unless_saved_late(&finding)?;
@@ -319,8 +320,10 @@ impl Judge<'_> {
     }
 }
 
-/// Whether no request after the fault has got a response, as from a host that hangs at its start.
-fn stays_silent(run: &Played) -> bool {
-    let mut later = run.heard.iter().filter(|heard| heard.part >= Part::Look).peekable();
-    later.peek().is_some() && later.all(|heard| heard.answer.status == 0)
+/// Whether no request after the fault has got a response, as from a host that hangs at its start. If all are of the struck
+/// route, only that may hang.
+fn stays_silent(trial: &Trial, run: &Played) -> bool {
+    let later = || run.heard.iter().filter(|heard| heard.part >= Part::Look);
+    let is_of_other_route = |heard: &Heard| trial.request(heard.id).is_some_and(|it| it.route != trial.route);
+    later().any(is_of_other_route) && later().all(|heard| heard.answer.status == 0)
 }

@@ -129,7 +129,7 @@ impl Judge<'_> {
     }
 
     fn has_error_of_race(&self, racers: [&Heard; 2]) -> Result<bool, String> {
-        let is_error = |heard: &Heard| heard.answer.status == 500;
+        let is_error = |heard: &Heard| heard.answer.is_unhandled();
         for racer in racers {
             if is_error(racer) && !self.in_some_order(racer.id, is_error)? {
                 return Ok(true);

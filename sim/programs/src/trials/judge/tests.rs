@@ -108,6 +108,7 @@ fn a_500_that_only_a_race_causes_fails_a_strict_campaign_and_other_refusals_do_n
     let losing_with = |status| move || showing(1).with_statuses(&[200, status]);
     assert_eq!(verdict(&trial, losing_with(500), counting), Some(Verdict::NoErrorInRace));
     assert_eq!(verdict(&trial, losing_with(500), |_| losing_with(500)()), None);
+    assert_eq!(verdict(&trial, losing_with(0), counting), Some(Verdict::NoErrorInRace));
     for status in [409, 429, 503] {
         assert_eq!(verdict(&trial, losing_with(status), counting), None);
     }
@@ -117,6 +118,16 @@ fn a_500_that_only_a_race_causes_fails_a_strict_campaign_and_other_refusals_do_n
     for verdict in [Verdict::CallInDoubt, Verdict::BookkeepingDiffers] {
         assert_eq!(verdict.severity(&trial), Severity::Warning);
     }
+}
+
+#[test]
+fn a_host_does_not_start_only_if_another_route_than_the_struck_one_is_silent_too() {
+    let mut trial = trying(&[1], None);
+    trial.route = trial.requests[0].route.clone();
+    let retried = || Played::default().with_response(Part::Retry, 1, 0, "");
+    assert!(!stays_silent(&trial, &retried()));
+    assert!(stays_silent(&trial, &retried().with_response(Part::Look, 3, 0, "")));
+    assert!(!stays_silent(&trial, &retried().with_response(Part::Look, 3, 200, "{}")));
 }
 
 #[test]

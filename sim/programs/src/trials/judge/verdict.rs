@@ -134,7 +134,9 @@ impl Verdict {
             Self::WorksAgain => ("works_again", "after an interruption, a retry and later requests work as usual"),
             Self::TwiceAsOnce => ("twice_as_once", "a webhook that comes twice has its effect once"),
             Self::InAnyOrder => ("in_any_order", "two webhooks have the same effect in either order"),
-            Self::NoErrorInRace => ("no_error_in_race", "no request gets a 500 only because of a race"),
+            Self::NoErrorInRace => {
+                ("no_error_in_race", "no request gets a 500, or no response, only because of a race")
+            }
             Self::OneIsRefused => ("one_is_refused", "of two requests that exclude each other, one is refused"),
             Self::CallTimesOut => ("call_times_out", "a call to a silent provider is given up within 2 minutes"),
             Self::NoCallDropped => ("no_call_dropped", "a call that fails is repeated, or its failure shows"),
@@ -149,7 +151,7 @@ impl Verdict {
             }
             Self::LostAtPowerCut => (
                 "lost_at_power_cut",
-                "a power cut loses or damages data; it is a violation if `--faults` names power-cut",
+                "a power cut leaves a state that no calm run has; it is a violation if `--faults` names power-cut",
             ),
             Self::StepIsMissed => ("step_is_missed", "a trial has missed the step that it aims at, so it shows little"),
             Self::RowsUnread => ("rows_unread", "a database that calm runs can read is unreadable after a trial"),
