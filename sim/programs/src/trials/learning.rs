@@ -115,9 +115,14 @@ impl Step {
         }
     }
 
-    /// Whether the request has fared as in the replay of the whole test.
+    /// Whether the request has fared as in the replay of the whole test, or better: as in the recording. A limit of the rate may
+    /// refuse in the whole what it allows in a part.
     pub(super) fn is_like(&self, answer: &Answer) -> bool {
-        answer.status == self.status && (answer.has_content() || !self.has_content)
+        if answer.status == self.status {
+            answer.has_content() || !self.has_content
+        } else {
+            answer.status == self.recorded
+        }
     }
 }
 

@@ -214,3 +214,10 @@ fn static_files_are_left_out_but_not_uploads_or_what_is_drawn_on_demand() {
         assert_eq!(static_files::is_left_out(&request, &answer, &uploads), is_left_out, "{path}");
     }
 }
+
+#[test]
+fn a_part_of_a_test_may_fare_as_recorded_where_the_whole_has_met_a_limit() {
+    let step = Step { recorded: 302, status: 429, ..Step::default() };
+    let is_like = |status| step.is_like(&Answer { status, ..Answer::default() });
+    assert_eq!([302, 429, 500].map(is_like), [true, true, false]);
+}
