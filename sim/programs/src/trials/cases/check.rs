@@ -41,6 +41,7 @@ pub(super) enum Reason {
     Unloaded,
     ForcedAuthentication,
     SigningKey,
+    UnknownPath,
     RateLimit,
     Mock,
     Settings,
@@ -53,6 +54,14 @@ pub(super) struct Served<'a> {
     pub(super) writes: BTreeSet<&'a Resource>,
     /// Of the fixture of its scene.
     pub(super) unloaded: Option<&'a Unloaded>,
+}
+
+/// What the service does with most of the requests that have succeeded in the test. No single mock explains that.
+#[derive(Clone, Copy)]
+struct Most {
+    /// Of those with credentials.
+    are_refused: bool,
+    are_not_found: bool,
 }
 
 impl Checker<'_> {
@@ -98,15 +107,19 @@ fn failed(why: &str) -> String {
 
 pub(super) fn misses(exchanges: &[Exchange], served: &[Served<'_>]) -> Vec<Option<Miss>> {
     let pairs = || exchanges.iter().zip(served);
-    let with_credentials = || pairs().filter(|(it, _)| it.answer.status < 400 && has_credentials(it));
+    let successes = || pairs().filter(|(it, _)| it.answer.status < 400);
+    let with_credentials = || successes().filter(|(it, _)| has_credentials(it));
     let turned_away = with_credentials().filter(|(it, served)| served.turns_away() && served.difference(it).is_some());
-    let refuses_most = 2 * turned_away.count() > with_credentials().count();
-    pairs().map(|(exchange, served)| served.miss(exchange, refuses_most)).collect()
+    let not_found = successes().filter(|(_, served)| served.finds_nothing());
+    let most = Most {
+        are_refused: 2 * turned_away.count() > with_credentials().count(),
+        are_not_found: 2 * not_found.count() > successes().count(),
+    };
+    pairs().map(|(exchange, served)| served.miss(exchange, most)).collect()
 }
 
 impl Served<'_> {
-    /// `refuses_most` says that the service turns most requests with credentials away. No single mock explains that.
-    fn miss(&self, exchange: &Exchange, refuses_most: bool) -> Option<Miss> {
+    fn miss(&self, exchange: &Exchange, most: Most) -> Option<Miss> {
         let how = self.difference(exchange)?;
         let InProcess { mocks, settings, forced_authentication, .. } =
             exchange.context.client.clone().unwrap_or_default();
@@ -116,10 +129,14 @@ impl Served<'_> {
             _ if forced_authentication && self.turns_away() => (Reason::ForcedAuthentication, String::new()),
             Some(Unloaded { why, .. }) => (Reason::Unloaded, why.clone()),
             _ if self.answer.status == 429 => (Reason::RateLimit, String::new()),
-            _ if is_refused && refuses_most => (Reason::SigningKey, String::new()),
+            _ if is_refused && most.are_refused => (Reason::SigningKey, String::new()),
+            _ if self.finds_nothing() && most.are_not_found => (Reason::UnknownPath, String::new()),
             _ if !mocks.is_empty() => (Reason::Mock, String::new()),
             _ if !settings.is_empty() => (Reason::Settings, String::new()),
             _ if is_refused && self.answer.status == 401 => (Reason::SigningKey, String::new()),
+            _ if self.answer.status == 401 && !has_accepted_password(exchange) => {
+                (Reason::ForcedAuthentication, String::new())
+            }
             _ if self.answer.status < 404 && has_accepted_password(exchange) => (Reason::SigningKey, String::new()),
             _ => (Reason::Unknown, exchange.context.case.clone()),
         };
@@ -151,6 +168,10 @@ impl Served<'_> {
         (!repeats).then(|| format!("it wrote `{missing}` only in the test"))
     }
 
+    const fn finds_nothing(&self) -> bool {
+        matches!(self.answer.status, 404 | 405)
+    }
+
     /// A page sends an unknown user to its login.
     const fn turns_away(&self) -> bool {
         matches!(self.answer.status, 302 | 303 | 401 | 403)
@@ -165,10 +186,18 @@ impl Reason {
             Self::Unloaded => {
                 ["rows that could not be loaded", "Let the service migrate its database before it starts"]
             }
-            Self::ForcedAuthentication => ["forced authentication", "Let these cases log in, or send a real token"],
+            Self::ForcedAuthentication => [
+                "forced authentication",
+                "Let these cases log in or send a real token, or turn authentication off in the service too",
+            ],
             Self::SigningKey => [
                 "credentials that the service refuses",
                 "Give the suite and the service the same signing key and password hasher",
+            ],
+            Self::UnknownPath => [
+                "a path that the service does not have",
+                "If it serves these routes below a prefix such as /api, add that to the URLs in .dacapo/test.har, and give that \
+                 file to --test",
             ],
             Self::RateLimit => ["a rate limit", "Raise the service's limit in the compose file"],
             Self::Mock => ["a mock", "If it replaces a provider, add a service with `stands_in_for`"],

@@ -215,7 +215,7 @@ impl Selection {
         let mut lost_routes = BTreeMap::new();
         for at in self.open_kinds().flatten().filter(|at| self.all[**at].answer.status < 400) {
             if let Some(miss) = self.misses.get(at) {
-                let why = format!("the service does not repeat it: {}", miss.reason.words()[0]);
+                let why = format!("the service does not repeat it: {}; {}", miss.reason.words()[0], miss.how);
                 lost_routes.entry(self.routes[*at].clone()).or_insert(why);
             }
         }

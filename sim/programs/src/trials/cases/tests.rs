@@ -177,6 +177,27 @@ fn each_miss_has_its_reason() {
 }
 
 #[test]
+fn a_request_that_needs_credentials_only_at_the_service_had_its_authentication_forced() {
+    let answer = Answer { status: 401, ..Answer::default() };
+    let served = Served { answer: &answer, writes: [].into(), unloaded: None };
+    let miss = check::misses(&case(&["POST /a"]), &[served]).remove(0);
+    assert_eq!(miss.map(|miss| miss.reason), Some(Reason::ForcedAuthentication));
+}
+
+#[test]
+fn a_path_is_unknown_only_if_the_service_finds_most_requests_of_the_test_nowhere() {
+    let first_reason = |statuses: [u16; 3]| {
+        let mut exchanges = case(&["POST /a", "POST /b", "POST /c"]);
+        client(&mut exchanges[0]).mocks.push("mail".into());
+        let answers = statuses.map(|status| Answer { status, ..Answer::default() });
+        let served = answers.each_ref().map(|answer| Served { answer, writes: [].into(), unloaded: None });
+        check::misses(&exchanges, &served).remove(0).map(|miss| miss.reason)
+    };
+    assert_eq!(first_reason([404, 405, 200]), Some(Reason::UnknownPath));
+    assert_eq!(first_reason([404, 200, 200]), Some(Reason::Mock));
+}
+
+#[test]
 fn fixtures_survive_the_file_and_a_damaged_one_is_refused() {
     let all = [case(&["POST /a", "GET /a"]), case(&["POST /b"])].concat();
     let text = har::write(&all);

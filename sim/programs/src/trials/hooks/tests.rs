@@ -159,6 +159,16 @@ fn flasks_client_is_recorded_with_the_file_of_each_case() {
 }
 
 #[test]
+fn what_a_plugin_of_pytest_patches_is_no_mock() {
+    let Some(python) = python_with("flask") else { return };
+    let script = format!(
+        "mkdir site-packages; mv plugin.py site-packages
+         PYTHONPATH=site-packages {python} -m pytest -p plugin flask_suite.py"
+    );
+    assert_records(&script, "/jars/<id>", &json!([["sys.exit"], [], false]));
+}
+
+#[test]
 fn clients_over_asgi_are_recorded_with_their_overrides() {
     let Some(python) = python_with("fastapi") else { return };
     let evidence = json!([["dependency_overrides[user]"], [], true]);

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from sys import _getframe
 from typing import Any
 
 from .events import around
@@ -47,7 +48,7 @@ def patch_monkeypatch(module: Any) -> None:
     @around(module.MonkeyPatch, "setattr")
     def replace(original: Any, patcher: Any, target: object, name: object, *args: Any, **kwargs: Any) -> None:
         original(patcher, target, name, *args, **kwargs)
-        # The plugins of pytest extend its own objects in this way.
-        owner = target if issubclass(type(target), type) else type(target)
-        if not owner.__module__.startswith(("_pytest.", "pytest")):
+        # What a plugin patches serves the test's client or pytest itself, and replaces nothing of the application.
+        caller = _getframe(2).f_code.co_filename
+        if "/site-packages/" not in caller and "/dist-packages/" not in caller:
             remember(patcher, target if type(target) is str else f"{name_of(target)}.{name}")
