@@ -82,6 +82,7 @@ fn a_crash_between_two_commits_is_named() {
     let Some(trial) = system("commits", "") else { return };
     let found = sim(&trial, "team", "--faults crash-instance --seed 2 -n 1");
     assert_prints(&found, 1, &["Left undone", "inserts into owners", "Pattern: several commits"]);
+    assert!(!found.1.contains("/data/started"), "the next start is no work of the request: {}", found.1);
 }
 
 #[test]

@@ -112,6 +112,7 @@ while sys.argv[1] == "worker":
 if sys.argv[1] == "app":
     print("logs in with", os.environ["MAIL_PASS"], os.environ.get("PAY_KEY"), flush=True)
     _sqlite3.connect("/data/db").executescript(SCHEMA)
+    os.close(os.open(f"/data/started-{time.time_ns()}", os.O_CREAT | os.O_WRONLY))
 listener: Any = _socket.socket()
 listener.setsockopt(_socket.SOL_SOCKET, _socket.SO_REUSEADDR, 1)
 listener.bind((b"0.0.0.0", 80))

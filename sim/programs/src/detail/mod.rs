@@ -80,6 +80,8 @@ pub(crate) struct Observer {
     operations: BTreeMap<u64, u64>,
     /// In a trial, the customer that connects next. All have one address there.
     racer: Option<usize>,
+    /// Hosts that have stopped since the last request was sent.
+    restarted: BTreeSet<usize>,
     ties: Ties,
     connections: Connections,
     files: Files,
@@ -115,6 +117,7 @@ impl Observer {
         match what {
             What::OperationSent { operation, method, path, body, .. } => {
                 self.racer = self.racer.and(Some(host));
+                self.restarted.clear();
                 let tie = Tie::to_request(*self.operations.entry(*operation).or_insert(step));
                 self.ties.begin(thread, Source::Operation(*operation), tie, &format!("{method} {path} {body}"));
             }
@@ -142,6 +145,7 @@ impl Observer {
                 for tie in ties {
                     self.add(Thread::any(host), tie, Action::new(Kind::Stop, format!("stops: {reason}")));
                 }
+                self.restarted.insert(host);
                 self.connections.stop(host);
                 self.files.stop(host);
                 self.machines.get(host).into_iter().for_each(|machine| self.sqlite.stop(machine));
@@ -211,10 +215,20 @@ impl Observer {
         self.racer.and_then(|_| self.operations.values().max()).map(|step| Tie::to_request(*step))
     }
 
+    /// The request for which a thread without one probably writes a file. A host that starts again writes many files, and only
+    /// those are the request's that it has used before.
+    fn writer_of(&self, thread: Thread, path: &str) -> Option<Tie> {
+        let last = self.last_of_trial()?;
+        let mut since = self.actions.values().rev().take_while(|it| Some(it.step) >= last.request);
+        let is_its_own =
+            !self.restarted.contains(&thread.host) || since.any(|it| it.request == last.request && it.object == path);
+        is_its_own.then_some(Tie { is_guess: true, ..last })
+    }
+
     /// Keeps an action that happens now, and returns its id.
     fn add(&mut self, thread: Thread, tie: Tie, mut action: Action) -> u64 {
         let is_stray_write = tie.request.is_none() && action.kind == Kind::File && action.effect == Effect::Write;
-        let tie = self.last_of_trial().filter(|_| is_stray_write).map_or(tie, |it| Tie { is_guess: true, ..it });
+        let tie = if is_stray_write { self.writer_of(thread, &action.object).unwrap_or(tie) } else { tie };
         self.last_id += 1;
         (action.id, action.step, action.at) = (self.last_id, self.step, self.now);
         (action.host, action.process, action.thread) = (self.name(thread.host), thread.process, thread.number);
