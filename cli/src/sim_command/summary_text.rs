@@ -64,7 +64,10 @@ pub(crate) fn write_routes(terminal: &Terminal, tally: &Tally, info: &CampaignIn
     routes.print_table(terminal);
     routes.print_warnings_briefly(terminal);
     for warning in [info.verdict.warnings(), &tally.tested.parked(), &tally.tested.suspicious()].concat() {
-        terminal.item(format_args!("{}: {}", strong("WARNING"), warning.lines().next().unwrap_or_default()));
+        let mut lines = warning.lines();
+        let heading = lines.next().unwrap_or_default();
+        let first = lines.next().map(|instance| format!(" ({})", instance.trim())).unwrap_or_default();
+        terminal.item(format_args!("{}: {heading}{first}", strong("WARNING")));
     }
 }
 

@@ -145,10 +145,14 @@ impl Routes {
         }
     }
 
-    /// Prints one line for each warning, which names its routes or hosts.
+    /// Prints one line for each warning, which names its routes or hosts with their seeds.
     pub fn print_warnings_briefly(&self, out: &dyn Printer) {
         for (heading, instances) in &self.warnings {
-            let about = instances.keys().map(|about| readable(about)).collect::<Vec<_>>().join(", ");
+            let with_seed = |(about, instance): (&String, &Instance)| match instance.seed {
+                Some(seed) => format!("{} in seed {seed}", readable(about)),
+                None => readable(about).to_string(),
+            };
+            let about = instances.iter().map(with_seed).collect::<Vec<_>>().join(", ");
             out.print(Layout::Item, &format!("{} {heading} ({about})", out.styled(Style::Strong, &"WARNING")));
         }
     }
