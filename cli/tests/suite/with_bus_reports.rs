@@ -149,6 +149,28 @@ fn a_script_is_judged_beside_a_program_that_reports_nothing_and_the_summary_name
 }
 
 #[test]
+fn a_cancelled_timer_that_no_handler_takes_is_not_blamed_as_a_missed_event() {
+    const SERVICE: &str = r#"
+import asyncio, dacapo
+service = dacapo.Service("counts", lambda: 0)
+@service.on("Asked")
+async def sell(event, step):
+    step.emit("Sold", event.key)
+    step.cancel(event.key, "Due")
+@service.on("Sold")
+async def expire(event, step):
+    step.emit("Expired", event.key)
+asyncio.run(service.run())"#;
+    let Some(subject) = Subject::in_python("cancelled") else { return };
+    subject.trial.write("counts.py", SERVICE);
+    let never = r#"bus:invariant("stays_sold", function(event) return event.type ~= "Expired" end)"#;
+    subject.trial.write("w.lua", &format!("{WORKLOAD}\n{never}"));
+    let failed = subject.simulated(&[]);
+    assert_prints(&failed, 1, &["VIOLATED stays_sold", "in the same write"]);
+    assert!(!failed.1.contains("without what came after it"), "{}", failed.1);
+}
+
+#[test]
 fn a_report_that_cannot_be_read_is_told_with_its_cause() {
     let subject = Subject::of("unreadable", &[], "/bin/sh report".to_owned());
     for (members, cause) in [("", "missing field `cache`"), (r#","cache":7"#, "`begun` has named the cache 7")] {

@@ -1,6 +1,6 @@
 //! The story of a key: what it held, who decided what on which version, and what they demanded.
 
-use dacapo_core::{Event, Key, Version, trace::What};
+use dacapo_core::{Event, Key, Version, timer, trace::What};
 use dacapo_picture::{run::Knew, words::span};
 
 use super::{Past, writes::Sending};
@@ -126,7 +126,10 @@ impl<'a> History<'a> {
     fn overtaken(&self) -> Option<(usize, Sending<'a>, Sending<'a>)> {
         let later = self.past.writes.sending(self.events.last()?).filter(|later| later.demanded.is_none())?;
         let ground = later.ground()?;
-        let first = self.events.iter().position(|event| event.version > ground && !later.holds(event))?;
+        // No state is folded from the requests of timers, so nobody misses those.
+        let is_missed =
+            |event: &Event| event.version > ground && !later.holds(event) && !timer::is_request(&event.event_type);
+        let first = self.events.iter().position(|event| is_missed(event))?;
         Some((first, self.past.writes.sending(self.events[first])?, later))
     }
 
