@@ -84,12 +84,17 @@ impl Extent {
                 matches!(ended, CampaignEnd::Interrupted | CampaignEnd::Incomplete) && !tally.failed.is_empty();
             return is_cut.then(|| format!("cut short after {}", count(tally.seeds, "seed", "seeds")));
         }
-        match self.trials {
-            _ if tally.is_part && ended == CampaignEnd::SeedsDone => None,
-            Some(all) if all <= tally.seeds => None,
-            Some(all) if !tally.is_part => Some(format!("cut short after {} of {all} trials", tally.seeds)),
-            _ => Some(format!("cut short after {}", count(tally.seeds, "trial", "trials"))),
-        }
+        let trials = match self.trials {
+            _ if tally.is_part && ended == CampaignEnd::SeedsDone => return None,
+            Some(all) if all <= tally.seeds => return None,
+            Some(all) if !tally.is_part => format!("{} of {all} trials", tally.seeds),
+            _ => count(tally.seeds, "trial", "trials"),
+        };
+        let routes = || tally.tested.routes.rows();
+        Some(match routes().filter(|route| route.untested().is_some()).count() {
+            0 => format!("cut short after {trials}"),
+            untested => format!("cut short after {trials}, with {untested} of {} routes untested", routes().count()),
+        })
     }
 
     /// Whether all was run that the campaign has.

@@ -81,7 +81,7 @@ pub(super) fn tell_of_the_rest(terminal: &Terminal, suite: Option<&Suite>, tally
     }
     let done = match suite.filter(|_| !tally.is_part && ended != CampaignEnd::Interrupted).map(Suite::count) {
         Some(Some(all)) if all > tally.seeds => format!("only {} of {all}", tally.seeds),
-        Some(None) => format!("only {}, and the rest was not counted", tally.seeds),
+        Some(None) => format!("only {}, of a number that is not known yet", tally.seeds),
         _ => return,
     };
     terminal.status("trials", format_args!("{done}; all of them run without --seed, --seeds and --time"));
