@@ -69,10 +69,14 @@ fn a_tag_a_containerfile_and_a_bind_lead_to_no_earlier_build() {
 
 #[test]
 fn no_bug_is_fixed_by_an_image_that_stands_in_for_a_failed_pull() {
-    let compose = "services: { app: { image: tiny, pull_policy: always, command: httpd -f -h / } }
-x-dacapo: { clients: { client: { command: sh -c 'test $$(wget -qO- http://app/version) != first' } } }";
+    const WORKLOAD: &str = r#"
+bus:workload(function() return { { at = 0, service = "app", method = "GET", path = "/version" } } end)
+bus:invariant("is_newer", function(seen) return seen.type ~= "answer" or not seen.body:find("first") end)"#;
+    let compose = "services: { app: { image: tiny, pull_policy: always, command: httpd -f -h /, ports: ['80:80'] } }";
     let Some(project) = Project::of("substitute", &json!({}), compose).map(Project::with_tool) else { return };
-    assert_prints(&project.run(&format!("sim -n 1 --no-shrink {CALM}")), 1, &[]);
+    project.trial.write("w.lua", WORKLOAD);
+    let campaign = format!("sim --compose compose.yaml --workload w.lua -n 1 --no-shrink {CALM}");
+    assert_prints(&project.run(&campaign), 1, &["VIOLATED is_newer"]);
     project.image("linux", &json!({}), "second");
     project.trial.write("broken", "");
     assert_prints(&project.run("bugs rerun"), 3, &["undecided: app runs an earlier tiny"]);
