@@ -36,6 +36,9 @@ pub struct Overview {
     /// The timers for keys that follow those, the earliest first. Both together are at most a page.
     #[serde(default)]
     pub next_timers: Vec<WaitingTimer>,
+    /// That page was full, so any service may have later timers.
+    #[serde(default)]
+    pub next_timers_capped: bool,
     /// The log is a fork on which timers do not fire, so none is overdue.
     pub timers_held: bool,
     /// Timers for keys whose event the log has refused in the last two days: at most a page, the latest first.
@@ -115,7 +118,8 @@ impl Overview {
     /// What a store tells at this time.
     pub fn of_store(store: &mut dyn Reader, standing: &Standing, now: WallTime) -> Result<Self, StoreError> {
         let facts = standing.services.iter().map(|service| ServiceFacts::of_records(service.clone(), &standing.lanes));
-        at_once(Self::read(&mut Log::Store(store), facts.collect(), standing.end, now))
+        let log = &mut Log::Store(store);
+        at_once(at_once(Self::read(log, facts.collect(), standing.end, now))?.with_next_timers(log))
     }
 
     /// How long before the overview that was.
@@ -138,6 +142,14 @@ impl Overview {
         self.failed_ticks.retain(|tick| tick.service == *service);
     }
 
+    /// Adds what no metric needs.
+    pub(crate) async fn with_next_timers(mut self, log: &mut Log<'_>) -> Result<Self, StoreError> {
+        if !self.timers_held {
+            (self.next_timers, self.next_timers_capped) = timers::next(log, self.time).await?;
+        }
+        Ok(self)
+    }
+
     /// Completes the facts from a log that ends at `end`.
     pub(crate) async fn read(
         log: &mut Log<'_>,
@@ -147,8 +159,7 @@ impl Overview {
     ) -> Result<Self, StoreError> {
         let backlogs = backlog::count(log, &facts, end, backlog::BUDGET).await?;
         let timers_held = timers::are_held(log).await?;
-        let [overdue_timers, next_timers] =
-            if timers_held { Default::default() } else { timers::waiting(log, now).await? };
+        let overdue_timers = if timers_held { Vec::new() } else { timers::overdue(log, now).await? };
         let failed_timers = timers::failed(log, now).await?;
         let failed_ticks = timers::failed_ticks(log, &facts, now).await?;
         let services = facts.into_iter().zip(backlogs).map(|(facts, backlog)| ServiceOverview::of(facts, backlog));
@@ -156,7 +167,8 @@ impl Overview {
             time: now,
             services: services.collect(),
             overdue_timers,
-            next_timers,
+            next_timers: Vec::new(),
+            next_timers_capped: false,
             timers_held,
             failed_timers,
             failed_ticks,

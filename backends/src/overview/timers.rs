@@ -4,7 +4,7 @@ use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
 use dacapo_core::{
     Event, EventType, Key, ServiceName, Source, WallTime,
-    limits::PAGE_EVENTS_MAX,
+    limits::{PAGE_BYTES_MAX, PAGE_EVENTS_MAX},
     origin::Origin,
     store::{KeyHead, LookUp, Query, StoreError},
     tick::{self, TickFailed},
@@ -113,12 +113,29 @@ pub(super) async fn are_held(log: &mut Log<'_>) -> Result<bool, StoreError> {
     Ok(latest.as_deref().and_then(Origin::of).is_some_and(|origin| origin.holds_timers))
 }
 
-/// One page of the timers that wait, the earliest first: those that are overdue, and the others.
-pub(super) async fn waiting(log: &mut Log<'_>, now: WallTime) -> Result<[Vec<WaitingTimer>; 2], StoreError> {
-    let requests = NextTimers::answered_by(log.read(NextTimers::read(END_OF_TIME, 0)).await?).unwrap_or_default();
+/// The timers that are due by this time, the earliest first. The flag says that the page may have had no room for more.
+async fn due_by(log: &mut Log<'_>, until: WallTime) -> Result<(Vec<WaitingTimer>, bool), StoreError> {
+    let requests = NextTimers::answered_by(log.read(NextTimers::read(until, 0)).await?).unwrap_or_default();
+    // The names of its events count towards the size of a page too, and take less than half of it.
+    let bytes: usize = requests.iter().map(|request| request.data.as_str().len() + request.attributes.bytes()).sum();
+    let is_capped = requests.len() == PAGE_EVENTS_MAX || 2 * bytes > PAGE_BYTES_MAX;
     let all = requests.iter().filter_map(|request| WaitingTimer::set_by(request));
-    let (overdue, next) = all.partition(|timer| timer.due.0 <= now.0.saturating_sub(OVERDUE_AFTER_US));
-    Ok([overdue, next])
+    Ok((all.filter(|timer| timer.due <= until).collect(), is_capped))
+}
+
+pub(super) async fn overdue(log: &mut Log<'_>, now: WallTime) -> Result<Vec<WaitingTimer>, StoreError> {
+    Ok(due_by(log, overdue_until(now)).await?.0)
+}
+
+/// Those that are not overdue, and whether there may be more.
+pub(super) async fn next(log: &mut Log<'_>, now: WallTime) -> Result<(Vec<WaitingTimer>, bool), StoreError> {
+    let (mut all, is_capped) = due_by(log, END_OF_TIME).await?;
+    all.retain(|timer| timer.due > overdue_until(now));
+    Ok((all, is_capped))
+}
+
+const fn overdue_until(now: WallTime) -> WallTime {
+    WallTime(now.0.saturating_sub(OVERDUE_AFTER_US))
 }
 
 pub(super) async fn failed(log: &mut Log<'_>, now: WallTime) -> Result<Vec<FailedTimer>, StoreError> {

@@ -131,8 +131,12 @@ async fn timers_that_wait_are_overdue_or_have_failed_are_named() {
     for (late_us, overdue) in [(1_000_000, 0), (6_000_000, 1)] {
         let then = Overview::of_store(&mut store, &standing, WallTime(FAR_US + late_us)).expect("can be read");
         assert_eq!((then.overdue_timers.len(), then.failed_timers.len(), then.failed_ticks.len()), (overdue, 0, 0));
-        assert_eq!(then.next_timers.len(), 1 - overdue);
+        assert_eq!((then.next_timers.len(), then.next_timers_capped), (1 - overdue, false));
     }
+
+    let many = (0..dacapo_core::limits::PAGE_EVENTS_MAX).map(|id| set(10 + id, "many", &format!("n{id}"), FAR_US));
+    publish(&server, many).await;
+    assert_eq!(described(&server, "/v1/why", "Overview").await["next_timers_capped"], true);
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use dacapo_backends::overview::{FailedTick, Overview, ServiceOverview, WaitingTimer};
 use dacapo_core::{Key, WallTime, duration, limits::PAGE_EVENTS_MAX, readable::readable, why::WaitingEvent};
+use dacapo_reporting::calendar;
 
 use crate::terminal::{Terminal, count, grouped, strong};
 
@@ -33,7 +34,7 @@ fn print_service(terminal: &Terminal, overview: &Overview, service: &ServiceOver
     let events = count(service.backlog as u64, "event waits", "events wait");
     let backlog = match (service.backlog, service.capped) {
         (_, true) => format!("at least {events}"),
-        (0, false) => "nothing waits".to_owned(),
+        (0, false) => "no event waits".to_owned(),
         (_, false) => events,
     };
     terminal.line(format_args!("{}: {backlog}", strong(&service.name)));
@@ -98,12 +99,15 @@ fn print_timers(terminal: &Terminal, overview: &Overview) {
 fn print_next_timers(terminal: &Terminal, overview: &Overview) {
     const SHOWN_MAX: usize = 5;
     for WaitingTimer { name, source, key, due, .. } in overview.next_timers.iter().take(SHOWN_MAX) {
-        let time = duration::show(overview.time_until(*due));
-        terminal.status("next", readable(&format!("{name} of {source} for {key}, in {time}")));
+        let (time, date) = (duration::show(overview.time_until(*due)), calendar::show(*due));
+        terminal.status("next", readable(&format!("{name} of {source} for {key} at {date}, in {time}")));
     }
     if overview.next_timers.len() > SHOWN_MAX {
         let more = grouped((overview.next_timers.len() - SHOWN_MAX) as u64);
-        terminal.status("", format_args!("and at least {more} more, which --json lists"));
+        terminal.status("", format_args!("and {more} more, which --json lists"));
+    }
+    if overview.next_timers_capped {
+        terminal.status("", "only the earliest timers of all services were read; --key shows all of one key");
     }
 }
 

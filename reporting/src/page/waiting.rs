@@ -12,7 +12,7 @@ use super::{
     frame::{Head, page},
     parts,
 };
-use crate::{site::RunningBus, words::grouped};
+use crate::{calendar, site::RunningBus, words::grouped};
 
 /// The page, from the bus if one is given and answers, or else from the store.
 pub(crate) fn show(context: &mut PageContext<'_>, bus: Option<&dyn RunningBus>) -> Result<Markup, PageError> {
@@ -89,13 +89,14 @@ fn timers(context: &PageContext<'_>, overview: &Overview) -> Markup {
         } }
         @for timer in &overview.next_timers { tr {
             th scope="row" { (timer.name) } td { (parts::service(context, timer.source.as_str())) } td { (parts::key(context, &timer.key)) }
-            (age(overview, None)) td { (timer.event_type) " in " (duration::show(overview.time_until(timer.due))) }
+            (age(overview, None)) td { (timer.event_type) " at " (calendar::show(timer.due)) ", in " (duration::show(overview.time_until(timer.due))) }
         } }
     };
     html! {
         @if !rows.0.is_empty() { (table("Timers", &["Timer", "Set by", "Key", "Age", "State"], &rows)) }
         @else if overview.timers_held { p { "No timer fires on this fork." } }
         @else { p { "No timer is set, or has failed in the last two days." } }
+        @if overview.next_timers_capped { p.faint { "Only the earliest timers are shown." } }
     }
 }
 

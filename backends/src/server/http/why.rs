@@ -35,7 +35,8 @@ pub(super) async fn overview(
     Fields::of(&uri, &[])?;
     let AdminAnswer::Waiting(facts) = ask(&shared, &permit, Admin::Waiting).await? else { return Err(other_page()) };
     let (end, now) = (shared.position.get(), shared.world.clock.now().wall);
-    let mut overview = Overview::read(&mut Log::Port(&*shared.port), facts, end, now).await?;
+    let log = &mut Log::Port(&*shared.port);
+    let mut overview = Overview::read(log, facts, end, now).await?.with_next_timers(log).await?;
     let mut explained = 0;
     for service in &mut overview.services {
         if explained < EXPLAINED_MAX
