@@ -62,9 +62,8 @@ fn a_tag_a_containerfile_and_a_bind_lead_to_no_earlier_build() {
     assert_prints(&trace(&project, ""), 0, &["tagged runs the image shop:dev"]);
     let asked = project.asked();
     assert!(!asked.contains("pull "), "{asked}");
-    let uncached: Vec<&str> = asked.lines().filter(|line| line.contains("--no-cache")).collect();
-    let is_of_app = |line: &str| line.contains("/Containerfile") && line.contains("--build-context=shop:dev=");
-    assert!(matches!(uncached[..], [line] if is_of_app(line)), "{asked}");
+    let words = ["--build-context=shop:dev=", "FROM shop:dev\nARG DACAPO_BIND_0="];
+    assert!(words.iter().all(|it| asked.contains(it)) && !asked.contains("/Containerfile"), "{asked}");
 }
 
 #[test]

@@ -28,7 +28,10 @@ case $* in
     pull*) [ ! -e broken ] || { echo Trying; echo too many requests; exit 1; }; touch pulled ;;
     build*)
         [ ! -e broken ] || { echo step 2 is wrong; exit 1; }
-        while shift && [ $# != 0 ]; do [ "$1" != --iidfile ] || sha256sum tiny.tar | cut -c-64 > "$2"; done ;;
+        while shift && [ $# != 0 ]; do
+            [ "$1" != --iidfile ] || sha256sum tiny.tar | cut -c-64 > "$2"
+            [ "$1" != --file ] || { cat "$2"; echo; } >> asked
+        done ;;
     *inspect*) [ -e pulled ] && sha256sum tiny.tar | cut -c-64 ;;
     save*) cp tiny.tar "$3" ;;
 esac"#;

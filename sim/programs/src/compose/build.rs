@@ -13,7 +13,9 @@ use super::{
     service::Service,
 };
 use crate::images::{
-    Pull, Wanted, name,
+    Pull, Wanted,
+    binds::Binds,
+    name,
     tool::{Base, Build},
 };
 
@@ -227,7 +229,7 @@ fn read(service: &str, field: &Field, project: &mut Project) -> Result<Build, Co
         options,
         variables,
         pulls,
-        binds: false,
+        binds: Binds::default(),
         bases: Vec::new(),
     })
 }
@@ -281,9 +283,12 @@ mod tests {
 
     #[test]
     fn a_mount_is_a_bind_unless_it_has_another_type() {
-        let binds = |mount| Stage::read(&format!("FROM a\nRUN {mount} make\nFROM b"), None, &[].into()).unwrap().binds;
-        let mounts = ["--mount=target=/a", "--mount=target=/a,type=bind", "--mount=type=cache", "--network=none"];
-        assert_eq!(mounts.map(binds), [true, true, false, false]);
+        let text = "FROM a\nRUN --mount=type=cache,target=/c \\\n --mount=source=/lock,target=/l make\n\
+                    RUN --mount=type=bind,target=/all --mount=from=b,target=/b make --mount=nothing";
+        let all = Stage::read(text, None, &[].into()).unwrap().binds.all;
+        let told: Vec<_> = all.iter().map(|it| (it.offset, it.source.as_ref().and_then(|it| it.to_str()))).collect();
+        let second = text.rfind("RUN").unwrap();
+        assert_eq!(told, [(7, Some("lock")), (second, Some("")), (second, None)]);
     }
 
     #[test]

@@ -9,6 +9,7 @@ use std::{
 };
 
 use super::normal;
+use crate::images::binds::{Bind, Binds};
 
 /// Values that are built of others could double with each line.
 const VALUE_BYTES_MAX: usize = 1 << 16;
@@ -29,8 +30,8 @@ pub(super) struct Stage {
     pub(super) copies: Vec<(PathBuf, PathBuf)>,
     /// What it begins with, copies from or mounts. In the end these are images and contexts, also those of the stages that it needs.
     pub(super) sources: BTreeSet<String>,
-    /// A step binds files, in this stage or, in the end, in any.
-    pub(super) binds: bool,
+    /// Those of all stages.
+    pub(super) binds: Binds,
 }
 
 impl Stage {
@@ -41,7 +42,8 @@ impl Stage {
         let mut directives = text.lines().take_while(|line| line.starts_with('#'));
         let escape =
             if directives.any(|it| it.replace(' ', "").eq_ignore_ascii_case("#escape=`")) { '`' } else { '\\' };
-        for line in instructions(text, escape) {
+        let mut binds = Vec::new();
+        for (offset, line) in instructions(text, escape) {
             let Some((verb, rest)) = line.trim().split_once(char::is_whitespace) else { continue };
             let (verb, rest) = (verb.to_ascii_uppercase(), rest.trim());
             if verb == "FROM" {
@@ -50,13 +52,18 @@ impl Stage {
                 let base = named(&stages, &from).unwrap_or_else(|| Self { sources: [from].into(), ..Self::default() });
                 stages.push(Self { name: words.nth(1).unwrap_or(UNKNOWN.to_owned()), ..base });
             } else if let Some(stage) = stages.last_mut() {
+                binds.extend(stage.bound(rest, escape).into_iter().map(|source| Bind { offset, source }));
                 stage.obey(&verb, rest, escape, [given, &global.arguments]);
             } else {
                 global.obey(&verb, rest, escape, [given, given]);
             }
         }
         let built = target.map_or_else(|| stages.last().cloned(), |target| named(&stages, target))?;
-        Some(Self { sources: built.outer_sources(&stages), binds: stages.iter().any(|stage| stage.binds), ..built })
+        Some(Self {
+            sources: built.outer_sources(&stages),
+            binds: Binds { text: text.to_owned(), all: binds },
+            ..built
+        })
     }
 
     /// Replaces the stages among its sources with what those need.
@@ -82,12 +89,25 @@ impl Stage {
         self.variables.iter().map(|(name, value)| (name, Some(value.as_str()).filter(|it| !it.contains(UNKNOWN))))
     }
 
+    /// The [source](Bind::source) of each bind of an instruction.
+    fn bound(&self, rest: &str, escape: char) -> Vec<Option<PathBuf>> {
+        let (words, mut sources) = (self.words(rest, escape, true), Vec::new());
+        let options = words.iter().map_while(|word| word.strip_prefix("--"));
+        for mount in options.filter_map(|option| option.strip_prefix("mount=")) {
+            let value = |key: &str| mount.split(',').find_map(|part| part.strip_prefix(key));
+            if value("type=").is_none_or(|kind| kind == "bind") {
+                let source = value("source=").or_else(|| value("src=")).unwrap_or_default();
+                let is_known = value("from=").is_none() && !source.contains(UNKNOWN);
+                sources.push(is_known.then(|| source.trim_start_matches('/').into()));
+            }
+        }
+        sources
+    }
+
     fn obey(&mut self, verb: &str, rest: &str, escape: char, [given, global]: [&Values; 2]) {
         let words = self.words(rest, escape, true);
         for option in words.iter().map_while(|word| word.strip_prefix("--")) {
             let mut parts = option.trim_start_matches("mount=").split(',');
-            let kind = parts.clone().find_map(|part| part.strip_prefix("type="));
-            self.binds |= option.starts_with("mount=") && kind.is_none_or(|kind| kind == "bind");
             self.sources.extend(parts.find_map(|part| part.strip_prefix("from=")).map(str::to_owned));
         }
         let pair = |word: &String| word.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
@@ -163,12 +183,15 @@ impl Stage {
     }
 }
 
-/// The instructions, each in one line, without comments and here-documents.
-fn instructions(text: &str, escape: char) -> Vec<String> {
+/// The instructions, each with where it begins, in one line, and without comments and here-documents.
+fn instructions(text: &str, escape: char) -> Vec<(usize, String)> {
     let mut lines =
         text.split(['\r', '\n']).map(str::trim_end).filter(|it| !it.is_empty() && !it.trim().starts_with('#'));
-    let (mut all, mut whole) = (Vec::new(), String::new());
+    let (mut all, mut whole, mut offset) = (Vec::new(), String::new(), 0);
     while let Some(line) = lines.next() {
+        if whole.is_empty() {
+            offset = line.as_ptr().addr() - text.as_ptr().addr();
+        }
         whole.push_str(line.strip_suffix(escape).unwrap_or(line));
         if line.ends_with(escape) {
             continue;
@@ -178,8 +201,8 @@ fn instructions(text: &str, escape: char) -> Vec<String> {
                 lines.nth(count);
             }
         }
-        all.push(std::mem::take(&mut whole));
+        all.push((offset, std::mem::take(&mut whole)));
     }
-    all.push(whole);
+    all.push((offset, whole));
     all
 }

@@ -12,6 +12,7 @@
 //! | `users` | an image's users and groups |
 
 mod archive;
+pub(crate) mod binds;
 mod config;
 mod eviction;
 mod export;

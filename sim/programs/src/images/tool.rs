@@ -16,7 +16,7 @@ use std::{
 
 use dacapo_core::{digest::digest_of, readable::readable};
 
-use super::{name, tell};
+use super::{binds::Binds, name, tell};
 
 /// Names the one tool to use, or `none`.
 pub(crate) const VARIABLE: &str = "DACAPO_CONTAINER_TOOL";
@@ -39,8 +39,7 @@ pub(crate) struct Build {
     pub(crate) variables: Vec<(String, String)>,
     /// The images that it begins with are pulled, even if the tool has them.
     pub(crate) pulls: bool,
-    /// A step reads files through `RUN --mount=type=bind`.
-    pub(crate) binds: bool,
+    pub(crate) binds: Binds,
     pub(crate) bases: Vec<Base>,
 }
 
@@ -60,6 +59,14 @@ impl Build {
         let own = digest_of(0, &(&self.context, &self.inline, &self.options));
         let whole = self.bases.iter().fold(own, |digest, base| digest_of(digest, &(&base.name, base.build.tag())));
         format!("localhost/dacapo-build:{whole:016x}")
+    }
+
+    /// The list of ignored files that lies beside the Dockerfile and has its name, which a copy of that would lose.
+    fn own_ignore_file(&self) -> Option<PathBuf> {
+        let named = self.options.iter().find_map(|option| option.strip_prefix("--file="));
+        let dockerfile = Path::new(&self.context).join(named.unwrap_or("Dockerfile"));
+        let files = ["containerignore", "dockerignore"].map(|end| format!("{}.{end}", dockerfile.display()));
+        files.into_iter().map(PathBuf::from).find(|file| file.is_file())
     }
 }
 
@@ -168,12 +175,17 @@ impl Tool {
             // A builder in a container otherwise keeps its result to itself.
             optional.push("--load".to_owned());
         }
+        let marked = if self.kind == Kind::Docker { None } else { build.binds.marked(build.context.as_ref()) };
+        if marked.is_some() {
+            needed.retain(|option| !option.starts_with("--file="));
+            optional.extend(build.own_ignore_file().map(|file| format!("--ignorefile={}", file.display())));
+        }
         let attempt = |options: &[String]| {
             let mut command = self.command("build");
             command.args(["--tag", &build.tag()]).args(options).envs(build.variables.iter().cloned());
             match self.kind {
                 Kind::Docker => self.build_with_docker(command, build),
-                Kind::Podman | Kind::Buildah => self.build_with_buildah(command, build, scratch),
+                Kind::Podman | Kind::Buildah => self.build_with_buildah(command, build, marked.as_deref(), scratch),
             }
         };
         let id = match attempt(&[needed.as_slice(), &optional].concat()) {
@@ -221,14 +233,13 @@ impl Tool {
         &self,
         mut command: Command,
         build: &Build,
+        marked: Option<&str>,
         scratch: &Path,
     ) -> Result<Option<String>, String> {
         let (id_file, dockerfile) = (scratch.join("id"), scratch.join("Dockerfile"));
         // The format of OCI has no health checks, and buildah caches no steps by default.
         command.args(["--format=docker", "--layers", "--iidfile"]).arg(&id_file);
-        // Its cache does not see what has changed behind a bind.
-        command.args(build.binds.then_some("--no-cache"));
-        if let Some(text) = &build.inline {
+        if let Some(text) = marked.or(build.inline.as_deref()) {
             fs::write(&dockerfile, text).map_err(|error| format!("cannot write {}: {error}", dockerfile.display()))?;
             command.arg("--file").arg(dockerfile);
         }
