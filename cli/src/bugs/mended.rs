@@ -2,7 +2,7 @@
 
 use std::{env, fmt, fs, path::Path, sync::LazyLock};
 
-use dacapo_core::digest::digest_of;
+use dacapo_core::{digest::digest_of, readable::readable};
 use dacapo_harness::{Engines, Outcome, Plan, Runner, bugbase::inputs::Inputs, neighbours::Nearby};
 use dacapo_sim::bugbase::KnownBug;
 
@@ -78,7 +78,7 @@ pub(crate) struct Changes {
     pub(crate) summary: &'static str,
     pub(crate) inputs: Differences,
     pub(super) is_any: bool,
-    /// Says so if a service no longer has its image of then, only because it could not get the one that is asked for.
+    /// Says so if a service runs something else than then, and has not got the image that it asks for.
     substitute: Option<String>,
 }
 
@@ -115,23 +115,26 @@ impl Changes {
 
     /// The verdict in that case.
     pub(crate) fn undecided(&self) -> String {
-        let advice = if self.substitute.is_some() { "" } else { "; set them as they were, or delete the bug's file" };
-        format!("{}: {self}{advice}", bad("undecided"))
+        match &self.substitute {
+            Some(substitute) => format!("{}: {}", bad("undecided"), readable(substitute)),
+            None => format!("{}: {self}; set them as they were, or delete the bug's file", bad("undecided")),
+        }
     }
 }
 
 fn substitute_since(then: &Inputs, subject: &Subject) -> Option<String> {
     let is_about_other_image = |sentence: &&String| {
         let service = sentence.split(' ').next().unwrap_or_default();
-        then.images.get(service).is_some_and(|image| crate::inputs::of(subject).images.get(service) != Some(image))
+        then.images.get(service) != crate::inputs::of(subject).images.get(service)
     };
     subject.substitutes().iter().find(is_about_other_image).cloned()
 }
 
 impl fmt::Display for Changes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(substitute) = &self.substitute {
-            return f.write_str(substitute);
+        // This is saved with the bug, so it has none of the tool's words.
+        if self.substitute.is_some() {
+            return f.write_str("a service has not got the image that it asks for");
         }
         f.write_str(self.summary)?;
         if self.inputs.is_empty() { Ok(()) } else { write!(f, " ({})", self.inputs) }
