@@ -256,7 +256,7 @@ impl Player {
             let answered = timeout(if is_patient { PATIENCE } else { IMPATIENCE }, asked).await;
             note(Note::Answered(part, id));
             let answer = match answered
-                .map_err(|_| "no answer in time".to_owned())
+                .map_err(|_| Answer::TOO_LATE.to_owned())
                 .and_then(|it| it.map_err(|no| no.to_string()))
             {
                 Ok(mut message) => {

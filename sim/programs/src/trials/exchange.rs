@@ -36,6 +36,9 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
+    /// The body of one that has not come, although the host has not refused the request.
+    pub(crate) const TOO_LATE: &str = "no answer in time";
+
     pub(crate) fn of(message: &Message) -> Self {
         let is_text = message.header("content-type").is_some_and(|kind| kind.starts_with("text/"));
         Self { status: message.status, headers: message.headers.clone(), body: text_of(&message.body, is_text) }

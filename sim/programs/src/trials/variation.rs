@@ -72,6 +72,18 @@ pub(super) fn reseeded(mut script: Script, trial: &Trial, nth: usize) -> Script 
     script
 }
 
+/// The script of a calm run that comes to its look about as early as a race does.
+pub(super) fn hurried(mut script: Script) -> Script {
+    for at in 1..script.0.len() {
+        if let [Move::Send(Part::Tried(_), _), Move::Rest(us @ REST_US), Move::Send(Part::Tried(_), _), ..] =
+            &mut script.0[at - 1..]
+        {
+            *us = SETTLE_US;
+        }
+    }
+    script
+}
+
 fn vary_rests(moves: &mut [Move], trial: &Trial, nth: usize) {
     for at in 0..moves.len() {
         let (earlier, later) = moves.split_at_mut(at);

@@ -7,7 +7,7 @@
 //!
 //! | trial | baselines | module |
 //! |---|---|---|
-//! | race | both orders; without a racer that was refused; the rival before the background work | `race` |
+//! | race | both orders; without a racer that was refused; the rival before the background work; no rest between them | `race` |
 //! | webhook | sent once, or in the test's order | `race` |
 //! | strike, failing provider, delay | carried out, if confirmed; else lost or unanswered, and then retried | `strike` |
 //!
@@ -55,10 +55,11 @@ pub(crate) use self::verdict::{Kind, checked_properties};
 pub(super) use self::verdict::{Severity, Verdict};
 use super::{
     compare::{Difference, Rules, wrong_values},
+    exchange::Answer,
     runs::{Runs, calm},
     script::{Heard, LONG_REST_US, Part, Played, REST_US, Script, Way},
     story::{self, Story},
-    strikes,
+    strikes, variation,
 };
 
 /// Only the first tried request is sent, or both in the test's order, or both in the other.
@@ -93,6 +94,8 @@ enum Conditions {
     Calm,
     /// Calm, with another seed, clock and timing.
     Varied,
+    /// Calm, with hardly any rest between the racers.
+    Hurried,
     /// The host that the trial takes down is restarted while it is idle.
     Restarted,
     OfTrial,
@@ -119,6 +122,7 @@ pub(crate) fn judge(runs: &Runs, plan: &Plan, trial: &Trial, run: &Played) -> Re
         match conditions {
             Conditions::Calm => runs.play_once(&calm(plan, trial), script),
             Conditions::Varied => runs.play_varied(plan, trial, script, 0),
+            Conditions::Hurried => runs.play_once(&calm(plan, trial), variation::hurried(script)),
             Conditions::Restarted => {
                 let faults = plan.faults.iter().take(1).filter_map(strikes::idle_restart).collect();
                 runs.play_once(&Plan { faults, ..calm(plan, trial) }, script)
@@ -320,10 +324,12 @@ impl Judge<'_> {
     }
 }
 
-/// Whether no request after the fault has got a response, as from a host that hangs at its start. If all are of the struck
-/// route, only that may hang.
+/// Whether no request after the fault has got a response, as from a host that hangs at its start. If the host has taken all of
+/// them, and all are of the struck route, only that route may hang.
 fn stays_silent(trial: &Trial, run: &Played) -> bool {
     let later = || run.heard.iter().filter(|heard| heard.part >= Part::Look);
-    let is_of_other_route = |heard: &Heard| trial.request(heard.id).is_some_and(|it| it.route != trial.route);
-    later().any(is_of_other_route) && later().all(|heard| heard.answer.status == 0)
+    let may_hang_alone = |heard: &Heard| {
+        heard.answer.body == Answer::TOO_LATE && trial.request(heard.id).is_some_and(|it| it.route == trial.route)
+    };
+    later().all(|heard| heard.answer.status == 0) && !later().all(may_hang_alone)
 }

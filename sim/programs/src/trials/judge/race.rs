@@ -5,7 +5,7 @@
 use dacapo_harness::plan::{Piece, TrialRequest};
 
 use super::{
-    Finding, IN_ORDER, Judge, Judgement, Kind, Mismatch, ONLY_FIRST, REVERSED, Verdict,
+    Conditions, Finding, IN_ORDER, Judge, Judgement, Kind, Mismatch, ONLY_FIRST, REVERSED, Verdict,
     weight::{Fit, excess_of, is_of_response},
 };
 use crate::trials::{
@@ -42,6 +42,16 @@ impl Judge<'_> {
         if !search.is_over() && self.may_come_before_work()? {
             self.search(&mut search, run, racers, &[Way::BeforeWork])?;
             search.is_explained |= self.was_cut_short(&search.of_state)?;
+        }
+        // A value that stands in may be valid only from its own time on, as a signed cookie is. A race looks sooner than its orders.
+        if !search.is_explained && search.of_responses.is_empty() && run.of(Part::Look).any(|heard| heard.is_guessed) {
+            for way in self.orders() {
+                let hurried = (self.play)(Conditions::Hurried, way, self.rest_us)?;
+                if let Fit::Explains(warning) = self.fit(run, &hurried, way) {
+                    self.take_fit(&mut search, [run, &hurried], racers, (way, warning));
+                    break;
+                }
+            }
         }
         if !search.is_explained && search.of_responses.is_empty() {
             let verdict = self.verdict_on_state(racers, &search.of_state)?;
@@ -88,13 +98,24 @@ impl Judge<'_> {
             let calm = self.calm(way)?;
             match self.fit(run, &calm, way) {
                 Fit::Fails(mismatch) => search.of_state.push(mismatch),
-                Fit::Explains(warning) => match self.between_racers([run, &calm], racers) {
-                    none if none.is_empty() => (search.is_explained, search.warning) = (true, warning),
-                    differences => search.of_responses.push(Mismatch { way, differences }),
-                },
+                Fit::Explains(warning) => self.take_fit(search, [run, &calm], racers, (way, warning)),
             }
         }
         Ok(())
+    }
+
+    /// A baseline explains the state, but for the warning. Then the racers' responses decide.
+    fn take_fit(
+        &self,
+        search: &mut Search,
+        runs: [&Played; 2],
+        racers: [&Heard; 2],
+        (way, warning): (Way, Option<Finding>),
+    ) {
+        match self.between_racers(runs, racers) {
+            none if none.is_empty() => (search.is_explained, search.warning) = (true, warning),
+            differences => search.of_responses.push(Mismatch { way, differences }),
+        }
     }
 
     /// The orders in which both racers can be sent, and that can end differently.

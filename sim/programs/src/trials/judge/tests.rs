@@ -103,6 +103,28 @@ fn later_requests_may_carry_the_renewed_cookie_of_either_copy() {
 }
 
 #[test]
+fn a_look_with_a_value_that_is_not_valid_yet_is_no_evidence_against_a_race() {
+    let judged = |early: &'static str| {
+        let looking = |seats: &str| {
+            let mut run = showing(seats).with_statuses(&[200, 200]);
+            run.heard.iter_mut().for_each(|heard| heard.is_guessed = heard.part == Part::Look);
+            run
+        };
+        let play = &|conditions, _, _| {
+            Ok(Arc::new(match conditions {
+                Conditions::OfTrial => looking("refused"),
+                Conditions::Hurried => looking(early),
+                _ => looking("free"),
+            }))
+        };
+        let trial = &trying(&[1, 2], None);
+        let judge = Judge { play, plan: &blank(""), trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
+        judge.decide(&looking("refused"), &Examined::default()).unwrap().map(|finding| finding.verdict)
+    };
+    assert_eq!([judged("refused"), judged("free")], [None, Some(Verdict::AsIfInTurn)]);
+}
+
+#[test]
 fn a_500_that_only_a_race_causes_fails_a_strict_campaign_and_other_refusals_do_not() {
     let mut trial = trying(&[1, 2], None);
     let losing_with = |status| move || showing(1).with_statuses(&[200, status]);
@@ -121,12 +143,13 @@ fn a_500_that_only_a_race_causes_fails_a_strict_campaign_and_other_refusals_do_n
 }
 
 #[test]
-fn a_host_does_not_start_only_if_another_route_than_the_struck_one_is_silent_too() {
+fn a_host_has_started_if_it_takes_requests_and_only_the_struck_route_is_silent() {
     let mut trial = trying(&[1], None);
     trial.route = trial.requests[0].route.clone();
-    let retried = || Played::default().with_response(Part::Retry, 1, 0, "");
+    let retried = || Played::default().with_response(Part::Retry, 1, 0, Answer::TOO_LATE);
+    assert!(stays_silent(&trial, &Played::default().with_response(Part::Retry, 1, 0, "connection refused")));
     assert!(!stays_silent(&trial, &retried()));
-    assert!(stays_silent(&trial, &retried().with_response(Part::Look, 3, 0, "")));
+    assert!(stays_silent(&trial, &retried().with_response(Part::Look, 3, 0, Answer::TOO_LATE)));
     assert!(!stays_silent(&trial, &retried().with_response(Part::Look, 3, 200, "{}")));
 }
 
