@@ -21,6 +21,7 @@ use crate::{
         context::{InProcess, Resized},
         exchange::{Answer, Exchange},
         flows::secrets_of,
+        learning::listed,
         routes,
         scenes::has_value,
         slice::AFTER_MAX,
@@ -51,6 +52,8 @@ pub(super) struct Selection {
     misses: BTreeMap<usize, Miss>,
     /// How many kinds there are, with those beyond the limit of their route.
     all_kinds: usize,
+    /// The tables that most reads write.
+    housekeeping: BTreeSet<String>,
 }
 
 /// Requests of one scene that are sent together. The first one gets its rows.
@@ -74,7 +77,7 @@ impl Selection {
     /// All exchanges are those of a test client.
     pub(super) fn of(mut all: Vec<Exchange>, room: usize) -> Self {
         let routes = routes::of(&all);
-        forget_housekeeping(&mut all, &routes);
+        let housekeeping = forget_housekeeping(&mut all, &routes);
         let (mut kinds, mut scenes) = (BTreeMap::<Kind<'_>, Vec<usize>>::new(), Vec::new());
         for scene in all.chunk_by(|_, next| next.context.fixture.is_none()) {
             let first = scenes.len();
@@ -106,7 +109,7 @@ impl Selection {
             alike.sort_by_key(|at| (client(&all[*at]).obstacles(), at + 1 == scenes[*at].end, scenes[*at].len()));
         }
         let (attempted, kept, repeated, misses) = Default::default();
-        Self { all, routes, scenes, kinds, room, attempted, kept, repeated, misses, all_kinds }
+        Self { all, routes, scenes, kinds, room, attempted, kept, repeated, misses, all_kinds, housekeeping }
     }
 
     /// One attempt for each kind that has not repeated yet, in the order of the suite.
@@ -198,6 +201,10 @@ impl Selection {
         let mut lines = vec![("checked", format!("{checked} chosen; {repeated} repeat at {service}:{port}{routes}"))];
         let reasons = lines_on_misses(misses().map(|(at, miss)| (&self.routes[*at], miss)));
         lines.extend(reasons.into_iter().map(|line| ("differs", line)));
+        if !self.housekeeping.is_empty() {
+            let tables = listed(self.housekeeping.clone());
+            lines.push(("note", format!("most reads write these tables, and are not raced for that: {tables}")));
+        }
         let unchecked = self.open_kinds().filter(|alike| !alike.iter().any(|at| self.misses.contains_key(at)));
         let left_out = self.all_kinds - self.kinds.len() + unchecked.count();
         if left_out > 0 {
@@ -318,7 +325,8 @@ fn within_limits(kinds: BTreeMap<Kind<'_>, Vec<usize>>) -> Vec<Vec<usize>> {
 }
 
 /// A table that most reads write, on several routes, tells nothing about a request. A session is often such a table.
-fn forget_housekeeping(all: &mut [Exchange], routes: &[String]) {
+/// Returns their names.
+fn forget_housekeeping(all: &mut [Exchange], routes: &[String]) -> BTreeSet<String> {
     let (mut reads, mut writers) = (0, BTreeMap::<String, Vec<&String>>::new());
     for (exchange, route) in
         all.iter().zip(routes).filter(|(it, route)| it.answer.status == 200 && routes::is_read(it, route))
@@ -333,4 +341,5 @@ fn forget_housekeeping(all: &mut [Exchange], routes: &[String]) {
         client.written.retain(|table| !writers.contains_key(table));
         client.resized.retain(|table, _| !writers.contains_key(table));
     }
+    writers.into_keys().collect()
 }
