@@ -72,14 +72,11 @@ pub(super) fn reseeded(mut script: Script, trial: &Trial, nth: usize) -> Script 
     script
 }
 
-/// The script of a calm run that comes to its look about as early as a race does.
+/// The script of a calm run that comes to its look sooner than any race does. The usual one comes later than any.
 pub(super) fn hurried(mut script: Script) -> Script {
-    for at in 1..script.0.len() {
-        if let [Move::Send(Part::Tried(_), _), Move::Rest(us @ REST_US), Move::Send(Part::Tried(_), _), ..] =
-            &mut script.0[at - 1..]
-        {
-            *us = SETTLE_US;
-        }
+    let second = script.0.iter().rposition(|it| matches!(it, Move::Send(Part::Tried(_), _))).unwrap_or_default();
+    if let [Move::Rest(between @ REST_US), _, Move::Rest(after), ..] = &mut script.0[second.saturating_sub(1)..] {
+        (*between, *after) = (SETTLE_US, *after - 2 * SETTLE_US);
     }
     script
 }
@@ -100,5 +97,22 @@ fn vary_rests(moves: &mut [Move], trial: &Trial, nth: usize) {
             (_, [Move::UnlessConfirmed(retry), ..]) => vary_rests(retry, trial, nth),
             _ => {}
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::trials::{compare::tests::trial, script::Way};
+
+    #[test]
+    fn a_race_looks_after_its_hurried_calm_run_and_before_the_usual_one() {
+        let mut race = trial(&["POST /a", "POST /b"]);
+        race.tried = vec![1, 2];
+        let rested_us =
+            |script: Script| -> u64 { script.0.iter().map(|it| if let Move::Rest(us) = it { *us } else { 0 }).sum() };
+        let calm = Script::of(&race, Way::InTurn(&[1, 0]), REST_US);
+        let times = [hurried(calm.clone()), Script::of(&race, Way::AsTried, REST_US), calm].map(rested_us);
+        assert!(times[0] < times[1] && times[1] < times[2], "{times:?}");
     }
 }
