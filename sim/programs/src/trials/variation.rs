@@ -72,11 +72,12 @@ pub(super) fn reseeded(mut script: Script, trial: &Trial, nth: usize) -> Script 
     script
 }
 
-/// The script of a calm run that comes to its look sooner than any race does. The usual one comes later than any.
-pub(super) fn hurried(mut script: Script) -> Script {
+/// The script of two racers in turn that comes to its look so much sooner. They keep the least pause that is calm.
+pub(super) fn hurried(mut script: Script, by_us: u64) -> Script {
     let second = script.0.iter().rposition(|it| matches!(it, Move::Send(Part::Tried(_), _))).unwrap_or_default();
     if let [Move::Rest(between @ REST_US), _, Move::Rest(after), ..] = &mut script.0[second.saturating_sub(1)..] {
-        (*between, *after) = (SETTLE_US, *after - 2 * SETTLE_US);
+        let first_us = by_us.min(REST_US - SETTLE_US);
+        (*between, *after) = (REST_US - first_us, after.saturating_sub(by_us - first_us));
     }
     script
 }
@@ -106,13 +107,14 @@ mod tests {
     use crate::trials::{compare::tests::trial, script::Way};
 
     #[test]
-    fn a_race_looks_after_its_hurried_calm_run_and_before_the_usual_one() {
+    fn a_hurried_calm_run_can_look_when_its_race_does_and_still_pauses_between_the_racers() {
         let mut race = trial(&["POST /a", "POST /b"]);
         race.tried = vec![1, 2];
-        let rested_us =
-            |script: Script| -> u64 { script.0.iter().map(|it| if let Move::Rest(us) = it { *us } else { 0 }).sum() };
-        let calm = Script::of(&race, Way::InTurn(&[1, 0]), REST_US);
-        let times = [hurried(calm.clone()), Script::of(&race, Way::AsTried, REST_US), calm].map(rested_us);
-        assert!(times[0] < times[1] && times[1] < times[2], "{times:?}");
+        let rests = |by_us| -> Vec<u64> {
+            let moves = hurried(Script::of(&race, Way::InTurn(&[1, 0]), REST_US), by_us).0;
+            moves.iter().filter_map(|it| if let Move::Rest(us @ 1..) = it { Some(*us) } else { None }).collect()
+        };
+        assert_eq!(rests(1_000), [REST_US - 1_000, REST_US]);
+        assert_eq!(rests(REST_US), [SETTLE_US, REST_US - SETTLE_US]);
     }
 }

@@ -7,7 +7,7 @@
 //!
 //! | trial | baselines | module |
 //! |---|---|---|
-//! | race | both orders; without a racer that was refused; the rival before the background work; no rest between them | `race` |
+//! | race | both orders; without a racer that was refused; the rival before the background work; an order that looks as soon as the race | `race` |
 //! | webhook | sent once, or in the test's order | `race` |
 //! | strike, failing provider, delay | carried out, if confirmed; else lost or unanswered, and then retried | `strike` |
 //!
@@ -94,8 +94,8 @@ enum Conditions {
     Calm,
     /// Calm, with another seed, clock and timing.
     Varied,
-    /// Calm, with hardly any rest between the racers.
-    Hurried,
+    /// Calm, with rests that are so many microseconds shorter.
+    Hurried(u64),
     /// The host that the trial takes down is restarted while it is idle.
     Restarted,
     OfTrial,
@@ -122,7 +122,7 @@ pub(crate) fn judge(runs: &Runs, plan: &Plan, trial: &Trial, run: &Played) -> Re
         match conditions {
             Conditions::Calm => runs.play_once(&calm(plan, trial), script),
             Conditions::Varied => runs.play_varied(plan, trial, script, 0),
-            Conditions::Hurried => runs.play_once(&calm(plan, trial), variation::hurried(script)),
+            Conditions::Hurried(by_us) => runs.play_once(&calm(plan, trial), variation::hurried(script, by_us)),
             Conditions::Restarted => {
                 let faults = plan.faults.iter().take(1).filter_map(strikes::idle_restart).collect();
                 runs.play_once(&Plan { faults, ..calm(plan, trial) }, script)

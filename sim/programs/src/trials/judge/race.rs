@@ -46,7 +46,8 @@ impl Judge<'_> {
         // A value that stands in may be valid only from its own time on, as a signed cookie is. A race looks sooner than its orders.
         if !search.is_explained && search.of_responses.is_empty() && run.of(Part::Look).any(|heard| heard.is_guessed) {
             for way in self.orders() {
-                let hurried = (self.play)(Conditions::Hurried, way, self.rest_us)?;
+                let lag_us = end_of_racers_us(&*self.calm(way)?).saturating_sub(end_of_racers_us(run));
+                let hurried = (self.play)(Conditions::Hurried(lag_us), way, self.rest_us)?;
                 if let Fit::Explains(warning) = self.fit(run, &hurried, way) {
                     self.take_fit(&mut search, [run, &hurried], racers, (way, warning));
                     break;
@@ -265,6 +266,12 @@ impl Search {
 
 fn racer(run: &Played, place: usize) -> Option<&Heard> {
     run.of(Part::Tried(place)).next()
+}
+
+/// When the later of the racers has got its response.
+fn end_of_racers_us(run: &Played) -> u64 {
+    let times = [0, 1].map(|place| run.answered_us.get(&racer(run, place)?.operation).copied());
+    times.into_iter().flatten().max().unwrap_or_default()
 }
 
 fn only_lacks_calls(mismatch: &Mismatch) -> bool {

@@ -113,7 +113,7 @@ fn a_look_with_a_value_that_is_not_valid_yet_is_no_evidence_against_a_race() {
         let play = &|conditions, _, _| {
             Ok(Arc::new(match conditions {
                 Conditions::OfTrial => looking("refused"),
-                Conditions::Hurried => looking(early),
+                Conditions::Hurried(_) => looking(early),
                 _ => looking("free"),
             }))
         };
