@@ -5,6 +5,7 @@ use dacapo_core::{
     EventType, Key, NameError, Position, ServiceName,
     bookkeeping::CALL_REQUESTED,
     bus::{TypeStatus, TypesEdit, TypesStatus},
+    store::Query,
 };
 use dacapo_service::{Client, ClientError, Method};
 use serde::{Deserialize, de::DeserializeOwned};
@@ -65,7 +66,8 @@ pub(crate) struct RetryArguments {
 To give up a call, name its courier and its key, as `dacapo why` lists them:
   dacapo skip orders.payments order-7
 The key need not be parked. Its first call gets an error as its one response.
-An attempt that was already sent may still take effect.")]
+An attempt that was already sent may still take effect.
+While no courier runs, each skip gives up one more call of the key.")]
 pub(crate) struct SkipArguments {
     #[command(flatten)]
     target: TargetArguments,
@@ -119,12 +121,10 @@ pub(crate) fn retry(terminal: &Terminal, arguments: RetryArguments) -> anyhow::R
 pub(crate) fn skip(terminal: &Terminal, arguments: &SkipArguments) -> anyhow::Result<Exit> {
     let bus = Target::of(&arguments.target)?;
     let Some(unreadable) = arguments.unreadable else {
-        let outcome = if bus.is_courier() {
-            "goes on; its first call is given up"
-        } else {
-            "goes on without the event that failed"
-        };
-        return bus.unpark(terminal, &arguments.keys, "skip", outcome);
+        if bus.is_courier()? {
+            return bus.give_up_calls(terminal, &arguments.keys);
+        }
+        return bus.unpark(terminal, &arguments.keys, "skip", "goes on without the event that failed");
     };
     let ([key], service) = (&arguments.keys[..], bus.service) else {
         return Err(Usage::error("--unreadable names one event; name its key, and no other"));
@@ -166,6 +166,12 @@ struct Done {
     position: Position,
 }
 
+#[derive(Deserialize)]
+struct GivenUp {
+    position: Position,
+    no_response_because: Option<String>,
+}
+
 struct Target<'a> {
     service: &'a ServiceName,
     client: Client,
@@ -183,14 +189,40 @@ impl<'a> Target<'a> {
         self.runtime.block_on(self.client.call(method, &path, body)).map_err(told)
     }
 
-    /// Only the wording depends on it, so a token that may not read is no error.
-    fn is_courier(&self) -> bool {
+    fn is_courier(&self) -> anyhow::Result<bool> {
         if !self.service.as_str().contains('.') {
-            return false;
+            return Ok(false);
         }
         let calls = format!("{CALL_REQUESTED}{}", self.service);
-        let Ok(status) = self.call::<TypesStatus>(Method::Get, &["types"], &Value::Null) else { return false };
-        status.types.iter().any(|taken| taken.event_type.as_str() == calls)
+        let status: TypesStatus = self.call(Method::Get, &["types"], &Value::Null)?;
+        Ok(status.types.iter().any(|taken| taken.event_type.as_str() == calls))
+    }
+
+    fn give_up_calls(&self, terminal: &Terminal, keys: &[Key]) -> anyhow::Result<Exit> {
+        let (service, mut exit) = (self.service, Exit::Passed);
+        for key in keys {
+            let GivenUp { position, no_response_because } =
+                self.call(Method::Post, &["lanes", key.as_str(), "skip"], &Value::Null)?;
+            let call = self.skipped_by(position);
+            let told = json!({
+                "service": service, "key": key, "position": position, "call": call, "no_response_because": no_response_because,
+            });
+            terminal.object("skip", &told);
+            let which = call.map(|call| format!(", at position {call}")).unwrap_or_default();
+            terminal.line(format_args!("the key {key} of {service} goes on; its first call is given up{which}"));
+            if let Some(reason) = no_response_because {
+                terminal.note(format_args!("error: that call gets no response, so its service is not told: {reason}"));
+                exit = Exit::Failed;
+            }
+        }
+        Ok(exit)
+    }
+
+    /// The position of the event that the `$Skipped` at this one names. The skip is done even if that cannot be read.
+    fn skipped_by(&self, audit: Position) -> Option<u64> {
+        let query = Query { cursor: Some(Position(audit.0.saturating_sub(1))), limit: 1, ..Query::default() };
+        let page = self.runtime.block_on(self.client.query(&query)).ok()?;
+        page.events.first()?.data.to::<Value>().ok()?["position"].as_u64()
     }
 
     fn unpark(&self, terminal: &Terminal, keys: &[Key], verb: &str, outcome: &str) -> anyhow::Result<Exit> {

@@ -37,6 +37,10 @@ impl Notice {
                 field("reason")
             ),
             "$Retried" => format!("the key {key} of {service} is delivered again"),
+            "$Skipped" if data["no_response_because"].is_string() => format!(
+                "the call {id} of {service} is given up, and {key} gets no response: {}",
+                field("no_response_because")
+            ),
             "$Skipped" => format!("event {id} is skipped, and the key {key} of {service} goes on"),
             "$TypeNotTaken" => format!(
                 "no instance of {service} takes {0}, so keys with such an event wait, such as {key}; start a release that \

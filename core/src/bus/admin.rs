@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::{
     Admin, AdminAnswer, Bus, ConnId, InstanceStatus, LaneStatus, Output, ServiceStatus,
     audit::say_who,
+    calls::is_call_of,
     deliver::Ending,
     existing::Existing,
     reads::Purpose,
@@ -25,6 +26,8 @@ pub(super) enum Release<'a> {
     Retry,
     /// With the events that the bus has written in the service's place.
     Skip(&'a [Produced]),
+    /// A call is skipped, and cannot get its response for this reason.
+    SkipWithoutResponse(&'a str),
 }
 
 impl Bus {
@@ -42,6 +45,9 @@ impl Bus {
                 None => no_such_service(&service),
             },
             Admin::Retry { service, key } => return self.read_parked(conn, service, key, false, by),
+            Admin::Skip { service, key } if self.lacks_courier(&service, &key) => {
+                return self.read_first_call(conn, service, key, by);
+            }
             Admin::Skip { service, key } => {
                 self.stop_calling(&service, &key);
                 return self.read_parked(conn, service, key, true, by);
@@ -89,6 +95,9 @@ impl Bus {
         let first = events.into_iter().next();
         let how = match &first {
             Some(call) if skip && self.give_up(conn, name, call, by) => return,
+            Some(call) if skip && is_call_of(&call.event.event_type, name) => {
+                Release::SkipWithoutResponse("its data is not that of a call")
+            }
             Some(_) if skip => Release::Skip(&[]),
             // Since its types changed, nothing may be left to skip.
             _ => Release::Retry,
@@ -110,7 +119,7 @@ impl Bus {
         let Some(lane) = service.lanes.get_mut(key).filter(|lane| lane.parked.is_some()) else {
             return self.answer(conn, not_parked(name, key));
         };
-        let skip = matches!(how, Release::Skip(_));
+        let skip = !matches!(how, Release::Retry);
         let failures = lane.failures;
         let reason = lane.parked.take();
         lane.failures = 0;
@@ -121,10 +130,14 @@ impl Bus {
             "service": name, "key": key, "position": position, "failures": failures, "parked_because": reason,
         });
         say_who(&mut data, by);
+        if let Release::SkipWithoutResponse(reason) = how {
+            data["no_response_because"] = reason.into();
+        }
         if !skip && let Some(first) = &first {
             self.match_retried(name, &first.event, reason.as_deref());
         }
-        if let (Release::Skip(produced), Some(first)) = (how, first) {
+        if skip && let Some(first) = first {
+            let produced = if let Release::Skip(produced) = how { produced } else { &[] };
             let Some(service) = self.services.existing_mut(name) else { return };
             let Some(lane) = service.lanes.existing_mut(key) else { return };
             debug_assert!(lane.pending.is_empty(), "a parked lane holds nothing");
@@ -147,7 +160,13 @@ impl Bus {
         }
         let event_type = if skip { "$Skipped" } else { "$Retried" };
         let audited = self.system_event(name, event_type, cause, &data);
-        self.answer(conn, AdminAnswer::Done(audited));
+        let answer = match how {
+            Release::SkipWithoutResponse(reason) => {
+                AdminAnswer::SkippedWithoutResponse { position: audited, reason: reason.to_owned() }
+            }
+            Release::Retry | Release::Skip(_) => AdminAnswer::Done(audited),
+        };
+        self.answer(conn, answer);
     }
 }
 

@@ -5,6 +5,7 @@
 //! * A courier that says `bye` has not been crashed by its calls, so that counts against none of them.
 //! * To skip a call gives it up. The bus writes its one response with the skip. Only a call that is in trouble can be
 //!   skipped, so that a request which comes twice, or late, spares the next one. Without a courier, all are in trouble.
+//!   If the log refuses the response, the lane goes on all the same, and the administrator is told.
 
 use std::{sync::Arc, time::Duration};
 
@@ -12,20 +13,21 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Bus, ConnId,
-    admin::{Release, not_parked},
+    admin::{Release, error, not_parked},
     batch::{Facts, Origin, Outcome},
     deliver::Lost,
     existing::Existing,
     judge::Message,
-    service::Service,
+    reads::Purpose,
+    service::{Lane, Service},
 };
 use crate::{
     bookkeeping::{CALL_REQUESTED, GIVEN_UP_ID_PREFIX, id_following},
     event::{Data, Event, NewEvent, Refusal},
     limits::{PAUSE_MAX, PAUSE_REASON_CHARS_MAX},
-    names::{EventType, InstanceName, Key, ServiceName, TokenName},
-    store::UnhandledEvent,
-    wire::{Events, Fenced, PAUSES_GRANTED},
+    names::{EventType, InstanceName, Key, ServiceName, TokenName, Version},
+    store::{Page, Read, UnhandledEvent},
+    wire::{ErrorCode, Events, Fenced, PAUSES_GRANTED},
 };
 
 const GIVEN_UP: &str = "an operator gave it up; an earlier attempt may have taken effect";
@@ -77,6 +79,46 @@ impl Bus {
                 self.withdraw(name, &key, Lost::Returned);
             }
         }
+    }
+
+    /// Whether this key's calls, if it has any, wait only for a courier to start.
+    pub(super) fn lacks_courier(&self, name: &ServiceName, key: &Key) -> bool {
+        let Some(service) = self.services.get(name) else { return false };
+        let is_parked = service.lanes.get(key).is_some_and(|lane| lane.parked.is_some());
+        makes_calls(service) && service.instances.is_empty() && !is_parked
+    }
+
+    /// Without a courier few calls are in memory, so the log says whether there is one to skip.
+    pub(super) fn read_first_call(&mut self, conn: ConnId, name: ServiceName, key: Key, by: Option<TokenName>) {
+        let Some(service) = self.services.existing(&name) else { return };
+        let (through, types) = (self.knowledge.durable, service.types.clone());
+        let read =
+            Read::Lane { service: name.clone(), key: key.clone(), after: Version::ZERO, through, types, limit: 1 };
+        self.begin_read(read, Purpose::FirstCall { conn, service: name, key, by });
+    }
+
+    pub(super) fn first_call_read(
+        &mut self,
+        conn: ConnId,
+        name: ServiceName,
+        key: Key,
+        by: Option<TokenName>,
+        page: Page,
+    ) {
+        let Page::Undone { events, .. } = page else { panic!("a lane read was answered with {page:?}") };
+        // Another administrator may have been faster.
+        let Some(call) = events.first().filter(|call| self.knowledge.done(&name, call.event.position).is_none()) else {
+            let message = format!("{name} has no call of {key} to give up");
+            return self.answer(conn, error(ErrorCode::NotFound, message, "`dacapo why` shows the calls that wait"));
+        };
+        let Some(service) = self.services.existing_mut(&name) else { return };
+        if service.instances.is_empty() && makes_calls(service) && call.event.position > service.loaded {
+            service
+                .lanes
+                .get_or_insert_with(&key, || Box::new(Lane { next_version: call.event.version, ..Lane::default() }));
+        }
+        self.stop_calling(&name, &key);
+        self.read_parked(conn, name, key, true, by);
     }
 
     /// Parks a courier's lane, so that its first call can be skipped. One whose response has arrived is left alone.
@@ -140,9 +182,14 @@ impl Bus {
             let renamed = NewEvent { id: self.system_event_id(), ..response };
             outcome = self.admit_batch(&[renamed], &[], facts, &origin);
         }
-        // Otherwise the log has the response already, or no courier could write one either. The lane must go on.
-        let produced = if let Outcome::Accepted(produced) = outcome { produced } else { Vec::new() };
-        self.release(conn, (&courier, &event.key), Some(call), Release::Skip(&produced), by.as_ref());
+        let how = match &outcome {
+            Outcome::Accepted(produced) => Release::Skip(produced),
+            Outcome::Known(_) => Release::Skip(&[]),
+            // No courier could write it either, and the lane must go on.
+            Outcome::Refused(_, reason) => Release::SkipWithoutResponse(reason),
+            Outcome::Stale { .. } => unreachable!("a response expects no version"),
+        };
+        self.release(conn, (&courier, &event.key), Some(call), how, by.as_ref());
     }
 }
 
@@ -150,7 +197,7 @@ fn makes_calls(service: &Service) -> bool {
     service.types.iter().any(|taken| is_call_of(&taken.event_type, &service.name))
 }
 
-fn is_call_of(event_type: &EventType, courier: &ServiceName) -> bool {
+pub(super) fn is_call_of(event_type: &EventType, courier: &ServiceName) -> bool {
     event_type.as_str().strip_prefix(CALL_REQUESTED) == Some(courier.as_str())
 }
 

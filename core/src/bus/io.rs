@@ -161,6 +161,13 @@ pub enum AdminAnswer {
     Waiting(Vec<ServiceFacts>),
     /// Of [`Admin::Call`]; none unless the lane is delivered or has paused.
     Call(Option<OpenCall>),
+    /// Of [`Admin::Skip`]: the call is given up for good, but its service gets no response.
+    SkippedWithoutResponse {
+        /// Of the audit event.
+        position: Position,
+        /// Why there is none.
+        reason: String,
+    },
 }
 
 /// A service as the bus sees it.

@@ -164,6 +164,9 @@ async fn ask(shared: &Arc<Shared>, permit: Permit, admin: Admin, limit: usize) -
             Ok(json(StatusCode::OK, &Lanes { lanes, next }))
         }
         AdminAnswer::Done(position) => Ok(json(StatusCode::OK, &Done { position })),
+        AdminAnswer::SkippedWithoutResponse { position, reason } => {
+            Ok(json(StatusCode::OK, &serde_json::json!({ "position": position, "no_response_because": reason })))
+        }
         AdminAnswer::Types(types) => Ok(json(StatusCode::OK, &types)),
         AdminAnswer::Lane(_) | AdminAnswer::Waiting(_) | AdminAnswer::Call(_) => Err(other_page()),
         AdminAnswer::Error(error) => Err(error.into()),

@@ -5,6 +5,7 @@ use std::{collections::VecDeque, time::Duration};
 use dacapo_core::{
     Data, EventType, InstanceName, Key, NewEvent, ServiceName,
     bus::{Admin, AdminAnswer, ConnId},
+    limits::TYPES_PER_KEY_MAX,
     wire::{Bye, Deliver, FromBus, Hello, Nack, PAUSES_GRANTED, Ready, Start},
 };
 use serde_json::{Value, json};
@@ -118,4 +119,53 @@ fn more_paused_calls_than_the_window_holds_starve_no_new_one() {
         world.pass(PAUSE);
     }
     assert_eq!(first_attempts, 30);
+}
+
+fn skip(world: &mut World, key: &str) -> AdminAnswer {
+    world.admin(Admin::Skip { service: ServiceName::of(COURIER), key: Key::of(key) })
+}
+
+#[test]
+fn a_skip_says_that_the_log_has_refused_the_response() {
+    let mut world = World::new();
+    let conn = courier(&mut world, 4);
+    let of_type = |n| NewEvent { event_type: EventType::of(format!("T{n}")), ..event(&format!("e-{n}"), "full") };
+    world
+        .publish((1..TYPES_PER_KEY_MAX).map(of_type).chain([call("hopeless", "full"), call("next", "full")]).collect());
+    let hopeless = only(&mut world, conn, "hopeless");
+    pause(&mut world, conn, &hopeless);
+    let answer = skip(&mut world, "full");
+    assert!(
+        matches!(&answer, AdminAnswer::SkippedWithoutResponse { reason, .. } if reason.contains("64 types")),
+        "{answer:?}"
+    );
+    only(&mut world, conn, "next");
+}
+
+#[test]
+fn without_a_courier_any_call_can_be_given_up_and_no_other_is_lost() {
+    for restarts in [false, true] {
+        let mut world = World::new();
+        let conn = courier(&mut world, 64);
+        world.say(conn, Bye {});
+        world.publish((0..40).map(|n| call(&format!("call-{n}"), &format!("key-{n}"))).collect());
+        world.publish(vec![call("second", "key-39")]);
+        for key in ["key-39", "key-30", "key-0"] {
+            assert!(matches!(skip(&mut world, key), AdminAnswer::Done(_)), "{key}");
+        }
+        for key in ["key-30", "key-0", "unknown"] {
+            assert!(matches!(skip(&mut world, key), AdminAnswer::Error(_)), "{key} has no call");
+        }
+        assert_eq!(world.log.events().iter().filter(|it| it.event_type.as_str() == "Answered").count(), 3);
+        if restarts {
+            world.restart();
+        }
+        let conn = courier(&mut world, 64);
+        let mut made: Vec<String> = world.delivered(conn).iter().map(|it| it.event.id.to_string()).collect();
+        let mut left: Vec<String> = (1..30).chain(31..39).map(|n| format!("call-{n}")).collect();
+        left.push("second".to_owned());
+        made.sort();
+        left.sort();
+        assert_eq!(made, left);
+    }
 }
