@@ -89,6 +89,21 @@ fn waiting_timers_fire_once_after_a_restore_a_copy_a_fork_and_a_join() {
 }
 
 #[test]
+fn what_a_timer_has_forgotten_is_marked_also_after_its_person_is_lifted() {
+    let scratch = with_due_timers("timers-lifted");
+    let held = serve(&scratch, "held.db");
+    says(&scratch, &format!("forget user-2 --lift --bus {}", held.url));
+    drop(held);
+    says(&scratch, "fork held.db lifted.db --timers");
+    let bus = serve(&scratch, "lifted.db");
+    assert_eq!(fired(&bus, "last"), FIRED);
+    let marks =
+        ["user-1", "user-2"].map(|key| bus.events(key).pop().expect("has fired")["attributes"]["forgotten"].take());
+    assert_eq!(marks, [Value::Null, json!("email")]);
+    says(&scratch, "verify --db lifted.db");
+}
+
+#[test]
 fn an_imported_history_fires_nothing_anew() {
     let scratch = with_due_timers("timers-imported");
     assert_eq!(fired(&serve(&scratch, "due.db"), "first"), FIRED);

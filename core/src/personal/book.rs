@@ -183,10 +183,23 @@ impl Book {
             if !wanted.is_empty()
                 && let Some(separated) = parts::separated(event, &wanted, salts)
             {
+                let separated =
+                    handled.and_then(|request| self.hidden_as_in_timer(&separated, request)).unwrap_or(separated);
                 *event = Arc::new(self.hidden(&separated).unwrap_or(separated));
                 sources.push(Arc::clone(event));
             }
         }
+    }
+
+    /// A timer's event without the values that its request has lost. They stay forgotten when their person is lifted.
+    fn hidden_as_in_timer(&self, event: &Event, request: &Event) -> Option<Event> {
+        if !event.id.as_str().starts_with(timer::ID_PREFIX) {
+            return None;
+        }
+        let hidden = self.hidden(request);
+        let held = parts::parts(hidden.as_ref().unwrap_or(request));
+        let lost: Vec<&String> = held.iter().filter(|part| part.value().is_none()).map(|part| &part.field).collect();
+        parts::without_parts(event, |part| self.in_timers.get(&part.field).is_some_and(|field| lost.contains(&field)))
     }
 
     /// Those whom a kept request names, who sent it, or whose keys it has read. Any key that it has read may be a person

@@ -149,7 +149,12 @@ pub fn shown(stored: Event, values: impl IntoIterator<Item = (u16, String)>) -> 
 
 /// The event without the values of some persons; none if it has none of them.
 pub fn without(event: &Event, is_forgotten: impl Fn(&Key) -> bool) -> Option<Event> {
-    let goes = |part: &Part| part.salted.is_some() && part.about.iter().any(&is_forgotten);
+    without_parts(event, |part| part.about.iter().any(&is_forgotten))
+}
+
+/// The event without the values of some parts; none if it has none of them.
+pub(super) fn without_parts(event: &Event, is_forgotten: impl Fn(&Part) -> bool) -> Option<Event> {
+    let goes = |part: &Part| part.salted.is_some() && is_forgotten(part);
     let Separated { stored, parts, .. } = event.data.separated().filter(|it| it.parts.iter().any(goes))?;
     let mut parts = parts.clone();
     parts.iter_mut().filter(|part| goes(part)).for_each(|part| part.salted = None);
