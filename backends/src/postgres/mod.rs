@@ -11,7 +11,7 @@
 //! | `write` | a commit as the arguments of one call |
 //! | `read`, `line` | questions as calls, and their answers |
 //! | `replication` | which replicas a commit waits for |
-//! | `verify` | checking a whole log |
+//! | `verify`, `verify_timers` | checking a whole log |
 //! | `copying` | a log as the source or the target of a copy |
 //! | `inspect` | servers and plans, for operators |
 
@@ -26,6 +26,7 @@ mod schema;
 mod sql;
 mod timers;
 mod verify;
+mod verify_timers;
 mod write;
 
 use std::{

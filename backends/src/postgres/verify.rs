@@ -75,6 +75,6 @@ impl Blocking<Postgres> {
         };
         // A replica cancels long reads that hold up its replay.
         let flaw = flaws(Sight::Replica).or_else(|_| flaws(Sight::Shown))?.pop();
-        flaw.map_or(Ok(()), |flaw| Err(StoreError::Damaged(flaw)))
+        flaw.map_or_else(|| self.check_timers(), |flaw| Err(StoreError::Damaged(flaw)))
     }
 }

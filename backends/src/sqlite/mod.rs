@@ -56,7 +56,7 @@ mod rows;
 mod schema;
 #[cfg(test)]
 mod tests;
-mod timers;
+pub(crate) mod timers;
 mod transaction;
 mod unnamed;
 mod unwritable;

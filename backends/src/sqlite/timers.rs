@@ -90,10 +90,10 @@ impl Snapshot<'_> {
 
 /// The waiting timers as they follow from the log, to check the index against.
 #[derive(Default)]
-pub(super) struct Rebuilt(BTreeMap<TimerId, (WallTime, Position)>);
+pub(crate) struct Rebuilt(pub(crate) BTreeMap<TimerId, (WallTime, Position)>);
 
 impl Rebuilt {
-    pub(super) fn apply(&mut self, event: &Event) {
+    pub(crate) fn apply(&mut self, event: &Event) {
         match Change::of(event) {
             Some(Change { timer, due: Some(due), .. }) => _ = self.0.insert(timer, (due, event.position)),
             Some(ended) => _ = self.0.remove(&ended.timer),

@@ -134,6 +134,25 @@ fn a_check_finds_an_index_that_does_not_follow_from_the_log() {
 }
 
 #[test]
+fn verify_finds_such_an_index_on_postgres() {
+    let Some(server) = Server::start() else { return };
+    let scratch = with_due_timers("timers-damaged-postgres");
+    for (log, damage) in [
+        ("lost", "DELETE FROM @ WHERE key = 'user-1'"),
+        ("late", "UPDATE @ SET due = due + 1"),
+        ("added", "INSERT INTO @ VALUES (1, 1, 'user-3', 'test', 'x')"),
+        ("dropped", "DROP TABLE @"),
+    ] {
+        let store = format!("{}?log={log}", server.url());
+        says(&scratch, &format!("copy --from due.db --to {store}"));
+        says(&scratch, &format!("verify --db {store}"));
+        server.sql(&damage.replace('@', &format!("dacapo_{log}.timers")));
+        let verified = run(&scratch, &["verify", "--db", &store]);
+        assert!(code(&verified) == 1 && stdout(&verified).contains("index of timers"), "{log}: {verified:?}");
+    }
+}
+
+#[test]
 fn timers_are_copied_to_postgres_and_fire_there_once() {
     let Some(server) = Server::start() else { return };
     let scratch = with_due_timers("timers-postgres");
@@ -144,6 +163,7 @@ fn timers_are_copied_to_postgres_and_fire_there_once() {
         ["1", "2"]
     );
     assert_eq!(fired(&serve(&scratch, &server.url()), "first"), FIRED);
+    says(&scratch, &format!("verify --db {}", server.url()));
     server.sql("ALTER SCHEMA dacapo_main RENAME TO dacapo_aside");
     assert_eq!(fired(&serve(&scratch, &format!("{}?log=aside", server.url())), "second"), FIRED);
 }

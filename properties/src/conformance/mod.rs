@@ -59,7 +59,9 @@ pub fn check(make: &mut dyn FnMut() -> Box<dyn Store>) {
         }
     }
     // It may do without timers, too; then a bus refuses to set one.
-    if make().read(&NextTimers::read(WallTime(0), 1)).ok().and_then(NextTimers::answered_by).is_some() {
+    let probe = make().read(&NextTimers::read(WallTime(0), 1));
+    let page = probe.expect("the read that asks for timers is answered, since a bus stops if it fails");
+    if NextTimers::answered_by(page).is_some() {
         for (name, case) in timers::CASES {
             named(name, || case(&mut Fixture::new(make())));
         }
