@@ -14,6 +14,7 @@ use futures_util::{TryFutureExt as _, future::MapOk};
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::{TcpStream, UnixStream},
+    sync::Semaphore,
     time::timeout,
 };
 use tokio_postgres::{
@@ -29,6 +30,18 @@ const CONNECT_DEADLINE: Duration = Duration::from_secs(1);
 
 /// How long it has to close it. A pooler may hold the request for the time of a failover.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(60);
+
+/// Requests that a process has open at once. Each holds two sockets, and a silent host makes every read end in one.
+const OPEN_MAX: usize = 16;
+
+static OPEN: Semaphore = Semaphore::const_new(OPEN_MAX);
+
+/// Runs a request, or drops it if too many are open.
+pub(super) async fn if_there_is_room(request: impl Future<Output = ()>) {
+    if let Ok(_place) = OPEN.try_acquire() {
+        request.await;
+    }
+}
 
 /// Asks the host to cancel. If that fails, the statement merely runs to its end.
 pub(super) async fn cancel(host: &Host, token: CancelToken, tls: MakeRustlsConnect) {
@@ -110,6 +123,16 @@ mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
 
     use super::*;
+
+    #[test]
+    fn a_request_beyond_the_limit_is_dropped() {
+        let unanswered = || Box::pin(if_there_is_room(std::future::pending()));
+        let mut open: Vec<_> = (0..OPEN_MAX).map(|_| unanswered()).collect();
+        assert!(open.iter_mut().all(|request| request.now_or_never().is_none()));
+        assert!(unanswered().now_or_never().is_some());
+        open.pop();
+        assert!(unanswered().now_or_never().is_none(), "a place is free again");
+    }
 
     #[test]
     fn the_server_closes_first() {

@@ -15,7 +15,7 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 use super::{
     address::{Address, Host},
-    cancel::cancel,
+    cancel::{cancel, if_there_is_room},
     password, tls,
 };
 use crate::postgres::error;
@@ -128,7 +128,7 @@ impl Connection {
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(async move {
                 let token = self.client.cancel_token();
-                cancel(&self.host, token, self.tls.clone()).await;
+                if_there_is_room(cancel(&self.host, token, self.tls.clone())).await;
                 drop(self);
             });
         }
