@@ -67,6 +67,7 @@ pub(crate) async fn join(
     }
     let mut config = Config::with_lease(settings.advertised(listening), settings.lease);
     config.allow_asynchronous = settings.allow_asynchronous;
+    config.ignore_database_clock = settings.ignore_database_clock;
     // Only the build of the tests has bugs to plant.
     if let Some(bug) = std::env::var("DACAPO_PLANTED_BUG").ok().filter(|name| planted::BUILT_IN && !name.is_empty()) {
         config.planted = Planted::bug(bug.parse::<planted::Bug>().map_err(Usage::error)?);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dacapo_core::{
-    Position, Term,
+    Position, Term, WallTime,
     store::{Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Recovered},
 };
 use serde::Serialize;
@@ -44,6 +44,10 @@ pub trait Database: Send + Sync + 'static {
     fn completions(&self, sight: Sight, positions: Vec<Position>) -> Pending<Snapshot<Vec<Completion>>>;
     /// How the primary replicates.
     fn replication(&self) -> Pending<Replication>;
+    /// The primary's wall clock; none if this kind of database tells no time. Timers wait for it, too.
+    fn time(&self) -> Pending<Option<WallTime>> {
+        Box::pin(std::future::ready(Ok(None)))
+    }
     /// Whether a write within a tenure also takes the row for `seen` if only [`Row::writes`] has grown, and is still below
     /// that of `next`. Then a leader can give signs of life while a large commit is on its way.
     fn lets_beats_pass(&self) -> bool {

@@ -20,7 +20,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::{Acknowledged, Database, Extent, Replication, Row, Tenure, Written};
+use super::{Acknowledged, Database, Extent, Replication, Row, Tenure, Written, clocks::DatabaseClock};
 use crate::{
     clock::pause,
     port::{Pending, StorePort},
@@ -50,6 +50,8 @@ pub struct Config {
     pub read_deadline: Duration,
     /// Whether to lead on a database that can lose acknowledged commits.
     pub allow_asynchronous: bool,
+    /// Whether timers fire by this bus's clock although the database's is far behind it.
+    pub ignore_database_clock: bool,
     /// A planted bug, for the harness's own test.
     pub planted: Planted,
 }
@@ -70,6 +72,7 @@ impl Config {
             call_deadline: lease * 3 / 2,
             read_deadline: lease * 10,
             allow_asynchronous: false,
+            ignore_database_clock: false,
             planted: Planted::NONE,
         }
     }
@@ -158,6 +161,7 @@ pub(crate) struct Node {
     pub(crate) losses: FairWatch<u64>,
     /// None while the database does not tell.
     pub(crate) replication: FairWatch<Option<Replication>>,
+    pub(super) database_clock: FairWatch<DatabaseClock>,
 }
 
 impl Member {
@@ -171,6 +175,7 @@ impl Member {
             knowledge: FairWatch::new(Knowledge::default()),
             losses: FairWatch::new(0),
             replication: FairWatch::new(None),
+            database_clock: FairWatch::new(DatabaseClock::Unread),
         };
         let (orders, ordered) = mpsc::unbounded_channel();
         Self { node: Arc::new(node), orders, ordered: Mutex::new(Some(ordered)) }
@@ -185,6 +190,7 @@ impl Member {
                 biased;
                 () = node.obey(orders) => {}
                 () = node.watch_replication() => {}
+                () = node.watch_clock() => {}
             }
         }
     }

@@ -3,7 +3,7 @@
 //! A [`Member`] is a store port over a [`Database`]. A server that is given one leads or stands by. The rules:
 //!
 //! 1. One [`Row`] decides who may write. Every write replaces it, on condition that it is as the writer saw it.
-//! 2. The lease only says when to try a takeover, so a wrong one costs time, never events. No clocks are compared.
+//! 2. The lease only says when to try a takeover, so a wrong one costs time, never events. It compares no clocks.
 //! 3. What was found by reading counts only once a later write is acknowledged. So a standby shows the log up to
 //!    [`Row::shown`], and the leader holds an answer back until the row that came with it is acknowledged.
 //! 4. An error, a warning or a missing answer means that the outcome is unknown. The tenure ends; nothing is repeated.
@@ -14,6 +14,7 @@
 mod blocking;
 #[cfg(feature = "testing")]
 pub mod cases;
+mod clocks;
 mod database;
 mod leader;
 mod loss;
@@ -24,6 +25,7 @@ mod row;
 mod standby;
 
 pub use blocking::Blocking;
+pub use clocks::{ClockReading, ClockSkew};
 pub(crate) use database::LOCKED;
 pub use database::{Database, Replica, Replication, Sight, Snapshot, Written};
 pub use loss::{Loss, accept_loss};

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 pub use self::timers::{FailedTick, FailedTimer, WaitingTimer};
 use self::{backlog::Backlog, log::at_once};
 pub(crate) use self::{log::Log, timers::timers_of_key};
-use crate::Standing;
+use crate::{Standing, cluster::ClockSkew};
 
 /// What waits in a whole log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +45,9 @@ pub struct Overview {
     pub failed_timers: Vec<FailedTimer>,
     /// Timers at intervals with a failed tick in the last two days, the latest first. Three pages are read for a service.
     pub failed_ticks: Vec<FailedTick>,
+    /// The clock of the bus is far from that of its database; none if a store tells.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_skew: Option<ClockSkew>,
 }
 
 /// What waits for one service.
@@ -112,6 +115,9 @@ pub struct KeyOverview {
     /// Its timers, whoever has set them, the earliest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub timers: Vec<WaitingTimer>,
+    /// The clock of the bus is far from that of its database; none if a store tells.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_skew: Option<ClockSkew>,
 }
 
 impl Overview {
@@ -172,6 +178,7 @@ impl Overview {
             timers_held,
             failed_timers,
             failed_ticks,
+            clock_skew: None,
         })
     }
 }
@@ -223,6 +230,6 @@ impl KeyOverview {
     pub fn of_store(store: &mut dyn Reader, facts: &LaneFacts) -> Result<Self, StoreError> {
         let ground = facts.ground(store)?;
         let timers = at_once(timers_of_key(&mut Log::Store(store), &facts.key, &ground.head))?;
-        Ok(Self { lane: why::explain(facts, &ground), last_status: None, timers })
+        Ok(Self { lane: why::explain(facts, &ground), last_status: None, timers, clock_skew: None })
     }
 }

@@ -2,7 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_core::{hooks::Entropy as _, store::StoreError, system::SystemEntropy};
+use dacapo_core::{
+    WallTime,
+    hooks::{Clock, Entropy as _},
+    store::StoreError,
+    system::SystemEntropy,
+};
 use futures_util::future::join_all;
 use serde_json::Value;
 
@@ -10,7 +15,7 @@ use super::{
     Address, Log, Postgres, Purpose,
     sql::{self, Function, VARIABLES},
 };
-use crate::cluster::{Replication, Sight};
+use crate::cluster::{ClockReading, Replication, Sight};
 
 /// What one host of an address says of itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -56,7 +61,24 @@ const LACKING: &str = "
     WHERE c.relnamespace = to_regnamespace('@') AND c.relkind = 'r' AND c.relname <> 'versions'
         AND NOT has_table_privilege(c.oid, needed) GROUP BY needed";
 
+impl Log {
+    /// The primary's wall clock. Long reads do not hold it up.
+    pub(super) async fn time(&self) -> Result<WallTime, StoreError> {
+        let sql = "SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint";
+        let text = self.script(Sight::End, Purpose::LookUp, sql).await?.concat();
+        text.parse().map(WallTime).map_err(|_| StoreError::Io(format!("the database's clock shows {text:?}")))
+    }
+}
+
 impl Postgres {
+    /// Reads the primary's clock. It needs no log, and makes none.
+    #[doc(hidden)]
+    pub async fn read_clock(address: &Address, own: &impl Clock) -> Result<ClockReading, StoreError> {
+        let (log, asked) = (Log::new(address, false)?, own.now().monotonic);
+        let time = log.in_time(log.time()).await?;
+        Ok(ClockReading { time, asked, answered: own.now().monotonic })
+    }
+
     /// What the user of this address lacks to run a bus there, in words. It needs no log, and makes none.
     pub async fn lacking_rights(address: &Address) -> Result<Vec<String>, StoreError> {
         let log = Log::new(address, false)?;

@@ -39,7 +39,7 @@ use std::{
 };
 
 use dacapo_core::{
-    Position, Term,
+    Position, Term, WallTime,
     store::{Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Recovered, StoreError},
 };
 
@@ -196,6 +196,10 @@ impl Database for Postgres {
 
     fn replication(&self) -> Pending<Replication> {
         self.pending(|log| async move { log.replication().await })
+    }
+
+    fn time(&self) -> Pending<Option<WallTime>> {
+        self.pending(|log| async move { log.time().await.map(Some) })
     }
 
     fn lets_beats_pass(&self) -> bool {

@@ -269,7 +269,11 @@ impl<'a> Driver<'a> {
 
     async fn turn(&mut self, input: Input) -> Result<(), DriverEnd> {
         self.shared.pause().await;
-        self.bus.handle_input(self.shared.world.clock.now(), input);
+        let now = self.shared.world.clock.now();
+        if let Some(node) = self.shared.node() {
+            self.bus.delay_timers(node.timer_delay(now));
+        }
+        self.bus.handle_input(now, input);
         self.drain().await?;
         if self.shared.world.hooks.recording() {
             self.bus.check_invariants();

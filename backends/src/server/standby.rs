@@ -21,7 +21,7 @@ use super::{
     driver::{Driver, DriverEnd},
     shared::{Arrival, Phase, Shared},
 };
-use crate::cluster::{Node, Role};
+use crate::cluster::{ClockSkew, Node, Role};
 
 /// How often a standby compares its tokens with the primary, and for how long it trusts them then.
 const TOKENS_COMPARED_EVERY: Duration = Duration::from_millis(200);
@@ -136,6 +136,11 @@ impl Shared {
     /// This server's part in a cluster, if it has one.
     pub(super) fn node(&self) -> Option<&Node> {
         self.port.member().map(|member| &*member.node)
+    }
+
+    /// None unless this server's clock is far from that of its database.
+    pub(super) fn clock_skew(&self) -> Option<ClockSkew> {
+        self.node()?.clock_skew(self.world.clock.now())
     }
 
     /// How often the database was found to have lost commits.

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use dacapo_backends::{
-    cluster::{Blocking, Loss, Replica, Replication},
+    clock::SystemClock,
+    cluster::{Blocking, ClockSkew, Loss, Replica, Replication},
     postgres::{Address, Postgres, Server},
 };
-use dacapo_core::store::StoreError;
+use dacapo_core::{hooks::Clock as _, store::StoreError};
 
 use super::{Finding, Health};
 use crate::{production, settings::Settings, store, terminal::count};
@@ -47,6 +48,13 @@ pub(super) fn findings(address: &Address, settings: &Settings) -> anyhow::Result
         }
     }
     Ok(findings)
+}
+
+/// None if this machine's clock agrees with the primary's.
+pub(super) fn clock_skew(address: &Address, settings: &Settings) -> anyhow::Result<Option<ClockSkew>> {
+    let own = SystemClock::new();
+    let reading = production::runtime()?.block_on(Postgres::read_clock(address, &own)).map_err(store::told)?;
+    Ok(reading.skew(own.now(), settings.cluster.ignore_database_clock))
 }
 
 fn rights(lacking: &[String]) -> Finding {

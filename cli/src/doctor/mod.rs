@@ -167,11 +167,18 @@ fn descriptors(settings: &Settings) -> Finding {
     Finding::new("descriptors", health, sentence)
 }
 
-fn clock(_: &Settings) -> Finding {
+fn clock(settings: &Settings) -> Finding {
     let wall = SystemClock::new().now().wall;
     let shown = calendar::show(wall);
     if wall < CLOCK_MIN {
         Finding::new("clock", Health::Mind, format!("{shown} is wrong, and events will have this time; set the clock"))
+    } else if let Some(Ok(Some(address))) = settings.db.as_deref().map(location::address) {
+        let (health, verdict) = match database::clock_skew(&address, settings) {
+            Ok(None) => (Health::Good, "the database's clock agrees".to_owned()),
+            Ok(Some(skew)) => (Health::Mind, skew.to_string()),
+            Err(error) => (Health::Mind, format!("it was not compared with the database's clock: {error}")),
+        };
+        Finding::new("clock", health, format!("{shown}; {verdict}"))
     } else {
         Finding::new("clock", Health::Good, shown)
     }

@@ -22,6 +22,9 @@ pub(crate) struct ClusterArguments {
     /// On PostgreSQL: lead although the database can lose acknowledged events
     #[arg(long)]
     allow_asynchronous: bool,
+    /// On PostgreSQL: fire timers by this machine's clock, although the database's is far behind it
+    #[arg(long)]
+    ignore_database_clock: bool,
     /// On PostgreSQL: take over when the leader is silent for so many milliseconds [default: 1000]
     #[arg(long, value_name = "MS")]
     lease_ms: Option<u32>,
@@ -33,6 +36,7 @@ pub(crate) struct ClusterSettings {
     /// An origin, as browsers write it.
     pub(crate) advertise: Option<String>,
     pub(crate) allow_asynchronous: bool,
+    pub(crate) ignore_database_clock: bool,
     pub(crate) lease: Duration,
     scheme: &'static str,
 }
@@ -49,6 +53,7 @@ impl Values {
         for (name, value) in [
             ("advertise", arguments.advertise.clone().map(Value::from)),
             ("allow_asynchronous", arguments.allow_asynchronous.then_some(Value::from(true))),
+            ("ignore_database_clock", arguments.ignore_database_clock.then_some(Value::from(true))),
             ("lease_ms", arguments.lease_ms.map(Value::from)),
         ] {
             if let Some(value) = value {
@@ -91,6 +96,7 @@ impl Values {
         Ok(ClusterSettings {
             advertise: advertise.transpose()?,
             allow_asynchronous: self.0["allow_asynchronous"].value == Value::from(true),
+            ignore_database_clock: self.0["ignore_database_clock"].value == Value::from(true),
             lease: Duration::from_millis(lease_ms),
             scheme: if self.0.contains_key("tls_cert") { "https" } else { "http" },
         })

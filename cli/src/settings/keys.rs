@@ -71,6 +71,7 @@ pub(super) const KEYS: &[Key] = &[
     Key { name: "store_cache_kib", kind: Kind::Number(8 << 10) },
     Key { name: "advertise", kind: Kind::Text(None) },
     Key { name: "allow_asynchronous", kind: Kind::Flag },
+    Key { name: "ignore_database_clock", kind: Kind::Flag },
     Key { name: "lease_ms", kind: Kind::Number(1_000) },
 ];
 

@@ -79,6 +79,9 @@ fn print_timers(terminal: &Terminal, overview: &Overview) {
         overdue => count(overdue as u64, "is overdue", "are overdue"),
     };
     terminal.line(format_args!("{}: {state}", strong("Timers")));
+    if let Some(skew) = overview.clock_skew {
+        terminal.status("clock", skew);
+    }
     let mut overdue = Groups::default();
     for timer in &overview.overdue_timers {
         overdue.add(format!("{} of {}", timer.name, timer.source), &timer.key, Some(timer.due));

@@ -2,6 +2,7 @@
 
 mod at_work;
 mod buses;
+mod clocks;
 mod connecting;
 mod failover;
 mod outages;

@@ -6,6 +6,7 @@
 //! when this round is durable.
 //!
 //! The wall clock is compared at each input, so a jump is followed by the next check of the term at the latest.
+//! A driver that knows a slower clock delays all timers by the difference.
 
 use std::{
     collections::BTreeSet,
@@ -38,6 +39,8 @@ pub(super) struct KeyTimers {
     support: Support,
     /// The log is a fork on which none fires.
     are_held: bool,
+    /// By the wall clock, each fires so long after its time.
+    delay: Duration,
     /// Apart from those of the round, no durable timer is due before this; none if none waits.
     next_due: Option<WallTime>,
     round: Option<Round>,
@@ -107,8 +110,8 @@ impl KeyTimers {
     }
 
     pub(super) fn digest(&self, durable_sequence: u64, to: &mut impl Hasher) {
-        let Self { support, are_held, next_due, round, last_commit } = self;
-        (support, are_held, next_due, round, last_commit.saturating_sub(durable_sequence)).hash(to);
+        let Self { support, are_held, delay, next_due, round, last_commit } = self;
+        (support, are_held, delay, next_due, round, last_commit.saturating_sub(durable_sequence)).hash(to);
     }
 
     fn look_again_by(&mut self, due: WallTime) {
@@ -122,6 +125,18 @@ impl Bus {
     pub fn with_timers_held(mut self) -> Self {
         self.key_timers.are_held = true;
         self
+    }
+
+    /// From the next input on, timers fire so long after the wall clock has reached their times.
+    #[doc(hidden)]
+    pub fn delay_timers(&mut self, delay: Duration) {
+        self.key_timers.delay = delay;
+    }
+
+    /// Timers up to this time are due.
+    fn time_of_timers(&self) -> WallTime {
+        let delay_us = u64::try_from(self.key_timers.delay.as_micros()).unwrap_or(u64::MAX);
+        WallTime(self.now.wall.0.saturating_sub(delay_us))
     }
 
     /// Asks the store whether it keeps timers, if these are the first events that need it to.
@@ -159,7 +174,7 @@ impl Bus {
     /// When the next round begins, if the wall clock keeps its pace.
     pub(super) fn next_round_at(&self) -> Option<Timestamp> {
         let KeyTimers { are_held, next_due, round, last_commit, .. } = &self.key_timers;
-        let left = Duration::from_micros((*next_due)?.0.saturating_sub(self.now.wall.0));
+        let left = Duration::from_micros((*next_due)?.0.saturating_sub(self.time_of_timers().0));
         let is_free = round.is_none() && *last_commit <= self.knowledge.durable_sequence;
         (is_free && !are_held && !self.draining).then(|| self.now.monotonic + left)
     }
@@ -175,7 +190,7 @@ impl Bus {
         let limits = &self.config.limits;
         // They must not fill the line in which publishes wait.
         let limit = TIMERS_AT_ONCE_MAX.min(limits.read_page_events).min(limits.publishes_waiting_max.div_ceil(4));
-        self.begin_read(NextTimers::read(self.now.wall, limit), Purpose::Timers);
+        self.begin_read(NextTimers::read(self.time_of_timers(), limit), Purpose::Timers);
     }
 
     pub(super) fn timers_read(&mut self, page: Page) {
@@ -210,7 +225,7 @@ impl Bus {
     }
 
     fn is_due(&self, firing: &Firing) -> bool {
-        firing.due <= self.now.wall || self.config.planted.is(Bug::TimerFiresEarly)
+        firing.due <= self.time_of_timers() || self.config.planted.is(Bug::TimerFiresEarly)
     }
 
     /// The round has so many events left to judge.

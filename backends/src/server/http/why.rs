@@ -37,6 +37,7 @@ pub(super) async fn overview(
     let (end, now) = (shared.position.get(), shared.world.clock.now().wall);
     let log = &mut Log::Port(&*shared.port);
     let mut overview = Overview::read(log, facts, end, now).await?.with_next_timers(log).await?;
+    overview.clock_skew = shared.clock_skew();
     let mut explained = 0;
     for service in &mut overview.services {
         if explained < EXPLAINED_MAX
@@ -93,7 +94,7 @@ async fn explain(
         lane = why::explain_call(lane, &facts, &ground, call);
     }
     let last_status = call.and_then(|call| call.last_status);
-    Ok((KeyOverview { lane, last_status, timers: Vec::new() }, ground.head))
+    Ok((KeyOverview { lane, last_status, timers: Vec::new(), clock_skew: shared.clock_skew() }, ground.head))
 }
 
 async fn ask(shared: &Arc<Shared>, permit: &Permit, admin: Admin) -> Result<AdminAnswer, HttpError> {

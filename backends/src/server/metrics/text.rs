@@ -74,6 +74,11 @@ fn of_cluster(shared: &Shared, node: &Node, page: &mut MetricsPage) {
     page.labelled("dacapo_role", "role", "halted", u64::from(matches!(role, Role::Halted(_))));
     let lag = knowledge.row.end.position.0.saturating_sub(shared.position.get().0);
     page.gauge("dacapo_standby_lag_events", "Events of the log that this bus does not show yet.", lag);
+    let skew = shared.clock_skew();
+    let help = "How far this bus's clock is from the database's; 0 up to 5 s.";
+    page.gauge("dacapo_clock_skew_seconds", help, skew.map_or(0, |skew| skew.by_ms / 1_000));
+    let help = "How long timers wait for the database's clock while this bus leads.";
+    page.gauge("dacapo_timers_delay_seconds", help, skew.map_or(0, |skew| skew.delay().as_secs()));
     let replication = node.replication.get();
     page.gauge("dacapo_database_up", "1 if the primary answers.", u64::from(replication.is_some()));
     let Some(replication) = replication else { return };

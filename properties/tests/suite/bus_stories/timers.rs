@@ -139,3 +139,18 @@ fn nobody_else_writes_the_event_of_a_timer_that_waits() {
     move_clock(&mut world, 10);
     assert!(matches!(world.publish(vec![copy])[..], [Receipt::Duplicate { .. }]));
 }
+
+#[test]
+fn a_delayed_timer_waits_for_the_slower_clock_without_reading() {
+    let mut world = World::new();
+    world.publish(vec![set("first", "a", 100), set("second", "b", 200)]);
+    world.bus.delay_timers(Duration::from_millis(500));
+    let reads = world.reads;
+    move_clock(&mut world, 599);
+    assert_eq!((fired(&world).len(), world.reads), (0, reads));
+    move_clock(&mut world, 1);
+    assert_eq!(fired(&world), ["first"]);
+    world.bus.delay_timers(Duration::ZERO);
+    move_clock(&mut world, 0);
+    assert_eq!(fired(&world), ["first", "second"]);
+}
