@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use dacapo_core::store::{Found, LookUp, Page, Query, QueryPage, Read, Reader, StoreError};
+use dacapo_core::{
+    Position,
+    store::{Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, StoreError},
+};
 use futures_util::FutureExt as _;
 
 use crate::port::StorePort;
@@ -24,6 +27,13 @@ impl Log<'_> {
         match self {
             Self::Port(port) => port.query(query).await,
             Self::Store(store) => store.query(&query),
+        }
+    }
+
+    pub(super) async fn completions(&mut self, positions: Vec<Position>) -> Result<Vec<Completion>, StoreError> {
+        match self {
+            Self::Port(port) => port.completions(positions).await,
+            Self::Store(store) => store.completions(&positions),
         }
     }
 

@@ -5,12 +5,14 @@
 
 mod backlog;
 mod log;
+mod sightings;
 mod timers;
+mod untaken;
 
-use std::{fmt, time::Duration};
+use std::{collections::BTreeSet, fmt, time::Duration};
 
 use dacapo_core::{
-    InstanceName, Key, Position, ServiceName, WallTime,
+    EventType, InstanceName, Key, Position, ServiceName, WallTime,
     bus::InstanceStatus,
     limits::PAGE_EVENTS_MAX,
     store::{Reader, StoreError},
@@ -18,9 +20,12 @@ use dacapo_core::{
 };
 use serde::{Deserialize, Serialize};
 
-pub use self::timers::{FailedTick, FailedTimer, WaitingTimer};
 use self::{backlog::Backlog, log::at_once};
-pub(crate) use self::{log::Log, timers::timers_of_key};
+pub(crate) use self::{log::Log, sightings::Sightings, timers::timers_of_key};
+pub use self::{
+    timers::{FailedTick, FailedTimer, WaitingTimer},
+    untaken::UntakenTimer,
+};
 use crate::{Standing, cluster::ClockSkew};
 
 /// What waits in a whole log.
@@ -45,6 +50,15 @@ pub struct Overview {
     pub failed_timers: Vec<FailedTimer>,
     /// Timers at intervals with a failed tick in the last two days, the latest first. Three pages are read for a service.
     pub failed_ticks: Vec<FailedTick>,
+    /// A service has more reports than that, so a failure from before the bus's start may be missing.
+    #[serde(default)]
+    pub failed_ticks_capped: bool,
+    /// Timers that fired in the last two days, and whose events no service takes: at most a page of a type, the latest first.
+    #[serde(default)]
+    pub untaken_timers: Vec<UntakenTimer>,
+    /// The types of overdue and next timers that no service takes.
+    #[serde(default)]
+    pub untaken_types: BTreeSet<EventType>,
     /// The clock of the bus is far from that of its database; none if a store tells.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_skew: Option<ClockSkew>,
@@ -125,7 +139,9 @@ impl Overview {
     pub fn of_store(store: &mut dyn Reader, standing: &Standing, now: WallTime) -> Result<Self, StoreError> {
         let facts = standing.services.iter().map(|service| ServiceFacts::of_records(service.clone(), &standing.lanes));
         let log = &mut Log::Store(store);
-        at_once(at_once(Self::read(log, facts.collect(), standing.end, now))?.with_next_timers(log))
+        let facts: Vec<_> = facts.collect();
+        let overview = at_once(Self::read(log, &facts, &Sightings::default(), standing.end, now))?;
+        at_once(overview.with_next_timers(log, &facts))
     }
 
     /// How long before the overview that was.
@@ -138,6 +154,11 @@ impl Overview {
         Duration::from_micros(time.0.saturating_sub(self.time.0))
     }
 
+    /// The overdue timers, and then the next ones.
+    pub fn waiting_timers(&self) -> impl Iterator<Item = &WaitingTimer> {
+        self.overdue_timers.iter().chain(&self.next_timers)
+    }
+
     /// Leaves out what concerns other services than this one and its couriers.
     pub fn keep_only(&mut self, service: &ServiceName) {
         let couriers = format!("{service}.");
@@ -145,30 +166,39 @@ impl Overview {
         self.overdue_timers.retain(|timer| timer.source.as_str() == service.as_str());
         self.next_timers.retain(|timer| timer.source.as_str() == service.as_str());
         self.failed_timers.retain(|timer| timer.source.as_str() == service.as_str());
+        self.untaken_timers.retain(|timer| timer.source.as_str() == service.as_str());
         self.failed_ticks.retain(|tick| tick.service == *service);
     }
 
     /// Adds what no metric needs.
-    pub(crate) async fn with_next_timers(mut self, log: &mut Log<'_>) -> Result<Self, StoreError> {
+    pub(crate) async fn with_next_timers(
+        mut self,
+        log: &mut Log<'_>,
+        facts: &[ServiceFacts],
+    ) -> Result<Self, StoreError> {
         if !self.timers_held {
             (self.next_timers, self.next_timers_capped) = timers::next(log, self.time).await?;
         }
+        let types = self.waiting_timers().map(|timer| &timer.event_type);
+        self.untaken_types = types.filter(|it| untaken::taken_after(facts, it).is_none()).cloned().collect();
         Ok(self)
     }
 
     /// Completes the facts from a log that ends at `end`.
     pub(crate) async fn read(
         log: &mut Log<'_>,
-        facts: Vec<ServiceFacts>,
+        facts: &[ServiceFacts],
+        sightings: &Sightings,
         end: Position,
         now: WallTime,
     ) -> Result<Self, StoreError> {
-        let backlogs = backlog::count(log, &facts, end, backlog::BUDGET).await?;
+        let backlogs = backlog::count(log, facts, end, backlog::BUDGET).await?;
         let timers_held = timers::are_held(log).await?;
         let overdue_timers = if timers_held { Vec::new() } else { timers::overdue(log, now).await? };
         let failed_timers = timers::failed(log, now).await?;
-        let failed_ticks = timers::failed_ticks(log, &facts, now).await?;
-        let services = facts.into_iter().zip(backlogs).map(|(facts, backlog)| ServiceOverview::of(facts, backlog));
+        let (failed_ticks, failed_ticks_capped) = timers::failed_ticks(log, facts, sightings, now).await?;
+        let untaken_timers = untaken::fired(log, facts, sightings, now).await?;
+        let services = facts.iter().cloned().zip(backlogs).map(|(facts, backlog)| ServiceOverview::of(facts, backlog));
         Ok(Self {
             time: now,
             services: services.collect(),
@@ -178,6 +208,9 @@ impl Overview {
             timers_held,
             failed_timers,
             failed_ticks,
+            failed_ticks_capped,
+            untaken_timers,
+            untaken_types: BTreeSet::new(),
             clock_skew: None,
         })
     }

@@ -13,7 +13,7 @@ use dacapo_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::Log;
+use super::{Log, Sightings};
 
 /// A timer that is later than this is overdue. Less is normal while many fire together, or a standby takes over.
 const OVERDUE_AFTER_US: u64 = 5_000_000;
@@ -160,17 +160,23 @@ pub(super) async fn failed(log: &mut Log<'_>, now: WallTime) -> Result<Vec<Faile
 }
 
 /// If one page does not hold all reports, each service's key is read, so that no service can hide another's failure.
+/// Nor can one timer hide a failure that the server has seen. The flag says that reports were left unread.
 pub(super) async fn failed_ticks(
     log: &mut Log<'_>,
     services: &[ServiceFacts],
+    sightings: &Sightings,
     now: WallTime,
-) -> Result<Vec<FailedTick>, StoreError> {
+) -> Result<(Vec<FailedTick>, bool), StoreError> {
+    let mut is_capped = false;
     let mut reports = recent(log, latest_first(tick::FAILED), 1, now).await?;
     if reports.len() == PAGE_EVENTS_MAX {
         for service in services {
             let own = Query { key: Some(tick::key(&service.name)), ..latest_first(tick::FAILED) };
-            reports.extend(recent(log, own, TICK_PAGES_MAX, now).await?);
+            let own = recent(log, own, TICK_PAGES_MAX, now).await?;
+            is_capped |= own.len() == TICK_PAGES_MAX * PAGE_EVENTS_MAX;
+            reports.extend(own);
         }
+        reports.extend(sightings.failed_ticks.values().filter(|report| report.time >= shown_from(now)).cloned());
         reports.sort_by_key(|report| Reverse(report.position));
     }
     let (mut seen, mut ticks) = (BTreeSet::new(), Vec::new());
@@ -183,21 +189,25 @@ pub(super) async fn failed_ticks(
             ticks.push(FailedTick { service, timer, cause, time: event.time });
         }
     }
-    Ok(ticks)
+    Ok((ticks, is_capped))
 }
 
-fn latest_first(event_type: &str) -> Query {
+const fn shown_from(now: WallTime) -> WallTime {
+    WallTime(now.0.saturating_sub(FAILURES_SHOWN_US))
+}
+
+pub(super) fn latest_first(event_type: &str) -> Query {
     Query { types: vec![EventType::of(event_type)], newest_first: true, ..Query::default() }
 }
 
 /// At most so many pages of the failures that are still shown. A query by time would walk over all older ones.
-async fn recent(
+pub(super) async fn recent(
     log: &mut Log<'_>,
     mut query: Query,
     pages_max: usize,
     now: WallTime,
 ) -> Result<Vec<Arc<Event>>, StoreError> {
-    let from = WallTime(now.0.saturating_sub(FAILURES_SHOWN_US));
+    let from = shown_from(now);
     let ends_too_old = |events: &[Arc<Event>]| events.last().is_none_or(|event| event.time < from);
     if ends_too_old(&log.query(Query { limit: 1, ..query.clone() }).await?.events) {
         return Ok(Vec::new());

@@ -246,6 +246,7 @@ impl<'a> Driver<'a> {
         if let Some(commit) = answered.commit {
             let now = self.shared.world.clock.now();
             self.shared.metrics.committed(&commit, now.monotonic);
+            self.shared.sightings.update(|sightings| sightings.committed(&commit.events));
             for notice in commit.events.iter().filter_map(|event| dacapo_core::notice::Notice::of(event)) {
                 if notice.needs_action {
                     tracing::warn!("{}", notice.sentence);

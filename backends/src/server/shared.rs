@@ -25,7 +25,7 @@ use super::{
     outbox::{Item, Outbox},
     permit::Permit,
 };
-use crate::port::StorePort;
+use crate::{overview::Sightings, port::StorePort};
 
 /// What the server is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,6 +90,7 @@ pub(super) struct Shared {
     pub(super) position: FairWatch<Position>,
     /// Of a standby: it knows every revocation that the log showed at this time.
     pub(super) tokens_as_of: FairWatch<Option<dacapo_core::Timestamp>>,
+    pub(super) sightings: FairWatch<Sightings>,
     /// One backup at a time: each takes as much of the disk as the store holds.
     pub(super) backups: Arc<Semaphore>,
     inbox: mpsc::Sender<Arrival>,
@@ -134,6 +135,7 @@ impl Shared {
             phase: FairWatch::new(Phase::Recovering),
             position: FairWatch::new(Position::ZERO),
             tokens_as_of: FairWatch::new(None),
+            sightings: FairWatch::new(Sightings::default()),
             backups: Arc::new(Semaphore::new(1)),
             inbox,
             inbox_room,

@@ -148,11 +148,58 @@ async fn a_tick_that_keeps_failing_hides_no_other() {
     publish_on(&mut instance(&server, "mail", "Due").await, of_mail).await;
     let mut shop = instance(&server, "shop", "Due").await;
     publish_on(&mut shop, report(1, "$ticks/shop", "daily")).await;
-    for id in 0..dacapo_core::limits::PAGE_EVENTS_MAX {
+    for id in 0..3 * dacapo_core::limits::PAGE_EVENTS_MAX {
         publish_on(&mut shop, report(2 + id, "$ticks/shop", "often")).await;
     }
 
-    let ticks = server.get("/v1/why").await.1["failed_ticks"].take();
+    let overview = server.get("/v1/why").await.1;
+    assert_eq!(overview["failed_ticks_capped"], true);
+    let ticks = &overview["failed_ticks"];
     let timers: Vec<_> = ticks.as_array().expect("is a list").iter().map(|tick| &tick["timer"]).collect();
     assert_eq!(timers, ["often", "daily", "digest"]);
+}
+
+#[tokio::test]
+async fn the_event_of_a_timer_is_untaken_unless_a_service_has_handled_it_or_will() {
+    let server = Server::with(config()).await;
+    let set = |id, key, of: &str, at: u64| event(id, "$TimerSet", key, &json!({"name": "x", "type": of, "at": at}));
+    let untaken = async || {
+        let timers = described(&server, "/v1/why", "Overview").await["untaken_timers"].take();
+        let mut keys: Vec<String> = timers
+            .as_array()
+            .expect("is a list")
+            .iter()
+            .map(|it| it["key"].as_str().expect("is a key").to_owned())
+            .collect();
+        keys.sort();
+        keys
+    };
+    let mut shop = instance(&server, "shop", "Due").await;
+    shop.text(json!({"kind": "ready"}).to_string()).await;
+    publish(&server, [set(0, "misspelt", "Deu", 1), set(1, "left", "Due", 2), set(2, "handled", "Due", 3)]).await;
+    loop {
+        match shop.next().await.expect("the bus is there") {
+            FromBus::Deliver(due) if due.event.key.as_str() == "handled" => {
+                let complete =
+                    json!({"kind": "complete", "position": due.event.position, "token": due.token, "events": []});
+                shop.text(complete.to_string()).await;
+            }
+            FromBus::Completed(_) => break,
+            _ => {}
+        }
+    }
+    publish(&server, [event(0, "Due", "of no timer", &Value::Null)]).await;
+    publish(&server, (0..dacapo_core::limits::PAGE_EVENTS_MAX).map(|id| set(3 + id, "busy", "Later", FAR_US))).await;
+    assert_eq!(untaken().await, ["misspelt"]);
+    assert_eq!(server.get("/v1/why").await.1["untaken_types"], json!(["Later"]));
+
+    shop.text(json!({"kind": "bye"}).to_string()).await;
+    while shop.next().await.is_some() {}
+    for (edit, keys) in
+        [("give_up", &["left", "misspelt"][..]), ("add", &["left", "misspelt"]), ("from_beginning", &["misspelt"])]
+    {
+        assert_eq!(server.post("/v1/services/shop/types", &json!({ edit: ["Due"] }).to_string()).await.0, 200);
+        assert_eq!(untaken().await, keys, "{edit}");
+    }
+    assert_metrics(&server, &["dacapo_timers_untaken{type=\"Deu\"} 1\n"]).await;
 }

@@ -88,6 +88,7 @@ fn print_timers(terminal: &Terminal, overview: &Overview) {
     }
     overdue.print(terminal, overview, "overdue");
     print_next_timers(terminal, overview);
+    print_untaken_timers(terminal, overview);
     let mut failed = Groups::default();
     for timer in &overview.failed_timers {
         failed.add(format!("{} of {}: {}", timer.name, timer.source, timer.reason), &timer.key, Some(timer.time));
@@ -96,6 +97,29 @@ fn print_timers(terminal: &Terminal, overview: &Overview) {
     for FailedTick { service, timer, cause, time, .. } in &overview.failed_ticks {
         let (timer, age) = (readable(timer), duration::show(overview.age(*time)));
         terminal.status("failed", format_args!("{timer} of {service}, {age} ago: the tick {}", cause.words()));
+    }
+    if overview.failed_ticks_capped {
+        terminal.status("", "only the latest reports were read; `dacapo events 'type:$TickFailed'` has all");
+    }
+}
+
+fn print_untaken_timers(terminal: &Terminal, overview: &Overview) {
+    let mut waiting = Groups::default();
+    for timer in overview.waiting_timers().filter(|timer| overview.untaken_types.contains(&timer.event_type)) {
+        let reason =
+            format!("{} of {} will fire {}, which no service takes", timer.name, timer.source, timer.event_type);
+        waiting.add(reason, &timer.key, None);
+    }
+    waiting.print(terminal, overview, "untaken");
+    let mut fired = Groups::default();
+    for timer in &overview.untaken_timers {
+        let reason = format!("{} of {} has fired {} to no service", timer.name, timer.source, timer.event_type);
+        fired.add(reason, &timer.key, Some(timer.time));
+    }
+    fired.print(terminal, overview, "untaken");
+    if !overview.untaken_timers.is_empty() {
+        terminal.status("to do", "to have those events handled, run this, and start a release that takes their type:");
+        terminal.command("", "dacapo types SERVICE --add TYPE --from-beginning TYPE");
     }
 }
 

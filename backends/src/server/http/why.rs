@@ -36,7 +36,8 @@ pub(super) async fn overview(
     let AdminAnswer::Waiting(facts) = ask(&shared, &permit, Admin::Waiting).await? else { return Err(other_page()) };
     let (end, now) = (shared.position.get(), shared.world.clock.now().wall);
     let log = &mut Log::Port(&*shared.port);
-    let mut overview = Overview::read(log, facts, end, now).await?.with_next_timers(log).await?;
+    let overview = Overview::read(log, &facts, &shared.sightings.get(), end, now).await?;
+    let mut overview = overview.with_next_timers(log, &facts).await?;
     overview.clock_skew = shared.clock_skew();
     let mut explained = 0;
     for service in &mut overview.services {

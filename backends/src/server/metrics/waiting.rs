@@ -1,6 +1,6 @@
 //! The metrics of what waits: backlogs and their age, paused calls, and timers.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use dacapo_core::bus::{Admin, AdminAnswer};
 use tokio::time::timeout;
@@ -22,7 +22,7 @@ pub(super) async fn read(shared: &Arc<Shared>, permit: Permit) -> Option<Overvie
     let reading = async {
         let Ok(AdminAnswer::Waiting(facts)) = shared.admin(permit, Admin::Waiting).await else { return None };
         let (end, now) = (shared.position.get(), shared.world.clock.now().wall);
-        Overview::read(&mut Log::Port(&*shared.port), facts, end, now).await.ok()
+        Overview::read(&mut Log::Port(&*shared.port), &facts, &shared.sightings.get(), end, now).await.ok()
     };
     timeout(DEADLINE, reading).await.ok()?
 }
@@ -50,6 +50,16 @@ pub(super) fn write(overview: &Overview, page: &mut MetricsPage) {
     page.gauge("dacapo_timers_overdue_seconds", "How late the earliest of them is.", late);
     let help = "Timers for keys whose event was refused in the last two days; at most 1,000 are counted.";
     page.gauge("dacapo_timers_failed", help, overview.failed_timers.len() as u64);
+
+    let name = "dacapo_timers_untaken";
+    page.header(name, "Timers of this type that fired in the last two days, and that no service takes.", "gauge");
+    let mut by_type: BTreeMap<&str, u64> = BTreeMap::new();
+    for timer in &overview.untaken_timers {
+        *by_type.entry(timer.event_type.as_str()).or_default() += 1;
+    }
+    for (event_type, count) in by_type {
+        page.labelled(name, "type", event_type, count);
+    }
 
     let name = "dacapo_tick_failed_timestamp_seconds";
     page.header(name, "When a tick of this timer last failed, if that was in the last two days.", "gauge");
