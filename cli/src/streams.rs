@@ -8,7 +8,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
-    administer::told,
+    administer::{
+        timers::{Concerned, TimerArguments, Types},
+        told,
+    },
     client::ClientArguments,
     exit::{Exit, Usage},
     production,
@@ -30,6 +33,9 @@ pub(crate) struct ReadersArguments {
 
 /// `retire`
 #[derive(Debug, Args)]
+#[command(after_help = "\
+The timers that wait with these types are named. To move those of a whole version:
+  dacapo retire 'orders.v1.*' --on 2027-03-01 --move-timers 'orders.v2.*'")]
 pub(crate) struct RetireArguments {
     /// From when on they cannot be read, such as 2027-03-01 (UTC) or 2027-03-01T12:00+01:00
     #[arg(long, value_name = "DATE", value_parser = date, required_unless_present = "cancel")]
@@ -41,8 +47,10 @@ pub(crate) struct RetireArguments {
     #[arg(long)]
     force: bool,
     /// Take the retirement of this pattern back
-    #[arg(long, conflicts_with_all = ["on", "migration", "force"])]
+    #[arg(long, conflicts_with_all = ["on", "migration", "force", "move_timers", "cancel_timers"])]
     cancel: bool,
+    #[command(flatten)]
+    timers: TimerArguments,
     #[command(flatten)]
     stream: ReadersArguments,
 }
@@ -101,7 +109,7 @@ pub(crate) fn readers(terminal: &Terminal, arguments: &ReadersArguments) -> anyh
 
 /// Retires the types, or takes that back.
 pub(crate) fn retire(terminal: &Terminal, arguments: &RetireArguments) -> anyhow::Result<Exit> {
-    let RetireArguments { on, migration, force, cancel, stream } = arguments;
+    let RetireArguments { on, migration, force, cancel, timers, stream } = arguments;
     if *cancel {
         terminal.object("retirement_cancelled", &stream.call(Method::Delete, "retirements", &Value::Null)?);
         terminal.line(format_args!("{} is not retired any more", stream.types));
@@ -109,8 +117,11 @@ pub(crate) fn retire(terminal: &Terminal, arguments: &RetireArguments) -> anyhow
     }
     let on = on.ok_or_else(|| Usage::error("--on is missing"))?;
     let asked = json!({ "on": rfc3339_micros(on), "migration": migration, "force": force });
+    let (runtime, bus) = (production::runtime()?, stream.client.bus(&stream.bus)?);
+    let concerned = runtime.block_on(Concerned::find(terminal, &bus, Types::Matching(&stream.types), None, timers))?;
     terminal.object("retired", &stream.call(Method::Put, "retirements", &asked)?);
-    let exit = readers(terminal, stream)?;
+    readers(terminal, stream)?;
+    let exit = runtime.block_on(concerned.settle(terminal))?;
     terminal.note("events of these types are still accepted; stop their emitters when nobody needs them");
     Ok(exit)
 }

@@ -60,6 +60,7 @@ mod serve;
 mod streams;
 mod support;
 mod timers;
+mod timers_of_types;
 mod verdicts;
 mod viewer;
 mod why;

@@ -28,6 +28,7 @@ mod readers;
 mod retirements;
 mod role;
 mod services;
+mod timers;
 mod tokens;
 pub(super) mod wall_time;
 mod why;
@@ -88,6 +89,7 @@ const ROUTES: &[&str] = &[
     "GET /v1/services/{service}/types",
     "POST /v1/services/{service}/types",
     "PUT /v1/services/{service}/types",
+    "POST /v1/timers/history",
     "GET /v1/readers/{types}",
     "PUT /v1/retirements/{types}",
     "DELETE /v1/retirements/{types}",
@@ -123,6 +125,7 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
             "/v1/services/{service}/types",
             get(services::types).post(services::edit_types).put(services::change_types),
         )
+        .route("/v1/timers/history", post(timers::history))
         .route("/v1/readers/{types}", get(readers::list))
         .route("/v1/retirements/{types}", put(retirements::retire).delete(retirements::cancel))
         .route("/v1/tokens", get(tokens::list).post(tokens::make))

@@ -1,6 +1,9 @@
 //! `dacapo types`, `dacapo retry` and `dacapo skip`: what an administrator does to a service on a running bus.
 
+pub(crate) mod timers;
+
 use clap::Args;
+use dacapo_backends::overview::Overview;
 use dacapo_core::{
     EventType, Key, NameError, Position, ServiceName,
     bookkeeping::CALL_REQUESTED,
@@ -12,10 +15,12 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
+use self::timers::{Concerned, TimerArguments, Types};
 use crate::{
     client::ClientArguments,
     exit::{Exit, Usage},
-    terminal::{Terminal, strong},
+    terminal::{Terminal, count, strong},
+    why::overview_of_bus,
 };
 
 /// A service on a bus.
@@ -37,6 +42,8 @@ pub(crate) struct TypesArguments {
     /// Stop taking this type: its events are passed over, and instances that take it are refused; repeatable
     #[arg(long, value_name = "TYPE", value_parser = event_type)]
     give_up: Vec<EventType>,
+    #[command(flatten)]
+    timers: TimerArguments,
     /// Deliver all events of this type in the log, except those that the service has completed or skipped; repeatable
     #[arg(long, value_name = "TYPE", value_parser = event_type)]
     from_beginning: Vec<EventType>,
@@ -81,13 +88,23 @@ pub(crate) struct SkipArguments {
 
 /// Changes the types as it is asked for, or else lists them.
 pub(crate) fn types(terminal: &Terminal, arguments: TypesArguments) -> anyhow::Result<Exit> {
-    let TypesArguments { give_up, from_beginning, add, target } = arguments;
+    let TypesArguments { give_up, timers, from_beginning, add, target } = arguments;
     let (bus, edit) = (Target::of(&target)?, TypesEdit { add, give_up, from_beginning });
     let service = &target.service;
+    if timers.are_given() && edit.give_up.is_empty() {
+        return Err(Usage::error("name the type of the timers with --give-up, also if it is given up already"));
+    }
     if edit == TypesEdit::default() {
-        list(terminal, &bus.call(Method::Get, &["types"], &Value::Null)?);
+        let status = bus.call(Method::Get, &["types"], &Value::Null)?;
+        list(terminal, &status);
+        match bus.runtime.block_on(overview_of_bus(&bus.client)) {
+            Ok(overview) => list_timers(terminal, &status, &overview),
+            Err(error) => terminal.note(format_args!("timers are not listed: {error}")),
+        }
         return Ok(Exit::Passed);
     }
+    let finding = Concerned::find(terminal, &bus.client, Types::Named(&edit.give_up), Some(service), &timers);
+    let concerned = if edit.give_up.is_empty() { None } else { Some(bus.runtime.block_on(finding)?) };
     let Done { position } = bus.call(Method::Post, &["types"], &json!(edit))?;
     terminal.object("types_changed", &json!({ "service": service, "position": position }));
     for event_type in &edit.give_up {
@@ -100,7 +117,7 @@ pub(crate) fn types(terminal: &Terminal, arguments: TypesArguments) -> anyhow::R
         terminal
             .line(format_args!("{service} gets every {event_type} of the log that it has not completed or skipped"));
     }
-    Ok(Exit::Passed)
+    concerned.map_or(Ok(Exit::Passed), |timers| bus.runtime.block_on(timers.settle(terminal)))
 }
 
 /// Delivers parked keys again.
@@ -158,6 +175,18 @@ fn list(terminal: &Terminal, status: &TypesStatus) {
         terminal.line(format_args!(
             "{what} start a release that takes {event_type}, or run `dacapo types {service} --give-up {event_type}`"
         ));
+    }
+}
+
+fn list_timers(terminal: &Terminal, status: &TypesStatus, overview: &Overview) {
+    for event_type in status.types.iter().map(|taken| &taken.event_type).chain(&status.given_up) {
+        let waiting = overview.waiting_timers().filter(|timer| timer.event_type == *event_type).count();
+        if waiting > 0 {
+            terminal.line(format_args!("{} will fire {event_type}", count(waiting as u64, "timer", "timers")));
+        }
+    }
+    if overview.next_timers_capped {
+        terminal.line("only the earliest timers of all services were counted; --give-up names all of a type");
     }
 }
 

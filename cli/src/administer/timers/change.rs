@@ -1,0 +1,138 @@
+//! Moving and cancelling timers while services work.
+//!
+//! A timer that has fired, or that its service has replaced or cancelled, must not be set again. So a batch notes the versions
+//! of its keys, then looks which of its timers still wait, and is guarded by those versions.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::{
+    Attributes, Data, EventType, Guard, NewEvent, Version,
+    store::Query,
+    timer::{self, CancelTimer, SetTimer, TimerId},
+};
+use dacapo_service::{
+    Client, ClientError,
+    client::{Batch, event_id},
+};
+use serde_json::json;
+
+use super::waiting::{Timer, Waiting};
+use crate::{
+    administer::told,
+    terminal::{Terminal, count},
+};
+
+/// Timers in one commit. The more there are, the likelier one of their keys changes meanwhile.
+const BATCH_TIMERS: usize = 64;
+
+/// How often a timer is tried alone while its key keeps changing.
+const ATTEMPTS_MAX: usize = 16;
+
+pub(super) enum Action {
+    MoveTo(EventType),
+    Cancel,
+}
+
+pub(super) struct Changer<'a, 'w> {
+    bus: &'a Client,
+    waiting: &'a mut Waiting<'w>,
+    actions: &'a BTreeMap<EventType, Action>,
+    /// How many are changed, by their former type.
+    changed: BTreeMap<EventType, u64>,
+    /// How many did not wait any more when their turn came.
+    ended: usize,
+}
+
+impl<'a, 'w> Changer<'a, 'w> {
+    pub(super) fn new(bus: &'a Client, waiting: &'a mut Waiting<'w>, actions: &'a BTreeMap<EventType, Action>) -> Self {
+        Self { bus, waiting, actions, changed: BTreeMap::new(), ended: 0 }
+    }
+
+    /// A timer that cannot be changed holds up no other.
+    pub(super) async fn change_all(&mut self, terminal: &Terminal, ids: &[TimerId]) -> anyhow::Result<()> {
+        for batch in ids.chunks(BATCH_TIMERS) {
+            if self.change(batch).await.is_ok() {
+                continue;
+            }
+            for id in batch {
+                match self.change_alone(id).await {
+                    Err(error @ (ClientError::Inconsistent { .. } | ClientError::Refused { .. })) => {
+                        terminal.note(format_args!("the timer {} for {} is not changed: {error}", id.name, id.key));
+                    }
+                    outcome => outcome.map_err(told)?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn print(&self, terminal: &Terminal) {
+        terminal.object("timers_changed", &json!({ "changed": self.changed, "ended_meanwhile": self.ended }));
+        for (old, number) in &self.changed {
+            let timers = count(*number, "timer", "timers");
+            match &self.actions[old] {
+                Action::MoveTo(new) => terminal.line(format_args!("moved {timers} from {old} to {new}")),
+                Action::Cancel => terminal.line(format_args!("cancelled {timers} of {old}")),
+            }
+        }
+        if self.changed.is_empty() {
+            terminal.line("no timer was changed");
+        }
+        if self.ended > 0 {
+            let timers = count(self.ended as u64, "timer has", "timers have");
+            terminal.line(format_args!(
+                "{timers} fired or changed meanwhile; `dacapo why` shows events that no service takes"
+            ));
+        }
+    }
+
+    async fn change_alone(&mut self, id: &TimerId) -> Result<(), ClientError> {
+        let mut attempts = 1;
+        loop {
+            match self.change(std::slice::from_ref(id)).await {
+                Err(ClientError::Inconsistent { .. }) if attempts < ATTEMPTS_MAX => attempts += 1,
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// Changes all of these that still wait, or none.
+    async fn change(&mut self, ids: &[TimerId]) -> Result<(), ClientError> {
+        let mut batch = Batch::default();
+        for TimerId { key, .. } in ids {
+            let latest = Query { key: Some(key.clone()), newest_first: true, limit: 1, ..Query::default() };
+            let version = self.bus.query(&latest).await?.events.first().map_or(Version::ZERO, |event| event.version);
+            batch.guards.push(Guard { key: key.clone(), version });
+        }
+        self.waiting.catch_up(self.bus).await?;
+        let mut former_types = Vec::new();
+        for timer in ids.iter().filter_map(|id| self.waiting.get(id)) {
+            if let Some(action) = self.actions.get(&timer.set.event_type) {
+                batch.events.push(action.request(timer));
+                former_types.push(timer.set.event_type.clone());
+            }
+        }
+        if !batch.events.is_empty() {
+            self.bus.publish_all(batch).await?;
+        }
+        self.ended += ids.len() - former_types.len();
+        for event_type in former_types {
+            *self.changed.entry(event_type).or_default() += 1;
+        }
+        Ok(())
+    }
+}
+
+impl Action {
+    /// It has no cause, since no handler would produce it again after a restore.
+    fn request(&self, Timer { id, due, set, request }: &Timer) -> NewEvent {
+        let (event_type, data) = match self {
+            Self::MoveTo(new) => (timer::SET, Data::of(&SetTimer::at(*due, &id.name, new.clone(), set.data.clone()))),
+            Self::Cancel => (timer::CANCELLED, Data::of(&CancelTimer::new(&id.name))),
+        };
+        NewEvent::new(event_id(), EventType::of(event_type), id.key.clone(), data)
+            .with_source(id.source.clone())
+            .with_correlation(request.correlation.clone())
+            .with_attributes(Attributes::default().caused_by(&request.attributes))
+    }
+}

@@ -1,0 +1,96 @@
+//! The waiting timers of some types, folded from the log of a running bus. Its index tells only the earliest ones.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    Event, EventType, Position, WallTime,
+    access::Glob,
+    timer::{self, Change, SetTimer, TimerId},
+};
+use dacapo_service::{Client, ClientError, Method};
+use serde::Deserialize;
+use serde_json::json;
+
+/// The types whose timers are wanted.
+#[derive(Clone, Copy)]
+pub(crate) enum Types<'a> {
+    Named(&'a [EventType]),
+    Matching(&'a Glob),
+}
+
+pub(super) struct Timer {
+    pub(super) id: TimerId,
+    pub(super) due: WallTime,
+    pub(super) set: SetTimer,
+    pub(super) request: Event,
+}
+
+pub(super) struct Waiting<'a> {
+    wanted: Types<'a>,
+    /// The types of the events that can change one of these timers.
+    pub(super) followed: BTreeSet<EventType>,
+    read_through: Position,
+    timers: BTreeMap<TimerId, Timer>,
+}
+
+impl Types<'_> {
+    pub(super) fn has(self, event_type: &EventType) -> bool {
+        match self {
+            Self::Named(types) => types.contains(event_type),
+            Self::Matching(pattern) => pattern.matches(event_type.as_str()),
+        }
+    }
+}
+
+impl<'a> Waiting<'a> {
+    pub(super) fn new(wanted: Types<'a>) -> Self {
+        let followed = [timer::SET, timer::CANCELLED, timer::FAILED].map(EventType::of).into();
+        Self { wanted, followed, read_through: Position::ZERO, timers: BTreeMap::new() }
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &Timer> {
+        self.timers.values()
+    }
+
+    pub(super) fn get(&self, id: &TimerId) -> Option<&Timer> {
+        self.timers.get(id)
+    }
+
+    /// Reads on to the end of the log.
+    pub(super) async fn catch_up(&mut self, bus: &Client) -> Result<(), ClientError> {
+        #[derive(Deserialize)]
+        struct History {
+            events: Vec<Event>,
+            through: Position,
+            more: bool,
+        }
+        'pages: loop {
+            let types_asked = self.followed.len();
+            let asked = json!({ "cursor": self.read_through, "types": self.followed });
+            let page: History = bus.call(Method::Post, &["v1", "timers", "history"], &asked).await?;
+            for event in page.events {
+                self.apply(event);
+                // The rest of this page lacks the events of a type that has only now turned up.
+                if self.followed.len() > types_asked {
+                    continue 'pages;
+                }
+            }
+            self.read_through = page.through;
+            if !page.more {
+                return Ok(());
+            }
+        }
+    }
+
+    fn apply(&mut self, event: Event) {
+        self.read_through = event.position;
+        let Some(Change { timer: id, due, .. }) = Change::of(&event) else { return };
+        match (due, SetTimer::read(&event.event_type, &event.data)) {
+            (Some(due), Some(set)) if self.wanted.has(&set.event_type) => {
+                self.followed.insert(set.event_type.clone());
+                self.timers.insert(id.clone(), Timer { id, due, set, request: event });
+            }
+            _ => _ = self.timers.remove(&id),
+        }
+    }
+}
