@@ -42,6 +42,22 @@ fn bus_store_and_viewer_show_the_backlog_behind_a_parked_key() {
 }
 
 #[test]
+fn a_store_and_its_viewer_show_a_timer_that_fired_to_no_service() {
+    let scratch = Scratch::new("untaken");
+    let bus = impatient_bus(&scratch);
+    bus.publish("$TimerSet", &["sub-7"], &json!({ "name": "<renewal>", "type": "Due", "after_ms": 0 }));
+    bus.until("sub-7", |events| events.len() == 2);
+    let text = stdout(&run(&scratch, &["why", "--db", "bus.db"]));
+    assert!(text.contains("has fired Due to no service") && text.contains("sub-7"), "{text}");
+
+    let mut viewer = Running::start(&scratch, &["view", "bus.db", "--listen", "127.0.0.1:0"]);
+    let link = viewer.line();
+    let host = link["viewer"].as_str().and_then(|link| link.split('/').nth(2)).expect("says where");
+    let page = http::request(host, "GET /waiting", &[], "").body;
+    assert!(["fired to no service", "&lt;renewal&gt;", "sub-7"].iter().all(|part| page.contains(part)), "{page}");
+}
+
+#[test]
 fn every_command_with_a_default_bus_obeys_the_variable() {
     let scratch = Scratch::new("default-bus");
     for verb in ["why", "service", "types", "retry", "skip", "readers", "retire", "personal", "forget"] {

@@ -28,6 +28,7 @@ pub mod runs;
 pub mod service;
 mod streams;
 mod summary;
+mod timer_warnings;
 mod trail;
 pub(crate) mod waiting;
 

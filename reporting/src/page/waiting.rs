@@ -34,6 +34,7 @@ pub(crate) fn show(context: &mut PageContext<'_>, bus: Option<&dyn RunningBus>) 
         (note)
         (services(context, &overview))
         (timers(context, &overview))
+        (super::timer_warnings::show(context, &overview))
         @for service in &overview.services { (parked(context, &overview, service)) }
         @for service in &overview.services { (calls(context, &overview, service)) }
     };
