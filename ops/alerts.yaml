@@ -54,6 +54,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The log refused the event of a timer. `dacapo why` names its key."
+      - alert: DacapoTimersUntaken
+        expr: max without (instance) (dacapo_timers_untaken) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Timers have fired {{ $labels.type }}, which no service takes. `dacapo why` names their keys."
+      - alert: DacapoClocksDiffer
+        expr: dacapo_clock_skew_seconds > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} from its database's. Set the wrong one."
       - alert: DacapoTickFailed
         expr: time() - max without (instance) (dacapo_tick_failed_timestamp_seconds) < 900
         labels: { severity: warning }

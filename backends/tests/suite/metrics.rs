@@ -129,7 +129,14 @@ async fn the_manual_names_every_metric_and_the_dashboard_no_other() {
     exist.insert("process_resident_memory_bytes".to_owned());
     // No tick has failed.
     exist.insert("dacapo_tick_failed_timestamp_seconds".to_owned());
-    assert_eq!(named_in(ALERTS).difference(&exist).next(), None, "an alert asks for a metric that does not exist");
+    // No timer has fired.
+    exist.insert("dacapo_timers_untaken".to_owned());
+    let in_a_cluster = &exist | &named_in(CLUSTER);
+    assert_eq!(
+        named_in(ALERTS).difference(&in_a_cluster).next(),
+        None,
+        "an alert asks for a metric that does not exist"
+    );
     assert_eq!(named_in(MANUAL), exist, "docs/OPERATING.md on the left, what the bus tells on the right");
 
     let dashboard: serde_json::Value = serde_json::from_str(DASHBOARD).expect("the dashboard is JSON");
