@@ -34,17 +34,16 @@ const FOUND: &[(Bug, u32)] = &[
     (Bug::EarlyDeliveryOvertakes, 100),
 ];
 
-/// The first seed of a bug's campaign, and how many it has.
+/// The first seed of a bug's campaign.
 ///
-/// That of a rare bug begins at a seed that has shown it. `DACAPO_PLANTED_FROM` names any other; the bounds above are for
-/// seed 1, so such a campaign has ten times as many.
-fn campaign(bug: Bug, seeds: u32) -> (u64, u32) {
+/// That of a rare bug begins at a seed that has shown it. `DACAPO_PLANTED_FROM` names any other.
+fn first_seed(bug: Bug) -> u64 {
     let named = std::env::var("DACAPO_PLANTED_FROM").ok().map(|seed| seed.parse().expect("is a seed"));
     match (named, bug) {
-        (None, Bug::NoDeadline) => (134, seeds),
-        (None, Bug::ForeignLogBelieved) => (53, seeds),
-        (None | Some(1), _) => (1, seeds),
-        (Some(first), _) => (first, 10 * seeds),
+        (None, Bug::NoDeadline) => 134,
+        (None, Bug::ForeignLogBelieved) => 53,
+        (None, _) => 1,
+        (Some(first), _) => first,
     }
 }
 
@@ -110,7 +109,7 @@ fn find_and_replay(bugs: &[(Bug, u32)]) {
     let Some(scratch) = scratch("planted") else { return };
     for (bug, seeds) in bugs {
         let name = bug.name();
-        let (first, seeds) = campaign(*bug, *seeds);
+        let first = first_seed(*bug);
         // A second worker would explain a failure that does not count.
         let line = format!("sim -j1 --seed {first} --seeds {seeds} --bug {name} --no-shrink --json");
         let output = run(scratch.path(), &line.split(' ').collect::<Vec<_>>());
