@@ -37,6 +37,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Keys of {{ $labels.service }} wait for `dacapo retry` or `dacapo skip`."
+      - alert: DacapoHandlerKeepsLosing
+        expr: max without (instance) (dacapo_service_conflicts_in_a_row) >= 8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "A handler of {{ $labels.service }} runs again and again, since a key that it demands keeps changing. See `dacapo why`."
       - alert: DacapoCallsPaused
         expr: max without (instance) (dacapo_service_calls_paused) > 0
         for: 10m

@@ -97,6 +97,12 @@ pub trait Hooks: Send + Sync + 'static {
     fn allows_commit_wait(&self) -> bool {
         true
     }
+
+    /// Whether instances limit their guards to the types that they fold. In the runs of older plans they do not.
+    #[doc(hidden)]
+    fn allows_narrow_guards(&self) -> bool {
+        true
+    }
 }
 
 /// No interference: production.

@@ -186,6 +186,13 @@ names! {
     NodeName = "a node name", limits::NAME_BYTES_MAX;
 }
 
+impl Key {
+    /// For the entry that carries [`Only`](crate::wire::Only), which must differ from every key.
+    pub(crate) fn unchecked(text: &str) -> Self {
+        Self(Text::from(text))
+    }
+}
+
 impl From<ServiceName> for Source {
     fn from(service: ServiceName) -> Self {
         Self(service.0)

@@ -74,6 +74,7 @@ bugs! {
     LanesReadAhead = "lanes-read-ahead": "busy lanes read ahead of their service and keep its window full, so that it never comes to a new key";
     TimerOutlivesCancel = "timer-outlives-cancel": "a timer fires although it was cancelled or replaced while it was read";
     TimerFiresEarly = "timer-fires-early": "the first timer that is not due fires with those that are";
+    GuardCountsOneType = "guard-counts-one-type": "an expectation or guard that is limited to types counts only the first of them";
 }
 
 impl std::fmt::Display for Bug {

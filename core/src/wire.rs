@@ -6,6 +6,7 @@
 mod frequent;
 mod hello;
 mod nack;
+mod only;
 mod refused;
 
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use crate::{
 
 pub use hello::Hello;
 pub use nack::{Nack, PAUSES_GRANTED};
+pub use only::Only;
 pub use refused::{Asked, Refused};
 
 /// The path of the WebSocket.
@@ -61,19 +63,21 @@ pub struct Ready {}
 
 /// A batch of events, accepted whole or not at all. Answered by [`Receipts`].
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
+#[serde(from = "only::WrittenPublish")]
 pub struct Publish {
     /// Chosen by the sender, comes back with the answer.
     pub request: u64,
     /// In order; expectations see the earlier ones of the batch.
     pub events: Vec<NewEvent>,
-    /// Expectations on keys that were only read.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Expectations on keys that were only read. [`Only`] may add an entry that is no guard.
+    #[serde(flatten, serialize_with = "Only::write", skip_serializing_if = "Vec::is_empty")]
     pub guards: Vec<Guard>,
 }
 
 /// Completes a delivery and publishes what its handling produced, both or neither.
 /// Answered by [`Completed`], [`Conflict`], [`Fenced`] or [`Rejected`].
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
+#[serde(from = "only::WrittenComplete")]
 pub struct Complete {
     /// The delivered event.
     pub position: Position,
@@ -82,8 +86,8 @@ pub struct Complete {
     /// What the handling produced.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<NewEvent>,
-    /// What the handling read.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// What the handling read. [`Only`] may add an entry that is no guard.
+    #[serde(flatten, serialize_with = "Only::write", skip_serializing_if = "Vec::is_empty")]
     pub guards: Vec<Guard>,
 }
 

@@ -80,6 +80,9 @@ pub struct ServiceOverview {
     pub oldest: Option<WaitingEvent>,
     /// Why that one waits, if a bus tells.
     pub why: Option<Why>,
+    /// The most conflicts that one open delivery has met; 0 if a store tells.
+    #[serde(default)]
+    pub conflicts_in_a_row: u32,
     /// How many keys are parked.
     pub keys_parked: usize,
     /// At most a page of them.
@@ -238,6 +241,7 @@ impl ServiceOverview {
             why: None,
             keys_parked: facts.parked_count,
             parked,
+            conflicts_in_a_row: facts.conflicts_in_a_row,
             calls_paused: facts.paused_count,
             calls: facts.calls,
         }

@@ -17,7 +17,7 @@ use crate::{
     names::{InstanceName, Key, ServiceName},
     planted::Bug,
     store::Ended,
-    wire::{Complete, Completed, Conflict, Extend, Fenced, Head, Nack, Rejected},
+    wire::{Complete, Completed, Conflict, Extend, Fenced, Head, Nack, Only, Rejected},
 };
 
 impl Bus {
@@ -168,7 +168,7 @@ impl Bus {
             .events
             .iter()
             .map(|event| &event.key)
-            .chain(complete.guards.iter().map(|guard| &guard.key))
+            .chain(Only::guards(&complete.guards).iter().map(|guard| &guard.key))
             .collect();
         let heads: Vec<Head> =
             keys.iter().map(|key| Head { key: (*key).clone(), version: self.head_of(key, facts).version }).collect();
@@ -180,6 +180,7 @@ impl Bus {
             heads.iter().all(|head| before.get(&head.key).is_some_and(|version| *version >= head.version))
         });
         open.conflict = Some(heads.clone());
+        open.conflicts = open.conflicts.saturating_add(1);
         if stuck {
             self.mark(marks::CONFLICT_WITHOUT_PROGRESS);
             let reason = "its handler met the same conflict twice: it expects a version that the log does not have";

@@ -3,7 +3,7 @@
 //! A batch is entirely known (a duplicate) or entirely new. What can never be accepted is refused; what expects an old
 //! version is answered with the current one. Accepted events go into the next commit.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{cell::LazyCell, collections::BTreeMap, sync::Arc};
 
 use super::Bus;
 use crate::{
@@ -11,12 +11,12 @@ use crate::{
     bookkeeping::{GIVEN_UP_ID_PREFIX, id_following},
     event::{Event, Expectation, Guard, NewEvent, Refusal},
     limits::{BATCH_EVENTS_MAX, BATCH_GUARDS_MAX, DATA_BYTES_MAX, TYPES_PER_KEY_MAX},
-    names::{CorrelationId, EventId, Key, ServiceName, Source},
+    names::{CorrelationId, EventId, Key, ServiceName, Source, Version},
     planted::Bug,
     store::KeyHead,
     tick::TickFailed,
     timer,
-    wire::Produced,
+    wire::{Only, Produced},
 };
 
 /// What was known or found for one message. What was decided since is in [`super::knowledge::Knowledge`], and counts
@@ -72,6 +72,18 @@ impl Bus {
         }
     }
 
+    /// Whether a key has moved on from the version that was read, but by no event of the types that count for it.
+    fn has_only_other_types(&self, only: Option<&Only>, key: &Key, head: &KeyHead, read: Version) -> bool {
+        let Some(only) = only.filter(|only| only.keys.contains(key)) else { return false };
+        let counts = |event_type| {
+            if self.config.planted.is(Bug::GuardCountsOneType) {
+                return only.types.first() == Some(event_type);
+            }
+            only.types.contains(event_type)
+        };
+        read < head.version && !head.by_type.iter().any(|(event_type, last)| *last > read && counts(event_type))
+    }
+
     /// Judges a batch and, if it is good, puts it into the commit that gathers: whole or not at all.
     pub(super) fn admit_batch(
         &mut self,
@@ -80,6 +92,8 @@ impl Bus {
         facts: &Facts,
         origin: &Origin<'_>,
     ) -> Outcome {
+        let only = LazyCell::new(|| Only::of(guards));
+        let guards = Only::guards(guards);
         if events.is_empty() && origin.cause.is_none() {
             return refused(Refusal::EmptyBatch, "the batch has no event; send at least one");
         }
@@ -109,7 +123,9 @@ impl Bus {
         }
         for guard in guards {
             let head = self.head_of(&guard.key, facts);
-            if head.version != guard.version {
+            if head.version != guard.version
+                && !self.has_only_other_types(only.as_ref(), &guard.key, &head, guard.version)
+            {
                 return Outcome::Stale { key: guard.key.clone(), head };
             }
         }
@@ -119,8 +135,15 @@ impl Bus {
         let (mut position, none) = (self.knowledge.position, Attributes::default());
         for (event, (source, correlation, causation)) in events.iter().zip(settled) {
             let head = heads.remove(&event.key).unwrap_or_else(|| self.head_of(&event.key, facts));
-            if matches!(event.expectation, Expectation::Version(version) if version != head.version) {
-                return Outcome::Stale { key: event.key.clone(), head: self.head_of(&event.key, facts) };
+            if let Expectation::Version(expected) = event.expectation
+                && expected != head.version
+            {
+                // An expectation counts the batch's earlier events, as if they followed the version that was read.
+                let before = self.head_of(&event.key, facts);
+                let read = expected.0.checked_sub(head.version.0 - before.version.0).map(Version);
+                if !read.is_some_and(|read| self.has_only_other_types(only.as_ref(), &event.key, &before, read)) {
+                    return Outcome::Stale { key: event.key.clone(), head: before };
+                }
             }
             let known_type = head.by_type.binary_search_by(|(of, _)| of.cmp(&event.event_type)).is_ok();
             let ends_a_timer = matches!(event.event_type.as_str(), timer::FAILED | timer::CANCELLED);

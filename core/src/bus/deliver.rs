@@ -219,7 +219,7 @@ impl Bus {
             let previous = if is_exact { pending.previous } else { Version(pending.event.version.0 - 1) };
             let frame = Deliver { token, previous, event: std::sync::Arc::clone(&pending.event) };
             let again = pending.attempts > 1;
-            lane.open.push_back(Open { token, held_by, since, judging: false, conflict: None });
+            lane.open.push_back(Open { token, held_by, since, judging: false, conflict: None, conflicts: 0 });
             self.open_keys.insert((name.clone(), frame.event.position), key.clone());
             owner.open += 1;
             if index == 0 && !self.config.planted.is(Bug::NoDeadline) {

@@ -22,7 +22,7 @@ use crate::{
     names::{InstanceName, ServiceName, Version},
     planted::Bug,
     store::{Found, LookUp},
-    wire::{Complete, Produced, Publish, Receipts},
+    wire::{Complete, Only, Produced, Publish, Receipts},
 };
 
 /// Messages that wait to be judged, and what is being looked up for them.
@@ -72,8 +72,8 @@ pub(super) enum Message {
 impl Message {
     fn batch(&self) -> (&[NewEvent], &[Guard]) {
         match self {
-            Self::Publish { publish, .. } | Self::Audit { publish } => (&publish.events, &publish.guards),
-            Self::Complete { complete, .. } => (&complete.events, &complete.guards),
+            Self::Publish { publish, .. } | Self::Audit { publish } => (&publish.events, Only::guards(&publish.guards)),
+            Self::Complete { complete, .. } => (&complete.events, Only::guards(&complete.guards)),
             Self::Fire(firing) => (std::slice::from_ref(&firing.event), &[]),
             Self::GiveUp(giving_up) => (std::slice::from_ref(&giving_up.response), &[]),
         }

@@ -283,6 +283,8 @@ pub(super) struct Open {
     pub(super) judging: bool,
     /// The heads that the last conflict told.
     pub(super) conflict: Option<Vec<Head>>,
+    /// How many of its completions have met a conflict; for people.
+    pub(super) conflicts: u32,
 }
 
 /// (service, key): the unit of order, stickiness, redelivery and parking. The first `open.len()` of `pending` are

@@ -52,6 +52,9 @@ impl Bus {
             if let Some(first) = lane.pending.front() {
                 WaitingEvent::keep_oldest(&mut facts.oldest, &first.event);
             }
+            if let Some(open) = lane.open.front() {
+                facts.conflicts_in_a_row = facts.conflicts_in_a_row.max(open.conflicts);
+            }
             if lane.spilled {
                 let has_stopped = lane.is_blocked() || lane.paused.is_some() || lane.wants.is_some();
                 facts.add_spilled(key, lane.loaded_version(), has_stopped && lane.pending.is_empty());

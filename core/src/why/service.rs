@@ -45,6 +45,8 @@ pub struct ServiceFacts {
     pub calls: Vec<OpenCall>,
     /// How many calls have paused and have no response.
     pub paused_count: usize,
+    /// The most conflicts that one open delivery has met; 0 if a store tells.
+    pub conflicts_in_a_row: u32,
 }
 
 /// An event that a service is not done with.
@@ -105,6 +107,7 @@ impl ServiceFacts {
             parked_count: 0,
             calls: Vec::new(),
             paused_count: 0,
+            conflicts_in_a_row: 0,
         };
         for lane in lanes {
             if lane.service != facts.name {

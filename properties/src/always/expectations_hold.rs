@@ -4,6 +4,8 @@
 //! by such a batch: all of its events side by side in one commit, as they were sent, on the heads that it expected. A
 //! batch that was refused explains nothing afterwards. System events have no batch. The guards of a completion that
 //! produced nothing are not judged, since it has no place in the log.
+//!
+//! Where a batch limits its demands on a key to types, the key may have later events than it demands, but of other types.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -12,12 +14,12 @@ use std::{
 };
 
 use dacapo_core::{
-    Event, EventId, Expectation, Guard, NewEvent, NodeName, Position, Receipt, Timestamp,
+    Event, EventId, Expectation, Guard, Key, NewEvent, NodeName, Position, Receipt, Timestamp, Version,
     digest::StableHasher,
     hashed::Hashed,
     trace::{Frame, Record, What},
     unordered::Unordered,
-    wire::{FromBus, ToBus, Token},
+    wire::{FromBus, Only, ToBus, Token},
 };
 use std::hash::Hash as _;
 
@@ -270,7 +272,7 @@ impl ExpectationsHold {
                 Ok(()) => {
                     let explicit = batch.events().iter().any(|event| event.expectation != Expectation::Any);
                     self.explicit += u64::from(explicit);
-                    self.guarded += u64::from(!batch.guards().is_empty());
+                    self.guarded += u64::from(!Only::guards(batch.guards()).is_empty());
                     return Ok(batch.events().len());
                 }
                 Err(reason) => {
@@ -328,11 +330,28 @@ impl Batch {
         format!("{asked} on connection {} ({})", self.from, self.received)
     }
 
+    /// Whether the batch may do without the last events that a key had at `before`: so many as it has not seen. The error
+    /// names one of a type that counts.
+    fn may_pass_over(&self, log: &Log, key: &Key, before: Position, unseen: Option<u64>) -> Result<bool, String> {
+        let Some(only) = Only::of(self.guards()).filter(|only| only.keys.contains(key)) else { return Ok(false) };
+        let head = log.head_at(key, before).0;
+        let Some(read) = unseen.and_then(|unseen| head.checked_sub(unseen)) else { return Ok(false) };
+        let mut later = (read + 1..=head).filter_map(|version| log.version_of(key, Version(version)));
+        match later.find(|entry| only.types.contains(&entry.event.event_type)) {
+            Some(entry) => Err(format!(
+                "{key} must have no {} after version {read}, but version {} is one",
+                entry.event.event_type, entry.event.version
+            )),
+            None => Ok(true),
+        }
+    }
+
     /// Whether the batch stands at the front of these events, by its own terms; or why not.
     fn stands(&self, log: &Log, events: &[Arc<Event>]) -> Result<(), String> {
         if events.len() < self.events().len() {
             return Err(format!("of its {} events only {} are in the commit", self.events().len(), events.len()));
         }
+        let before = Position(events[0].position.0.saturating_sub(1));
         for (new, event) in self.events().iter().zip(events) {
             if new.id != event.id {
                 return Err(format!("event {} should follow in the same commit, not {}", new.id, event.id));
@@ -343,6 +362,7 @@ impl Batch {
             let head = event.version.0.saturating_sub(1);
             if let Expectation::Version(version) = new.expectation
                 && version.0 != head
+                && !self.may_pass_over(log, &new.key, before, head.checked_sub(version.0))?
             {
                 return Err(format!(
                     "event {} expects the head of {} to be version {version}, but it was version {head}",
@@ -350,10 +370,11 @@ impl Batch {
                 ));
             }
         }
-        let before = Position(events[0].position.0.saturating_sub(1));
-        for guard in self.guards() {
+        for guard in Only::guards(self.guards()) {
             let head = log.head_at(&guard.key, before);
-            if head != guard.version {
+            if head != guard.version
+                && !self.may_pass_over(log, &guard.key, before, head.0.checked_sub(guard.version.0))?
+            {
                 return Err(format!(
                     "a guard demands that the head of {} is version {}, but it was version {head}",
                     guard.key, guard.version
@@ -400,6 +421,31 @@ mod tests {
         run.publish_guarded(1, 2, [new_event("b", "acc-2")], [guard("acc-1", 0)]);
         run.commit_events([event("a", "acc-1", 1, 1), event("b", "acc-2", 2, 1)]);
         run.fails(ExpectationsHold::default(), "demands that the head of acc-1 is version 0, but it was version 1");
+    }
+
+    /// A run in which `acc-1` has one `Debit`, and then a batch enters with a limited guard or limited expectations on it.
+    fn limited(key: &str, event_type: &str, version: u64, is_guard: bool) -> Run {
+        let mut run = Run::new();
+        let only = Only::new([Key::of(key)], [dacapo_core::EventType::of(event_type)]);
+        let (events, guards) = if is_guard {
+            ([new_event("b", "acc-1"), new_event("c", "acc-1")], vec![guard("acc-1", version)])
+        } else {
+            ([new_event_at("b", "acc-1", version), new_event_at("c", "acc-1", version + 1)], vec![])
+        };
+        run.publish(1, 1, [new_event("a", "acc-1")]);
+        run.publish_guarded(1, 2, events, only.with_guards(guards));
+        run.commit_events([event("a", "acc-1", 1, 1), event("b", "acc-1", 2, 2), event("c", "acc-1", 3, 3)]);
+        run
+    }
+
+    #[test]
+    fn a_limited_demand_passes_over_other_types_and_nothing_else() {
+        for is_guard in [false, true] {
+            limited("acc-1", "Credit", 0, is_guard).holds(ExpectationsHold::default());
+            limited("acc-1", "Debit", 0, is_guard).fails(ExpectationsHold::default(), "no Debit after version 0");
+            limited("acc-2", "Credit", 0, is_guard).fails(ExpectationsHold::default(), "but it was version 1");
+            limited("acc-1", "Credit", 2, is_guard).fails(ExpectationsHold::default(), "but it was version 1");
+        }
     }
 
     #[test]

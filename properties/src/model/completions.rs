@@ -4,7 +4,7 @@ use dacapo_core::{
     Event, Guard, Key, NewEvent, Position, ServiceName, Version,
     bus::{Admin, ConnId},
     store::{Commit, Completion, Ended, LaneChange},
-    wire::{Complete, Completed, Conflict, Fenced, Rejected, Token},
+    wire::{Complete, Completed, Conflict, Fenced, Only, Rejected, Token},
 };
 
 use super::{Broken, Judged, Log, Mark, Model, Speaker, judge, must};
@@ -247,7 +247,7 @@ impl Model {
     fn may_conflict(&self, index: usize, heads: &[(Key, Version)]) -> bool {
         let complete = &self.completes[index];
         let Some(speaker) = complete.speaker(&self.log) else { return false };
-        let mut keys: Vec<&Key> = complete.guards.iter().map(|guard| &guard.key).collect();
+        let mut keys: Vec<&Key> = Only::guards(&complete.guards).iter().map(|guard| &guard.key).collect();
         keys.extend(complete.events.iter().map(|event| &event.key));
         keys.sort();
         keys.dedup();
@@ -331,7 +331,7 @@ impl Model {
         let former = &self.deliveries[delivery].conflict;
         let complete = &self.completes[complete];
         let Some(speaker) = complete.speaker(&self.log) else { return false };
-        let guards = complete.guards.iter().map(|guard| &guard.key);
+        let guards = Only::guards(&complete.guards).iter().map(|guard| &guard.key);
         let keys: Vec<&Key> = guards.chain(complete.events.iter().map(|event| &event.key)).collect();
         (complete.since.0..=self.log.position().0).map(Position).any(|end| {
             let grew = |key: &&&Key| !former.iter().any(|(k, v)| k == **key && *v >= self.log.head(key, end).0);

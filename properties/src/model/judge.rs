@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
     CorrelationId, Event, EventId, Expectation, Guard, Key, NewEvent, Position, Refusal, ServiceName, Source, Version,
+    wire::Only,
 };
 
 use super::Log;
@@ -200,18 +201,26 @@ fn inconsistent(
         let (head, event) = log.head(key, through);
         (key.clone(), head, event.map(|event| event.id.clone()))
     };
-    let failing = guards.iter().filter(|guard| log.head(&guard.key, through).0 != guard.version);
+    let only = Only::of(guards).unwrap_or_default();
+    let counts = |event: &Event| !only.keys.contains(&event.key) || only.types.contains(&event.event_type);
+    let holds = |key: &Key, read: Version| {
+        let mut later = log.through(through).iter().filter(|event| event.key == *key && event.version > read);
+        read <= log.head(key, through).0 && !later.any(|event| counts(event))
+    };
+    let failing = Only::guards(guards).iter().filter(|guard| !holds(&guard.key, guard.version));
     let failing: Vec<_> = failing.map(|guard| told(&guard.key)).collect();
     if !failing.is_empty() {
         return failing;
     }
-    let mut heads: BTreeMap<&Key, Version> = BTreeMap::new();
+    let mut in_batch: BTreeMap<&Key, u64> = BTreeMap::new();
     for event in events {
-        let head = heads.entry(&event.key).or_insert_with(|| log.head(&event.key, through).0);
-        if matches!(event.expectation, Expectation::Version(version) if version != *head) {
+        let earlier = in_batch.entry(&event.key).or_default();
+        if let Expectation::Version(version) = event.expectation
+            && !version.0.checked_sub(*earlier).is_some_and(|read| holds(&event.key, Version(read)))
+        {
             return vec![told(&event.key)];
         }
-        *head = head.next();
+        *earlier += 1;
     }
     vec![]
 }

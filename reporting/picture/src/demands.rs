@@ -6,7 +6,7 @@ use dacapo_core::{
     Expectation, Guard, Key, NewEvent, Version, narrate,
     readable::readable,
     trace::{Frame, Record, What},
-    wire::ToBus,
+    wire::{Only, ToBus},
 };
 
 /// A record in words. What a write demands comes before its details, since long rows are cut at their end.
@@ -26,7 +26,7 @@ pub fn words(record: &Record) -> String {
 /// `nothing of acc-1; only trans-7@1, acc-2@3`. None if nothing is written.
 pub(crate) fn demanded(events: &[NewEvent], guards: &[Guard]) -> Option<String> {
     let mut keys: BTreeMap<&Key, Option<Version>> =
-        guards.iter().map(|guard| (&guard.key, Some(guard.version))).collect();
+        Only::guards(guards).iter().map(|guard| (&guard.key, Some(guard.version))).collect();
     for event in events {
         let demand = keys.entry(&event.key).or_default();
         if let Expectation::Version(version) = event.expectation {

@@ -2,7 +2,10 @@
 
 use std::{fmt, str::FromStr};
 
-use dacapo_core::{Event, Guard, Key, NewEvent, Position, Version, WallTime, wire::Head};
+use dacapo_core::{
+    Event, Guard, Key, NewEvent, Position, Version, WallTime,
+    wire::{Head, Only},
+};
 use serde::{Deserialize, Serialize};
 
 /// Events that are accepted together or not at all.
@@ -11,7 +14,8 @@ pub struct Batch {
     /// In order; at least one.
     pub events: Vec<NewEvent>,
     /// Keys that were only read, with the versions that they must still have.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    /// [`Only`] limits them, and the expectations, to types.
+    #[serde(flatten, serialize_with = "Only::write")]
     pub guards: Vec<Guard>,
 }
 

@@ -12,7 +12,8 @@ use dacapo_core::{
     attributes::{Attributes, BAGGAGE, TRACEPARENT, TRACESTATE, is_traceparent},
     digest::digest_of,
     event::{Guard, NewEvent, Receipt, Refusal},
-    wire::{Publish, Receipts},
+    names::{EventType, Key},
+    wire::{Only, Publish, Receipts},
 };
 use serde::{Deserialize, Serialize, de::IgnoredAny};
 
@@ -24,7 +25,7 @@ use super::{
 };
 use crate::server::shared::{Published, Shared};
 
-const HELP: &str = "send one event, an array of events, or {\"events\": […], \"guards\": […]}; \
+const HELP: &str = "send one event, an array of events, or {\"events\": […], \"guards\": […], \"only\": {\"keys\": […], \"types\": […]}}; \
                     an event has id, type, key, source, and may have expectation, correlation, causation, data, \
                     attributes";
 
@@ -33,12 +34,21 @@ const HELP: &str = "send one event, an array of events, or {\"events\": […], \
 const EVENT_FIELDS: &[&str] =
     &["id", "type", "key", "expectation", "correlation", "causation", "source", "data", "attributes"];
 
-#[derive(Debug, Deserialize)]
+#[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Batch {
     events: Vec<Strict>,
     #[serde(default)]
     guards: Vec<Guard>,
+    only: Option<StrictOnly>,
+}
+
+/// [`Only`] without unknown or missing fields.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with keys and types")]
+struct StrictOnly {
+    keys: Vec<Key>,
+    types: Vec<EventType>,
 }
 
 /// An event without unknown fields.
@@ -74,11 +84,11 @@ fn decode(text: &[u8]) -> Result<Batch, HttpError> {
         events: Option<IgnoredAny>,
     }
     if text.trim_ascii_start().starts_with(b"[") {
-        return Ok(Batch { events: parse(text, HELP)?, guards: Vec::new() });
+        return Ok(Batch { events: parse(text, HELP)?, ..Batch::default() });
     }
     match parse::<Shape>(text, HELP)? {
         Shape { events: Some(_) } => parse(text, HELP),
-        Shape { events: None } => Ok(Batch { events: vec![parse(text, HELP)?], guards: Vec::new() }),
+        Shape { events: None } => Ok(Batch { events: vec![parse(text, HELP)?], ..Batch::default() }),
     }
 }
 
@@ -135,7 +145,10 @@ pub(super) async fn publish(
     } else {
         let mut batch = decode(&text)?;
         drop(text);
-        let guards = std::mem::take(&mut batch.guards);
+        let mut guards = std::mem::take(&mut batch.guards);
+        if let Some(StrictOnly { keys, types }) = batch.only.take() {
+            guards = Only::new(keys, types).with_guards(guards);
+        }
         let events = batch.events(&headers);
         shared.publish(permit, Publish { request: request_of(&events), events, guards }).await?
     };
@@ -261,6 +274,7 @@ mod tests {
         assert!(message(r#"{"id":"e-1","type":"T"}"#).contains("missing field `key`"));
         let misspelt = r#"{"id":"e-1","type":"T","key":"k","expection":3}"#;
         assert!(message(misspelt).contains("expection"), "{}", message(misspelt));
+        assert!(message(r#"{"events":[],"only":{"keys":["k"],"type":["T"]}}"#).contains("unknown field `type`"));
         let negative = r#"{"id":"e-1","type":"T","key":"k","expectation":-3}"#;
         assert!(message(negative).contains("any"), "{}", message(negative));
     }

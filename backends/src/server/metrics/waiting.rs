@@ -29,12 +29,15 @@ pub(super) async fn read(shared: &Arc<Shared>, permit: Permit) -> Option<Overvie
 
 pub(super) fn write(overview: &Overview, page: &mut MetricsPage) {
     let age = |service: &ServiceOverview| service.oldest.as_ref().map_or(0, |it| overview.age(it.since).as_secs());
-    let figures: [(&str, &str, Figure<'_>); 4] = [
+    let figures: [(&str, &str, Figure<'_>); 5] = [
         ("dacapo_service_backlog_events", "Events that the service takes and is not done with.", &|it| {
             it.backlog as u64
         }),
         ("dacapo_service_backlog_age_seconds", "How long the oldest of them has been in the log.", &age),
         ("dacapo_service_backlog_capped", "1 if backlog and age are lower bounds.", &|it| u64::from(it.capped)),
+        ("dacapo_service_conflicts_in_a_row", "The most conflicts that one open delivery has met.", &|it| {
+            u64::from(it.conflicts_in_a_row)
+        }),
         ("dacapo_service_calls_paused", "Calls that have paused and have no response.", &|it| it.calls_paused as u64),
     ];
     for (name, help, figure) in figures {

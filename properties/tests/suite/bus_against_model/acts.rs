@@ -6,7 +6,7 @@ use dacapo_core::{
     CorrelationId, Data, EventId, EventType, Expectation, Guard, InstanceName, Key, NewEvent, Position, ServiceName,
     Source, Version,
     bus::{Admin, ConnId, Input, TypesEdit},
-    wire::{Bye, Complete, Credit, Extend, Hello, Nack, Publish, Read, ReadWhat, Ready, Rebuild, Start, Token},
+    wire::{Bye, Complete, Credit, Extend, Hello, Nack, Only, Publish, Read, ReadWhat, Ready, Rebuild, Start, Token},
 };
 use dacapo_properties::model::{Judged, Speaker};
 
@@ -311,7 +311,9 @@ impl World {
             let version = if guard.right { head(&key) } else { Version(head(&key).0 + 1) };
             Guard { key, version }
         });
-        let guards = guards.collect();
+        // As the log grows, the limit goes through the keys and the types, and is often absent.
+        let turn = (self.model.log().position().0 % 12) as u8;
+        let guards = Only::new((0..turn % 4).map(key), [event_type(turn)]).with_guards(guards.collect());
         spoil(&mut events, flaw);
         (events, guards)
     }

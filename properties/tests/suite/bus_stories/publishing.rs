@@ -142,3 +142,31 @@ fn messages_are_judged_in_the_order_in_which_they_came_however_long_a_look_up_ta
     assert!(world.log.events().iter().any(|event| event.id.as_str() == "a"));
     assert!(world.log.events().iter().all(|event| event.id.as_str() != "b"));
 }
+
+#[test]
+fn demands_that_are_limited_to_types_fail_only_at_those_also_after_a_restart() {
+    use dacapo_core::{EventType, Key, NewEvent, wire::Only};
+
+    // The limited key, the version that was read of `k`, and whether that holds.
+    for (key, read, holds) in [("k", 0, false), ("k", 1, true), ("k", 2, true), ("k", 3, false), ("other", 1, false)] {
+        for (is_guard, restarts) in [(false, false), (false, true), (true, false), (true, true)] {
+            let mut world = World::new();
+            world.publish(vec![event("a", "k"), NewEvent { event_type: EventType::of("Used"), ..event("b", "k") }]);
+            if restarts {
+                world.restart();
+            }
+            let (events, guards) = if is_guard {
+                (vec![event("c", "other")], vec![guard("k", read)])
+            } else {
+                (vec![expecting("c", "k", read), expecting("d", "k", read + 1)], vec![])
+            };
+            let only = Only::new([Key::of(key)], ["Closed", "Noted"].map(EventType::of));
+            let conn = world.connect();
+            match &world.publish_on(conn, events, only.with_guards(guards))[0] {
+                Receipt::Accepted { .. } if holds => {}
+                Receipt::Inconsistent { head: Version(2), .. } if !holds => {}
+                other => panic!("{key} at {read}: {other:?}"),
+            }
+        }
+    }
+}
