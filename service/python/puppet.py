@@ -90,6 +90,10 @@ async def wait(gate: str, how: str | None) -> None:
 
 async def carry_out(order: Line, step: Step[Line]) -> None:
     account, data = await (accounts if "unguarded" in order else step).state(order["account"]), {"amount": order["amount"]}
+    if "renews" in order:
+        if order["renews"] == "events":
+            await accounts.read(order["account"])
+        return step.schedule("Echo", order["account"], {"balance": account["balance"]}, after=86_400)
     if "needs" in order and (await step.state(order["needs"]))["balance"] == 0:
         raise ValueError("not yet")
     is_allowed = "unless" not in order or (await step.state(order["unless"]))["balance"] == 0
@@ -266,7 +270,7 @@ if "forms" in SETTINGS:
     accounts.form("Deposited", "Ordered")(form)
 
 if "describe" in SETTINGS:
-    say(lacks=["routes"], ends=list(ENDS), amounts=["0.10", "0.20", "5", "33.333333333333333333333"])
+    say(lacks=["routes", "demands"], ends=list(ENDS), amounts=["0.10", "0.20", "5", "33.333333333333333333333"])
 elif "forks" in SETTINGS:
     os.fork()
     asyncio.run(accounts.run())

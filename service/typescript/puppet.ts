@@ -9,7 +9,7 @@ import { isMainThread } from "node:worker_threads";
 
 import { parse, stringify } from "./src/exact.js";
 import { Bus, BusError, Declined, Service } from "./src/index.js";
-import type { Call, Inconsistent, NewEventOf, Outcome, Refused, Step } from "./src/index.js";
+import type { Call, Inconsistent, NewEventOf, Outcome, Refused, SchedulingStep, Step } from "./src/index.js";
 
 interface Settings extends Partial<Record<"describe" | "rebuild" | "numbers" | "personal" | "forms" | "says_folds" | "by_hand" | "forks", true>> {
   instance?: string;
@@ -34,6 +34,7 @@ interface Order {
   otherwise?: string;
   greet?: true;
   unguarded?: boolean;
+  renews?: string;
   pause?: number;
   gate?: string;
   how?: string;
@@ -120,8 +121,10 @@ async function wait(gate: string, how: string | undefined, signal: AbortSignal):
   say({ gate: "leaves" });
 }
 
-async function carryOut(order: Order, step: Step<Account, Events>): Promise<void> {
+async function carryOut(order: Order, step: SchedulingStep<Account, Events>): Promise<void> {
   const [{ balance, name }, { amount }] = [await (order.unguarded ? accounts : step).state(order.account), order];
+  if (order.renews === "events") await accounts.read(order.account);
+  if (order.renews) return step.schedule("Echo", order.account, { balance }, { afterMs: 86_400_000 });
   if (order.needs && !(await step.state(order.needs)).balance) throw new Error("not yet");
   const isAllowed = !order.unless || !(await step.state(order.unless)).balance;
   if (order.pause) {
@@ -261,7 +264,7 @@ function answer(text: string): void {
 }
 
 if (settings.describe) {
-  say({ lacks: ["routes"], ends: Object.keys(ends), amounts: ["1000000000000000000", "5"] });
+  say({ lacks: ["routes", "demands"], ends: Object.keys(ends), amounts: ["1000000000000000000", "5"] });
 } else if (settings.forks) {
   if (cluster.isPrimary) cluster.fork();
   await accounts.run();

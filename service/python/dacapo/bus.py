@@ -11,6 +11,7 @@ from .client import Client
 from .errors import log
 from .events import Event, History, Mark, NewEvent, Receipt
 from .exact import Numbers
+from .guards import Guards, note_read_of_events
 from .link import origin
 from .wire import Settings
 
@@ -61,10 +62,11 @@ class Bus:
     async def publish(self, *events: NewEvent, guards: Mapping[str, int] | None = None) -> list[Receipt]:
         """Publishes all events or none. `guards` are keys that were only read, with the versions that they must still have."""
         async with self._bus_client.in_time():
-            return await self._bus_client.publish(events, guards or {})
+            return await self._bus_client.publish(events, Guards(guards or {}))
 
     async def read(self, key: str, *, after: int = 0, types: Iterable[str] = ()) -> History:
         """The events of a key after a version, of these types or of all."""
+        note_read_of_events()
         async with self._bus_client.in_time():
             return await self._bus_client.read(key, after, listed(types))
 
@@ -79,6 +81,7 @@ class Bus:
         order: Literal["asc", "desc"] = "asc",
     ) -> AsyncGenerator[Event, None]:
         """The events in the log for which all conditions hold."""
+        note_read_of_events()
         given = {"key": key, "type": listed(types), "correlation": correlation, "source": source, "id": id, "order": order, "limit": 1000}
         if empty := next((name for name, value in given.items() if value == ""), None):
             log.warning("a query with an empty %s finds nothing; give None for no condition", empty)
@@ -96,6 +99,7 @@ class Bus:
 
         It waits for the bus however long that is away, and raises `LogReplaced` if the last event is not there any more.
         """
+        note_read_of_events()
         async with contextlib.aclosing(self._bus_client.follow(listed(types), Mark.of(after) if after else None, live)) as events:
             async for event in events:
                 yield event
@@ -105,6 +109,7 @@ class Bus:
 
         Commit the `checkpoint` of each change together with its rows, and give it as `after` at the next start. It ends at `stop`.
         """
+        note_read_of_events()
         return changes(self._bus_client, listed(types), after, live)
 
     def _new_bus_client(self, source: str, settings: Settings) -> Client:

@@ -5,7 +5,7 @@ import contextlib
 import os
 import urllib.error
 import urllib.request
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from http.client import HTTPException
 from typing import TypeVar
@@ -14,6 +14,7 @@ from urllib.parse import urlencode
 from . import exact
 from .errors import BusError, Inconsistent, LogReplaced, Lost, Refused, Unanswered, log
 from .events import Event, Frame, History, Mark, NewEvent, Receipt, is_name
+from .guards import Guards
 from .link import FINAL, Busy, Link, answer, refusal
 from .wire import SILENCE_MAX, Settings, is_loopback
 
@@ -96,10 +97,10 @@ class Client:
             with contextlib.suppress(Lost):
                 return await attempt()
 
-    async def publish(self, events: Sequence[NewEvent], guards: Mapping[str, int], check: Callable[[], None] = lambda: None) -> list[Receipt]:
+    async def publish(self, events: Sequence[NewEvent], guards: Guards, check: Callable[[], None] = lambda: None) -> list[Receipt]:
         """`check` runs before each attempt, and raises if the events must not be sent any more."""
-        frame = {"kind": "publish", "events": [event.to_frame(self.source) for event in events], "guards": guard_frames(guards)}
-        rests_on_log, replacements = bool(guards) or any(event.expectation is not None for event in events), self.replacements
+        frame = {"kind": "publish", "events": [event.to_frame(self.source) for event in events], **guards.to_frame()}
+        rests_on_log, replacements = bool(guards.versions) or any(event.expectation is not None for event in events), self.replacements
 
         async def attempt() -> list[Receipt]:
             check()
@@ -262,10 +263,6 @@ class Client:
     def _resume(self) -> None:
         self._resumed.set()
         self._resumed = asyncio.Event()
-
-
-def guard_frames(guards: Mapping[str, int]) -> Sequence[Frame]:
-    return [{"key": key, "version": version} for key, version in guards.items()]
 
 
 def _problem(status: int, body: bytes) -> Refused:

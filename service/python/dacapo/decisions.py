@@ -13,6 +13,7 @@ from .data import plain
 from .definition import Decision
 from .errors import Declined, Inconsistent, Refused
 from .events import Event, NewEvent, Receipt, new_id
+from .guards import Guards
 from .instance import Instance
 from .step import S, Step
 from .turns import Turn
@@ -75,9 +76,10 @@ class Decisions(Generic[S]):
         return Turn(self.instance.turns_of_decisions, self.instance.states, self.instance, self.instance.turns)
 
     def step(self) -> Step[S]:
-        return Step(self.instance.source, self.instance.states.current, self.instance.definition.outsides)
+        definition = self.instance.definition
+        return Step(definition.name, self.instance.states.current, definition.outsides, folded=definition.folds)
 
-    async def commit(self, events: list[NewEvent], guards: dict[str, int]) -> list[Receipt]:
+    async def commit(self, events: list[NewEvent], guards: Guards) -> list[Receipt]:
         era = self.instance.era
 
         def check() -> None:
@@ -89,7 +91,7 @@ class Decisions(Generic[S]):
         except Refused as error:
             raise schedule.explained(error.reason, str(error), events) from None
         for event, receipt in zip(events, receipts):
-            self.instance.states.moved(event.key, receipt.version)
+            self.instance.states.moved(event.key, receipt.version, event.type)
         return receipts
 
     async def _make(self, decision: Decision[S], name: str, id: str | None) -> tuple[list[Receipt], Declined | None]:
@@ -129,7 +131,8 @@ class Decisions(Generic[S]):
     async def _keep(self, step: Step[S], declined: Declined, name: str, id: str) -> None:
         body = plain({"error": declined.message, "data": declined.data})
         answer = Request(self.instance.source, "decision", id).answer(step, declined.status, body)
-        await self.commit([replace(answer, id=f"{name}/0", expectation=None)], step._read)
+        _, guards = step._demands(name)
+        await self.commit([replace(answer, id=f"{name}/0", expectation=None)], guards)
 
     async def _look_up(self, id: str) -> tuple[str, Event | None]:
         """How the ids of a decision begin, and its first event if it was made."""

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Generic
 
 from . import fold_report, ids, schedule
-from .client import Client, guard_frames
+from .client import Client
 from .definition import Definition
 from .errors import BusError, Lost, Refused, Unreadable
 from .events import Event, Frame
@@ -45,6 +45,8 @@ class Instance(Client, Generic[S]):
         self.turns, self.turns_of_decisions = Turns(HANDLERS_YIELD_AT), Turns(DECISIONS_YIELD_AT)
         self._welcomed = asyncio.Event()
         self._name, self._incarnation = "", 0
+        # The log, the folds and the forms that the states are made of.
+        self._origin_of_states: object = None
         self._takes_deliveries = self._reads_at_events = False
 
     @property
@@ -107,6 +109,10 @@ class Instance(Client, Generic[S]):
     async def _greet(self) -> None:
         await self._welcomed.wait()
         await super()._greet()
+        origin = self.replacements, dict(self.definition.folds), dict(self.definition.forms)
+        if self._origin_of_states not in (None, origin) or self._personal.is_forgetting_in_doubt:
+            self._drop_states()
+        self._origin_of_states = origin
         await self._personal.declare()
         if self._takes_deliveries:
             self.link.send({"kind": "ready"})
@@ -133,11 +139,14 @@ class Instance(Client, Generic[S]):
 
     def _lose(self) -> None:
         super()._lose()
+        if self._welcomed.is_set():
+            # A doubted state is not used before a read, and that waits until `_greet` knows which log this is.
+            self.states.doubt_all()
+            self._states_at_events.doubt_all()
         self._welcomed.clear()
         # The log may come back shorter, and a version alone does not show that.
         self._skips.positions.clear()
-        self._personal.declared.clear()
-        self._drop_states()
+        self._personal.lose()
         self._lanes.drop_all()
 
     def _drop_states(self) -> None:
@@ -158,6 +167,8 @@ class Instance(Client, Generic[S]):
                     name = ids.spare_name(self.source, "produced", event.id)
                     continue
                 if answer["kind"] == "completed":
+                    for sent, produced in zip(step._events, () if answer["already"] else answer.get("produced", ())):
+                        self.states.moved(sent.key, produced["version"], sent.type)
                     return
                 if answer["kind"] != "conflict":
                     raise schedule.explained(answer.get("reason") or answer["code"], answer["message"], step._events)
@@ -186,7 +197,7 @@ class Instance(Client, Generic[S]):
                     raise
 
     async def _run(self, event: Event) -> Step[S]:
-        step = Step(self.source, self._cached, self.definition.outsides, lambda: self._at(event))
+        step = Step(self.source, self._cached, self.definition.outsides, lambda: self._at(event), self.definition.folds)
         if (handler := self.definition.handlers.get(event.type)) and (formed := await self._unless_skipped(event)):
             try:
                 await self._handlers.run(event.key, lambda: step._take(lambda _: handler(formed, step)))
@@ -220,5 +231,5 @@ class Instance(Client, Generic[S]):
     async def _complete(self, delivery: Delivery, step: Step[S], name: str) -> Frame:
         events, guards = step._demands(name)
         frames = [event.to_frame(None) for event in ids.with_facts(self.source, delivery.event, events)]
-        self.link.send(delivery.frame("complete") | {"events": frames, "guards": guard_frames(guards)}, is_well_formed=step._has_valid_names())
+        self.link.send(delivery.frame("complete") | {"events": frames, **guards.to_frame()}, is_well_formed=step._has_valid_names())
         return await delivery.answers.get()

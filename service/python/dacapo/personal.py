@@ -15,6 +15,8 @@ class Personal:
         self.declared: set[tuple[str, str | None, str]] = set()
         # The position and the time of the latest forgetting.
         self.forgetting = self._forgotten_at = 0
+        # Whether a former connection has told of it, and the present one has not.
+        self.is_forgetting_in_doubt = False
         self._client, self._rules = client, rules
 
     def is_new_forgetting(self, notice: Frame) -> bool:
@@ -25,7 +27,12 @@ class Personal:
                 self.declared |= _fields(event["data"]["declared"])
             elif event["type"] == FORGOTTEN:
                 self.forgetting, self._forgotten_at = event["position"], event["time"]
+                self.is_forgetting_in_doubt = False
         return before != (self.forgetting, self._forgotten_at)
+
+    def lose(self) -> None:
+        self.declared.clear()
+        self.is_forgetting_in_doubt = self.forgetting > 0
 
     async def declare(self) -> None:
         """Without its declarations an instance must not work: its values would stay in the log for ever."""

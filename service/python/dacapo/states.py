@@ -24,6 +24,10 @@ KEYS_MAX = 100_000
 class _Entry(Known[S]):
     head: int = 0
     """The key has this version or a later one."""
+    changed: int = 0
+    """The latest version that is known to be of a folded type."""
+    seen: int = 0
+    """That of the last event that it has taken in. Later versions were only told as heads."""
     asked: int = 0
     """When the latest read began that reached the key's end."""
     is_doubted: bool = False
@@ -46,7 +50,7 @@ class Skips:
 
 class States(Generic[S]):
     def __init__(self, definition: Definition[S], client: Client, skips: Skips) -> None:
-        # It grows whenever all states are dropped. What was read before that must not be used.
+        # It grows whenever all states are dropped or doubted. What was read before that must not be used.
         self.generation = 0
         self.report: FoldReport | None = None
         self._definition, self._client, self._skips = definition, client, skips
@@ -71,25 +75,37 @@ class States(Generic[S]):
             self._drop(event.key)
         return await self._fetch(event.key, lambda it: it.version >= event.version, until=event.version)
 
-    def is_past(self, key: str, version: int) -> bool:
-        """Whether a key is known to have a later version."""
-        return (entry := self._entries.get(key)) is not None and max(entry.version, entry.head) > version
+    def is_past(self, key: str, version: int, is_whole: bool) -> bool:
+        """Whether a key is known to have a later event of a folded type, or of any type if it `is_whole`."""
+        if not (entry := self._entries.get(key)):
+            return False
+        return (max(entry.version, entry.head) if is_whole else entry.changed) > version
 
     def offer(self, event: Event, previous: int, how: str = "live") -> None:
         """Applies an event, unless its key's state lacks the one before it, which has the version `previous`."""
         entry = self._entries.get(event.key)
         if self._definition.folds and (entry.version if entry else 0) >= previous:
             self._apply(self._entry(event.key), event, how)
-        self.moved(event.key, event.version)
+        self.moved(event.key, event.version, event.type)
 
-    def moved(self, key: str, head: int) -> None:
+    def moved(self, key: str, head: int, type: str | None = None) -> None:
+        """`type` is that of the event at this head, if it is known."""
         if entry := self._entries.get(key):
             entry.head = max(entry.head, head)
+            if type in self._definition.folds:
+                entry.changed = max(entry.changed, head)
 
     def doubt(self, key: str) -> None:
         """Has a state compared with the log before its next use."""
         if entry := self._entries.get(key):
             entry.is_doubted = True
+
+    def doubt_all(self) -> None:
+        """Keeps what was folded, and takes the heads back: a restore may undo those and still leave every event that was seen."""
+        self.generation += 1
+        for entry in self._entries.values():
+            entry.version = entry.head = entry.changed = entry.seen
+            entry.asked, entry.is_doubted = 0, True
 
     def clear(self, forgetting: int) -> None:
         """Drops all states. `forgetting` is the position of the latest one that new states will obey."""
@@ -160,9 +176,10 @@ class States(Generic[S]):
                 if not isinstance(error, Exception) or event.position not in self._skips.positions:
                     self._drop(event.key)
                     raise
+            entry.changed = max(entry.changed, event.version)
             if self.report:
                 self.report.applied(event, entry.version, how, self._forgetting, entry.state)
-        entry.version = event.version
+        entry.version = entry.seen = event.version
 
     def _entry(self, key: str) -> _Entry[S]:
         if key not in self._entries:

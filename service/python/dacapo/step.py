@@ -1,5 +1,6 @@
 """What a decision reads and produces."""
 
+import contextlib
 import inspect
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
@@ -10,6 +11,7 @@ from . import calls, schedule
 from .data import plain
 from .errors import BusError, log
 from .events import NewEvent, is_name
+from .guards import Guards, Reach, running
 from .ids import CALL_REQUESTED
 
 S = TypeVar("S")
@@ -24,7 +26,7 @@ class Known(Generic[S]):
 
 
 class Step(Generic[S]):
-    """One decision. Its events enter the log together, and only if no key that it has read has changed; else it is made again."""
+    """One decision. Its events enter the log together, and only if no state that it has read has changed; else it is made again."""
 
     def __init__(
         self,
@@ -32,8 +34,10 @@ class Step(Generic[S]):
         known: Callable[[str], Awaitable[Known[S]]],
         outsides: Collection[str] = (),
         at_event: Callable[[], Awaitable[Known[S]]] | None = None,
+        folded: Collection[str] = (),
     ) -> None:
         self._service, self._known, self._outsides, self._at_event = name, known, outsides, at_event
+        self._folded, self._reach = folded, Reach()
         self._read: dict[str, int] = {}
         self._events: list[NewEvent] = []
         self._has_seen_states = self._has_ended = False
@@ -136,18 +140,23 @@ class Step(Generic[S]):
 
     async def _take(self, decision: Callable[[Self], object]) -> Self:
         """Runs the user's function on this step."""
+        token = running.set(self._reach)
         try:
             if inspect.isawaitable(result := decision(self)):
                 await result
         finally:
             self._has_ended = True
+            # A coroutine that a closed loop has left behind ends in another context.
+            with contextlib.suppress(ValueError):
+                running.reset(token)
         return self
 
     def _has_valid_names(self) -> bool:
         """The keys that it has read need no check, since the bus has taken them before."""
         return all(is_name(event.type) and is_name(event.key) for event in self._events)
 
-    def _demands(self, name: str) -> tuple[list[NewEvent], dict[str, int]]:
+    def _demands(self, name: str) -> tuple[list[NewEvent], Guards]:
         """Its events with their ids and expectations, and its guards."""
         guards = dict(self._read)
-        return [NewEvent(it.type, it.key, it.data, f"{name}/{n}", guards.pop(it.key, None)) for n, it in enumerate(self._events)], guards
+        events = [NewEvent(it.type, it.key, it.data, f"{name}/{n}", guards.pop(it.key, None)) for n, it in enumerate(self._events)]
+        return events, Guards(guards, () if self._reach.is_whole else list(self._read), list(self._folded))

@@ -12,6 +12,7 @@ from .decisions import Anew, Decisions, Request
 from .definition import Tick, Timer
 from .errors import BusError, Inconsistent, Refused, Unanswered, log
 from .events import NewEvent
+from .guards import Guards
 from .step import S, Step
 
 # The wall clock may jump, so it is looked at so often.
@@ -110,4 +111,4 @@ class Ticker(Generic[S]):
             report = NewEvent("$TickFailed", f"$ticks/{self._instance.source}", {"timer": self.name, "cause": cause})
             # A bus of 0.2.0 refuses it.
             with contextlib.suppress(BusError):
-                await self._instance.publish([report], {})
+                await self._instance.publish([report], Guards({}))

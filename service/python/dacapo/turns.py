@@ -19,6 +19,8 @@ LAPSE_AFTER = 1.0
 HANDLERS_YIELD_AT, DECISIONS_YIELD_AT = 2, 4
 # After so many runs a step queues anew. Other writers may keep it failing for ever, and it must not hold up its keys for so long.
 RUNS_IN_TURN_MAX = 8
+# After so many runs a step is sent even if it is known to be stale. The bus then counts its conflicts, and tells of them.
+QUIET_RUNS_MAX = 3
 
 
 class _Ticket:
@@ -82,7 +84,7 @@ class Turn(Generic[S]):
     def __init__(self, turns: Turns, states: States[S], client: Client, rivals: Turns) -> None:
         self._turns, self._states, self._client, self._rivals = turns, states, client, rivals
         self._ticket: _Ticket | None = None
-        self._has_strayed, self._took, self._runs_in_turn = False, 0.0, 0
+        self._has_strayed, self._took, self._runs, self._runs_in_turn = False, 0.0, 0, 0
 
     def __enter__(self) -> Self:
         return self
@@ -113,7 +115,9 @@ class Turn(Generic[S]):
             await self._queue_for(step)
             await self._client.link.hear_notices()
             is_void = has_read and generation != states.generation
-            if not is_void and not any(states.is_past(key, version) for key, version in step._read.items()):
+            is_stale = any(states.is_past(key, version, step._reach.is_whole) for key, version in step._read.items())
+            self._runs += 1
+            if not is_void and (not is_stale or self._runs > QUIET_RUNS_MAX):
                 return step
 
     async def _queue_for(self, step: Step[S]) -> None:

@@ -7,6 +7,7 @@ import { Client } from "./client.js";
 import type { Warn } from "./errors.js";
 import { type AnyEvents, type Event, type EventOf, type History, type NewEvent, type NewEventOf, type Receipt, listed, markOf, newId } from "./events.js";
 import { type Numbers, snapshot } from "./exact.js";
+import { noteReadOfEvents } from "./guards.js";
 import { type Settings, origin } from "./link.js";
 
 export interface BusOptions {
@@ -76,17 +77,19 @@ export class Bus<Events = AnyEvents> {
       named.add(event);
       return { ...event, data: snapshot(event.data) };
     });
-    return client.inTime((signal) => client.publish(copies, Object.entries(guards).map(([key, version]) => ({ key, version })), signal));
+    return client.inTime((signal) => client.publish(copies, { heads: Object.entries(guards).map(([key, version]) => ({ key, version })) }, signal));
   }
 
   /** The events of a key after a version, of these types or of all. */
   async read<T extends keyof Events & string>(key: string, options: { after?: number; types?: readonly T[] } = {}) {
     const client = this[CLIENT];
+    noteReadOfEvents();
     return (await client.inTime((signal) => client.read(key, options.after ?? 0, listed(options.types ?? []), signal))) as History<EventOf<Events, T>>;
   }
 
   /** The events in the log for which all conditions hold. */
   async *query<T extends keyof Events & string>({ types, ...others }: Query<T> = {}): AsyncGenerator<EventOf<Events, T>> {
+    noteReadOfEvents();
     const [client, given] = [this[CLIENT], Object.entries(others).filter(([, value]) => value !== undefined)];
     const fields = new URLSearchParams([...given, ...listed(types).map((type): [string, string] => ["type", type]), ["limit", "1000"]]);
     for (;;) {
@@ -102,6 +105,7 @@ export class Bus<Events = AnyEvents> {
    * It waits for the bus however long that is away, and throws `LogReplaced` if the last event is not there any more.
    */
   async *follow<T extends keyof Events & string>(options: { types?: readonly T[]; after?: Event; live?: boolean } = {}) {
+    noteReadOfEvents();
     const { types, after, live = true } = options;
     for await (const event of this[CLIENT].follow(listed(types), after && markOf(after), live)) yield event as EventOf<Events, T>;
   }
@@ -111,6 +115,7 @@ export class Bus<Events = AnyEvents> {
    * Commit the `checkpoint` of each change together with its rows, and give it as `after` at the next start. It ends at `stop`.
    */
   changes<T extends keyof Events & string>(options: { types?: readonly T[]; after?: string | null; live?: boolean } = {}) {
+    noteReadOfEvents();
     return changes(this[CLIENT], listed(options.types), options.after, options.live ?? true) as AsyncGenerator<Change<EventOf<Events, T>>, void>;
   }
 

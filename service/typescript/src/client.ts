@@ -9,7 +9,8 @@ import { isDeepStrictEqual } from "node:util";
 import { BusError, Busy, Inconsistent, LogReplaced, Lost, Refused, Unanswered } from "./errors.js";
 import { type Event, type History, type Mark, type NewEvent, type Receipt, markOf, withNumbers } from "./events.js";
 import { parse } from "./exact.js";
-import { type Frame, type Head, type Page, type Receipts, SILENCE_MAX_MS } from "./frames.js";
+import { type Frame, type Page, type Receipts, SILENCE_MAX_MS } from "./frames.js";
+import type { Guards } from "./guards.js";
 import { Link, type Settings, refusal } from "./link.js";
 import { Latch, Semaphore, within } from "./waiting.js";
 
@@ -80,8 +81,8 @@ export class Client {
   }
 
   /** `check` runs before each attempt, and throws if the events must not be sent any more. */
-  publish(events: NewEvent[], guards: Head[], signal: AbortSignal, check?: () => void): Promise<Receipt[]> {
-    const frame = { kind: "publish", events: events.map((event) => ({ ...event, source: this.source })), guards };
+  publish(events: NewEvent[], { heads: guards, only }: Guards, signal: AbortSignal, check?: () => void): Promise<Receipt[]> {
+    const frame = { kind: "publish", events: events.map((event) => ({ ...event, source: this.source })), guards, only };
     const [restsOnLog, replacements] = [guards.length > 0 || events.some((it) => it.expectation !== undefined), this.replacements];
     return this.repeated(async () => {
       check?.();

@@ -11,7 +11,7 @@ import type { Decision } from "./definition.js";
 import { Declined, Inconsistent, Refused } from "./errors.js";
 import { type Event, type NewEvent, type Receipt, newId } from "./events.js";
 import { asData, parse, stringify } from "./exact.js";
-import type { Head } from "./frames.js";
+import type { Guards } from "./guards.js";
 import { digest, spareName, stepName } from "./ids.js";
 import type { Instance } from "./instance.js";
 import { explained } from "./schedule.js";
@@ -72,7 +72,7 @@ export class Decisions<State> {
     return new OpenStep(this.instance.definition, signal, (key) => unlessAborted(signal, this.instance.states.current(key)));
   }
 
-  async commit({ events, guards }: { events: NewEvent[]; guards: Head[] }, signal: AbortSignal): Promise<Receipt[]> {
+  async commit({ events, guards }: { events: NewEvent[]; guards: Guards }, signal: AbortSignal): Promise<Receipt[]> {
     const { era } = this.instance;
     const check = () => {
       if (era !== this.instance.era) throw new Outdated();
@@ -80,7 +80,7 @@ export class Decisions<State> {
     const receipts = await this.instance.publish(events, guards, signal, check).catch((error: unknown) => {
       throw error instanceof Refused ? explained(error, events) : error;
     });
-    events.forEach(({ key }, n) => this.instance.states.moved(key, receipts[n]?.version ?? 0));
+    events.forEach(({ key, type }, n) => this.instance.states.moved(key, receipts[n]?.version ?? 0, type));
     return receipts;
   }
 

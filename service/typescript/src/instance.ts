@@ -3,6 +3,7 @@
 import cluster from "node:cluster";
 import { randomBytes, randomInt } from "node:crypto";
 import { hostname } from "node:os";
+import { isDeepStrictEqual } from "node:util";
 
 import { Client } from "./client.js";
 import type { Definition } from "./definition.js";
@@ -45,6 +46,8 @@ export class Instance<State> extends Client {
   private welcomed = new Latch();
   private phase: "starting" | "working" | "stopping" = "starting";
   private readsAtEvents = false;
+  /** The log and the folds that the states are made of. */
+  private originOfStates?: object;
 
   constructor(readonly definition: Definition<State>, readonly options: Options, settings: Settings) {
     super(definition.name, settings);
@@ -104,9 +107,11 @@ export class Instance<State> extends Client {
   }
 
   protected override async greet(): Promise<void> {
-    this.welcomed = new Latch();
     await this.welcomed.opened;
     await super.greet();
+    const origin = [this.replacements, ...this.definition.folds];
+    if (!isDeepStrictEqual(this.originOfStates ?? origin, origin) || this.personal.isForgettingInDoubt) this.dropStates();
+    this.originOfStates = origin;
     for (const rule of this.definition.personal) await this.personal.declare(rule);
     if (this.phase === "working") this.link.send({ kind: "ready" });
   }
@@ -136,10 +141,12 @@ export class Instance<State> extends Client {
 
   protected override lose(): void {
     super.lose();
+    // A doubted state is not used before a read, and that waits until `greet` knows which log this is.
+    if (this.welcomed.isOpen) for (const states of [this.states, this.statesAtEvents]) states.doubtAll();
+    this.welcomed = new Latch();
     // The log may come back shorter, and a version alone does not show that.
     this.skips.positions.clear();
-    this.personal.declared = [];
-    this.dropStates();
+    this.personal.lose();
     this.lanes.dropAll();
   }
 
@@ -158,7 +165,10 @@ export class Instance<State> extends Client {
         delivery.dropped.signal.throwIfAborted();
         if (answer?.kind === "error") throw refusal(answer);
         if (answer?.kind === "rejected") throw explained(answer, step.events);
-        if (answer?.kind === "completed") return;
+        if (answer?.kind === "completed") {
+          answer.produced?.forEach(({ key, version }, n) => this.states.moved(key, version, step.events[n]?.type));
+          return;
+        }
       }
     });
   }
@@ -233,7 +243,7 @@ export class Instance<State> extends Client {
   private complete(delivery: Delivery, step: OpenStep<State>, name: string): Promise<Ending | undefined> {
     const { events, guards } = step.demands(name);
     delivery.dropped.signal.throwIfAborted();
-    this.link.send({ ...delivery.frame("complete"), events: withFacts(this.source, delivery.event, events), guards });
+    this.link.send({ ...delivery.frame("complete"), events: withFacts(this.source, delivery.event, events), guards: guards.heads, only: guards.only });
     return delivery.answers.take();
   }
 }

@@ -14,16 +14,25 @@ export class Personal {
   declared: Rule[] = [];
   /** The latest forgetting. */
   forgetting = { position: 0, time: 0 };
+  /** Whether a former connection has told of it, and the present one has not. */
+  isForgettingInDoubt = false;
 
   constructor(private readonly client: Client) {}
 
   /** Takes what the bus tells after `welcome`, and ahead of all events that follow a declaration or a forgetting. */
   isNewForgetting({ events = [] }: Page): boolean {
     const before = this.forgetting;
-    const { position, time } = events.find(({ type }) => type === FORGOTTEN) ?? before;
+    const told = events.find(({ type }) => type === FORGOTTEN);
+    const { position, time } = told ?? before;
+    if (told) this.isForgettingInDoubt = false;
     this.declared = events.filter(({ type }) => type === DECLARED).map(({ data }) => (data as { declared: Rule }).declared);
     this.forgetting = { position, time };
     return position !== before.position || time !== before.time;
+  }
+
+  lose(): void {
+    this.declared = [];
+    this.isForgettingInDoubt = this.forgetting.position > 0;
   }
 
   /** Without its declarations an instance must not work: its values would stay in the log for ever. */

@@ -12,6 +12,10 @@ const KEYS_MAX = 100_000;
 interface Entry<State> extends Known<State> {
   /** The key has this version or a later one. */
   head: number;
+  /** The latest version that is known to be of a folded type. */
+  changed: number;
+  /** That of the last event that it has taken in. Later versions were only told as heads. */
+  seen: number;
   /** When the latest read began that reached the key's end. */
   asked: number;
   isDoubted: boolean;
@@ -33,7 +37,7 @@ export class Skips {
 }
 
 export class States<State> {
-  /** It grows whenever all states are dropped. What was read before that must not be used. */
+  /** It grows whenever all states are dropped or doubted. What was read before that must not be used. */
   generation = 0;
   report?: FoldReport;
   /** The one that was used last is the last. */
@@ -65,27 +69,38 @@ export class States<State> {
     }
   }
 
-  /** Whether a key is known to have a later version. */
-  isPast(key: string, version: number): boolean {
+  /** Whether a key is known to have a later event of a folded type, or of any type if it `isWhole`. */
+  isPast(key: string, version: number, isWhole: boolean): boolean {
     const entry = this.entries.get(key);
-    return entry !== undefined && Math.max(entry.version, entry.head) > version;
+    return entry !== undefined && (isWhole ? Math.max(entry.version, entry.head) : entry.changed) > version;
   }
 
   /** Applies an event, unless its key's state lacks the one before it, which has the version `previous`. */
   offer(event: Event, previous: number, how: How = "live"): void {
     if (this.definition.folds.size > 0 && (this.entries.get(event.key)?.version ?? 0) >= previous) this.apply(this.entry(event.key), event, how);
-    this.moved(event.key, event.version);
+    this.moved(event.key, event.version, event.type);
   }
 
-  moved(key: string, head: number): void {
+  /** `type` is that of the event at this head, if it is known. */
+  moved(key: string, head: number, type?: string): void {
     const entry = this.entries.get(key);
     if (entry) entry.head = Math.max(entry.head, head);
+    if (entry && type && this.definition.folds.has(type)) entry.changed = Math.max(entry.changed, head);
   }
 
   /** Has a state compared with the log before its next use. */
   doubt(key: string): void {
     const entry = this.entries.get(key);
     if (entry) entry.isDoubted = true;
+  }
+
+  /** Keeps what was folded, and takes the heads back: a restore may undo those and still leave every event that was seen. */
+  doubtAll(): void {
+    this.generation++;
+    for (const entry of this.entries.values()) {
+      entry.version = entry.head = entry.changed = entry.seen;
+      [entry.asked, entry.isDoubted] = [0, true];
+    }
   }
 
   /** Drops all states. `forgetting` is the position of the latest one that new states will obey. */
@@ -161,13 +176,14 @@ export class States<State> {
           throw error;
         }
       }
+      entry.changed = Math.max(entry.changed, event.version);
       this.report?.applied(event, entry.version, how, this.forgetting, entry.state);
     }
-    entry.version = event.version;
+    entry.version = entry.seen = event.version;
   }
 
   private entry(key: string): Entry<State> {
-    const entry = this.entries.get(key) ?? { state: this.definition.initial(), version: 0, head: 0, asked: 0, isDoubted: false };
+    const entry = this.entries.get(key) ?? { state: this.definition.initial(), version: 0, head: 0, changed: 0, seen: 0, asked: 0, isDoubted: false };
     this.entries.delete(key);
     if (this.entries.set(key, entry).size > KEYS_MAX) this.drop(this.entries.keys().next().value as string);
     return entry;

@@ -5,11 +5,11 @@ import type { Decision, Definition } from "./definition.js";
 import { BusError } from "./errors.js";
 import type { AnyEvents, NewEvent } from "./events.js";
 import { snapshot } from "./exact.js";
-import type { Head } from "./frames.js";
+import { type Guards, Reach } from "./guards.js";
 import { CALL_REQUESTED } from "./ids.js";
 import { CANCELLED, type Due, SET, cancelling, setting } from "./schedule.js";
 
-/** One decision. Its events enter the log together, and only if no key that it has read has changed; else it is made again. */
+/** One decision. Its events enter the log together, and only if no state that it has read has changed; else it is made again. */
 export interface Step<State, Events = AnyEvents> {
   /** The state of a key, without what this step emits. Do not change it. */
   state(key: string): Promise<Readonly<State>>;
@@ -53,6 +53,7 @@ export interface Known<State> {
 
 export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State> {
   readonly read = new Map<string, number>();
+  readonly reach = new Reach();
   events: NewEvent[] = [];
   hasSeenStates = false;
   private hasEnded = false;
@@ -99,7 +100,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   /** Runs the user's function on this step. */
   async take(decision: Decision<State>): Promise<this> {
     try {
-      await decision(this);
+      await this.reach.watch(() => decision(this));
     } finally {
       this.hasEnded = true;
     }
@@ -107,13 +108,15 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   }
 
   /** Its events with their ids and expectations, and its guards. */
-  demands(name: string): { events: NewEvent[]; guards: Head[] } {
+  demands(name: string): { events: NewEvent[]; guards: Guards } {
     const left = new Map(this.read);
     const events = this.events.map((event, n) => {
       const expectation = left.get(event.key);
       left.delete(event.key);
       return { ...event, id: `${name}/${n}`, expectation };
     });
-    return { events, guards: [...left].map(([key, version]) => ({ key, version })) };
+    const isNarrow = this.read.size > 0 && !this.reach.isWhole;
+    const only = isNarrow ? { keys: [...this.read.keys()], types: [...this.definition.folds.keys()] } : undefined;
+    return { events, guards: { heads: [...left].map(([key, version]) => ({ key, version })), only } };
   }
 }

@@ -113,6 +113,6 @@ export class Ticker<State> {
     this.reportedAt = performance.now();
     const report = { id: newId(), type: "$TickFailed", key: `$ticks/${this.instance.source}`, data: { timer: this.name, cause } };
     // A bus of 0.2.0 refuses it.
-    await this.instance.publish([report], [], this.stopped.signal).catch(() => {});
+    await this.instance.publish([report], { heads: [] }, this.stopped.signal).catch(() => {});
   }
 }

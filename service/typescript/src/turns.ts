@@ -17,6 +17,8 @@ const LAPSE_AFTER_MS = 1000;
 export const [HANDLERS_YIELD_AT, DECISIONS_YIELD_AT] = [2, 4];
 // After so many runs a step queues anew. Other writers may keep it failing for ever, and it must not hold up its keys for so long.
 const RUNS_IN_TURN_MAX = 8;
+// After so many runs a step is sent even if it is known to be stale. The bus then counts its conflicts, and tells of them.
+const QUIET_RUNS_MAX = 3;
 
 export interface Ticket {
   readonly uses: Map<string, number>;
@@ -76,6 +78,7 @@ export class Turn<State> {
   private ticket?: Ticket;
   private hasStrayed = false;
   private tookMs = 0;
+  private runs = 0;
   private runsInTurn = 0;
 
   /** `rivals` are other queues for the same keys. If it keeps failing in its own turn, they pause for it. */
@@ -107,7 +110,9 @@ export class Turn<State> {
       if (step.hasSeenStates || step.events.length > 0) this.client.link.hearArrived();
       step.signal.throwIfAborted();
       const isVoid = hasRead && generation !== states.generation;
-      if (!isVoid && ![...step.read].some(([key, version]) => states.isPast(key, version))) return step;
+      const isStale = [...step.read].some(([key, version]) => states.isPast(key, version, step.reach.isWhole));
+      this.runs++;
+      if (!isVoid && (!isStale || this.runs > QUIET_RUNS_MAX)) return step;
     }
   }
 
