@@ -32,8 +32,16 @@ local ends = {
   ["no data"] = function() bus:send("Made", "k", true, nil, { say }) end,
 }
 
+local function renew(key, reads)
+  if reads == "events" then bus:query(key) end
+  if reads == "guard" then bus:guard(key) end
+  if reads == "version" then bus:send("Renewed", key, false, nil, {}) end
+  bus:schedule("Echo", key, { balance = account_of(key).balance }, { after = 86400 })
+end
+
 -- Returns why the order is refused, if it is.
 local function carry_out(order)
+  if order.renews then return renew(order.account, order.renews) end
   local account = guarded(order.account)
   if order.needs and guarded(order.needs).balance == 0 then error("not yet") end
   local is_allowed = not order.unless or guarded(order.unless).balance == 0

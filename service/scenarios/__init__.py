@@ -5,6 +5,7 @@ TOPICS = [
     "deliveries",
     "handlers",
     "states",
+    "guards",
     "requests",
     "timers",
     "scheduling",
@@ -27,4 +28,6 @@ CAPABILITIES = {
     "imports": "a courier looks for the response to a call before it makes it",
     "as-of": "a handler can see its key's state as of its event",
     "tick-time": "a timer is told when its interval began",
+    "listeners": "a service can handle a type without folding it",
+    "demands": "a step can demand a guard or a version itself",
 }

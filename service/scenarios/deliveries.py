@@ -76,7 +76,8 @@ def an_unanswered_completion_is_not_sent_to_another_log(world):
     world.replace_log()
     relay.until("ready", 2)
     world.publish(deposit(2), order("o", 4))
-    same((world.decided(1), str(relay.all("complete")).count("Withdrawn")), ([("Declined", 4)], 1))
+    same(world.decided(1), [("Declined", 4)])
+    same([it["type"] for frame in relay.all("complete") for it in frame.get("events", ())].count("Withdrawn"), 1)
 
 
 @rule()

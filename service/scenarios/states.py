@@ -105,6 +105,27 @@ def a_head_beyond_the_last_known_event_is_not_trusted(world):
 
 
 @rule()
+def a_reconnect_to_the_same_log_folds_nothing_anew(world):
+    """If it is the same log, keep your states, and fold only what has come since."""
+    world.serve()
+    service = world.service(says_folds=True)
+    world.handled(world.publish(*[deposit(1)] * 50))
+    world.publish(event("Other", "ann"))
+    same(service.state(), 50)
+    world.publish(order("before", 1, account="bob"))
+    service.until(handles=1)
+    folds = service.all("folds").count("ann")
+    world.kill_bus()
+    world.serve()
+    same(service.state(), 50)
+    world.publish(order("after", 2, account="bob"))
+    service.until(handles=2)
+    same(service.all("folds").count("ann"), folds)
+    world.publish(deposit(1))
+    same(service.state(), 51)
+
+
+@rule()
 def previous_may_name_an_event_of_another_release(world):
     """`previous` may name an event of a type that only another release takes. Go on if the read brings nothing."""
     world.serve()

@@ -31,7 +31,7 @@ use crate::{
 ///
 /// `handle` and `request` read states of any keys, and emit events. They must have no other effect, because they may
 /// run several times before their events are in the log. The versions that they read become expectations and guards: if
-/// one of them has changed, nothing is written, and the method runs again on the new state.
+/// such a key has a new event of the service's types, nothing is written, and the method runs again on the new state.
 ///
 /// All other methods have defaults that fit nearly every service. [`start`](Self::start) and [`code`](Self::code) are
 /// settings. Those from [`follow`](Self::follow) on are for services that keep data of their own outside of the log,

@@ -119,6 +119,10 @@ impl Machine for Reporting {
         self.machine.undeclared()
     }
 
+    fn allow_narrow_guards(&mut self) {
+        self.machine.allow_narrow_guards();
+    }
+
     fn allow_early_deliveries(&mut self) {
         self.machine.allow_early_deliveries();
     }

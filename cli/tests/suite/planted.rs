@@ -32,6 +32,7 @@ const FOUND: &[(Bug, u32)] = &[
     (Bug::DirectoryUnsynced, 50),
     (Bug::ForeignLogBelieved, 100),
     (Bug::EarlyDeliveryOvertakes, 100),
+    (Bug::GuardCountsOneType, 20),
 ];
 
 /// The first seed of a bug's campaign.

@@ -31,8 +31,8 @@ class Relay:
         return [it["event"]["id"] for it in self.all("deliver") if it["token"]["attempt"] > 1]
 
     def hold(self, kind, having=""):
-        """Holds the next such frame with this text in it, and all behind it but heartbeats."""
-        self.wanted = lambda frame: frame["kind"] == kind and having in json.dumps(frame)
+        """Holds the next such frame with this text in it, and all behind it but heartbeats. The names in `only` do not count."""
+        self.wanted = lambda frame: frame["kind"] == kind and having in json.dumps(frame | {"only": None})
 
     def held(self):
         return until(lambda: next((it.held for it in self.directions if it.held), None), "a frame to hold")[0]

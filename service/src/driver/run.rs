@@ -254,6 +254,9 @@ impl<C: Connect> Driver<'_, C> {
     async fn run(&mut self, shutdown: &mut watch::Receiver<bool>) -> Result<(), DriverError> {
         self.world.record(What::Started { incarnation: self.machine.incarnation() });
         self.machine.allow_early_deliveries();
+        if self.world.hooks.allows_narrow_guards() {
+            self.machine.allow_narrow_guards();
+        }
         self.tell(Input::Started).await?;
         let mut told = false;
         while !self.exit {

@@ -15,7 +15,7 @@ use dacapo_core::{
 };
 use serde::Serialize;
 
-use super::{Instance, forms::Forms, queries::Queries, states::States, views::View};
+use super::{Instance, forms::Forms, narrowing::Narrowing, queries::Queries, states::States, views::View};
 use crate::{
     form::Unreadable,
     outside::Call,
@@ -65,6 +65,7 @@ pub(super) struct HandlerRun {
     pub(super) unguarded: bool,
     /// But for these.
     pub(super) guarded: BTreeSet<Key>,
+    pub(super) narrowing: Narrowing,
     /// Keys that it writes in turn, with their versions; none where the view is behind.
     pub(super) turns: BTreeMap<Key, Option<Version>>,
     /// What a route emits beside a refusal is published.
@@ -129,6 +130,9 @@ impl<'a, State: Default> Context<'a, State> {
 
     /// The state of a key, as of a version that becomes an expectation (if the handler emits to the key) or a guard.
     /// What this run emitted is not in it. A key without events has the default state.
+    ///
+    /// Only events of the service's [types](Service::types) make the decision void. To count every event of the key, call
+    /// [`guard`](Self::guard) or [`version`](Self::version). A run that reads events or a view counts them on all its keys.
     pub fn state(&mut self, key: &Key) -> Result<&'a State, Interrupt> {
         if let Some(entry) = self.states.get(key) {
             self.ran.reads.insert(key.clone(), entry.version);
@@ -160,14 +164,15 @@ impl<'a, State: Default> Context<'a, State> {
         self.view.gathered_under(gather)
     }
 
-    /// Emits an event. If the key's state was read, the key must still have the version that was read; else any
-    /// version.
+    /// Emits an event. If the key's state was read, that [state](Self::state) must still be the key's; else any version will
+    /// do.
     pub fn emit<T: Serialize + ?Sized>(&mut self, event_type: EventType, key: Key, data: &T) {
         self.ran.emitted.push(Emitted { event_type, key, data: Data::of(data), first: false, as_said: None });
     }
 
     /// Emits the first event of a key: the key must have none.
     pub fn emit_first<T: Serialize + ?Sized>(&mut self, event_type: EventType, key: Key, data: &T) {
+        self.keep_whole(&key);
         self.ran.emitted.push(Emitted { event_type, key, data: Data::of(data), first: true, as_said: None });
     }
 
@@ -189,6 +194,21 @@ impl<'a, State: Default> Context<'a, State> {
         expectation: Expectation,
         correlation: Option<CorrelationId>,
     ) {
+        if expectation != Expectation::Any {
+            self.keep_whole(&key);
+        }
+        self.emit_implied(event_type, key, data, expectation, correlation);
+    }
+
+    /// Like [`emit_as`](Self::emit_as), with an expectation that only stands for the key's state.
+    pub(crate) fn emit_implied(
+        &mut self,
+        event_type: EventType,
+        key: Key,
+        data: Data,
+        expectation: Expectation,
+        correlation: Option<CorrelationId>,
+    ) {
         let as_said = Some((expectation, correlation));
         self.ran.emitted.push(Emitted { event_type, key, data, first: false, as_said });
     }
@@ -199,16 +219,29 @@ impl<'a, State: Default> Context<'a, State> {
         self.ran.unguarded = true;
     }
 
-    /// Guards a key, also after [`unguarded`](Self::unguarded): what this run emits is refused if the key has changed.
+    /// Guards a key, also after [`unguarded`](Self::unguarded): what this run emits is refused if the key has a new
+    /// event, of whatever type.
     pub fn guard(&mut self, key: &Key) -> Result<(), Interrupt> {
         self.state(key)?;
         self.ran.guarded.insert(key.clone());
+        self.keep_whole(key);
         Ok(())
     }
 
     /// The version of a key's state, and the last one that went into it: the types that the service does not take are
     /// counted and not folded.
     pub fn version(&mut self, key: &Key) -> Result<(Version, Version), Interrupt> {
+        self.keep_whole(key);
+        self.version_of_state(key)
+    }
+
+    /// A demand of this run on the key counts events of every type.
+    pub(crate) fn keep_whole(&mut self, key: &Key) {
+        self.ran.narrowing.whole.insert(key.clone());
+    }
+
+    /// Like [`version`](Self::version), for a caller that does not let the decision depend on the numbers.
+    pub(crate) fn version_of_state(&mut self, key: &Key) -> Result<(Version, Version), Interrupt> {
         self.state(key)?;
         self.states.get(key).map(|entry| (entry.version, entry.folded)).ok_or_else(|| Interrupt::Missing(key.clone()))
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use dacapo_core::{
     EventId, Expectation, Guard, Key, NewEvent, Version, limits,
     planted::{Bug, Planted},
+    wire::Only,
 };
 
 use super::{
@@ -71,12 +72,28 @@ impl Batch {
         if guards > limits::BATCH_GUARDS_MAX {
             return Err(format!("{guards} states are read, the limit is {}; read fewer", limits::BATCH_GUARDS_MAX));
         }
-        let bytes: usize = self.events.iter().map(|event| event.data.as_str().len() + AROUND_BYTES).sum();
-        let bytes = bytes + (guards + 1) * AROUND_BYTES / 2;
+        let bytes = self.bytes();
         if bytes > limits::FRAME_BYTES_MAX {
             return Err(format!("the events need {bytes} bytes, the limit is {}; emit less", limits::FRAME_BYTES_MAX));
         }
         Ok(self)
+    }
+
+    /// The same with these demands limited to types, if its frame has room for that.
+    pub(super) fn limited(self, only: &Only) -> Self {
+        let names = only.keys.iter().map(Key::as_str).chain(only.types.iter().map(dacapo_core::EventType::as_str));
+        // Each has quotes and a comma, and each of its bytes may need an escape.
+        let bytes: usize = names.map(|name| 2 * name.len() + 3).sum();
+        if self.bytes() + bytes > limits::FRAME_BYTES_MAX {
+            return self;
+        }
+        Self { guards: only.with_guards(self.guards), ..self }
+    }
+
+    /// Its frame is no larger than this.
+    fn bytes(&self) -> usize {
+        let of_events: usize = self.events.iter().map(|event| event.data.as_str().len() + AROUND_BYTES).sum();
+        of_events + (self.guards.len() + 1) * AROUND_BYTES / 2
     }
 
     /// Without any demand on the ground. Only the planted bug `retry-with-any` wants this.

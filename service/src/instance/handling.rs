@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use dacapo_core::{
-    Event, Key, NewEvent, Position, Timestamp, Version,
+    Event, Guard, Key, NewEvent, Position, Timestamp, Version,
     marks::instance as marks,
     planted::Bug,
     trace::{How, What},
@@ -154,7 +154,7 @@ impl<S: Service> Instance<S> {
             }
             Ok(()) => {
                 let ids = (0..).map(|ordinal| ids::produced(&self.name, &event.id, ordinal));
-                match Batch::of(&ran, ids, self.config.planted).that_fits() {
+                match self.batch_of(&ran, ids) {
                     Ok(Batch { events, guards }) => {
                         let events = super::facts::named(&self.name, event, events);
                         let handler = Handler::Event(event.event_type.clone());
@@ -236,18 +236,19 @@ impl<S: Service> Instance<S> {
             self.service.settled(completed.position);
         }
         if let Some(complete) = ended.decided.filter(|_| !completed.already) {
-            self.adopt(&ended.event, complete.events, &completed.produced);
+            self.adopt(&ended.event, complete.events, &complete.guards, &completed.produced);
         }
         self.wake_lane(&ended.event.key);
     }
 
     /// What this instance decided is in the log: it goes into the states at once.
-    fn adopt(&mut self, handled: &Event, sent: Vec<NewEvent>, produced: &[Produced]) {
+    fn adopt(&mut self, handled: &Event, sent: Vec<NewEvent>, guards: &[Guard], produced: &[Produced]) {
         let as_sent = sent.len() == produced.len()
             && sent.iter().zip(produced).all(|(sent, produced)| sent.id == produced.id && sent.key == produced.key);
         if !as_sent {
             return;
         }
+        self.pass_over(&sent, guards, produced.iter().map(|it| it.version));
         for (sent, produced) in sent.into_iter().zip(produced) {
             self.apply_produced(Event {
                 position: produced.position,

@@ -16,7 +16,7 @@ use dacapo_core::{
     personal::FORGOTTEN,
     planted::Bug,
     trace::What,
-    wire::{Credit, Events, Read, ReadWhat, Rebuild as RebuildFrame},
+    wire::{Credit, Events, Only, Read, ReadWhat, Rebuild as RebuildFrame},
 };
 
 use super::{
@@ -193,5 +193,5 @@ pub(super) fn rests_on(events: &[NewEvent], guards: &[Guard], is_known: impl Fn(
         Expectation::Any => None,
     });
     expected.all(|(key, version)| is_known(key, version))
-        && guards.iter().all(|guard| is_known(&guard.key, guard.version))
+        && Only::guards(guards).iter().all(|guard| is_known(&guard.key, guard.version))
 }

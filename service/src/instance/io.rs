@@ -97,6 +97,9 @@ pub trait Machine: Send {
     /// Lets it ask the bus for [early deliveries](dacapo_core::wire::Hello::with_early_deliveries), if it can take them.
     /// Drivers call this before [`Input::Started`].
     fn allow_early_deliveries(&mut self) {}
+    /// Lets it limit what reading a state demands to the types that it folds, by [`Only`](dacapo_core::wire::Only).
+    /// Drivers call this before [`Input::Started`].
+    fn allow_narrow_guards(&mut self) {}
     /// Panics if the machine has broken one of its own rules.
     fn check_invariants(&self);
     /// A digest of the state, without absolute time.

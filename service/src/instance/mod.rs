@@ -17,6 +17,7 @@
 //! | `forms` | events in today's form; keys that an unreadable event stops |
 //! | `queries` | whole keys read for a handler |
 //! | `context`, `decision`, `ids` | what a handler sees; what becomes of what it read and emitted; derived ids |
+//! | `narrowing` | which expectations and guards count only the types that are folded |
 //! | `deliveries`, `handling` | what is open; handling it and taking the bus's answer |
 //! | `requests`, `record` | routes: idempotent publishing, answers; what is kept of a request |
 //! | [`past`] | the same folds and handlers on a recorded log, without a bus |
@@ -40,6 +41,7 @@ mod handling;
 mod identity;
 pub(crate) mod ids;
 mod io;
+mod narrowing;
 pub mod past;
 mod queries;
 mod questions;
@@ -112,6 +114,7 @@ pub struct Instance<S: Service> {
     types: Vec<EventType>,
     /// Sorted.
     view_types: Vec<EventType>,
+    narrows_guards: bool,
     now: Now,
     /// Counts the inputs, to tell what came first within one microsecond.
     input: u64,
@@ -158,6 +161,7 @@ impl<S: Service> Instance<S> {
             outsides: service.outsides(),
             service,
             config,
+            narrows_guards: false,
             now: Now::default(),
             input: 0,
             outputs: VecDeque::new(),
@@ -461,6 +465,10 @@ impl<S: Service> Machine for Instance<S> {
 
     fn allow_early_deliveries(&mut self) {
         self.connection.is_early = true;
+    }
+
+    fn allow_narrow_guards(&mut self) {
+        self.narrows_guards = true;
     }
 
     fn undeclared(&self) -> Option<&str> {

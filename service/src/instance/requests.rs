@@ -450,7 +450,7 @@ impl<S: Service> Instance<S> {
             let run = (&self.config.name, self.config.incarnation, self.now.wall, self.input, id);
             identity.batch_of(&self.name, &run, ran.emitted.len())
         };
-        let mut batch = match Batch::of(&ran, ids, self.config.planted).that_fits() {
+        let mut batch = match self.batch_of(&ran, ids) {
             Ok(batch) => batch,
             Err(sentence) => return self.answer_refusal(id, &sentence),
         };
@@ -504,7 +504,13 @@ impl<S: Service> Instance<S> {
         let Phase::Publish { batch, response, sent } = &mut open.phase else { return };
         match receipts.first() {
             Some(Receipt::Accepted { .. } | Receipt::Duplicate { .. }) => {
-                let (events, response) = (batch.events.clone(), response.clone());
+                let (Batch { events, guards }, response) = (batch.clone(), response.clone());
+                // The demands of a duplicate were not judged.
+                let accepted = receipts.iter().map_while(|receipt| match receipt {
+                    Receipt::Accepted { version, .. } => Some(*version),
+                    _ => None,
+                });
+                self.pass_over(&events, &guards, accepted);
                 let position = self.adopt_receipts(events, receipts);
                 self.respond(id, Response { position, ..response });
             }

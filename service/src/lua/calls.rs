@@ -11,7 +11,7 @@ use super::{
     numbers::Counted,
     old::HINT,
     registered::Handler,
-    run::{Doing, Run, Sent},
+    run::{Demand, Doing, Run, Sent},
     value,
     visible_state::VisibleState,
     vm::{CallError, Called, Look, is_old},
@@ -28,12 +28,31 @@ pub(super) struct Left {
 }
 
 impl Left {
+    /// What the script has demanded itself counts every event of its key.
+    pub(super) fn keep_whole(&self, context: &mut Context<'_, LuaState>) {
+        let explicit = self.sends.iter().filter(|sent| sent.demand == Demand::Version).map(|sent| &sent.key);
+        explicit.chain(&self.guards).for_each(|key| context.keep_whole(key));
+    }
+
     pub(super) fn of(run: &Run) -> Self {
         Self { sends: run.sends.clone(), guards: run.guards.clone(), numbers: run.numbers.values().cloned().collect() }
     }
 }
 
 impl LuaService {
+    /// Begins a decision of a script with today's meaning. Reading demands nothing, and only rebuild handlers make states.
+    pub(super) fn begin_decision(&self, context: &mut Context<'_, LuaState>) {
+        let registered = &self.vm.registered;
+        // An empty list would stand for every type.
+        let types = if registered.rebuilds.is_empty() {
+            registered.types()
+        } else {
+            registered.rebuilds.keys().cloned().collect()
+        };
+        context.unguarded();
+        context.folds(Some(types));
+    }
+
     /// Whether a call of this service has sent the event. A scheduled one has the same source, but the bus appends it.
     pub(super) fn has_sent(&self, event: &Event) -> bool {
         event.source.as_str() == self.name.as_str() && !event.id.as_str().starts_with(timer::ID_PREFIX)

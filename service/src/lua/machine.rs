@@ -69,6 +69,10 @@ impl Machine for LuaMachine {
         self.instance.incarnation()
     }
 
+    fn allow_narrow_guards(&mut self) {
+        self.instance.allow_narrow_guards();
+    }
+
     fn allow_early_deliveries(&mut self) {
         self.instance.allow_early_deliveries();
     }

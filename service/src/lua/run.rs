@@ -56,12 +56,23 @@ pub(super) struct Written {
     pub(super) line: String,
 }
 
+/// What a send demands of its key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Demand {
+    /// An implicit send.
+    Nothing,
+    /// A call or a timer: no new event of a type that the script folds.
+    State,
+    /// An explicit send: no new event at all.
+    Version,
+}
+
 /// An event that was sent.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Sent {
     pub(super) event_type: EventType,
     pub(super) key: Key,
-    pub(super) implicit: bool,
+    pub(super) demand: Demand,
     pub(super) correlation: Option<CorrelationId>,
     pub(super) data: Data,
     pub(super) line: String,
@@ -139,7 +150,7 @@ impl Run {
 
     /// The keys whose versions it demands.
     pub(super) fn demanded(&self) -> impl Iterator<Item = &Key> {
-        self.sends.iter().filter(|sent| !sent.implicit).map(|sent| &sent.key).chain(&self.guards)
+        self.sends.iter().filter(|sent| sent.demand != Demand::Nothing).map(|sent| &sent.key).chain(&self.guards)
     }
 
     /// Whole seconds since 1970.

@@ -316,7 +316,7 @@ impl Service for LuaService {
             }
             return Ok(());
         }
-        context.unguarded();
+        self.begin_decision(context);
         if self.gathered().has_foreign() {
             // What the lane's earlier events gathered must be seen, and this one told apart.
             context.must_have_seen(event.position);
@@ -433,10 +433,11 @@ impl Service for LuaService {
     }
 
     fn request(&self, request: &Request, context: &mut Context<'_, LuaState>) -> Result<Response, Interrupt> {
-        context.unguarded();
         if self.is_old {
+            context.unguarded();
             return self.request_old(request, context).inspect_err(|error| self.tell(error, None, context));
         }
+        self.begin_decision(context);
         let answered = self.answer(request, context).inspect_err(|error| self.tell(error, None, context))?;
         if self.settings.compares {
             let again = repeating(|| self.answer(request, context));
@@ -446,6 +447,9 @@ impl Service for LuaService {
         let (response, left) = answered;
         if response.status < 400 {
             self.send(left, &self.cause_of(request), context)?;
+        } else {
+            // A refusal is kept with guards on all that it has read.
+            left.keep_whole(context);
         }
         Ok(response)
     }
@@ -477,7 +481,7 @@ impl Service for LuaService {
         inconsistent: &Inconsistent<'_>,
         context: &mut Context<'_, LuaState>,
     ) -> Result<(), Interrupt> {
-        context.unguarded();
+        self.begin_decision(context);
         let left = self.hear(inconsistent, context).inspect_err(|error| self.tell(error, None, context))?;
         self.send(left, &self.cause_of(inconsistent.request), context)
     }

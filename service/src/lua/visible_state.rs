@@ -17,7 +17,7 @@ use super::{
     forms::ANY_VALUE,
     gathered::{Gathered, Writes},
     memo::After,
-    run::{Doing, Run, Sent, Written},
+    run::{Demand, Doing, Run, Sent, Written},
     sent_from,
     store::Change,
     vm::{CallError, Called, Look},
@@ -261,6 +261,7 @@ impl LuaService {
         {
             let gathered = self.gathered();
             if let Some(live) = gathered.live(asked) {
+                context.folds(None);
                 return Ok(live.value());
             }
             if gathered.is_foreign(asked) {
@@ -277,7 +278,7 @@ impl LuaService {
             return Ok(visible.own.clone());
         }
         let Ok(key) = Key::new(asked.to_owned()) else { return Ok(None) };
-        let (_, folded) = context.version(&key)?;
+        let (_, folded) = context.version_of_state(&key)?;
         if self.gathered().version(&key) > folded && !context.is_of_the_past() {
             // The log, which is followed anyway, tells of what this state does not know yet.
             return Err(Interrupt::Missing(key));
@@ -292,6 +293,7 @@ impl LuaService {
 
     /// Puts what was sent into the batch: with the version that the state has, where that is demanded.
     pub(super) fn send(&self, left: Left, cause: &str, context: &mut Context<'_, LuaState>) -> Result<(), Interrupt> {
+        left.keep_whole(context);
         let Left { sends, guards, numbers } = left;
         for key in guards {
             // The version is that of the key's own state; what was followed of it must be as new.
@@ -299,7 +301,7 @@ impl LuaService {
             context.guard(&key)?;
         }
         let mut versions: BTreeMap<Key, Version> = BTreeMap::new();
-        for sent in sends.iter().filter(|sent| !sent.implicit) {
+        for sent in sends.iter().filter(|sent| sent.demand != Demand::Nothing) {
             if !versions.contains_key(&sent.key) {
                 versions.insert(sent.key.clone(), self.version(&sent.key, context)?);
             }
@@ -309,7 +311,7 @@ impl LuaService {
                 sent_from::note(&event_type, &key, &data, cause, &line);
             }
             let expectation = versions.get(&key).map_or(Expectation::Any, |version| Expectation::Version(*version));
-            context.emit_as(event_type, key, data, expectation, correlation);
+            context.emit_implied(event_type, key, data, expectation, correlation);
         }
         // They come last, since a rebuild handler of what is sent may count the same number.
         numbers.iter().try_for_each(|number| self.emit_number(number, context))
@@ -318,7 +320,7 @@ impl LuaService {
     /// The version of a key that the state had. Where values were read that the log was followed for, they must be as
     /// new as the key's own state: it is this version that vouches for them.
     pub(super) fn version(&self, key: &Key, context: &mut Context<'_, LuaState>) -> Result<Version, Interrupt> {
-        let (version, folded) = context.version(key)?;
+        let (version, folded) = context.version_of_state(key)?;
         if context.has_viewed_values() {
             match self.gathered().version(key).cmp(&folded) {
                 Ordering::Less => return Err(Interrupt::Behind),

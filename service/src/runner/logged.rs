@@ -150,6 +150,10 @@ impl Machine for Logged {
         self.machine.incarnation()
     }
 
+    fn allow_narrow_guards(&mut self) {
+        self.machine.allow_narrow_guards();
+    }
+
     fn allow_early_deliveries(&mut self) {
         self.machine.allow_early_deliveries();
     }

@@ -34,7 +34,7 @@ use crate::{
 
 /// The version of a bug's JSON form. In version 1 the engine `stack` was called `turmoil`; from version 3 on its plans
 /// may have details. It rises with that of plans.
-pub const VERSION: u32 = 5;
+pub const VERSION: u32 = 6;
 
 /// How a bug's id begins, so that nobody takes it for a seed.
 const ID_PREFIX: &str = "bug-";

@@ -48,7 +48,7 @@ use crate::{
 
 /// The version of the plan's JSON form. Older plans run as they did: the version tells on which
 /// [engine](crate::Engines::of_plan), whether [programs are waited for](Plan::ready_within), and how the simulator behaves.
-pub const VERSION: u32 = 5;
+pub const VERSION: u32 = 6;
 
 /// Schemas that a store had before the present one, numbered from 1: a run may begin with a file of each.
 pub const FORMER_SCHEMAS: i32 = 5;

@@ -1,6 +1,7 @@
 //! What runs have tested at all. A campaign whose requests reach nothing passes every property.
 
 mod clients;
+mod conflicts;
 mod parked;
 mod routes;
 mod ticks;
@@ -32,6 +33,7 @@ use serde::{Deserialize, Serialize};
 pub use self::routes::{RouteRow, Routes, TrialKind};
 use self::{
     clients::{Clients, Judges},
+    conflicts::{Losers, OpenEvents},
     parked::{Finder, Parked},
     ticks::FailedTicks,
     traffic::{Counter, Traffic},
@@ -81,6 +83,8 @@ pub struct Tested {
     reports_folds: BTreeMap<String, bool>,
     #[serde(default, skip_serializing_if = "Parked::is_empty")]
     parked: Parked,
+    #[serde(default, skip_serializing_if = "Losers::is_empty")]
+    losers: Losers,
     #[serde(default, skip_serializing_if = "Warned::is_empty")]
     warned: Warned,
     #[serde(default, skip_serializing_if = "FailedTicks::is_empty")]
@@ -112,6 +116,7 @@ impl Tested {
         for (program, reports) in &other.reports_folds {
             *self.reports_folds.entry(program.clone()).or_default() |= reports;
         }
+        self.losers.add(&other.losers);
         self.parked.add(&other.parked);
         self.routes.add(&other.routes);
         self.warned.add(&other.warned);
@@ -121,6 +126,7 @@ impl Tested {
 
     /// Says which seed its one run had.
     pub(crate) fn set_seed(&mut self, seed: u64) {
+        self.losers.set_seed(seed);
         self.parked.set_seed(seed);
         self.warned.set_seed(seed);
         self.failed_ticks.set_seed(seed);
@@ -129,7 +135,13 @@ impl Tested {
     /// What programs and services did that is probably a mistake: a text of some lines for each kind.
     #[doc(hidden)]
     pub fn suspicious(&self) -> Vec<String> {
-        self.warned.texts().into_iter().chain(self.clients.doubts()).chain(self.failed_ticks.sentences()).collect()
+        self.warned
+            .texts()
+            .into_iter()
+            .chain(self.clients.doubts())
+            .chain(self.losers.sentences())
+            .chain(self.failed_ticks.sentences())
+            .collect()
     }
 
     /// The keys that the simulator has retried and production would have left parked, in sentences.
@@ -248,6 +260,7 @@ struct Watched {
     /// Method and path by operation, and whether it changes something; until such an operation has succeeded.
     open: BTreeMap<u64, (String, bool)>,
     counter: Counter,
+    open_events: OpenEvents,
     /// Only where there are clients.
     judges: Option<Judges>,
     /// Only where programs have a bus.
@@ -352,13 +365,7 @@ impl Watched {
                 }
             }
             What::FrameReceived { frame: Frame::FromBus(frame), connection } => {
-                if let FromBus::Deliver(deliver) = &**frame
-                    && let Some(service) = self.services.get(&self.instance(record, *connection))
-                    && let Some(types) = self.types.get_mut(service)
-                    && let Some(called) = types.get_mut(&deliver.event.event_type)
-                {
-                    *called = true;
-                }
+                self.instance_hears(record, *connection, frame);
             }
             What::OperationSent { operation, attempt: 1, service, method, path, .. } => {
                 let path = path.split_once('?').map_or(path.as_str(), |(path, _)| path);
@@ -396,6 +403,23 @@ impl Watched {
                 }
             }
             What::Program(InProgram::History(entry)) => self.client_says(&record.node, entry),
+            _ => {}
+        }
+    }
+
+    fn instance_hears(&mut self, record: &Record, connection: u64, frame: &FromBus) {
+        let Some(service) = self.services.get(&self.instance(record, connection)) else { return };
+        match frame {
+            FromBus::Deliver(deliver) => {
+                self.open_events.delivered(service, deliver);
+                if let Some(types) = self.types.get_mut(service)
+                    && let Some(called) = types.get_mut(&deliver.event.event_type)
+                {
+                    *called = true;
+                }
+            }
+            FromBus::Conflict(conflict) => self.open_events.lost(service, conflict, &mut self.tested.losers),
+            FromBus::Completed(completed) => self.open_events.completed(service, completed.position),
             _ => {}
         }
     }

@@ -129,7 +129,7 @@ fn a_file_of_another_version_or_none_at_all_is_refused_with_a_sentence_and_spoil
     let added = base.add(finding(plan(1), None)).expect("can be written");
     let text = fs::read_to_string(&added.path).expect("can be read");
     let newer = added.path.with_file_name("newer.json");
-    fs::write(&newer, text.replacen("\"version\": 5", "\"version\": 7", 1)).expect("can be written");
+    fs::write(&newer, text.replacen("\"version\": 6", "\"version\": 7", 1)).expect("can be written");
     fs::write(added.path.with_file_name("plan.json"), plan(1).to_json()).expect("can be written");
     fs::write(added.path.with_file_name("notes.txt"), "not of the base").expect("can be written");
     let contents = base.contents().expect("can be read");

@@ -32,7 +32,7 @@ pub(super) fn play_if_asked() {
     let Some(settings) = std::env::args().next_back().filter(|last| last.starts_with('{')) else { return };
     let settings: Settings = serde_json::from_str(&settings).expect("are settings");
     if settings.describe {
-        let lacks = ["socket", "waiting", "embedded", "decide", "imports", "as-of"];
+        let lacks = ["socket", "waiting", "embedded", "decide", "imports", "as-of", "listeners"];
         say(&json!({ "lacks": lacks, "ends": ["error", "long"] }));
         process::exit(0);
     }

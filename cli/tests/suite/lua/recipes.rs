@@ -140,3 +140,34 @@ end)"#;
     let simulated = run(scratch.path(), &["sim", "--profile", "calm", "--seeds", "1"]);
     assert_eq!(code(&simulated), 0, "{}", stdout(&simulated));
 }
+
+#[test]
+fn a_simulation_warns_of_a_handler_that_keeps_losing_on_a_busy_key() {
+    const SCRIPT: &str = r#"bus:register("billing")
+bus:add_rebuild_handler("Cancelled", function(_, key) redis:set(key, { cancelled = true }) end)
+bus:add_event_listener("RenewalDue", function(_, key)
+  if redis:get(key) then return end
+  bus:send("Renewed", key, IMPLICIT, nil, {})
+  bus:schedule("RenewalDue", key, {}, { after = 30 * 86400 })
+end)"#;
+    const WORKLOAD: &str = r#"
+bus:publisher("desk")
+bus:workload(function()
+  local all = {}
+  for n = 1, 300 do
+    all[n] = { at = 1, customer = n % 4, event = { type = n == 8 and "RenewalDue" or "Used", key = "big", data = {} } }
+  end
+  return all
+end)"#;
+    for is_implicit in [true, false] {
+        let scratch = Scratch::new("recipe-busy-key");
+        let services = scratch.path().join("services");
+        fs::create_dir(&services).expect("can be made");
+        fs::write(services.join("billing.lua"), SCRIPT.replace("IMPLICIT", &is_implicit.to_string()))
+            .expect("can be written");
+        fs::write(scratch.path().join("workload.lua"), WORKLOAD).expect("can be written");
+        let simulated = run(scratch.path(), &["sim", "--profile", "calm", "--seeds", "2"]);
+        let warns = stdout(&simulated).contains("the handler of billing for RenewalDue met up to");
+        assert_eq!((code(&simulated), warns), (0, !is_implicit), "{}", stdout(&simulated));
+    }
+}

@@ -19,7 +19,7 @@ use crate::{
         limits::LuaLimits,
         old::HINT,
         registered::{Handler, Registered},
-        run::{Doing, Sent, Stop},
+        run::{Demand, Doing, Sent, Stop},
         value,
         vm::{Shared, is_old},
     },
@@ -356,7 +356,7 @@ fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &Shared, limits: &LuaL
     }
     let event_type = arguments.name(EventType::new)?;
     let key = arguments.name(Key::new)?;
-    let implicit = arguments.truth()?;
+    let demand = if arguments.truth()? { Demand::Nothing } else { Demand::Version };
     let correlation = match arguments.value() {
         LuaValue::Nil => None,
         LuaValue::Integer(_) if !is_old(lua) => {
@@ -395,6 +395,6 @@ fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &Shared, limits: &LuaL
         drop(run);
         return fail(lua, format!("one call sends at most {} events; send fewer", limits.sends));
     }
-    run.sends.push(Sent { event_type, key, implicit, correlation, data, line });
+    run.sends.push(Sent { event_type, key, demand, correlation, data, line });
     Ok(())
 }

@@ -21,7 +21,13 @@ use serde_json::Value;
 pub use self::bus::LATER;
 pub(super) use self::redis::{EVENTS_OF, KEYS_OF};
 use super::{
-    date::seconds_of, decimal, limits::LuaLimits, registered::Registered, run::Sent, script::Script, value, vm,
+    date::seconds_of,
+    decimal,
+    limits::LuaLimits,
+    registered::Registered,
+    run::{Demand, Sent},
+    script::Script,
+    value, vm,
     vm::Shared,
 };
 
@@ -103,7 +109,7 @@ fn send_request(
             format!("a handler sends at most {} events, calls and timers; send fewer", host.limits.sends),
         );
     }
-    let sent = Sent { event_type, key, implicit: false, correlation: None, data, line: line(lua) };
+    let sent = Sent { event_type, key, demand: Demand::State, correlation: None, data, line: line(lua) };
     host.shared.lock().sends.push(sent);
     Ok(())
 }

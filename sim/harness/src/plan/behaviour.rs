@@ -75,6 +75,9 @@ pub struct Behaviour {
     /// The couriers of services in Rust and Lua give a call back to the bus between two attempts.
     pub calls_pause: bool,
 
+    /// Services in Rust and Lua limit what reading a state demands to the types that they fold.
+    pub narrow_guards: bool,
+
     /// Health checks keep the times that they state.
     pub health_times: bool,
     /// A first start is prepared only if the start in a run does not add to it.
@@ -128,6 +131,7 @@ impl Plan {
             pending_folders: version_4,
             kept_listings: version_4,
             calls_pause: self.version >= 5,
+            narrow_guards: self.version >= 6,
             health_times: revision_2,
             single_start: revision_2,
             rest_before_test: revision_2,

@@ -87,6 +87,9 @@ impl InstanceProcess {
         if run_state.chance.happens("early deliveries", &run_state.names[host], 750) {
             machine.allow_early_deliveries();
         }
+        if run_state.plan.behaviour().narrow_guards {
+            machine.allow_narrow_guards();
+        }
         run_state.record(host, What::Started { incarnation: machine.incarnation() });
         Self {
             host,

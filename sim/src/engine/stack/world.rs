@@ -98,6 +98,10 @@ impl Hooks for SimHooks {
         true
     }
 
+    fn allows_narrow_guards(&self) -> bool {
+        self.run_state.plan.behaviour().narrow_guards
+    }
+
     fn allows_commit_wait(&self) -> bool {
         self.run_state.plan.behaviour().commit_wait
     }

@@ -35,6 +35,7 @@ struct Order {
     #[serde(default)]
     otherwise: String,
     end: Option<String>,
+    renews: Option<String>,
 }
 
 impl Service for Accounts {
@@ -143,6 +144,9 @@ impl Service for Accounts {
 
 /// Returns why the order is refused, if it is.
 fn carry_out(order: Order, context: &mut Context<'_, Account>) -> Result<Option<String>, Interrupt> {
+    if let Some(reads) = &order.renews {
+        return renew(order.account, reads, context).map(|()| None);
+    }
     let Account { balance, name } = context.state(&order.account)?;
     let mut balance_of = |key: Option<Key>| key.map(|key| context.state(&key).map(|it| it.balance)).transpose();
     if balance_of(order.needs)? == Some(0) {
@@ -211,4 +215,20 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 
 fn pairs(object: &Value) -> impl Iterator<Item = (&str, &str)> {
     object.as_object().into_iter().flatten().map(|(name, value)| (name.as_str(), text(value)))
+}
+
+fn renew(key: Key, reads: &str, context: &mut Context<'_, Account>) -> Result<(), Interrupt> {
+    let balance = context.state(&key)?.balance;
+    match reads {
+        "events" => _ = context.events(&key)?,
+        "guard" => context.guard(&key)?,
+        "version" => _ = context.version(&key)?,
+        _ => {}
+    }
+    context.schedule(
+        EventType::of("Echo"),
+        key,
+        &json!({ "balance": balance }),
+        Due::after(Duration::from_secs(86_400)),
+    )
 }

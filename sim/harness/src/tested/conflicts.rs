@@ -1,0 +1,79 @@
+//! The handlers that lose again and again: what they read has changed before they complete. They fail no campaign.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dacapo_core::{
+    Event, Position, ServiceName,
+    readable::readable,
+    wire::{Conflict, Deliver},
+};
+use dacapo_picture::words::count;
+use serde::{Deserialize, Serialize};
+
+/// So many conflicts of one event are warned of. The alert in `ops/alerts.yaml` has the same number.
+const IN_A_ROW: u32 = 8;
+
+/// By the handler, in words.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Losers(BTreeMap<String, Losses>);
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Losses {
+    most: u32,
+    runs: u64,
+    lowest_seed: Option<u64>,
+}
+
+/// The events of one run that were delivered and are not completed, each with the number of its conflicts.
+#[derive(Debug, Default)]
+pub(super) struct OpenEvents(BTreeMap<(Position, ServiceName), (Arc<Event>, u32)>);
+
+impl OpenEvents {
+    pub(super) fn delivered(&mut self, service: &ServiceName, Deliver { event, .. }: &Deliver) {
+        self.0.insert((event.position, service.clone()), (Arc::clone(event), 0));
+    }
+
+    pub(super) fn completed(&mut self, service: &ServiceName, position: Position) {
+        self.0.remove(&(position, service.clone()));
+    }
+
+    pub(super) fn lost(&mut self, service: &ServiceName, conflict: &Conflict, losers: &mut Losers) {
+        let Some((event, conflicts)) = self.0.get_mut(&(conflict.position, service.clone())) else { return };
+        *conflicts += 1;
+        if *conflicts >= IN_A_ROW {
+            let losses = losers.0.entry(format!("the handler of {service} for {}", event.event_type)).or_default();
+            (losses.most, losses.runs) = (losses.most.max(*conflicts), 1);
+        }
+    }
+}
+
+impl Losers {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn set_seed(&mut self, seed: u64) {
+        self.0.values_mut().for_each(|losses| losses.lowest_seed = Some(seed));
+    }
+
+    pub(super) fn add(&mut self, other: &Self) {
+        for (handler, more) in &other.0 {
+            let losses = self.0.entry(handler.clone()).or_default();
+            losses.most = losses.most.max(more.most);
+            losses.runs += more.runs;
+            losses.lowest_seed = losses.lowest_seed.into_iter().chain(more.lowest_seed).min();
+        }
+    }
+
+    pub(super) fn sentences(&self) -> impl Iterator<Item = String> {
+        self.0.iter().map(|(handler, Losses { most, runs, lowest_seed })| {
+            let seed = lowest_seed.map(|seed| format!(", first in seed {seed}")).unwrap_or_default();
+            format!(
+                "{} met up to {most} conflicts in a row, since a key that it demands kept changing ({}{seed}); give the \
+                 frequent events a key of their own",
+                readable(handler),
+                count(*runs, "run", "runs")
+            )
+        })
+    }
+}
