@@ -6,6 +6,11 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::names::{Key, ServiceName};
 
+/// The attribute of a call with a default key: how many earlier calls of its step agree with it in all that the key derives
+/// from. A call without it has a key of its own, or one that follows from its place in the whole step, as up to 0.3.0.
+#[doc(hidden)]
+pub const PLACE: &str = "dacapoplace";
+
 /// An HTTP request to another system.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]

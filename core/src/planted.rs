@@ -75,6 +75,7 @@ bugs! {
     TimerOutlivesCancel = "timer-outlives-cancel": "a timer fires although it was cancelled or replaced while it was read";
     TimerFiresEarly = "timer-fires-early": "the first timer that is not due fires with those that are";
     GuardCountsOneType = "guard-counts-one-type": "an expectation or guard that is limited to types counts only the first of them";
+    CallKeyByPlace = "call-key-by-place": "the idempotency key of a call follows from its place in the step";
 }
 
 impl std::fmt::Display for Bug {

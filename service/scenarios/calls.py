@@ -47,7 +47,7 @@ def a_call_and_its_answer_are_the_same_events_in_all_languages(world):
     same(world.events(1, type="Heard")[0]["data"], {"status": 201, "body": "sent"})
     [sent] = outside.requests
     same((sent.method, sent.path, sent.body.decode(), sent.headers["authorization"]), ("POST", "/v2/letters", request["body"], "Bearer sesame"))
-    same(sent.headers["idempotency-key"], digest(1, asked["id"]) + digest(2, asked["id"]))
+    same(sent.headers["idempotency-key"], wide("call", REQUESTED, asked["causation"], "k", "POST", "/letters", 0))
     assert "sesame" not in str(world.events())
 
 
@@ -250,8 +250,9 @@ def the_versions_of_a_public_event_share_their_fact_and_their_calls(world):
     world.publish(told("k", [event(it, "public") for it in types], id="cause"))
     first, second = (wide("fact", 2, "accounts", "orders.Placed", "cause", place) for place in range(2))
     same([it.get("attributes", {}).get("dacapofact") for it in world.events(4, key="public")], [first, first, second, None])
-    world.publish(*[told("k", calls=[{"path": "/"}] * 2, attributes={"dacapofact": first})] * 2)
-    same([it.headers["idempotency-key"] for it in outside.until(4)], [wide("call", REQUESTED, first, place) for place in range(2)] * 2)
+    world.publish(*(told(key, calls=[{"path": "/"}] * 2, attributes={"dacapofact": first}) for key in ("order-1", "orders.v2/1")))
+    keys = [wide("call", REQUESTED, first, "", "POST", "/", place) for place in range(2)]
+    same(sorted(it.headers["idempotency-key"] for it in outside.until(4)), sorted(keys * 2))
 
 
 @rule("imports")
@@ -263,3 +264,45 @@ def an_imported_call_is_not_made_again(world):
     world.replace_log(*world.exported())
     world.handled(world.events(1, type=REQUESTED)[0]["position"])
     same((len(seen), len(world.events(type="Answered"))), (1, 1))
+
+
+@rule()
+def the_key_of_a_call_depends_on_nothing_else_in_its_step(world):
+    """Write [its default key](#calls) into each call that has none. Other events and calls of the step, and its body, do not change it."""
+    _, outside = begin(world, lambda _: reply(200))
+    ann, bob = {"path": "/ann"}, {"path": "/bob"}
+    calls = [ann, bob | {"method": "PUT"}, bob | {"idempotency_key": "mine"}, bob | {"body": "1"}, bob | {"body": "2"}]
+    world.publish(told("k", [event("Made", "other")], calls, id="cause"))
+    world.events(5, type="Heard")
+    same([it.get("attributes", {}).get("dacapoplace") for it in world.events(type=REQUESTED)], ["0", "0", None, "0", "1"])
+    world.replace_log(told("k", calls=[bob, ann], id="cause"))
+
+    def key(path, method="POST", place=0):
+        return wide("call", REQUESTED, "cause", "k", method, path, place)
+
+    before = [key("/ann"), key("/bob", "PUT"), "mine", key("/bob"), key("/bob", place=1)]
+    same([it.headers["idempotency-key"] for it in outside.until(7)], [*before, key("/bob"), key("/ann")])
+
+
+@rule()
+def the_key_of_a_call_is_forgotten_with_its_path(world):
+    """If the log declares personal fields, write that key into the request, so that it is forgotten with the path."""
+    world.serve()
+    world.declare_names()
+    outside = world.server(lambda _: reply(200))
+    world.service(outside=outside.address)
+    world.publish(event("Signed", "k", {"name": "Annabel"}), told("k", calls=[{"path": "/Annabel"}], id="cause"))
+    world.events(1, type="Heard")
+    same(key := outside.requests[0].headers["idempotency-key"], wide("call", REQUESTED, "cause", "k", "POST", "/Annabel", 0))
+    world.forget("k")
+    assert key not in str(world.events())
+
+
+@rule()
+def calls_of_earlier_releases_keep_their_keys(world):
+    """Send the key that a call has in the log. If it has none, derive it from the id of its event."""
+    _, outside = begin(world, lambda _: reply(200))
+    call = {"to": "mail", "request": {"method": "POST", "path": "/"}, "deadline_ms": 600_000, "timeout_ms": 10_000}
+    asked = event(REQUESTED, "k", {"call": call, "answer": "Answered"})
+    world.publish(asked | {"id": "old"}, asked | {"attributes": {"dacapofact": "former"}})
+    same([it.headers["idempotency-key"] for it in outside.until(2)], [digest(1, "old") + digest(2, "old"), "former"])

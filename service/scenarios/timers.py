@@ -80,8 +80,8 @@ def a_tick_is_repeated_until_the_present_log_has_it(world):
 
 @rule()
 def a_restored_interval_has_the_same_ids(world):
-    """[Derive a tick's ids](#timers) from interval, type and key, and not from data or versions. So its calls keep their
-    `Idempotency-Key` over a restore."""
+    """[Derive a tick's ids](#timers) from interval, type and key, and not from data or versions. They and the keys of its calls
+    stay the same over a restore."""
     world.serve()
     world.declare_names()
     world.back_up()
@@ -90,7 +90,8 @@ def a_restored_interval_has_the_same_ids(world):
     world.events(1, type="Heard")
     world.replace_log(event("Noted", "stopped"))
     first, second = [it.headers["idempotency-key"] for it in outside.until(2)]
-    same(first, second)
+    [call] = world.events(1, type="CallRequested.accounts.mail")
+    same([first, second], [wide("call", call["type"], call["correlation"], "clock", "POST", "/swept", 0)] * 2)
     for it in world.events(3, type="Ticked,CallRequested.accounts.mail,RequestAnswered"):
         same(it["id"], "accounts-" + wide("tick", it["correlation"], it["type"], it["key"], 0))
 

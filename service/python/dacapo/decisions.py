@@ -8,7 +8,7 @@ import asyncio
 from dataclasses import replace
 from typing import Generic
 
-from . import exact, ids, schedule
+from . import call_keys, exact, ids, schedule
 from .data import plain
 from .definition import Decision
 from .errors import Declined, Inconsistent, Refused
@@ -114,7 +114,10 @@ class Decisions(Generic[S]):
                 step = await turn.step(run)
                 try:
                     if step._events:
-                        receipts = await self.commit(*step._demands(name))
+                        events, guards = step._demands(name)
+                        cause = Request(self.instance.source, "decision", id or name).correlation
+                        events = call_keys.assigned(cause, events, in_request=self.instance.has_personal_fields)
+                        receipts = await self.commit(events, guards)
                         # The first copy may have had more events.
                         if id and receipts[0].is_duplicate:
                             raise Anew()

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from datetime import timedelta
 from typing import Any, Generic, NamedTuple
 
-from . import calls, exact, ids, schedule
+from . import call_keys, calls, exact, ids, schedule
 from .calls import Outcome
 from .definition import Decision, Tick
 from .events import Event, NewEvent
@@ -97,6 +97,9 @@ class Fixture(Generic[S]):
         service = self._definition.name
         step = Step(service, known, self._definition.outsides, (lambda: known(cause.key, cause.position)) if cause else None)
         events, _ = (await step._take(decision))._demands(ids.step_name(service, cause.id if cause else f"decision-{len(self.events)}"))
+        # Tests compare whole events, so only the keys that the versions of a public event share are shown.
+        if cause and ids.FACT in cause.attributes:
+            events = call_keys.assigned(cause, events, in_request=False)
         return [self._append(event, service, cause, events[0].id) for event in (ids.with_facts(service, cause, events) if cause else events)]
 
     def _folded(self, key: str, until: int) -> Known[S]:

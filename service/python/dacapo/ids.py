@@ -46,23 +46,21 @@ def of_tick(service: str, correlation: str, events: list[NewEvent]) -> list[NewE
 
 
 def with_facts(service: str, handled: Event, events: list[NewEvent]) -> list[NewEvent]:
-    """Names the public events and the calls among what a handler has emitted."""
+    """Names the public events among what a handler has emitted."""
     places: dict[str, int] = {}
 
     def named(event: NewEvent) -> NewEvent:
         place, fact = places.get(event.type, 0), None
         places[event.type] = place + 1
-        if event.type.startswith(CALL_REQUESTED):
-            fact = digest("call", event.type, handled.attributes[FACT], place) if FACT in handled.attributes else None
-        elif len(stream := _without_version(event.type)) < len(event.type):
-            fact = digest("fact", 2, _without_version(service), stream, handled.id, place)
+        if len(stream := without_version(event.type)) < len(event.type) and not event.type.startswith(CALL_REQUESTED):
+            fact = digest("fact", 2, without_version(service), stream, handled.id, place)
         return replace(event, attributes={FACT: fact}) if fact else event
 
     return [named(event) for event in events]
 
 
 @functools.lru_cache(maxsize=1024)
-def _without_version(name: str) -> str:
+def without_version(name: str) -> str:
     return ".".join(part for part in re.split("[-._/]", name) if not re.fullmatch("v[0-9]+", part))
 
 

@@ -8,7 +8,7 @@ import socket
 from dataclasses import dataclass, field
 from typing import Generic
 
-from . import fold_report, ids, schedule
+from . import call_keys, fold_report, ids, schedule
 from .client import Client
 from .definition import Definition
 from .errors import BusError, Lost, Refused, Unreadable
@@ -53,6 +53,11 @@ class Instance(Client, Generic[S]):
     def era(self) -> tuple[int, int]:
         """It changes when the log is replaced, or a person forgotten."""
         return self.replacements, self._personal.forgetting
+
+    @property
+    def has_personal_fields(self) -> bool:
+        """Whether the log declares any."""
+        return bool(self._personal.declared)
 
     def trouble(self) -> str | None:
         """Why it does no work."""
@@ -230,6 +235,7 @@ class Instance(Client, Generic[S]):
 
     async def _complete(self, delivery: Delivery, step: Step[S], name: str) -> Frame:
         events, guards = step._demands(name)
+        events = call_keys.assigned(delivery.event, events, in_request=self.has_personal_fields)
         frames = [event.to_frame(None) for event in ids.with_facts(self.source, delivery.event, events)]
         self.link.send(delivery.frame("complete") | {"events": frames, **guards.to_frame()}, is_well_formed=step._has_valid_names())
         return await delivery.answers.get()

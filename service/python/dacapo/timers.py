@@ -7,7 +7,7 @@ import math
 import time
 from typing import Generic, Literal
 
-from . import ids
+from . import call_keys, ids
 from .decisions import Anew, Decisions, Request
 from .definition import Tick, Timer
 from .errors import BusError, Inconsistent, Refused, Unanswered, log
@@ -73,6 +73,7 @@ class Ticker(Generic[S]):
                 if not step._events and not step._read:
                     return
                 events, guards = step._demands(request.correlation)
+                events = call_keys.assigned(request.correlation, events, in_request=self._instance.has_personal_fields)
                 try:
                     await self._decisions.commit(ids.of_tick(service, request.correlation, [*events, request.answer(step)]), guards)
                 except (Inconsistent, Anew):

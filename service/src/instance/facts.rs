@@ -8,21 +8,43 @@ use std::collections::BTreeMap;
 use dacapo_core::{
     Event, EventType, NewEvent, ServiceName,
     bookkeeping::CALL_REQUESTED,
+    planted::{Bug, Planted},
     streams::{has_version, without_version},
 };
 
-use super::ids::{hex, wide};
+use super::{
+    Instance,
+    ids::{hex, wide},
+};
+use crate::{
+    outside::keys::{self, Cause, Slot},
+    service::Service,
+};
 
 /// The attribute. On a requested call it is the default `Idempotency-Key`.
 pub(crate) const FACT: &str = "dacapofact";
 
-/// Names the public events and the calls among what the handling of an event has emitted.
-pub(super) fn named(service: &ServiceName, handled: &Event, mut events: Vec<NewEvent>) -> Vec<NewEvent> {
+impl<S: Service> Instance<S> {
+    /// Names the public events and the calls among what a step has emitted.
+    pub(super) fn name_emitted(&self, cause: Cause<'_>, events: &mut [NewEvent]) {
+        if let Cause::Event(handled) = cause {
+            name_facts(&self.name, handled, events, self.config.planted);
+        }
+        if !self.config.planted.is(Bug::CallKeyByPlace) {
+            let slot = if self.personal.book.is_empty() { Slot::Attribute } else { Slot::Request };
+            keys::assign(cause, slot, events);
+        }
+    }
+}
+
+/// Names the public events among what the handling of an event has emitted.
+fn name_facts(service: &ServiceName, handled: &Event, events: &mut [NewEvent], planted: Planted) {
     let mut places: BTreeMap<EventType, usize> = BTreeMap::new();
-    for NewEvent { event_type, attributes, .. } in &mut events {
+    for NewEvent { event_type, attributes, .. } in events {
         let mut place = || *places.entry(event_type.clone()).and_modify(|place| *place += 1).or_default();
         let fact = if event_type.as_str().starts_with(CALL_REQUESTED) {
-            handled.attributes.get(FACT).map(|fact| wide(&("call", &*event_type, fact, place())))
+            let inherited = handled.attributes.get(FACT).filter(|_| planted.is(Bug::CallKeyByPlace));
+            inherited.map(|fact| wide(&("call", &*event_type, fact, place())))
         } else {
             has_version(event_type.as_str()).then(|| {
                 let stream = [service.as_str(), event_type.as_str()].map(without_version);
@@ -33,5 +55,4 @@ pub(super) fn named(service: &ServiceName, handled: &Event, mut events: Vec<NewE
             *attributes = more;
         }
     }
-    events
 }

@@ -14,7 +14,10 @@ use super::{
     Instance, Waiter, context::HandlerRun, decision::Batch, deliveries::Delivery, ids, queues::Handler,
     session::Session, states::Moment,
 };
-use crate::service::{HandlerFault, Interrupt, Service};
+use crate::{
+    outside::keys,
+    service::{HandlerFault, Interrupt, Service},
+};
 
 /// Completions under way, as a multiple of the credit, beyond which handlers wait: the bus takes a completion's credit
 /// back when it gathers it, and answers only when it is durable.
@@ -155,8 +158,8 @@ impl<S: Service> Instance<S> {
             Ok(()) => {
                 let ids = (0..).map(|ordinal| ids::produced(&self.name, &event.id, ordinal));
                 match self.batch_of(&ran, ids) {
-                    Ok(Batch { events, guards }) => {
-                        let events = super::facts::named(&self.name, event, events);
+                    Ok(Batch { mut events, guards }) => {
+                        self.name_emitted(keys::Cause::Event(event), &mut events);
                         let handler = Handler::Event(event.event_type.clone());
                         self.queues.write(waiter, &handler, &events, self.now.monotonic);
                         self.complete(Complete { position, token, events, guards });

@@ -13,13 +13,13 @@ use super::context::Emitted;
 use crate::service::{Request, Response};
 
 /// Two independent digests.
-pub(super) type Wide = (u64, u64);
+pub(crate) type Wide = (u64, u64);
 
-pub(super) fn wide<T: Hash + ?Sized>(value: &T) -> Wide {
+pub(crate) fn wide<T: Hash + ?Sized>(value: &T) -> Wide {
     (digest_of(0x0DAC_A901, value), digest_of(0x0DAC_A902, value))
 }
 
-pub(super) fn hex((a, b): Wide) -> String {
+pub(crate) fn hex((a, b): Wide) -> String {
     let digits = |half: u64| (0..16).rev().map(move |place| b"0123456789abcdef"[(half >> (4 * place)) as usize & 15]);
     String::from_utf8(digits(a).chain(digits(b)).collect()).expect("digits are ASCII")
 }
@@ -97,7 +97,7 @@ impl RequestIdentity {
     }
 
     /// The ids of a tick's batch. They depend neither on data nor on what else is due, so after a restore each event has its
-    /// former id, and each call its former idempotency key.
+    /// former id.
     pub(super) fn batch_of_tick(&self, service: &ServiceName, emitted: &[Emitted]) -> Vec<EventId> {
         let (mut places, mut ids) = (BTreeMap::new(), Vec::new());
         for Emitted { event_type, key, .. } in emitted {

@@ -38,7 +38,10 @@ use super::{
     queues::{Handler, Ticket},
     states::Moment,
 };
-use crate::service::{Inconsistent, Interrupt, Method, Request, Response, Service};
+use crate::{
+    outside::keys,
+    service::{Inconsistent, Interrupt, Method, Request, Response, Service},
+};
 
 /// Look-ups asked of the bus at once; further ones wait their turn here. With the reads of states they stay below what
 /// a bus lets one connection ask by default.
@@ -454,6 +457,7 @@ impl<S: Service> Instance<S> {
             Ok(batch) => batch,
             Err(sentence) => return self.answer_refusal(id, &sentence),
         };
+        self.name_emitted(keys::Cause::Request(&identity.correlation), &mut batch.events);
         for event in &mut batch.events {
             event.correlation.get_or_insert_with(|| identity.correlation.clone());
         }

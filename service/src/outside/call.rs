@@ -108,7 +108,8 @@ impl Call {
         self.body("application/x-www-form-urlencoded", fields.into_iter().map(field).collect::<Vec<_>>().join("&"))
     }
 
-    /// The `Idempotency-Key`. By default each call has its own. Give the same to calls that ask for the same effect.
+    /// The `Idempotency-Key`. By default it derives from the step's cause, and the call's outside, key, method and path.
+    /// Give the same to calls that ask for the same effect, and different ones to calls that differ only in their bodies.
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
         self.request.idempotency_key = key.into();
         self

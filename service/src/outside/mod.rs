@@ -28,6 +28,7 @@ mod courier;
 mod flow;
 #[cfg(feature = "net")]
 mod http;
+pub(crate) mod keys;
 mod open;
 #[cfg(test)]
 mod tests;

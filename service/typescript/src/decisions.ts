@@ -7,6 +7,7 @@
 
 import { setMaxListeners } from "node:events";
 
+import { withCallKeys } from "./call-keys.js";
 import type { Decision } from "./definition.js";
 import { Declined, Inconsistent, Refused } from "./errors.js";
 import { type Event, type NewEvent, type Receipt, newId } from "./events.js";
@@ -117,7 +118,9 @@ export class Decisions<State> {
         if (asked.id && declined) return await this.keep(step, declined, asked.id, asked);
         // It may have found nothing to do because another copy has done it.
         if (step.events.length === 0) return (await this.lookUp(asked)) ? undefined : (declined ?? []);
-        const receipts = await this.commit(step.demands(asked.name), asked.signal);
+        const { events, guards } = step.demands(asked.name);
+        const cause = new Request(this.instance.source, "decision", asked.id ?? asked.name).correlation;
+        const receipts = await this.commit({ events: withCallKeys(cause, events, this.instance.hasPersonalFields), guards }, asked.signal);
         // The first copy may have had more events.
         return asked.id && receipts[0]?.isDuplicate ? undefined : receipts;
       } catch (error) {

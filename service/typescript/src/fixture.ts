@@ -2,12 +2,13 @@
 
 import { createHash } from "node:crypto";
 
+import { withCallKeys } from "./call-keys.js";
 import { CLIENT } from "./bus.js";
 import { type Requested, answered } from "./calls.js";
 import type { Decision, Definition } from "./definition.js";
 import { type AnyEvents, type Event, NAME_RULE, type NewEvent, type NewEventOf, isName, withNumbers } from "./events.js";
 import { type Numbers, parse, stringify } from "./exact.js";
-import { CALL_REQUESTED, stepName, withFacts } from "./ids.js";
+import { CALL_REQUESTED, FACT, stepName, withFacts } from "./ids.js";
 import { CANCELLED, SET, type SetTimer, checkedDelay } from "./schedule.js";
 import type { Service } from "./service.js";
 import { type Known, OpenStep, type SchedulingStep } from "./step.js";
@@ -103,7 +104,9 @@ export class Fixture<State, Events = AnyEvents> {
     const [{ name }, known] = [this.definition, (key: string, until?: number) => Promise.resolve(this.folded(key, until))];
     const step = new OpenStep(this.definition, new AbortController().signal, known, cause && (() => known(cause.key, cause.position)));
     const { events } = (await step.take(decision)).demands(stepName(name, cause?.id ?? `decision-${this.events.length}`));
-    return (cause ? withFacts(name, cause, events) : events).map((event) => this.append({ ...event, correlation: events[0]?.id }, name, cause));
+    // Tests compare whole events, so only the keys that the versions of a public event share are shown.
+    const keyed = cause?.attributes?.[FACT] ? withCallKeys(cause, events, false) : events;
+    return (cause ? withFacts(name, cause, keyed) : keyed).map((event) => this.append({ ...event, correlation: events[0]?.id }, name, cause));
   }
 
   private folded(key: string, until?: number): Known<State> {

@@ -40,20 +40,19 @@ export function ofTick(service: string, correlation: string, events: NewEvent[])
   });
 }
 
-/** Names the public events and the calls among what a handler has emitted. */
+/** Names the public events among what a handler has emitted. */
 export function withFacts(service: string, handled: Event, events: NewEvent[]): NewEvent[] {
-  const [places, inherited] = [new Map<string, number>(), handled.attributes?.[FACT]];
+  const places = new Map<string, number>();
   return events.map((event) => {
     const [place, stream] = [places.get(event.type) ?? 0, withoutVersion(event.type)];
     places.set(event.type, place + 1);
-    const fact = event.type.startsWith(CALL_REQUESTED)
-      ? inherited !== undefined && digest(["call", event.type, inherited, place])
-      : stream.length < event.type.length && digest(["fact", 2, withoutVersion(service), stream, handled.id, place]);
+    const isPublic = stream.length < event.type.length && !event.type.startsWith(CALL_REQUESTED);
+    const fact = isPublic && digest(["fact", 2, withoutVersion(service), stream, handled.id, place]);
     return fact ? { ...event, attributes: { [FACT]: fact } } : event;
   });
 }
 
-function withoutVersion(name: string): string {
+export function withoutVersion(name: string): string {
   return name.split(/[-._/]/).filter((part) => !/^v\d+$/.test(part)).join(".");
 }
 

@@ -5,6 +5,7 @@ import { randomBytes, randomInt } from "node:crypto";
 import { hostname } from "node:os";
 import { isDeepStrictEqual } from "node:util";
 
+import { withCallKeys } from "./call-keys.js";
 import { Client } from "./client.js";
 import type { Definition } from "./definition.js";
 import { Lost, Refused, Unanswered } from "./errors.js";
@@ -62,6 +63,11 @@ export class Instance<State> extends Client {
   /** It changes when the log is replaced, or a person forgotten. */
   get era(): string {
     return `${this.replacements} ${this.personal.forgetting.position}`;
+  }
+
+  /** Whether the log declares any. */
+  get hasPersonalFields(): boolean {
+    return this.personal.declared.length > 0;
   }
 
   /** Why it does no work. */
@@ -243,7 +249,8 @@ export class Instance<State> extends Client {
   private complete(delivery: Delivery, step: OpenStep<State>, name: string): Promise<Ending | undefined> {
     const { events, guards } = step.demands(name);
     delivery.dropped.signal.throwIfAborted();
-    this.link.send({ ...delivery.frame("complete"), events: withFacts(this.source, delivery.event, events), guards: guards.heads, only: guards.only });
+    const named = withCallKeys(delivery.event, withFacts(this.source, delivery.event, events), this.hasPersonalFields);
+    this.link.send({ ...delivery.frame("complete"), events: named, guards: guards.heads, only: guards.only });
     return delivery.answers.take();
   }
 }

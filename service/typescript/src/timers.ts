@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { withCallKeys } from "./call-keys.js";
 import { type Decisions, Outdated, Request } from "./decisions.js";
 import type { Timer } from "./definition.js";
 import { Inconsistent, Refused } from "./errors.js";
@@ -76,8 +77,9 @@ export class Ticker<State> {
         const step = await turn.step(run);
         if (step.events.length === 0 && step.read.size === 0) return;
         const { events, guards } = step.demands(request.correlation);
+        const keyed = withCallKeys(request.correlation, events, instance.hasPersonalFields);
         try {
-          await decisions.commit({ events: ofTick(instance.source, request.correlation, [...events, request.answer(step)]), guards }, signal);
+          await decisions.commit({ events: ofTick(instance.source, request.correlation, [...keyed, request.answer(step)]), guards }, signal);
         } catch (error) {
           // Another instance may have been quicker, and have decided otherwise under the same ids.
           if (error instanceof Refused && TAKEN.includes(error.reason) && (await isAnswered())) return;

@@ -23,6 +23,7 @@ use crate::{
     driver::routing::resolve,
     instance::{Instance, context::HandlerRun, queries::Queries, states::States},
     intern::intern,
+    outside::keys,
     service::{Interrupt, Request, Response, Service},
     timer::Tick,
 };
@@ -128,6 +129,9 @@ impl<S: Service> Replay<'_, S> {
 
     /// The data of an event in today's form, or as it is stored if it has none. A timer holds the data of another event.
     fn in_todays_form(&mut self, event: &Event) -> Data {
+        if let Some(call) = keys::without_default(event) {
+            return call;
+        }
         let Some(mut set) = SetTimer::read(&event.event_type, &event.data) else {
             return self.instance.formed(event).map_or_else(|_| event.data.clone(), |formed| formed.data.clone());
         };

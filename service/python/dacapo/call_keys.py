@@ -1,0 +1,52 @@
+"""The default `Idempotency-Key` of a call. It names the call, whatever else its step emits. docs/PROTOCOL.md has the formula.
+
+It is written into an attribute, so the data stays as the handler gave it. But it would confirm a guess at a personal value in the
+path. So in a log with personal fields it is written into the request, and is forgotten with that.
+"""
+
+from collections import Counter
+from dataclasses import replace
+
+from .events import Event, NewEvent
+from .ids import CALL_REQUESTED, FACT, digest, without_version
+
+# The attribute that counts the earlier calls of the step that agree with this one.
+PLACE = "dacapoplace"
+
+
+def assigned(cause: Event | str, events: list[NewEvent], *, in_request: bool) -> list[NewEvent]:
+    """A step's events, with a key for each call that needs one. `cause` is the handled event, or the correlation of a request."""
+    if not any(map(_needs_key, events)):
+        return events
+    places = Counter[tuple[str, ...]]()
+
+    def with_key(event: NewEvent) -> NewEvent:
+        call = event.data["call"]
+        name = ("call", event.type, *_cause_and_subject(cause, event.key), call["request"]["method"], call["request"]["path"])
+        key, attributes = digest(*name, places[name]), {PLACE: str(places[name])}
+        places[name] += 1
+        if not in_request:
+            return replace(event, attributes=attributes | {FACT: key})
+        request = call["request"] | {"idempotency_key": key}
+        return replace(event, attributes=attributes, data=event.data | {"call": call | {"request": request}})
+
+    return [with_key(event) if _needs_key(event) else event for event in events]
+
+
+def _needs_key(event: NewEvent) -> bool:
+    """Whether it is a call without a key of its own."""
+    if event.type.startswith(CALL_REQUESTED):
+        match event.data:
+            case {"call": {"request": {"method": str(), "path": str(), **rest}}}:
+                return not rest.get("idempotency_key")
+    return False
+
+
+def _cause_and_subject(cause: Event | str, key: str) -> tuple[str, str]:
+    if isinstance(cause, str):
+        return cause, key
+    if FACT not in cause.attributes:
+        return cause.id, key
+    # The versions of a public event stand on different keys, and must share the keys of their calls.
+    subject = without_version(key)
+    return cause.attributes[FACT], "" if subject == without_version(cause.key) else subject

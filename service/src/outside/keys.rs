@@ -1,0 +1,100 @@
+//! The default `Idempotency-Key` of a call. It names the call, whatever else its step emits.
+//!
+//! * It derives from service and outside, the [`Cause`], and the call's key, method and path. The body does not count, since
+//!   it may differ when the step runs again after a restore.
+//! * The place counts only among the calls that agree in all of those, and have no keys of their own.
+//! * The versions of a public event stand on different keys, and must share the keys of their calls. So there, the call's key
+//!   counts without its version, and not at all if it is the handled event's.
+//! * It is written into an attribute, so the data stays as the handler gave it. But it would confirm a guess at a personal
+//!   value in the path. So in a log with personal fields it is written into the request, and is forgotten with that.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::{
+    Attributes, CorrelationId, Data, Event, Key, NewEvent,
+    bookkeeping::CALL_REQUESTED,
+    call::{CallRequest, PLACE},
+    streams::without_version,
+};
+
+use super::call::Requested;
+use crate::instance::{
+    facts::FACT,
+    ids::{hex, wide},
+};
+
+/// What a step has run for.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Cause<'a> {
+    Event(&'a Event),
+    /// A request or a tick.
+    Request(&'a CorrelationId),
+}
+
+/// Where in a call's event its default key is written.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Slot {
+    Attribute,
+    Request,
+}
+
+impl<'a> Cause<'a> {
+    fn name(self) -> &'a str {
+        match self {
+            Self::Event(event) => event.attributes.get(FACT).unwrap_or(event.id.as_str()),
+            Self::Request(correlation) => correlation.as_str(),
+        }
+    }
+
+    /// What counts of a call's key.
+    fn subject(self, key: &Key) -> String {
+        match self {
+            Self::Event(public) if public.attributes.get(FACT).is_some() => {
+                let subject = without_version(key.as_str());
+                if subject == without_version(public.key.as_str()) { String::new() } else { subject }
+            }
+            _ => key.to_string(),
+        }
+    }
+}
+
+/// Gives a key to each call of a step that has none of its own.
+pub(crate) fn assign(cause: Cause<'_>, slot: Slot, events: &mut [NewEvent]) {
+    let mut places = BTreeMap::new();
+    for event in events {
+        let Some(requested) = requested_by(event) else { continue };
+        let CallRequest { method, path, idempotency_key, .. } = &requested.call.request;
+        if !idempotency_key.is_empty() {
+            continue;
+        }
+        let name = ("call", &event.event_type, cause.name(), cause.subject(&event.key), method, path);
+        let place: &mut usize = places.entry(wide(&name)).or_default();
+        let key = hex(wide(&(name, *place)));
+        write(event, requested, key, *place, slot);
+        *place += 1;
+    }
+}
+
+/// The data of a call as its handler gave it. None if the event has no default key.
+pub(crate) fn without_default(event: &Event) -> Option<Data> {
+    event.attributes.get(PLACE)?;
+    let mut requested: Requested = event.data.to().ok()?;
+    requested.call.request.idempotency_key.clear();
+    Some(Data::of(&requested))
+}
+
+fn requested_by(event: &NewEvent) -> Option<Requested> {
+    if event.event_type.as_str().starts_with(CALL_REQUESTED) { event.data.to().ok() } else { None }
+}
+
+fn write(event: &mut NewEvent, mut requested: Requested, key: String, place: usize, slot: Slot) {
+    let mut attributes = BTreeMap::from([(PLACE.to_owned(), place.to_string())]);
+    match slot {
+        Slot::Attribute => _ = attributes.insert(FACT.to_owned(), key),
+        Slot::Request => {
+            requested.call.request.idempotency_key = key;
+            event.data = Data::of(&requested);
+        }
+    }
+    event.attributes = Attributes::of(attributes).expect("the names are valid, and the values are a few digits");
+}
