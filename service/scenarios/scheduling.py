@@ -47,3 +47,14 @@ def a_timer_that_cannot_be_set_fails_its_handler(world):
     relay.change = unknown_to_the_bus
     reason = relay.until("nack", position=world.publish(with_timers("k", echo(1, after=1))))["reason"]
     assert "newer than 0.2.0" in reason, reason
+
+
+@rule()
+def what_is_scheduled_for_the_past_is_due_at_once(world):
+    """A time in the past is no error. Write a delay below zero, or a time before 1970, as 0."""
+    world.serve()
+    world.service()
+    times = [{"after": -0.0001}, {"after": -DAY}, {"at": PAST}, {"at": -PAST}]
+    world.publish(with_timers("k", *(echo(n, name=f"late-{n}", **when) for n, when in enumerate(times))))
+    same(sorted(it["data"] for it in world.events(4, type="Echoed")), [0, 1, 2, 3])
+    same([it["data"].get("after_ms", it["data"].get("at")) for it in world.events(type="$TimerSet")], [0, 0, PAST, 0])

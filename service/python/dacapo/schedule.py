@@ -17,7 +17,7 @@ def setting(type: str, key: str, data: Any, name: str, after: float | timedelta 
     """Raises `ValueError` if a bus would refuse it."""
     _check_names(type=type, key=key, name=name)
     if after is not None and at is None:
-        return {"name": name, "type": type, "after_ms": (microseconds(after) + 999) // 1000, "data": data}
+        return {"name": name, "type": type, "after_ms": _delay_ms(after), "data": data}
     if at is not None and after is None:
         return {"name": name, "type": type, "at": _time(at), "data": data}
     raise ValueError(f"the timer {name} needs one time; give either `after` or `at`")
@@ -52,12 +52,18 @@ def _check_names(**names: str) -> None:
             raise ValueError(f"{name!r} cannot be the {what} of a timer, since `$` is reserved for the bus; choose another")
 
 
+def _delay_ms(after: float | timedelta) -> int:
+    """A late handler may compute a delay below zero."""
+    seconds = after.total_seconds() if isinstance(after, timedelta) else float(after)
+    return 0 if seconds < 0 else (microseconds(seconds) + 999) // 1000
+
+
 def _time(at: datetime | int) -> int:
     if isinstance(at, datetime):
         if at.utcoffset() is None:
             raise ValueError("the time of a timer has no time zone; give it one, such as `datetime.UTC`")
         at = (at - datetime.fromtimestamp(0, UTC)) // timedelta(microseconds=1)
     # A float is most likely from `time.time()`, and would be due in 1970.
-    if not isinstance(at, int | Decimal) or not 0 <= at <= TIME_MAX:
+    if not isinstance(at, int | Decimal) or at > TIME_MAX:
         raise ValueError(f"{at!r} is no time of a timer; give a `datetime`, or whole microseconds since 1970, before the year 10000")
-    return int(at)
+    return int(max(at, 0))

@@ -274,7 +274,7 @@ class Timers(unittest.IsolatedAsyncioTestCase):
     async def test_a_timer_without_a_proper_time_fails_its_step_and_one_in_a_circle_its_test(self):
         fixture = Fixture(service := Service("shop", int))
         service.on("Due")(lambda event, step: step.schedule("Due", event.key, at=event.time))
-        for due in ({}, {"after": 1, "at": 1}, {"after": -1}, {"after": float("nan")}, {"at": time.time()}, {"at": datetime.now()}):
+        for due in ({}, {"after": 1, "at": 1}, {"after": float("nan")}, {"at": time.time()}, {"at": datetime.now()}):
             with self.assertRaisesRegex(ValueError, "; give "):
                 await fixture.decide(lambda step: step.schedule("Due", "ann", **due))
         await fixture.handle(NewEvent("Due", "ann"))

@@ -23,9 +23,10 @@ export interface SetTimer {
 export function setting(type: string, key: string, data: unknown, { name = type, afterMs, at }: Partial<Due> = {}): SetTimer {
   checkNames({ type, key, name });
   if ((afterMs === undefined) === (at === undefined)) throw new TypeError(`the timer ${name} needs one time; give either \`afterMs\` or \`at\``);
-  if (afterMs !== undefined) return { name, type, after_ms: Math.ceil(checkedDelay(afterMs)), data: data ?? null };
-  if (!(at instanceof Date && isInRange(at.getTime()))) throw new RangeError(`${String(at)} is no time of a timer; give a \`Date\` from 1970 to 9999`);
-  return { name, type, at: BigInt(at.getTime()) * 1000n, data: data ?? null };
+  // A late handler may compute a delay below zero.
+  if (afterMs !== undefined) return { name, type, after_ms: afterMs < 0 ? 0 : Math.ceil(checkedDelay(afterMs)), data: data ?? null };
+  if (!(at instanceof Date && at.getTime() <= TIME_MAX_MS)) throw new RangeError(`${String(at)} is no time of a timer; give a \`Date\` before the year 10000`);
+  return { name, type, at: BigInt(Math.max(at.getTime(), 0)) * 1000n, data: data ?? null };
 }
 
 export function cancelling(key: string, name: string): { name: string } {

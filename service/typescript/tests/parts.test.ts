@@ -109,7 +109,7 @@ await test("a fixture fires timers at their times, unless they are replaced or c
 
 await test("a timer without a proper time fails its step, and one in a circle its test", async () => {
   const fixture = new Fixture(new Service("shop", () => 0).on("Due", ({ key }, step) => step.schedule("Due", key, null, { afterMs: 0 })));
-  for (const due of [undefined, { after: 1 }, { afterMs: 1, at: new Date() }, { afterMs: -1 }, { afterMs: NaN }, { at: Date.now() }, { at: new Date(NaN) }]) {
+  for (const due of [undefined, { after: 1 }, { afterMs: 1, at: new Date() }, { afterMs: NaN }, { at: Date.now() }, { at: new Date(NaN) }]) {
     await assert.rejects(fixture.decide((step) => step.schedule("Due", "ann", null, due as Due)), /; give /);
   }
   await fixture.handle({ type: "Due", key: "ann" });

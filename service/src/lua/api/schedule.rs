@@ -44,7 +44,10 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
 
 fn read(options: Value) -> Result<Due, String> {
     let Options { name, after, at } = serde_json::from_value(options).map_err(|error| error.to_string())?;
-    let time = |seconds| Duration::try_from_secs_f64(seconds).map_err(|_| format!("{seconds} is no number of seconds"));
+    // A late handler may compute a delay below zero.
+    let time = |seconds: f64| {
+        Duration::try_from_secs_f64(seconds.max(0.0)).map_err(|_| format!("{seconds} is no number of seconds"))
+    };
     let due = match (after, at) {
         (Some(seconds), None) => Due::after(time(seconds)?),
         (None, Some(seconds)) => {

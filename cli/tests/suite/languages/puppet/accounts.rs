@@ -174,9 +174,12 @@ fn set_or_cancel(timer: &Value, key: Key, context: &mut Context<'_, Account>) ->
     if let Some(name) = timer["cancel"].as_str() {
         return context.cancel(key, name);
     }
+    // Neither type has values below zero.
     let mut due = match timer["after"].as_f64() {
-        Some(seconds) => Due::after(Duration::try_from_secs_f64(seconds).map_err(|error| Interrupt::failed(&error))?),
-        None => Due::at(WallTime(u64::deserialize(&timer["at"])?)),
+        Some(seconds) => {
+            Due::after(Duration::try_from_secs_f64(seconds.max(0.0)).map_err(|error| Interrupt::failed(&error))?)
+        }
+        None => Due::at(WallTime(i64::deserialize(&timer["at"])?.try_into().unwrap_or(0))),
     };
     if let Some(name) = timer["name"].as_str() {
         due = due.named(name);
