@@ -22,4 +22,7 @@ if "ca" in settings:
 if "outside" in settings:
     Path("headers").write_text("Authorization: Bearer sesame\n")
     flags += ["--outside", f"mail={settings['outside']}", "--outside-headers", "mail=headers"]
+for name, flag in {"rate": "--outside-rate", "at_once": "--outside-at-once"}.items():
+    if name in settings:
+        flags += [flag, f"mail={settings[name]}"]
 os.execve(os.environ["DACAPO"], ["dacapo", "service", "puppet.lua", *flags], os.environ | {"RUST_LOG": "info"})

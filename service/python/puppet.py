@@ -261,7 +261,8 @@ async def main() -> None:
 
 
 if "outside" in SETTINGS:
-    accounts.outside("mail", SETTINGS["outside"], headers={"Authorization": "Bearer sesame"})
+    pace = {name: SETTINGS.get(name) for name in ("rate", "at_once")}
+    accounts.outside("mail", SETTINGS["outside"], headers={"Authorization": "Bearer sesame"}, **pace)
 if "personal" in SETTINGS:
     accounts.personal("Signed", ["name"], about="user")
 if "timer" in SETTINGS:

@@ -306,3 +306,46 @@ def calls_of_earlier_releases_keep_their_keys(world):
     asked = event(REQUESTED, "k", {"call": call, "answer": "Answered"})
     world.publish(asked | {"id": "old"}, asked | {"attributes": {"dacapofact": "former"}})
     same([it.headers["idempotency-key"] for it in outside.until(2)], [digest(1, "old") + digest(2, "old"), "former"])
+
+
+@rule()
+def a_call_carries_the_trace_of_its_event(world):
+    """Send the `traceparent` of a call's event if it is valid, and the call has no header of that name. With it goes a `tracestate` of
+    up to 512 ASCII characters, and no `baggage`."""
+    _, outside = begin(world, lambda _: reply(200))
+    parent = f"00-{'1f' * 16}-{'2e' * 8}-01"
+    trace = {"traceparent": parent, "tracestate": "shop=1", "baggage": "user=ann"}
+    world.publish(told("k", calls=[{"path": "/"}, {"path": "/", "headers": {"Traceparent": "mine"}}], attributes=trace))
+    for flaw in ({"tracestate": "x" * 513}, {"tracestate": "shop=田"}, {"traceparent": f"{parent}-more"}, {"traceparent": "nonsense"}):
+        world.publish(told("k", calls=[{"path": "/"}], attributes=trace | flaw))
+    sent = [[it.headers[name] for name in trace if name in it.headers] for it in outside.until(6)]
+    same(sent, [[parent, "shop=1"], ["mine"], [parent], [parent], [], []])
+
+
+@rule()
+def attempts_keep_to_the_rate_of_their_outside(world):
+    """If an outside has a rate, space all attempts evenly, also the repeated ones."""
+    world.serve()
+    outside = world.server(lambda request: reply(200 if request.earlier else 503))
+    world.service(outside=outside.address, rate=10)
+    began = time.time()
+    same([it["status"] for it in outcomes(world, [f"/{n}" for n in range(8)]).values()], [200] * 8)
+    times = sorted(it.time - began for it in outside.requests)
+    assert all(after >= 0.099 * n for n, after in enumerate(times)), times
+
+
+@rule()
+def a_call_waits_while_its_outside_has_enough_at_once(world):
+    """Keep to an outside's number of calls at once, also if it is above your credit. A call that waits for its turn may expire, but
+    has not failed."""
+    answered = barrier(world)
+    world.serve()
+    outside = world.server(lambda _: answered.wait() and reply(200))
+    service = world.service(outside=outside.address, at_once=2)
+    world.publish(*(told(f"k-{n}", calls=[{"path": "/", "timeout": PATIENCE, "deadline": 0.1}]) for n in range(5)))
+    outside.until(2)
+    same((outcomes(world, ["/late"], expiry=0.5)["/late"]["error"][:7], len(outside.requests)), ("expired", 2))
+    answered.set()
+    same([it["data"].get("status") for it in world.events(6, type="Answered")], [None] + [200] * 5)
+    same((service.relay.all("nack"), len(outside.requests)), ([], 5))
+    same(world.service("two", outside=outside.address, at_once=100).relay.until("hello", service="accounts.mail")["credit"], 100)

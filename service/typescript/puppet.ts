@@ -18,6 +18,8 @@ interface Settings extends Partial<Record<"describe" | "rebuild" | "numbers" | "
   timeout?: number;
   handling_max?: number;
   outside?: string;
+  rate?: number;
+  at_once?: number;
   timer?: number;
 }
 
@@ -167,7 +169,7 @@ accounts
   })
   .on("Answered", ({ key, data: { status, body } }, step) => step.emit("Heard", key, { status, body }));
 
-if (settings.outside) accounts.outside("mail", settings.outside, { headers: { Authorization: "Bearer sesame" } });
+if (settings.outside) accounts.outside("mail", settings.outside, { headers: { Authorization: "Bearer sesame" }, rate: settings.rate, atOnce: settings.at_once });
 if (settings.personal) accounts.personal("Signed", ["name"], { about: "user" });
 if (settings.timer) {
   accounts.every(settings.timer * 1000, "sweep", async ({ time }, step) => {

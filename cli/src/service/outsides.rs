@@ -1,6 +1,6 @@
 //! Where the systems are that a script calls.
 
-use std::{collections::BTreeMap, fs};
+use std::{collections::BTreeMap, fs, str::FromStr};
 
 use clap::Args;
 use dacapo_core::text_file;
@@ -20,6 +20,12 @@ pub(crate) struct OutsideArguments {
     /// Trust only the certificates in this PEM file for that system
     #[arg(long = "outside-ca", value_name = "NAME=FILE", value_parser = named)]
     certificates: Vec<(String, String)>,
+    /// Begin at most so many attempts a second at that system, from this instance
+    #[arg(long = "outside-rate", value_name = "NAME=N", value_parser = named_number::<f64>)]
+    rates: Vec<(String, f64)>,
+    /// Have at most so many attempts under way at that system, from this instance
+    #[arg(long = "outside-at-once", value_name = "NAME=N", value_parser = named_number::<u32>)]
+    at_once: Vec<(String, u32)>,
 }
 
 impl OutsideArguments {
@@ -34,6 +40,14 @@ impl OutsideArguments {
         for (name, file) in &self.certificates {
             let address = all.remove(name.as_str()).ok_or_else(|| unknown(name))?;
             all.insert(name, address.tls_ca(file));
+        }
+        for (name, rate) in &self.rates {
+            let address = all.remove(name.as_str()).ok_or_else(|| unknown(name))?;
+            all.insert(name, address.rate(*rate));
+        }
+        for (name, attempts) in &self.at_once {
+            let address = all.remove(name.as_str()).ok_or_else(|| unknown(name))?;
+            all.insert(name, address.at_once(*attempts));
         }
         Ok(all)
     }
@@ -52,6 +66,11 @@ fn unknown(name: &str) -> anyhow::Error {
 fn named(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("write the name of the outside first, such as payments=…")?;
     Ok((name.trim().to_owned(), value.trim().to_owned()))
+}
+
+fn named_number<N: FromStr>(text: &str) -> Result<(String, N), &'static str> {
+    let (name, number) = named(text)?;
+    Ok((name, number.parse().map_err(|_| "write a number after the name, such as payments=25")?))
 }
 
 /// The error shows no line, which may hold a secret.

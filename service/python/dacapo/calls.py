@@ -18,6 +18,9 @@ WAIT_MS_MAX = 30 * 24 * 3_600_000
 _RESERVED_HEADERS = {"host", "content-length", "transfer-encoding", "connection", "idempotency-key"}
 _TOKEN = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]+")
 _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
+_TRACEPARENT = re.compile(r"(?!ff|00.{54})[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}(-.*)?")
+# What W3C Trace Context asks to be passed on. An outside may refuse a call with a much longer header.
+_TRACE_BYTES_MAX = 512
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +59,15 @@ def answered(requested: Frame, outcome: Outcome) -> Frame:
     """The data of the answer to a call."""
     data = plain(outcome) | {"base64": outcome.base64 or None, "about": requested["call"].get("about")}
     return {name: value for name, value in data.items() if value is not None}
+
+
+def with_trace(headers: Mapping[str, str], attributes: Mapping[str, str]) -> Mapping[str, str]:
+    """Adds the trace of a call's event, unless the call names its own. `baggage` may hold anything, so no other system gets it."""
+    given = {name: attributes[name] for name in ("traceparent", "tracestate") if name in attributes}
+    trace = {name: text for name, text in given.items() if text.isascii() and len(text) <= _TRACE_BYTES_MAX}
+    if "traceparent" in headers or not _TRACEPARENT.fullmatch(trace.get("traceparent", "")):
+        return headers
+    return {**trace, **headers}
 
 
 def target(path: str, segments: Iterable[str], query: Mapping[str, object] | None) -> str:

@@ -19,6 +19,7 @@ from .events import Event, Frame, Mark
 from .instance import Instance, Options
 from .lanes import Delivery, Pause
 from .outside import Outside
+from .pace import Pace
 from .step import Step
 from .wire import PAUSES_GRANTED, Settings
 
@@ -56,10 +57,11 @@ class _Progress:
 class Courier(Instance[None]):
     def __init__(self, name: str, outside: Outside, options: Options, settings: Settings) -> None:
         definition = Definition(name, lambda: None, handlers={ids.CALL_REQUESTED + name: self._answer})
-        options = replace(options, start="beginning", rebuild=False, handling_max=None, drain_max=DRAIN_MAX)
+        credit = max(options.credit, outside.at_once or 0)
+        options = replace(options, credit=credit, start="beginning", rebuild=False, handling_max=None, drain_max=DRAIN_MAX)
         # As decimals, the numbers in `about` come back as they were written.
         super().__init__(definition, options, replace(settings, numbers="decimal"))
-        self._outside = outside
+        self._outside, self._pace = outside, Pace(outside.rate, outside.at_once)
         # The latest attempt of each call outlasts its delivery, since the event may come again.
         self._attempts: dict[Mark, asyncio.Task[tuple[Outcome, float] | None]] = {}
         self._progress: dict[Mark, _Progress] = {}
@@ -103,7 +105,8 @@ class Courier(Instance[None]):
         while mark in self._attempts or not is_forgotten:
             if (early := progress.not_before - time.monotonic()) > 0:
                 await self._pause(early, progress.last_failure)
-            if not (reply := await asyncio.shield(self._attempts.get(mark) or self._begin(event, progress))):
+            has_turn = mark in self._attempts or await self._pace.admits(progress.left(call.get("expiry_ms", math.inf)))
+            if not has_turn or not (reply := await asyncio.shield(self._attempts.get(mark) or self._begin(event, progress))):
                 log.error("a call of %s for %s has expired", self.source, event.key)
                 return progress.expired()
             outcome, at_least = reply
@@ -153,7 +156,9 @@ class Courier(Instance[None]):
         calls.check(event.data)
         if len(self._attempts) >= ATTEMPTS_KEPT_MAX:
             del self._attempts[next(iter(self._attempts))]
-        return self._attempts.setdefault(Mark.of(event), asyncio.create_task(self._attempt(event, progress)))
+        attempt = self._attempts[Mark.of(event)] = asyncio.create_task(self._attempt(event, progress))
+        self._pace.count(attempt)
+        return attempt
 
     async def _attempt(self, event: Event, progress: _Progress) -> tuple[Outcome, float] | None:
         """None if the call has expired by either clock: the monotonic one stands still while a machine sleeps."""
@@ -162,7 +167,8 @@ class Courier(Instance[None]):
         if progress.left(expiry_ms) <= 0 or _age(event) * 1000 >= expiry_ms:
             return None
         key = call["request"].get("idempotency_key") or event.attributes.get(ids.FACT) or ids.digest(event.id, seeds=(1, 2))
-        return await self._outside.attempt(call["request"] | {"idempotency_key": key}, float(call["timeout_ms"]) / 1000)
+        headers = calls.with_trace(call["request"].get("headers", {}), event.attributes)
+        return await self._outside.attempt(call["request"] | {"idempotency_key": key, "headers": headers}, float(call["timeout_ms"]) / 1000)
 
 
 def _age(event: Event) -> float:

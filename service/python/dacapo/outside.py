@@ -21,19 +21,23 @@ from urllib.parse import quote, urlsplit
 
 from .calls import BODY_BYTES_MAX, Outcome, flaw_of_headers
 from .events import Frame
+from .pace import flaw_of_pace
 
 _TOO_LARGE = Outcome(error=f"the body has more bytes than the limit, which is {BODY_BYTES_MAX}")
 _default_tls = functools.cache(ssl.create_default_context)
 
 
 class Outside:
-    def __init__(self, name: str, address: str, headers: Mapping[str, str], tls: ssl.SSLContext | None) -> None:
+    def __init__(
+        self, name: str, address: str, headers: Mapping[str, str], tls: ssl.SSLContext | None, rate: float | None = None, at_once: int | None = None
+    ) -> None:
         url = urlsplit(address.strip())
-        why = flaw_of_headers(headers)
+        why = flaw_of_headers(headers) or flaw_of_pace(rate, at_once)
         if url.scheme not in ("http", "https") or not url.hostname or url.port == 0 or url.query or set(url.netloc) & set("@ "):
             why = "its address is not valid; write one like https://pay.example/v1, without a query or a password"
         if why:
             raise ValueError(f"the outside {name}: {why}")
+        self.rate, self.at_once = rate, at_once
         self._url, self._tls, self._headers = url, tls, {name.lower(): value for name, value in headers.items()}
 
     async def attempt(self, request: Frame, timeout: float) -> tuple[Outcome, float]:

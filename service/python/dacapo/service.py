@@ -96,12 +96,24 @@ class Service(Bus, Generic[S]):
 
         return register
 
-    def outside(self, name: str, address: str, *, headers: Mapping[str, str] | None = None, tls: ssl.SSLContext | None = None) -> None:
-        """Names another system that steps may `call`. Its address and these headers enter no log."""
+    def outside(
+        self,
+        name: str,
+        address: str,
+        *,
+        headers: Mapping[str, str] | None = None,
+        tls: ssl.SSLContext | None = None,
+        rate: float | None = None,
+        at_once: int | None = None,
+    ) -> None:
+        """Names another system that steps may `call`. Its address and these headers enter no log.
+
+        This instance begins at most `rate` attempts a second, and has at most `at_once` under way; by default as many as its credit.
+        """
         self.__demand_stopped("an outside")
         if not name or len(f"{self.__definition.name}.{name}".encode()) > NAME_BYTES_MAX:
             raise ValueError(f"{name!r} cannot name an outside; with the service's name and a dot, use up to {NAME_BYTES_MAX} bytes")
-        self.__definition.outsides[name] = Outside(name, address, headers or {}, tls)
+        self.__definition.outsides[name] = Outside(name, address, headers or {}, tls, rate, at_once)
 
     def personal(self, type: str, fields: Iterable[str], *, about: str | None = None) -> None:
         """Declares fields of a type as personal, so that they can be forgotten. The service does no work before the bus knows.

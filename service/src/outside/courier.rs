@@ -21,6 +21,7 @@ use dacapo_core::{
 use super::{
     call::{Outcome, Requested, type_of},
     open::{Next, Open, Progress},
+    pace::Pace,
 };
 use crate::{
     instance::{Context, Input, Instance, InstanceConfig, Machine, Output},
@@ -136,6 +137,7 @@ pub struct Reply {
 pub struct Courier<T> {
     instance: Instance<Answering>,
     transport: T,
+    pace: Pace,
     open: BTreeMap<Position, Open>,
     /// Calls that were given back to the bus, with the ids of their events.
     paused: BTreeMap<Position, (EventId, Progress)>,
@@ -156,7 +158,16 @@ impl<T: Transport> Courier<T> {
         let mut instance = Instance::new(answering, config);
         instance.ask_for_pauses(true);
         let (open, paused) = (BTreeMap::new(), BTreeMap::new());
-        Self { instance, transport, open, paused, attempts: 0, records: Vec::new(), ends_at: None }
+        Self {
+            instance,
+            transport,
+            pace: Pace::default(),
+            open,
+            paused,
+            attempts: 0,
+            records: Vec::new(),
+            ends_at: None,
+        }
     }
 
     /// The same, keeping its deliveries between attempts whatever the bus takes. Older plans of the simulator run so.
@@ -165,6 +176,15 @@ impl<T: Transport> Courier<T> {
     pub fn without_pauses(mut self) -> Self {
         self.instance.ask_for_pauses(false);
         self
+    }
+
+    #[cfg(any(feature = "net", test))]
+    pub(crate) fn at_pace(self, pace: Pace) -> Self {
+        Self { pace, ..self }
+    }
+
+    fn attempts_under_way(&self) -> usize {
+        self.open.values().filter(|open| open.attempt.is_some()).count()
     }
 
     /// Calls begin and end with their deliveries. An attempt under way is waited for, since its event may come again.
@@ -266,7 +286,17 @@ impl<T: Transport> Courier<T> {
 
     fn begin_attempts(&mut self, now: Now) {
         let hurries = self.transport.hurries();
-        for open in self.open.values_mut().filter(|it| it.attempt.is_none() && (hurries || it.due <= now.monotonic)) {
+        let under_way = self.attempts_under_way();
+        let is_ready = |open: &&mut Open| open.attempt.is_none() && (hurries || open.due <= now.monotonic);
+        let mut ready: Vec<&mut Open> = self.open.values_mut().filter(is_ready).collect();
+        if self.pace.is_limited() {
+            // In the order of the log, the retries of old calls could take every turn.
+            ready.sort_by_key(|open| open.due);
+        }
+        for (begun, open) in ready.into_iter().enumerate() {
+            if !self.pace.admits(now.monotonic, under_way + begun) {
+                break;
+            }
             self.attempts += 1;
             self.transport.send(now, open.begin(self.attempts, now.monotonic, hurries));
         }
@@ -300,7 +330,8 @@ impl<T: Transport> Machine for Courier<T> {
 
     fn poll_timeout(&self) -> Option<Timestamp> {
         let others = [self.instance.poll_timeout(), self.transport.due(), self.ends_at];
-        self.open.values().map(|open| open.due).chain(others.into_iter().flatten()).min()
+        let free_at = self.pace.free_at(self.attempts_under_way());
+        self.open.values().filter_map(|open| open.wake_at(free_at)).chain(others.into_iter().flatten()).min()
     }
 
     fn routes(&self) -> Vec<Route> {

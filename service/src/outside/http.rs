@@ -27,18 +27,30 @@ use crate::{
 pub struct Address {
     reach: Reach,
     headers: Vec<(String, String)>,
+    pub(crate) rate: Option<f64>,
+    pub(crate) at_once: Option<u32>,
 }
 
 impl Address {
     /// What stands before the paths of calls, such as `https://pay.example/v1`. `https` needs the feature `tls`.
     pub fn new(url: &str) -> Self {
-        Self { reach: Reach::new(url.trim()), headers: Vec::new() }
+        Self { reach: Reach::new(url.trim()), headers: Vec::new(), rate: None, at_once: None }
     }
 
     /// A header for every request, such as `Authorization`. A call cannot replace it.
     pub fn header(mut self, name: &str, value: impl Into<String>) -> Self {
         self.headers.push((name.to_owned(), value.into()));
         self
+    }
+
+    /// The most attempts that this instance begins in a second, evenly spaced. By default there is no limit.
+    pub fn rate(self, per_second: f64) -> Self {
+        Self { rate: Some(per_second), ..self }
+    }
+
+    /// The most attempts that this instance has under way, from 1 to 1,024. The default is its credit.
+    pub fn at_once(self, attempts: u32) -> Self {
+        Self { at_once: Some(attempts), ..self }
     }
 
     /// Trusts only certificates in this PEM file, and those that they have signed.
@@ -70,7 +82,7 @@ struct Shared {
 }
 
 impl OverHttp {
-    pub(crate) fn new(Address { mut reach, headers }: Address, wake: Arc<Notify>) -> Result<Self, String> {
+    pub(crate) fn new(Address { mut reach, headers, .. }: Address, wake: Arc<Notify>) -> Result<Self, String> {
         let invalid = "its address is not valid; write one like https://pay.example/v1, without a query or a password";
         let url: Uri = reach.url.parse().map_err(|_| invalid)?;
         reach.url = match (url.scheme_str(), url.authority(), url.query()) {

@@ -30,6 +30,7 @@ mod flow;
 mod http;
 pub(crate) mod keys;
 mod open;
+pub(crate) mod pace;
 #[cfg(test)]
 mod tests;
 

@@ -2,7 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dacapo_core::{Event, Now, Timestamp, digest::digest_of};
+use dacapo_core::{
+    Event, Now, Timestamp,
+    attributes::{TRACEPARENT, TRACESTATE, is_traceparent},
+    call::CallRequest,
+    digest::digest_of,
+};
 
 use super::{
     Attempt, Body,
@@ -16,6 +21,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// Attempts that a call has left once its transport [hurries](super::Transport::hurries).
 const HURRIED_ATTEMPTS_MAX: u32 = 8;
+
+/// What W3C Trace Context asks to be passed on. An outside may refuse a call with a much longer header.
+const TRACE_BYTES_MAX: usize = 512;
 
 /// A call that is being made.
 #[derive(Debug, Clone)]
@@ -57,6 +65,7 @@ impl Open {
             let own = || format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
             call.request.idempotency_key = event.attributes.get(FACT).map_or_else(own, str::to_owned);
         }
+        continue_trace(event, &mut call.request);
         // If the wall clock is wrong, each end is still between now and its whole length.
         let end_of = |length_ms| now.monotonic + Duration::from_millis(length_ms).saturating_sub(age_of(event, now));
         let (deadline, expiry) = (end_of(call.deadline_ms), call.expiry_ms.map(end_of));
@@ -71,6 +80,15 @@ impl Open {
         let (Some(expiry), Some(expiry_ms)) = (self.progress.expiry, self.call.expiry_ms) else { return false };
         self.attempt.is_none()
             && (expiry <= now.monotonic || Duration::from_millis(expiry_ms) <= age_of(&self.event, now))
+    }
+
+    /// When it needs the courier next, if another attempt may begin at `free_at`.
+    pub(super) fn wake_at(&self, free_at: Option<Timestamp>) -> Option<Timestamp> {
+        if self.attempt.is_some() {
+            return Some(self.due);
+        }
+        let waits_until = free_at.into_iter().chain(self.progress.expiry).min()?;
+        Some(waits_until.max(self.due))
     }
 
     /// The outcome of a call that has expired.
@@ -132,6 +150,19 @@ impl Open {
 
     fn outcome(&self, status: Option<u16>, body: Body) -> Outcome {
         Outcome::of(status, body, self.call.about.clone())
+    }
+}
+
+/// Adds the trace of the event, unless the call names its own. `baggage` may hold anything, so no other system gets it.
+fn continue_trace(event: &Event, request: &mut CallRequest) {
+    let sendable = |name| event.attributes.get(name).filter(|text| text.is_ascii() && text.len() <= TRACE_BYTES_MAX);
+    if request.headers.contains_key(TRACEPARENT) || !sendable(TRACEPARENT).is_some_and(is_traceparent) {
+        return;
+    }
+    for name in [TRACEPARENT, TRACESTATE] {
+        if let Some(value) = sendable(name) {
+            request.headers.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+        }
     }
 }
 

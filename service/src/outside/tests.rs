@@ -8,7 +8,7 @@ use dacapo_core::{
     wire::{Deliver, Events, FromBus, PAUSES_GRANTED, ToBus, Token, Welcome},
 };
 
-use super::{Attempt, Call, Courier, Heard, Outcome, Reply, Transport};
+use super::{Attempt, Call, Courier, Heard, Outcome, Reply, Transport, pace::Pace};
 use crate::{Input, InstanceConfig, Machine as _, Output};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -152,4 +152,21 @@ fn retry_after_holds_although_the_bus_ends_a_pause_early() {
     assert_eq!(pause_of(rig.deliver(1)), 2 * SECOND);
     rig.now.monotonic = rig.now.monotonic + SECOND;
     assert_eq!(pause_of(rig.deliver(2)), SECOND, "an attempt would pause for two more");
+}
+
+#[test]
+fn a_retry_sleeps_until_the_rate_allows_it_or_it_expires() {
+    for (call, wakes_after) in [(call(), 10 * SECOND), (call().expiry(5 * SECOND), 5 * SECOND)] {
+        let mut rig = Rig::new(call, true);
+        rig.courier = rig.courier.at_pace(Pace::new(Some(0.1), None).expect("is valid"));
+        rig.now.monotonic = Timestamp::ZERO + pause_of(rig.deliver(1));
+        assert_eq!((rig.deliver(2), rig.courier.poll_timeout()), (None, Some(Timestamp::ZERO + wakes_after)));
+    }
+}
+
+#[test]
+fn a_pace_that_allows_no_call_is_refused() {
+    for (rate, at_once) in [(0.0, 1), (-1.0, 1), (f64::NAN, 1), (1e-300, 1), (1.0, 0)] {
+        assert!(Pace::new(Some(rate), Some(at_once)).is_err_and(|why| why.contains("out of range")));
+    }
 }

@@ -7,7 +7,7 @@ use tokio::sync::Notify;
 
 use crate::{
     instance::{InstanceConfig, Machine},
-    outside::{Address, Courier, OutsideError, OverHttp, courier_name},
+    outside::{Address, Courier, OutsideError, OverHttp, courier_name, pace::Pace},
 };
 
 /// A machine, and what wakes its driver.
@@ -27,12 +27,14 @@ pub(super) fn of(
         courier_name(service, outside)?;
         let missing = format!("it has no address; give one by `ServiceRunner::outside`, or by --outside {outside}=URL");
         let wake = Arc::new(Notify::new());
-        let transport =
-            addresses.remove(outside.as_str()).ok_or(missing).and_then(|at| OverHttp::new(at, wake.clone()));
-        let transport = transport.map_err(|why| OutsideError::new(outside.as_str(), why))?;
+        let error = |why: String| OutsideError::new(outside.as_str(), why);
+        let address = addresses.remove(outside.as_str()).ok_or(missing).map_err(error)?;
+        let pace = Pace::new(address.rate, address.at_once).map_err(error)?;
+        let credit = config.credit.max(address.at_once.unwrap_or(0));
+        let transport = OverHttp::new(address, wake.clone()).map_err(error)?;
         // It has no states to rebuild or to compare.
-        let config = InstanceConfig { rebuild_at_start: false, reconcile_every: None, ..config.clone() };
-        let machine: Box<dyn Machine> = Box::new(Courier::new(service, outside, transport, config));
+        let config = InstanceConfig { credit, rebuild_at_start: false, reconcile_every: None, ..config.clone() };
+        let machine: Box<dyn Machine> = Box::new(Courier::new(service, outside, transport, config).at_pace(pace));
         Ok((machine, wake))
     };
     outsides.iter().map(courier).collect()

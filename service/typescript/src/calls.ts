@@ -6,6 +6,9 @@ import { stringify } from "./exact.js";
 /** Of an answer's body, and of what a call is about. Both fit into one event, however much has to be escaped. */
 export const BODY_BYTES_MAX = 128 << 10;
 const WAIT_MS_MAX = 30 * 24 * 3_600_000;
+const TRACEPARENT = /^(?!ff|00.{54})[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}(-.*)?$/;
+// What W3C Trace Context asks to be passed on. An outside may refuse a call with a much longer header.
+const SENDABLE_TRACE = /^[ -~]{1,512}$/;
 const RESERVED_HEADERS = ["host", "content-length", "transfer-encoding", "connection", "idempotency-key"];
 const TOKEN = /^[-!#$%&'*+.^_`|~0-9A-Za-z]+$/;
 const CONTROL = /[^\t -~\u0080-\uffff]/;
@@ -66,6 +69,12 @@ export interface Request {
 export interface Requested {
   call: { to: string; request: Request; deadline_ms: number; timeout_ms: number; expiry_ms?: number; retry_on?: readonly number[]; about: unknown };
   answer: string;
+}
+
+/** Adds the trace of a call's event, unless the call names its own. `baggage` may hold anything, so no other system gets it. */
+export function withTrace(headers: Request["headers"], { traceparent = "", tracestate = "" }: Readonly<Record<string, string>> = {}): Request["headers"] {
+  if (headers?.traceparent !== undefined || !TRACEPARENT.test(traceparent) || !SENDABLE_TRACE.test(traceparent)) return headers;
+  return { traceparent, ...(SENDABLE_TRACE.test(tracestate) && { tracestate }), ...headers };
 }
 
 export function requested(to: string, given: Call): Requested {

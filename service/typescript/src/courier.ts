@@ -8,7 +8,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type Outcome, type Requested, answered, check } from "./calls.js";
+import { type Outcome, type Requested, answered, check, withTrace } from "./calls.js";
 import { Definition } from "./definition.js";
 import { type Event, markOf } from "./events.js";
 import { type Frame, PAUSES_GRANTED } from "./frames.js";
@@ -17,6 +17,7 @@ import { Instance, type Options } from "./instance.js";
 import { type Delivery, Pause } from "./lanes.js";
 import type { Settings } from "./link.js";
 import type { Outside, Reply } from "./outside.js";
+import { Pace } from "./pace.js";
 import { timerMs, unlessAborted } from "./waiting.js";
 
 const [PAUSE_FIRST_MS, PAUSE_MAX_MS] = [200, 30_000];
@@ -57,11 +58,14 @@ export class Courier extends Instance<null> {
   /** The latest attempt of each call outlasts its delivery, since the event may come again. */
   private readonly attempts = new Map<string, Promise<Reply>>();
   private readonly progress = new Map<string, Progress>();
+  private readonly pace: Pace;
   private mayPause = false;
 
   constructor(name: string, private readonly outside: Outside, options: Options, settings: Settings) {
-    const own = { start: "beginning", rebuild: false, handlingMaxMs: Infinity, drainMaxMs: DRAIN_MAX_MS } as const;
+    const credit = Math.max(options.credit, outside.pace.atOnce ?? 0);
+    const own = { credit, start: "beginning", rebuild: false, handlingMaxMs: Infinity, drainMaxMs: DRAIN_MAX_MS } as const;
     super(new Definition(name, () => null, settings.warn), { ...options, ...own }, { ...settings, numbers: "native" });
+    this.pace = new Pace(outside.pace);
     this.definition.handlers.set(CALL_REQUESTED + name, async (event, step) => {
       const requested = event.data as Requested;
       // In a log that was imported, calls have their answers and no completions.
@@ -98,18 +102,17 @@ export class Courier extends Instance<null> {
   }
 
   private async call(event: CallEvent, signal: AbortSignal): Promise<Outcome> {
-    const [mark, { expiry_ms = Infinity, retry_on = [] }] = [markOf(event).join(), event.data.call];
+    const [mark, { retry_on = [] }] = [markOf(event).join(), event.data.call];
     const isForgotten = event.attributes?.forgotten?.split(",").some((field) => !field.startsWith("call.about"));
     const progress = this.progressOf(event, mark);
     while (this.attempts.has(mark) || !isForgotten) {
       const earlyMs = progress.notBefore - performance.now();
       if (earlyMs > 0) await this.pause(Math.ceil(earlyMs), progress.lastFailure, signal);
-      // Either clock counts: the monotonic one stands still while a machine sleeps.
-      if (!this.attempts.has(mark) && (progress.leftMs(expiry_ms) <= 0 || ageMs(event) >= expiry_ms)) {
+      const reply = await unlessAborted(signal, this.attempts.get(mark) ?? this.attemptInTurn(event, progress, signal));
+      if (!reply) {
         this.settings.warn(`a call of ${this.source} for ${event.key} has expired`);
         return progress.expired();
       }
-      const reply = await unlessAborted(signal, this.attempts.get(mark) ?? this.begin(event, mark));
       const { status, retryAfterMs } = reply;
       if (status && status < 500 && ![408, 425, 429, ...retry_on].includes(status)) {
         // The body may repeat the values.
@@ -156,10 +159,27 @@ export class Courier extends Instance<null> {
     return progress;
   }
 
+  /** Nothing if the call expires before its turn. */
+  private async attemptInTurn(event: CallEvent, progress: Progress, signal: AbortSignal): Promise<Reply | undefined> {
+    const { expiry_ms = Infinity } = event.data.call;
+    // Either clock counts: the monotonic one stands still while a machine sleeps.
+    const leftMs = () => Math.min(progress.leftMs(expiry_ms), expiry_ms - ageMs(event));
+    while (leftMs() > 0) {
+      if (!(await this.pace.admits(leftMs(), signal))) continue;
+      try {
+        signal.throwIfAborted();
+        if (leftMs() > 0) return await this.begin(event, markOf(event).join());
+      } finally {
+        this.pace.leave();
+      }
+    }
+  }
+
   private begin({ id, data, attributes }: CallEvent, mark: string): Promise<Reply> {
     check(data);
     const key = data.call.request.idempotency_key || attributes?.[FACT] || digest([id], [1n, 2n]);
-    const attempt = this.outside.attempt({ ...data.call.request, idempotency_key: key }, data.call.timeout_ms);
+    const headers = withTrace(data.call.request.headers, attributes);
+    const attempt = this.outside.attempt({ ...data.call.request, headers, idempotency_key: key }, data.call.timeout_ms);
     if (this.attempts.set(mark, attempt).size > ATTEMPTS_KEPT_MAX) this.attempts.delete(this.attempts.keys().next().value as string);
     return attempt;
   }

@@ -5,9 +5,10 @@ import https from "node:https";
 import { gunzipSync, inflateRawSync, inflateSync } from "node:zlib";
 
 import { BODY_BYTES_MAX, type Outcome, type Request, flawOfHeaders, inLowerCase } from "./calls.js";
+import { type PaceOptions, flawOfPace } from "./pace.js";
 import { timerMs } from "./waiting.js";
 
-export interface OutsideOptions {
+export interface OutsideOptions extends PaceOptions {
   /** For every request, such as `Authorization`. A call cannot replace them. */
   headers?: Readonly<Record<string, string>>;
   /** The certificates to trust, in PEM. The default is those that Node trusts. */
@@ -23,13 +24,17 @@ const INFLATERS = new Map([["gzip", [gunzipSync]], ["x-gzip", [gunzipSync]], ["d
 const HEAD_BYTES_MAX = 256 << 10;
 
 export class Outside {
+  readonly pace: PaceOptions;
   private readonly url: URL;
   private readonly headers: Record<string, string>;
   private readonly agent: http.Agent;
 
-  constructor(name: string, address: string, { headers = {}, ca }: OutsideOptions) {
+  constructor(name: string, address: string, { headers = {}, ca, rate, atOnce }: OutsideOptions) {
+    this.pace = { rate, atOnce };
     const isValid = URL.canParse(address) && /^https?:\/\/[^@/?]+(\/[^?]*)?$/i.test(address.trim());
-    const why = isValid ? flawOfHeaders(headers) : "its address is not valid; write one like https://pay.example/v1, without a query or a password";
+    const why = isValid
+      ? (flawOfHeaders(headers) ?? flawOfPace(this.pace))
+      : "its address is not valid; write one like https://pay.example/v1, without a query or a password";
     if (why) throw new TypeError(`the outside ${name}: ${why}`);
     [this.url, this.headers] = [new URL(address), inLowerCase(Object.entries(headers))];
     this.agent = this.url.protocol === "https:" ? new https.Agent({ ca }) : new http.Agent();

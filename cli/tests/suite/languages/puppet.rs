@@ -20,6 +20,8 @@ struct Settings {
     ca: Option<String>,
     timeout: Option<f64>,
     outside: Option<String>,
+    rate: Option<f64>,
+    at_once: Option<u32>,
     timer: Option<f64>,
     personal: bool,
     forms: bool,
@@ -68,7 +70,14 @@ fn runner(settings: &Settings, bus: &str) -> ServiceRunner {
         runner = runner.tls_ca(ca);
     }
     if let Some(url) = &settings.outside {
-        runner = runner.outside("mail", Address::new(url).header("Authorization", "Bearer sesame"));
+        let mut address = Address::new(url).header("Authorization", "Bearer sesame");
+        if let Some(rate) = settings.rate {
+            address = address.rate(rate);
+        }
+        if let Some(attempts) = settings.at_once {
+            address = address.at_once(attempts);
+        }
+        runner = runner.outside("mail", address);
     }
     runner
 }
