@@ -11,7 +11,7 @@ use crate::{
     support::{
         Scratch, code,
         process::{bus, service},
-        run, stdout,
+        run, stderr, stdout,
     },
 };
 
@@ -37,6 +37,31 @@ fn exports_of_other_systems_keep_their_order_their_data_and_their_times() {
         let data: Value = events.iter().map(|event| event["data"].clone()).collect();
         assert_eq!(data, json!([{ "note": "Zoë's \"big\" one", "price": 12.5 }, { "paid": true }, null]), "{system}");
         assert!(events[0]["attributes"]["time"].as_str().is_some_and(|it| it.starts_with(time)), "{events:?}");
+    }
+}
+
+#[test]
+fn a_binary_payload_is_kept_or_stops_the_import() {
+    if Command::new("jq").arg("--version").output().is_err() {
+        return crate::support::skip("jq is not installed");
+    }
+    let kept = ["\0\0\0\0\u{1}\u{4}hi", "12\0tail", "{}\0", "\n\t123456789", "007", "nan"];
+    let scratch = Scratch::new("publish-binary");
+    for (system, file, before, after) in [
+        ("kcat", "topic.jsonl", r#"{"payload":"#, "}\n"),
+        ("kurrentdb", "pages.json", r#"{"entries":[{"data":"#, "}]}\n"),
+    ] {
+        let mut export = kept.map(|payload| format!("{before}{}{after}", json!(payload))).concat().into_bytes();
+        for payload in [b"\"a\x96b\"", b"\"end\""] {
+            export.extend([before.as_bytes(), payload, after.as_bytes()].concat());
+        }
+        fs::write(scratch.join(file), export).expect("can be written");
+        let lines =
+            Command::new("sh").args(["-c", &block(system)[0]]).current_dir(scratch.path()).output().expect("starts");
+        let data_of = |line| serde_json::from_str::<Value>(line).expect("is JSON")["data"].clone();
+        let printed = stdout(&lines);
+        assert_eq!(printed.lines().map(data_of).collect::<Value>(), json!(kept), "{system}");
+        assert!(code(&lines) != 0 && stderr(&lines).contains("not UTF-8"), "{lines:?}");
     }
 }
 
