@@ -14,7 +14,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::{
     bookkeeping::id_following,
@@ -56,9 +56,9 @@ pub struct SetTimer {
     /// The type of its event.
     #[serde(rename = "type")]
     pub event_type: EventType,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "time_from_zero")]
     at: Option<WallTime>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "from_zero")]
     after_ms: Option<u64>,
     /// The data of its event.
     #[serde(default = "Data::null")]
@@ -113,6 +113,17 @@ impl SetTimer {
         }
         Ok(())
     }
+}
+
+/// A late publisher may compute a number below zero. It counts as 0, so the timer is due at once.
+fn from_zero<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
+    let Some(number) = Option::<serde_json::Number>::deserialize(deserializer)? else { return Ok(None) };
+    let whole = number.as_u64().or(number.is_i64().then_some(0));
+    whole.map(Some).ok_or_else(|| serde::de::Error::custom(format!("{number} is no whole number of 64 bits")))
+}
+
+fn time_from_zero<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<WallTime>, D::Error> {
+    Ok(from_zero(deserializer)?.map(WallTime))
 }
 
 /// The data of a [`CANCELLED`] event. Cancelling a timer that does not wait has no effect.

@@ -51,10 +51,12 @@ def a_timer_that_cannot_be_set_fails_its_handler(world):
 
 @rule()
 def what_is_scheduled_for_the_past_is_due_at_once(world):
-    """A time in the past is no error. Write a delay below zero, or a time before 1970, as 0."""
+    """A time in the past is no error. Write a delay below zero, or a time before 1970, as 0, since a bus of 0.3.0 refuses them."""
     world.serve()
     world.service()
     times = [{"after": -0.0001}, {"after": -DAY}, {"at": PAST}, {"at": -PAST}]
     world.publish(with_timers("k", *(echo(n, name=f"late-{n}", **when) for n, when in enumerate(times))))
     same(sorted(it["data"] for it in world.events(4, type="Echoed")), [0, 1, 2, 3])
     same([it["data"].get("after_ms", it["data"].get("at")) for it in world.events(type="$TimerSet")], [0, 0, PAST, 0])
+    world.publish(*(event("$TimerSet", "raw", echo(field, name=field, **{field: -5})) for field in ("after_ms", "at")))
+    world.events(2, type="Echoed", key="raw")

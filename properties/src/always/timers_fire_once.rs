@@ -99,8 +99,9 @@ impl TimersFireOnce {
             _ if is_fired(event) => (event.attributes.get("timer")?.to_owned(), None),
             "$TimerSet" | "$TimerCancelled" => {
                 let data: Value = event.data.to().ok()?;
-                let after = data["after_ms"].as_u64().map(|millis| event.time.0 + millis * 1_000);
-                (data["name"].as_str()?.to_owned(), data["at"].as_u64().or(after).filter(|_| is_own(event)))
+                let from_zero = |field: &str| data[field].as_i64().map(|number| number.max(0).unsigned_abs());
+                let after = from_zero("after_ms").map(|millis| event.time.0 + millis * 1_000);
+                (data["name"].as_str()?.to_owned(), from_zero("at").or(after).filter(|_| is_own(event)))
             }
             _ => return None,
         };
