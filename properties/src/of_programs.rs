@@ -3,6 +3,8 @@
 
 #[doc(hidden)]
 pub mod folds;
+#[doc(hidden)]
+pub mod ticks;
 
 use std::{collections::BTreeMap, hash::Hash as _};
 

@@ -70,7 +70,8 @@ class Ticker(Generic[S]):
             # The answer is read also after its commit: only an event that was read shows later that the log is another.
             while not await self._is_answered(request):
                 step = await turn.step(run)
-                if not step._events and not step._read:
+                # After a failure, even a tick that does nothing is kept, so that the log shows the recovery.
+                if not step._events and not step._read and not self.trouble:
                     return
                 events, guards = step._demands(request.correlation)
                 events = call_keys.assigned(request.correlation, events, in_request=self._instance.has_personal_fields)

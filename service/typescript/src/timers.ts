@@ -75,7 +75,8 @@ export class Ticker<State> {
       // The answer is read also after its commit: only an event that was read shows later that the log is another.
       while (!(await isAnswered())) {
         const step = await turn.step(run);
-        if (step.events.length === 0 && step.read.size === 0) return;
+        // After a failure, even a tick that does nothing is kept, so that the log shows the recovery.
+        if (step.events.length === 0 && step.read.size === 0 && !this.trouble) return;
         const { events, guards } = step.demands(request.correlation);
         const keyed = withCallKeys(request.correlation, events, instance.hasPersonalFields);
         try {

@@ -4,7 +4,7 @@ mod clients;
 mod conflicts;
 mod parked;
 mod routes;
-mod ticks;
+mod seen_in_log;
 mod traffic;
 mod warned;
 
@@ -35,7 +35,7 @@ use self::{
     clients::{Clients, Judges},
     conflicts::{Losers, OpenEvents},
     parked::{Finder, Parked},
-    ticks::FailedTicks,
+    seen_in_log::SeenInLog,
     traffic::{Counter, Traffic},
     warned::Warned,
 };
@@ -87,8 +87,8 @@ pub struct Tested {
     losers: Losers,
     #[serde(default, skip_serializing_if = "Warned::is_empty")]
     warned: Warned,
-    #[serde(default, skip_serializing_if = "FailedTicks::is_empty")]
-    failed_ticks: FailedTicks,
+    #[serde(default, rename = "failed_ticks", skip_serializing_if = "SeenInLog::is_empty")]
+    seen_in_log: SeenInLog,
     /// What trials have done and found.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Routes::is_empty")]
@@ -120,7 +120,7 @@ impl Tested {
         self.parked.add(&other.parked);
         self.routes.add(&other.routes);
         self.warned.add(&other.warned);
-        self.failed_ticks.add(&other.failed_ticks);
+        self.seen_in_log.add(&other.seen_in_log);
         self.calls_differ = self.calls_differ.take().or_else(|| other.calls_differ.clone());
     }
 
@@ -129,7 +129,7 @@ impl Tested {
         self.losers.set_seed(seed);
         self.parked.set_seed(seed);
         self.warned.set_seed(seed);
-        self.failed_ticks.set_seed(seed);
+        self.seen_in_log.set_seed(seed);
     }
 
     /// What programs and services did that is probably a mistake: a text of some lines for each kind.
@@ -140,7 +140,7 @@ impl Tested {
             .into_iter()
             .chain(self.clients.doubts())
             .chain(self.losers.sentences())
-            .chain(self.failed_ticks.sentences())
+            .chain(self.seen_in_log.sentences())
             .collect()
     }
 
@@ -397,7 +397,7 @@ impl Watched {
             }
             What::Forgotten { .. } => self.note_instance(&record.node, true),
             What::CommitDurable { commit } => {
-                commit.events.iter().for_each(|event| self.tested.failed_ticks.observe(event));
+                commit.events.iter().for_each(|event| self.tested.seen_in_log.observe(event));
                 if let Some(parked) = &mut self.parked {
                     commit.events.iter().for_each(|event| parked.observe(event));
                 }

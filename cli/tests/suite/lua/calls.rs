@@ -128,3 +128,37 @@ fn a_workload_stands_in_for_the_other_system_and_objects() {
     let failed = simulate(&WORKLOAD.replace(" or sent[to] == request.idempotency_key", ""));
     assert!(code(&failed) == 1 && stdout(&failed).contains("gets a second letter"), "{failed:?}");
 }
+
+#[test]
+fn a_simulation_warns_of_calls_that_only_their_order_tells_apart() {
+    let scratch = Scratch::new("lua-calls-alike");
+    let workload = WORKLOAD.replace("sent[to] == nil", "true");
+    fs::write(scratch.join("workload.lua"), workload).expect("can be written");
+    for (fields, is_warned_of) in
+        [("path = '/letters'", true), ("path = '/cards'", false), ("path = '/letters', idempotency_key = 'own'", false)]
+    {
+        let second =
+            format!("bus:call('mail', args.name, {{ {fields}, json = {{ to = 'bob' }}, answer = 'Other' }}) return");
+        fs::write(scratch.join("welcome.lua"), SCRIPT.replace("return", &second)).expect("can be written");
+        let line = "sim --services . --workload workload.lua --seeds 1 --engine event --profile calm --no-shrink";
+        let output = run(scratch.path(), &line.split(' ').collect::<Vec<_>>());
+        assert_eq!((code(&output), stdout(&output).contains("calls of welcome.mail")), (0, is_warned_of), "{output:?}");
+    }
+}
+
+#[test]
+fn a_default_key_is_no_difference_in_a_rehearsal() {
+    let scratch = Scratch::new("lua-calls-rehearsed");
+    let directory = scratch.path();
+    let (bus, (_mail, address)) = (bus(directory), Mail::open());
+    for (guest, declaration) in [("ada", ""), ("bob", "bus:personal('Named', { 'name' })")] {
+        fs::write(directory.join("welcome.lua"), [SCRIPT, declaration].concat()).expect("can be written");
+        let mut instance = service(directory, &bus, "welcome.lua", &["--outside", &address]);
+        assert_eq!(instance.ask("POST", &format!("/guests/{guest}"), "").0, 202);
+        instance.running.kill();
+        let request = &bus.events(guest)[0]["data"]["call"]["request"];
+        assert_eq!(request["idempotency_key"].is_null(), declaration.is_empty(), "{request}");
+    }
+    let rehearsed = run(directory, &["rehearse", "welcome.lua", "--db", "bus.db"]);
+    assert_eq!(code(&rehearsed), 0, "{rehearsed:?}");
+}

@@ -1,18 +1,20 @@
-//! The timers at intervals whose ticks have failed, as their instances have told the bus. They fail no campaign.
+//! Warnings that single events give rise to: ticks that have failed, and calls that only their order tells apart.
 
 use std::collections::BTreeMap;
 
 use dacapo_core::{
     Event,
+    bookkeeping::CALL_REQUESTED,
+    call::PLACE,
     readable::readable,
     tick::{self, TickFailed},
 };
 use dacapo_picture::words::count;
 use serde::{Deserialize, Serialize};
 
-/// By what has happened to which timer, in words.
+/// By what has happened, in words.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct FailedTicks(BTreeMap<String, Runs>);
+pub(super) struct SeenInLog(BTreeMap<String, Runs>);
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Runs {
@@ -20,17 +22,14 @@ struct Runs {
     lowest_seed: Option<u64>,
 }
 
-impl FailedTicks {
+impl SeenInLog {
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
     /// Takes an event of its one run.
     pub(super) fn observe(&mut self, event: &Event) {
-        if event.event_type.as_str() == tick::FAILED
-            && let Ok(TickFailed { timer, cause, .. }) = event.data.to()
-        {
-            let what = format!("a tick of the timer {} of {} {}", readable(&timer), event.source, cause.words());
+        if let Some(what) = failed_tick(event).or_else(|| alike_call(event)) {
             self.0.entry(what).or_default().count = 1;
         }
     }
@@ -53,4 +52,22 @@ impl FailedTicks {
             format!("{what} ({}{seed})", count(runs.count, "run", "runs"))
         })
     }
+}
+
+fn failed_tick(event: &Event) -> Option<String> {
+    if event.event_type.as_str() != tick::FAILED {
+        return None;
+    }
+    let TickFailed { timer, cause, .. } = event.data.to().ok()?;
+    Some(format!("a tick of the timer {} of {} {}", readable(&timer), event.source, cause.words()))
+}
+
+fn alike_call(event: &Event) -> Option<String> {
+    let courier = event.event_type.as_str().strip_prefix(CALL_REQUESTED)?;
+    (event.attributes.get(PLACE)? != "0").then(|| {
+        format!(
+            "one step makes calls of {courier} that agree in key, method and path, so after a restore one may get the \
+             idempotency key of another; give each its own"
+        )
+    })
 }
