@@ -135,6 +135,17 @@ fn a_missed_event_a_doubled_event_and_an_impure_fold_are_found_in_typescript() {
 }
 
 #[test]
+fn a_tick_that_always_fails_is_a_violation_in_python_and_one_that_recovers_is_not() {
+    let Some(subject) = Subject::in_python("ticks") else { return };
+    let with_tick = |body: &str| {
+        let timer = format!("ticks = iter(range(999))\nservice.every(1, 'sweep')(lambda *_: {body})\nasyncio.run");
+        subject.with("counts.py", "asyncio.run", &timer)
+    };
+    assert_prints(&with_tick("1 / 0"), 1, &["VIOLATED ticks_succeed", "the timer sweep of counts"]);
+    assert_prints(&with_tick("1 / next(ticks)"), 0, &["WARNING", "the timer sweep of counts"]);
+}
+
+#[test]
 fn a_script_is_judged_beside_a_program_that_reports_nothing_and_the_summary_names_that_one() {
     let Some(subject) = Subject::in_python("silent") else { return };
     subject.trial.write("counts.py", &format!("import os; del os.environ['DACAPO_FOLDS']{PYTHON}"));

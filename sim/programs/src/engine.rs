@@ -406,7 +406,13 @@ impl<S: Scenario> Engine<S> {
         let mut request = RunRequest { audit, attendance: hold::of_plan(), ..self.request(plan.clone(), options) };
         self.expect_confirmation(plan, &mut request.task);
         let judge = match (self.scenario.has_programs_on_bus(), plan.bug) {
-            (true, _) => Judge::of_programs(&Limits::default(), self.scenario.properties()),
+            (true, _) => {
+                // Trials may have strict folders in any campaign.
+                let details = plan.details();
+                let is_strict = details.trial.map_or(details.strict_folders, |trial| trial.is_strict);
+                let properties = dacapo_properties::of_programs::ticks::added_to(self.scenario.properties(), is_strict);
+                Judge::of_programs(&Limits::default(), properties)
+            }
             (false, None) => Judge::without_bus(self.scenario.properties()),
             (false, Some(bug)) => {
                 return Err(PlanError::Malformed(format!(
