@@ -4,6 +4,7 @@
 //! docs/FORMATS.md tells when something is to be added.
 
 mod programs;
+mod timers;
 mod trials;
 
 use std::{
@@ -23,7 +24,7 @@ use dacapo_reporting::{log::Log, run::Run};
 use crate::support::{Running, Scratch, code, run, stderr, stdout};
 
 /// The commits that were released, oldest first.
-const RELEASED: [&str; 4] = ["dd4c435", "0e327dde", "9983553f", "62377ee3"];
+const RELEASED: [&str; 5] = ["dd4c435", "0e327dde", "9983553f", "62377ee3", "2414febd"];
 
 fn folder(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/released").join(release)

@@ -4,10 +4,10 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use super::{RELEASED, folder, put, put_text};
+use super::{RELEASED, folder, json, put, put_text, text};
 use crate::{
     programs::scratch,
-    support::{Scratch, code, run, skip, stdout},
+    support::{Scratch, code, run, skip, stderr, stdout},
 };
 
 /// A folder with the club that `released/make` has tested.
@@ -57,5 +57,53 @@ fn a_recording_still_shows_its_lost_update() {
         );
         let found = run(&club, &arguments);
         assert!(code(&found) == 1 && stdout(&found).contains("votes is 1, but 2"), "{release}: {found:?}");
+    }
+}
+
+/// A folder with the market that `released/make` has tested.
+fn market(test: &str) -> Option<Scratch> {
+    let scratch = club(test)?;
+    put_text("market.yaml", &scratch.join("compose.yaml"));
+    put_text("market.py", &scratch.join("market.py"));
+    Some(scratch)
+}
+
+#[test]
+fn saved_trials_of_each_kind_fail_under_their_ids_until_their_acceptances_are_given() {
+    for release in &RELEASED[4..] {
+        let Some(market) = market("released-kinds") else { return };
+        fs::create_dir(market.join("bugs")).expect("can be made");
+        let mut ids = Vec::new();
+        for file in fs::read_dir(folder(release).join("market/bugs")).expect("is there").flatten() {
+            fs::copy(file.path(), market.join("bugs").join(file.file_name())).expect("can be copied");
+            let bug = json(release, &format!("market/bugs/{}", file.file_name().display()));
+            ids.push(bug["id"].as_str().expect("has one").to_owned());
+        }
+        assert_eq!(ids.len(), 7, "{release}: a hold, a timing, a strike, and two each of providers and webhooks");
+        let campaign = || run(&market, &["sim", "--strict", "--no-shrink", "--seeds", "1", "--bugs", "bugs"]);
+        let failed = campaign();
+        for id in &ids {
+            assert!(stderr(&failed).contains(&format!("still fails {id}")), "{release}: {id}: {failed:?}");
+        }
+
+        let accepted = text(release, "market/accept.yaml")
+            .replace("\"reason\": \"\"", "\"reason\": \"known\"")
+            .replace("- {", "    - {");
+        fs::write(market.join("compose.override.yaml"), format!("x-dacapo:\n  accept:\n{accepted}"))
+            .expect("can be written");
+        let covered = campaign();
+        // One trial is too few for a strict campaign to pass.
+        assert!(code(&covered) == 3 && !stderr(&covered).contains("still fails"), "{release}: {covered:?}");
+        assert!(ids.iter().all(|id| stdout(&covered).contains(id)), "{release}: {covered:?}");
+    }
+}
+
+#[test]
+fn a_recording_still_brings_the_rows_of_its_fixture() {
+    for release in &RELEASED[4..] {
+        let Some(market) = market("released-fixture") else { return };
+        put(release, "market/test.har", &market.join("test.har"));
+        let found = run(&market, &["sim", "--test", "test.har", "--no-shrink", "--seeds", "1"]);
+        assert!(code(&found) == 1 && stdout(&found).contains("stock is 39, but 38"), "{release}: {found:?}");
     }
 }

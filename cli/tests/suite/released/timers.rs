@@ -1,0 +1,77 @@
+//! Stores with timers and open calls. Ann's timer fell due while no bus ran, Bob's is far off, and Cy's was cancelled.
+
+use std::{
+    collections::BTreeSet,
+    io::{BufRead as _, BufReader, Read as _, Write as _},
+    net::{TcpListener, TcpStream},
+    path::Path,
+};
+
+use serde_json::Value;
+
+use super::{RELEASED, put, put_text, text};
+use crate::support::{
+    Running, Scratch, code,
+    postgres::{Server, until},
+    run, stdout,
+};
+
+#[test]
+fn timers_and_open_calls_of_a_release_go_on() {
+    for release in &RELEASED[4..] {
+        let scratch = Scratch::new("released-timers");
+        put(release, "timers/bus.store", &scratch.join("bus.db"));
+        goes_on(&scratch, "bus.db", &text(release, "timers/keys.txt"));
+    }
+}
+
+#[test]
+fn timers_and_open_calls_of_a_release_go_on_in_postgres() {
+    for release in &RELEASED[4..] {
+        let Some(server) = Server::start() else { return };
+        server.sql(&text(release, "timers/postgres.sql"));
+        goes_on(&Scratch::new("released-timers-postgres"), &server.url(), &text(release, "timers/postgres-keys.txt"));
+    }
+}
+
+/// `sent` has each customer with the idempotency key that the release had sent.
+fn goes_on(directory: &Path, store: &str, sent: &str) {
+    let says = |arguments: &[&str]| -> Vec<Value> {
+        let output = run(directory, &[arguments, &["--json", "--db", store]].concat());
+        assert_eq!(code(&output), 0, "{output:?}");
+        stdout(&output).lines().map(|line| serde_json::from_str(line).expect("is JSON")).collect()
+    };
+    let keys = |all: &[Value]| all.iter().map(|one| one["key"].clone()).collect::<Vec<_>>();
+    let overview = says(&["why"]).remove(0);
+    let [overdue, next] =
+        ["overdue_timers", "next_timers"].map(|list| keys(overview[list].as_array().expect("is a list")));
+    assert_eq!([overdue.clone(), next].concat(), ["ann", "bob"]);
+
+    let provider = TcpListener::bind("127.0.0.1:0").expect("listens");
+    let outside = format!("payments=http://{}", provider.local_addr().expect("has one"));
+    put_text("billing.lua", &directory.join("billing.lua"));
+    let mut bus = Running::start(directory, &["serve", "--db", store, "--listen", "127.0.0.1:0"]);
+    let at = bus.line()["bus"].as_str().expect("says where").replace("http", "ws");
+    let mut service = Running::start(directory, &["service", "billing.lua", "--bus", &at, "--outside", &outside]);
+    service.line();
+    let calls: BTreeSet<String> = provider.incoming().take(3).map(|link| confirm(&link.expect("connects"))).collect();
+    assert_eq!(calls, sent.lines().map(str::to_owned).collect());
+    until("each call has its response", || says(&["events", "type:Charged"]).len() == 3);
+    until("what was due has fired", || keys(&says(&["events", "type:RenewalDue"])) == overdue);
+    assert_eq!((service.end(), bus.end()), (Some(0), Some(0)));
+    says(&["verify"]);
+}
+
+/// Responds to one call, and returns its customer and its idempotency key.
+fn confirm(mut link: &TcpStream) -> String {
+    let mut reader = BufReader::new(link);
+    let head: Vec<String> = reader.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+    let header = |name: &str| {
+        let mut headers = head.iter().filter_map(|line| line.split_once(": "));
+        headers.find(|(own, _)| own.eq_ignore_ascii_case(name)).expect("is sent").1
+    };
+    let body = reader.take(header("content-length").parse().expect("is a number"));
+    let body: Value = serde_json::from_reader(body).expect("is JSON");
+    link.write_all(b"HTTP/1.1 201 Created\r\ncontent-length: 0\r\nconnection: close\r\n\r\n").expect("is sent");
+    format!("{} {}", body["customer"].as_str().expect("is named"), header("idempotency-key"))
+}
