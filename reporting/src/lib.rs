@@ -27,6 +27,7 @@
 
 pub mod ask;
 pub mod code;
+mod correlations;
 pub mod draw;
 pub mod export;
 pub mod filter;

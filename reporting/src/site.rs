@@ -45,6 +45,11 @@ pub struct Shown {
 pub trait RunningBus: std::fmt::Debug + Send + Sync {
     /// What waits now, or why it cannot tell. It may block.
     fn overview(&self) -> Result<Overview, String>;
+
+    /// Its address, for the commands that pages show.
+    fn address(&self) -> Option<&str> {
+        None
+    }
 }
 
 /// What kind of answer it is.
@@ -328,6 +333,7 @@ fn of_log(context: &mut PageContext<'_>, services: &Services, path: &[&str], ask
             let event = event.ok_or_else(|| PageError::Missing(format!("there is no event at position {position}")))?;
             return Ok(Reply::to(context.event(&event)));
         }
+        ["correlations"] => page::correlations::show(context, ask)?,
         ["correlation", id] if ask.get("as").is_some() => return saved(context, id, ask),
         ["correlation", id] => page::correlation::show(context, id, ask)?,
         ["closure", id] => page::closure::show(context, id, ask)?,

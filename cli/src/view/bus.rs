@@ -14,12 +14,17 @@ const DEADLINE: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(super) struct ViewedBus {
+    pub(super) url: String,
     pub(super) client: Client,
     /// The server's runtime. Pages are made on other threads.
     pub(super) runtime: Handle,
 }
 
 impl RunningBus for ViewedBus {
+    fn address(&self) -> Option<&str> {
+        Some(&self.url)
+    }
+
     fn overview(&self) -> Result<Overview, String> {
         match self.runtime.block_on(async { timeout(DEADLINE, why::overview_of_bus(&self.client)).await }) {
             Ok(answer) => answer.map_err(|error| error.to_string()),

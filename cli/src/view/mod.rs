@@ -65,7 +65,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Res
     let declared = declared(arguments.money.as_deref())?;
     let (shown, of) = shown(arguments.what.as_deref(), declared)?;
     let services = arguments.services.as_deref().map(viewed::read).transpose()?.unwrap_or_default();
-    let bus = arguments.bus.as_deref().map(|url| arguments.client.bus(url)).transpose()?;
+    let bus = arguments
+        .bus
+        .as_deref()
+        .map(|url| arguments.client.bus(url).map(|client| (url.to_owned(), client)))
+        .transpose()?;
     if bus.is_some() && shown.store.is_none() {
         return Err(Usage::error("--bus needs that bus's store; name its file or address"));
     }
@@ -82,7 +86,7 @@ fn serve(
     terminal: &Terminal,
     shown: Shown,
     services: &Services,
-    bus: Option<Client>,
+    bus: Option<(String, Client)>,
     of: &str,
     listen: SocketAddr,
     hosts: Vec<String>,
@@ -91,8 +95,9 @@ fn serve(
     production::runtime()?.block_on(async {
         let listener = production::listen(listen).await?;
         let address = listener.local_addr()?;
-        let bus = bus
-            .map(|client| -> Arc<dyn RunningBus> { Arc::new(bus::ViewedBus { client, runtime: Handle::current() }) });
+        let bus = bus.map(|(url, client)| -> Arc<dyn RunningBus> {
+            Arc::new(bus::ViewedBus { url, client, runtime: Handle::current() })
+        });
         let routes = server::router_with_bus(shown, services, bus.as_ref(), hosts).map_err(told)?;
         terminal.object("viewing", &Viewing { viewer: format!("http://{address}/"), of });
         terminal.line(format_args!("{} http://{address}/  shows {of}  (Ctrl-C stops it)", strong("viewer")));

@@ -1,13 +1,18 @@
 //! The lanes of a run's story: one for each host, or for each service where there are many hosts.
+//!
+//! Instances that race keep lanes of their own. They are those that act in the steps of the violation, if their service has several such.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{NodeName, trace::What};
 
-use crate::run::{self, Rows, Run, service_of};
+use crate::run::{self, Row, Rows, Run, service_of};
 
 /// More hosts than this share the lanes of their services.
 const UNFOLDED_MAX: usize = 8;
+
+/// Racing instances of one service that are drawn apart: those that act last. More would not fit a phone.
+const RACING_MAX: usize = 4;
 
 /// The columns of a picture.
 pub(crate) struct Lanes {
@@ -27,21 +32,18 @@ impl Lanes {
             // `customer-2` stands before `customer-10`.
             hosts.sort_by_key(|node| (first.get(node).copied(), node.as_str().len(), node.clone()));
         }
-        let mut involved: BTreeSet<&NodeName> = BTreeSet::new();
-        for row in &rows.rows {
-            involved.extend([&row.node].into_iter().chain(run.at(row.step).map(|record| &record.node)));
-            if let Ok(index) = rows.messages.binary_search_by_key(&row.step, |message| message.sent) {
-                involved.extend([&rows.messages[index].from].into_iter().chain(&rows.messages[index].to));
-            }
-        }
+        let involved: BTreeSet<&NodeName> = rows.rows.iter().flat_map(|row| hosts_of(run, rows, row)).collect();
         hosts.retain(|host| involved.contains(host));
-        let folds = hosts.len() > UNFOLDED_MAX;
+        let (folds, racing) = (hosts.len() > UNFOLDED_MAX, racing(run, rows));
         let mut lanes = Self { hosts: Vec::new(), columns: BTreeMap::new() };
+        let mut shared = BTreeMap::new();
         for host in hosts {
-            let column = lanes.of_service(service_of(&host).as_str()).filter(|_| folds).unwrap_or_else(|| {
+            let next = lanes.hosts.len();
+            let column =
+                if folds && !racing.contains(&host) { *shared.entry(service_of(&host)).or_insert(next) } else { next };
+            if column == next {
                 lanes.hosts.push(Vec::new());
-                lanes.hosts.len() - 1
-            });
+            }
             lanes.columns.insert(host.clone(), column);
             lanes.hosts[column].push(host);
         }
@@ -63,8 +65,26 @@ impl Lanes {
             hosts => format!("{} ×{}", service_of(&hosts[0]), hosts.len()),
         })
     }
+}
 
-    fn of_service(&self, service: &str) -> Option<usize> {
-        self.hosts.iter().position(|hosts| service_of(&hosts[0]).as_str() == service)
+/// The hosts that act in a row, or get its message.
+fn hosts_of<'a>(run: &'a Run, rows: &'a Rows, row: &'a Row) -> Vec<&'a NodeName> {
+    let mut hosts = vec![&row.node];
+    hosts.extend(run.at(row.step).map(|record| &record.node));
+    if let Ok(index) = rows.messages.binary_search_by_key(&row.step, |message| message.sent) {
+        hosts.push(&rows.messages[index].from);
+        hosts.extend(&rows.messages[index].to);
     }
+    hosts
+}
+
+fn racing<'a>(run: &'a Run, rows: &'a Rows) -> BTreeSet<&'a NodeName> {
+    let mut by_service: BTreeMap<_, BTreeSet<&NodeName>> = BTreeMap::new();
+    for host in rows.rows.iter().rev().filter(|row| row.story).flat_map(|row| hosts_of(run, rows, row)) {
+        let instances = by_service.entry(service_of(host)).or_default();
+        if instances.len() < RACING_MAX {
+            instances.insert(host);
+        }
+    }
+    by_service.into_values().filter(|instances| instances.len() > 1).flatten().collect()
 }

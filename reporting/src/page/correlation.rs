@@ -89,8 +89,7 @@ pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Markup
     let first = all.events[0].event_type.clone();
     // What it was about, if the log is one of money.
     let about = context.declared.and_then(|declared| all.events.iter().find_map(|event| declared.title(event)));
-    let moves = |event: &Arc<Event>| context.declared.is_some_and(|it| it.moves_money(event.event_type.as_str()));
-    let has_moved = all.events.iter().any(moves);
+    let has_moved = has_moved_money(context, &all.events);
     let title = about.clone().unwrap_or_else(|| format!("{first} and its effects"));
     let above = html! {
         @match &about {
@@ -105,6 +104,10 @@ pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Markup
     };
     let body = selected(context, &selection, ask, &above)?;
     Ok(page(context, &Head::below(&title), &body))
+}
+
+pub(super) fn has_moved_money(context: &PageContext<'_>, events: &[Arc<Event>]) -> bool {
+    context.declared.is_some_and(|declared| events.iter().any(|event| declared.moves_money(event.event_type.as_str())))
 }
 
 /// A selection in its four views.

@@ -54,20 +54,19 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageErro
 
 /// Where the address says that the page begins.
 fn anchor(ask: &Ask) -> Result<Anchor, PageError> {
-    let position = |name: &str| {
-        let number = |text: &str| {
-            text.parse()
-                .map(Position)
-                .map_err(|_| PageError::Asked(format!("{text:?} is not a position; use a number")))
-        };
-        ask.get(name).map(number).transpose()
-    };
-    Ok(match (position("before")?, position("after")?, ask.get("at")) {
+    Ok(match (position(ask, "before")?, position(ask, "after")?, ask.get("at")) {
         (Some(before), ..) => Anchor::Before(before),
         (_, Some(after), _) => Anchor::After(after),
         (_, _, Some("oldest")) => Anchor::Oldest,
         _ => Anchor::Newest,
     })
+}
+
+/// The position that a parameter of the address names.
+pub(super) fn position(ask: &Ask, name: &str) -> Result<Option<Position>, PageError> {
+    let Some(text) = ask.get(name) else { return Ok(None) };
+    let number = text.parse().map_err(|_| PageError::Asked(format!("{text:?} is not a position; use a number")))?;
+    Ok(Some(Position(number)))
 }
 
 /// How far the search has come. If it gave up, the script follows the link that `data-goes-on` names.

@@ -43,6 +43,15 @@ impl<'a> Head<'a> {
 
 /// A whole page.
 pub fn page(context: &PageContext<'_>, head: &Head<'_>, body: &Markup) -> Markup {
+    framed(context, head, false, body)
+}
+
+/// The list of correlations. It has no variant of [`Here`], since a released enum cannot grow.
+pub(super) fn of_correlations(context: &PageContext<'_>, body: &Markup) -> Markup {
+    framed(context, &Head::below("Correlations"), true, body)
+}
+
+fn framed(context: &PageContext<'_>, head: &Head<'_>, is_correlations: bool, body: &Markup) -> Markup {
     let item = |here: Here, link: &str, name: &str| {
         let current = (head.here == here).then_some("page");
         html! { a href=(link) aria-current=[current] { (name) } }
@@ -62,6 +71,7 @@ pub fn page(context: &PageContext<'_>, head: &Head<'_>, body: &Markup) -> Markup
                     nav aria-label="Pages" {
                         (item(Here::Overview, &context.link(&["overview"]), "Overview"))
                         (item(Here::Events, &context.link(&["events"]), "Events"))
+                        a href=(context.link(&["correlations"])) aria-current=[is_correlations.then_some("page")] { "Correlations" }
                         (item(Here::Map, &context.link(&["map"]), "Map"))
                         @if context.money().is_some() { (item(Here::Money, &context.link(&["trace-money"]), "Money")) }
                         @if context.has_runs { (item(Here::Runs, "/runs", "Runs")) }

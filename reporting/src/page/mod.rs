@@ -6,6 +6,7 @@
 pub mod closure;
 pub mod compare;
 pub mod correlation;
+pub(crate) mod correlations;
 mod difference;
 pub mod event;
 pub mod event_table;
@@ -20,6 +21,7 @@ mod moment;
 pub mod money;
 mod origin;
 pub mod overview;
+mod parked;
 pub mod parts;
 pub(crate) mod past;
 mod personal;

@@ -4,13 +4,13 @@ use dacapo_backends::{
     clock::SystemClock,
     overview::{Overview, ServiceOverview},
 };
-use dacapo_core::{WallTime, duration, hooks::Clock as _};
+use dacapo_core::{WallTime, duration, hooks::Clock as _, why::Cause};
 use maud::{Markup, html};
 
 use super::{
     PageContext, PageError,
     frame::{Head, page},
-    parts,
+    parked, parts,
 };
 use crate::{calendar, site::RunningBus, words::grouped};
 
@@ -33,8 +33,8 @@ pub(crate) fn show(context: &mut PageContext<'_>, bus: Option<&dyn RunningBus>) 
         p.faint { "At " (parts::time(overview.time)) }
         (note)
         (services(context, &overview))
+        @for service in &overview.services { (parked::section(context, &overview, service, bus.and_then(RunningBus::address))) }
         (timers(context, &overview))
-        @for service in &overview.services { (parked(context, &overview, service)) }
         @for service in &overview.services { (calls(context, &overview, service)) }
     };
     Ok(page(context, &Head::below("What waits"), &body))
@@ -55,7 +55,10 @@ fn services(context: &PageContext<'_>, overview: &Overview) -> Markup {
         return html! { p.empty { "No service is registered." } };
     }
     let rows = html! { @for service in &overview.services { tr {
-        th scope="row" { (parts::service(context, service.name.as_str())) }
+        th scope="row" {
+            (parts::service(context, service.name.as_str()))
+            @if service.keys_parked > 0 { " " span.chip.bad { (grouped(service.keys_parked as u64)) " parked" } }
+        }
         td { @match service.instances.as_deref() {
             None => { "–" }
             Some([]) => { span.chip.warn { "none" } }
@@ -67,7 +70,7 @@ fn services(context: &PageContext<'_>, overview: &Overview) -> Markup {
             @if let Some(oldest) = &service.oldest {
                 (oldest.event_type) " of " (parts::key(context, &oldest.key)) " at " (parts::position(context, oldest.position))
             }
-            @if let Some(why) = &service.why { div.faint { (why.why) " " (why.help) } }
+            @if let Some(why) = service.why.as_ref().filter(|why| why.cause != Cause::Parked) { div.faint { (why.why) " " (why.help) } }
         }
     } } };
     table("Services", &["Service", "Instances", "Backlog", "Age", "Oldest event"], &rows)
@@ -98,14 +101,6 @@ fn timers(context: &PageContext<'_>, overview: &Overview) -> Markup {
         @else { p { "No timer is set, or has failed in the last two days." } }
         @if overview.next_timers_capped { p.faint { "Only the earliest timers are shown." } }
     }
-}
-
-fn parked(context: &PageContext<'_>, overview: &Overview, service: &ServiceOverview) -> Markup {
-    let rows = html! { @for parked in &service.parked { tr {
-        td { (parts::key(context, &parked.key)) } (age(overview, parked.since)) td.breaks { (parked.reason) }
-    } } };
-    let title = format!("Parked keys of {}: {}", service.name, grouped(service.keys_parked as u64));
-    table(&title, &["Key", "Age", "Reason"], &rows)
 }
 
 fn calls(context: &PageContext<'_>, overview: &Overview, service: &ServiceOverview) -> Markup {

@@ -91,6 +91,10 @@ fn visit(path: &Path, events: u64) -> Vec<(String, u64)> {
     let pages = [
         ("/", "Newest events"),
         ("/correlation/c-1", ">50<"),
+        ("/correlations", "data-correlation"),
+        (&format!("/correlations?before={middle}"), "data-correlation"),
+        ("/correlations?show=failed", "No correlation has failed"),
+        ("/correlations?show=unfinished", "data-correlation"),
         ("/events", "events"),
         ("/events?at=oldest", "events"),
         (&format!("/events?before={middle}"), "events"),

@@ -1,6 +1,7 @@
 //! Pages and exports, from stores and recorded runs.
 
 mod contrast;
+mod correlations;
 mod forged;
 mod golden;
 mod large;

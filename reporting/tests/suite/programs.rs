@@ -7,7 +7,7 @@ use dacapo_core::{
     trace::{Record, What},
 };
 use dacapo_reporting::{
-    run::{self, LOG, Manifest, VERSION},
+    run::{self, LOG, Manifest, VERSION, Violation},
     site::{Shown, Site},
 };
 
@@ -60,5 +60,20 @@ fn many_hosts_share_the_lanes_of_their_services_and_rows_are_filtered() {
         [("", 40), ("host=shop", 20), ("host=shop-1", 4), ("text=LINE+3", 11), ("host=shop&text=line+3", 6)]
     {
         assert_eq!(page(&mut site, &format!("/run/one?{filter}")).matches("<code>line ").count(), rows, "{filter}");
+    }
+}
+
+#[test]
+fn instances_that_race_keep_lanes_of_their_own() {
+    let scratch = Scratch::new("racing-hosts");
+    let host = |step: u64| NodeName::of(format!("{}-{}", ["shop", "stock"][step as usize % 2], step % 12 / 2));
+    let spread: Vec<_> = records(40).into_iter().map(|record| Record { node: host(record.step), ..record }).collect();
+    let violation = Some(Violation { step: 40, steps: vec![38, 39, 40], ..Violation::default() });
+    let manifest = Manifest { version: VERSION, name: "one".to_owned(), violation, ..Manifest::default() };
+    run::write(&scratch.path("one"), &manifest, spread).expect("is written");
+    let mut site = Site::open(Arc::new(Shown { runs: Some(scratch.path("")), ..Shown::default() })).expect("opens");
+    let all = page(&mut site, "/run/one");
+    for lane in ["shop-1", "shop-2", "shop ×4", "stock ×6"] {
+        assert!(all.contains(&format!("<span>{lane}</span>")), "{lane}: {all}");
     }
 }

@@ -1,0 +1,240 @@
+//! Lists the correlations of a log, at a cost that does not grow with the log.
+//!
+//! A list is made of *matches*: the events that put their correlations on it. Each correlation stands at its newest match.
+//!
+//! * Every event matches the list of all, but for what the bus notes without a cause, such as an instance that has left.
+//! * An event has *failed* if a service is parked at it or retries it now, or if it records a skip or a refused timer.
+//! * An event is *unfinished* if a service takes it and is not done with it.
+//!
+//! The last two are found however old they are: from the lanes that are behind, the services' frontiers and the index of types.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dacapo_backends::Standing;
+use dacapo_core::{
+    Event, EventType, Key, Position, ServiceName, Version,
+    bookkeeping::SKIPS,
+    store::{LaneRecord, Page, Query, Read, StoreError},
+    timer,
+};
+
+use crate::{
+    log::Log,
+    outcomes::{Outcomes, State},
+};
+
+/// Correlations on a page.
+const ROWS: usize = 50;
+/// Events that are read of one correlation, or of one lane. Few requests cause more.
+const EVENTS_MAX: usize = 200;
+/// Lanes that are read for a page, the failing ones first. Each takes a read of its own.
+const LANES_MAX: usize = 1_000;
+/// Events that are read of all lanes together, besides the first of each.
+const LANE_EVENTS_MAX: usize = 10_000;
+
+/// Which correlations are listed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Which {
+    All,
+    Failed,
+    Unfinished,
+}
+
+/// How far an event or a correlation has come. A correlation has the greatest of its events.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Progress {
+    Completed,
+    /// All that was read is completed, and there is more.
+    Unknown,
+    Pending,
+    Skipped,
+    TimerFailed,
+    Failing,
+    Parked,
+}
+
+/// A row of the list.
+pub(crate) struct Summary {
+    /// Its first events; at least one.
+    pub(crate) events: Vec<Arc<Event>>,
+    pub(crate) has_more: bool,
+    pub(crate) newest_match: Arc<Event>,
+    pub(crate) progress: Progress,
+}
+
+/// A page of the list.
+pub(crate) struct Listing {
+    pub(crate) rows: Vec<Summary>,
+    /// The next page has the matches before this position.
+    pub(crate) older: Option<Position>,
+    /// Lanes that are behind were not read to their ends.
+    pub(crate) lacks_lanes: bool,
+}
+
+/// The correlations whose newest match lies before a position, newest first.
+pub(crate) fn list(
+    log: &mut Log,
+    standing: &Standing,
+    which: Which,
+    before: Option<Position>,
+) -> Result<Listing, StoreError> {
+    let failing = standing.lanes.iter().filter(|lane| is_failing(lane));
+    let failing = failing.map(|lane| ((&lane.service, &lane.key), lane.next_version)).collect();
+    let before = before.filter(|before| *before <= standing.end);
+    Search { log, standing, which, before, failing, candidates: BTreeMap::new(), horizon: None, lacks_lanes: false }
+        .page()
+}
+
+struct Search<'a> {
+    log: &'a mut Log,
+    standing: &'a Standing,
+    which: Which,
+    before: Option<Position>,
+    /// The version at which each failing lane stands.
+    failing: BTreeMap<(&'a ServiceName, &'a Key), Version>,
+    candidates: BTreeMap<Position, Arc<Event>>,
+    /// Before this position, not all candidates were read.
+    horizon: Option<Position>,
+    lacks_lanes: bool,
+}
+
+impl Search<'_> {
+    fn page(mut self) -> Result<Listing, StoreError> {
+        let mut listing = Listing { rows: Vec::new(), older: None, lacks_lanes: false };
+        let mut seen = BTreeSet::new();
+        for event in self.matches()? {
+            if !seen.insert(event.correlation.clone()) || self.is_on_newer_page(&event)? {
+                continue;
+            }
+            if listing.rows.len() == ROWS {
+                listing.older = Some(Position(event.position.0 + 1));
+                break;
+            }
+            listing.rows.push(self.summary(event)?);
+        }
+        Ok(Listing { older: listing.older.or(self.horizon), lacks_lanes: self.lacks_lanes, ..listing })
+    }
+
+    /// Newest first.
+    fn matches(&mut self) -> Result<Vec<Arc<Event>>, StoreError> {
+        match self.which {
+            Which::All => self.read_log(Vec::new(), Position::ZERO)?,
+            Which::Failed => {
+                self.read_log(SKIPS.into_iter().chain([timer::FAILED]).map(EventType::of).collect(), Position::ZERO)?;
+                self.read_lanes()?;
+            }
+            Which::Unfinished => {
+                for service in self.standing.services.iter().filter(|service| !service.types.is_empty()) {
+                    self.read_log(
+                        service.types.iter().map(|taken| taken.event_type.clone()).collect(),
+                        service.frontier,
+                    )?;
+                }
+                self.read_lanes()?;
+            }
+        }
+        let mut candidates = self.candidates.split_off(&self.horizon.unwrap_or(Position::ZERO));
+        candidates.retain(|position, _| self.before.is_none_or(|before| *position < before));
+        self.matching(candidates.into_values().rev().collect())
+    }
+
+    /// Takes the newest events of these types that lie after a position.
+    fn read_log(&mut self, types: Vec<EventType>, after: Position) -> Result<(), StoreError> {
+        let page = self.log.ask(&Query { types, cursor: self.before, newest_first: true, ..Query::default() })?;
+        self.horizon = self.horizon.max(page.next.filter(|next| *next > after));
+        let events = page.events.into_iter().filter(|event| event.position > after);
+        self.candidates.extend(events.map(|event| (event.position, event)));
+        Ok(())
+    }
+
+    /// Takes the events that wait in lanes. Only a lane's first event can have failed.
+    fn read_lanes(&mut self) -> Result<(), StoreError> {
+        let (standing, only_failed) = (self.standing, self.which == Which::Failed);
+        let mut lanes: Vec<_> = standing.lanes.iter().filter(|lane| is_failing(lane) || !only_failed).collect();
+        lanes.sort_by_key(|lane| !is_failing(lane));
+        self.lacks_lanes = lanes.len() > LANES_MAX;
+        let mut budget = if only_failed { 0 } else { LANE_EVENTS_MAX };
+        for lane in lanes.into_iter().take(LANES_MAX) {
+            let Some(service) = standing.services.iter().find(|service| service.name == lane.service) else { continue };
+            let read = Read::Lane {
+                service: lane.service.clone(),
+                key: lane.key.clone(),
+                after: Version(lane.next_version.0.saturating_sub(1)),
+                through: standing.end,
+                types: service.types.clone(),
+                limit: budget.clamp(1, EVENTS_MAX),
+            };
+            let page = self.log.reader().read(&read)?;
+            let Page::Undone { events, more, .. } = page else {
+                panic!("the read of a lane was answered with {page:?}")
+            };
+            budget = budget.saturating_sub(events.len());
+            self.lacks_lanes |= more && !only_failed;
+            self.candidates.extend(events.into_iter().map(|undone| (undone.event.position, undone.event)));
+        }
+        Ok(())
+    }
+
+    fn matching(&mut self, mut events: Vec<Arc<Event>>) -> Result<Vec<Arc<Event>>, StoreError> {
+        if self.which == Which::All {
+            events.retain(|event| event.causation.is_some() || event.source.as_str() != "$bus");
+        } else {
+            let outcomes = self.log.outcomes(&events, self.standing)?;
+            events.retain(|event| match self.progress(event, &outcomes) {
+                Progress::Completed | Progress::Unknown => false,
+                Progress::Pending => self.which == Which::Unfinished,
+                Progress::Skipped | Progress::TimerFailed => self.which == Which::Failed,
+                Progress::Failing | Progress::Parked => true,
+            });
+        }
+        Ok(events)
+    }
+
+    fn is_on_newer_page(&mut self, event: &Event) -> Result<bool, StoreError> {
+        if self.before.is_none() {
+            return Ok(false);
+        }
+        let limit = if self.which == Which::All { 1 } else { EVENTS_MAX };
+        let correlation = Some(event.correlation.clone());
+        let later = self.log.ask(&Query { correlation, cursor: Some(event.position), limit, ..Query::default() })?;
+        Ok(!self.matching(later.events)?.is_empty())
+    }
+
+    fn summary(&mut self, newest_match: Arc<Event>) -> Result<Summary, StoreError> {
+        let correlation = Some(newest_match.correlation.clone());
+        let page = self.log.ask(&Query { correlation, limit: EVENTS_MAX, ..Query::default() })?;
+        let (mut events, has_more) = (page.events, page.next.is_some());
+        if events.last().is_none_or(|last| last.position < newest_match.position) {
+            events.push(Arc::clone(&newest_match));
+        }
+        let outcomes = self.log.outcomes(&events, self.standing)?;
+        let least = if has_more { Progress::Unknown } else { Progress::Completed };
+        let progress = events.iter().map(|event| self.progress(event, &outcomes)).fold(least, Progress::max);
+        Ok(Summary { events, has_more, newest_match, progress })
+    }
+
+    fn progress(&self, event: &Event, outcomes: &Outcomes) -> Progress {
+        let mut progress = match event.event_type.as_str() {
+            timer::FAILED => Progress::TimerFailed,
+            name if SKIPS.contains(&name) => Progress::Skipped,
+            _ => Progress::Completed,
+        };
+        for handling in outcomes.of(event.position) {
+            let is_retried = self.failing.get(&(&handling.service, &event.key)) == Some(&event.version);
+            progress = progress.max(match handling.state {
+                State::Completed { .. } | State::Skipped { .. } => Progress::Completed,
+                State::Parked { .. } => Progress::Parked,
+                State::Pending { .. } if is_retried => Progress::Failing,
+                State::Pending { .. } | State::Behind { .. } => Progress::Pending,
+            });
+        }
+        progress
+    }
+}
+
+fn is_failing(lane: &LaneRecord) -> bool {
+    lane.failures > 0 || lane.parked.is_some()
+}

@@ -1,0 +1,128 @@
+//! `/correlations`: the correlations of the log, newest first.
+
+use maud::{Markup, html};
+
+use super::{PageContext, PageError, correlation::has_moved_money, events::position, frame, parts, summary::summary};
+use crate::{
+    ask::Ask,
+    correlations::{Progress, Summary, Which, list},
+    words::{grouped, span},
+};
+
+struct Tab {
+    which: Which,
+    /// Its value of `?show=`.
+    parameter: &'static str,
+    name: &'static str,
+    explanation: &'static str,
+    if_empty: &'static str,
+}
+
+const TABS: [Tab; 3] = [
+    Tab {
+        which: Which::All,
+        parameter: "all",
+        name: "All",
+        explanation: "A correlation is a request or an event with all that it has caused. Open one to see its graph.",
+        if_empty: "Nothing has been published yet.",
+    },
+    Tab {
+        which: Which::Failed,
+        parameter: "failed",
+        name: "Failed",
+        explanation: "A handler fails at one of their events, an event was skipped, or a timer could not fire.",
+        if_empty: "No correlation has failed.",
+    },
+    Tab {
+        which: Which::Unfinished,
+        parameter: "unfinished",
+        name: "Unfinished",
+        explanation: "A service has not completed one of their events yet.",
+        if_empty: "Every event is completed.",
+    },
+];
+
+/// The page.
+pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageError> {
+    let asked = ask.get("show").unwrap_or("all");
+    let unknown = || PageError::Asked(format!("there is no list {asked:?}; use all, failed or unfinished"));
+    let tab = TABS.iter().find(|tab| tab.parameter == asked).ok_or_else(unknown)?;
+    let before = position(ask, "before")?;
+    let listing = list(context.log, &context.standing, tab.which, before)?;
+    let link = |tab: &Tab| format!("{}?show={}", context.link(&["correlations"]), tab.parameter);
+    let body = html! {
+        h1 { "Correlations" }
+        nav.tabs aria-label="Lists" {
+            @for (number, one) in (1..).zip(&TABS) {
+                a href=(link(one)) aria-current=[(one.which == tab.which).then_some("page")] data-key=(number) { (one.name) }
+            }
+        }
+        p.faint { (tab.explanation) }
+        @if listing.lacks_lanes {
+            p.alert { "More events wait than this list reads. " a href=(context.link(&["waiting"])) { "What waits" } " counts them." }
+        }
+        @if !listing.rows.is_empty() { (table(context, &listing.rows)) }
+        @else if listing.older.is_some() { p.empty { "None is in this part of the log. Continue with “Older”." } }
+        @else if before.is_some() { p.empty { "There are no older ones." } }
+        @else { p.empty { (tab.if_empty) } }
+        nav.pages aria-label="Pages of the list" {
+            @if before.is_some() { a href=(link(tab)) rel="first" { "Newest" } } @else { span { "Newest" } }
+            @match listing.older {
+                Some(older) => a href={ (link(tab)) "&before=" (older) } rel="next" { "Older" },
+                None => span { "Older" },
+            }
+        }
+    };
+    Ok(frame::of_correlations(context, &body))
+}
+
+fn table(context: &PageContext<'_>, rows: &[Summary]) -> Markup {
+    html! { div.scroll { table.correlations {
+        thead { tr {
+            th scope="col" { "What happened" } th scope="col" { "State" } th scope="col" { (parts::time_heading()) }
+            th scope="col" .number { "Events" } th scope="col" .number { "Duration" }
+            th scope="col" { "Begun by" } th scope="col" { "Correlation" }
+        } }
+        tbody { @for one in rows { (row(context, one)) } }
+    } } }
+}
+
+fn row(context: &PageContext<'_>, correlation: &Summary) -> Markup {
+    let Summary { events, has_more, newest_match, progress } = correlation;
+    let (first, last) = (&events[0], &events[events.len() - 1]);
+    let title = context.declared.and_then(|declared| events.iter().find_map(|event| declared.title(event)));
+    let graph = context.link(&["correlation", first.correlation.as_str()]);
+    let at_least = if *has_more { "≥ " } else { "" };
+    let (class, state) = chip(*progress);
+    html! { tr data-correlation=(first.correlation) {
+        td.what {
+            @match title {
+                Some(title) => {
+                    a.event href=(graph) { bdi { (title) } }
+                    @if !has_more && !has_moved_money(context, events) { " " span.chip.warn { "no money has moved" } }
+                }
+                None => { a.event href=(graph) { (first.event_type) } " " bdi.data { (summary(context.declared, first)) } }
+            }
+            (super::forged::chip(context, first))
+        }
+        td { span .chip .(class) { (state) } }
+        td.mono.nowrap { (parts::time(newest_match.time)) }
+        td.number.mono { (at_least) (grouped(events.len() as u64)) }
+        td.number.mono { (at_least) (span(last.time.0.saturating_sub(first.time.0))) }
+        td.nowrap { (parts::service(context, first.source.as_str())) }
+        td.nowrap { (parts::correlation(context, &first.correlation)) }
+    } }
+}
+
+/// The class and the words of a state.
+fn chip(progress: Progress) -> (&'static str, &'static str) {
+    match progress {
+        Progress::Completed => ("good", "completed"),
+        Progress::Unknown => ("quiet", "open it to see"),
+        Progress::Pending => ("warn", "pending"),
+        Progress::Skipped => ("bad", "skipped"),
+        Progress::TimerFailed => ("bad", "timer failed"),
+        Progress::Failing => ("bad", "failing"),
+        Progress::Parked => ("bad", "parked"),
+    }
+}
